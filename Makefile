@@ -121,6 +121,25 @@ golden: ## Rewrite all golden files, and show which have changed
 bench: ## Run the benchmarks of the quorum
 	go test ./quorum/... -run '^$$' -bench . -benchmem -count=$(or $(COUNT),6)
 
+ROUNDS ?= 3
+SYSTEMS ?= floor,hashicorp,etcd,ours,bare
+# $(call side-by-side,SCENARIOS,SYSTEMS). etcd takes minutes to compile, so that is done only if it is to run.
+define side-by-side
+@mkdir -p dist
+go build -buildvcs=false -o bin/quorum ./quorum
+go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$2) -o ../../bin/bench .
+$(if $(findstring etcd,$2),go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-etcd ./etcd)
+bin/bench -scenarios $1 -systems $2 -rounds $(ROUNDS) -out dist/$@.txt $(BENCH)
+endef
+
+.PHONY: bench-peers
+bench-peers: ## Measure the quorum beside hashicorp/raft and etcd, ROUNDS=3 times; BENCH=-help shows more flags
+	$(call side-by-side,peers,$(SYSTEMS))
+
+.PHONY: bench-growth
+bench-growth: ## Measure what readers cost, and 1, 10 and 100 times the keys, bytes, members, clients and groups
+	$(call side-by-side,growth,ours)
+
 QUORUMS ?= 500
 .PHONY: bench-operator
 bench-operator: ## Measure one operator with QUORUMS=500 quorums: requests, processor time, memory, and how soon it acts

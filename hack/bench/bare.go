@@ -1,0 +1,139 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync"
+)
+
+// protocol is what differs between the bare clients of the systems. In all of them a message follows its length, and an answer
+// begins with the id of its request.
+type protocol interface {
+	// request writes a message and its length into the empty buffer.
+	request(buffer []byte, id uint32, b batch) []byte
+	// outcome reads what follows the id.
+	outcome(answer []byte) error
+}
+
+// bareClient sends each append at once as one request, on one connection. After an error it tries the next voter.
+type bareClient struct {
+	protocol  protocol
+	addresses []string
+	receiving sync.WaitGroup
+
+	mu     sync.Mutex
+	link   *link // nil: not connected
+	dials  int
+	lastID uint32
+	buffer []byte
+}
+
+type link struct {
+	net.Conn
+	waiting sync.Map // id → chan error
+	broken  chan struct{}
+}
+
+func (c *bareClient) put(ctx context.Context, b batch) error {
+	answer := make(chan error, 1) // the receiver never waits for a writer
+	l, err := c.send(ctx, b, answer)
+	if err == nil {
+		select {
+		case err = <-answer:
+		case <-l.broken:
+			err = errors.New("the connection was closed")
+		case <-ctx.Done():
+			err = ctx.Err()
+		}
+	}
+	if err != nil && l != nil {
+		_ = l.Close()
+	}
+	return err
+}
+
+func (c *bareClient) send(ctx context.Context, b batch, answer chan error) (*link, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.link == nil {
+		conn, err := dial(ctx, c.addresses[c.dials%len(c.addresses)])
+		c.dials++
+		if err != nil {
+			return nil, err
+		}
+		l := &link{Conn: conn, broken: make(chan struct{})}
+		c.link = l
+		c.receiving.Go(func() { c.receive(l) })
+	}
+	c.lastID++
+	c.link.waiting.Store(c.lastID, answer)
+	c.buffer = c.protocol.request(c.buffer[:0], c.lastID, b)
+	_, err := c.link.Write(c.buffer)
+	return c.link, err
+}
+
+func (c *bareClient) receive(l *link) {
+	in := bufio.NewReader(l)
+	for frame, err := readFrame(in, nil); err == nil; frame, err = readFrame(in, frame) {
+		if answer, found := l.waiting.LoadAndDelete(binary.BigEndian.Uint32(frame)); found {
+			answer.(chan error) <- c.protocol.outcome(frame[4:])
+		}
+	}
+	_ = l.Close()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.link = nil
+	close(l.broken)
+}
+
+func (c *bareClient) close() {
+	c.mu.Lock()
+	if c.link != nil {
+		_ = c.link.Close()
+	}
+	c.mu.Unlock()
+	c.receiving.Wait()
+}
+
+// readFrame reads a message that follows its length, into the buffer if that is large enough.
+func readFrame(in *bufio.Reader, buffer []byte) ([]byte, error) {
+	const frameMax = 64 << 20
+	head, err := in.Peek(4)
+	if err != nil {
+		return nil, err
+	}
+	size := int(binary.BigEndian.Uint32(head))
+	if size < 4 || size > frameMax {
+		return nil, fmt.Errorf("a message of %d bytes: want 4 to %d", size, frameMax)
+	}
+	_, _ = in.Discard(4) // they are there
+	buffer = slices.Grow(buffer[:0], size)[:size]
+	_, err = io.ReadFull(in, buffer)
+	return buffer, err
+}
+
+// plainProtocol is for the systems that have none. After the id, a request has the values, and an answer has the text of an
+// error or nothing.
+type plainProtocol struct{}
+
+func (plainProtocol) request(buffer []byte, id uint32, b batch) []byte {
+	return appendFrame(buffer, id, b.data)
+}
+
+func (plainProtocol) outcome(answer []byte) error {
+	if len(answer) > 0 {
+		return errors.New(string(answer))
+	}
+	return nil
+}
+
+func appendFrame(buffer []byte, id uint32, body []byte) []byte {
+	buffer = binary.BigEndian.AppendUint32(buffer, uint32(4+len(body)))
+	return append(binary.BigEndian.AppendUint32(buffer, id), body...)
+}

@@ -1,0 +1,272 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"sync/atomic"
+	"syscall"
+	"time"
+)
+
+const voters = 3
+
+// system is a replicated log.
+type system interface {
+	// command prepares a start of the member, and returns its command line.
+	command(ctx context.Context, c *cluster, m *member) ([]string, error)
+	state(ctx context.Context, m *member) (state, error)
+	// connect returns a client that appends at the leader.
+	connect(c *cluster, leader *member, w workload) (client, error)
+}
+
+// elective is a system whose leader can change.
+type elective interface {
+	handOver(ctx context.Context, leader, successor *member) error
+}
+
+// joinable is a system that takes observers.
+type joinable interface {
+	admit(ctx context.Context, leader, observer *member) error
+	// snapshot returns once a snapshot has replaced the start of the leader's log.
+	snapshot(ctx context.Context, c *cluster, leader *member) error
+}
+
+// state is what a member says of itself.
+type state struct {
+	Leads     bool
+	Committed int64 // and on its own disk
+}
+
+// cluster is the processes of one turn. The first members are the voters.
+type cluster struct {
+	system     system
+	options    *options
+	properties []string    // what the scenario wants of our members
+	fail       func(error) // ends the turn, from any goroutine
+	members    []*member
+
+	dir      string
+	claim    net.Listener // on the first port of its block
+	lastPort int
+}
+
+type member struct {
+	ID                          int
+	Dir                         string
+	Peer, Client, Admin, Health string
+
+	process *process // nil before its first start
+}
+
+type process struct {
+	*os.Process
+	stopping atomic.Bool
+	ended    chan struct{}
+}
+
+// A cluster takes one block of ports below those that the kernel chooses from, so they stay free while a member is down.
+const firstPort, endPort, blockPorts = 14000, 17000, 500
+
+func newCluster(ctx context.Context, s system, o *options, fail func(error)) (*cluster, error) {
+	for port := firstPort; port < endPort; port += blockPorts {
+		claim, err := listen(ctx, loopback(port))
+		if err != nil {
+			continue
+		}
+		dir, err := filepath.Abs(o.dir)
+		if err == nil {
+			dir, err = os.MkdirTemp(dir, "bench-")
+		}
+		if err != nil {
+			return nil, errors.Join(err, claim.Close())
+		}
+		return &cluster{system: s, options: o, fail: fail, dir: dir, claim: claim, lastPort: port}, nil
+	}
+	return nil, fmt.Errorf("no block of ports from %d to %d is free", firstPort, endPort)
+}
+
+// up starts the voters and returns their leader.
+func (c *cluster) up(ctx context.Context, properties ...string) (*member, error) {
+	c.properties = properties
+	for range voters {
+		if _, err := c.newMember(ctx); err != nil {
+			return nil, err
+		}
+	}
+	for _, m := range c.members {
+		if err := c.start(ctx, m); err != nil {
+			return nil, err
+		}
+	}
+	if err := c.catchUp(ctx, c.members...); err != nil {
+		return nil, err
+	}
+	leader, _, err := c.leader(ctx)
+	if c.options.verbose {
+		for _, m := range c.members {
+			fmt.Fprintf(os.Stderr, "member=%d leads=%t pid=%d client=%s peer=%s admin=%s health=%s dir=%s\n",
+				m.ID, m == leader, m.process.Pid, m.Client, m.Peer, m.Admin, m.Health, m.Dir)
+		}
+	}
+	return leader, err
+}
+
+// addObservers returns once they have caught up.
+func (c *cluster) addObservers(ctx context.Context, leader *member, n int) error {
+	for range n {
+		m, err := c.newMember(ctx)
+		if err != nil {
+			return err
+		}
+		if err := c.start(ctx, m); err != nil {
+			return err
+		}
+		if err := c.system.(joinable).admit(ctx, leader, m); err != nil {
+			return err
+		}
+	}
+	return c.catchUp(ctx, c.members[voters:]...)
+}
+
+func (c *cluster) newMember(ctx context.Context) (*member, error) {
+	m := &member{ID: len(c.members), Dir: filepath.Join(c.dir, strconv.Itoa(len(c.members)))}
+	for _, address := range []*string{&m.Peer, &m.Client, &m.Admin, &m.Health} {
+		for *address == "" {
+			if c.lastPort++; c.lastPort%blockPorts == 0 {
+				return nil, fmt.Errorf("no port below %d is left for member %d", c.lastPort, m.ID)
+			}
+			if l, err := listen(ctx, loopback(c.lastPort)); err == nil && l.Close() == nil {
+				*address = loopback(c.lastPort)
+			}
+		}
+	}
+	c.members = append(c.members, m)
+	return m, os.Mkdir(m.Dir, 0o700)
+}
+
+// start runs the member in this process's environment. The turn fails if it ends unasked.
+func (c *cluster) start(ctx context.Context, m *member) error {
+	args, err := c.system.command(ctx, c, m)
+	if err != nil {
+		return err
+	}
+	log, err := os.Create(m.Dir + ".log")
+	if err != nil {
+		return err
+	}
+	defer log.Close()
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...) //nolint:gosec // the program that the user wants measured
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	p := &process{Process: cmd.Process, ended: make(chan struct{})}
+	m.process = p
+	go func() {
+		defer close(p.ended)
+		_ = cmd.Wait() // ProcessState tells
+		if !p.stopping.Load() {
+			text, _ := os.ReadFile(log.Name())
+			c.fail(fmt.Errorf("member %d ended with %s: %s", m.ID, cmd.ProcessState, text[max(0, len(text)-1000):]))
+		}
+	}()
+	return nil
+}
+
+// stop returns once the process has ended.
+func (m *member) stop(by syscall.Signal) {
+	if p := m.process; p != nil {
+		p.stopping.Store(true)
+		_ = p.Signal(by) // it may have ended before
+		<-p.ended
+	}
+}
+
+func (c *cluster) leader(ctx context.Context) (leader *member, s state, err error) {
+	err = await(ctx, "a leader", func() bool {
+		for _, leader = range c.members[:voters] {
+			if s, err = c.system.state(ctx, leader); err == nil && s.Leads {
+				return true
+			}
+		}
+		return false
+	})
+	return leader, s, err
+}
+
+// catchUp waits until the members have what is committed now.
+func (c *cluster) catchUp(ctx context.Context, members ...*member) error {
+	_, target, err := c.leader(ctx)
+	if err != nil {
+		return err
+	}
+	for _, m := range members {
+		if err := await(ctx, fmt.Sprintf("member %d to catch up", m.ID), func() bool {
+			s, err := c.system.state(ctx, m)
+			return err == nil && s.Committed >= target.Committed
+		}); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// after is the voter that comes n places after m.
+func (c *cluster) after(m *member, n int) *member { return c.members[(m.ID+n)%voters] }
+
+// clientAddresses are those of the voters, the leader's first.
+func (c *cluster) clientAddresses(leader *member) []string {
+	return []string{leader.Client, c.after(leader, 1).Client, c.after(leader, 2).Client}
+}
+
+func (c *cluster) close() error {
+	defer c.claim.Close()
+	for _, m := range c.members {
+		m.stop(syscall.SIGKILL)
+	}
+	if err := os.RemoveAll(c.dir); err != nil {
+		return err
+	}
+	parent, err := os.Open(c.options.dir)
+	if err != nil {
+		return err
+	}
+	defer parent.Close()
+	return parent.Sync() // or the next system's first fsync would pay for the removal
+}
+
+func loopback(port int) string { return "127.0.0.1:" + strconv.Itoa(port) }
+
+func listen(ctx context.Context, address string) (net.Listener, error) {
+	return new(net.ListenConfig).Listen(ctx, "tcp", address)
+}
+
+func dial(ctx context.Context, address string) (net.Conn, error) {
+	return new(net.Dialer).DialContext(ctx, "tcp", address)
+}
+
+func await(ctx context.Context, what string, done func() bool) error {
+	for !done() {
+		if !pause(ctx, 10*time.Millisecond) {
+			return fmt.Errorf("wait for %s: %w", what, context.Cause(ctx))
+		}
+	}
+	return nil
+}
+
+// pause reports whether the time passed before the context ended.
+func pause(ctx context.Context, d time.Duration) bool {
+	select {
+	case <-time.After(d):
+		return true
+	case <-ctx.Done():
+		return false
+	}
+}

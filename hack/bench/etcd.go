@@ -1,0 +1,91 @@
+//go:build etcd
+
+package main
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.uber.org/zap"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/backoff"
+)
+
+func init() { newEtcd = func(program string) system { return etcd{program} } }
+
+type etcd struct{ program string }
+
+func (e etcd) command(_ context.Context, c *cluster, m *member) ([]string, error) {
+	var initial []string
+	for _, v := range c.members[:voters] {
+		initial = append(initial, fmt.Sprintf("%d=http://%s", v.ID, v.Peer))
+	}
+	return []string{
+		e.program, "--name=" + strconv.Itoa(m.ID), "--data-dir=" + m.Dir, "--initial-cluster=" + strings.Join(initial, ","),
+		"--listen-peer-urls=http://" + m.Peer, "--initial-advertise-peer-urls=http://" + m.Peer,
+		"--listen-client-urls=http://" + m.Client, "--advertise-client-urls=http://" + m.Client,
+		"--listen-client-http-urls=http://" + m.Admin, // gRPC has its port to itself, as etcd advises
+		"--log-level=warn", "--quota-backend-bytes=8589934592",
+	}, nil
+}
+
+type etcdStatus struct {
+	Header struct {
+		MemberID string `json:"member_id"`
+	}
+	Leader  string
+	Applied int64 `json:"raftAppliedIndex,string"`
+}
+
+func (etcd) status(ctx context.Context, m *member) (s etcdStatus, err error) {
+	err = ask(ctx, http.MethodPost, m.Admin+"/v3/maintenance/status", "{}", &s)
+	return s, err
+}
+
+func (e etcd) state(ctx context.Context, m *member) (state, error) {
+	s, err := e.status(ctx, m)
+	return state{Leads: s.Leader == s.Header.MemberID, Committed: s.Applied}, err
+}
+
+func (e etcd) handOver(ctx context.Context, leader, successor *member) error {
+	s, err := e.status(ctx, successor)
+	if err != nil {
+		return err
+	}
+	return ask(ctx, http.MethodPost, leader.Admin+"/v3/maintenance/transfer-leadership", fmt.Sprintf(`{"targetID":%q}`, s.Header.MemberID), nil)
+}
+
+func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
+	endpoints := []string{leader.Client} // a follower would have to pass each put on
+	if w.faults {
+		endpoints = c.clientAddresses(leader)
+	}
+	// With gRPC's own backoff of a second, the client would still shun the first member of a rolling restart when the last stops.
+	eager := grpc.WithConnectParams(grpc.ConnectParams{
+		Backoff: backoff.Config{BaseDelay: retryBackoff, Multiplier: 2, MaxDelay: faultAttemptMax}, MinConnectTimeout: 20 * time.Second,
+	})
+	kv, err := clientv3.New(clientv3.Config{Endpoints: endpoints, Logger: zap.NewNop(), DialOptions: []grpc.DialOption{eager}})
+	return etcdClient{kv}, err
+}
+
+type etcdClient struct{ kv *clientv3.Client }
+
+func (c etcdClient) put(ctx context.Context, b batch) error {
+	var puts []clientv3.Op
+	for key, value := range b.records() {
+		puts = append(puts, clientv3.OpPut(string(key), string(value)))
+	}
+	op := puts[0]
+	if len(puts) > 1 {
+		op = clientv3.OpTxn(nil, puts, nil)
+	}
+	_, err := c.kv.Do(ctx, op)
+	return err
+}
+
+func (c etcdClient) close() { _ = c.kv.Close() }

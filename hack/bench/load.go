@@ -1,0 +1,217 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"iter"
+	"os"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+)
+
+var programStart = time.Now()
+
+// now is the monotonic clock of writers and readers.
+func now() time.Duration { return time.Since(programStart) }
+
+// workload is writers that each wait for one append before they begin the next.
+type workload struct {
+	writers, clients int
+	batch            int // values in an append
+	valueBytes       int
+	keys             int64
+	total            int64 // values after which the writers end; 0: they go on
+	faults           bool  // writers pause between appends, give up on slow ones, and go on after errors
+}
+
+const (
+	faultPause      = 2 * time.Millisecond
+	faultAttemptMax = 50 * time.Millisecond
+	stampBytes      = 8
+)
+
+func usual(writers, batch int) workload {
+	return workload{writers: writers, clients: min(writers, 8), batch: batch, valueBytes: 1 << 10, keys: 1000}
+}
+
+// client may be used by several writers at once.
+type client interface {
+	// put returns once the values are committed.
+	put(ctx context.Context, b batch) error
+	close()
+}
+
+// batch is the values of one append, one behind the other.
+type batch struct {
+	data        []byte
+	valueBytes  int
+	first, keys int64
+}
+
+// records yields keys and values.
+func (b batch) records() iter.Seq2[[]byte, []byte] {
+	return func(yield func(key, value []byte) bool) {
+		n := b.first
+		for value := range slices.Chunk(b.data, b.valueBytes) {
+			if !yield(strconv.AppendInt(nil, n%b.keys, 10), value) {
+				return
+			}
+			n++
+		}
+	}
+}
+
+// span runs from the start of an append to its acknowledgement, or to its arrival at a reader.
+type span struct{ from, to time.Duration }
+
+// load is a workload at work.
+type load struct {
+	workload
+	cluster *cluster
+	leader  *member
+	stop    func()
+	running sync.WaitGroup
+	begun   atomic.Int64 // values
+	served  atomic.Int64 // writers that have had an acknowledgement
+
+	mu    sync.Mutex
+	acked []span // ordered by their ends
+}
+
+func startLoad(ctx context.Context, c *cluster, leader *member, w workload) (*load, error) {
+	ctx, cancel := context.WithCancel(ctx)
+	l := &load{workload: w, cluster: c, leader: leader, acked: make([]span, 0, 1<<19)}
+	var clients []client
+	l.stop = func() {
+		cancel()
+		for _, each := range clients {
+			each.close()
+		}
+		l.running.Wait()
+	}
+	for range w.clients {
+		each, err := c.system.connect(c, leader, w)
+		if err != nil {
+			l.stop()
+			return nil, err
+		}
+		clients = append(clients, each)
+	}
+	for i := range w.writers {
+		l.running.Go(func() { l.write(ctx, clients[i%len(clients)]) })
+	}
+	return l, nil
+}
+
+// fill appends so many values of 1 KiB, each with a key of its own.
+func fill(ctx context.Context, c *cluster, leader *member, values int64) error {
+	w := usual(32, 64)
+	w.keys, w.total = values, values
+	l, err := startLoad(ctx, c, leader, w)
+	if err != nil {
+		return err
+	}
+	defer l.stop()
+	l.running.Wait()
+	return c.catchUp(ctx, c.members...)
+}
+
+func (l *load) write(ctx context.Context, to client) {
+	b := batch{data: randomBytes(l.batch * l.valueBytes), valueBytes: l.valueBytes, keys: l.keys}
+	served := sync.OnceFunc(func() { l.served.Add(1) })
+	for ctx.Err() == nil {
+		if b.first = l.begun.Add(int64(l.batch)) - int64(l.batch); l.total > 0 && b.first >= l.total {
+			return
+		}
+		began := now()
+		binary.BigEndian.PutUint64(b.data[len(b.data)-stampBytes:], uint64(began)) // by which a reader knows the append
+		switch err := l.attempt(ctx, to, b); {
+		case err == nil:
+			l.mu.Lock()
+			l.acked = append(l.acked, span{began, now()})
+			l.mu.Unlock()
+			served()
+		case !l.faults && ctx.Err() == nil:
+			l.cluster.fail(fmt.Errorf("append: %w", err))
+		}
+		if l.faults {
+			time.Sleep(faultPause)
+		}
+	}
+}
+
+func (l *load) attempt(ctx context.Context, to client, b batch) error {
+	if !l.faults {
+		return to.put(ctx, b)
+	}
+	ctx, cancel := context.WithTimeout(ctx, faultAttemptMax)
+	defer cancel()
+	return to.put(ctx, b)
+}
+
+func (l *load) acknowledged() []span {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return l.acked
+}
+
+func (l *load) warmUp(ctx context.Context) error {
+	err := await(ctx, "an append of each writer", func() bool { return l.served.Load() == int64(l.writers) })
+	pause(ctx, l.cluster.options.duration/5)
+	return err
+}
+
+// measure warms up, and then watches the load for -duration.
+func (l *load) measure(ctx context.Context) (figures, error) {
+	if err := l.warmUp(ctx); err != nil {
+		return nil, err
+	}
+	return l.during(func() { pause(ctx, l.cluster.options.duration) })
+}
+
+// during returns the figures of the appends that are acknowledged while wait runs.
+func (l *load) during(wait func()) (figures, error) {
+	var pids []int
+	for _, m := range l.cluster.members {
+		pids = append(pids, m.process.Pid)
+	}
+	look := func() (all, leader, self usage) {
+		return usageOf(pids...), usageOf(l.leader.process.Pid), usageOf(os.Getpid())
+	}
+	allBefore, leaderBefore, selfBefore := look()
+	began, earlier := now(), len(l.acknowledged())
+	wait()
+	took, acked := now()-began, l.acknowledged()[earlier:]
+	all, leader, self := look()
+	if len(acked) == 0 {
+		return nil, errors.New("no append was acknowledged: want a longer -duration")
+	}
+	latencies := make([]float64, len(acked))
+	for i, s := range acked {
+		latencies[i] = milliseconds(s.to - s.from)
+	}
+	values := float64(len(acked) * l.batch)
+	return figures{
+		rate:      values / took.Seconds(),
+		p50:       quantile(latencies, 0.5),
+		p99:       quantile(latencies, 0.99),
+		cpu:       float64((all.cpu - allBefore.cpu).Microseconds()) / values,
+		leaderCPU: float64((leader.cpu - leaderBefore.cpu).Microseconds()) / values,
+		clientCPU: float64((self.cpu - selfBefore.cpu).Microseconds()) / values,
+		switches:  float64(all.switches-allBefore.switches) / values,
+		calls:     float64(all.calls-allBefore.calls) / values,
+		memory:    float64(leader.residentKiB) / 1024,
+	}, nil
+}
+
+func randomBytes(n int) []byte {
+	data := make([]byte, n)
+	rand.Read(data)
+	return data
+}

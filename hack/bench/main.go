@@ -1,0 +1,247 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"flag"
+	"fmt"
+	"os"
+	"os/signal"
+	"path/filepath"
+	"runtime"
+	"runtime/debug"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+)
+
+type options struct {
+	scenarios, systems  string
+	rounds              int
+	duration            time.Duration
+	joinMB, replayMB    int
+	quorums, properties []string
+	etcd                string
+	hashicorpBatch      int
+	dir, out            string
+	verbose             bool
+}
+
+func main() {
+	var err error
+	if len(os.Args) == 3 && os.Args[1] == memberCommand {
+		err = runMember(context.Background(), os.Args[2])
+	} else {
+		err = run(parseFlags())
+	}
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "bench:", err)
+		os.Exit(1)
+	}
+}
+
+func parseFlags() *options {
+	o := &options{}
+	addTo := func(list *[]string) func(string) error {
+		return func(s string) error { *list = append(*list, s); return nil }
+	}
+	flag.StringVar(&o.scenarios, "scenarios", "peers", "what to measure, with commas between: "+scenarioNames())
+	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "whom to measure, among floor, hashicorp, etcd, ours (with franz-go) and bare (ours with a bare client)")
+	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
+	flag.DurationVar(&o.duration, "duration", 1500*time.Millisecond, "how long a load is measured, after a fifth of that to warm up")
+	flag.IntVar(&o.joinMB, "join-mb", 600, "size of what an empty disk joins")
+	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
+	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))
+	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
+	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
+	flag.IntVar(&o.hashicorpBatch, "hashicorp-batch", 64, "MaxAppendEntries of hashicorp/raft, up to 1024")
+	flag.StringVar(&o.dir, "dir", "/var/tmp", "a folder on the disk that the members shall write to")
+	flag.StringVar(&o.out, "out", "", "file for the lines that benchstat reads (default: standard output, before the table)")
+	flag.BoolVar(&o.verbose, "v", false, "show the processes and addresses of the voters")
+	flag.Parse()
+	if len(o.quorums) == 0 {
+		o.quorums = []string{beside("quorum")}
+	}
+	return o
+}
+
+func beside(program string) string {
+	self, _ := os.Executable() // if that is not known, PATH is searched
+	return filepath.Join(filepath.Dir(self), program)
+}
+
+func run(o *options) error {
+	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB) < 1 || o.duration <= 0 {
+		return errors.New("want only flags, and rounds, duration and sizes above 0: see -help")
+	}
+	chosen, err := chooseScenarios(o.scenarios)
+	if err != nil {
+		return err
+	}
+	entrants, err := chooseEntrants(o)
+	if err != nil {
+		return err
+	}
+	turns := schedule(o.rounds, chosen, entrants)
+	if len(turns) == 0 {
+		return fmt.Errorf("none of the systems %s takes part in %s", o.systems, o.scenarios)
+	}
+	lines := os.Stdout
+	if o.out != "" {
+		if lines, err = os.Create(o.out); err != nil {
+			return err
+		}
+		defer lines.Close()
+	}
+	// The clients' garbage shall not show in the members' latency.
+	debug.SetGCPercent(800)
+	debug.SetMemoryLimit(2 << 30)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
+	defer stop()
+
+	all := results{}
+	var failures []error
+	for i, t := range turns {
+		began := now()
+		measured, err := t.take(ctx, o)
+		if ctx.Err() != nil {
+			failures = append(failures, context.Cause(ctx))
+			break
+		}
+		fmt.Fprintf(os.Stderr, "[%d/%d] %-14s %-10s %4.1f s  ", i+1, len(turns), t.scenario.name, t.entrant.name, (now() - began).Seconds())
+		if err != nil {
+			fmt.Fprintln(os.Stderr, "FAILED:", err)
+			failures = append(failures, fmt.Errorf("%s of %s: %w", t.scenario.name, t.entrant.name, err))
+			continue
+		}
+		fmt.Fprintln(os.Stderr, measured.brief(t.scenario.rows))
+		fmt.Fprintln(lines, benchmarkLine(t.scenario.name, t.entrant.name, measured))
+		all.add(t.scenario.name, t.entrant.name, measured)
+	}
+	fmt.Fprintf(os.Stdout, "\n%s\nMedians; rounds: %d, %s a load, %d cores, %s. Turns that failed: %d.\n",
+		all.table(chosen, entrants), o.rounds, o.duration, runtime.NumCPU(), runtime.Version(), len(failures))
+	if inMemory(o.dir) {
+		fmt.Fprintf(os.Stdout, "%s is in memory, so fsync did nothing: give -dir a folder on a disk.\n", o.dir)
+	}
+	return errors.Join(failures...)
+}
+
+// kind is a word of -systems.
+type kind string
+
+const (
+	floorKind     kind = "floor"
+	hashicorpKind kind = "hashicorp"
+	etcdKind      kind = "etcd"
+	oursKind      kind = "ours"
+	bareKind      kind = "bare"
+)
+
+// entrant is a column of the table.
+type entrant struct {
+	name   string
+	kind   kind
+	system system
+}
+
+// newEtcd is set with the build tag etcd, because etcd takes minutes to compile.
+var newEtcd func(program string) system
+
+func chooseEntrants(o *options) ([]entrant, error) {
+	var all []entrant
+	for word := range strings.SplitSeq(o.systems, ",") {
+		switch k := kind(word); k {
+		case floorKind:
+			all = append(all, entrant{word, k, floor{}})
+		case hashicorpKind:
+			all = append(all, entrant{word, k, hashicorp{batch: o.hashicorpBatch}})
+		case etcdKind:
+			if newEtcd == nil {
+				return nil, errors.New("this program was built without etcd: want -tags=etcd, as in make bench-peers")
+			}
+			all = append(all, entrant{word, k, newEtcd(o.etcd)})
+		case oursKind, bareKind:
+			ours, err := ourEntrants(k, o.quorums, o.properties)
+			if err != nil {
+				return nil, err
+			}
+			all = append(all, ours...)
+		default:
+			return nil, fmt.Errorf("-systems %q: want floor, hashicorp, etcd, ours or bare", word)
+		}
+	}
+	for i, e := range all {
+		if slices.ContainsFunc(all[:i], func(other entrant) bool { return other.name == e.name }) {
+			return nil, fmt.Errorf("two systems are called %s: want each once, and a name for each -quorum", e.name)
+		}
+	}
+	return all, nil
+}
+
+// ourEntrants makes one entrant of each binary.
+func ourEntrants(k kind, binaries, properties []string) ([]entrant, error) {
+	var common []string
+	own := map[string][]string{}
+	for _, p := range properties {
+		if name, rest, found := strings.Cut(p, ":"); found && !strings.Contains(name, "=") {
+			own[name] = append(own[name], rest)
+		} else {
+			common = append(common, p)
+		}
+	}
+	var all []entrant
+	for _, binary := range binaries {
+		name, path, named := strings.Cut(binary, "=")
+		if !named {
+			name, path = "ours", binary
+		}
+		q := quorum{program: path, properties: slices.Concat(common, own[name]), bare: k == bareKind}
+		delete(own, name)
+		if q.bare {
+			name += "-bare"
+		}
+		all = append(all, entrant{name, k, q})
+	}
+	for name := range own {
+		return nil, fmt.Errorf("-set %s:…: no -quorum has that name", name)
+	}
+	return all, nil
+}
+
+// turn is one scenario on a new cluster of one system.
+type turn struct {
+	scenario scenario
+	entrant  entrant
+}
+
+// schedule puts the turns of a scenario side by side, so that a slow minute of the machine hits all systems. Another system
+// begins in each round.
+func schedule(rounds int, chosen []scenario, entrants []entrant) []turn {
+	var turns []turn
+	for round := range rounds {
+		for _, s := range chosen {
+			able := slices.DeleteFunc(slices.Clone(entrants), func(e entrant) bool { return !slices.Contains(s.kinds, e.kind) })
+			for i := range able {
+				turns = append(turns, turn{s, able[(i+round)%len(able)]})
+			}
+		}
+	}
+	return turns
+}
+
+func (t turn) take(ctx context.Context, o *options) (figures, error) {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+4*o.duration)
+	defer cancel()
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	c, err := newCluster(ctx, t.entrant.system, o, fail)
+	if err != nil {
+		return nil, err
+	}
+	measured, err := t.scenario.measure(ctx, c)
+	if cause := context.Cause(ctx); cause != nil && !errors.Is(err, cause) {
+		err = cause
+	}
+	return measured, errors.Join(err, c.close())
+}

@@ -1,0 +1,228 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"syscall"
+	"time"
+)
+
+// measurement is given a cluster that has no members yet.
+type measurement func(ctx context.Context, c *cluster) (figures, error)
+
+// stage is a cluster under load.
+type stage struct {
+	workload   workload
+	properties []string
+	observers  int
+	filled     int64 // values that are there before
+}
+
+// then sets the stage, and has f measure on it.
+func (s stage) then(f func(context.Context, *load) (figures, error)) measurement {
+	return func(ctx context.Context, c *cluster) (figures, error) {
+		leader, err := c.up(ctx, s.properties...)
+		if err != nil {
+			return nil, err
+		}
+		if err := c.addObservers(ctx, leader, s.observers); err != nil {
+			return nil, err
+		}
+		if s.filled > 0 {
+			if err := fill(ctx, c, leader, s.filled); err != nil {
+				return nil, err
+			}
+		}
+		l, err := startLoad(ctx, c, leader, s.workload)
+		if err != nil {
+			return nil, err
+		}
+		defer l.stop()
+		return f(ctx, l)
+	}
+}
+
+func commits(ctx context.Context, l *load) (figures, error) { return l.measure(ctx) }
+
+// commitsAndStaleness starts its reader after the commits are measured, so that they pay only for the observers.
+func commitsAndStaleness(ctx context.Context, l *load) (figures, error) {
+	c := l.cluster
+	f, err := l.measure(ctx)
+	if _, ours := c.system.(quorum); err != nil || !ours || len(c.members) == voters {
+		return f, err
+	}
+	read, err := followAt(ctx, l, c.members[voters], 1, c.options.duration/2)
+	f[staleP50], f[staleP99] = read[staleP50], read[staleP99]
+	return f, err
+}
+
+func followAt(ctx context.Context, l *load, m *member, n int, d time.Duration) (figures, error) {
+	s, err := l.cluster.system.state(ctx, m)
+	if err != nil {
+		return nil, err
+	}
+	return besideFollowers(ctx, l, n, fetching(m, s.Committed, math.MaxInt64), d)
+}
+
+// besideFollowers measures commits and n readers that follow them.
+func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.Duration) (figures, error) {
+	r := startReaders(ctx, l.cluster, n, read)
+	defer r.stop()
+	if err := await(ctx, "a record at each reader", func() bool { return r.served.Load() == int64(n) }); err != nil {
+		return nil, err
+	}
+	if err := l.warmUp(ctx); err != nil {
+		return nil, err
+	}
+	var window span
+	var values int64
+	f, err := l.during(func() {
+		began, before := now(), r.values.Load()
+		pause(ctx, d)
+		window, values = span{began, now()}, r.values.Load()-before
+	})
+	if err != nil {
+		return nil, err
+	}
+	r.stop()
+	late := staleness(l.acknowledged(), slices.Concat(r.arrived...), window)
+	if len(late) == 0 {
+		return nil, errors.New("no append reached a reader")
+	}
+	f[staleP50], f[staleP99], f[readRate] = quantile(late, 0.5), quantile(late, 0.99), megabytesASecond(values, window.to-window.from)
+	return f, nil
+}
+
+// wholeLog keeps our members from making snapshots and from cutting the log.
+var wholeLog = []string{"metadata.log.max.record.bytes.between.snapshots=1000000000000", "metadata.max.retention.bytes=-1"}
+
+// replay measures commits for as long as ten readers need for the whole log.
+func replay(ctx context.Context, c *cluster) (figures, error) {
+	s := stage{workload: usual(16, 1), properties: wholeLog, filled: valuesIn(c.options.replayMB)}
+	return s.then(func(ctx context.Context, l *load) (figures, error) {
+		if err := l.warmUp(ctx); err != nil {
+			return nil, err
+		}
+		var speed float64
+		f, err := l.during(func() {
+			began := now()
+			r := startReaders(ctx, c, 10, fetching(l.leader, 0, s.filled))
+			defer r.stop()
+			r.running.Wait()
+			speed = megabytesASecond(r.values.Load(), now()-began)
+		})
+		if err != nil {
+			return nil, err
+		}
+		f[readRate] = speed
+		return f, nil
+	})(ctx, c)
+}
+
+type source int
+
+const (
+	fromLog source = iota
+	fromSnapshot
+)
+
+// join measures from the start of an observer's process until it has all on its disk.
+func join(from source) measurement {
+	return func(ctx context.Context, c *cluster) (figures, error) {
+		values, properties := valuesIn(c.options.joinMB), wholeLog
+		if from == fromSnapshot {
+			properties = []string{fmt.Sprintf("metadata.log.max.record.bytes.between.snapshots=%d", values<<10), "metadata.max.retention.bytes=1"}
+		}
+		leader, err := c.up(ctx, properties...)
+		if err != nil {
+			return nil, err
+		}
+		if err := fill(ctx, c, leader, values); err != nil {
+			return nil, err
+		}
+		if from == fromSnapshot {
+			if err := c.system.(joinable).snapshot(ctx, c, leader); err != nil {
+				return nil, err
+			}
+		}
+		began := now()
+		err = c.addObservers(ctx, leader, 1)
+		return figures{joinRate: megabytesASecond(values, now()-began)}, err
+	}
+}
+
+func valuesIn(megabytes int) int64 { return int64(megabytes) * 1e6 >> 10 }
+
+func megabytesASecond(values int64, d time.Duration) float64 {
+	return float64(values<<10) / 1e6 / d.Seconds()
+}
+
+// settle is how long appends go on after an event before it counts as over.
+const settle = 250 * time.Millisecond
+
+// gapOf measures the longest time without an acknowledgement, before an event and from then on.
+func gapOf(event func(ctx context.Context, c *cluster, leader *member) error) measurement {
+	w := usual(16, 1)
+	w.clients, w.faults = 4, true
+	return stage{workload: w}.then(func(ctx context.Context, l *load) (figures, error) {
+		if err := l.warmUp(ctx); err != nil {
+			return nil, err
+		}
+		calm := now()
+		pause(ctx, l.cluster.options.duration/2)
+		began := now()
+		if err := event(ctx, l.cluster, l.leader); err != nil {
+			return nil, err
+		}
+		over := now()
+		for range 2 { // the second time, a gap is seen to its end that began while things settled
+			if err := await(ctx, "appends to go on", func() bool { all := l.acknowledged(); return all[len(all)-1].from > over }); err != nil {
+				return nil, err
+			}
+			over = now() + settle
+		}
+		ended := now()
+		return figures{
+			quietGap: milliseconds(longestGap(l.acknowledged(), span{calm, began})),
+			gap:      milliseconds(longestGap(l.acknowledged(), span{began, ended})),
+		}, nil
+	})
+}
+
+func stopBy(by syscall.Signal) func(context.Context, *cluster, *member) error {
+	return func(_ context.Context, _ *cluster, leader *member) error {
+		leader.stop(by)
+		return nil
+	}
+}
+
+func handOver(ctx context.Context, c *cluster, leader *member) error {
+	if err := c.system.(elective).handOver(ctx, leader, c.after(leader, 1)); err != nil {
+		return err
+	}
+	return await(ctx, "another leader", func() bool { next, _, err := c.leader(ctx); return err == nil && next != leader })
+}
+
+// roll restarts the followers, has the leader hand over, and restarts that.
+func roll(ctx context.Context, c *cluster, leader *member) error {
+	for i := range voters {
+		m := c.after(leader, 1+i)
+		if s, err := c.system.state(ctx, m); err == nil && s.Leads {
+			if err := handOver(ctx, c, m); err != nil {
+				return err
+			}
+		}
+		m.stop(syscall.SIGTERM)
+		if err := c.start(ctx, m); err != nil {
+			return err
+		}
+		if err := c.catchUp(ctx, m); err != nil {
+			return err
+		}
+		pause(ctx, settle)
+	}
+	return nil
+}

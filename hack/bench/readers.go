@@ -1,0 +1,132 @@
+package main
+
+import (
+	"bufio"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// readers are consumers of our log at work.
+type readers struct {
+	running sync.WaitGroup
+	cancel  func()
+	served  atomic.Int64 // readers that have had a record
+	values  atomic.Int64
+	arrived [][]span // by reader; to be read after stop
+}
+
+// reading is the life of reader i. It tells how many values have come, and the last of them.
+type reading func(ctx context.Context, i int, got func(values int, last []byte)) error
+
+func startReaders(ctx context.Context, c *cluster, n int, read reading) *readers {
+	ctx, cancel := context.WithCancel(ctx)
+	r := &readers{cancel: cancel, arrived: make([][]span, n)}
+	for i := range n {
+		r.running.Go(func() {
+			err := read(ctx, i, func(values int, last []byte) {
+				if r.arrived[i] == nil {
+					r.served.Add(1)
+				}
+				r.values.Add(int64(values))
+				r.arrived[i] = append(r.arrived[i], span{time.Duration(binary.BigEndian.Uint64(last[len(last)-stampBytes:])), now()})
+			})
+			if err != nil && ctx.Err() == nil {
+				c.fail(fmt.Errorf("reader %d: %w", i, err))
+			}
+		})
+	}
+	return r
+}
+
+func (r *readers) stop() {
+	r.cancel()
+	r.running.Wait()
+}
+
+// fetching reads the offsets from one member. It looks only at the heads of batches, which leaves the processors to the members.
+func fetching(m *member, from, until int64) reading {
+	return func(ctx context.Context, _ int, got func(int, []byte)) error {
+		conn, err := dial(ctx, m.Client)
+		if err != nil {
+			return err
+		}
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+		in := bufio.NewReader(conn)
+		request := kmsg.NewPtrFetchRequest()
+		request.Version, request.MinBytes, request.MaxWaitMillis = fetchVersion, 1, 500
+		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+		p := &request.Topics[0].Partitions[0]
+		p.FetchOffset, p.PartitionMaxBytes = from, 1<<20
+		var frame []byte
+		for p.FetchOffset < until {
+			if _, err := conn.Write(formatter.AppendRequest(frame[:0], request, 0)); err != nil {
+				return err
+			}
+			if frame, err = readFrame(in, frame); err != nil {
+				return err
+			}
+			batches, err := fetched(frame[4:])
+			if err != nil {
+				return fmt.Errorf("fetch from offset %d: %w", p.FetchOffset, err)
+			}
+			for b := new(kmsg.RecordBatch); b.ReadFrom(batches) == nil; batches = batches[lengthEnd+b.Length:] {
+				const control = 1 << 5
+				if b.Attributes&control == 0 && b.NumRecords > 0 {
+					got(int(b.NumRecords), b.Records[:len(b.Records)-1]) // without the count of headers
+				}
+				p.FetchOffset = b.FirstOffset + int64(b.LastOffsetDelta) + 1
+			}
+		}
+		return nil
+	}
+}
+
+func fetched(answer []byte) ([]byte, error) {
+	response := kmsg.FetchResponse{Version: fetchVersion}
+	if err := response.UnsafeReadFrom(answer); err != nil {
+		return nil, err
+	}
+	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
+		return nil, errNoPartition
+	}
+	p := response.Topics[0].Partitions[0]
+	if p.PreferredReadReplica >= 0 {
+		return nil, errors.New("the member sends the reader to another")
+	}
+	return p.RecordBatches, kerr.ErrorForCode(p.ErrorCode)
+}
+
+// inGroups makes each reader a franz-go consumer with a group of its own, which follows the log and commits ten times a second.
+func inGroups(leader *member) reading {
+	return func(ctx context.Context, i int, got func(int, []byte)) error {
+		kafka, err := kgo.NewClient(kgo.SeedBrokers(leader.Client), kgo.ConsumeTopics(topic), kgo.ConsumerGroup(fmt.Sprintf("group-%d", i)),
+			kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()), kgo.DisableAutoCommit(), kgo.WithContext(ctx))
+		if err != nil {
+			return err
+		}
+		defer kafka.Close()
+		for committed := now(); ; {
+			fetches := kafka.PollFetches(ctx)
+			if err := fetches.Err(); err != nil {
+				return err
+			}
+			fetches.EachRecord(func(r *kgo.Record) { got(1, r.Value) })
+			if now()-committed >= 100*time.Millisecond {
+				committed = now()
+				if err := kafka.CommitUncommittedOffsets(ctx); err != nil {
+					return err
+				}
+			}
+		}
+	}
+}

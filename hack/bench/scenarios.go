@@ -1,0 +1,149 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"syscall"
+)
+
+type scenario struct {
+	name    string // FAMILY=CASE
+	title   string
+	kinds   []kind // who takes part
+	measure measurement
+	rows    []row
+}
+
+// row is a figure that the table shows, and what ours is compared with.
+type row struct {
+	unit  unit
+	goals []goal
+}
+
+func show(u unit, goals ...goal) row { return row{u, goals} }
+
+var (
+	everybody = []kind{floorKind, hashicorpKind, etcdKind, oursKind, bareKind}
+	electing  = []kind{hashicorpKind, etcdKind, oursKind}
+	joining   = []kind{hashicorpKind, oursKind}
+	onlyOurs  = []kind{oursKind}
+)
+
+func peerScenarios() []scenario {
+	hashi := cell{entrant: string(hashicorpKind)}
+	writers := func(name, title string, w workload, rows ...row) scenario {
+		return scenario{name, title, everybody, stage{workload: w}.then(commits), rows}
+	}
+	observers := func(n int, goals ...goal) scenario {
+		return scenario{
+			fmt.Sprintf("observers=%d", n), fmt.Sprintf("%d observers, 16 writers", n), joining,
+			stage{workload: usual(16, 1), observers: n}.then(commitsAndStaleness),
+			[]row{show(p50, goals...), show(leaderCPU), show(staleP50), show(staleP99)},
+		}
+	}
+	unobserved := atMost(1.05, cell{scenario: "observers=0"})
+	unnoticed := []row{show(gap, atMost(1, cell{unit: quietGap})), show(quietGap)}
+	return []scenario{
+		writers("writers=1", "1 writer", usual(1, 1),
+			show(p50, atMost(0.95, hashi).of(bareKind)), show(p99, atMost(1, hashi)), show(cpu, atMost(1, hashi)), show(switches), show(calls)),
+		writers("writers=16", "16 writers", usual(16, 1), show(rate, atLeast(1.1, hashi)), show(cpu), show(switches), show(calls)),
+		writers("writers=256", "256 writers", usual(256, 1),
+			show(rate, atLeast(1.4, hashi), atLeast(0.9, cell{entrant: string(floorKind)})), show(cpu, atMost(0.65, hashi))),
+		writers("writers=16x64", "16 writers, 64 values a batch", usual(16, 64), show(rate, atLeast(1.1, hashi)), show(cpu)),
+		observers(0), observers(3, unobserved), observers(10, unobserved),
+		{"join=snapshot", "an empty disk joins from a snapshot", joining, join(fromSnapshot), []row{show(joinRate, atLeast(600, cell{}))}},
+		{"join=log", "an empty disk joins from the log", joining, join(fromLog), []row{show(joinRate, atLeast(900, cell{}))}},
+		{"gap=kill", "kill -9 of the leader", append([]kind{bareKind}, electing...), gapOf(stopBy(syscall.SIGKILL)), []row{show(gap, atMost(30, cell{}))}},
+		{"gap=sigterm", "SIGTERM to the leader", electing, gapOf(stopBy(syscall.SIGTERM)), unnoticed},
+		{"gap=handoff", "asked handoff", electing, gapOf(handOver), unnoticed},
+		{"gap=rolling", "rolling restart", electing, gapOf(roll), unnoticed},
+	}
+}
+
+func growthScenarios() []scenario {
+	plain := stage{workload: usual(16, 1)}
+	follow := func(ctx context.Context, l *load) (figures, error) {
+		return followAt(ctx, l, l.leader, 100, l.cluster.options.duration)
+	}
+	return slices.Concat(
+		compared([]unit{rate, p50, p99, leaderCPU, readRate, staleP50, staleP99},
+			scenario{name: "readers=none", title: "16 writers, no reader", measure: plain.then(commits)},
+			scenario{name: "readers=follow", title: "100 readers follow", measure: plain.then(follow)},
+			scenario{name: "readers=replay", title: "10 readers read from the start", measure: replay}),
+		curve("keys", "keys: %d", 1000, func(n int) measurement {
+			w := usual(16, 64) // so much that snapshots are made meanwhile: only they depend on the keys
+			w.keys = int64(n)
+			return stage{workload: w, filled: w.keys}.then(commits)
+		}),
+		curve("size", "KiB a value: %d", 1, func(n int) measurement {
+			w := usual(16, 1)
+			w.valueBytes = n << 10
+			return stage{workload: w}.then(commits)
+		}),
+		curve("members", "observers: %d", 1, func(n int) measurement {
+			return stage{workload: usual(16, 1), observers: n}.then(commits)
+		}),
+		curve("clients", "clients: %d", 10, func(n int) measurement {
+			w := usual(n, 1)
+			w.clients = n
+			return stage{workload: w, properties: []string{"max.connections=10000", "max.connection.creation.rate=10000"}}.then(commits)
+		}),
+		curve("groups", "groups: %d", 1, func(n int) measurement {
+			return plain.then(func(ctx context.Context, l *load) (figures, error) {
+				return besideFollowers(ctx, l, n, inGroups(l.leader), l.cluster.options.duration)
+			})
+		}),
+	)
+}
+
+// curve measures with 1, 10 and 100 times the usual number of something.
+func curve(family, title string, base int, with func(n int) measurement) []scenario {
+	var points []scenario
+	for _, n := range []int{base, 10 * base, 100 * base} {
+		points = append(points, scenario{name: fmt.Sprintf("%s=%d", family, n), title: fmt.Sprintf(title, n), measure: with(n)})
+	}
+	return compared([]unit{rate, p50, leaderCPU, memory}, points...)
+}
+
+// compared shows our figures in the scenarios as multiples of those in the first.
+func compared(units []unit, all ...scenario) []scenario {
+	var goals []goal
+	for i := range all {
+		all[i].kinds = onlyOurs
+		for _, u := range units {
+			all[i].rows = append(all[i].rows, show(u, goals...))
+		}
+		goals = []goal{{base: cell{scenario: all[0].name}}}
+	}
+	return all
+}
+
+func chooseScenarios(list string) ([]scenario, error) {
+	words := strings.Split(list, ",")
+	unknown := slices.Clone(words)
+	var chosen []scenario
+	choose := func(suite string, all []scenario) {
+		for _, s := range all {
+			names := func(word string) bool { return word == suite || word == s.name || strings.HasPrefix(s.name, word+"=") }
+			if slices.ContainsFunc(words, names) {
+				chosen, unknown = append(chosen, s), slices.DeleteFunc(unknown, names)
+			}
+		}
+	}
+	choose("peers", peerScenarios())
+	choose("growth", growthScenarios())
+	if len(unknown) > 0 {
+		return nil, fmt.Errorf("-scenarios %q: want %s", unknown[0], scenarioNames())
+	}
+	return chosen, nil
+}
+
+func scenarioNames() string {
+	text := "peers, growth, a family such as writers, or some of"
+	for _, s := range slices.Concat(peerScenarios(), growthScenarios()) {
+		text += " " + s.name
+	}
+	return text
+}

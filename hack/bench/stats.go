@@ -1,0 +1,51 @@
+package main
+
+import (
+	"math"
+	"slices"
+	"time"
+)
+
+// quantile interpolates between the two nearest values. It is NaN if there are none.
+func quantile(values []float64, q float64) float64 {
+	if len(values) == 0 {
+		return math.NaN()
+	}
+	sorted := slices.Sorted(slices.Values(values))
+	whole, part := math.Modf(q * float64(len(sorted)-1))
+	low, high := sorted[int(whole)], sorted[min(int(whole)+1, len(sorted)-1)]
+	return low + part*(high-low)
+}
+
+// longestGap is the longest time without an acknowledgement that reaches into the window. A gap that began before the window
+// counts from its own start, and one that is still open counts to the window's end.
+func longestGap(acked []span, window span) (longest time.Duration) {
+	last := window.from
+	for _, s := range acked {
+		if s.to > window.to {
+			break
+		}
+		if s.to > window.from {
+			longest = max(longest, s.to-last)
+		}
+		last = s.to
+	}
+	return max(longest, window.to-last)
+}
+
+// staleness is how many milliseconds after its writer a reader knew of each append that arrived in the window.
+func staleness(acked, arrived []span, window span) []float64 {
+	ackOf := make(map[time.Duration]time.Duration, len(acked))
+	for _, s := range acked {
+		ackOf[s.from] = s.to
+	}
+	var late []float64
+	for _, s := range arrived {
+		if ack, known := ackOf[s.from]; known && s.to > window.from && s.to <= window.to {
+			late = append(late, milliseconds(max(0, s.to-ack)))
+		}
+	}
+	return late
+}
+
+func milliseconds(d time.Duration) float64 { return float64(d) / float64(time.Millisecond) }
