@@ -77,6 +77,7 @@ fmt: ## Format all Go files as lint wants them
 .PHONY: test
 test: ## Run all fast tests, envtest included; KUBERNETES=1.32 asks for that version of the API server
 	@assets=$$(hack/localkube/programs) && set -x && KUBEBUILDER_ASSETS=$$assets go test -shuffle=on -timeout=25m ./...
+	go test -C hack/bench -shuffle=on .
 
 .PHONY: race
 race: ## Run the quorum's and the planner's tests with the race detector and costly assertions on
@@ -182,6 +183,7 @@ envtest-assets: ## Print the folder for KUBEBUILDER_ASSETS; etcd, API server and
 .PHONY: lint
 lint: ## Run the linters and the import rules
 	$(LINT) run
+	lint=$$(go tool -n -modfile=hack/tools/lint.mod golangci-lint) && cd hack/bench && $$lint run
 
 .PHONY: verify
 verify: ## Check that generated files, go.mod, formatting, docs and import rules are up to date

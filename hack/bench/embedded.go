@@ -56,7 +56,7 @@ func (embedded) state(ctx context.Context, m *member) (s state, err error) {
 	return s, err
 }
 
-func (embedded) connect(c *cluster, leader *member, _ workload) (client, error) {
+func (embedded) connect(c *cluster, leader *member, _ workload) (client, error) { //nolint:unparam // as system wants it
 	return &bareClient{protocol: plainProtocol{}, addresses: c.clientAddresses(leader)}, nil
 }
 

@@ -13,6 +13,9 @@ import (
 // measurement is given a cluster that has no members yet.
 type measurement func(ctx context.Context, c *cluster) (figures, error)
 
+// earlyElection saves a second in each turn of ours that has no election but the first.
+const earlyElection = "controller.quorum.election.timeout.ms=100"
+
 // stage is a cluster under load.
 type stage struct {
 	workload   workload
@@ -24,7 +27,11 @@ type stage struct {
 // then sets the stage, and has f measure on it.
 func (s stage) then(f func(context.Context, *load) (figures, error)) measurement {
 	return func(ctx context.Context, c *cluster) (figures, error) {
-		leader, err := c.up(ctx, s.properties...)
+		properties := s.properties
+		if !s.workload.faults {
+			properties = append([]string{earlyElection}, properties...)
+		}
+		leader, err := c.up(ctx, properties...)
 		if err != nil {
 			return nil, err
 		}
@@ -136,7 +143,7 @@ func join(from source) measurement {
 		if from == fromSnapshot {
 			properties = []string{fmt.Sprintf("metadata.log.max.record.bytes.between.snapshots=%d", values<<10), "metadata.max.retention.bytes=1"}
 		}
-		leader, err := c.up(ctx, properties...)
+		leader, err := c.up(ctx, append([]string{earlyElection}, properties...)...)
 		if err != nil {
 			return nil, err
 		}
@@ -214,6 +221,7 @@ func roll(ctx context.Context, c *cluster, leader *member) error {
 			if err := handOver(ctx, c, m); err != nil {
 				return err
 			}
+			pause(ctx, settle)
 		}
 		m.stop(syscall.SIGTERM)
 		if err := c.start(ctx, m); err != nil {

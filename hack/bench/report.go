@@ -47,11 +47,11 @@ func (f figures) brief(rows []row) string {
 
 // benchmarkLine is in the format of Go's benchmarks, for benchstat -col /system.
 func benchmarkLine(scenarioName, entrantName string, f figures) string {
-	line := fmt.Sprintf("BenchmarkLog/%s/system=%s 1", scenarioName, entrantName)
+	line := fmt.Appendf(nil, "BenchmarkLog/%s/system=%s 1", scenarioName, entrantName)
 	for _, u := range slices.SortedFunc(maps.Keys(f), func(a, b unit) int { return cmp.Compare(a.name, b.name) }) {
-		line += fmt.Sprintf(" %.6g %s", f[u], u.name)
+		line = fmt.Appendf(line, " %.6g %s", f[u], u.name)
 	}
-	return line
+	return string(line)
 }
 
 // cell is a place in the table.

@@ -141,9 +141,9 @@ func chooseScenarios(list string) ([]scenario, error) {
 }
 
 func scenarioNames() string {
-	text := "peers, growth, a family such as writers, or some of"
+	var names []string
 	for _, s := range slices.Concat(peerScenarios(), growthScenarios()) {
-		text += " " + s.name
+		names = append(names, s.name)
 	}
-	return text
+	return "peers, growth, a family such as writers, or some of " + strings.Join(names, " ")
 }
