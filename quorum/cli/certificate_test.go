@@ -26,6 +26,10 @@ func TestDevByTLS(t *testing.T) {
 	c := start(t, "dev", "--tls", "--voters", "1", "-o", "json")
 	a := c.addresses(t)
 	client, admin := []string{"--bootstrap-server", a.Client[0], "--command-config", a.ClientProperties}, []string{"--bootstrap-controller", a.Controller[0], "--command-config", a.AdminProperties}
+	empty := filepath.Join(t.TempDir(), "empty.properties")
+	if err := os.WriteFile(empty, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
 	for _, test := range []struct {
 		args []string
 		with []string
@@ -40,10 +44,41 @@ func TestDevByTLS(t *testing.T) {
 		{[]string{"describe", "status"}, []string{admin[0], admin[1], client[2], client[3]}, "wants the certificate of a user with the role admin", false},
 		{[]string{"append", "k", "v"}, client[:2], "speaks TLS: want --command-config?", false},
 		{[]string{"describe", "status"}, admin[:2], "speaks TLS: want --command-config?", false},
+		{[]string{"append", "k", "v", "--command-config", empty}, client[:2], "speaks TLS, but " + empty + " sets no security.protocol", false},
+		{[]string{"describe", "status", "--command-config", empty}, admin[:2], "speaks TLS, but " + empty + " sets no security.protocol", false},
+		{[]string{"read", "--command-config", ""}, client[:2], "speaks TLS, but --command-config names no file", false},
 	} {
 		code, stdout, stderr := c.run(t, "", append(test.args, test.with...)...)
 		if !strings.Contains(stdout+stderr, test.want) || (code == 0) != test.ok {
 			t.Errorf("%v: code %d, %s%s, want %s", test.args, code, stdout, stderr, test.want)
+		}
+	}
+	c.stop(t)
+}
+
+func TestARefusalNamesTheRole(t *testing.T) {
+	dir := t.TempDir()
+	dev := []string{"dev", "--tls", "--voters", "1", "--dir", dir, "-o", "json"}
+	c := start(t, dev...)
+	c.addresses(t)
+	c.stop(t)
+	for _, role := range []string{"read", "none"} {
+		if code, _, stderr := c.run(t, "", "certificate", filepath.Join(dir, "access"), "--user", role, "--role", role); code != 0 {
+			t.Fatal(stderr)
+		}
+	}
+	c = start(t, dev...)
+	address := c.addresses(t).Client[0]
+	for _, test := range []struct{ role, command, want string }{
+		{"read", "append k v", "append or admin"},
+		{"none", "append k v", "append or admin"},
+		{"none", "read", "read, append or admin"},
+		{"none", "read --follow", "read, append or admin"},
+	} {
+		file := filepath.Join(dir, "access", userFolder+test.role, clientProperties)
+		code, _, stderr := c.run(t, "", append(strings.Fields(test.command), "--bootstrap-server", address, "--command-config", file)...)
+		if want := "_AUTHORIZATION_FAILED: want the login of a user with the role " + test.want; code != 1 || !strings.Contains(stderr, want) {
+			t.Errorf("%s with the role %s: code %d, %s, want %s", test.command, test.role, code, stderr, want)
 		}
 	}
 	c.stop(t)

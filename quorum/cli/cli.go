@@ -59,7 +59,7 @@ func run(ctx context.Context, env *Env, root *cobra.Command) int {
 			return run(cmd, args)
 		}
 	}
-	err := root.ExecuteContext(ctx)
+	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return 0
 	}
@@ -74,7 +74,7 @@ func run(ctx context.Context, env *Env, root *cobra.Command) int {
 	} else if !begun {
 		code = badUsage // cobra's own checks
 	}
-	fmt.Fprintf(env.Stderr, "%s: %s\n", root.DisplayName(), oneLine(err))
+	fmt.Fprintf(env.Stderr, "%s: %s\n", root.DisplayName(), fitConfigHint(cmd, oneLine(err)))
 	return code
 }
 

@@ -10,6 +10,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/spf13/cobra"
+
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -31,6 +33,20 @@ func (e *Env) readCommandConfig(file string) (*client.Security, error) {
 		return nil, fmt.Errorf("%s: %w", file, err)
 	}
 	return s, nil
+}
+
+// fitConfigHint says what is wrong with --command-config where the client, which knows no flags, asks for one that was given.
+// It works on the text, because one error may tell of several members.
+func fitConfigHint(cmd *cobra.Command, text string) string {
+	flag := cmd.Flags().Lookup("command-config")
+	if flag == nil || !flag.Changed {
+		return text
+	}
+	lack := fmt.Sprintf("%s sets no security.protocol=SSL or SASL_SSL", flag.Value)
+	if flag.Value.String() == "" {
+		lack = "--command-config names no file"
+	}
+	return strings.ReplaceAll(text, ": want --command-config?", ", but "+lack+": want a user's client.properties or admin.properties")
 }
 
 type commandConfig struct {

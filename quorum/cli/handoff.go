@@ -119,7 +119,7 @@ func healthAddresses(q *client.Quorum, given []string) ([]string, error) {
 func (e *Env) awaitHandoff(ctx context.Context, c *client.Client, accepted *status.HandoffAccepted, health []string, o output) error {
 	h, err := c.AwaitHandoff(ctx, accepted, health, func(h status.Handoff) {
 		if o == table && !h.Done() {
-			fmt.Fprintf(e.Stderr, "%s\n", strings.ToLower(h.Phase))
+			fmt.Fprint(e.Stderr, phaseLines(h))
 		}
 	})
 	if err != nil {
@@ -144,4 +144,19 @@ func (e *Env) awaitHandoff(ctx context.Context, c *client.Client, accepted *stat
 	}
 	_, err = fmt.Fprintf(e.Stdout, "node %d (epoch %d) handed over to node %d (epoch %d); write gap %s\n", h.From, h.FromEpoch, h.To, h.ToEpoch, gap)
 	return err
+}
+
+// phaseLines are the phase and what it means. The word has a line to itself, because scripts may wait for that line.
+func phaseLines(h status.Handoff) string {
+	word := strings.ToLower(h.Phase) + "\n"
+	switch h.Phase {
+	case status.Converging:
+		return word + fmt.Sprintf("  node %d catches up with node %d; appends go on\n", h.Target, h.From)
+	case status.Pausing:
+		return word + fmt.Sprintf("  node %d holds appends back until node %d has the whole log\n", h.From, h.Target)
+	case status.Resigned:
+		return word + fmt.Sprintf("  node %d no longer leads, and has asked node %d to stand for election\n", h.From, h.Target)
+	default:
+		return word
+	}
 }

@@ -208,7 +208,7 @@ func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset 
 			done(-1, &Error{Code: raft.ErrorCode(kerr.MessageTooLarge.Code), Message: fmt.Sprintf("key, value and headers have %d bytes: "+
 				"with some that say how long they are, a record may take %d, or less where message.max.bytes is lower", size, MaxRecordBytes)})
 		case err != nil:
-			done(-1, plain(err))
+			done(-1, plainFor("append or admin", err))
 		default:
 			done(r.Offset, nil)
 		}
@@ -286,7 +286,7 @@ func (l *Log) End(ctx context.Context) (int64, error) {
 	if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
 		return -1, silence
 	}
-	return -1, plain(why)
+	return -1, plainFor(readingRoles, why)
 }
 
 func (l *Log) end(ctx context.Context) (int64, error) {
@@ -370,7 +370,7 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 		}
 		for _, e := range fetches.Errors() {
 			if code, ok := errors.AsType[*kerr.Error](e.Err); ok && !code.Retriable {
-				return plain(e.Err)
+				return plainFor(readingRoles, e.Err)
 			}
 			// No connection, or an election: it goes on by itself. Whoever does not want to wait ends the context.
 		}
@@ -397,6 +397,18 @@ func recordOf(r *kgo.Record) Record {
 		out.Headers = append(out.Headers, Header(h))
 	}
 	return out
+}
+
+const readingRoles = "read, append or admin"
+
+// plainFor is plain for a request that only these roles may make. A refusal names them.
+func plainFor(roles string, err error) error {
+	for _, denied := range []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed} {
+		if errors.Is(err, denied) {
+			return &Error{Code: raft.ErrorCode(denied.Code), Message: "want the login of a user with the role " + roles}
+		}
+	}
+	return plain(err)
 }
 
 // plain drops what the Kafka client wraps around an error that says it all.

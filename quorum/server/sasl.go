@@ -90,7 +90,7 @@ func (s *server) deny(r *request) error {
 	switch body := r.Body.(type) {
 	case *wire.ProduceRequest:
 		r.mute = body.Acks == 0
-		r.reply(&wire.ProduceResponse{Error: topic, Message: sentence, Hint: noHint})
+		r.reply(&wire.ProduceResponse{Error: topic, Message: sentence + ": want append or admin", Hint: noHint})
 	case *wire.ClientFetchRequest:
 		r.reply(&wire.ClientFetchResponse{Error: topic, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint})
 	case *wire.ListOffsetsRequest:
@@ -102,7 +102,7 @@ func (s *server) deny(r *request) error {
 	case *wire.InitProducerIDRequest:
 		r.reply(&wire.InitProducerIDResponse{Error: cluster, ProducerID: -1, ProducerEpoch: -1})
 	case *wire.FindCoordinatorRequest:
-		r.reply(&wire.FindCoordinatorResponse{Error: groups, Message: sentence, Coordinator: wire.Node{ID: raft.None}})
+		r.reply(&wire.FindCoordinatorResponse{Error: groups, Message: sentence + ": want read, append or admin", Coordinator: wire.Node{ID: raft.None}})
 	case group.Request:
 		r.reply(group.Refuse(body, groups))
 	case *wire.DescribeClusterRequest:
@@ -112,13 +112,13 @@ func (s *server) deny(r *request) error {
 	case *wire.DescribeLogDirsRequest:
 		r.reply(&wire.DescribeLogDirsResponse{Error: cluster})
 	case *wire.UpdateFeaturesRequest:
-		r.reply(&wire.UpdateFeaturesResponse{Error: cluster, Message: sentence})
+		r.reply(&wire.UpdateFeaturesResponse{Error: cluster, Message: sentence + ": want admin"})
 	case raft.DescribeQuorumRequest:
 		r.reply(raft.DescribeQuorumResponse{Error: cluster, Leader: raft.None})
 	case raft.AddRaftVoterRequest:
-		r.reply(raft.AddRaftVoterResponse{Error: cluster, Message: sentence})
+		r.reply(raft.AddRaftVoterResponse{Error: cluster, Message: sentence + ": want admin"})
 	case raft.RemoveRaftVoterRequest:
-		r.reply(raft.RemoveRaftVoterResponse{Error: cluster, Message: sentence})
+		r.reply(raft.RemoveRaftVoterResponse{Error: cluster, Message: sentence + ": want admin"})
 	default:
 		return errAccess
 	}
