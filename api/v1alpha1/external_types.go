@@ -7,6 +7,7 @@ package v1alpha1
 // +kubebuilder:validation:XValidation:rule="(self.type == 'Gateway') == has(self.gateway)",message="external.gateway and external.type Gateway go together: set both or neither"
 // +kubebuilder:validation:XValidation:rule="self.type == 'LoadBalancer' || !(has(self.loadBalancerClass) || has(self.sourceRanges))",message="external.loadBalancerClass and sourceRanges work with type LoadBalancer only: leave them out"
 // +kubebuilder:validation:XValidation:rule="self.type != 'LoadBalancer' || !has(self.host) || self.host.contains('{member}')",message="each member has a load balancer of its own: put {member} into external.host, or leave it out"
+// +kubebuilder:validation:XValidation:rule="self.type != 'NodePort' || !has(self.port) || (self.port >= 30000 && self.port <= 32540)",message="with type NodePort, external.port must be from 30000 to 32540, since the members take up to 227 node ports after it; or leave it out"
 type ExternalSpec struct {
 	// Type is what stands in front of each member. NodePort and LoadBalancer: a Service of that type. Gateway: a route of the
 	// Gateway API, which is a TLSRoute if host has {member}, and else a TCPRoute. ClusterIP: a proxy of your own.
@@ -42,6 +43,7 @@ type ExternalSpec struct {
 	// +kubebuilder:validation:MinItems=1
 	// +kubebuilder:validation:MaxItems=64
 	// +kubebuilder:validation:items:MaxLength=49
+	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be the first address of a network and the length of its prefix, such as 10.0.0.0/8, 192.0.2.7/32 or 2001:db8::/32"
 	SourceRanges []string `json:"sourceRanges,omitempty"`
 	// IPFamilies of the Services: one, or both for dual stack. Clients are told an address of the first. Default: the
 	// cluster's first family. After a change of the first, delete the Services.
@@ -49,6 +51,7 @@ type ExternalSpec struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=2
 	// +kubebuilder:validation:items:Enum=IPv4;IPv6
+	// +kubebuilder:validation:XValidation:rule="size(self) < 2 || self[0] != self[1]",message="name each family once"
 	IPFamilies []string `json:"ipFamilies,omitempty"`
 }
 

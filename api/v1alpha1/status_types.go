@@ -290,7 +290,7 @@ type RolloutStatus struct {
 // +kubebuilder:validation:Enum=Succeeded;Failed
 type HandoffOutcome string
 
-// The outcomes. Failed: it was given up before the leader resigned, and nothing happened.
+// The outcomes. Failed: it was given up before the leader resigned, and nothing happened; or another voter than the named one won.
 const (
 	HandoffSucceeded HandoffOutcome = "Succeeded"
 	HandoffFailed    HandoffOutcome = "Failed"
