@@ -3,6 +3,7 @@ package controllers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -20,6 +21,7 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/csaupgrade"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -28,7 +30,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// +kubebuilder:rbac:groups=gateway.networking.k8s.io,resources=tcproutes;tlsroutes,verbs=get;list;create;patch;delete
+// +kubebuilder:rbac:groups=gateway.networking.k8s.io,resources=tcproutes;tlsroutes,verbs=get;list;watch;create;patch;delete
 
 // outside is the part of a scene that serves clients outside the cluster.
 type outside struct {
@@ -79,8 +81,8 @@ func (s *scene) foundEntrance(kind plan.Kind, obj client.Object) {
 	}
 }
 
-// observeRoutes asks the API server: most clusters have no Gateway API that a cache could watch. Routes of a kind that is not
-// wanted are left over from an earlier spec, so a quiet pass does not look for them. An error here stops no repair.
+// observeRoutes finds the routes of one kind. Those of a kind that is not wanted are left over from an earlier spec, so a quiet
+// pass does not look for them. An error here stops no repair.
 func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scene, kind string) {
 	wanted := kind == resources.RouteKind(s.mq.Spec.External)
 	if !wanted && s.cached {
@@ -92,7 +94,7 @@ func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scene, 
 	mapping, err := r.RESTMapper().RESTMapping(schema.GroupKind{Group: resources.GatewayGroup, Kind: kind})
 	if err == nil {
 		routes.SetGroupVersionKind(mapping.GroupVersionKind)
-		err = r.APIReader.List(ctx, &routes, client.InNamespace(s.mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.mq.Name})
+		err = r.listRoutes(ctx, s, &routes)
 	}
 	switch {
 	case !wanted:
@@ -106,6 +108,23 @@ func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scene, 
 	for i := range routes.Items {
 		s.foundEntrance(plan.Kind(kind), &routes.Items[i])
 	}
+}
+
+// listRoutes begins to watch a kind when a quiet pass first needs it: most clusters have no Gateway API. The API server answers
+// until the cache can. When it refuses, as after the kind was removed, the watch ends.
+func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scene, routes *unstructured.UnstructuredList) error {
+	kind, from := &unstructured.Unstructured{}, r.APIReader
+	kind.SetGroupVersionKind(routes.GroupVersionKind())
+	if s.cached && r.cache != nil {
+		if watch, err := r.cache.GetInformer(ctx, kind, cache.BlockUntilSynced(false)); err == nil && watch.HasSynced() {
+			from = r.cache
+		}
+	}
+	err := from.List(ctx, routes, client.InNamespace(s.mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.mq.Name})
+	if r.cache != nil && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
+		return errors.Join(err, r.cache.RemoveInformer(ctx, kind))
+	}
+	return err
 }
 
 // wantEntrances works out the entrance of each member and the one for bootstrap, and their addresses.

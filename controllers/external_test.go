@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -19,6 +20,7 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -64,7 +66,8 @@ var _ = Describe("Clients outside the cluster", func() {
 
 	It("get a route for each member, and hear what the Gateway has against it", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
-		op := startOperator(ctx, ns)
+		asked := &countedLists{}
+		op := startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { asked.Reader, r.APIReader = r.APIReader, asked }))
 		b := testQuorum(ns, "q").voters(1).observers(1)
 		b.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalGateway, Host: new("gate.test"), Gateway: &v1alpha1.GatewayReference{Name: "gate"}}
 		mq := b.create(ctx)
@@ -95,6 +98,10 @@ var _ = Describe("Clients outside the cluster", func() {
 			Bootstrap: "gate.test:9094", Members: map[string]string{"0": "gate.test:9095", "1000": "gate.test:9194"},
 		}))
 		expectSteadyState(ctx, op, mq)
+		Eventually(func() int64 { return asked.lists.Swap(0) }).WithContext(ctx).WithPolling(time.Second).Should(BeZero(), "quiet passes ask the API server")
+		answer("False")
+		expectNotReady(ctx, mq, "has not accepted")
+		answer("True")
 
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Observers.Replicas = new(int32(0)) })
 		Eventually(routes).WithContext(ctx).Should(HaveLen(2))
@@ -119,6 +126,16 @@ var _ = Describe("Clients outside the cluster", func() {
 		appendFromOutside(ctx, expectCurrent(ctx, mq))
 	})
 })
+
+type countedLists struct {
+	client.Reader
+	lists atomic.Int64
+}
+
+func (c *countedLists) List(ctx context.Context, list client.ObjectList, opts ...client.ListOption) error {
+	c.lists.Add(1)
+	return c.Reader.List(ctx, list, opts...)
+}
 
 // tcpRoutes stands in for the definition of the Gateway API.
 const tcpRoutes = `

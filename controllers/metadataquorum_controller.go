@@ -18,6 +18,7 @@ import (
 	"k8s.io/client-go/util/workqueue"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/builder"
+	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
@@ -52,6 +53,7 @@ type MetadataQuorumReconciler struct {
 	acted         sync.Map      // when something was done last, by the names of quorums
 	secrets       sync.Map      // keptSecrets, likewise
 	turns         chan struct{} // holds one of each pass that acts; nil: any number may
+	cache         cache.Cache   // for kinds that a cluster may lack; nil without a manager
 	usersAssigned bool          // the cluster gives each namespace its own user ids, as OpenShift does
 }
 
@@ -221,6 +223,7 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		return fmt.Errorf("ask whether the cluster assigns users: %w", err)
 	}
 	r.usersAssigned = err == nil
+	r.cache = mgr.GetCache()
 	r.turns = make(chan struct{}, turns)
 	for _, kind := range []client.Object{&corev1.Pod{}, &corev1.PersistentVolumeClaim{}, &corev1.ConfigMap{}, &corev1.Service{}, &appsv1.ControllerRevision{}} {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), kind, quorumIndex, quorumLabel); err != nil {

@@ -75,6 +75,7 @@ rules:
   - get
   - list
   - patch
+  - watch
 - apiGroups:
   - kraft-operator.io
   resources:
