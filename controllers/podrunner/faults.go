@@ -101,8 +101,13 @@ func (r *Runner) WipeClaim(ctx context.Context, name types.NamespacedName) error
 	if err != nil {
 		return fmt.Errorf("wipe claim %s: %w", name, err)
 	}
+	// A folder cannot be removed while a member makes files in it, but it can be moved.
+	aside, err := os.MkdirTemp(r.options.Dir, "wiped")
+	if err != nil {
+		return fmt.Errorf("wipe claim %s: %w", name, err)
+	}
 	for _, e := range entries {
-		if err := os.RemoveAll(dir + "/" + e.Name()); err != nil {
+		if err := os.Rename(dir+"/"+e.Name(), aside+"/"+e.Name()); !os.IsNotExist(err) && err != nil {
 			return fmt.Errorf("wipe claim %s: %w", name, err)
 		}
 	}
