@@ -165,6 +165,7 @@ func handoffFact(h *status.Handoff, memory plan.Memory, now time.Time) *plan.Han
 	}
 	switch {
 	case fact.Running:
+		fact.To = h.Target // nobody has won yet
 	case fact.ID == memory.LastHandoffID:
 		fact.Ended = memory.LastHandoffEnd
 	default:
