@@ -142,12 +142,12 @@ func quote(args []string) string {
 // quiet is how long nothing is printed before wait says what it waits for.
 const quiet = 5 * time.Second
 
-// wait polls done twice a second until it holds. done says what is still missing;
+// wait polls done four times a second until it holds. done says what is still missing;
 // the last such words are the error when the patience ends.
 func (d *demo) wait(ctx context.Context, patience time.Duration, done func(context.Context) (missing string, err error)) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
-	tick := time.NewTicker(500 * time.Millisecond)
+	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
 	missing := "the first answer of the API server"
 	for {
@@ -287,7 +287,9 @@ func (d *demo) dialer(ctx context.Context) (dialFunc, error) {
 		}
 		server = service.Spec.ClusterIP
 	}
-	plain := net.Dialer{Timeout: time.Second} // a machine without power refuses nothing, and franz-go sets no limit for a dialer of ours
+	// A machine without power refuses nothing, and franz-go sets no limit for a dialer of ours. It waits for this one up to ten
+	// times before it turns to a new leader.
+	plain := net.Dialer{Timeout: 250 * time.Millisecond}
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return plain.DialContext(ctx, network, net.JoinHostPort(server, "53"))
 	}}

@@ -24,6 +24,7 @@ import (
 var faults = []step{
 	{"install the operator", (*demo).install},
 	{"apply config/samples: the quorum forms", (*demo).form},
+	{"roll: spec.rollout.restartedAt", (*demo).rollRestart},
 	{"power failure of the leader's node", (*demo).nodeFailure},
 	{"from 3 to 5 voters", scaleVoters(5)},
 	{"from 5 to 3 voters", scaleVoters(3)},
@@ -33,6 +34,7 @@ var faults = []step{
 	{"two of three disks are lost", (*demo).loseMajority},
 	{"roll to an image that does not exist, and back", (*demo).badImage},
 	{"delete all pods at once, by force, three times", (*demo).deleteAll},
+	{"delete the resource, apply it again", (*demo).recreate},
 	{"read everything back", (*demo).readBack},
 }
 

@@ -66,7 +66,21 @@ func (l *load) start(ctx context.Context, way []kgo.Opt) error {
 	for w := range writers {
 		l.group.Go(func() { l.write(ctx, w) })
 	}
+	l.group.Go(func() { l.standBy(ctx) })
 	return nil
+}
+
+// standBy keeps a connection open to every member. Otherwise the client would begin with DNS, TLS and its login when it hears
+// of a new leader, and these take longer than the handoff.
+func (l *load) standBy(ctx context.Context) {
+	for {
+		_ = l.client.EnsureProduceConnectionIsOpen(ctx) // a member that is away is tried again
+		select {
+		case <-l.stop:
+			return
+		case <-time.After(250 * time.Millisecond):
+		}
+	}
 }
 
 // write is one writer. A record's key is new each time, so that none hides another.

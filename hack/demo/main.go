@@ -1,6 +1,6 @@
 // Command demo shows the main job on a real Kubernetes: a MetadataQuorum is applied,
-// and while a client appends all the time it is scaled, rolled twice, evicted,
-// robbed of its leader, killed, deleted and applied again. At the end everything
+// and while a client appends all the time it is scaled, rolled, evicted,
+// robbed of its leader and killed. At the end everything
 // that was acknowledged is read back. `make demo` starts it, in the cluster's
 // network, with KUBECONFIG set; it exits with 0 only if every step held.
 //
@@ -38,17 +38,16 @@ type step struct {
 	do   func(*demo, context.Context) (string, error)
 }
 
+// story is that of `make demo`. It has about a minute: a first run compiles for the rest of its five.
 var story = []step{
 	{"install the operator", (*demo).install},
-	{"apply config/samples: the quorum forms", (*demo).form},
+	{"apply config/samples: the quorum forms", (*demo).formInHaste},
 	{"see it in kubectl get mq", (*demo).look},
 	{"scale: only observers come and go", (*demo).scale},
 	{"roll: a new image", (*demo).rollImage},
-	{"roll: spec.rollout.restartedAt", (*demo).rollRestart},
 	{"evict two voters at once", (*demo).evict},
 	{"delete the leader's pod by hand", (*demo).deleteLeader},
 	{"SIGKILL the leader's process", (*demo).kill},
-	{"delete the resource, apply it again", (*demo).recreate},
 	{"read everything back", (*demo).readBack},
 }
 

@@ -25,9 +25,13 @@ const (
 	operatorDeployment = "kraft-operator-controller-manager"
 )
 
-// A roll waits this long after each member, so that a person can interfere; the
-// demo's person does not want to.
-const minReadySeconds = 1
+// Patches of the sample. A roll waits after each member, so that a person can interfere; the demo's person does not want to.
+// A member that is told to end first waits until no Service leads to it. On one machine a second is enough for that.
+const (
+	hurry = `{"spec":{"rollout":{"minReadySeconds":1}}}`
+	haste = `{"spec":{"rollout":{"minReadySeconds":0},` +
+		`"podTemplate":{"spec":{"containers":[{"name":"quorum","lifecycle":{"preStop":{"sleep":{"seconds":1}}}}]}}}}`
+)
 
 // install removes the quorum of an earlier run, and installs the operator over its own.
 func (d *demo) install(ctx context.Context) (string, error) {
@@ -49,8 +53,12 @@ func (d *demo) install(ctx context.Context) (string, error) {
 	return "the operator runs; namespace " + d.namespace + " enforces Pod Security restricted", nil
 }
 
-// form applies the sample, waits for the quorum, and starts the client.
-func (d *demo) form(ctx context.Context) (string, error) {
+func (d *demo) form(ctx context.Context) (string, error) { return d.formWith(ctx, hurry) }
+
+func (d *demo) formInHaste(ctx context.Context) (string, error) { return d.formWith(ctx, haste) }
+
+// formWith applies the sample and a patch, waits for the quorum, and starts the client.
+func (d *demo) formWith(ctx context.Context, patch string) (string, error) {
 	if err := d.kubectl(ctx, "apply", "-n", d.namespace, "-k", d.sample); err != nil {
 		return "", err
 	}
@@ -62,7 +70,7 @@ func (d *demo) form(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s holds %d MetadataQuorums, the demo is about one", d.sample, len(list.Items))
 	}
 	d.name = list.Items[0].Name
-	if err := d.hurry(ctx); err != nil {
+	if err := d.patch(ctx, patch); err != nil {
 		return "", err
 	}
 	mq, err := d.settled(ctx, 2*time.Minute)
@@ -87,11 +95,6 @@ func (d *demo) form(ctx context.Context) (string, error) {
 	}
 	return fmt.Sprintf("leader %d, epoch %d, %s voters, %s observers; a client appends from now on, %s",
 		mq.Status.Leader.NodeID, mq.Status.Leader.Epoch, mq.Status.Summary.Voters, mq.Status.Summary.Observers, how), nil
-}
-
-// hurry has the operator wait less after each member.
-func (d *demo) hurry(ctx context.Context) error {
-	return d.patch(ctx, fmt.Sprintf(`{"spec":{"rollout":{"minReadySeconds":%d}}}`, minReadySeconds))
 }
 
 // appending waits until appends are acknowledged again, a hundred more than now.
@@ -202,31 +205,29 @@ func (d *demo) epoch(ctx context.Context) (int32, error) {
 	return mq.Status.Leader.Epoch, nil
 }
 
-// rollImage also shows that no new connection notices a roll: the members that end in it have the default settings. Those that
-// it makes end sooner when they are told to, which saves the later steps half a minute.
 func (d *demo) rollImage(ctx context.Context) (string, error) {
-	const endSooner = `{"spec":{"containers":[{"name":"quorum","lifecycle":{"preStop":{"sleep":{"seconds":1}}}}]}}`
+	return d.roll(ctx, fmt.Sprintf(`{"spec":{"image":%q}}`, d.newImage), func(p *corev1.Pod) error {
+		if got := p.Spec.Containers[0].Image; got != d.newImage {
+			return fmt.Errorf("%s runs %s", p.Name, got)
+		}
+		return nil
+	})
+}
+
+// rollRestart also shows that no new connection notices a roll of members that have the default settings.
+func (d *demo) rollRestart(ctx context.Context) (string, error) {
+	at := time.Now().UTC().Format(time.RFC3339)
 	var result string
 	connections, err := d.probing(ctx, func() (err error) {
-		result, err = d.roll(ctx, fmt.Sprintf(`{"spec":{"image":%q,"podTemplate":%s}}`, d.newImage, endSooner), func(p *corev1.Pod) error {
-			if got := p.Spec.Containers[0].Image; got != d.newImage {
-				return fmt.Errorf("%s runs %s", p.Name, got)
+		result, err = d.roll(ctx, fmt.Sprintf(`{"spec":{"rollout":{"restartedAt":%q}}}`, at), func(p *corev1.Pod) error {
+			if made := p.CreationTimestamp.UTC().Format(time.RFC3339); made < at {
+				return fmt.Errorf("%s is of %s", p.Name, made)
 			}
 			return nil
 		})
 		return err
 	})
 	return fmt.Sprintf("%s; none of %d new connections refused", result, connections), err
-}
-
-func (d *demo) rollRestart(ctx context.Context) (string, error) {
-	at := time.Now().UTC().Format(time.RFC3339)
-	return d.roll(ctx, fmt.Sprintf(`{"spec":{"rollout":{"restartedAt":%q}}}`, at), func(p *corev1.Pod) error {
-		if p.CreationTimestamp.UTC().Format(time.RFC3339) < at {
-			return fmt.Errorf("%s is of %s", p.Name, p.CreationTimestamp.UTC().Format(time.RFC3339))
-		}
-		return nil
-	})
 }
 
 // roll changes the spec, and expects every member to be replaced once, with one handoff and one election.
@@ -275,18 +276,31 @@ func (d *demo) roll(ctx context.Context, patch string, updated func(*corev1.Pod)
 	}
 	result := fmt.Sprintf("%d members replaced, one election: epoch %d → %d; longest gap of the client %d ms",
 		len(old), before.Status.Leader.Epoch, after.Status.Leader.Epoch, gap.Milliseconds())
-	r := after.Status.Rollout
+	handoff, err := handoffTo(after.Status.Leader, after.Status.Rollout)
+	if err != nil {
+		return "", err
+	}
+	return result + handoff, d.appending(ctx)
+}
+
+// handoffTo checks that the last handoff made this leader, and ends the line of a roll. The old leader only names a successor:
+// another voter may win the election.
+func handoffTo(leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string, error) {
 	if r == nil || r.LastHandoff == nil {
 		return "", errors.New("status.rollout.lastHandoff is absent after a roll")
 	}
-	h := r.LastHandoff
-	if h.ToEpoch != after.Status.Leader.Epoch || h.Outcome != v1alpha1.HandoffSucceeded {
+	h, words := r.LastHandoff, ""
+	named := h.To == leader.NodeID
+	if h.ToEpoch != leader.Epoch || named != (h.Outcome == v1alpha1.HandoffSucceeded) {
 		return "", fmt.Errorf("status.rollout.lastHandoff tells of another transfer: %+v", *h)
 	}
 	if h.WriteGap != nil {
-		result += fmt.Sprintf(", of the %s %d ms", h.MeasuredBy, h.WriteGap.Milliseconds())
+		words = fmt.Sprintf(", of the %s %d ms", h.MeasuredBy, h.WriteGap.Milliseconds())
 	}
-	return result, d.appending(ctx)
+	if !named {
+		words += fmt.Sprintf("; voter %d was named and voter %d won", h.To, leader.NodeID)
+	}
+	return words, nil
 }
 
 // evict asks for two voters at once, as two drains of nodes would: one may go, the other must stay.
@@ -499,7 +513,7 @@ func (d *demo) recreate(ctx context.Context) (string, error) {
 	if err := d.kubectl(ctx, "apply", "-n", d.namespace, "-k", d.sample); err != nil {
 		return "", err
 	}
-	if err := d.hurry(ctx); err != nil {
+	if err := d.patch(ctx, hurry); err != nil {
 		return "", err
 	}
 	after, err := d.settled(ctx, 2*time.Minute)
