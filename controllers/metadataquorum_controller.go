@@ -79,8 +79,10 @@ type MetadataQuorumReconciler struct {
 
 // Reconcile makes one pass. All judgement is in the packages plan and access; the rest moves data.
 func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
+	look, cancel := context.WithTimeout(ctx, passTimeout)
+	defer cancel()
 	mq := &v1alpha1.MetadataQuorum{}
-	if err := r.Get(ctx, req.NamespacedName, mq); err != nil {
+	if err := r.Get(look, req.NamespacedName, mq); err != nil {
 		if apierrors.IsNotFound(err) {
 			forgetMetrics(req.Namespace, req.Name)
 			r.acted.Delete(req.NamespacedName)
@@ -92,12 +94,12 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 
 	// The cache comes first: most of the time there is nothing to do, and then a pass costs the API server nothing.
 	if !r.ahead(mq) {
-		s, err := r.observe(ctx, mq, true)
+		s, err := r.observe(look, mq, true)
 		if err != nil {
 			return retry(fmt.Errorf("observe: %w", err))
 		}
 		if step := plan.Next(s.obs); len(step.Actions) == 0 && !s.secretsDue(step) {
-			return r.conclude(ctx, s, step, nil)
+			return r.conclude(look, s, step, nil)
 		}
 	}
 	// What is to be done is decided anew, on what the API server itself tells: acting on a stale copy could restart a second
@@ -110,6 +112,8 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 			return ctrl.Result{}, fmt.Errorf("wait for a turn: %w", ctx.Err())
 		}
 	}
+	ctx, end := context.WithTimeout(ctx, passTimeout)
+	defer end()
 	mq = &v1alpha1.MetadataQuorum{}
 	if err := r.APIReader.Get(ctx, req.NamespacedName, mq); err != nil {
 		return retry(client.IgnoreNotFound(err))
@@ -200,7 +204,8 @@ func (r *MetadataQuorumReconciler) now() time.Time {
 }
 
 // passTimeout bounds one pass: an API server or member that hangs must not hold
-// a worker for ever.
+// a worker for ever. The wait for a turn does not count: behind a long queue
+// every pass would get its turn just before its end, and none would finish.
 const passTimeout = time.Minute
 
 // A failed pass is repeated after minBackOff, doubling up to maxBackOff: an API
@@ -247,7 +252,6 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(quorumOf)).
 		WithOptions(controller.Options{
 			MaxConcurrentReconciles: concurrency,
-			ReconciliationTimeout:   passTimeout,
 			RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
 				minBackOff, cmp.Or(r.MaxPoll, maxBackOff)),
 		}).
