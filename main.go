@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"os"
+	goruntime "runtime"
 	"runtime/debug"
 	"strings"
 	"time"
@@ -42,8 +43,9 @@ func run() error {
 	o.bind(flag.CommandLine)
 	flag.Parse()
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: &o.logLevel})))
+	goruntime.MemProfileRate = 0 // nothing serves the profile, and it takes 2 MB
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(50) // the heap is mostly the cache, which Go's default would hold room for twice
+		debug.SetGCPercent(20) // the heap is mostly the cache, which Go's default would hold room for twice
 	}
 	ctx := ctrl.SetupSignalHandler()
 	mgr, err := ctrl.NewManager(ctrl.GetConfigOrDie(), o.manager())

@@ -1,6 +1,8 @@
 package controllers
 
 import (
+	"unique"
+
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
@@ -50,5 +52,21 @@ func slim(obj any) (any, error) {
 	case client.Object:
 		o.SetManagedFields(nil)
 	}
+	if o, ok := obj.(client.Object); ok {
+		o.SetLabels(interned(o.GetLabels()))
+		o.SetAnnotations(interned(o.GetAnnotations()))
+	}
 	return obj, nil
+}
+
+// interned lets objects that arrive at about the same time share their strings: nearly all are the same.
+func interned(m map[string]string) map[string]string {
+	if len(m) == 0 {
+		return m
+	}
+	shared := make(map[string]string, len(m))
+	for key, value := range m {
+		shared[unique.Make(key).Value()] = unique.Make(value).Value()
+	}
+	return shared
 }
