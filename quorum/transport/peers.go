@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"strconv"
@@ -252,6 +253,10 @@ func (w *peer) again(ctx context.Context, lost *conn) *conn {
 		return nil
 	}
 	c, err := w.connect(ctx)
+	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) {
+		// The kernel closes the sockets of a killed process one by one. Its listener may still have taken this connection.
+		c, err = w.connect(ctx)
+	}
 	w.tellLost(errors.Is(err, syscall.ECONNREFUSED))
 	return c
 }

@@ -279,6 +279,29 @@ func TestPR26RefusedIsToldAndRetried(t *testing.T) {
 	}
 }
 
+// The listener of a killed process may outlast its connections by a moment, and reset the one that it has taken meanwhile.
+func TestAListenerThatIsAboutToCloseCountsAsRefused(t *testing.T) {
+	s := member(func(*wire.Request) any { return raft.VoteResponse{} }, wire.Extra{})
+	r := newPeers(t)
+	dial := r.peers.Dial
+	r.peers.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		switch r.dials.Load() {
+		case 0:
+			return dial(ctx, network, address)
+		case 1:
+			r.dials.Add(1)
+			return nil, syscall.ECONNRESET
+		}
+		return nil, syscall.ECONNREFUSED
+	}
+	r.peers.Send(raft.Send{Correlation: 1, To: destination(t, 1, serve(t, s)), Request: vote}, nil)
+	<-r.got
+	s.Close()
+	if lost := <-r.lost; !lost.Refused {
+		t.Errorf("got %+v, want it refused", lost)
+	}
+}
+
 // TestConnectionLost is what fast failover lives on: the open request fails first, then it is told whether the process
 // is gone (refused) or only the connection was cut.
 func TestConnectionLost(t *testing.T) {
