@@ -11,6 +11,7 @@ type conn struct {
 	id          NodeID
 	to          Endpoint    // where the newest request went
 	sent        Instant     // … and when
+	fetched     Instant     // when the newest Fetch did; 0: none has
 	correlation Correlation // of the request in flight; 0: none
 	request     Request     // in flight
 	timeout     Instant     // of the request in flight
@@ -49,6 +50,9 @@ func (n *Node) idle(c *conn) bool {
 			n.wake(c.timeout)
 			return false
 		}
+		if c.called() {
+			c.failures++
+		}
 		n.missed(c)
 		c.correlation, c.request = 0, nil // an outcome that comes now is late
 	}
@@ -80,13 +84,19 @@ func (n *Node) onOutcome(o Outcome) {
 		return
 	}
 	c := &n.conns[i]
-	request := c.request
+	request, called := c.request, c.called()
 	c.correlation, c.request = 0, nil
 	switch {
+	case called && o.Response != nil:
+		c.failures, c.notBefore = 0, 0 // somebody is there; a Fetch will show whether it is of this quorum
+		return
 	case o.Failure == UnsupportedByPeer:
 		n.found(c.id, c.to, true) // it is there
 	case o.Response == nil:
 		n.missed(c)
+		if w := n.wayTo(c.id, c.to); w != nil {
+			w.refused = o.Failure == Refused
+		}
 	}
 	if o.Response == nil {
 		n.onFailure(n.conn(c.id), request, o.Failure)

@@ -52,7 +52,9 @@
 //     campaign before it is done.
 //   - EndQuorumEpoch makes followers grant pre-votes, and its first successor skips its own: the best one wins at once.
 //   - A handoff makes sure that the target answers, pauses writes, and waits for the target's last fetch before it resigns.
-//   - A refused connection to the leader starts an election by rank (fast failover).
+//   - A refused connection to the leader starts an election by rank (fast failover). Of three voters, one that is asked by
+//     a shorter log does not wait for its rank.
+//   - After a Fetch that met silence all bootstrap servers get an ApiVersions, and the next Fetch goes to one that answers.
 //   - Who was long in writing down a vote, or who leads, begins its patience after that, and gives others as much time.
 //   - A leader hands over by itself if its disk is nearly full, or far slower than the others'.
 //   - Fetch timers are set apart by rank; back-off doubles while a destination keeps failing.

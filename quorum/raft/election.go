@@ -123,7 +123,18 @@ func (n *Node) onVote(r VoteRequest) VoteResponse {
 			n.election = n.randomElectionTimeout()
 		}
 	}
+	if r.PreVote && !grants && n.onlyHeir(r) {
+		n.follower.timeout = n.now
+	}
 	return VoteResponse{Header: n.header(NoError), Granted: grants}
+}
+
+// onlyHeir reports whether a request shows that nobody but this follower can succeed a leader that is gone: the third of three
+// voters has a shorter log. Then there is no rank to wait for. Among more voters two could think so, and would split the vote.
+func (n *Node) onlyHeir(r VoteRequest) bool {
+	voters := n.voters.current()
+	return n.role == Follower && n.follower.cause == causeFailover && len(voters) == 3 && voters.Contains(r.Replica) &&
+		r.Replica.ID != n.state.Leader && r.Last.Compare(n.log.position()) < 0
 }
 
 // voteAside answers an observer's word on a later epoch without entering it. Only a vote that it gives takes it there: if
@@ -205,6 +216,8 @@ func (n *Node) onVoteResponse(c *conn, r VoteResponse) {
 	case r.Granted:
 		n.tally.ballots[i] = granted
 		n.maybeWin()
+	case n.role == Prospective && n.now < n.campaign.eager:
+		c.notBefore = n.now.Add(n.cfg.RetryBackoff / eagerTries)
 	case n.role == Prospective && n.campaign.retries > 0:
 		// The leader is known to be gone, and this voter is about to notice as well.
 		n.campaign.retries--

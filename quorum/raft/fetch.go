@@ -70,6 +70,7 @@ func (n *Node) sendFetch() {
 		}
 		n.backOff(c)
 		n.fetchMissed(f.misses > 0)
+		n.callRoll()
 	}
 	if n.sendMembership() {
 		return
@@ -97,8 +98,30 @@ func (n *Node) sendFetch() {
 	f.touching, f.probing = touching, f.probe && !touching
 	f.probe = f.probe && touching
 	n.transmit(c, e, n.nextFetch())
-	f.correlation = c.correlation
+	f.correlation, c.fetched = c.correlation, n.now
 	n.wake(c.timeout) // an observer may have no other timer
+}
+
+// callRoll asks all bootstrap servers at once whether they are there, after a Fetch has met silence. A server gets no Fetch
+// while that question is open, so the next one goes to a server that answers. Else each machine that is gone would cost a request
+// timeout of its own.
+func (n *Node) callRoll() {
+	if len(n.cfg.Bootstrap) < 2 {
+		return
+	}
+	for _, s := range slices.Concat(n.cfg.Bootstrap, n.namesake) {
+		c := n.conn(s.ID)
+		if c.called() {
+			c.failures++ // it has not answered the last time either
+		}
+		n.transmit(c, Endpoint{Name: n.cfg.Listener, Host: s.Host, Port: s.Port}, ApiVersionsRequest{})
+	}
+}
+
+// called reports whether a bootstrap server has yet to answer callRoll.
+func (c *conn) called() bool {
+	_, asked := c.request.(ApiVersionsRequest)
+	return asked && c.id < 0 && c.id != lookout
 }
 
 // leadersTurn reports whether the next Fetch goes to the known leader. While nothing comes it takes turns with the bootstrap
@@ -115,7 +138,7 @@ func (n *Node) leadersTurn() bool {
 	case f.to == n.state.Leader:
 		return false
 	case n.conn(f.to).failures == 0:
-		unasked := func(s Destination) bool { return n.conn(s.ID).sent == 0 }
+		unasked := func(s Destination) bool { return n.conn(s.ID).fetched == 0 }
 		return n.now >= f.asking && (!n.lost(n.state.Leader) || !slices.ContainsFunc(n.cfg.Bootstrap, unasked))
 	}
 	leader, _ := Find(n.leaderEndpoints, n.cfg.Listener)
@@ -140,8 +163,10 @@ func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 			if n.idle(c) {
 				return c, n.reach(c.id, e), true
 			}
-			if c.correlation != 0 {
-				return nil, Endpoint{}, false // one request in flight: wait for its outcome
+			if c.correlation != 0 || n.fetch.misses == 0 {
+				// Wait for the request in flight, or for the short back-off of a leader that has served the last Fetch. A server
+				// that is gone would hold this Fetch until the fetch timer ends.
+				return nil, Endpoint{}, false
 			}
 		}
 	}
@@ -161,10 +186,10 @@ func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 		// They know who leads, but not where we could find it. One of them may be the leader, under a name that leads there.
 		for i := range servers {
 			s := &servers[(first+i)%len(servers)]
-			consider(s, int64(n.conn(s.ID).sent))
+			consider(s, int64(n.conn(s.ID).fetched))
 		}
 		for i := range n.namesake {
-			consider(&n.namesake[i], int64(n.conn(n.namesake[i].ID).sent))
+			consider(&n.namesake[i], int64(n.conn(n.namesake[i].ID).fetched))
 		}
 	} else {
 		for i := range servers {
@@ -227,8 +252,11 @@ func (n *Node) onFetchFailure(c *conn, failure Failure) {
 	if !gone && n.elsewhere(c, failure) {
 		return // an address that never answered says nothing of the process
 	}
-	if c.id == n.state.Leader && n.now >= c.sent.Add(n.cfg.RequestTimeout/2) {
-		n.fetch.asking = n.now.Add(n.cfg.ElectionTimeout) // it has cost as much as a silence
+	if n.now >= c.sent.Add(n.cfg.RequestTimeout/2) { // it has cost as much as a silence
+		if c.id == n.state.Leader {
+			n.fetch.asking = n.now.Add(n.cfg.ElectionTimeout)
+		}
+		n.callRoll()
 	}
 	n.fetchMissed(again)
 	if gone {
@@ -238,6 +266,9 @@ func (n *Node) onFetchFailure(c *conn, failure Failure) {
 
 // onConnectionLost serves fast failover only.
 func (n *Node) onConnectionLost(l ConnectionLost) {
+	if w := n.wayTo(l.Peer, n.conn(l.Peer).to); w != nil && w.missed != 0 && l.Refused {
+		w.refused = true
+	}
 	if l.Refused && n.role == Follower && l.Peer == n.state.Leader {
 		n.leaderGone()
 	}
@@ -247,16 +278,16 @@ func (n *Node) onConnectionLost(l ConnectionLost) {
 // so that one of them is through before the next begins. Once an epoch: a leader that only we cannot reach stays leader.
 func (n *Node) leaderGone() {
 	f := &n.follower
+	f.hasFetched = false // each time: after a false alarm here, others must still get our pre-vote
 	if f.failover {
 		return
 	}
 	f.failover = true
-	f.hasFetched = false
 	if !n.electable() {
 		return
 	}
 	f.cause = causeFailover
-	n.campaign.retries = fastRetries
+	n.campaign.retries, n.campaign.eager = fastRetries, n.now.Add(n.cfg.RetryBackoff)
 	f.timeout = min(f.timeout, n.now.Add(time.Duration(n.rank())*n.cfg.RetryBackoff))
 	if n.mayElect() && n.now >= f.timeout {
 		n.becomeProspective(causeFailover)

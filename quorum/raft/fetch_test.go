@@ -108,6 +108,7 @@ func TestFetchFailover(t *testing.T) {
 	// It does not answer within the request timeout.
 	n.Step(n.conn(2).timeout, Deadline{})
 	m.take()
+	answerRoll(m, n.cfg.Bootstrap)
 	n.Step(n.Deadline(), Deadline{}) // a second miss in a row waits a little
 	if sends := m.take().sends; len(sends) != 1 || sends[0].To.ID >= 0 {
 		t.Errorf("after the timeout: %+v, want a bootstrap server", sends)

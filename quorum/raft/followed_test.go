@@ -187,6 +187,7 @@ func TestPR28LeaderBehindABlackHole(t *testing.T) {
 			case n.fetch.correlation == 0 || n.fetch.to == 2: // to rest, or until it gives up
 				n.Step(n.Deadline(), Deadline{})
 				m.take()
+				answerRoll(m, m.cfg.Bootstrap)
 			case n.fetch.to == m.cfg.Bootstrap[0].ID:
 				if data++; data == 1 {
 					first = n.now
@@ -226,6 +227,7 @@ func TestPR28NextLeaderIsFound(t *testing.T) {
 		case n.fetch.correlation == 0 || n.fetch.to == 2 || n.fetch.to == m.cfg.Bootstrap[0].ID: // to rest, or until it gives up
 			n.Step(n.Deadline(), Deadline{})
 			m.take()
+			answerRoll(m, m.cfg.Bootstrap[1:])
 		default:
 			if n.now = n.now.Add(time.Millisecond); n.now >= elected {
 				h.Epoch, h.Leader, h.LeaderEndpoints = 8, 3, testEndpoints(3)

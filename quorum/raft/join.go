@@ -11,6 +11,9 @@ func (n *Node) sendMembership() bool {
 	if n.role != Follower || !n.follower.hasFetched || n.cfg.Self.ID == None {
 		return false
 	}
+	if n.fetch.misses > 0 {
+		return false // the leader may be gone, and the search for the next one must not wait for this request
+	}
 	r := n.membershipRequest()
 	if r == nil && !n.leaderMoved() {
 		return false

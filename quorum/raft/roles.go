@@ -28,6 +28,9 @@ type campaign struct {
 	// retries is how many lost rounds may be tried again after a short delay: the leader is known to be gone, so others
 	// are about to notice, and waiting out a full timer would be wrong.
 	retries int
+	// eager: until then a refused pre-vote is asked for again almost at once, and that uses up no retry. All followers see a
+	// process end within a moment.
+	eager Instant
 }
 
 // discoveryDelay is how many retry back-offs a voter gives an election before it asks bootstrap servers who leads.
@@ -36,6 +39,9 @@ const discoveryDelay = 5
 // fastRetries bounds the short delays of one campaign, so that a replica that alone cannot reach the leader soon waits
 // like everybody else.
 const fastRetries = 10
+
+// eagerTries bounds how often a voter is asked while a campaign is eager.
+const eagerTries = 10
 
 // start chooses the role after a restart.
 func (n *Node) start() {

@@ -22,6 +22,7 @@ type way struct {
 	named    bool   // an answer from there has come with the name of this member
 	missed   uint64 // orders them by when a request last came to nothing there; 0: it has been answered since, or never failed
 	misses   int    // how many have, in a row
+	refused  bool   // … the last one because nothing listened there
 }
 
 // maxWays bounds the addresses that are remembered of one member.
@@ -62,8 +63,13 @@ func (n *Node) hear(id NodeID, e Endpoint) *way {
 // announced notes where a new leader says that it is. That is no reason to leave an address where it answers.
 func (n *Node) announced(id NodeID, endpoints []Endpoint) {
 	answers := slices.ContainsFunc(n.ways, func(w way) bool { return w.id == id && w.answered && w.missed == 0 })
-	if e, ok := Find(endpoints, n.cfg.Listener); ok && answers && n.wayTo(id, e) == nil {
+	e, ok := Find(endpoints, n.cfg.Listener)
+	switch w := n.wayTo(id, e); {
+	case ok && answers && w == nil:
 		n.hear(id, e).seen = 0
+	case !answers && w != nil && w.refused:
+		// That may have been before it restarted. Until it is tried again, a refusal elsewhere must not pass for its end.
+		w.answered, w.missed, w.refused = false, 0, false
 	}
 }
 
@@ -76,7 +82,7 @@ func (n *Node) found(id NodeID, e Endpoint, answered bool) {
 	if !answered {
 		return
 	}
-	w.answered, w.missed, w.misses = true, 0, 0
+	w.answered, w.missed, w.misses, w.refused = true, 0, 0, false
 	// What it was asked elsewhere will hardly be answered.
 	if c := n.conn(id); c.correlation != 0 && !c.to.same(e) {
 		switch c.request.(type) {
@@ -165,7 +171,7 @@ func (n *Node) missed(c *conn) {
 	if w := n.wayTo(c.id, c.to); w != nil {
 		n.sign++
 		w.missed = n.sign
-		w.misses++
+		w.misses, w.refused = w.misses+1, false
 	}
 }
 

@@ -26,6 +26,7 @@ type detour struct {
 	since time.Duration
 	until time.Duration
 	to    site
+	used  time.Duration // when a request last came there: a connection outlasts the detour that it was made by
 }
 
 const everybody = -1
@@ -186,8 +187,17 @@ func (d door) answer(r raft.Request) any {
 func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
 	return slices.ContainsFunc(n.detours, func(d detour) bool {
-		return d.to.door == guarded && d.to.m.id == leader && d.since <= since && d.until > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == everybody)
+		return d.to.door == guarded && d.to.m.id == leader && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == everybody)
 	})
+}
+
+// strayed notes a request that has come to another listener than a member's own.
+func (n *names) strayed(c *conn) {
+	for i := range n.detours {
+		if d := &n.detours[i]; d.to == (site{c.listener, c.door}) && d.since <= c.dialed && c.dialed < d.until {
+			d.used = n.w.now
+		}
+	}
 }
 
 // led reports whether a name has ever led to that member by a detour.

@@ -73,6 +73,7 @@ func (n *network) delay(from, to int) time.Duration {
 type conn struct {
 	id       raft.ConnID
 	dialer   int // host
+	dialed   time.Duration
 	caller   *caller
 	listener *member
 	door     door
@@ -114,7 +115,7 @@ func (n *network) transmit(c *conn, direction int, deliver func()) {
 // dial tries to connect and tells the outcome: a connection, or why there is none. A dead or unreachable machine does not
 // answer at all.
 func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
-	from, at := k.from, k.site()
+	from, at, dialed := k.from, k.site(), n.w.now
 	to := at.m
 	switch {
 	case at.door == unknown:
@@ -133,7 +134,7 @@ func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
 			return
 		}
 		n.last++
-		c := &conn{id: n.last, dialer: from, caller: k, listener: to, door: at.door, life: to.life, lossy: n.dice.chance(0.5)}
+		c := &conn{id: n.last, dialer: from, dialed: dialed, caller: k, listener: to, door: at.door, life: to.life, lossy: n.dice.chance(0.5)}
 		n.conns = append(n.conns, c)
 		n.w.in(back, func() { done(c, raft.NoFailure) })
 	})
@@ -337,6 +338,7 @@ func (c *conn) arrived(x *exchange) {
 	}
 	c.queue = append(c.queue, x)
 	if r, ok := x.payload.(raft.Request); ok && c.door != controller {
+		m.w.names.strayed(c)
 		x.spoken = nil
 		x.reply(c.door.answer(r))
 		return

@@ -44,6 +44,7 @@ type plan struct {
 	// operations bounds the appends of a client, and with them the time that checking its history takes.
 	operations int
 	nimble     bool // clients tell a newer leader from an older one, and remember who did not answer
+	wary       bool // … and dial all members at once while they look for the leader
 
 	snapshots snapshotPlan
 	votesFail bool // an fsync that fails may be one of quorum-state
@@ -64,7 +65,7 @@ type plan struct {
 
 // generation counts the ways in which plans have been drawn. What is new is drawn last, faults are added last, and both
 // stay out of older generations: else the seeds in testdata would not mean any more what they meant when they failed.
-const generation = 12
+const generation = 13
 
 // draw makes the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -184,6 +185,7 @@ func drawAs(seed uint64, generation int) plan {
 		p.every[setBack] = d.between(300*time.Millisecond, 2*time.Second)
 	}
 	p.neighbours = generation >= 12 && p.misnamed && d.chance(0.5)
+	p.wary = generation >= 13
 	return p
 }
 

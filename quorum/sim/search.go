@@ -1,22 +1,27 @@
 package sim
 
 import (
+	"cmp"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
 // search is a client's search for the leader, as Kafka's clients go about it: of two members that name one the newer epoch
-// is believed (KIP-320), and who does not answer is left alone for a while (reconnect.backoff.ms).
+// is believed (KIP-320), and who does not answer is left alone for a while (reconnect.backoff.ms). They ask members that they have a
+// connection to, and do not wait for each dead one in turn: that time would be held against the quorum.
 type search struct {
 	c     *client
 	at    int             // place of the member that is thought to lead
 	epoch raft.Epoch      // the newest that anybody has named a leader of
 	quiet []time.Duration // by place: until when that member is left alone
+
+	dialed time.Duration   // when all members were dialed last
+	absent []time.Duration // by place: since when that member has taken no connection; 0: it took the last
 }
 
 func newSearch(c *client, at int) search {
-	return search{c: c, at: at, quiet: make([]time.Duration, len(c.w.members))}
+	return search{c: c, at: at, quiet: make([]time.Duration, len(c.w.members)), absent: make([]time.Duration, len(c.w.members))}
 }
 
 // call sends a request to the leader; the answer is nil if none came. Who kept the client waiting for nothing is left
@@ -33,6 +38,7 @@ func (s *search) call(call clientCall, then func(answer any)) {
 
 // redirect looks for the leader where an answer says, or at the next member. A nil header means that none came.
 func (s *search) redirect(h *raft.Header) {
+	s.dialAll()
 	if i := s.named(h); i >= 0 {
 		s.at, s.epoch = i, max(s.epoch, h.Epoch)
 		return
@@ -53,7 +59,29 @@ func (s *search) named(h *raft.Header) int {
 	return -1
 }
 
-func (s *search) willing(i int) bool { return !s.c.w.plan.nimble || s.c.w.now >= s.quiet[i] }
+// dialEvery is how often a client that looks for the leader dials all members, and how long it gives them.
+const dialEvery = 500 * time.Millisecond
+
+func (s *search) dialAll() {
+	w := s.c.w
+	if !w.plan.wary || w.now < s.dialed+dialEvery {
+		return
+	}
+	s.dialed = w.now
+	for i, k := range s.c.peers {
+		s.absent[i] = cmp.Or(s.absent[i], w.now)
+		w.net.dial(k, func(c *conn, _ raft.Failure) {
+			if c != nil {
+				c.closed, s.absent[i] = true, 0
+			}
+		})
+	}
+}
+
+func (s *search) willing(i int) bool {
+	now := s.c.w.now
+	return !s.c.w.plan.nimble || now >= s.quiet[i] && (s.absent[i] == 0 || now < s.absent[i]+dialEvery)
+}
 
 // next goes round the members: past those that are left alone, if there are others.
 func (s *search) next() int {
@@ -61,7 +89,11 @@ func (s *search) next() int {
 	if s.c.w.plan.spares > 0 {
 		candidates = len(s.c.w.members) // who votes may change; anybody knows who leads
 	}
-	for step := 1; step < candidates; step++ {
+	last := candidates - 1
+	if s.c.w.plan.wary {
+		last++ // it may be the only one that is there
+	}
+	for step := 1; step <= last; step++ {
 		if i := (s.at + step) % candidates; s.willing(i) {
 			return i
 		}

@@ -1,0 +1,70 @@
+package raft
+
+import (
+	"testing"
+	"time"
+)
+
+// answerRoll lets those servers say that they are there, if they were asked.
+func answerRoll(m *member, servers []Destination) {
+	for _, s := range servers {
+		if m.node.conn(s.ID).called() {
+			reply(m, s.ID, ApiVersionsResponse{})
+		}
+	}
+}
+
+// However many machines are silent beside the leader's, an observer loses one request timeout.
+func TestSilentServersCostNoTimeOfTheirOwn(t *testing.T) {
+	set := testVoters(2, 3, 4, 5, 6, 7, 8)
+	for alive := 1; alive < len(set); alive++ {
+		m := newMember(testConfig(1, set), dynamic(set))
+		m.state = ElectionState{7, 2, NoReplica}
+		if err := m.boot(0); err != nil {
+			t.Fatal(err)
+		}
+		m.take()
+		n, there := m.node, m.cfg.Bootstrap[alive:alive+1]
+		for n.fetch.to != there[0].ID && n.now < Instant(time.Minute) {
+			n.now = n.Deadline()
+			do(m, Deadline{})
+			answerRoll(m, there)
+		}
+		if took := time.Duration(n.now); took > m.cfg.RequestTimeout {
+			t.Errorf("server %d gets a Fetch after %v, want %v", alive, took, m.cfg.RequestTimeout)
+		}
+	}
+}
+
+func TestALeaderThatServesIsNotLeftForAServer(t *testing.T) {
+	m, n := followerOf(t)
+	do(m, Outcome{Correlation: n.fetch.correlation, Failure: Disconnected})
+	respond(m, FetchResponse{HighWatermark: 3}) // the server is the leader, whose own connection still backs off
+	if n.fetch.correlation == 0 {
+		n.now = n.Deadline()
+		do(m, Deadline{})
+	}
+	if n.fetch.to != 2 || n.now > Instant(n.cfg.RetryBackoff) {
+		t.Errorf("fetches from %d after %v, want from leader 2 after one back-off", n.fetch.to, time.Duration(n.now))
+	}
+}
+
+func TestALeaderThatIsLookedForIsNotAskedAboutTheVoters(t *testing.T) {
+	m, leader := updating(t)
+	n := m.node
+	reply(m, leader, UpdateRaftVoterResponse{Header{Error: RequestTimedOut, Epoch: 7, Leader: leader}}) // soon due again
+	for n.role == Follower {
+		var out takeover
+		if n.fetch.correlation != 0 {
+			out = do(m, Outcome{Correlation: n.fetch.correlation, Failure: Disconnected})
+		} else {
+			n.now = n.Deadline()
+			out = do(m, Deadline{})
+		}
+		for _, s := range out.sends {
+			if _, ok := s.Request.(UpdateRaftVoterRequest); ok {
+				t.Fatalf("sends UpdateRaftVoter after %d fetches that failed", n.fetch.misses)
+			}
+		}
+	}
+}
