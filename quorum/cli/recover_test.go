@@ -181,7 +181,7 @@ func hide(t *testing.T, dir, id string) (back func()) {
 }
 
 // TestLostVotersComeBackAfterARecovery: most of the old voters were only away, had gone on, and return with all that they
-// committed. They cannot take from the recovered member what it has committed, however often they are elected.
+// committed. They cannot take from the recovered member what it has committed, nor its office.
 func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 	dir, left := stopped(t, 10)
 	id := filepath.Base(left)
@@ -210,15 +210,24 @@ func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 	}
 
 	dev = start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0")
-	recovered := dev.addresses(t).Controller[v.Kept.NodeID]
-	terms := map[int32]bool{} // epochs that the recovered member led, each but the first after one of the others
-	for deadline := time.Now().Add(time.Minute); len(terms) < 2; time.Sleep(10 * time.Millisecond) {
+	controllers, asker := dev.addresses(t).Controller, &client.Client{Timeout: time.Second}
+	epochs := map[int32]bool{} // that the recovered member led
+	// For two seconds the others have a leader, which announces itself to the recovered member again and again.
+	for beside, deadline := 0, time.Now().Add(time.Minute); beside < 20; time.Sleep(100 * time.Millisecond) {
 		if time.Now().After(deadline) {
-			t.Fatalf("the recovered member led in epochs %v only", terms)
+			t.Fatalf("the recovered member led in epochs %v, and %d times beside a leader of the others", epochs, beside)
 		}
-		if q, err := (&client.Client{Timeout: time.Second}).DescribeQuorum(t.Context(), []string{recovered}); err == nil && q.LeaderID == v.Kept.NodeID {
-			terms[q.LeaderEpoch] = true
+		q, err := asker.DescribeQuorum(t.Context(), []string{controllers[v.Kept.NodeID]})
+		if err != nil || q.LeaderID != v.Kept.NodeID {
+			continue
 		}
+		epochs[q.LeaderEpoch] = true
+		if q, err := asker.DescribeQuorum(t.Context(), []string{controllers[(v.Kept.NodeID+1)%3]}); err == nil && q.LeaderID != v.Kept.NodeID {
+			beside++
+		}
+	}
+	if len(epochs) != 1 {
+		t.Errorf("the recovered member led in epochs %v, want one", epochs)
 	}
 	dev.stop(t)
 	log := mustRun(t, "dump", "--records", left)

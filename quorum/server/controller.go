@@ -146,10 +146,7 @@ func (l *Loop) refuses(r *request) raft.ErrorCode {
 		return code
 	}
 	if c := l.claims.byConn[raft.ConnID(r.conn.ID)]; r.Tag != nil && (c == nil || !c.ours) && l.contradicts(r.Tag.Mark) {
-		if l.strangers.now(l.now()) {
-			l.Log.Error("Refused a member of another quorum that has this cluster id: look at its bootstrap servers, and give each quorum an id of its own",
-				"peer", r.conn.Remote.String())
-		}
+		l.logForeign(r.conn.Remote.String())
 		return raft.InconsistentClusterID
 	}
 	return raft.NoError

@@ -17,7 +17,7 @@ import (
 func TestNoAnswersOfAnotherQuorum(t *testing.T) {
 	var here, there atomic.Value
 	here.Store("")
-	a := &cluster{t: t, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+	a := &cluster{t: t, mayErr: true, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 		if address == here.Load() {
 			address = there.Load().(string)
 		}
@@ -25,6 +25,7 @@ func TestNoAnswersOfAnotherQuorum(t *testing.T) {
 	}}
 	a.form(3, 0)
 	b := newCluster(t, 1, 0)
+	b.mayErr = true // the one that has committed more logs whom it refuses
 	leader, asked := a.members[1], a.members[2]
 	a.lead(leader)
 	a.await("the other two to know the leader", func() bool { s := a.status(asked); return s.Ready && s.Leader.NodeID == 1 })

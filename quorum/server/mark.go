@@ -9,6 +9,9 @@ import (
 
 // Cluster ids are copied, and addresses lead astray. A follower that came so to the leader of another quorum would go on with
 // that one's log behind its own, for offsets and epochs are counted alike. So it shows a batch that it knows to be committed.
+//
+// Static voters would also vote for those of the other quorum, and follow its leader. So both ends of a new connection show such
+// a batch. The end that has committed more can compare, and closes the connection before any request goes over it.
 
 // markEvery is how often a member takes a newer batch for that. An old one does, too, until the leader has cleaned it away.
 const markEvery = 10 * time.Second
@@ -17,11 +20,37 @@ const markEvery = 10 * time.Second
 func (l *Loop) newestMark() wire.Mark {
 	if l.now() >= l.nextMark || l.mark.Next == 0 {
 		l.nextMark = l.now().Add(markEvery)
-		if m, _ := l.markAt(l.dir.Log.Committed()); m.Next > 0 {
+		if m := l.committedMark(); m.Next > 0 {
 			l.mark = m
 		}
 	}
 	return l.mark
+}
+
+func (s *server) committedMark() wire.Mark {
+	m, _ := s.markAt(s.dir.Log.Committed())
+	return m
+}
+
+// foreign reports whether the other end of a new connection has committed another batch than this member at one offset. A copy of
+// this directory is let in, so that it learns what it is.
+func (s *server) foreign(who *wire.Introduction, address string) bool {
+	self := s.codecs.controller.Self
+	if who.ClusterID != self.ClusterID || who.Key == self.Key || who.Mark.Next > s.dir.Log.Committed() {
+		return false
+	}
+	if here, there := s.markAt(who.Mark.Next); !there || here == who.Mark {
+		return false
+	}
+	s.logForeign(address)
+	return true
+}
+
+func (s *server) logForeign(address string) {
+	if s.toldOfForeign.now(s.now()) {
+		s.Log.Error("Refused a member of another quorum that has this cluster id: look at its bootstrap servers and initial controllers, and give each quorum an id of its own",
+			"peer", address)
+	}
 }
 
 // contradicts reports whether the own log has something else where a member knows a batch to be committed. What is not here
@@ -35,11 +64,11 @@ func (l *Loop) contradicts(m wire.Mark) bool {
 }
 
 // markAt reads the batch that ends before an offset. It is zero if none ends there, and there is false if that cannot be told.
-func (l *Loop) markAt(next int64) (m wire.Mark, there bool) {
-	if next <= l.dir.Log.Start() {
+func (s *server) markAt(next int64) (m wire.Mark, there bool) {
+	if next <= s.dir.Log.Start() {
 		return m, false
 	}
-	raw, err := l.dir.Log.Read(nil, next-1, 1, next)
+	raw, err := s.dir.Log.Read(nil, next-1, 1, next)
 	if err != nil {
 		return m, false // the log says itself what is wrong with it
 	}

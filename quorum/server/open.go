@@ -205,6 +205,7 @@ func (s *server) codec(serves wire.Serves, listener string) *wire.Codec {
 			return wire.Features{KRaftVersion: v.KRaftVersion, Epoch: max(v.VotersOffset, 0)}
 		},
 	}
+	c.Mark, c.Foreign = s.committedMark, s.foreign
 	if a := s.access.Load(); !s.cfg.ObserverOnly && (a == nil || a.name.Kind == identity.Voter) {
 		c.KRaft = &kraftVersions
 	}

@@ -76,6 +76,7 @@ type server struct {
 	toldOfMembers seldom                 // that TLS with them fails
 	toldOfCallers seldom                 // that some are turned away
 	toldOfGroups  seldom                 // that there are none
+	toldOfForeign seldom                 // that a member of another quorum was refused
 	toldOfTopics  seldom                 // that there is one
 }
 

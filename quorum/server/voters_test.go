@@ -533,7 +533,11 @@ func TestMB12InitialVotersThatDiffer(t *testing.T) {
 		c.append(c.client(), keyed("k", "v"))
 		c.killMember(odd)
 		standalone(c, odd)
-		c.await("it to refuse the others' leader", func() bool { return len(odd.said.with("Refused a member that wrongly claims to lead")) > 0 })
+		c.await("it to refuse the others' leader", func() bool {
+			// Once it has committed something, the end of a connection that has committed more refuses the other.
+			const foreign = "Refused a member of another quorum"
+			return len(odd.said.with("Refused a member that wrongly claims to lead"))+len(odd.said.with(foreign))+len(leader.said.with(foreign)) > 0
+		})
 		if s := c.status(odd); s.Epoch != epoch || voterIDs(s) != fmt.Sprint(odd.id) {
 			t.Errorf("it leads epoch %d with voters %s", s.Epoch, voterIDs(s))
 		}

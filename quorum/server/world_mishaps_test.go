@@ -18,6 +18,7 @@ import (
 // hears may rightly be replaced.
 var mishaps = []func(*side){
 	(*side).copyBesideRestart, (*side).copyOutOfSight, (*side).copyAll, (*side).useNodeID, (*side).cutReadReplica, (*side).strayToNeighbours,
+	(*side).campaignAtNeighbours,
 }
 
 // leading is the leader of a quorum that is whole.
@@ -137,6 +138,32 @@ func (s *side) strayToNeighbours() {
 	m.start()
 	time.Sleep(8 * time.Second)
 	s.heal()
+	neighbours.await()
+}
+
+// campaignAtNeighbours cuts a member off, and the names of its voters lead to the other quorum, which goes through elections
+// meanwhile. Nobody of its own quorum can tell it of a later epoch, or vote for it.
+func (s *side) campaignAtNeighbours() {
+	m, neighbours := s.leading().other(), s.quorums[1-slices.Index(s.quorums, s)]
+	s.say("%v is cut off, and the names of its voters lead to %s", m, neighbours.name)
+	epoch := m.process.view.Load().Election.Epoch
+	m.end(false)
+	for _, o := range s.members {
+		if o != m {
+			s.part(m, o, true)
+			s.net.lead(o.at(peersPort), netip.AddrPortFrom(neighbours.members[o.id].ip, peersPort))
+		}
+	}
+	m.start()
+	for range 3 {
+		leader := neighbours.leading()
+		leader.end(false)
+		leader.start()
+		time.Sleep(3 * time.Second)
+	}
+	if now := m.process.view.Load().Election.Epoch; now != epoch {
+		s.wrong("%v has gone from epoch %d to %d by the word of %s", m, epoch, now, neighbours.name)
+	}
 	neighbours.await()
 }
 

@@ -36,7 +36,11 @@ var wholeBugs = []planted{
 	},
 	{
 		name: "a leader serves the members of another quorum with its cluster id", within: 100, finds: []string{"another quorum", "was acknowledged", "put right", "want three voters"},
-		edits: []edit{{"server/controller.go", " && l.contradicts(r.Tag.Mark)", " && !BUG && l.contradicts(r.Tag.Mark)"}},
+		edits: []edit{{"server/mark.go", "	if next <= s.dir", "	if BUG || next <= s.dir"}},
+	},
+	{
+		name: "members of two quorums with one cluster id keep a connection", within: 40, finds: []string{"by the word of"},
+		edits: []edit{{"server/mark.go", "	if who.ClusterID !=", "	if BUG || who.ClusterID !="}},
 	},
 	{
 		name: "a process with a used node id replaces the voter", within: 40, finds: []string{"has lost its place"},

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"math/rand/v2"
 	"net"
@@ -117,6 +118,9 @@ func shakeHands(conn net.Conn, in *bufio.Reader, codec *wire.Codec) (wire.Versio
 		if older, ok := errors.AsType[*wire.TooHighError](err); ok && older.Max < version {
 			version = max(older.Max, 0)
 			continue
+		}
+		if err == nil && v.Peer != nil && codec.Foreign != nil && codec.Foreign(v.Peer, conn.RemoteAddr().String()) {
+			return v, fmt.Errorf("%w: it is of another quorum with this cluster id", ErrMisdirected)
 		}
 		return v, err
 	}

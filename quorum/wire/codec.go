@@ -24,6 +24,19 @@ type Codec struct {
 	Self     *Introduction      // nil: it does not say who it is
 	KRaft    *raft.VersionRange // kraft.version we support; nil (observer.only) leaves the feature out, so that nobody adds us as a voter
 	Features func() Features    // what is finalized; may be called by any goroutine; nil: not known
+
+	// Mark is shown with Self, and Foreign tells by the mark of another whether that is of another quorum. Any goroutine may
+	// call them. Both may be nil.
+	Mark    func() Mark
+	Foreign func(who *Introduction, address string) bool
+}
+
+func (c *Codec) introduction() []byte {
+	self := *c.Self
+	if c.Mark != nil {
+		self.Mark = c.Mark()
+	}
+	return appendIntroduction(nil, &self)
 }
 
 // Extra is what responses need beside the core's answer.
@@ -136,7 +149,7 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	}
 	if value, ok := findTag(&req.UnknownTags); ok {
 		if r.From = readIntroduction(value); c.Self != nil {
-			setTag(&resp.UnknownTags, appendIntroduction(nil, c.Self)) // only to who asks by saying it
+			setTag(&resp.UnknownTags, c.introduction()) // only to who asks by saying it
 		}
 	}
 	r.Answer = responseFrame(r.Header, resp)

@@ -363,7 +363,7 @@ func (c *Codec) apiVersionsRequest() kmsg.Request {
 	req := kmsg.NewPtrApiVersionsRequest()
 	req.ClientSoftwareName, req.ClientSoftwareVersion = "kraft-operator-quorum", "1"
 	if c.Self != nil {
-		setTag(&req.UnknownTags, appendIntroduction(nil, c.Self))
+		setTag(&req.UnknownTags, c.introduction())
 	}
 	return req
 }

@@ -42,19 +42,39 @@ func findTag(tags *kmsg.Tags) (value []byte, ok bool) {
 	return value, ok
 }
 
-// appendIntroduction encodes cluster id, node id int32, directory uuid, port uint16, tagged fields.
+// appendIntroduction encodes cluster id, node id int32, directory uuid, port uint16, tagged fields {1: mark}.
 func appendIntroduction(dst []byte, i *Introduction) []byte {
 	dst = appendCompact(dst, i.ClusterID)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(i.Key.ID))
 	dst = append(dst, i.Key.DirectoryID[:]...)
 	dst = binary.BigEndian.AppendUint16(dst, i.Port)
-	return append(dst, 0)
+	return appendMark(append(dst, flag(i.Mark.Next > 0)), i.Mark)
+}
+
+// appendMark encodes a tagged field, if there is a mark.
+func appendMark(dst []byte, m Mark) []byte {
+	if m.Next <= 0 {
+		return dst
+	}
+	dst = binary.BigEndian.AppendUint64(append(dst, markField, markSize), uint64(m.Next))
+	return binary.BigEndian.AppendUint32(dst, m.CRC)
+}
+
+const markSize = 8 + 4
+
+func readMark(value []byte) Mark {
+	return Mark{Next: int64(binary.BigEndian.Uint64(value)), CRC: binary.BigEndian.Uint32(value[8:])}
 }
 
 func readIntroduction(value []byte) *Introduction {
 	r := reader{src: value}
 	i := &Introduction{ClusterID: string(r.compact()), Key: raft.ReplicaKey{ID: raft.NodeID(r.int32()), DirectoryID: r.uuid()}, Port: uint16(r.int16())}
-	if r.skipTags(); r.bad {
+	for left := r.uvarint(); left > 0 && !r.bad; left-- {
+		if number, value := r.uvarint(), r.take(r.uvarint()); number == markField && len(value) == markSize {
+			i.Mark = readMark(value)
+		}
+	}
+	if r.bad {
 		return nil
 	}
 	return i
@@ -65,11 +85,7 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	dst = appendListeners(dst, t.Listeners)
 	dst = appendCompact(dst, t.Rack)
 	dst = append(dst, flag(t.BelowReserve), 1+flag(t.Mark.Next > 0)+flag(t.Uptime > 0), notesField, 1, byte(t.Notes))
-	if t.Mark.Next > 0 {
-		dst = append(dst, markField, 8+4)
-		dst = binary.BigEndian.AppendUint64(dst, uint64(t.Mark.Next))
-		dst = binary.BigEndian.AppendUint32(dst, t.Mark.CRC)
-	}
+	dst = appendMark(dst, t.Mark)
 	if t.Uptime > 0 {
 		dst = binary.BigEndian.AppendUint64(append(dst, uptimeField, 8), uint64(t.Uptime))
 	}
@@ -92,8 +108,8 @@ func readFetchTag(value []byte) *FetchTag {
 		if number == notesField && len(value) == 1 {
 			t.Notes = Notes(value[0])
 		}
-		if number == markField && len(value) == 8+4 {
-			t.Mark = Mark{Next: int64(binary.BigEndian.Uint64(value)), CRC: binary.BigEndian.Uint32(value[8:])}
+		if number == markField && len(value) == markSize {
+			t.Mark = readMark(value)
 		}
 		if number == uptimeField && len(value) == 8 {
 			t.Uptime = time.Duration(binary.BigEndian.Uint64(value))

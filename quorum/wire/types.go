@@ -144,6 +144,7 @@ type Introduction struct {
 	ClusterID string
 	Key       raft.ReplicaKey
 	Port      uint16 // on which its machine listens for members
+	Mark      Mark   // zero: it does not say
 }
 
 // MemberTable is our own part of a Fetch response (tagged field 4096): every replica the leader knows.
