@@ -12,6 +12,9 @@ import (
 
 var flagWhole = flag.Bool("whole", false, "plant bugs in whole members too, for TestWorlds of quorum/server to find")
 
+// noMarks lets members connect without showing what they have committed.
+var noMarks = edit{"server/open.go", "s.committedMark, s.foreign\n", "s.committedMark, s.foreign\n	if BUG {\n		c.Mark = nil\n	}\n"}
+
 // wholeBugs take away what protects a quorum outside its replicas. What may find one is a part of a complaint of TestWorlds.
 var wholeBugs = []planted{
 	{
@@ -36,11 +39,11 @@ var wholeBugs = []planted{
 	},
 	{
 		name: "a leader serves the members of another quorum with its cluster id", within: 100, finds: []string{"another quorum", "was acknowledged", "put right", "want three voters"},
-		edits: []edit{{"server/mark.go", "	if next <= s.dir", "	if BUG || next <= s.dir"}},
+		edits: []edit{{"server/controller.go", " && l.contradicts(r.Tag.Mark)", " && !BUG && l.contradicts(r.Tag.Mark)"}, noMarks},
 	},
 	{
 		name: "members of two quorums with one cluster id keep a connection", within: 40, finds: []string{"by the word of"},
-		edits: []edit{{"server/mark.go", "	if who.ClusterID !=", "	if BUG || who.ClusterID !="}},
+		edits: []edit{noMarks},
 	},
 	{
 		name: "a process with a used node id replaces the voter", within: 40, finds: []string{"has lost its place"},

@@ -122,12 +122,12 @@ func TestEverythingHappens(t *testing.T) {
 func TestLogsThatElectNobody(t *testing.T) {
 	// It takes a rare order of events, which any change of the core may shift. So the plan is tried with other delays, too.
 	var w *world
-	for i := time.Duration(0); w == nil || w.counts.marks[nobodyElectable] == 0; i++ {
+	for i := 0; w == nil || w.counts.marks[nobodyElectable] == 0; i++ {
 		if i == 300 {
 			t.Fatal("no run has left logs that elect nobody")
 		}
 		p := drawAs(1866071330813075957, 9)
-		p.delayMin += i * 10 * time.Microsecond
+		p.delayMin += time.Duration(i) * 10 * time.Microsecond
 		w = newWorld(p, nil, nil)
 		if v := w.run(); v != nil {
 			t.Fatal(v)
