@@ -12,7 +12,7 @@ import (
 // of the flags bootstrap-server and bootstrap-controller they take a name as their first argument, which locate turns into
 // addresses of the listener that is asked for: CLIENT or CONTROLLER.
 func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]string, error)) []*cobra.Command {
-	commands := []*cobra.Command{newDescribe(env), newHandoff(env), newAppend(env), newRead(env), newVoter(env)}
+	commands := []*cobra.Command{newDescribe(env), newHandoff(env), newAppend(env), newRead(env), newVoter(env), newTrace(env)}
 	for _, cmd := range commands {
 		takeName(cmd, locate)
 	}
@@ -21,7 +21,7 @@ func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]
 
 // What takes a name and no address is called like this: kubectl quorum voter add orders --node-id 3.
 var (
-	ofRemote  = regexp.MustCompile(`\bquorum (append|read|handoff|(?:describe|voter) [a-z]+)`)
+	ofRemote  = regexp.MustCompile(`\bquorum (append|read|handoff|trace|(?:describe|voter) [a-z]+)`)
 	atAddress = regexp.MustCompile(` --bootstrap[a-z-]* \S+`)
 )
 

@@ -27,6 +27,15 @@ func (c *Client) Status(ctx context.Context, address string) (*status.Member, er
 	return &m, nil
 }
 
+// Trace asks a leader where its last appends spent their time: GET /v1/trace on HEALTH. Address is HOST:PORT or a URL.
+func (c *Client) Trace(ctx context.Context, address string) (*status.Trace, error) {
+	var t status.Trace
+	if err := c.call(ctx, http.MethodGet, address, status.TracePath, nil, &t, false); err != nil {
+		return nil, err
+	}
+	return &t, nil
+}
+
 // Handoff asks the member at an ADMIN address to hand leadership over. If it does not lead, the leader that it names
 // is asked instead, unless here is set: then that answer is a *status.Problem like any other refusal.
 func (c *Client) Handoff(ctx context.Context, address string, request status.HandoffRequest, here bool) (*status.HandoffAccepted, error) {
@@ -114,7 +123,7 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 	url := strings.TrimSuffix(address, "/")
 	if !strings.Contains(url, "://") {
 		scheme := "http://"
-		if c.Security != nil && path != status.MemberPath {
+		if c.Security != nil && path != status.MemberPath && path != status.TracePath {
 			scheme = "https://"
 		}
 		url = scheme + url

@@ -63,6 +63,7 @@ func (s *server) handleClient(r *request) error {
 // produce appends one batch. With acks=0 the client wants no answer, so it gets neither an answer nor a promise (see request.mute).
 func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 	r.mute = p.Acks == 0
+	arrived := s.now()
 	if p.Acks < -1 || p.Acks > 1 {
 		r.reply(&wire.ProduceResponse{Error: invalidRequiredAcks, Message: fmt.Sprintf("acks is %d: want -1, 0 or 1", p.Acks), Hint: noHint})
 		return nil
@@ -99,6 +100,9 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 				Error: done.Error, Message: cmp.Or(done.Message, l.refusal(done.Error)), BaseOffset: done.BaseOffset, LogStart: done.LogStart,
 				Hint: l.hintFor(done.Header),
 			})
+			if done.Error == raft.NoError {
+				l.trace.appends.add(tracedAppend{offset: done.BaseOffset, bytes: p.Size, arrived: arrived, checked: began, answered: l.now()})
+			}
 		})
 	})
 }

@@ -129,6 +129,9 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 			extra.Table = l.members.table(l.view.Load().Voters)
 		}
 		r.replyRecords(fetched.FetchResponse, extra, storage.Records{Bytes: fetched.Records, Section: fetched.Section})
+		if l.leads && st.Voters.Contains(f.Replica) && f.Offset >= min(l.trace.sent.end, l.trace.committed.end) {
+			l.trace.sent.reach(fetched.End, l.now())
+		}
 	})
 	l.keepNotes()
 }

@@ -59,6 +59,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 	health.HandleFunc("GET /metrics", p.serveMetrics)
 	health.HandleFunc("GET "+status.MemberPath, p.serveStatus)
 	health.HandleFunc("GET "+status.MembersPath, p.serveMembers)
+	health.HandleFunc("GET "+status.TracePath, p.serveTrace)
 	health.HandleFunc("GET /{$}", servePage)
 	serve(config.Health, health)
 

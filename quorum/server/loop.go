@@ -28,6 +28,7 @@ type Loop struct {
 	members *members
 	claims  claims
 	lookout lookout
+	trace   trace
 
 	waiting map[raft.RequestID]waiter // who is answered by the replica
 	jobs    map[*replica.Job]struct{} // that run
@@ -151,6 +152,9 @@ func (l *Loop) carryOut(out replica.Output) {
 		return
 	}
 	l.noteLeadership()
+	if l.leads {
+		l.traceLog()
+	}
 	for _, err := range out.Dropped {
 		l.metrics.droppedBatches.Add(1)
 		l.Log.Warn("Dropped fetched records", "err", err)
@@ -199,6 +203,7 @@ func (l *Loop) noteLeadership() {
 		l.inTouch = l.now()
 		if !l.leads || l.epoch != epoch {
 			l.members.lead(l.now(), epoch)
+			l.trace = trace{} // offsets may have other records by now
 			l.ledSince, l.nextPrune = l.now(), l.now().Add(forgetAfter)
 			l.notes, l.nextNotes = map[raft.NodeID]wire.Notes{}, 0
 		}

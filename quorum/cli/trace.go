@@ -1,0 +1,113 @@
+package cli
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+func newTrace(e *Env) *cobra.Command {
+	var health string
+	cmd := &cobra.Command{
+		Use:   "trace",
+		Short: "Show where the last appends spent their time",
+		Long: `Show when the last 1000 appends passed each step in the leader. Times count from the moment at which the leader had
+read the whole request. With -o json every append is listed.
+
+  checked    the records are valid, and it is their turn
+  appended   they are in the leader's log; they have waited for the fsync before
+  sent       the first other voter has been sent them
+  fsynced    they are on the leader's disk
+  committed  a majority has them on disk
+  answered   the answer is on its way
+
+If "fsynced" is late, the leader's disk is slow. If only "committed" is, the network or the other voters' disks are.
+If "checked" is, the leader lacks processor time.`,
+		Example: `  quorum trace --bootstrap-controller 127.0.0.1:9093`,
+		Args:    cobra.NoArgs,
+	}
+	r := e.remoteFlags(cmd, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…")
+	cmd.Flags().StringVar(&health, "health", "", "HEALTH address of the leader, if it does not publish its own")
+	o := outputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		t, err := askTrace(cmd.Context(), r, health)
+		switch {
+		case err != nil:
+			return err
+		case *o == asJSON:
+			return PrintJSON(e.Stdout, t)
+		}
+		return showTrace(e.Stdout, t)
+	}
+	return cmd
+}
+
+func askTrace(ctx context.Context, r *remote, health string) (*status.Trace, error) {
+	ctx, cancel := context.WithTimeout(ctx, r.timeout)
+	defer cancel()
+	c := r.client()
+	if health != "" {
+		return c.Trace(ctx, health)
+	}
+	q, err := c.DescribeQuorum(ctx, r.bootstrap)
+	if err != nil {
+		return nil, err
+	}
+	address, ok := q.Endpoint(q.LeaderID, config.Health)
+	if !ok {
+		return nil, fmt.Errorf("node %d leads and publishes no HEALTH address: want --health HOST:PORT", q.LeaderID)
+	}
+	return c.Trace(ctx, address.Address())
+}
+
+var traceSteps = []struct {
+	name string
+	of   func(status.TracedAppend) status.Duration
+}{
+	{"checked", func(a status.TracedAppend) status.Duration { return a.Checked }},
+	{"appended", func(a status.TracedAppend) status.Duration { return a.Appended }},
+	{"sent", func(a status.TracedAppend) status.Duration { return a.Sent }},
+	{"fsynced", func(a status.TracedAppend) status.Duration { return a.Fsynced }},
+	{"committed", func(a status.TracedAppend) status.Duration { return a.Committed }},
+	{"answered", func(a status.TracedAppend) status.Duration { return a.Answered }},
+}
+
+// traceBar is the width of the bar of the last step.
+const traceBar = 30
+
+func showTrace(w io.Writer, t *status.Trace) error {
+	if len(t.Appends) == 0 {
+		_, err := fmt.Fprintf(w, "node %d has acknowledged no append lately: only a leader does, and each election begins a new trace\n", t.NodeID)
+		return err
+	}
+	within := func(percent int, of func(status.TracedAppend) status.Duration) status.Duration {
+		sorted := slices.SortedFunc(slices.Values(t.Appends), func(a, b status.TracedAppend) int { return cmp.Compare(of(a), of(b)) })
+		return of(sorted[(len(sorted)*percent-1)/100])
+	}
+	slowest := slices.MaxFunc(t.Appends, func(a, b status.TracedAppend) int { return cmp.Compare(a.Answered, b.Answered) })
+	whole := max(within(50, traceSteps[len(traceSteps)-1].of), 1)
+	ms := func(d status.Duration) string { return fmt.Sprintf("%.3f ms", d.Std().Seconds()*1000) }
+
+	fmt.Fprintf(w, "node %d, appends of the last %s: %d\n\n", t.NodeID, t.Appends[0].Age.Std().Round(time.Millisecond), len(t.Appends))
+	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
+	fmt.Fprintln(table, "STEP\tMEDIAN\t\t99 %\tSLOWEST APPEND")
+	for _, s := range traceSteps {
+		if within(100, s.of) == 0 {
+			continue // a sole voter sends nothing
+		}
+		median := within(50, s.of)
+		bar := strings.Repeat("█", int(traceBar*min(float64(median)/float64(whole), 1)))
+		fmt.Fprintf(table, "%s\t%s\t%s\t%s\t%s\n", s.name, ms(median), bar, ms(within(99, s.of)), ms(s.of(slowest)))
+	}
+	return table.Flush()
+}
