@@ -88,6 +88,7 @@ type Config struct {
 	RequestTimeout     time.Duration // controller.quorum.request.timeout.ms
 	RetryBackoff       time.Duration // controller.quorum.retry.backoff.ms
 	AppendLinger       time.Duration // controller.quorum.append.linger.ms
+	FetchLinger        time.Duration // controller.quorum.fetch.linger.ms
 
 	// Leaving and handing over.
 	ShutdownTimeout       time.Duration // shutdown.timeout.ms

@@ -47,7 +47,7 @@ func TestDefaults(t *testing.T) {
 		LogDir:             "/var/lib/quorum", SegmentBytes: 1 << 30, SegmentAge: 7 * 24 * time.Hour, ReserveBytes: 64 << 20, BallastBytes: 8<<20 + 64<<10, LockTimeout: 30 * time.Second,
 		SnapshotBytes: 20 << 20, SnapshotInterval: time.Hour, RetentionBytes: 100 << 20, Retention: 7 * 24 * time.Hour, SnapshotMaxBytes: 1 << 20,
 		ElectionTimeout: time.Second, ElectionBackoffMax: time.Second, FetchTimeout: 2 * time.Second, FetchMaxBytes: 1 << 20,
-		FetchMaxWait: 500 * time.Millisecond, RequestTimeout: 2 * time.Second, RetryBackoff: 20 * time.Millisecond,
+		FetchMaxWait: 500 * time.Millisecond, FetchLinger: 10 * time.Millisecond, RequestTimeout: 2 * time.Second, RetryBackoff: 20 * time.Millisecond,
 		ShutdownTimeout: 5 * time.Second, HandoffMaxPause: 250 * time.Millisecond, HandoffCatchUpTimeout: 10 * time.Second,
 		TopicMode: Keyed, TopicName: "__cluster_metadata", TopicID: raft.UUID{15: 1}, ReadReplicas: ReadRack,
 		ProducerIDExpiry: 24 * time.Hour, DeleteRetention: 24 * time.Hour, OffsetsRetention: 7 * 24 * time.Hour, MaxPendingAppends: 10000,

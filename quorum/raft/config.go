@@ -28,6 +28,7 @@ type Config struct {
 	RetryBackoff       time.Duration // after a failed request; doubles up to ten times that while a destination keeps failing
 	AppendLinger       time.Duration // how long a proposal may wait for company; 0: it does not
 	FetchMaxWait       time.Duration
+	FetchLinger        time.Duration // how long a leader gathers news for a Fetch that no commit waits for; 0: it does not
 	FetchMaxBytes      int
 	SnapshotMaxBytes   int // of one FetchSnapshot; 0: FetchMaxBytes
 	MaxPending         int // proposals waiting; beyond it they are refused with NotEnoughReplicas
@@ -77,6 +78,8 @@ func (c *Config) validate(voters voterHistory) error {
 	switch {
 	case c.ElectionBackoffMax < 0 || c.AppendLinger < 0 || c.FetchMaxWait < 0:
 		return fmt.Errorf("election back-off %v, append linger %v, fetch wait %v: want none negative", c.ElectionBackoffMax, c.AppendLinger, c.FetchMaxWait)
+	case c.FetchLinger < 0:
+		return fmt.Errorf("fetch linger %v: want 0 or more", c.FetchLinger)
 	case c.FetchMaxBytes < 1 || c.SnapshotMaxBytes < 0 || c.MaxPending < 1:
 		return fmt.Errorf("fetch size %d, snapshot fetch size %d, pending proposals %d: want at least 1 each", c.FetchMaxBytes, c.SnapshotMaxBytes, c.MaxPending)
 	case c.Rand == nil:

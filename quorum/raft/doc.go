@@ -85,7 +85,7 @@
 // # Reading order
 //
 // types.go, event.go, ready.go and config.go are the contract; node.go is the frame; roles.go has every transition. Then
-// election.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch, Resigned), fetch.go (follower), replicate.go (leader),
+// election.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch, Resigned), fetch.go (follower), replicate.go and linger.go (leader),
 // history.go (where logs part), snapshot.go, watermark.go (what is committed), propose.go (writes), voters.go (voter sets
 // and what follows from them), membership.go (their changes, on the leader), join.go (on followers), handoff.go, leave.go,
 // conn.go, ways.go (where the others are), setback.go (disks that go back).

@@ -73,5 +73,5 @@ func (n *Node) hasAll(key ReplicaKey) bool {
 
 // waitsForMore: the replica has all, and asked to be told of more.
 func (n *Node) waitsForMore(key ReplicaKey) bool {
-	return slices.ContainsFunc(n.leader.parked, func(f parkedFetch) bool { return f.replica == key && n.now < f.deadline })
+	return slices.ContainsFunc(n.leader.parked, func(f parkedFetch) bool { return f.replica == key && f.offset == n.log.end && n.now < f.deadline })
 }

@@ -94,6 +94,9 @@ func (n *Node) onShutdown(s Shutdown) {
 	}
 	n.stopping = true
 	n.shutdown = n.now.Add(timeout)
+	if n.role == Leader {
+		n.leader.endLinger(n)
+	}
 	if t := &n.transfer; t.active() {
 		t.deadline, t.maxPause = min(t.deadline, n.now.Add(timeout/2)), min(t.maxPause, timeout/2)
 	}

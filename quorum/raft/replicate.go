@@ -21,6 +21,8 @@ type progress struct {
 	promised     int64   // a voter's largest end
 	doubt        doubt   // its last Fetch from below that
 	deaf         Instant // it did not answer when it was to take over; until then others are preferred
+	served       Instant // when its last Fetch was answered
+	servedEnd    int64   // … and our log end then
 
 	// For barriers: the newest answer's connection and the barrier clock at that moment, and the clock that a later Fetch
 	// on that connection confirmed.
@@ -41,6 +43,9 @@ type parkedFetch struct {
 	offset   int64
 	maxBytes int
 	deadline Instant
+
+	highWatermark int64 // that its sender knows
+	lingers       bool  // there is news for it, which waits until the deadline
 }
 
 type waitingBarrier struct {
@@ -290,7 +295,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 		n.answer(id, FetchResponse{Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start, Diverging: diverging, Snapshot: snapshot})
 		return
 	}
-	f := parkedFetch{id: id, conn: in.Conn, replica: r.Replica, offset: r.Offset, maxBytes: r.MaxBytes, deadline: n.now.Add(r.MaxWait)}
+	f := parkedFetch{id: id, conn: in.Conn, replica: r.Replica, offset: r.Offset, maxBytes: r.MaxBytes, deadline: n.now.Add(r.MaxWait), highWatermark: r.HighWatermark}
 	p, voter := l.replica(n, r.Replica)
 	wanted := false
 	if p != nil {
@@ -307,8 +312,10 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 		}
 	}
 	switch {
-	case r.Offset < n.log.end, r.HighWatermark < n.highWatermark, r.MaxWait == 0, wanted, len(l.parked) >= maxParkedFetches:
+	case r.MaxWait == 0, wanted, len(l.parked) >= maxParkedFetches:
 		l.serve(n, f)
+	case r.Offset < n.log.end, r.HighWatermark < n.highWatermark:
+		l.tell(n, f)
 	default:
 		l.parked = append(l.parked, f)
 	}
@@ -360,20 +367,18 @@ func (l *leaderState) booked(n *Node, p *progress, r FetchRequest, in Inbound) {
 // serve answers a fetch with what there is now.
 func (l *leaderState) serve(n *Node, f parkedFetch) {
 	if p := l.voter(f.replica); p != nil {
-		p.conn, p.answered = f.conn, l.clock
+		p.conn, p.answered, p.served = f.conn, l.clock, n.now
+	} else if i, known := l.observer(f.replica); known {
+		l.observers[i].served, l.observers[i].servedEnd = n.now, n.log.end
+	}
+	end := n.log.end
+	if f.offset < n.log.start {
+		end = f.offset // its records were cleaned away while it lingered: the next Fetch is offered the snapshot
 	}
 	n.answer(f.id, FetchResponse{
 		Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start,
-		Offset: f.offset, End: n.log.end, MaxBytes: f.maxBytes,
+		Offset: f.offset, End: end, MaxBytes: f.maxBytes,
 	})
-}
-
-// serveParked completes every parked fetch: there are new records, or the high watermark rose.
-func (l *leaderState) serveParked(n *Node) {
-	l.parked, l.scratch = l.scratch[:0], l.parked
-	for _, f := range l.scratch {
-		l.serve(n, f)
-	}
 }
 
 // advance recomputes the high watermark and completes what waited for it.

@@ -174,6 +174,7 @@ func (s *server) raftConfig() raft.Config {
 		RetryBackoff:       s.cfg.RetryBackoff,
 		AppendLinger:       s.cfg.AppendLinger,
 		FetchMaxWait:       s.cfg.FetchMaxWait,
+		FetchLinger:        s.cfg.FetchLinger,
 		FetchMaxBytes:      s.cfg.FetchMaxBytes,
 		SnapshotMaxBytes:   s.cfg.SnapshotMaxBytes,
 		MaxPending:         s.cfg.MaxPendingAppends,

@@ -151,7 +151,7 @@ func (m *member) config() replica.Config {
 			AutoJoin:        p.autoJoin && m.voter,
 			ElectionTimeout: p.electionTimeout, FetchTimeout: p.fetchTimeout, ElectionBackoffMax: time.Second,
 			RequestTimeout: p.requestTimeout, RetryBackoff: p.retryBackoff, AppendLinger: p.linger,
-			FetchMaxWait: p.fetchMaxWait, FetchMaxBytes: p.fetchMaxBytes, SnapshotMaxBytes: p.snapshots.maxBytes, MaxPending: 1000,
+			FetchMaxWait: p.fetchMaxWait, FetchLinger: p.fetchLinger, FetchMaxBytes: p.fetchMaxBytes, SnapshotMaxBytes: p.snapshots.maxBytes, MaxPending: 1000,
 			Rand: newDice(m.dice.Uint64(), "raft").Rand,
 		},
 		Producers:      state.Options{MaxProducers: 1000, Expiration: 24 * time.Hour},

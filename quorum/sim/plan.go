@@ -24,6 +24,7 @@ type plan struct {
 
 	electionTimeout, fetchTimeout, requestTimeout time.Duration
 	retryBackoff, linger, fetchMaxWait            time.Duration
+	fetchLinger                                   time.Duration
 	fetchMaxBytes                                 int
 	segmentBytes                                  int64
 
@@ -65,7 +66,7 @@ type plan struct {
 
 // generation counts the ways in which plans have been drawn. What is new is drawn last, faults are added last, and both
 // stay out of older generations: else the seeds in testdata would not mean any more what they meant when they failed.
-const generation = 13
+const generation = 14
 
 // draw makes the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -186,6 +187,9 @@ func drawAs(seed uint64, generation int) plan {
 	}
 	p.neighbours = generation >= 12 && p.misnamed && d.chance(0.5)
 	p.wary = generation >= 13
+	if generation >= 14 {
+		p.fetchLinger = oneOf(d, 0, 10*time.Millisecond, 10*time.Millisecond, 100*time.Millisecond)
+	}
 	return p
 }
 
@@ -194,8 +198,8 @@ func (p plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d voters (kraft.version %d) and %d spares, auto-join %v, %d observers, %d clients with window %d thinking %v; chaos for %v\n",
 		p.seed, p.voters, p.kraftVersion, p.spares, p.autoJoin, p.observers, p.clients, p.window, p.think, p.chaos)
-	fmt.Fprintf(&b, "  timers: election %v, fetch %v, request %v, linger %v; fetch %d bytes, segments %d bytes\n",
-		p.electionTimeout, p.fetchTimeout, p.requestTimeout, p.linger, p.fetchMaxBytes, p.segmentBytes)
+	fmt.Fprintf(&b, "  timers: election %v, fetch %v, request %v, linger %v, of fetches %v; fetch %d bytes, segments %d bytes\n",
+		p.electionTimeout, p.fetchTimeout, p.requestTimeout, p.linger, p.fetchLinger, p.fetchMaxBytes, p.segmentBytes)
 	fmt.Fprintf(&b, "  network: delay %v+%v, loss %v, duplicates %v, as bytes %v; clocks drift %d ppm; fsync %v, on a slow disk %v more (in the telling: %v), told up to %v late\n",
 		p.delayMin, p.delayMean, p.loss, p.duplicate, p.wire, p.driftPPM, p.flushMean, p.stall, p.stallTold, p.flushLate)
 	fmt.Fprintf(&b, "  %v\n", p.snapshots)

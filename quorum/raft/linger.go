@@ -1,0 +1,57 @@
+package raft
+
+import "slices"
+
+// A commit waits for one kind of answer only: new records for a voter. All other news may wait for Config.FetchLinger, so that
+// one answer carries much of it. A voter then learns the high watermark with the next records, which saves every second Fetch.
+// Observers are answered together, once in each interval.
+
+// serveParked tells every parked fetch that there are new records, or that the high watermark rose.
+func (l *leaderState) serveParked(n *Node) {
+	l.parked, l.scratch = l.scratch[:0], l.parked
+	for _, f := range l.scratch {
+		l.tell(n, f)
+	}
+}
+
+// tell answers a fetch for which there is news, or parks it for as long as the news can wait.
+func (l *leaderState) tell(n *Node, f parkedFetch) {
+	f.lingers, f.deadline = true, min(f.deadline, l.newsDue(n, &f))
+	if n.now >= f.deadline {
+		l.serve(n, f)
+		return
+	}
+	l.parked = append(l.parked, f)
+}
+
+// newsDue is when a fetch must get its news.
+func (l *leaderState) newsDue(n *Node, f *parkedFetch) Instant {
+	linger := Instant(n.cfg.FetchLinger)
+	switch {
+	case linger == 0, l.change != nil, n.transfer.active(), n.stopping:
+		return n.now
+	case f.highWatermark <= max(l.epochStart, n.voters.offset()):
+		return n.now // the last leader's clients wait for the first commit, and a voter for that of its own removal
+	}
+	if p := l.voter(f.replica); p != nil {
+		if f.offset < n.log.end {
+			return n.now
+		}
+		return p.served + linger
+	}
+	i, known := l.observer(f.replica)
+	if !known || f.offset != l.observers[i].servedEnd {
+		return n.now // it is catching up
+	}
+	return (l.observers[i].served/linger + 1) * linger
+}
+
+// endLinger answers the fetches whose news waits. The leader may be gone before their time is over.
+func (l *leaderState) endLinger(n *Node) {
+	l.parked = slices.DeleteFunc(l.parked, func(f parkedFetch) bool {
+		if f.lingers {
+			l.serve(n, f)
+		}
+		return f.lingers
+	})
+}

@@ -1,0 +1,103 @@
+package raft
+
+import (
+	"slices"
+	"testing"
+	"time"
+)
+
+const testLinger = 10 * time.Millisecond
+
+// lingering is a leader of three with a linger. Voters 2 and 3 and observers 8 and 9 have just been answered, and wait for more.
+func lingering(t *testing.T) (*member, *Node) {
+	t.Helper()
+	m, n := leaderOf(t)
+	for range 2 {
+		appendOne(m)
+		for _, id := range []NodeID{2, 2, 3, 8, 9} {
+			fetch(m, id, ConnID(id), n.log.end)
+		}
+	}
+	n.cfg.FetchLinger = testLinger
+	return m, n
+}
+
+// appendOne appends and flushes a record, and returns the answers that this causes.
+func appendOne(m *member) []Answer {
+	m.node.Step(m.node.now, Propose{ID: 100, Records: 1, Bytes: 10})
+	answers := m.take().answers
+	m.node.Step(m.node.now, m.flushed())
+	return append(answers, m.take().answers...)
+}
+
+func wantAnswers(t *testing.T, when string, answers []Answer, want ...RequestID) {
+	t.Helper()
+	var got []RequestID
+	for _, a := range answers {
+		got = append(got, a.ID)
+	}
+	if slices.Sort(got); !slices.Equal(got, want) {
+		t.Fatalf("%s: answered %v, want %v", when, got, want)
+	}
+}
+
+func TestOnlyNewsLingersThatNoCommitWaitsFor(t *testing.T) {
+	m, n := lingering(t)
+	for range 3 {
+		wantAnswers(t, "an append", appendOne(m), 2, 3)
+		wantAnswers(t, "its commit", fetch(m, 2, 2, n.log.end), 100)
+		wantAnswers(t, "the third voter has it", fetch(m, 3, 3, n.log.end))
+	}
+	if left := time.Duration(n.Deadline() - n.now); left > testLinger {
+		t.Fatalf("the next deadline is in %v, want at most %v", left, testLinger)
+	}
+	n.Step(n.now.Add(testLinger), Deadline{})
+	answers := m.take().answers
+	wantAnswers(t, "the linger is over", answers, 2, 8, 9)
+	for _, a := range answers {
+		if r := a.Result.(FetchResponse); r.HighWatermark != n.log.end || r.End != n.log.end {
+			t.Errorf("node %d got %+v, want all up to %d", a.ID, r, n.log.end)
+		}
+	}
+}
+
+func TestNewsAfterAQuietWhileDoesNotLinger(t *testing.T) {
+	m, n := lingering(t)
+	n.Step(n.now.Add(testLinger), Deadline{})
+	wantAnswers(t, "no news", m.take().answers)
+	wantAnswers(t, "an append", appendOne(m), 2, 3, 8, 9)
+}
+
+func TestObserverThatCatchesUpDoesNotLinger(t *testing.T) {
+	m, n := lingering(t)
+	for offset := n.log.end - 2; offset < n.log.end; offset++ {
+		wantAnswers(t, "it lacks what was there at its last answer", fetch(m, 7, 7, offset), 7)
+	}
+}
+
+func TestLeaderThatStopsTellsWhatLingers(t *testing.T) {
+	m, n := lingering(t)
+	appendOne(m)
+	n.Step(n.now, Shutdown{})
+	answers := m.take().answers
+	wantAnswers(t, "a stop", answers, 8, 9)
+	if r := answers[0].Result.(FetchResponse); r.Error != NoError || r.End != n.log.end {
+		t.Errorf("got %+v, want the records up to %d", r, n.log.end)
+	}
+}
+
+func TestFetchLingersWhileItsRecordsAreCleanedAway(t *testing.T) {
+	m, n := lingering(t)
+	appendOne(m)
+	fetch(m, 2, 2, n.log.end)
+	n.Step(n.now, SnapshotCreated{Snapshot: n.log.position()}, Cleaned{Earliest: n.log.position()})
+	m.take()
+	n.Step(n.now.Add(testLinger), Deadline{})
+	answers := m.take().answers
+	wantAnswers(t, "the linger is over", answers, 2, 8, 9)
+	for _, a := range answers {
+		if r := a.Result.(FetchResponse); r.End > r.Offset {
+			t.Errorf("node %d is to be sent %d to %d, and the log begins at %d", a.ID, r.Offset, r.End, n.log.start)
+		}
+	}
+}
