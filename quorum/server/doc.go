@@ -5,8 +5,8 @@
 //
 // Three types tell on which goroutine a line runs:
 //
-//   - [Loop] is what one goroutine owns: the replica, the member table, the requests that wait for the replica. Its methods
-//     run on that goroutine, and so does every function that is given a *Loop. Nobody else has one.
+//   - [Loop] is what one goroutine at a time owns: the replica, the member table, the requests that wait for the replica. Its
+//     methods run in that goroutine's turn (turns.go), and so does every function that is given a *Loop. Nobody else has one.
 //   - server is what all goroutines share: configuration, codecs, counters, the published view. Its methods may run on any
 //     goroutine. They reach the loop by one way only, Host.Post(func(l *Loop) { … }).
 //   - process is the [Host] of a real member: it starts the goroutines, binds the sockets and reads the clock. Only [Run]

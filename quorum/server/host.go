@@ -13,7 +13,7 @@ import (
 // Host is the world around a member: its clock, its network, and whoever works beside the loop. The process has the
 // machine's (process.go). Who brings another one, with Open, runs a member without a socket, a goroutine or a real clock.
 //
-// No method blocks, but Post while the loop is busy. None calls back before it has returned.
+// No method blocks, but Post while the loop is busy. None calls back before it has returned, but Post: it may run the loop.
 type Host interface {
 	// Now is the time on the replica's clock.
 	Now() raft.Instant

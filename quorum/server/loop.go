@@ -11,7 +11,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Loop is what one goroutine owns: the replica, and all that is decided with it. Nobody else has a Loop. It is handed to
+// Loop is what one goroutine at a time owns: the replica, and all that is decided with it. Nobody else has a Loop. It is handed to
 // what is posted (Host.Post), so a method or function runs on the loop if, and only if, it has one.
 //
 // What a Loop has done beside it (Host.Beside) must not use it again: such functions belong to server, and post what came

@@ -30,7 +30,9 @@ func newProcess(o Options) *process {
 		end:     end,
 		inbox:   make(chan func(*Loop), inboxSize),
 		flushes: make(chan *replica.Flush, 1), // at most one is outstanding
-		flushed: make(chan flushed, 1),
+		flushed: make(chan func(*Loop), 1),
+		idle:    make(chan *turn, 1),
+		wanted:  make(chan struct{}, 1),
 	}
 	o.FS = vfs.Patient(o.FS, filePatience, p.pause)
 	p.server = newServer(o, p)
@@ -38,27 +40,20 @@ func newProcess(o Options) *process {
 	return p
 }
 
-// inboxSize bounds the events that wait for the loop. Whoever has one more waits with it and reads nothing meanwhile.
-const inboxSize = 1024
-
 // process is the Host that is made of the machine: its goroutines, sockets and clock.
 type process struct {
 	*server
 	peers   *transport.Peers
 	inbox   chan func(*Loop)
 	flushes chan *replica.Flush
-	flushed chan flushed
-	ended   context.Context // done when the loop has ended
+	flushed chan func(*Loop) // the next appends wait for it, so it does not queue in the inbox
+	idle    chan *turn       // holds the Loop while nobody runs it
+	wanted  chan struct{}    // runLoop is to take a turn
+	ended   context.Context  // done when the loop has ended
 	end     context.CancelFunc
 	workers sync.WaitGroup // goroutines that must end before the replica is closed
 	servers atomic.Pointer[[]*transport.Server]
 	paused  atomic.Int64 // when the log last had to wait for a file to open
-}
-
-type flushed struct {
-	flush *replica.Flush
-	err   error
-	took  time.Duration
 }
 
 func (p *process) run(ctx context.Context) error {
@@ -184,7 +179,9 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		OnLost:         func(lost raft.ConnectionLost) { _ = p.Post(func(l *Loop) { l.Lost(lost) }) },
 	}
 	l.Publish()
-	p.workers.Go(p.flushLoop)
+	for range 2 { // while one reports a flush, and answers who waited for it, the other runs the next
+		p.workers.Go(p.flushLoop)
+	}
 	if p.access.Load() != nil {
 		p.workers.Go(p.watchAccess)
 	}
@@ -224,111 +221,8 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 // drainTimeout bounds how long the last answers may take to leave.
 const drainTimeout = time.Second
 
-// lateAfter is how late a deadline may be met before it is counted as late: a small part of the timeouts that elect leaders.
-const lateAfter = 100 * time.Millisecond
-
-// roundSize bounds the events of one round, after which timers and flushes get their turn.
-const roundSize = 256
-
-// runLoop drives the loop until it has stopped, failed, or was killed.
-func (p *process) runLoop(ctx context.Context, l *Loop) error {
-	p.metrics.idle.add(0) // its time begins
-	l.Start()
-	timer := time.NewTimer(0)
-	defer timer.Stop()
-	stop := ctx.Done()
-	var giveUp <-chan time.Time
-	for {
-		l.Publish()
-		if over, err := l.Ended(); over {
-			return err
-		}
-		since, due := p.Now(), l.Due()
-		timer.Reset(time.Duration(due - since))
-		select {
-		case f := <-p.inbox:
-			l.woke(since, due)
-			f(l)
-			p.round(l)
-		case f := <-p.flushed:
-			l.woke(since, due)
-			l.Flushed(f.flush, f.err, f.took)
-		case <-timer.C:
-			l.woke(since, due)
-			p.round(l) // what has come already comes first: a late wake-up is no silent leader
-			l.Tick()
-		case <-stop:
-			stop = nil
-			l.Stop()
-			giveUp = time.After(p.cfg.ShutdownTimeout + time.Second)
-		case <-giveUp:
-			p.Log.Warn("Stopped without a successor: nobody took the leadership in time", "duration", p.cfg.ShutdownTimeout)
-			return nil
-		case <-p.Kill:
-			return ErrKilled
-		}
-	}
-}
-
-// round runs more events that are already there.
-func (p *process) round(l *Loop) {
-	for range roundSize {
-		if l.fatal != nil {
-			return
-		}
-		select {
-		case f := <-p.inbox:
-			f(l)
-		default:
-			return
-		}
-	}
-}
-
-// woke notes how long the loop has waited, and whether for longer than it may. A deadline that passed while it worked is late
-// as well, but only once.
-func (l *Loop) woke(since, due raft.Instant) {
-	now := l.now()
-	l.metrics.idle.add(time.Duration(now - since).Seconds())
-	if now > due.Add(lateAfter) && due != l.late {
-		l.late = due
-		l.metrics.lateTicks.Add(1)
-	}
-}
-
-// turnAway takes events until closed, and lets those who ask for something go at once. An event that was handed in as the
-// loop ended would else never be looked at: its client would wait for the end of the drain, and a new leader is there.
-func (p *process) turnAway(l *Loop, closed <-chan struct{}) {
-	for {
-		select {
-		case f := <-p.inbox:
-			f(l)
-		case <-closed:
-			return
-		}
-	}
-}
-
 // Now implements Host.
 func (p *process) Now() raft.Instant { return raft.Instant(time.Since(p.began)) }
-
-// Post implements Host.
-func (p *process) Post(f func(*Loop)) error {
-	select {
-	case <-p.done: // alone first: with room in the inbox the choice below is a toss
-		return errEnded
-	default:
-	}
-	select {
-	case p.inbox <- f:
-		return nil
-	case <-p.done:
-		return errEnded
-	}
-}
-
-// Queued implements Host.
-func (p *process) Queued() int { return len(p.inbox) }
 
 // Beside implements Host.
 func (p *process) Beside(f func()) { p.workers.Go(f) }
@@ -336,12 +230,14 @@ func (p *process) Beside(f func()) { p.workers.Go(f) }
 // Flush implements Host.
 func (p *process) Flush(f *replica.Flush) { p.flushes <- f } // has room: one is outstanding
 
-// flushLoop runs the flushes, one after the other.
+// flushLoop runs flushes.
 func (p *process) flushLoop() {
 	for f := range p.flushes {
 		began := time.Now()
 		err := f.Run()
-		p.flushed <- flushed{flush: f, err: err, took: time.Since(began)} // has room, too
+		took := time.Since(began)
+		p.flushed <- func(l *Loop) { l.Flushed(f, err, took) } // has room, too
+		p.takeTurn()
 	}
 }
 
