@@ -448,6 +448,9 @@ func (r *Replica) Status() raft.Status { return r.node.Status() }
 // Leads reports whether this member leads, and its epoch. It is what a driver asks after every Step.
 func (r *Replica) Leads() (bool, raft.Epoch) { return r.leads, r.epoch }
 
+// Leader is who leads, as far as this member knows.
+func (r *Replica) Leader() raft.NodeID { return r.leader }
+
 // HighWatermark is the end of what is committed: unlike the core's it is known from before, and never falls.
 func (r *Replica) HighWatermark() int64 { return r.shown }
 

@@ -170,6 +170,9 @@ func (l *Loop) carryOut(out replica.Output) {
 		s := l.server
 		s.host.Beside(func() { s.runJob(job) })
 	}
+	if len(out.Answers) > 0 && l.viewIsOld() {
+		l.Publish() // an answer may leave at once, and its client may ask for the status next
+	}
 	for _, a := range out.Answers {
 		w := l.waiting[a.ID]
 		delete(l.waiting, a.ID)

@@ -15,6 +15,7 @@ type view struct {
 	raft.Status
 	now          raft.Instant // of the snapshot
 	shown        int64        // end of the topic as clients see it
+	committed    int64        // … and of all that is committed
 	counts       replica.Counts
 	snapshots    replica.SnapshotStatus
 	belowReserve bool
@@ -105,6 +106,12 @@ func (v *view) standsStill() bool {
 	return v.Role != raft.Leader && (v.belowReserve || v.now-v.inTouch > raft.Instant(2*v.fetchTimeout))
 }
 
+// viewIsOld reports whether others see less committed than there is, or another leader.
+func (l *Loop) viewIsOld() bool {
+	v := l.view.Load()
+	return v != nil && (v.committed != l.replica.HighWatermark() || v.Election.Epoch != l.epoch || v.Leader != l.replica.Leader())
+}
+
 // Publish shows everybody else how things stand.
 func (l *Loop) Publish() {
 	now := l.now()
@@ -112,6 +119,7 @@ func (l *Loop) Publish() {
 		Status:        l.replica.Status(),
 		now:           now,
 		shown:         l.replica.TopicEnd(),
+		committed:     l.replica.HighWatermark(),
 		counts:        l.replica.Counts(),
 		snapshots:     l.replica.Snapshots(),
 		groups:        l.replica.Groups(),

@@ -76,6 +76,7 @@ func (p *Peers) Send(s raft.Send, tag *wire.FetchTag) {
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		w = &peer{owner: p, to: s.To, cancel: cancel, gone: ctx.Done(), wake: make(chan struct{}, 1), lost: make(chan *conn)}
+		w.overdue = time.NewTimer(time.Hour)
 		p.peers[s.To.ID] = w
 		p.wg.Go(func() { w.run(ctx) })
 	}
@@ -114,15 +115,17 @@ func isClosed(c <-chan struct{}) bool {
 
 // peer is one destination. Its goroutine dials and writes; each connection has another that reads.
 type peer struct {
-	owner  *Peers
-	to     raft.Destination
-	cancel context.CancelFunc
-	gone   <-chan struct{} // closed when the destination is given up
-	wake   chan struct{}   // capacity 1: there is something in queue
-	lost   chan *conn      // a connection that the other side ended, after its requests were reported
+	owner   *Peers
+	to      raft.Destination
+	cancel  context.CancelFunc
+	gone    <-chan struct{} // closed when the destination is given up
+	wake    chan struct{}   // capacity 1: there is something in queue
+	lost    chan *conn      // a connection that the other side ended, after its requests were reported
+	overdue *time.Timer     // rings when the open request has taken too long, or before
 
 	mu     sync.Mutex
 	queue  []outbound
+	lent   *conn      // its connection, while its goroutine has nothing to do
 	report sync.Mutex // held while a callback runs
 }
 
@@ -133,6 +136,11 @@ type outbound struct {
 
 func (w *peer) push(s raft.Send, tag *wire.FetchTag) {
 	w.mu.Lock()
+	if len(w.queue) == 0 && w.lent != nil && w.lent.writeAtOnce(outbound{s, tag}) {
+		w.overdue.Reset(w.owner.RequestTimeout)
+		w.mu.Unlock()
+		return
+	}
 	if len(w.queue) == maxQueued {
 		w.queue = w.queue[1:]
 	}
@@ -142,6 +150,13 @@ func (w *peer) push(s raft.Send, tag *wire.FetchTag) {
 	case w.wake <- struct{}{}:
 	default:
 	}
+}
+
+// lend lets push write to a connection. nil takes it back.
+func (w *peer) lend(c *conn) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.lent = c
 }
 
 func (w *peer) take() []outbound {
@@ -162,21 +177,24 @@ func (w *peer) newest(requests []outbound) outbound {
 // run connects and writes until the destination is given up.
 func (w *peer) run(ctx context.Context) {
 	var c *conn // nil: not connected
-	overdue := time.NewTimer(time.Hour)
-	defer overdue.Stop()
+	defer w.overdue.Stop()
 	for {
+		w.lend(c)
 		select {
 		case <-ctx.Done():
+			w.lend(nil)
 			if c != nil {
 				c.end()
 			}
 			w.fail(w.take(), raft.Disconnected)
 			return
 		case ended := <-w.lost:
+			w.lend(nil)
 			if ended == c {
 				c = w.again(ctx, c)
 			}
 		case <-w.wake:
+			w.lend(nil)
 			requests := w.take()
 			if len(requests) == 0 {
 				continue // taken along with earlier ones
@@ -198,16 +216,17 @@ func (w *peer) run(ctx context.Context) {
 			}
 			if c = w.write(ctx, c, w.newest(requests)); c != nil {
 				if left, busy := c.patience(); busy {
-					overdue.Reset(left)
+					w.overdue.Reset(left)
 				}
 			}
-		case <-overdue.C:
+		case <-w.overdue.C:
+			w.lend(nil)
 			// The peer is there but does not answer, or is gone without a word. Dial anew for the next request.
 			if c == nil {
 				continue
 			}
 			if left, busy := c.patience(); busy && left > 0 {
-				overdue.Reset(left)
+				w.overdue.Reset(left)
 			} else if busy {
 				c.end()
 				c = nil
@@ -293,6 +312,8 @@ func (w *peer) connect(ctx context.Context) (*conn, error) {
 		return nil, err
 	}
 	tune(nc)
+	out := &outlet{Conn: nc}
+	nc = out
 	rules, answers := w.owner.renewed.Load(), raft.None
 	if w.owner.Secure != nil {
 		if nc, answers, err = w.owner.Secure(ctx, nc, w.to.ID); err != nil {
@@ -300,7 +321,7 @@ func (w *peer) connect(ctx context.Context) (*conn, error) {
 		}
 	}
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
-	c := &conn{peer: w, net: nc, in: bufio.NewReaderSize(nc, 16<<10), rules: rules, ended: make(chan struct{})}
+	c := &conn{peer: w, net: nc, outlet: out, in: bufio.NewReaderSize(nc, 16<<10), rules: rules, ended: make(chan struct{})}
 	c.versions, err = shakeHands(nc, c.in, w.owner.Codec)
 	if !stop() && err == nil {
 		err = ctx.Err()
@@ -312,6 +333,7 @@ func (w *peer) connect(ctx context.Context) (*conn, error) {
 		_ = nc.Close()
 		return nil, err
 	}
+	out.stopWaiting()
 	w.owner.wg.Go(c.read)
 	return c, nil
 }
@@ -354,6 +376,7 @@ func (c *conn) from() *raft.Peer {
 type conn struct {
 	peer     *peer
 	net      net.Conn
+	outlet   *outlet // net, or what TLS lies on
 	in       *bufio.Reader
 	versions wire.Versions
 	rules    uint32 // how often they had been renewed
@@ -378,24 +401,47 @@ func (c *conn) write(r outbound) error {
 		c.peer.fail([]outbound{r}, raft.UnsupportedByPeer)
 		return nil
 	}
-	c.mu.Lock()
-	c.next++
-	p := pending{wire.Header{Key: wire.KeyOf(r.send.Request), Version: version, Correlation: c.next}, r.send.Correlation, time.Now()}
-	if c.over {
-		c.mu.Unlock()
+	frame, open := c.begin(r, version)
+	if !open {
 		c.peer.fail([]outbound{r}, raft.Disconnected)
 		return net.ErrClosed
 	}
-	c.inFlight = append(c.inFlight, p)
-	c.mu.Unlock()
-
-	frame, err := c.peer.owner.Codec.EncodeRequest(version, p.header.Correlation, r.send.Request, r.tag)
-	if err != nil {
-		panic(fmt.Sprintf("transport: %v", err)) // VersionFor has just said that it can be sent
-	}
 	_ = c.net.SetWriteDeadline(deadline(c.peer.owner.RequestTimeout))
-	_, err = c.net.Write(frame)
-	return err
+	if _, err := c.net.Write(frame); err != nil {
+		return err
+	}
+	return c.outlet.drain()
+}
+
+// writeAtOnce sends a request in the usual case, in which nothing has to be decided or waited for. The kernel has room for it, since
+// the request before was answered. If it has not, this one times out. If the connection has ended, the reader reports that.
+func (c *conn) writeAtOnce(r outbound) bool {
+	version, ok := c.versions.VersionFor(r.send.Request)
+	if !ok || c.outlet.waits() || c.peer.to.ID < 0 || c.rules != c.peer.owner.renewed.Load() || c.busy() || c.isOver() {
+		return false
+	}
+	frame, open := c.begin(r, version)
+	if open {
+		_, _ = c.net.Write(frame)
+	}
+	return open
+}
+
+// begin notes that a request waits for its response, and returns its frame, unless the connection has ended.
+func (c *conn) begin(r outbound, version int16) (frame []byte, open bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.next++
+	if c.over {
+		return nil, false
+	}
+	h := wire.Header{Key: wire.KeyOf(r.send.Request), Version: version, Correlation: c.next}
+	c.inFlight = append(c.inFlight, pending{h, r.send.Correlation, time.Now()})
+	frame, err := c.peer.owner.Codec.EncodeRequest(version, h.Correlation, r.send.Request, r.tag)
+	if err != nil {
+		panic(fmt.Sprintf("transport: %v", err)) // VersionFor has said that it can be sent
+	}
+	return frame, true
 }
 
 // read reports responses until the connection ends, and then what is left without one.

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"syscall"
 )
 
@@ -20,7 +19,7 @@ type Section interface {
 }
 
 // sendSection sends all of a section, or fails. On a file of the machine it is the kernel that reads: no copy is made here.
-func sendSection(conn net.Conn, s Section) error {
+func sendSection(conn io.Writer, s Section) error {
 	sent, err := sendFile(conn, s)
 	if err == nil && sent < s.Size() {
 		err = io.ErrUnexpectedEOF

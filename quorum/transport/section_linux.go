@@ -10,7 +10,7 @@ import (
 
 // sendFile calls sendfile(2) itself. The net package would go by the file's own position, which those who read the file
 // at the same time have in common.
-func sendFile(conn net.Conn, s Section) (sent int64, err error) {
+func sendFile(conn io.Writer, s Section) (sent int64, err error) {
 	file, offset, size := s.Outer()
 	from, isFile := file.(syscall.Conn)
 	to, isTCP := conn.(*net.TCPConn)

@@ -2,9 +2,6 @@
 
 package transport
 
-import (
-	"io"
-	"net"
-)
+import "io"
 
-func sendFile(conn net.Conn, s Section) (sent int64, err error) { return io.Copy(conn, s) }
+func sendFile(conn io.Writer, s Section) (sent int64, err error) { return io.Copy(conn, s) }

@@ -99,86 +99,19 @@ type Conn struct {
 	// Uncounted: a stranger takes no room from others.
 	Known bool
 
-	of      *Server
-	net     net.Conn
-	secured *tls.Conn // on net; nil: what is sent is plain
-	ip      netip.Addr
-	queue   chan *Inbound // in order of arrival; the reader is its only sender and closes it
-	closed  chan struct{}
-	once    sync.Once
-	why     error // why it ended; set before closed is closed
+	of     *Server
+	net    net.Conn
+	outlet outlet    // on net
+	out    io.Writer // the outlet, or TLS on it
+	ip     netip.Addr
+	queue  queue
+	closed chan struct{}
+	once   sync.Once
+	why    error // why it ended; set before closed is closed
 
 	open    atomic.Int32 // requests between their first byte and the end of their answer
 	quiet   atomic.Int64 // since when there was none, in Unix nanoseconds
 	awaited atomic.Int64 // since when more of a half-sent request is awaited, in Unix nanoseconds; 0: nothing is
-}
-
-// Inbound is one request frame. Exactly one of Reply, ReplyWith, Drop and Close must be called, by any goroutine at any
-// later time. Frame stays valid for ever: it is not reused.
-type Inbound struct {
-	Conn  *Conn
-	Frame []byte // without its length prefix
-	Size  int    // of the frame: more than len(Frame) if only its beginning was kept (Limits.KeptBytes)
-
-	done    chan struct{}
-	reply   [][]byte
-	section Section     // belongs behind the first piece of reply
-	met     atomic.Bool // answered, or given up by the connection: the second to come lets the answer go
-}
-
-// Reply sends a whole frame, length prefix included, once all earlier requests of the connection are answered. It does
-// not block. The slice is used up and its bytes must not change any more.
-func (in *Inbound) Reply(frame [][]byte) { in.ReplyWith(frame, nil) }
-
-// ReplyWith is Reply with a section of a file behind the frame's first piece. It is closed once it is sent, or never will
-// be.
-func (in *Inbound) ReplyWith(frame [][]byte, section Section) {
-	in.reply, in.section = frame, section
-	size := heldFor(frame)
-	s := in.Conn.of
-	slowest := s.unread.add(in.Conn, size)
-	close(in.done) // panics if the request is answered twice
-	if slowest != nil {
-		slowest.close(errUnread)
-		if s.Refused != nil {
-			s.Refused(slowest.Remote, errUnread.Error())
-		}
-	}
-	if in.met.Swap(true) {
-		in.forget(size)
-	}
-}
-
-// heldFor is how much of an answer counts as memory until its client has read it.
-func heldFor(frame [][]byte) int64 {
-	if size := answerSize(frame, nil); size >= Uncounted {
-		return size
-	}
-	return 0
-}
-
-// giveUp is called for a request whose answer will not be sent.
-func (in *Inbound) giveUp() {
-	if in.met.Swap(true) {
-		in.forget(heldFor(in.reply))
-	}
-}
-
-// forget lets an answer go that will not be sent.
-func (in *Inbound) forget(size int64) {
-	in.Conn.of.unread.remove(in.Conn, size)
-	if in.section != nil {
-		in.section.Close()
-	}
-}
-
-// Drop says that the request gets no answer (Produce with acks=0).
-func (in *Inbound) Drop() { in.Reply(nil) }
-
-// Close closes the connection instead of answering.
-func (in *Inbound) Close(why error) {
-	in.Conn.close(why)
-	in.Reply(nil)
 }
 
 var (
@@ -259,8 +192,8 @@ func (s *Server) isDraining() bool {
 func (s *Server) add(conn net.Conn, ip netip.Addr) {
 	s.nextID++
 	c := &Conn{
-		ID: s.nextID, Remote: conn.RemoteAddr(), of: s, net: conn, ip: ip,
-		queue:  make(chan *Inbound, max(s.Limits.InFlight, 1)-1), // the writer holds one more
+		ID: s.nextID, Remote: conn.RemoteAddr(), of: s, net: conn, outlet: outlet{Conn: conn}, ip: ip,
+		queue:  queue{places: make(chan struct{}, max(s.Limits.InFlight, 1)), wake: make(chan struct{}, 1)},
 		closed: make(chan struct{}),
 	}
 	c.quiet.Store(time.Now().UnixNano())
@@ -294,18 +227,15 @@ func addressOf(a net.Addr) netip.Addr {
 func (s *Server) serve(c *Conn) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
-		defer close(c.queue)
+		defer c.queue.end()
 		if err := s.read(c); !errors.Is(err, errClosing) {
 			c.close(err) // else what is in the queue is still answered
 		}
 	})
 	s.write(c)
 	c.close(errClosing)
-	for in := range c.queue {
-		s.budget.release(len(in.Frame))
-		in.giveUp()
-	}
 	reading.Wait()
+	c.giveUp()
 	s.Strangers.Ended(c.net)
 
 	s.mu.Lock()
@@ -328,11 +258,12 @@ func (c *Conn) close(why error) {
 func (s *Server) read(c *Conn) error {
 	in := bufio.NewReaderSize(c.net, 4<<10)
 	wait := s.Limits.FirstByte
+	c.out = &c.outlet
 	if s.Secure != nil {
 		if !s.setReadDeadline(c, wait) {
 			return errClosing
 		}
-		secured, err := s.Secure.Accept(c.net, in)
+		secured, err := s.Secure.Accept(&c.outlet, in)
 		switch {
 		case err != nil && s.isDraining():
 			return errClosing
@@ -340,10 +271,11 @@ func (s *Server) read(c *Conn) error {
 			return err
 		case secured != nil:
 			state := secured.ConnectionState()
-			c.secured, c.TLS = secured, &state
+			c.out, c.TLS = secured, &state
 			in = bufio.NewReaderSize(secured, 4<<10)
 		}
 	}
+	c.outlet.stopWaiting()
 	for stranger := true; ; {
 		if stranger && (c.TLS == nil || c.Known) {
 			stranger = false
@@ -363,10 +295,8 @@ func (s *Server) read(c *Conn) error {
 		if err != nil {
 			return err
 		}
-		request := &Inbound{Conn: c, Frame: frame, Size: size, done: make(chan struct{})}
-		select {
-		case c.queue <- request:
-		case <-c.closed:
+		request := &Inbound{Conn: c, Frame: frame, Size: size}
+		if !c.enqueue(request) {
 			s.budget.release(len(frame))
 			return c.why
 		}
@@ -469,107 +399,6 @@ func noEOF(err error) error {
 		return io.ErrUnexpectedEOF
 	}
 	return err
-}
-
-// write answers the requests of a connection in order until the reader has ended and all are answered, or the
-// connection is closed. Answers that are ready together leave in one write, up to a section of a file.
-func (s *Server) write(c *Conn) {
-	var ahead *Inbound // taken from the queue but not answered yet
-	defer func() {
-		if ahead != nil {
-			s.budget.release(len(ahead.Frame))
-			ahead.giveUp()
-		}
-	}()
-	for {
-		in, ok := ahead, true
-		if ahead = nil; in == nil {
-			select {
-			case in, ok = <-c.queue:
-			case <-c.closed:
-				return
-			}
-		}
-		if !ok {
-			return
-		}
-		select {
-		case <-in.done:
-		case <-c.closed:
-			s.budget.release(len(in.Frame))
-			in.giveUp()
-			return
-		}
-		out, size, answered, held := net.Buffers(in.reply), len(in.Frame), int32(1), heldFor(in.reply)
-		if in.section == nil {
-			if ahead = next(c.queue); ahead != nil && joins(ahead) {
-				out = append(net.Buffers{}, out...)
-				for ahead != nil && joins(ahead) {
-					out, size, answered, held = append(out, ahead.reply...), size+len(ahead.Frame), answered+1, held+heldFor(ahead.reply)
-					ahead = next(c.queue)
-				}
-			}
-		}
-		s.budget.release(size)
-		if len(out) > 0 {
-			_ = c.net.SetWriteDeadline(deadline(s.Limits.Write * time.Duration(1+answerSize(out, in.section)/step)))
-			err := c.send(out, in.section)
-			s.unread.remove(c, held)
-			if err != nil {
-				c.close(fmt.Errorf("write an answer: %w", err))
-				return
-			}
-		}
-		c.quiet.Store(time.Now().UnixNano())
-		c.open.Add(-answered)
-	}
-}
-
-func answerSize(frame net.Buffers, s Section) int64 {
-	size := int64(0)
-	for _, piece := range frame {
-		size += int64(len(piece))
-	}
-	if s != nil {
-		size += s.Size()
-	}
-	return size
-}
-
-// send writes a frame with its section, if it has one, behind the first piece.
-func send(conn net.Conn, frame net.Buffers, s Section) error {
-	if s != nil {
-		defer s.Close()
-		if _, err := conn.Write(frame[0]); err != nil {
-			return err
-		}
-		if err := sendSection(conn, s); err != nil {
-			return err
-		}
-		frame = frame[1:]
-	}
-	_, err := frame.WriteTo(conn)
-	return err
-}
-
-// next takes a request from the queue if there is one.
-func next(queue chan *Inbound) *Inbound {
-	select {
-	case in := <-queue: // nil if the reader has ended
-		return in
-	default:
-		return nil
-	}
-}
-
-// joins reports whether a request is answered by now, from memory.
-func joins(in *Inbound) bool {
-	select {
-	case <-in.done:
-		return in.section == nil
-	default:
-		return false
-	}
 }
 
 // Drain stops accepting and reading, and waits until all requests that were read are answered and their answers

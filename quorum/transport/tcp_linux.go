@@ -10,3 +10,11 @@ const tcpUserTimeout = 0x12 // TCP_USER_TIMEOUT, which package syscall does not 
 func setUserTimeout(fd uintptr, d time.Duration) {
 	_ = syscall.SetsockoptInt(int(fd), syscall.IPPROTO_TCP, tcpUserTimeout, int(d.Milliseconds()))
 }
+
+const writesAtOnce = true
+
+// writeAtOnce returns how many bytes the kernel has taken. Go's sockets do not block.
+func writeAtOnce(conn syscall.RawConn, p []byte) (n int) {
+	_ = conn.Control(func(fd uintptr) { n, _ = syscall.Write(int(fd), p) })
+	return max(n, 0)
+}

@@ -2,6 +2,13 @@
 
 package transport
 
-import "time"
+import (
+	"syscall"
+	"time"
+)
 
 func setUserTimeout(uintptr, time.Duration) {}
+
+const writesAtOnce = false
+
+func writeAtOnce(syscall.RawConn, []byte) int { return 0 }

@@ -6,7 +6,6 @@ import (
 	"crypto/tls"
 	"io"
 	"net"
-	"sync"
 	"time"
 )
 
@@ -70,28 +69,3 @@ type secured struct {
 }
 
 func (s *secured) Close() error { return s.raw.Close() }
-
-// gathered collects the pieces of an answer: by TLS each write is a packet of its own.
-type gathered struct {
-	net.Conn
-	out *bufio.Writer
-}
-
-func (g *gathered) Write(p []byte) (int, error) { return g.out.Write(p) }
-
-var writers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, 64<<10) }}
-
-// send writes a frame with its section.
-func (c *Conn) send(frame net.Buffers, s Section) error {
-	if c.secured == nil {
-		return send(c.net, frame, s)
-	}
-	out, _ := writers.Get().(*bufio.Writer)
-	defer writers.Put(out)
-	defer out.Reset(nil)
-	out.Reset(c.secured)
-	if err := send(&gathered{c.net, out}, frame, s); err != nil {
-		return err
-	}
-	return out.Flush()
-}

@@ -1,0 +1,43 @@
+package transport
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+)
+
+// The loop answers, so no client may hold it up. A client asks one request after the other and reads nothing, until the kernel takes
+// no more. Then it reads, and must get every byte in order.
+func TestAnswersToAClientThatDoesNotReadNeitherWaitNorGetLost(t *testing.T) {
+	if !writesAtOnce {
+		t.Skip("every answer is left to the writer here")
+	}
+	const size = smallMessage - 100
+	kept := make(chan bool, 1)
+	c := dial(t, serve(t, &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
+		in.Reply([][]byte{frame(string(bytes.Repeat(in.Frame, size)))})
+		kept <- !in.Conn.outlet.drained()
+		return nil
+	}}))
+	var asked []string
+	for full := 0; full < 3; { // two more wait behind the one that is kept
+		asked = append(asked, string(rune('a'+len(asked)%26)))
+		if _, err := c.Write(frame(asked[len(asked)-1])); err != nil {
+			t.Fatal(err)
+		}
+		select {
+		case is := <-kept:
+			if is || full > 0 {
+				full++
+			}
+		case <-time.After(10 * time.Second):
+			t.Fatalf("answer %d waits for its client", len(asked))
+		}
+	}
+	for i, letter := range asked {
+		if got := readFrame(t, c); got != strings.Repeat(letter, size) {
+			t.Fatalf("answer %d has %d bytes, %d of them %q: want %d", i, len(got), strings.Count(got, letter), letter, size)
+		}
+	}
+}
