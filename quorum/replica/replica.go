@@ -285,9 +285,9 @@ func (r *Replica) write(rd raft.Ready) error {
 			return fmt.Errorf("begin epoch %d: %w", rd.EpochStart.Epoch, err)
 		}
 	}
-	for _, a := range rd.Appends {
-		if err := r.append(a); err != nil {
-			return fmt.Errorf("append at offset %d: %w", a.Base, err)
+	if len(rd.Appends) > 0 {
+		if err := r.append(rd.Appends); err != nil {
+			return fmt.Errorf("append at offset %d: %w", rd.Appends[0].Base, err)
 		}
 	}
 	if rd.Lacks != nil {
@@ -299,31 +299,46 @@ func (r *Replica) write(rd raft.Ready) error {
 	return nil
 }
 
-// append writes one batch group at the log's end.
-func (r *Replica) append(a raft.Append) error {
-	var raw []byte
-	switch {
-	case a.Control != nil:
-		raw = record.EncodeControl(a.Base, a.Epoch, r.cfg.Wall().UnixMilli(), a.Control...)
-	case a.Count > 0:
-		raw = firstBatches(r.fetched[a.Fetched], a.Count)
-	default:
-		p := r.proposals[a.Proposal]
-		raw, p.bytes = p.bytes, nil
-		record.Stamp(raw, a.Base, a.Epoch)
+// append writes batches at the log's end, with one call of the system if they fit one group.
+func (r *Replica) append(appends []raft.Append) error {
+	raws := make([][]byte, len(appends))
+	for i, a := range appends {
+		raws[i] = r.bytesOf(a)
 	}
-	if err := r.insist(func() error { return r.log.Append(r.now, raw) }); err != nil {
+	if err := r.insist(func() error {
+		written := 0 // by the first attempt, before the disk was full
+		for appends[written].Last < r.log.End() {
+			written++
+		}
+		return r.log.Append(r.now, raws[written:]...)
+	}); err != nil {
 		return err
 	}
-	r.snapshots.since += int64(len(raw))
-	for h, err := range record.Headers(raw) {
-		if err != nil {
-			return err
+	for _, raw := range raws {
+		r.snapshots.since += int64(len(raw))
+		for h, err := range record.Headers(raw) {
+			if err != nil {
+				return err
+			}
+			r.follow(record.Batch{Header: h, Raw: raw[:h.Size]})
+			raw = raw[h.Size:]
 		}
-		r.follow(record.Batch{Header: h, Raw: raw[:h.Size]})
-		raw = raw[h.Size:]
 	}
 	return nil
+}
+
+func (r *Replica) bytesOf(a raft.Append) []byte {
+	switch {
+	case a.Control != nil:
+		return record.EncodeControl(a.Base, a.Epoch, r.cfg.Wall().UnixMilli(), a.Control...)
+	case a.Count > 0:
+		return firstBatches(r.fetched[a.Fetched], a.Count)
+	}
+	p := r.proposals[a.Proposal]
+	raw := p.bytes
+	p.bytes = nil
+	record.Stamp(raw, a.Base, a.Epoch)
+	return raw
 }
 
 // follow lets what is remembered beside the log follow it: this batch stands there now.
