@@ -3,6 +3,7 @@ package storage
 import (
 	"bytes"
 	"io"
+	"slices"
 	"sync"
 
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -54,10 +55,7 @@ var scratch = sync.Pool{New: func() any { return new([]byte) }}
 func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
-	// Room is made here, so that it is kept.
-	if room := int(min(v.room(maxBytes), v.size)); cap(*buf) < room {
-		*buf = make([]byte, room)
-	}
+	*buf = slices.Grow(*buf, int(min(v.room(maxBytes), v.size-v.position(offset)))) // here, so that it is kept
 	data, position, err := v.read(*buf, offset, maxBytes, upTo)
 	switch {
 	case err != nil:
