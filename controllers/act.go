@@ -42,9 +42,6 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 		}
 	}
 	for _, a := range step.Actions {
-		if len(errs) > 0 && plan.MakesJoiner(s.obs, a) {
-			continue // the write that failed may be the budget's
-		}
 		if plan.Disruptive(a) {
 			if len(errs) > 0 && !plan.MakesRoom(s.obs, a) {
 				break
@@ -147,7 +144,7 @@ func (r *MetadataQuorumReconciler) one(ctx context.Context, s *scene, a plan.Act
 	case plan.CreateFormatPod:
 		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.FormatPod(mq, from, a) })
 	case plan.CreateMemberPod:
-		return r.createMember(ctx, s, a)
+		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.MemberPod(mq, from, a) })
 	case plan.CheckPod:
 		return r.checkPod(ctx, s, a)
 	case plan.DeleteFormatPod:
@@ -300,14 +297,6 @@ func (r *MetadataQuorumReconciler) create(ctx context.Context, mq *v1alpha1.Meta
 		return refused
 	}
 	return fmt.Errorf("create %s: %w", klog.KObj(obj), err)
-}
-
-// createMember does not try what a dry run of this pass was refused: the budget does not count that Pod.
-func (r *MetadataQuorumReconciler) createMember(ctx context.Context, s *scene, a plan.CreateMemberPod, opts ...client.CreateOption) error {
-	if err := s.barred[a.NodeID]; err != nil {
-		return err
-	}
-	return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.MemberPod(s.mq, from, a) }, opts...)
 }
 
 // checkPod asks whether the API server would take a member's next Pod. A quota

@@ -119,9 +119,6 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 		return retry(client.IgnoreNotFound(err))
 	}
 	s, err := r.observe(ctx, mq, false)
-	if err == nil {
-		err = r.tryJoiners(ctx, s)
-	}
 	if err != nil {
 		return retry(fmt.Errorf("observe: %w", err))
 	}

@@ -36,9 +36,8 @@ type scene struct {
 	volumes   map[string]string           // by the names of their claims
 	handoff   *status.Handoff             // behind obs.Handoff
 	answers   []*status.Member
-	mounting  []int32         // members whose Pods mount their Secrets
-	security  *security       // nil: the quorum has no certificates
-	barred    map[int32]error // why, for each of obs.Barred
+	mounting  []int32   // members whose Pods mount their Secrets
+	security  *security // nil: the quorum has no certificates
 
 	recoveries []v1alpha1.QuorumRecovery // that ask for this quorum, the oldest first
 }
@@ -442,24 +441,6 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scene) 
 		s.obs.Shared = append(s.obs.Shared, fact)
 	}
 	return nil
-}
-
-// tryJoiners asks by dry runs whether the API server takes the Pods of joiners. A budget that waited for those that it
-// refuses would block every drain.
-func (r *MetadataQuorumReconciler) tryJoiners(ctx context.Context, s *scene) error {
-	s.barred = map[int32]error{}
-	for _, a := range plan.Next(s.obs).Actions {
-		if pod, ok := a.(plan.CreateMemberPod); ok && plan.MakesJoiner(s.obs, a) {
-			if err := r.createMember(ctx, s, pod, client.DryRunAll); isRefusal(err) {
-				s.barred[pod.NodeID], s.obs.Barred = err, append(s.obs.Barred, pod.NodeID)
-			}
-		}
-	}
-	if len(s.barred) == 0 || len(s.obs.Conflicts) > 0 {
-		return nil
-	}
-	s.obs.Shared = nil
-	return r.observeShared(ctx, s)
 }
 
 // observeQuorum asks every member at once what it thinks of itself and of the

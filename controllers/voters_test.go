@@ -2,7 +2,6 @@ package controllers_test
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -10,11 +9,8 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
-	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers"
@@ -51,42 +47,6 @@ func expectVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, ids ...int32
 }
 
 var _ = Describe("The voters", func() {
-	It("may be drained while a quota refuses joiners, which get no Pods before the budget counts them", func(ctx SpecContext) {
-		ns := newNamespace(ctx)
-		var frozen atomic.Bool // no budget can be written
-		startOperator(ctx, ns, withFaults(func(inner client.WithWatch) client.WithWatch {
-			return interceptor.NewClient(inner, interceptor.Funcs{
-				Apply: func(ctx context.Context, inner client.WithWatch, obj runtime.ApplyConfiguration, opts ...client.ApplyOption) error {
-					if frozen.Load() {
-						return errors.New("no answer")
-					}
-					return inner.Apply(ctx, obj, opts...)
-				},
-			})
-		}))
-		mq := testQuorum(ns, "q").create(ctx)
-		expectCurrent(ctx, mq)
-		all := corev1.ResourceList{corev1.ResourcePods: resource.MustParse("3")}
-		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: all}}
-		Expect(c.Create(ctx, quota)).To(Succeed())
-		quota.Status = corev1.ResourceQuotaStatus{Hard: all, Used: all}
-		Expect(c.Status().Update(ctx, quota)).To(Succeed())
-
-		scaleVoters(ctx, mq, 5)
-		expectNotReady(ctx, mq, "exceeded quota")
-		Consistently(func() (int32, error) {
-			var budget policyv1.PodDisruptionBudget
-			err := c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-voters"}, &budget)
-			return budget.Status.DisruptionsAllowed, err
-		}, time.Second).Should(BeEquivalentTo(1))
-
-		frozen.Store(true)
-		Expect(c.Delete(ctx, quota)).To(Succeed())
-		Consistently(func() map[string]corev1.Pod { return membersOf(ctx, mq) }, 2*time.Second).Should(HaveLen(3))
-		frozen.Store(false)
-		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
-	})
-
 	It("are scaled from 3 to 5, to 3 and to 1 while a client appends, with an election for the leader that leaves alone", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)

@@ -20,11 +20,6 @@ import (
 func (m *model) pass(works int) Step {
 	o := m.observe()
 	s := m.plan(o)
-	for _, a := range s.Actions {
-		if m.refuses != nil && MakesJoiner(o, a) && m.refuses(a) {
-			o.Barred = append(o.Barred, a.(CreateMemberPod).NodeID)
-		}
-	}
 	for i, a := range s.Actions {
 		if Disruptive(a) && i != len(s.Actions)-1 {
 			m.fail("disruptive action %T is not the last of %v", a, s.Actions)

@@ -35,8 +35,6 @@ type Observation struct {
 	Orphans     []Orphan
 	Revision    Revision // the wanted one: what every pod should have been made from
 	Revisions   []OldRevision
-	// Barred are the joiners whose Pods the API server has just refused in a dry run. This pass does not make them.
-	Barred []int32
 
 	View    *View    // nil: no voter answered
 	Handoff *Handoff // the newest handoff that the quorum tells of (/v1/status), nil: none

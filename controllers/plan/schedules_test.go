@@ -346,20 +346,6 @@ func TestPodsRefusedByQuota(t *testing.T) {
 	m.endsWith(2, 0, 1, 2, 3, 4)
 }
 
-func TestDrainWhileAQuotaRefusesJoiners(t *testing.T) {
-	for _, quota := range []int{4, 5} { // room for no joiner, or for one
-		m := formed(t, 3)
-		m.want.Voters = 5
-		m.refuses = func(a Action) bool { return is[CreateMemberPod](a) && len(m.pods) >= quota }
-		for range 20 {
-			m.pass(everything)
-		}
-		m.drain(1, 1, 2)
-		m.refuses = nil
-		m.endsWith(2, 0, 1, 2, 3, 4)
-	}
-}
-
 func TestMembersKeepOldImage(t *testing.T) {
 	m := formed(t, 3)
 	m.old, m.want.Voters, m.want.RestartedAt = m.revision, 5, m.now

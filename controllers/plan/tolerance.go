@@ -11,7 +11,7 @@ import (
 // Budget is how many Pods of voters a drain has to leave ready. Kubernetes counts Pods that are ready, and what matters
 // is votes: a member that lost its disk is soon ready again, and doesn't vote. So all Pods that can be ready have to stay,
 // less one if the quorum can spare a voter. A member that is to become a voter and does not get to run is not waited for: its
-// node may have to be drained and renewed first, or a quota may refuse its Pod.
+// node may have to be drained and renewed first.
 func Budget(o Observation) int {
 	voters, kept := electorate(o), 0
 	for _, m := range voters {
@@ -21,7 +21,7 @@ func Budget(o Observation) int {
 	}
 	pods := len(runningLeavers(o))
 	for _, m := range wanted(o) {
-		if !LeaderConfirmed(o) || o.entry(m.id) != nil || o.mayGetReady(m) {
+		if !LeaderConfirmed(o) || o.entry(m.id) != nil || m.pod == nil || m.pod.Running || o.unready(m.pod) < problemGrace {
 			pods++
 		}
 	}
@@ -29,21 +29,6 @@ func Budget(o Observation) int {
 		pods--
 	}
 	return max(pods, 0)
-}
-
-// mayGetReady: the joiner's Pod runs, is starting, or is about to be made.
-func (o Observation) mayGetReady(m member) bool {
-	if m.pod == nil {
-		return !slices.Contains(o.Barred, m.id)
-	}
-	return m.pod.Running || o.unready(m.pod) < problemGrace
-}
-
-// MakesJoiner reports whether a makes the Pod of a member that is to become a voter. The budget has to count such a Pod before
-// it is there: once it is ready, it would let a drain take one more voter.
-func MakesJoiner(o Observation, a Action) bool {
-	pod, ok := a.(CreateMemberPod)
-	return ok && pod.NodeID < v1alpha1.FirstObserverID && LeaderConfirmed(o) && o.entry(pod.NodeID) == nil
 }
 
 // runningLeavers are the Pods of those that were voted out and still run. Kubernetes takes them for voters.
