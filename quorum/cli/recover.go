@@ -31,7 +31,7 @@ verdict's id, that directory becomes the only voter of the quorum. Start it, the
 become voters again by quorum voter add. The cluster id and the records stay.
 
 The lost voters must stay off for good, and so must copies of their disks. If most of them came back with records that this log
-has not, there would be two quorums. Each would keep what it has committed, and neither could lead for long.
+has not, there would be two quorums. Each could acknowledge appends that the other never gets.
 
 If a majority of the voters' disks is there, nothing needs to be recovered: start them. The command then refuses.
 
