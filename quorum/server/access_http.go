@@ -60,7 +60,7 @@ func (l *eitherListener) Accept() (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &eitherConn{Conn: conn, secure: l.secure, strangers: l.strangers}, nil
+	return &eitherConn{Conn: conn, secure: l.strangers.Paced(l.secure, conn, nil), strangers: l.strangers}, nil
 }
 
 // eitherConn finds out with the first read, which comes before anything is written.

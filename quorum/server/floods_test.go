@@ -172,6 +172,7 @@ const floodSeconds = 4 // of a turn
 // BenchmarkAppendBesideFloods is the latency of one writer's appends to three voters, while a listener of the leader gets 2000
 // connections a second, and while it does not. One iteration is a turn of each for each listener. The flood is another
 // process, so that it does not share the scheduler and the garbage collector of the members.
+// It has the lowest priority, since a real flood makes its keys on other processors than the members have.
 func BenchmarkAppendBesideFloods(b *testing.B) {
 	var kind, port int
 	if _, err := fmt.Sscan(os.Getenv("QUORUM_TEST_FLOOD"), &kind, &port); err == nil {
@@ -193,7 +194,7 @@ func BenchmarkAppendBesideFloods(b *testing.B) {
 				for _, name := range floodedListeners {
 					turn("alone")
 					_, port, _ := net.SplitHostPort(leader.listeners[name])
-					process := exec.CommandContext(b.Context(), os.Args[0], "-test.run=^$", "-test.bench=AppendBesideFloods", "-test.benchtime=1x")
+					process := exec.CommandContext(b.Context(), "nice", "-n", "19", os.Args[0], "-test.run=^$", "-test.bench=AppendBesideFloods", "-test.benchtime=1x")
 					process.Env = append(os.Environ(), fmt.Sprintf("QUORUM_TEST_FLOOD=%d %s", i, port))
 					f.all.Go(func() {
 						if out, err := process.CombinedOutput(); err != nil {

@@ -263,7 +263,7 @@ func (s *Server) read(c *Conn) error {
 		if !s.setReadDeadline(c, wait) {
 			return errClosing
 		}
-		secured, err := s.Secure.Accept(&c.outlet, in)
+		secured, err := s.Strangers.Paced(s.Secure, c.net, c.closed).Accept(&c.outlet, in)
 		switch {
 		case err != nil && s.isDraining():
 			return errClosing

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"fmt"
 	"maps"
 	"net"
@@ -31,14 +32,21 @@ type Strangers struct {
 type stranger struct {
 	conn net.Conn
 	from netip.Addr
+	turn chan struct{} // while its handshake waits: closed to end that
 }
+
+// Of the strangers of one address, so many shake hands at once. Each further one waits a step longer.
+const (
+	handshakesAtOnce = 16
+	handshakeStep    = 5 * time.Millisecond
+)
 
 // Enter counts a new connection, until Known or Ended is called for it. Or it closes the connection, and reports false.
 func (s *Strangers) Enter(conn net.Conn) bool {
 	if s == nil {
 		return true
 	}
-	loser, why := s.enter(stranger{conn, addressOf(conn.RemoteAddr())}, time.Now())
+	loser, why := s.enter(stranger{conn: conn, from: addressOf(conn.RemoteAddr())}, time.Now())
 	if loser != nil {
 		_ = loser.Close()
 		s.Refused(loser.RemoteAddr(), why)
@@ -67,6 +75,50 @@ func (s *Strangers) enter(newcomer stranger, now time.Time) (loser net.Conn, why
 	return oldest.conn, fmt.Sprintf("%d connections have shown no certificate and no login yet, and its address has the most", s.Most)
 }
 
+// Paced returns secure with a wait before the handshake of conn, if its address has many strangers already. Hundreds of handshakes
+// at once would take the processors from the appends. Each caller that gets in ends the wait of the next one, and so does cancel.
+func (s *Strangers) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) Secure {
+	return func(hello bool) (*tls.Config, error) {
+		if s != nil && hello {
+			if wait, turn := s.lineUp(conn); wait > 0 {
+				select {
+				case <-time.After(wait):
+				case <-turn:
+				case <-cancel:
+				}
+				s.mu.Lock()
+				s.call(func(each stranger) bool { return each.conn == conn })
+				s.mu.Unlock()
+			}
+		}
+		return secure(hello)
+	}
+}
+
+func (s *Strangers) lineUp(conn net.Conn) (wait time.Duration, turn <-chan struct{}) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	from, place := addressOf(conn.RemoteAddr()), 0
+	for i, each := range s.open {
+		if each.from == from {
+			place++
+		}
+		if each.conn == conn && place > handshakesAtOnce {
+			s.open[i].turn = make(chan struct{})
+			return time.Duration(place-handshakesAtOnce) * handshakeStep, s.open[i].turn
+		}
+	}
+	return 0, nil
+}
+
+// call ends the wait of the oldest stranger that fits.
+func (s *Strangers) call(fits func(stranger) bool) {
+	if i := slices.IndexFunc(s.open, func(each stranger) bool { return each.turn != nil && fits(each) }); i >= 0 {
+		close(s.open[i].turn)
+		s.open[i].turn = nil
+	}
+}
+
 // Known says that the caller of a connection has shown who it is, or need not.
 func (s *Strangers) Known(conn net.Conn) {
 	if s == nil {
@@ -75,6 +127,8 @@ func (s *Strangers) Known(conn net.Conn) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.remove(conn)
+	from := addressOf(conn.RemoteAddr())
+	s.call(func(each stranger) bool { return each.from == from })
 }
 
 // Ended says that a connection is over. Unless its caller was known, that counts against its address.

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"crypto/tls"
 	"net"
 	"testing"
 	"testing/synctest"
@@ -68,6 +69,32 @@ func TestOnlyFailuresCountAgainstAnAddress(t *testing.T) {
 		}
 		if len(s.failures) != 1 || len(s.open) != 0 {
 			t.Errorf("%d addresses and %d connections are remembered, want 1 and 0", len(s.failures), len(s.open))
+		}
+	})
+}
+
+func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Strangers{Most: 100, FailureRate: 100}
+		waited := func(c *caller) time.Duration {
+			s.Enter(c)
+			began := time.Now()
+			_, _ = s.Paced(func(bool) (*tls.Config, error) { return new(tls.Config), nil }, c, nil)(true)
+			return time.Since(began)
+		}
+		var last *caller
+		for i := 1; i <= handshakesAtOnce+3; i++ {
+			last = &caller{host: 1}
+			if got, want := waited(last), time.Duration(max(i-handshakesAtOnce, 0))*handshakeStep; got != want {
+				t.Errorf("caller %d waited %v, want %v", i, got, want)
+			}
+		}
+		if got := waited(&caller{host: 2}); got != 0 {
+			t.Errorf("another address waited %v", got)
+		}
+		time.AfterFunc(time.Millisecond, func() { s.Known(last) })
+		if got := waited(&caller{host: 1}); got != time.Millisecond {
+			t.Errorf("waited %v, although a caller got in after 1ms", got)
 		}
 	})
 }
