@@ -164,6 +164,7 @@ func TestPlugin(t *testing.T) {
 		{"explain orders -o json", `"reason": "UpToDate"`},
 		{"append orders greeting hello", "appended at offset"},
 		{"read orders", "greeting\thello"},
+		{"trace orders", "fsynced"},
 		{"handoff orders", "handed over to node"},
 		{"describe status orders", "LeaderId:"},
 	} {

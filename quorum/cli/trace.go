@@ -22,23 +22,30 @@ func newTrace(e *Env) *cobra.Command {
 		Use:   "trace",
 		Short: "Show where the last appends spent their time",
 		Long: `Show when the last 1000 appends passed each step in the leader. Times count from the moment at which the leader had
-read the whole request. With -o json every append is listed.
+read the whole request. An append is one batch of records. With -o json every append is listed.
 
   checked    the records are valid, and it is their turn
-  appended   they are in the leader's log; they have waited for the fsync before
+  appended   they are in the leader's log; they wait for that while earlier ones are fsynced
   sent       the first other voter has been sent them
   fsynced    they are on the leader's disk
-  committed  a majority has them on disk
+  committed  a majority has them on disk, which can be before the leader has
   answered   the answer is on its way
 
 If "fsynced" is late, the leader's disk is slow. If only "committed" is, the network or the other voters' disks are.
-If "checked" is, the leader lacks processor time.`,
+If "checked" or only "answered" is, the leader lacks processor time.`,
 		Example: `  quorum trace --bootstrap-controller 127.0.0.1:9093`,
 		Args:    cobra.NoArgs,
 	}
 	r := e.remoteFlags(cmd, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…")
-	cmd.Flags().StringVar(&health, "health", "", "HEALTH address of the leader, if it does not publish its own")
+	cmd.Flags().StringVar(&health, "health", "", "HEALTH address of the leader; then no other address and no certificate is needed")
 	o := outputFlag(cmd)
+	check := cmd.PreRunE
+	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
+		if health != "" && len(r.bootstrap) == 0 && r.timeout > 0 {
+			return nil
+		}
+		return check(cmd, args)
+	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		t, err := askTrace(cmd.Context(), r, health)
 		switch {
@@ -87,7 +94,7 @@ const traceBar = 30
 
 func showTrace(w io.Writer, t *status.Trace) error {
 	if len(t.Appends) == 0 {
-		_, err := fmt.Fprintf(w, "node %d has acknowledged no append lately: only a leader does, and each election begins a new trace\n", t.NodeID)
+		_, err := fmt.Fprintf(w, "node %d has acknowledged no append yet. Only a leader has a trace, and it begins a new one when it is elected.\n", t.NodeID)
 		return err
 	}
 	within := func(percent int, of func(status.TracedAppend) status.Duration) status.Duration {
@@ -98,7 +105,7 @@ func showTrace(w io.Writer, t *status.Trace) error {
 	whole := max(within(50, traceSteps[len(traceSteps)-1].of), 1)
 	ms := func(d status.Duration) string { return fmt.Sprintf("%.3f ms", d.Std().Seconds()*1000) }
 
-	fmt.Fprintf(w, "node %d, appends of the last %s: %d\n\n", t.NodeID, t.Appends[0].Age.Std().Round(time.Millisecond), len(t.Appends))
+	fmt.Fprintf(w, "node %d; appends: %d, the oldest %s ago; times count from their arrival\n\n", t.NodeID, len(t.Appends), t.Appends[0].Age.Std().Round(time.Millisecond))
 	table := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(table, "STEP\tMEDIAN\t\t99 %\tSLOWEST APPEND")
 	for _, s := range traceSteps {

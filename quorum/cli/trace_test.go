@@ -16,7 +16,7 @@ func TestTraceOfASoleVoter(t *testing.T) {
 	if err := showTrace(&got, &status.Trace{NodeID: 2, Appends: []status.TracedAppend{quick, slow, quick}}); err != nil {
 		t.Fatal(err)
 	}
-	const want = `node 2, appends of the last 2s: 3
+	const want = `node 2; appends: 3, the oldest 2s ago; times count from their arrival
 
 STEP       MEDIAN                                    99 %       SLOWEST APPEND
 checked    1.000 ms  █████                           1.000 ms   0.500 ms
