@@ -310,6 +310,18 @@ func TestDiskLostDuringScaleDown(t *testing.T) {
 	m.endsWith(2, 0, 2, 3)
 }
 
+func TestLeaderThatLeavesHandsOverToAVoterThatStays(t *testing.T) {
+	m := formed(t, 3)
+	m.leader, m.want.Voters = 2, 1
+	before[HandOff](m)
+	o := m.observe()
+	o.entry(1).LogEnd++ // it is ahead by chance, and leaves next
+	s := Next(o)
+	if h := s.Actions[slices.IndexFunc(s.Actions, is[HandOff])].(HandOff); !slices.Equal(h.Candidates, []int32{0}) {
+		t.Errorf("leader 2 hands over to one of %v, want 0", h.Candidates)
+	}
+}
+
 func TestJoinerLosesLocalDisk(t *testing.T) {
 	m := formed(t, 3)
 	m.want.Voters = 5

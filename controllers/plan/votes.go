@@ -86,7 +86,7 @@ func nextVote(o Observation) (in, out *member) {
 		return nil, nil
 	}
 	if len(o.View.Voters) > o.wantedVoters() {
-		m := worst(o)
+		m := worst(o, electorate(o))
 		return nil, &m
 	}
 	if ready := readyJoiners(o); lack(o) > 0 && len(ready) >= needed(o) {
@@ -97,8 +97,7 @@ func nextVote(o Observation) (in, out *member) {
 
 // worst is the voter that leaves: one that lost its disk, then one that doesn't contribute for long, then one whose claim is
 // being deleted, then one of the fullest node, then of the fullest zone, then the one with the highest id.
-func worst(o Observation) member {
-	all := electorate(o)
+func worst(o Observation, all []member) member {
 	crowd := func(of func(member) string) func(member) int {
 		return func(m member) int {
 			n := 0
@@ -258,7 +257,20 @@ func voteOut(o Observation, m member) (Step, bool) {
 		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("voter %d leaves: there will be %d", m.id, len(o.View.Voters)-1),
 			RemoveVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID})
 	}
+	if stays := staying(o, m); len(successors(o, m, stays)) > 0 {
+		return handOver(o, m, stays) // any other would have to hand over again
+	}
 	return handOver(o, m, func(member) bool { return true })
+}
+
+// staying tells the voters that are left when this one has gone, and all others that are too many.
+func staying(o Observation, first member) func(member) bool {
+	like := func(a member) func(member) bool { return func(b member) bool { return a.id == b.id } }
+	left := slices.DeleteFunc(slices.Clone(electorate(o)), like(first))
+	for len(left) > max(o.wantedVoters(), 1) {
+		left = slices.DeleteFunc(left, like(worst(o, left)))
+	}
+	return func(m member) bool { return slices.ContainsFunc(left, like(m)) }
 }
 
 // changeVoters brings the number of voters in line with the spec, or says what that waits for.
