@@ -109,10 +109,10 @@ func startLoad(ctx context.Context, c *cluster, leader *member, w workload) (*lo
 	return l, nil
 }
 
-// fill appends so many values of 1 KiB, each with a key of its own.
-func fill(ctx context.Context, c *cluster, leader *member, values int64) error {
-	w := usual(32, 64)
-	w.keys, w.total = values, values
+// fill appends so many values, each with a key of its own.
+func fill(ctx context.Context, c *cluster, leader *member, values int64, valueKiB int) error {
+	w := usual(32, 64/valueKiB)
+	w.keys, w.total, w.valueBytes = values, values, valueKiB<<10
 	l, err := startLoad(ctx, c, leader, w)
 	if err != nil {
 		return err

@@ -49,7 +49,7 @@ func parseFlags() *options {
 	flag.StringVar(&o.scenarios, "scenarios", "peers", "what to measure, with commas between: "+scenarioNames())
 	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "whom to measure, among floor, hashicorp, etcd, ours (with franz-go) and bare (ours with a bare client)")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
-	flag.DurationVar(&o.duration, "duration", 1500*time.Millisecond, "how long a load is measured, after a fifth of that to warm up")
+	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.IntVar(&o.joinMB, "join-mb", 600, "size of what an empty disk joins")
 	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
 	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))

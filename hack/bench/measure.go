@@ -39,7 +39,7 @@ func (s stage) then(f func(context.Context, *load) (figures, error)) measurement
 			return nil, err
 		}
 		if s.filled > 0 {
-			if err := fill(ctx, c, leader, s.filled); err != nil {
+			if err := fill(ctx, c, leader, s.filled, 1); err != nil {
 				return nil, err
 			}
 		}
@@ -147,7 +147,8 @@ func join(from source) measurement {
 		if err != nil {
 			return nil, err
 		}
-		if err := fill(ctx, c, leader, values); err != nil {
+		const valueKiB = 4 // one snapshot of ours takes in 229,000 new keys at most
+		if err := fill(ctx, c, leader, values/valueKiB, valueKiB); err != nil {
 			return nil, err
 		}
 		if from == fromSnapshot {
@@ -193,7 +194,7 @@ func gapOf(event func(ctx context.Context, c *cluster, leader *member) error) me
 		}
 		ended := now()
 		return figures{
-			quietGap: milliseconds(longestGap(l.acknowledged(), span{calm, began})),
+			quietGap: milliseconds(longestGap(l.acknowledged(), span{max(calm, began-(ended-began)), began})),
 			gap:      milliseconds(longestGap(l.acknowledged(), span{began, ended})),
 		}, nil
 	})

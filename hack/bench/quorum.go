@@ -86,7 +86,7 @@ func (q quorum) snapshot(ctx context.Context, c *cluster, _ *member) error {
 	return await(ctx, "snapshots", func() bool {
 		return !slices.ContainsFunc(c.members, func(m *member) bool {
 			s, err := q.status(ctx, m)
-			return err != nil || s.LogStartOffset <= 0
+			return err != nil || s.LogStartOffset < s.HighWatermark*9/10
 		})
 	})
 }

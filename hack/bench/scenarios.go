@@ -26,7 +26,7 @@ func show(u unit, goals ...goal) row { return row{u, goals} }
 
 var (
 	everybody = []kind{floorKind, hashicorpKind, etcdKind, oursKind, bareKind}
-	electing  = []kind{hashicorpKind, etcdKind, oursKind}
+	electing  = []kind{hashicorpKind, etcdKind, oursKind, bareKind}
 	joining   = []kind{hashicorpKind, oursKind}
 	onlyOurs  = []kind{oursKind}
 )
@@ -55,7 +55,7 @@ func peerScenarios() []scenario {
 		observers(0), observers(3, unobserved), observers(10, unobserved),
 		{"join=snapshot", "an empty disk joins from a snapshot", joining, join(fromSnapshot), []row{show(joinRate, atLeast(600, cell{}))}},
 		{"join=log", "an empty disk joins from the log", joining, join(fromLog), []row{show(joinRate, atLeast(900, cell{}))}},
-		{"gap=kill", "kill -9 of the leader", append([]kind{bareKind}, electing...), gapOf(stopBy(syscall.SIGKILL)), []row{show(gap, atMost(30, cell{}))}},
+		{"gap=kill", "kill -9 of the leader", electing, gapOf(stopBy(syscall.SIGKILL)), []row{show(gap, atMost(30, cell{}))}},
 		{"gap=sigterm", "SIGTERM to the leader", electing, gapOf(stopBy(syscall.SIGTERM)), unnoticed},
 		{"gap=handoff", "asked handoff", electing, gapOf(handOver), unnoticed},
 		{"gap=rolling", "rolling restart", electing, gapOf(roll), unnoticed},
@@ -64,13 +64,14 @@ func peerScenarios() []scenario {
 
 func growthScenarios() []scenario {
 	plain := stage{workload: usual(16, 1)}
+	whole := stage{workload: usual(16, 1), properties: wholeLog} // as replay needs it
 	follow := func(ctx context.Context, l *load) (figures, error) {
 		return followAt(ctx, l, l.leader, 100, l.cluster.options.duration)
 	}
 	return slices.Concat(
 		compared([]unit{rate, p50, p99, leaderCPU, readRate, staleP50, staleP99},
-			scenario{name: "readers=none", title: "16 writers, no reader", measure: plain.then(commits)},
-			scenario{name: "readers=follow", title: "100 readers follow", measure: plain.then(follow)},
+			scenario{name: "readers=none", title: "16 writers, no reader", measure: whole.then(commits)},
+			scenario{name: "readers=follow", title: "100 readers follow", measure: whole.then(follow)},
 			scenario{name: "readers=replay", title: "10 readers read from the start", measure: replay}),
 		curve("keys", "keys: %d", 1000, func(n int) measurement {
 			w := usual(16, 64) // so much that snapshots are made meanwhile: only they depend on the keys
