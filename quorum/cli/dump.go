@@ -345,6 +345,12 @@ func (d *dumper) part(p storage.Part) error {
 	if p.Err == nil {
 		return nil
 	}
+	if errors.Is(p.Err, storage.ErrZerosAhead) {
+		if d.json == nil {
+			fmt.Fprintf(d.out, "%12d %9d  zeros, as a busy member writes them ahead; quorum verify tells whether records are missing\n", p.Position, p.Bytes)
+		}
+		return nil
+	}
 	if d.inUse && errors.Is(p.Err, batches.ErrShort) {
 		if d.json == nil {
 			fmt.Fprintf(d.out, "%12d %9d  the member may be writing it just now\n", p.Position, p.Bytes)

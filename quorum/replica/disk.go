@@ -190,3 +190,13 @@ func (r *Replica) keepCommitted() {
 	r.out.WriteCommitted = r.dir.MarkCommitted(r.now, r.shown)
 	r.committed = min(r.shown, r.log.FlushedEnd()) // no more than that is noted
 }
+
+// rest tells the log when appends have paused.
+func (r *Replica) rest() {
+	if r.out.Fatal != nil || r.now < r.log.RestDue() {
+		return
+	}
+	if err := r.log.Rest(); err != nil {
+		r.fail(fatalOf("cut the zeros off the log", err))
+	}
+}

@@ -147,7 +147,7 @@ func (r *Replica) Deadline() raft.Instant {
 	if r.persisted || r.untold {
 		return r.now // the core wants to know how long it took, and that the disk has refused a write
 	}
-	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline())
+	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.log.RestDue())
 	if r.shown > r.committed {
 		next = min(next, r.nextCommitted)
 	}
@@ -212,6 +212,7 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 	r.releaseReads(false)
 	r.keepSnapshots()
 	r.keepCommitted()
+	r.rest()
 	out := r.out
 	r.out = Output{}
 	return out

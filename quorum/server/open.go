@@ -48,6 +48,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 		TopicID:      s.cfg.TopicID,
 		SegmentBytes: s.cfg.SegmentBytes,
 		SegmentAge:   s.cfg.SegmentAge,
+		FillAhead:    s.cfg.FillAheadBytes,
 		LockGrace:    s.cfg.LockTimeout,
 		Sleep:        sleep,
 		Reserve:      s.cfg.ReserveBytes,
@@ -107,7 +108,7 @@ func (s *server) describeOpened(st raft.Status) {
 	rec := s.dir.Recovery()
 	s.Log.Info("Opened log", "dir", s.cfg.LogDir, "replica", st.Self.String(), "cluster", s.dir.Meta().ClusterID,
 		"epoch", st.Election.Epoch, "offset", st.LogEnd.Offset, "batches", rec.Batches, "bytes", rec.Bytes, "duration", time.Since(s.began))
-	if rec.Torn.Bytes > 0 {
+	if rec.Torn.Bytes > 0 && !rec.Torn.Zeros {
 		s.Log.Warn("Cut a torn tail off the log", "segment", rec.Torn.File, "position", rec.Torn.Position, "bytes", rec.Torn.Bytes,
 			"offset", rec.Torn.Offset, "reason", rec.Torn.Reason)
 	}

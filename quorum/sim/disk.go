@@ -340,7 +340,7 @@ func (f *watchedFile) Truncate(size int64) error {
 	if isSegment(f.name) {
 		if n := len(f.d.log.batches); n > 0 {
 			f.d.log.truncate(f.name, size)
-			f.d.cut++
+			f.d.cut += min(1, n-len(f.d.log.batches)) // zeros do not count
 			f.d.cuts += n - len(f.d.log.batches)
 		}
 	}

@@ -200,7 +200,10 @@ func (m *member) start() {
 	m.seen = newSeen()
 	m.peers = map[raft.NodeID]*caller{}
 	m.self = &raft.Peer{Key: m.key, Address: raft.Endpoint{Name: listener, Host: m.address(), Port: port}}
-	options := storage.Options{ClusterID: clusterID, NodeID: m.id, SegmentBytes: m.w.plan.segmentBytes, Reserve: diskReserve, Ballast: m.w.plan.ballast}
+	options := storage.Options{
+		ClusterID: clusterID, NodeID: m.id, SegmentBytes: m.w.plan.segmentBytes, FillAhead: m.w.plan.fillAhead,
+		Reserve: diskReserve, Ballast: m.w.plan.ballast,
+	}
 	m.disk.untold = m.w.plan.untold
 	m.disk.failed = nothing
 	r, err := replica.Open(m.disk, dataDir, options, m.config(), m.clock.read(m.w.now))

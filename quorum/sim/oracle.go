@@ -152,7 +152,7 @@ func (o *oracle) committedEnd() int64 {
 // started looks at a process that has just read its directory.
 func (o *oracle) started(m *member) {
 	m.disk.log.grown, m.disk.cuts = 0, 0
-	if m.replica.Dir().Recovery().Torn.Bytes > 0 {
+	if torn := m.replica.Dir().Recovery().Torn; torn.Bytes > 0 && !torn.Zeros {
 		o.w.saw(tornTail)
 	}
 	switch m.replica.Status().Role {

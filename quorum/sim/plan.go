@@ -26,7 +26,7 @@ type plan struct {
 	retryBackoff, linger, fetchMaxWait            time.Duration
 	fetchLinger                                   time.Duration
 	fetchMaxBytes                                 int
-	segmentBytes                                  int64
+	segmentBytes, fillAhead                       int64
 
 	delayMin, delayMean time.Duration // of one message, one way
 	loss                float64       // share of messages that TCP has to send again
@@ -66,7 +66,7 @@ type plan struct {
 
 // generation counts the ways in which plans have been drawn. What is new is drawn last, faults are added last, and both
 // stay out of older generations: else the seeds in testdata would not mean any more what they meant when they failed.
-const generation = 14
+const generation = 15
 
 // draw makes the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -190,6 +190,9 @@ func drawAs(seed uint64, generation int) plan {
 	if generation >= 14 {
 		p.fetchLinger = oneOf(d, 0, 10*time.Millisecond, 10*time.Millisecond, 100*time.Millisecond)
 	}
+	if generation >= 15 {
+		p.fillAhead = oneOf[int64](d, 0, 2<<10, 8<<10)
+	}
 	return p
 }
 
@@ -198,8 +201,8 @@ func (p plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d voters (kraft.version %d) and %d spares, auto-join %v, %d observers, %d clients with window %d thinking %v; chaos for %v\n",
 		p.seed, p.voters, p.kraftVersion, p.spares, p.autoJoin, p.observers, p.clients, p.window, p.think, p.chaos)
-	fmt.Fprintf(&b, "  timers: election %v, fetch %v, request %v, linger %v, of fetches %v; fetch %d bytes, segments %d bytes\n",
-		p.electionTimeout, p.fetchTimeout, p.requestTimeout, p.linger, p.fetchLinger, p.fetchMaxBytes, p.segmentBytes)
+	fmt.Fprintf(&b, "  timers: election %v, fetch %v, request %v, linger %v, of fetches %v; fetch %d bytes, segments %d bytes, zeros ahead %d\n",
+		p.electionTimeout, p.fetchTimeout, p.requestTimeout, p.linger, p.fetchLinger, p.fetchMaxBytes, p.segmentBytes, p.fillAhead)
 	fmt.Fprintf(&b, "  network: delay %v+%v, loss %v, duplicates %v, as bytes %v; clocks drift %d ppm; fsync %v, on a slow disk %v more (in the telling: %v), told up to %v late\n",
 		p.delayMin, p.delayMean, p.loss, p.duplicate, p.wire, p.driftPPM, p.flushMean, p.stall, p.stallTold, p.flushLate)
 	fmt.Fprintf(&b, "  %v\n", p.snapshots)

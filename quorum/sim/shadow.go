@@ -71,7 +71,7 @@ func (l *shadow) remove(name string) {
 	l.segments = slices.DeleteFunc(l.segments, func(s *shadowSegment) bool { return s.name == name })
 }
 
-// write takes in whole batches; storage never writes anything else to a segment.
+// write takes in whole batches; storage writes nothing else to a segment, but zeros behind them.
 func (l *shadow) write(name string, position int64, p []byte) {
 	s := l.segment(name)
 	l.cut(name, position)

@@ -169,9 +169,10 @@ func TestPR13PowerCutAtEveryCall(t *testing.T) {
 		n = min(n, 3)
 	}
 	for seed := range n {
-		c := life(t, seed)
-		for op, n := range c {
-			total[op] = tally{total[op].points + n.points, total[op].schedules + n.schedules}
+		for _, fillAhead := range []int64{0, 3000} {
+			for op, n := range life(t, seed, fillAhead) {
+				total[op] = tally{total[op].points + n.points, total[op].schedules + n.schedules}
+			}
 		}
 	}
 	total["format"] = powerCutsDuringFormat(t, n)
@@ -185,7 +186,7 @@ func TestPR13PowerCutAtEveryCall(t *testing.T) {
 	if n < 25 {
 		return // some operations are rare
 	}
-	for _, op := range []string{"append", "roll", "flush", "truncate", "vote", "compact", "download", "install", "clean", "format"} {
+	for _, op := range []string{"append", "roll", "flush", "truncate", "vote", "compact", "download", "install", "clean", "format", "rest"} {
 		if total[op].points == 0 {
 			t.Errorf("no power cut in %s", op)
 		}
@@ -212,18 +213,18 @@ func overwriting(base int64, epoch raft.Epoch, n, valueBytes int) []byte {
 
 func epochProducer(epoch raft.Epoch) int64 { return int64(epoch % 3) }
 
-func life(t *testing.T, seed uint64) crashes {
+func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 	rng := rand.New(rand.NewPCG(seed, 13))
 	disk := formatted(t)
 	o := opts
-	o.SegmentBytes = 600
+	o.SegmentBytes, o.FillAhead = 600+fillAhead/2, fillAhead
 	if seed%3 == 0 {
 		o.SegmentBytes = 1 << 20
 	}
 	m := &model{state: raft.ElectionState{Leader: raft.None, Voted: raft.NoReplica}, floor: 1 << 30}
 	fail := func(doing string, err error) {
 		t.Helper()
-		t.Fatalf("seed %d, %s: %v", seed, doing, err)
+		t.Fatalf("seed %d, %d zeros ahead, %s: %v", seed, fillAhead, doing, err)
 	}
 	doing, kind := "open", "open"
 	count := crashes{}
@@ -257,7 +258,16 @@ func life(t *testing.T, seed uint64) crashes {
 	var compaction *storage.Compaction
 	var cleanings []*storage.Cleaning
 	for range 60 {
-		now += raft.Instant(rng.Int64N(1e9))
+		pause := raft.Instant(rng.Int64N(1e9))
+		if fillAhead > 0 {
+			pause /= 15
+		}
+		if now += pause; now >= d.Log.RestDue() {
+			doing, kind = "rest", "rest"
+			if err := d.Log.Rest(); err != nil {
+				fail(doing, err)
+			}
+		}
 		switch n := rng.IntN(30); {
 		case n < 8:
 			kind = "append"

@@ -208,6 +208,7 @@ func (l *Log) startAt(offset int64) error {
 	l.committed.mark = max(l.committed.mark, offset)
 	l.generation++
 	l.mu.Unlock()
+	l.ahead = ahead{}
 	if err := l.remove(gone); err != nil {
 		return err
 	}

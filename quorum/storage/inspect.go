@@ -308,7 +308,7 @@ func checkProducers(b []byte) error {
 
 // walker reads a file of batches, also beyond damage.
 type walker struct {
-	file  io.ReaderAt
+	file  vfs.File
 	size  int64
 	visit func(Part) error
 	snap  *snapshot // nil in a log
@@ -336,9 +336,13 @@ type snapshot struct {
 
 func (w *walker) run() error {
 	sc := scanner{file: w.file, size: w.size}
-	for {
+	for again := int64(-1); ; {
 		at := sc.position
 		b, err := sc.next()
+		if errors.Is(err, io.ErrUnexpectedEOF) && w.shrunk(at) {
+			sc.have, sc.size = nil, w.size
+			continue
+		}
 		p := Part{Position: at}
 		switch {
 		case errors.Is(err, io.EOF):
@@ -349,6 +353,10 @@ func (w *walker) run() error {
 				return err2
 			}
 			p.Bytes, p.Err = to-at, w.explain(at, to, err)
+			if w.whole(at) && at != again { // a running member has written over its zeros meanwhile
+				sc.have, again = nil, at
+				continue
+			}
 			sc = scanner{file: w.file, size: w.size, position: to, buf: sc.buf}
 			w.next, w.at = -1, at
 			if w.snap != nil {
@@ -371,6 +379,16 @@ func (w *walker) run() error {
 			return err
 		}
 	}
+}
+
+// shrunk reports whether a running member has cut the file behind a position, and takes note of the new size.
+func (w *walker) shrunk(at int64) bool {
+	size, err := w.file.Size()
+	if err != nil || size < at || size >= w.size {
+		return false
+	}
+	w.size = size
+	return true
 }
 
 // errOutOfPlace is wrapped by what is wrong with a batch that is whole: it does not go on where the one before ends.
@@ -518,16 +536,9 @@ func (w *walker) whole(at int64) bool {
 
 // explain adds to the error of a damaged stretch what a person asks next.
 func (w *walker) explain(at, to int64, err error) error {
-	zeros := true
-	buf := make([]byte, min(to-at, scanBuffer))
-	for from := at; zeros && from < to; from += int64(len(buf)) {
-		n, err := w.file.ReadAt(buf[:min(int64(len(buf)), to-from)], from)
-		if n == 0 && err != nil {
-			break
-		}
-		zeros = !slices.ContainsFunc(buf[:n], func(b byte) bool { return b != 0 })
-	}
-	switch {
+	switch zeros := onlyZeros(w.file, at, to); {
+	case zeros && w.snap == nil && to == w.size && to-at <= MaxGroup:
+		return fmt.Errorf("%w: %d zero bytes", ErrZerosAhead, to-at)
 	case zeros:
 		return fmt.Errorf("%w: %d zero bytes", record.ErrCorrupt, to-at)
 	case to < w.size:

@@ -22,6 +22,7 @@ type Log struct {
 
 	buf     []byte          // the owner's: gathers the batches of one write
 	headers []record.Header // … and what they say
+	ahead   ahead           // the owner's, too
 
 	// cleanMu makes those who remove segments from the log's beginning exclude one another. Taken before flushMu.
 	cleanMu sync.Mutex
@@ -210,7 +211,6 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 		return l.cutBack(s, err)
 	}
 	l.mu.Lock()
-	defer l.mu.Unlock()
 	for _, h := range headers {
 		if h.Epoch > epoch { // not before it is written: a group that found no room may be tried again
 			epoch = h.Epoch
@@ -218,8 +218,10 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 		}
 		s.grow(h)
 	}
-	l.unsynced += int64(len(data))
-	return nil
+	l.unsynced += int64(size)
+	unsynced := l.unsynced
+	l.mu.Unlock()
+	return l.fillAhead(now, int64(size), unsynced)
 }
 
 // continues checks that data is whole batches that continue the log and returns their headers.
@@ -247,6 +249,7 @@ func (l *Log) continues(data []byte, end int64, epoch raft.Epoch) ([]record.Head
 
 // cutBack undoes a write that failed, however far it came. If that fails too, the log's end is unknown: fatal.
 func (l *Log) cutBack(s *segment, cause error) error {
+	l.ahead.end = 0
 	if err := s.file.Truncate(s.size); err != nil {
 		return l.fail(fault(DiskIOError, "write %s at %d: %v; cutting it back: %v", s.name, s.size, cause, err))
 	}
@@ -267,6 +270,9 @@ func (l *Log) rollIfDue(now raft.Instant, size int64) error {
 func (l *Log) roll() error {
 	// Not worth a failure: the next one is at most a second away. A fault is remembered by itself.
 	if err := l.writeCommitted(); err != nil && !errors.Is(err, ErrDiskFull) {
+		return err
+	}
+	if err := l.seal(); err != nil {
 		return err
 	}
 	fresh, err := l.create(l.active().next)
@@ -389,6 +395,7 @@ func (l *Log) Truncate(offset int64) error {
 	l.flushed = min(l.flushed, offset)
 	l.generation++
 	l.mu.Unlock()
+	l.ahead = ahead{}
 	if err := l.cut(s, gone); err != nil {
 		return l.fail(err)
 	}
@@ -465,6 +472,9 @@ func (l *Log) close(clean bool) error {
 	var err error
 	if clean {
 		if _, err = l.Flush(); err == nil {
+			err = l.seal()
+		}
+		if err == nil {
 			if err = l.writeCommitted(); errors.Is(err, ErrDiskFull) {
 				err = nil // the next start knows of less, and reads more: no reason to end in any other way
 			}

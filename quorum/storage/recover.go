@@ -245,6 +245,7 @@ func (r *recoverer) cut(bad damage) error {
 		}
 		torn.Bytes += size - s.size
 	}
+	torn.Zeros = s == l.active() && onlyZeros(s.file, s.size, s.size+torn.Bytes)
 	gone := l.segments[keep+1:]
 	l.segments = l.segments[:keep+1]
 	return l.cut(s, gone)

@@ -1,6 +1,7 @@
 package vfs
 
 import (
+	"cmp"
 	"errors"
 	"io"
 	"math"
@@ -65,4 +66,21 @@ func space(dir string) (free, size int64, err error) {
 	}
 	bytes := func(blocks uint64) int64 { return int64(min(blocks*uint64(st.Bsize), math.MaxInt64)) }
 	return bytes(st.Bavail), bytes(st.Blocks), nil
+}
+
+// Sync leaves out the file's times. To store those would be one more write to the disk.
+func (f osFile) Sync() error {
+	raw, err := f.SyscallConn()
+	if err != nil {
+		return err
+	}
+	closed := raw.Control(func(fd uintptr) {
+		for err = syscall.EINTR; errors.Is(err, syscall.EINTR); {
+			err = syscall.Fdatasync(int(fd))
+		}
+	})
+	if err = cmp.Or(closed, err); err != nil {
+		return &os.PathError{Op: "sync", Path: f.Name(), Err: err}
+	}
+	return nil
 }

@@ -1,0 +1,111 @@
+package storage
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// The sync of a file that has grown must store its size, too. That is one more write to the disk, or a commit of the file system's
+// journal. So while small appends follow one another, zeros are written ahead of them, and they go over those.
+//
+// Only the last segment has zeros, and only while it is busy: tools that read a log at rest find none. After a crash they are a torn
+// tail like any other, also to earlier releases. For that, zeros and unsynced batches together never exceed MaxGroup.
+
+// ahead is what the log's owner knows of the zeros in the last segment.
+type ahead struct {
+	end  int64        // position; there are none unless it is beyond the segment's size
+	run  int64        // bytes of the small appends that have followed one another
+	last raft.Instant // of the last append
+}
+
+// restAfter is the time without an append after which the log is at rest.
+const restAfter = 200 * time.Millisecond
+
+// zeros is written in pieces of this size. A larger write gets larger pages in the cache, and each later sync would go through all
+// of such a page.
+var zeros [16 << 10]byte
+
+// fillAhead is called after an append of size bytes.
+func (l *Log) fillAhead(now raft.Instant, size, unsynced int64) error {
+	a, s, step := &l.ahead, l.active(), l.o.FillAhead
+	if a.run += size; size > step/8 || now >= a.last.Add(restAfter) {
+		a.run = 0 // zeros for large appends would cost more than they save
+	}
+	a.last = now
+	if a.run <= step/8 || s.size < a.end || unsynced+step > MaxGroup {
+		return nil
+	}
+	for at, end := s.size, min(s.size+step, l.o.SegmentBytes); at < end; at = a.end {
+		piece := zeros[at%int64(len(zeros)):]
+		a.end = min(end, at+int64(len(piece)))
+		if _, err := s.file.WriteAt(piece[:a.end-at], at); noRoom(err) {
+			return l.Rest()
+		} else if err != nil {
+			return l.fail(err)
+		}
+	}
+	return nil
+}
+
+// RestDue is when the owner is to call Rest.
+func (l *Log) RestDue() raft.Instant {
+	if l.ahead.end <= l.active().size {
+		return raft.Never
+	}
+	return l.ahead.last.Add(restAfter)
+}
+
+// Rest cuts off the zeros behind the log's end.
+func (l *Log) Rest() error {
+	s, end := l.active(), l.ahead.end
+	l.ahead.end, l.ahead.run = 0, 0
+	if end <= s.size {
+		return nil
+	}
+	if err := s.file.Truncate(s.size); err != nil {
+		return l.fail(fault(DiskIOError, "cut %s to %d: %v", s.name, s.size, err))
+	}
+	return nil
+}
+
+// seal makes sure that no crash brings back zeros to the last segment, also those that an earlier process has cut off. In the middle
+// of the log they would be damage.
+func (l *Log) seal() error {
+	if l.o.FillAhead == 0 {
+		return nil
+	}
+	l.flushMu.Lock() // the kernel reports a lost page to one sync only
+	defer l.flushMu.Unlock()
+	if err := l.failure(); err != nil {
+		return err
+	}
+	if err := l.Rest(); err != nil {
+		return err
+	}
+	s := l.active()
+	if err := s.file.Sync(); err != nil {
+		return l.fail(&vfs.SyncError{Path: s.name, Err: err})
+	}
+	return nil
+}
+
+// ErrZerosAhead is wrapped by the error of a segment's last part if that may be zeros that were written ahead.
+var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
+
+// onlyZeros reports whether a part of a file has no other bytes, as far as it can be read.
+func onlyZeros(file io.ReaderAt, from, to int64) bool {
+	buf := make([]byte, min(to-from, scanBuffer))
+	for ; from < to; from += int64(len(buf)) {
+		n, _ := file.ReadAt(buf[:min(int64(len(buf)), to-from)], from)
+		if slices.ContainsFunc(buf[:n], func(b byte) bool { return b != 0 }) {
+			return false
+		}
+	}
+	return true
+}

@@ -1,0 +1,100 @@
+package storage_test
+
+import (
+	"math/rand/v2"
+	"syscall"
+	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+const (
+	busySegment = logDir + "/00000000000000000000.log"
+	zerosAhead  = 32 << 10
+)
+
+// busy returns a directory that has just had 100 appends of that size, one after each pause.
+func busy(t *testing.T, fsys vfs.FS, valueBytes int, pause raft.Instant) *storage.Dir {
+	t.Helper()
+	o := opts
+	o.FillAhead = zerosAhead
+	d := open(t, fsys, o)
+	for i := range int64(100) {
+		if err := d.Log.Append(raft.Instant(i)*pause, batchOf(i, 1, 1, valueBytes)); err != nil {
+			t.Fatal(err)
+		}
+	}
+	mustFlush(t, d)
+	return d
+}
+
+func zerosOf(t *testing.T, fsys vfs.FS, d *storage.Dir) int64 {
+	t.Helper()
+	return int64(len(readFile(t, fsys, busySegment))) - d.Log.Size()
+}
+
+func TestOnlyFrequentSmallAppendsGetZerosAhead(t *testing.T) {
+	for _, c := range []struct {
+		valueBytes int
+		pause      raft.Instant
+		want       bool
+	}{{10, 1e6, true}, {10, 1e9, false}, {zerosAhead / 4, 1e6, false}} {
+		disk := formatted(t)
+		d := busy(t, disk, c.valueBytes, c.pause)
+		if got := zerosOf(t, disk, d); got > 0 != c.want || got > zerosAhead || d.Log.RestDue() != raft.Never != c.want {
+			t.Errorf("%+v: %d zeros, to be cut off at %d", c, got, d.Log.RestDue())
+		}
+	}
+}
+
+func TestZerosGoAway(t *testing.T) {
+	crashed := func(disk *vfs.Mem) *vfs.Mem { return disk.CrashClone(rand.New(rand.NewPCG(1, 1)), 0) }
+	for name, end := range map[string]func(*vfs.Mem, *storage.Dir) (*vfs.Mem, error){
+		"at rest":              func(disk *vfs.Mem, d *storage.Dir) (*vfs.Mem, error) { return disk, d.Log.Rest() },
+		"durably at a roll":    func(disk *vfs.Mem, d *storage.Dir) (*vfs.Mem, error) { err := d.Log.Roll(); return crashed(disk), err },
+		"durably at the close": func(disk *vfs.Mem, d *storage.Dir) (*vfs.Mem, error) { err := d.Close(); return crashed(disk), err },
+		"at the next start": func(disk *vfs.Mem, _ *storage.Dir) (*vfs.Mem, error) {
+			disk = crashed(disk)
+			if torn := open(t, disk, opts).Recovery().Torn; !torn.Zeros || torn.Offset != 100 {
+				t.Errorf("found %+v, want zeros at offset 100", torn)
+			}
+			return disk, nil
+		},
+	} {
+		disk := formatted(t)
+		d := busy(t, disk, 10, 0)
+		disk, err := end(disk, d)
+		if left := zerosOf(t, disk, d); err != nil || left != 0 {
+			t.Errorf("%s: %d zeros are left, %v", name, left, err)
+		}
+	}
+}
+
+func TestAppendsNeedNoRoomForZeros(t *testing.T) {
+	disk, refused := formatted(t), 0
+	d := busy(t, vfs.WithFaults(disk, func(c vfs.Call) error {
+		if c.Op == vfs.OpWrite && c.Path == busySegment && c.Offset >= 16<<10 {
+			refused++
+			return syscall.ENOSPC
+		}
+		return nil
+	}), 10, 0)
+	if left := zerosOf(t, disk, d); refused == 0 || left != 0 || d.Log.FlushedEnd() != 100 {
+		t.Errorf("after %d refused writes the log ends at %d, with %d zeros; want 100 and none", refused, d.Log.FlushedEnd(), left)
+	}
+}
+
+// More than MaxGroup behind the last sync would pass for rot after a crash.
+func TestZerosStayWithinOneGroup(t *testing.T) {
+	disk := formatted(t)
+	d := busy(t, disk, 10, 0)
+	synced := d.Log.Size()
+	for d.Log.Size()-synced < storage.MaxGroup-2000 {
+		mustAppend(t, d, batchOf(d.Log.End(), 1, 1, 1000))
+	}
+	if behind := d.Log.Size() + zerosOf(t, disk, d) - synced; behind > storage.MaxGroup {
+		t.Errorf("%d bytes lie behind the last sync, want at most %d", behind, storage.MaxGroup)
+	}
+}
