@@ -40,6 +40,7 @@ type Compaction struct {
 	kraftVersion *raft.KRaftVersion
 	voters       *raft.Voters
 	keys         offsets
+	keyless      bool                          // the log behind has a record without a key
 	producers    map[int64]*[keptBatches]int64 // base offsets of the last batches of each, ascending
 }
 
@@ -113,8 +114,8 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	return w.seen.CheckpointInfo, nil
 }
 
-// each calls fn for the batches of the base, then for those of the log behind it up to upTo.
-func (c *Compaction) each(upTo int64, fn func(record.Batch) error) error {
+// each calls fn for the batches of the base, then for those of the log behind it between two offsets.
+func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 	step := func(b record.Batch) error {
 		if c.canceled.Load() {
 			return ErrCanceled
@@ -126,7 +127,7 @@ func (c *Compaction) each(upTo int64, fn func(record.Batch) error) error {
 			return err
 		}
 	}
-	err := c.d.Log.Walk(c.from, upTo, step)
+	err := c.d.Log.Walk(from, upTo, step)
 	if errors.Is(err, ErrOffset) {
 		return ErrNothingNew // the log was replaced by a newer checkpoint
 	}
@@ -146,7 +147,7 @@ func (c *Compaction) survey() error {
 	}
 	// In the log every offset is a record's: there are no more keys than that.
 	c.keys = newOffsets(c.o.UpTo-c.from, c.o.KeyMemory)
-	err := c.each(c.o.UpTo, func(b record.Batch) error {
+	err := c.each(c.from, c.o.UpTo, func(b record.Batch) error {
 		if b.BaseOffset >= c.from {
 			if err := c.learn(b); err != nil {
 				return err
@@ -192,6 +193,8 @@ func (c *Compaction) learn(b record.Batch) error {
 		}
 		if r.Key != nil {
 			c.keys.set(r.Key, r.Offset)
+		} else {
+			c.keyless = true
 		}
 	}
 	return nil
@@ -240,7 +243,7 @@ func (c *Compaction) write(w *compactWriter) error {
 	}
 	var scratch []byte
 	horizon := c.o.Now + c.o.DeleteRetention.Milliseconds()
-	err := c.each(c.id.Offset, func(b record.Batch) error {
+	err := c.each(c.firstKept(), c.id.Offset, func(b record.Batch) error {
 		if b.IsControl() {
 			return nil // what is in force stands in the header
 		}
@@ -274,6 +277,28 @@ func (c *Compaction) write(w *compactWriter) error {
 		return err
 	}
 	return w.seen.end()
+}
+
+// firstKept is an offset of the log behind before which nothing stays. Where the same keys are written again and again, that is most
+// of the log, and it need not be read a second time.
+func (c *Compaction) firstKept() int64 {
+	if c.keyless {
+		return c.from
+	}
+	first := c.id.Offset
+	for _, s := range c.keys.slots {
+		if s.next > 0 {
+			first = min(first, s.next-1)
+		}
+	}
+	for _, last := range c.producers {
+		for _, offset := range last {
+			if offset >= c.from {
+				first = min(first, offset)
+			}
+		}
+	}
+	return first
 }
 
 // isLast reports whether a batch is among the last of a live producer.
