@@ -102,6 +102,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 			})
 			if done.Error == raft.NoError {
 				l.trace.appends.add(tracedAppend{offset: done.BaseOffset, bytes: p.Size, arrived: arrived, checked: began, answered: l.now()})
+				r.recycle() // after an error the batch may still wait for its place in the log
 			}
 		})
 	})

@@ -233,6 +233,7 @@ func (l *Loop) Lost(lost raft.ConnectionLost) { l.step(replica.Core{Event: lost}
 
 // Replied takes in a peer's answer, or what became of a request without one.
 func (l *Loop) Replied(r transport.Reply) {
+	defer r.Recycle() // the replica keeps no bytes of it
 	l.noteOutcome(r)
 	if piece, ok := r.Outcome.Response.(raft.FetchSnapshotResponse); ok {
 		l.step(replica.FetchedSnapshot{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: piece, Data: r.Records})

@@ -122,6 +122,13 @@ func (r *request) replyRecords(response any, extra wire.Extra, found storage.Rec
 	r.replyWith(response, extra)
 }
 
+// recycle says that nothing refers to the request's bytes any more.
+func (r *request) recycle() {
+	if in, ok := r.in.(*transport.Inbound); ok {
+		in.Recycle()
+	}
+}
+
 // drop lets the client go without an answer: the loop has ended.
 func (r *request) drop() {
 	if r.mute {

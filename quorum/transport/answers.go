@@ -11,7 +11,7 @@ import (
 )
 
 // Inbound is one request frame. Exactly one of Reply, ReplyWith, Drop and Close must be called, by any goroutine at any
-// later time. Frame stays valid for ever: it is not reused.
+// later time. Frame stays valid until Recycle.
 type Inbound struct {
 	Conn  *Conn
 	Frame []byte // without its length prefix

@@ -136,7 +136,7 @@ func ReadFrame(in *bufio.Reader) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	frame := make([]byte, size)
+	frame := newFrame(size)
 	if _, err := io.ReadFull(in, frame); err != nil {
 		return nil, noEOF(err)
 	}

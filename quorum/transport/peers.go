@@ -24,6 +24,8 @@ type Reply struct {
 	To      raft.Destination
 	Records []byte            // of a Fetch response, unchecked; owned by the receiver
 	Table   *wire.MemberTable // of a Fetch response; nil if there was none
+
+	frame []byte // that Records lie in
 }
 
 // maxQueued bounds the requests that wait for one destination to be connected. Only the newest is of use; what is over the
@@ -490,7 +492,7 @@ func (c *conn) responses() error {
 		c.inFlight = c.inFlight[1:]
 		c.mu.Unlock()
 		outcome := raft.Outcome{Correlation: p.correlation, Response: reply.Response, From: c.from()}
-		c.peer.tell(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table})
+		c.peer.tell(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table, frame: frame})
 		if outcome.Stranger() {
 			return ErrMisdirected // the next connection may lead to who is meant
 		}

@@ -337,7 +337,7 @@ func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, e
 	if err != nil {
 		return nil, 0, err
 	}
-	first := make([]byte, min(size, Uncounted))
+	first := newFrame(min(size, Uncounted))
 	if _, err := io.ReadFull(in, first); err != nil {
 		return nil, 0, noEOF(err)
 	}
@@ -354,8 +354,9 @@ func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, e
 	}
 	frame = first
 	if kept > len(first) {
-		frame = make([]byte, kept)
+		frame = newFrame(kept)
 		copy(frame, first)
+		recycle(first)
 	}
 	for at := len(first); at < size; {
 		s.await(c)

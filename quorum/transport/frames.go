@@ -1,0 +1,50 @@
+package transport
+
+import (
+	"math/bits"
+	"sync"
+)
+
+// Frames with records are most of what a busy member allocates, so their memory is used again.
+const (
+	smallestPooled = 4 << 10
+	largestPooled  = 2 << 20
+)
+
+// pools hold *[]byte, one pool for each class of sizes.
+var pools [64]sync.Pool
+
+// classOf rounds a size up by less than a quarter.
+func classOf(size int) (class, capacity int) {
+	shift := bits.Len(uint(size-1)) - 3
+	quarters := (size-1)>>shift + 1 // 5 to 8
+	return 4*(shift-9) + quarters - 5, quarters << shift
+}
+
+// newFrame returns memory that may hold the bytes of an earlier frame.
+func newFrame(size int) []byte {
+	if size < smallestPooled || size > largestPooled {
+		return make([]byte, size)
+	}
+	class, capacity := classOf(size)
+	if frame, ok := pools[class].Get().(*[]byte); ok {
+		return (*frame)[:size]
+	}
+	return make([]byte, size, capacity)
+}
+
+// recycle takes back a frame of newFrame that nothing refers to any more.
+func recycle(frame []byte) {
+	if len(frame) < smallestPooled || len(frame) > largestPooled {
+		return
+	}
+	if class, capacity := classOf(len(frame)); cap(frame) == capacity {
+		pools[class].Put(new(frame))
+	}
+}
+
+// Recycle gives the memory of Records to a later frame. It may be called once, when nothing refers to them any more.
+func (r Reply) Recycle() { recycle(r.frame) }
+
+// Recycle does the same for Frame.
+func (in *Inbound) Recycle() { recycle(in.Frame) }
