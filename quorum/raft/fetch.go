@@ -29,6 +29,7 @@ type fetchState struct {
 	notBefore   Instant
 	asking      Instant // until then others are asked who leads: the leader has let a whole request timeout pass
 	stalled     bool    // observer only: the next batch does not fit beside what is unsynced
+	hurried     Instant // observer only: until then it counts as catching up, and no flush lingers
 	probe       bool    // the next one is to find out the leader's newest snapshot
 	probing     bool    // the one in flight is
 	touching    bool    // the one in flight was sent beside a flush, from the durable end
@@ -459,6 +460,9 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 			n.fetchMissed(true)
 		}
 		return
+	}
+	if size > n.cfg.FetchMaxBytes/2 {
+		n.fetch.hurried = n.now.Add(lingersAFlush * n.cfg.FetchLinger)
 	}
 	a.Base = batches[0].BaseOffset
 	a.Last, a.Epoch = end-1, epoch

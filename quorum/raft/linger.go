@@ -55,3 +55,18 @@ func (l *leaderState) endLinger(n *Node) {
 		return f.lingers
 	})
 }
+
+// lingersAFlush is how many lingers lie between two flushes that nobody waits for.
+const lingersAFlush = 20
+
+// flushLingers reports whether the next flush can wait. No commit counts on the disk of a replica that can never vote, and voters
+// may share that disk.
+func (n *Node) flushLingers() bool {
+	due := n.flushBegan.Add(lingersAFlush * n.cfg.FetchLinger)
+	if !n.cfg.ObserverOnly || n.electable() || n.role != Follower || len(n.proposals.appended) > 0 ||
+		n.fetch.stalled || n.now < n.fetch.hurried || n.now >= due {
+		return false
+	}
+	n.wake(due)
+	return true
+}

@@ -101,3 +101,37 @@ func TestFetchLingersWhileItsRecordsAreCleanedAway(t *testing.T) {
 		}
 	}
 }
+
+func TestFlushOfAnObserverLingers(t *testing.T) {
+	for _, test := range []struct {
+		name         string
+		voters       VoterSet
+		observerOnly bool
+		bytes        int
+		lingers      bool
+	}{
+		{"an observer for good", testVoters(2, 3), true, 10, true},
+		{"one that catches up", testVoters(2, 3), true, 1 << 20, false},
+		{"one that may become a voter", testVoters(2, 3), false, 10, false},
+		{"one that still is a voter", testVoters(1, 2, 3), true, 10, false},
+	} {
+		m := newMember(testConfig(1, test.voters), dynamic(test.voters))
+		m.cfg.ObserverOnly, m.cfg.FetchLinger = test.observerOnly, testLinger
+		m.state = ElectionState{7, 2, NoReplica}
+		if err := m.boot(0); err != nil {
+			t.Fatal(err)
+		}
+		m.take()
+		n := m.node
+		respond(m, FetchResponse{Batches: []Batch{{Epoch: 7, Bytes: test.bytes}}})
+		if n.flushing == test.lingers {
+			t.Errorf("%s: flushes at once: %t", test.name, n.flushing)
+		}
+		if !test.lingers {
+			continue
+		}
+		if n.Step(n.Deadline(), Deadline{}); !n.flushing || time.Duration(n.now) > lingersAFlush*testLinger {
+			t.Errorf("%s: after %v it flushes: %t", test.name, time.Duration(n.now), n.flushing)
+		}
+	}
+}

@@ -429,7 +429,7 @@ func (n *Node) onPersisted() {
 
 // startFlush asks for a flush if there is something to flush and none is running. It runs beside everything else.
 func (n *Node) startFlush() {
-	if !n.flushing && n.flushed < n.log.end {
+	if !n.flushing && n.flushed < n.log.end && !n.flushLingers() {
 		n.flushing, n.inFlush, n.flushBegan = true, n.unsynced, n.now
 		n.ready.Flush = true
 	}
