@@ -123,6 +123,7 @@ func (p *partial) discard() {
 type Download struct {
 	p       *partial
 	checked *checkpoint // by Verify
+	handed  int64       // bytes that are on their way to the disk
 }
 
 // BeginDownload makes an empty partial file. One that a crash leaves behind is removed by Open.
@@ -141,7 +142,20 @@ func (d *Dir) BeginDownload(id raft.OffsetAndEpoch) (*Download, error) {
 func (w *Download) Size() int64 { return w.p.size }
 
 // Append adds the next bytes. On ErrDiskFull Size tells how many are there, and it may be tried again.
-func (w *Download) Append(data []byte) error { return w.p.write(data) }
+func (w *Download) Append(data []byte) error {
+	if err := w.p.write(data); err != nil {
+		return err
+	}
+	// Whole pieces only: a page that is on its way to the disk may make the next write wait.
+	if upTo := w.p.size - w.p.size%writeBackEvery; upTo > w.handed {
+		vfs.WriteBack(w.p.file, w.handed, upTo-w.handed)
+		w.handed = upTo
+	}
+	return nil
+}
+
+// writeBackEvery is how many bytes of a download go to the disk together, while the next ones arrive.
+const writeBackEvery = 2 << 20
 
 // Verify checks the whole file and syncs it. It returns its KRaftVersion and Voters, placed at the last offset that the
 // checkpoint covers. onBatch, if not nil, hears of its data batches, empty ones too, in order; what it heard counts only if

@@ -1,0 +1,16 @@
+package vfs
+
+import (
+	"syscall"
+
+	"golang.org/x/sys/unix"
+)
+
+// WriteBack asks the kernel to begin writing a part of a file to the disk, so that less is left for Sync. It promises nothing.
+func WriteBack(f File, position, size int64) {
+	if c, ok := f.(syscall.Conn); ok {
+		if raw, err := c.SyscallConn(); err == nil {
+			_ = raw.Control(func(fd uintptr) { _ = unix.SyncFileRange(int(fd), position, size, unix.SYNC_FILE_RANGE_WRITE) })
+		}
+	}
+}
