@@ -39,6 +39,7 @@ type stranger struct {
 const (
 	handshakesAtOnce = 16
 	handshakeStep    = 5 * time.Millisecond
+	handshakeWaitMax = 4 * time.Second // well within Limits.FirstByte
 )
 
 // Enter counts a new connection, until Known or Ended is called for it. Or it closes the connection, and reports false.
@@ -86,9 +87,9 @@ func (s *Strangers) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) 
 				case <-turn:
 				case <-cancel:
 				}
-				s.mu.Lock()
-				s.call(func(each stranger) bool { return each.conn == conn })
-				s.mu.Unlock()
+			}
+			if !s.leaveLine(conn) {
+				return nil, net.ErrClosed // its first message may be in memory, and is not worth an answer
 			}
 		}
 		return secure(hello)
@@ -105,10 +106,22 @@ func (s *Strangers) lineUp(conn net.Conn) (wait time.Duration, turn <-chan struc
 		}
 		if each.conn == conn && place > handshakesAtOnce {
 			s.open[i].turn = make(chan struct{})
-			return time.Duration(place-handshakesAtOnce) * handshakeStep, s.open[i].turn
+			return min(time.Duration(place-handshakesAtOnce)*handshakeStep, handshakeWaitMax), s.open[i].turn
 		}
 	}
 	return 0, nil
+}
+
+// leaveLine reports whether the connection is still open.
+func (s *Strangers) leaveLine(conn net.Conn) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.call(on(conn))
+	return slices.ContainsFunc(s.open, on(conn))
+}
+
+func on(conn net.Conn) func(stranger) bool {
+	return func(each stranger) bool { return each.conn == conn }
 }
 
 // call ends the wait of the oldest stranger that fits.
@@ -145,7 +158,8 @@ func (s *Strangers) Ended(conn net.Conn) {
 
 func (s *Strangers) remove(conn net.Conn) (found bool) {
 	before := len(s.open)
-	s.open = slices.DeleteFunc(s.open, func(each stranger) bool { return each.conn == conn })
+	s.call(on(conn))
+	s.open = slices.DeleteFunc(s.open, on(conn))
 	return len(s.open) < before
 }
 

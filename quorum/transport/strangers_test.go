@@ -98,3 +98,13 @@ func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
 		}
 	})
 }
+
+func TestStrangerThatLostItsPlaceGetsNoHandshake(t *testing.T) {
+	s := &Strangers{Most: 1, FailureRate: 100, Refused: func(net.Addr, string) {}}
+	first := &caller{host: 1}
+	s.Enter(first)
+	s.Enter(&caller{host: 1})
+	if _, err := s.Paced(func(bool) (*tls.Config, error) { return new(tls.Config), nil }, first, nil)(true); err == nil {
+		t.Error("the handshake begins")
+	}
+}
