@@ -77,10 +77,13 @@ func (n *Node) backOff(c *conn) {
 	c.notBefore = n.now.Add(n.backoff(c.failures))
 }
 
-// onOutcome finds the request that an outcome belongs to; unknown correlations are late and mean nothing.
+// onOutcome finds the request that an outcome belongs to; unknown correlations are late.
 func (n *Node) onOutcome(o Outcome) {
 	i := slices.IndexFunc(n.conns, func(c conn) bool { return c.correlation == o.Correlation })
 	if i < 0 || o.Correlation == 0 {
+		if r, ok := o.Response.(FetchResponse); ok {
+			n.hearLate(r)
+		}
 		return
 	}
 	c := &n.conns[i]

@@ -47,6 +47,17 @@ func (n *Node) hearCommitted(highWatermark int64, diverges bool) {
 	}
 }
 
+// hearLate takes in the answer to a Fetch that was given up. It may be the only one that this process gets from its leader.
+func (n *Node) hearLate(r FetchResponse) {
+	ours := r.TopError == NoError && r.Error == NoError && r.Epoch == n.state.Epoch && r.Leader == n.state.Leader
+	if !ours || n.heardCommitted || r.HighWatermark <= n.log.end || n.role != Follower && n.role != Prospective {
+		return
+	}
+	if n.hearCommitted(r.HighWatermark, r.Diverging != nil); n.role == Prospective {
+		n.losePreVote(false)
+	}
+}
+
 // forgetLacks takes back what was written down, once those records are on disk.
 func (n *Node) forgetLacks() {
 	if n.savedLacks.Offset > 0 && n.flushed == n.log.end && n.reaches(n.savedLacks) {

@@ -19,3 +19,15 @@ func TestWhatALogLacksIsWrittenDownOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestLateAnswerOfTheLeaderEndsACampaignWithoutCommittedRecords(t *testing.T) {
+	m, n := followerOf(t)
+	late := Outcome{Correlation: n.fetch.correlation, Response: FetchResponse{Header: n.header(NoError), HighWatermark: 40}}
+	n.Step(n.follower.timeout, Deadline{})
+	if m.take(); n.role != Prospective {
+		t.Fatalf("it is %v, want Prospective", n.role)
+	}
+	if n.Step(n.now, late); n.role != Follower || n.savedLacks.Offset != 40 {
+		t.Errorf("it is %v and has written that it lacks %+v, want a Follower that lacks offset 40", n.role, n.savedLacks)
+	}
+}
