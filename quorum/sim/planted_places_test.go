@@ -49,6 +49,12 @@ var placeBugs = []planted{
 		arrange: func(p *plan) { p.voters, p.every[split], p.every[slowDisks] = 5, time.Second, 0 },
 	},
 	{
+		name: "a Fetch counts for two windows", within: 400, finds: []string{"OfficeEnds"},
+		edits: []edit{{"raft/replicate.go", "		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
+			"		if BUG && since.Add(l.window(n)) > l.grace {\n			l.resetCheckQuorum(n)\n		}\n		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n"}},
+		arrange: func(p *plan) { p.voters, p.every[split], p.every[slowDisks] = 5, time.Second, 0 },
+	},
+	{
 		name: "a client finds a leader whose time is over", within: 400, finds: []string{"OfficeEnds"},
 		edits: []edit{{"replica/replica.go", "r.leads && now > r.node.Deadline() {", "r.leads && now > r.node.Deadline() && !BUG {"}},
 		arrange: func(p *plan) {

@@ -1,0 +1,40 @@
+package transport
+
+import (
+	"errors"
+	"net"
+	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// No logs are compared here, so the ids alone must tell.
+func TestAskSendsNothingToAnotherMember(t *testing.T) {
+	meant := raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{1}}
+	errAsked := errors.New("the request was made")
+	for _, test := range []struct {
+		there wire.Introduction
+		want  error
+	}{
+		{wire.Introduction{ClusterID: "c", Key: meant}, errAsked},
+		{wire.Introduction{ClusterID: "another", Key: meant}, ErrMisdirected},
+		{wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 2, DirectoryID: meant.DirectoryID}}, ErrMisdirected},
+		{wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{2}}}, ErrMisdirected},
+	} {
+		ours, theirs := codec(), codec()
+		ours.Self, theirs.Self = &wire.Introduction{ClusterID: "c"}, &test.there
+		at := destination(t, 1, serve(t, &Server{Handle: func(in *Inbound) error {
+			r, err := theirs.Decode(in.Frame)
+			if err == nil {
+				in.Reply(r.Answer)
+			}
+			return err
+		}}))
+		to := raft.Peer{Key: meant, Address: raft.Endpoint{Host: at.Host, Port: at.Port}}
+		_, err := Ask(t.Context(), new(net.Dialer).DialContext, ours, to, func(wire.Versions) ([]byte, error) { return nil, errAsked })
+		if !errors.Is(err, test.want) {
+			t.Errorf("%+v is there: %v, want %v", test.there, err, test.want)
+		}
+	}
+}
