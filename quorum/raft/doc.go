@@ -15,7 +15,8 @@
 //  5. Fetched bytes are validated before the core hears of them, and kept until the Ready that follows; what that Ready does
 //     not name is dropped.
 //  6. Before a Send goes to a destination whose earlier request has no outcome yet, that connection is closed: a sender has at
-//     most one request outstanding on a connection, and answers come in order.
+//     most one request outstanding on a connection, and answers come in order. ApiVersions asks who is at an address now, so it
+//     always gets a new connection.
 //  7. The driver makes snapshots of what is below Settled, ending between two batches, and cleans the log behind them, when
 //     it likes: it tells by SnapshotCreated and Cleaned.
 //  8. Messages that have already arrived are given before a Deadline that is due: a late wake-up is not a silent leader. Only

@@ -185,6 +185,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	if p.access.Load() != nil {
 		p.workers.Go(p.watchAccess)
 	}
+	p.workers.Go(p.standBy)
 	p.followExternal()
 	servers := p.serveKafka(listeners)
 	p.servers.Store(&servers)

@@ -303,6 +303,9 @@ func (m *member) send(s raft.Send) {
 		m.whenAwake(func() { m.outcome(to, s, answer, f, who) })
 	}
 	_, probe := s.Request.(raft.ApiVersionsRequest)
+	if probe && s.To.ID >= 0 {
+		peer.close() // as transport.Peers does
+	}
 	if at := peer.site(); m.w.plan.wire && !probe && at.m != nil && at.door == controller {
 		if x.payload, x.spoken = m.speak(at.m, s.Request); x.spoken == nil {
 			m.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })

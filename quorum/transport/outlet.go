@@ -75,3 +75,13 @@ func (o *outlet) drain() error {
 		}
 	}
 }
+
+// ended reports whether the other side is known to have closed a connection on which nothing is expected.
+func (o *outlet) ended() bool {
+	tcp, ok := o.Conn.(*net.TCPConn)
+	if !ok {
+		return false
+	}
+	raw, err := tcp.SyscallConn()
+	return err != nil || readable(raw)
+}

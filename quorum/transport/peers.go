@@ -1,14 +1,12 @@
 package transport
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"os"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -57,6 +55,9 @@ type Peers struct {
 	closed  chan struct{}
 	wg      sync.WaitGroup
 	renewed atomic.Uint32 // calls of Renew
+
+	standbys  map[raft.NodeID]standby
+	preparing map[raft.NodeID]bool // a goroutine makes or tries its standby
 }
 
 // Renew has each connection made anew before the next request goes over it: the rules for them are others by now.
@@ -97,11 +98,13 @@ func (p *Peers) Close() {
 	}
 	p.mu.Unlock()
 	p.wg.Wait()
+	p.StandBy(context.Background(), nil)
 }
 
 func (p *Peers) start() {
 	if p.peers == nil {
 		p.peers = map[raft.NodeID]*peer{}
+		p.standbys, p.preparing = map[raft.NodeID]standby{}, map[raft.NodeID]bool{}
 		p.closed = make(chan struct{})
 	}
 }
@@ -134,6 +137,12 @@ type peer struct {
 type outbound struct {
 	send raft.Send
 	tag  *wire.FetchTag
+}
+
+// probes reports whether a request asks who is at an address. An old connection would tell who was there once.
+func (r outbound) probes() bool {
+	_, ok := r.send.Request.(raft.ApiVersionsRequest)
+	return ok
 }
 
 func (w *peer) push(s raft.Send, tag *wire.FetchTag) {
@@ -239,6 +248,15 @@ func (w *peer) run(ctx context.Context) {
 
 // write sends a request, connecting first if need be. It returns the connection to go on with.
 func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
+	if c != nil && r.probes() {
+		c.end()
+		c = nil
+	}
+	if c == nil && !r.probes() {
+		if l := w.owner.takeStandby(w.to); l != nil {
+			c = w.use(l)
+		}
+	}
 	if c == nil {
 		var err error
 		c, err = w.connect(ctx)
@@ -269,6 +287,9 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 // nothing was ever sent on is not worth it: it was itself a second attempt, and a peer that accepts and closes would
 // keep us busy for ever.
 func (w *peer) again(ctx context.Context, lost *conn) *conn {
+	if l := w.owner.takeStandby(w.to); l != nil {
+		l.abandon() // it is likely to end, too, and says nothing of the process
+	}
 	if !lost.used() {
 		w.tellLost(false)
 		return nil
@@ -305,65 +326,21 @@ func (w *peer) tell(r Reply) {
 	}
 }
 
-// connect dials and shakes hands. On an error there is no connection.
+// connect makes a new connection.
 func (w *peer) connect(ctx context.Context) (*conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, w.owner.RequestTimeout)
-	defer cancel()
-	nc, err := w.owner.Dial(ctx, "tcp", net.JoinHostPort(w.to.Host, strconv.Itoa(int(w.to.Port))))
+	l, err := w.owner.dial(ctx, w.to)
 	if err != nil {
 		return nil, err
 	}
-	tune(nc)
-	out := &outlet{Conn: nc}
-	nc = out
-	rules, answers := w.owner.renewed.Load(), raft.None
-	if w.owner.Secure != nil {
-		if nc, answers, err = w.owner.Secure(ctx, nc, w.to.ID); err != nil {
-			return nil, err
-		}
-	}
-	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
-	c := &conn{peer: w, net: nc, outlet: out, in: bufio.NewReaderSize(nc, 16<<10), rules: rules, ended: make(chan struct{})}
-	c.versions, err = shakeHands(nc, c.in, w.owner.Codec)
-	if !stop() && err == nil {
-		err = ctx.Err()
-	}
-	if err == nil {
-		err = w.misled(c.versions, answers)
-	}
-	if err != nil {
-		_ = nc.Close()
-		return nil, err
-	}
-	out.stopWaiting()
+	return w.use(l), nil
+}
+
+// use begins to read responses.
+func (w *peer) use(l *link) *conn {
+	c := &conn{link: l, peer: w, ended: make(chan struct{})}
+	l.outlet.stopWaiting()
 	w.owner.wg.Go(c.read)
-	return c, nil
-}
-
-// ErrMisdirected is an address that leads to somebody else.
-var ErrMisdirected = errors.New("another listens there")
-
-// misled reports who answers in the place of the destination. Names go astray, and addresses are used again.
-func (w *peer) misled(v wire.Versions, certified raft.NodeID) error {
-	if _, votes := v.Of(wire.Vote); !votes {
-		return fmt.Errorf("%w: it is no listener for members", ErrMisdirected)
-	}
-	if at := v.Peer; at != nil && certified != raft.None && at.Key.ID != certified {
-		return fmt.Errorf("%w: it says that it is node %s, and its certificate is node %d's", ErrMisdirected, at.Key, certified)
-	}
-	return misled(w.owner.Codec.ClusterID, raft.ReplicaKey{ID: w.to.ID}, v.Peer)
-}
-
-// misled compares who answers with who is meant; without a cluster id, node id or directory id any will do.
-func misled(clusterID string, to raft.ReplicaKey, at *wire.Introduction) error {
-	switch {
-	case at == nil: // it does not say
-	case clusterID != "" && at.ClusterID != clusterID:
-		return fmt.Errorf("%w: it is of cluster %s", ErrMisdirected, at.ClusterID)
-	case to.ID >= 0 && at.Key.ID != to.ID, !to.DirectoryID.IsZero() && at.Key.DirectoryID != to.DirectoryID:
-		return fmt.Errorf("%w: it is node %s", ErrMisdirected, at.Key)
-	}
-	return nil
+	return c
 }
 
 // from is who answers on the connection, for the core.
@@ -376,13 +353,9 @@ func (c *conn) from() *raft.Peer {
 
 // conn is one connection to a peer. Responses come in the order of the requests.
 type conn struct {
-	peer     *peer
-	net      net.Conn
-	outlet   *outlet // net, or what TLS lies on
-	in       *bufio.Reader
-	versions wire.Versions
-	rules    uint32 // how often they had been renewed
-	ended    chan struct{}
+	*link
+	peer  *peer
+	ended chan struct{}
 
 	mu       sync.Mutex
 	next     int32
@@ -419,7 +392,7 @@ func (c *conn) write(r outbound) error {
 // the request before was answered. If it has not, this one times out. If the connection has ended, the reader reports that.
 func (c *conn) writeAtOnce(r outbound) bool {
 	version, ok := c.versions.VersionFor(r.send.Request)
-	if !ok || c.outlet.waits() || c.peer.to.ID < 0 || c.rules != c.peer.owner.renewed.Load() || c.busy() || c.isOver() {
+	if !ok || r.probes() || c.outlet.waits() || c.peer.to.ID < 0 || c.rules != c.peer.owner.renewed.Load() || c.busy() || c.isOver() {
 		return false
 	}
 	frame, open := c.begin(r, version)

@@ -1,6 +1,7 @@
 package transport
 
 import (
+	"errors"
 	"syscall"
 	"time"
 )
@@ -17,4 +18,11 @@ const writesAtOnce = true
 func writeAtOnce(conn syscall.RawConn, p []byte) (n int) {
 	_ = conn.Control(func(fd uintptr) { n, _ = syscall.Write(int(fd), p) })
 	return max(n, 0)
+}
+
+// readable reports whether a read would return at once.
+func readable(conn syscall.RawConn) bool {
+	var err error
+	_ = conn.Control(func(fd uintptr) { _, _, err = syscall.Recvfrom(int(fd), make([]byte, 1), syscall.MSG_PEEK) })
+	return !errors.Is(err, syscall.EAGAIN)
 }

@@ -12,3 +12,5 @@ func setUserTimeout(uintptr, time.Duration) {}
 const writesAtOnce = false
 
 func writeAtOnce(syscall.RawConn, []byte) int { return 0 }
+
+func readable(syscall.RawConn) bool { return false }

@@ -1,0 +1,46 @@
+package server
+
+import (
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
+)
+
+// standBy keeps a voter connected to the others, so that the next election need not wait for that.
+func (p *process) standBy() {
+	ticker := time.NewTicker(transport.StandbyEvery)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ticker.C:
+			p.peers.StandBy(p.ended, p.view.Load().otherVoters(p.cfg.ControllerListener))
+		case <-p.done:
+			return
+		}
+	}
+}
+
+// otherVoters are where the voter set says that they are, and where the leader has seen them.
+func (v *view) otherVoters(listener string) map[raft.NodeID][]raft.Destination {
+	if !v.IsVoter {
+		return nil
+	}
+	others := map[raft.NodeID][]raft.Destination{}
+	add := func(id raft.NodeID, e raft.Endpoint) {
+		if id != v.Self.ID {
+			others[id] = append(others[id], raft.Destination{ID: id, Host: e.Host, Port: e.Port})
+		}
+	}
+	for _, voter := range v.Voters {
+		if e, ok := raft.Find(voter.Endpoints, listener); ok {
+			add(voter.Key.ID, e)
+		}
+	}
+	for _, seen := range located(v.table).Members {
+		if v.Voters.Contains(seen.Key) {
+			add(seen.Key.ID, seen.Address)
+		}
+	}
+	return others
+}

@@ -1,0 +1,95 @@
+package transport
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"strconv"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// link is a connection to a member that has shown who it is.
+type link struct {
+	to        raft.Destination
+	net       net.Conn
+	outlet    *outlet // net, or what TLS lies on
+	in        *bufio.Reader
+	certified raft.NodeID // None on a plain connection
+	versions  wire.Versions
+	rules     uint32 // how often they had been renewed
+}
+
+func hostPort(to raft.Destination) string {
+	return net.JoinHostPort(to.Host, strconv.Itoa(int(to.Port)))
+}
+
+// dial connects and shakes hands. On an error there is no connection.
+func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
+	ctx, cancel := context.WithTimeout(ctx, p.RequestTimeout)
+	defer cancel()
+	plain, err := p.Dial(ctx, "tcp", hostPort(to))
+	if err != nil {
+		return nil, err
+	}
+	tune(plain)
+	out := &outlet{Conn: plain}
+	l := &link{to: to, net: out, outlet: out, certified: raft.None, rules: p.renewed.Load()}
+	if p.Secure != nil {
+		if l.net, l.certified, err = p.Secure(ctx, out, to.ID); err != nil {
+			return nil, err
+		}
+	}
+	l.in = bufio.NewReaderSize(l.net, 16<<10)
+	if err := l.greet(ctx, p.Codec); err != nil {
+		l.abandon()
+		return nil, err
+	}
+	return l, nil
+}
+
+// greet asks what the other side speaks, and who it is.
+func (l *link) greet(ctx context.Context, codec *wire.Codec) (err error) {
+	stop := context.AfterFunc(ctx, func() { _ = l.net.SetDeadline(time.Unix(1, 0)) })
+	l.versions, err = shakeHands(l.net, l.in, codec)
+	if !stop() && err == nil {
+		err = ctx.Err()
+	}
+	if err != nil {
+		return err
+	}
+	return l.misled(codec.ClusterID)
+}
+
+func (l *link) abandon() { _ = l.net.Close() }
+
+// ErrMisdirected is an address that leads to somebody else.
+var ErrMisdirected = errors.New("another listens there")
+
+// misled reports who answers in the place of the destination. Names go astray, and addresses are used again.
+func (l *link) misled(clusterID string) error {
+	if _, votes := l.versions.Of(wire.Vote); !votes {
+		return fmt.Errorf("%w: it is no listener for members", ErrMisdirected)
+	}
+	at := l.versions.Peer
+	if at != nil && l.certified != raft.None && at.Key.ID != l.certified {
+		return fmt.Errorf("%w: it says that it is node %s, and its certificate is node %d's", ErrMisdirected, at.Key, l.certified)
+	}
+	return misled(clusterID, raft.ReplicaKey{ID: l.to.ID}, at)
+}
+
+// misled compares who answers with who is meant; without a cluster id, node id or directory id any will do.
+func misled(clusterID string, to raft.ReplicaKey, at *wire.Introduction) error {
+	switch {
+	case at == nil: // it does not say
+	case clusterID != "" && at.ClusterID != clusterID:
+		return fmt.Errorf("%w: it is of cluster %s", ErrMisdirected, at.ClusterID)
+	case to.ID >= 0 && at.Key.ID != to.ID, !to.DirectoryID.IsZero() && at.Key.DirectoryID != to.DirectoryID:
+		return fmt.Errorf("%w: it is node %s", ErrMisdirected, at.Key)
+	}
+	return nil
+}

@@ -1,0 +1,67 @@
+package transport
+
+import (
+	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+func (r *replies) standBy(t *testing.T, to raft.Destination) {
+	t.Helper()
+	r.peers.StandBy(t.Context(), map[raft.NodeID][]raft.Destination{to.ID: {to}})
+	await(t, "a connection stands by", func() bool {
+		r.peers.mu.Lock()
+		defer r.peers.mu.Unlock()
+		return len(r.peers.standbys) == 1
+	})
+}
+
+func TestRequestTakesOnlyAStandbyThatFits(t *testing.T) {
+	voter := func() *Server {
+		return member(func(*wire.Request) any { return raft.VoteResponse{Granted: true} }, wire.Extra{})
+	}
+	for name, test := range map[string]struct {
+		meanwhile func(*replies, *Server, *raft.Destination)
+		dials     int32
+		refused   bool
+	}{
+		"it is tried again":     {func(r *replies, _ *Server, to *raft.Destination) { r.standBy(t, *to) }, 1, false},
+		"its address is asked":  {func(_ *replies, _ *Server, to *raft.Destination) { to.Host = "127.0.0.1" }, 1, false},
+		"the member has moved":  {func(_ *replies, _ *Server, to *raft.Destination) { *to = destination(t, 1, serve(t, voter())) }, 2, false},
+		"the rules are renewed": {func(r *replies, _ *Server, _ *raft.Destination) { r.peers.Renew() }, 2, false},
+		"it is no voter now":    {func(r *replies, _ *Server, _ *raft.Destination) { r.peers.StandBy(t.Context(), nil) }, 2, false},
+		"it was silent for long": {func(r *replies, _ *Server, _ *raft.Destination) {
+			r.peers.standbys[1] = standby{link: r.peers.standbys[1].link}
+		}, 2, false},
+		"the member has ended": {func(r *replies, s *Server, _ *raft.Destination) {
+			s.Close()
+			await(t, "the end has arrived", r.peers.standbys[1].outlet.ended)
+		}, 2, true},
+	} {
+		if test.refused && !writesAtOnce {
+			continue // only on Linux is a socket looked at without waiting
+		}
+		s, r := voter(), newPeers(t)
+		to := destination(t, 1, serve(t, s))
+		to.Host = "localhost"
+		r.standBy(t, to)
+		test.meanwhile(r, s, &to)
+		r.peers.Send(raft.Send{Correlation: 1, To: to, Request: raft.VoteRequest{}}, nil)
+		got := (<-r.got).Outcome
+		if r.dials.Load() != test.dials || (got.Response == nil) != test.refused || test.refused && got.Failure != raft.Refused {
+			t.Errorf("%s: %+v after %d dials, want %d dials and refused: %t", name, got, r.dials.Load(), test.dials, test.refused)
+		}
+	}
+}
+
+func TestEachProbeGetsANewConnection(t *testing.T) {
+	r, to := newPeers(t), destination(t, 1, serve(t, member(nil, wire.Extra{})))
+	r.standBy(t, to)
+	for i := range int32(2) {
+		r.peers.Send(raft.Send{Correlation: 1, To: to, Request: raft.ApiVersionsRequest{}}, nil)
+		if got := (<-r.got).Outcome; got.Response == nil || r.dials.Load() != i+2 {
+			t.Fatalf("%+v after %d dials, want an answer after %d", got, r.dials.Load(), i+2)
+		}
+	}
+}
