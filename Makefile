@@ -90,6 +90,7 @@ SIM = GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
 .PHONY: sim
 sim: ## Simulate SEEDS=n quorums under faults, fresh ones or FROM=n on, or one with a trace: SEED=n
 	$(SIM) -run 'TestSimulation$$' $(if $(SEED),-seed=$(SEED),-seeds=$(SEEDS) $(if $(FROM),-from=$(FROM)))
+	$(if $(SEED)$(FROM),,go test ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
 
 HOURS ?= 8
 .PHONY: sim-nightly
@@ -124,12 +125,13 @@ bench: ## Run the benchmarks of the quorum
 
 ROUNDS ?= 3
 SYSTEMS ?= floor,hashicorp,etcd,ours,bare
+BUILD_ETCD = go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-etcd ./etcd
 # $(call side-by-side,SCENARIOS,SYSTEMS). etcd takes minutes to compile, so that is done only if it is to run.
 define side-by-side
 @mkdir -p dist
 go build -buildvcs=false -o bin/quorum ./quorum
 go build -C hack/bench -buildvcs=false -tags=$(findstring etcd,$2) -o ../../bin/bench .
-$(if $(findstring etcd,$2),go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-etcd ./etcd)
+$(if $(findstring etcd,$2),$(BUILD_ETCD))
 bin/bench -scenarios $1 -systems $2 -rounds $(ROUNDS) -out dist/$@.txt $(BENCH)
 endef
 
@@ -144,7 +146,8 @@ bench-growth: ## Measure what readers cost, and 1, 10 and 100 times the keys, by
 QUORUMS ?= 500
 .PHONY: bench-operator
 bench-operator: ## Measure one operator with QUORUMS=500 quorums: requests, processor time, memory, and how soon it acts
-	@assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets go test ./hack/scale -run '^$$' -bench . -benchtime=1x -timeout=0 -quorums=$(QUORUMS)
+	$(BUILD_ETCD) # that of conda-forge is too old for so many
+	@assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets TEST_ASSET_ETCD="$(CURDIR)/bin/bench-etcd" go test ./hack/scale -run '^$$' -bench . -benchtime=1x -timeout=0 -quorums=$(QUORUMS)
 
 TIMES ?= 100
 .PHONY: soak

@@ -35,6 +35,9 @@ func TestConvergence(t *testing.T) {
 func TestHistories(t *testing.T) {
 	changes, failed := 0, 0
 	for i := range *histories {
+		if i > 0 && i%5000 == 0 {
+			t.Logf("%d of %d", i, *histories)
+		}
 		n, failure := play(*firstHistory+i, Next)
 		if changes += n; failure != "" {
 			t.Errorf("-first-history=%d -histories=1: %s", *firstHistory+i, failure)

@@ -42,7 +42,8 @@ func quorum(i int) *v1alpha1.MetadataQuorum {
 }
 
 func BenchmarkManyQuorums(b *testing.B) {
-	server, n := startCluster(b)
+	audit := filepath.Join(b.TempDir(), "audit")
+	server, n := startCluster(b, audit)
 	api, err := rest.HTTPClientFor(server.Config)
 	must(b, err)
 	apiServer := process{b, api, strings.TrimSuffix(server.Config.Host, "/") + "/metrics"}
@@ -58,8 +59,11 @@ func BenchmarkManyQuorums(b *testing.B) {
 	time.Sleep(40 * time.Second) // the last events and offsets are written
 	const cpu, requests, memory = "process_cpu_seconds_total", "rest_client_requests_total", "process_resident_memory_bytes"
 	asked, apiCPU, operatorCPU := operator.sum(requests), apiServer.sum(cpu), operator.sum(cpu)
+	watched := watches(b, audit)
 	time.Sleep(time.Minute)
-	b.ReportMetric(operator.sum(requests)-asked, "idle-requests/min")
+	renewed := watches(b, audit) - watched
+	b.ReportMetric(renewed, "renewed-watches/min")
+	b.ReportMetric(operator.sum(requests)-asked-renewed, "idle-requests/min")
 	b.ReportMetric((apiServer.sum(cpu)-apiCPU)*100/60, "apiserver-%core")
 	b.ReportMetric((operator.sum(cpu)-operatorCPU)*100/60, "operator-%core")
 	b.ReportMetric(operator.sum(memory)/1e6, "operator-MB")
@@ -89,10 +93,13 @@ func BenchmarkManyQuorums(b *testing.B) {
 	b.ReportMetric(0, "ns/op")
 }
 
-func startCluster(b *testing.B) (*envtest.Environment, *node) {
+func startCluster(b *testing.B, audit string) (*envtest.Environment, *node) {
 	ctrl.SetLogger(logr.Discard())
 	server := &envtest.Environment{CRDDirectoryPaths: []string{"../../config/crd/bases"}, ControlPlaneStartTimeout: 3 * time.Minute, ControlPlaneStopTimeout: time.Minute}
-	server.ControlPlane.GetAPIServer().Configure().Set("service-cluster-ip-range", "10.0.0.0/16")
+	policy := "{apiVersion: audit.k8s.io/v1, kind: Policy, omitStages: [ResponseStarted, ResponseComplete], rules: [{level: Metadata, verbs: [watch]}]}"
+	must(b, os.WriteFile(audit+".yaml", []byte("---\n"+policy), 0o600))
+	server.ControlPlane.GetAPIServer().Configure().Set("service-cluster-ip-range", "10.0.0.0/16").
+		Set("audit-policy-file", audit+".yaml").Set("audit-log-path", audit)
 	admin, err := server.Start()
 	must(b, err)
 	b.Cleanup(func() { must(b, server.Stop()) })
@@ -123,6 +130,17 @@ func startOperator(b *testing.B, kubeConfig []byte) process {
 	must(b, cmd.Start())
 	b.Cleanup(func() { _ = cmd.Wait() }) // the end of the context has killed it
 	return process{b, http.DefaultClient, "http://" + free.Addr().String() + "/metrics"}
+}
+
+// watches counts those that the operator has begun. client-go begins each anew after five to ten minutes, however few quorums there are.
+func watches(b *testing.B, audit string) float64 {
+	log, err := os.ReadFile(audit)
+	must(b, err)
+	n := strings.Count(string(log), `"userAgent":"manager/`)
+	if n == 0 {
+		b.Fatal("the audit log has no watch of the operator")
+	}
+	return float64(n)
 }
 
 // awaitReady waits until exactly so many quorums are ready.
