@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"math"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -233,5 +235,37 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	asked := value(page, `[...new Set(performance.getEntriesByType("resource").map(e => e.name))].filter(n => !n.startsWith("data:")).join()`)
 	if want := address + "v1/members"; asked != want {
 		t.Errorf("the page asked for %s, want nothing but %s", asked, want)
+	}
+}
+
+func TestMarkupInANameAppearsAsText(t *testing.T) {
+	const name = "<i class=smuggled>a &amp; b</i>"
+	// A made-up answer, since no real quorum has such a name in all these places.
+	answer := fmt.Sprintf(`{"nodeID": 0, "members": [
+		{"nodeID": 0, "status": {
+			"nodeID": 0, "role": "Leader", "epoch": 1, "ready": true, "clusterID": %[1]q, "disk": {},
+			"voters": [{"nodeID": 0, "rack": %[1]q}],
+			"observers": [{"nodeID": 1000, "endpoints": [{"name": "CLIENT", "host": %[1]q, "port": 9092}]}],
+			"recent": [{"kind": "VoterAdded", "at": "2026-01-01T00:00:00Z", "message": %[1]q}]}},
+		{"nodeID": 1, "error": %[1]q}]}`, name)
+	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/members" {
+			_, _ = io.WriteString(w, answer)
+			return
+		}
+		http.ServeFile(w, r, filepath.Join("..", "..", "quorum", "server", "page.html"))
+	}))
+	t.Cleanup(member.Close)
+
+	page := tab{t, chromium(t)}
+	page.do("open "+member.URL, chromedp.Navigate(member.URL))
+	page.until(`document.querySelector("#notice").textContent.startsWith("No answer from")`) // it is written last
+	for _, place := range []string{"#cluster", "#voters", "#observers", "#events", "#notice"} {
+		if got := value(page, fmt.Sprintf("document.querySelector(%q).textContent", place)); !strings.Contains(got, name) {
+			t.Errorf("%s shows %q, want %q in it", place, got, name)
+		}
+	}
+	if got := value(page, `String(document.querySelectorAll(".smuggled").length)`); got != "0" {
+		t.Errorf("the name became an element in %s places, want 0", got)
 	}
 }
