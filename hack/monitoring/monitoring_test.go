@@ -47,6 +47,7 @@ quorum_replica_last_fetch_seconds{namespace="sick",quorum="q",replica="1",voter=
 quorum_replica_last_fetch_seconds{namespace="sick",quorum="q",replica="2",voter="true"} 400
 quorum_leader_contact_seconds{namespace="sick",quorum="q"} 90
 quorum_replica_key_conflicts_total{namespace="sick",quorum="q"} N
+quorum_disks_gone_back_total{namespace="sick",quorum="q"} N
 kafka_server_raft_metrics_current_epoch{namespace="sick",quorum="q"} N
 quorum_disk_below_reserve{namespace="sick",quorum="q"} 1
 quorum_fsync_seconds_bucket{namespace="sick",quorum="q",le="0.5"} 0

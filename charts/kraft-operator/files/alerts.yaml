@@ -67,6 +67,14 @@ spec:
         summary: Two processes of {{ $labels.namespace }}/{{ $labels.quorum }} claim to be the same member.
         description: A disk was copied, or a member runs in two places. Acknowledged records are at risk.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftmembertwice
+    - alert: KraftDiskWentBack
+      expr: increase(quorum_disks_gone_back_total[10m]) > 0
+      labels:
+        severity: critical
+      annotations:
+        summary: A voter of {{ $labels.namespace }}/{{ $labels.quorum }} came back with less than it had acknowledged.
+        description: Its disk was set back, or loses what it has flushed. Acknowledged records are at risk.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdiskwentback
     - alert: KraftLeadershipUnstable
       expr: max by (namespace, quorum) (changes(kafka_server_raft_metrics_current_epoch[15m])) > 4
       labels:
