@@ -38,6 +38,7 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 			p.Detail = cmp.Or(p.Detail, lastEnd(c))
 		}
 	}
+	p.Rejected = rejected(pod)
 	p.ReadySince = readySince(pod)
 	p.Ready = !p.ReadySince.IsZero()
 	if c := podCondition(pod, corev1.PodReady); c != nil && !p.Ready {
@@ -74,7 +75,21 @@ func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 			p.Phase = corev1.PodFailed
 		}
 	}
+	if p.Phase == corev1.PodFailed && p.Finished.IsZero() { // it never ran, and the next try waits all the same
+		p.Finished = p.Created
+	}
 	return p
+}
+
+// rejected: the Pod has failed, and its member never ran. The reason does not
+// tell: a node under pressure says Evicted of Pods that it turns away, too.
+func rejected(pod *corev1.Pod) bool {
+	if pod.Status.Phase != corev1.PodFailed {
+		return false
+	}
+	c := containerStatus(pod)
+	unstarted := c == nil || c.State.Waiting != nil && c.LastTerminationState.Terminated == nil
+	return unstarted || strings.HasPrefix(pod.Status.Message, "Pod was rejected")
 }
 
 func podCondition(pod *corev1.Pod, t corev1.PodConditionType) *corev1.PodCondition {
@@ -120,12 +135,15 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 	if c := podCondition(pod, corev1.PodScheduled); c != nil && c.Status == corev1.ConditionFalse {
 		return c.Reason, c.Message
 	}
+	if pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != "" { // how its containers ended is only the effect
+		return pod.Status.Reason, pod.Status.Message
+	}
 	if c := containerStatus(pod); c != nil {
 		if word, sentence = containerProblem(c); word != "" {
 			return word, sentence
 		}
 	}
-	if pod.Status.Reason != "" { // Evicted, NodeLost, …
+	if pod.Status.Reason != "" { // NodeLost, …
 		return pod.Status.Reason, pod.Status.Message
 	}
 	if readySince(pod).IsZero() {

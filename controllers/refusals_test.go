@@ -2,6 +2,7 @@ package controllers
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -112,7 +113,7 @@ func TestRefusalsOfSchedulerAndKubelet(t *testing.T) {
 		{"CrashLoopBackOff: it ended with exit code 2", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{crashing("quorum", "Error", 2)}}},
 		{"CrashLoopBackOff: container proxy: it ended with exit code 1", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{runs, crashing("proxy", "Error", 1)}}},
 		{"CrashLoopBackOff: container setup: OOMKilled", corev1.PodStatus{Phase: corev1.PodPending, InitContainerStatuses: []corev1.ContainerStatus{crashing("setup", "OOMKilled", 137)}}},
-		{"its events may say more", corev1.PodStatus{Phase: corev1.PodPending}}, // a volume that can't be mounted
+		{"its events may say more", corev1.PodStatus{Phase: corev1.PodPending}}, // a volume that can't be mounted, and no event to be read
 	} {
 		t.Run(c.says, func(t *testing.T) {
 			for age, stalled := range map[time.Duration]bool{time.Second: false, 11 * time.Minute: true} {
@@ -129,6 +130,47 @@ func TestRefusalsOfSchedulerAndKubelet(t *testing.T) {
 				}
 				next := statusOf(s, plan.Next(s.obs), nil)
 				expectCondition(t, &next, stalled, v1alpha1.ReasonMemberNotReady, says)
+			}
+		})
+	}
+}
+
+func TestPodsThatTheKubeletRejects(t *testing.T) {
+	killed := []corev1.ContainerStatus{{Name: "quorum", State: corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Reason: "ContainerStatusUnknown", ExitCode: 137}}}}
+	for _, c := range []struct {
+		word, sentence string
+		containers     []corev1.ContainerStatus
+		ran            bool
+	}{
+		{"SysctlForbidden", `Pod was rejected: forbidden sysctl: "net.core.somaxconn" not allowlisted`, nil, false},
+		{"OutOfmemory", "Pod was rejected: Node didn't have enough resource: memory", nil, false},
+		{"NodeAffinity", "Pod was rejected: Predicate NodeAffinity failed", killed, false},
+		{"Evicted", "Pod was rejected: The node had condition: [DiskPressure].", nil, false},
+		{"Evicted", "The node was low on resource: memory.", killed, true},
+	} {
+		t.Run(c.sentence, func(t *testing.T) {
+			for _, age := range []time.Duration{time.Second, time.Minute} {
+				pod := corev1.Pod{
+					ObjectMeta: metav1.ObjectMeta{Name: "q-2", CreationTimestamp: metav1.NewTime(passTime.Add(-age))},
+					Status:     corev1.PodStatus{Phase: corev1.PodFailed, Reason: c.word, Message: c.sentence, ContainerStatuses: c.containers},
+				}
+				s := trouble(func(s *scene, answers []*status.Member) {
+					fact := memberPodFact(&pod, 2)
+					fact.Claim, fact.Revision = s.obs.Pods[2].Claim, s.obs.Pods[2].Revision
+					s.obs.Pods[2], answers[2] = fact, nil
+				})
+				step := plan.Next(s.obs)
+				stays, reason := !c.ran && age < time.Minute, v1alpha1.ReasonReplacingBroken
+				if stays {
+					reason = v1alpha1.ReasonMemberNotReady
+				}
+				expectCondition(t, new(statusOf(s, step, nil)), stays, reason, c.word+": "+c.sentence)
+				if slices.ContainsFunc(step.Actions, plan.Disruptive) == stays {
+					t.Errorf("after %s the actions are %v; the Pod should stay: %t", age, step.Actions, stays)
+				}
+				if formatPodFact(&pod, 2).Finished.IsZero() {
+					t.Error("as a format Pod it has no end from which the next try would wait")
+				}
 			}
 		})
 	}

@@ -184,9 +184,11 @@ func settled(o Observation, m member) Refusal {
 	p := m.pod
 	unready := o.unready(p)
 	switch reason, why := o.trouble(p); {
+	case p.Rejected:
+		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s has failed before it ran%s; it is made again every %s", p.Name, parenthesis(why), rejectedRetry)}
 	case !p.Ready && why != "" && unready > problemGrace:
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s", p.Name, why)}
-	case !p.Ready && unready > o.Want.MemberTimeout: // a volume that can't be mounted is told of in events alone
+	case !p.Ready && unready > o.Want.MemberTimeout: // the operator may have no right to read events
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: kubectl describe pod -n %s %s", p.Name, parenthesis(why), o.Want.Namespace, p.Name)}
 	case !p.Ready:
 		return Refusal{Reason: reason, Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why))}

@@ -189,6 +189,8 @@ type Pod struct {
 	// InvalidImageName, CreateContainerConfigError, CrashLoopBackOff, Unschedulable, …; "" if nothing is known.
 	Problem string
 	Detail  string // the sentence that goes with it, "" if there is none
+	// Rejected: it has failed without having run, as when the kubelet does not admit it.
+	Rejected bool
 	// Token is the upper-case word of the last termination message, such as CLUSTER_ID_MISMATCH; "" for none.
 	Token    string
 	Restarts int32 // of the member's process, in this Pod

@@ -272,7 +272,7 @@ func goOnRecovering(o Observation, c *Claim) (Step, bool) {
 		done.Done = true
 		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("voter %d goes on alone", r.NodeID), NoteRecovery{c.Name, c.UID, &done})
 	case p.Phase == corev1.PodFailed:
-		s, ok := stall(v1alpha1.ReasonRecovering, "Pod %s could not change the disk%s; trying again. kubectl logs shows why. To read the verdict anew, take spec.acceptedVerdict back", p.Name, parenthesis(p.Token, p.Problem))
+		s, ok := stall(v1alpha1.ReasonRecovering, "Pod %s could not change the disk%s; trying again. kubectl logs shows why. To read the verdict anew, take spec.acceptedVerdict back", p.Name, parenthesis(p.Token, o.said(p.Problem, p.Detail, p.Claim)))
 		if o.Now.Sub(p.Finished) >= formatRetry {
 			s.Actions = []Action{DeleteFormatPod{p.Name, p.UID}}
 			if withdrawn {

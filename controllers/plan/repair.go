@@ -14,6 +14,9 @@ import (
 const (
 	// problemGrace: the kubelet's and the scheduler's complaints often pass by themselves (image registry, autoscaler).
 	problemGrace = time.Minute
+	// rejectedRetry: a Pod that the kubelet has rejected stays this long. The next one may fare no better, and only the Pod
+	// tells why.
+	rejectedRetry = time.Minute
 	// lostNodeFactor: a Pod that is still there after this many grace periods is on a node that no longer answers.
 	lostNodeFactor = 2
 )
@@ -35,8 +38,9 @@ func replaceNonContributing(o Observation) (Step, bool) {
 		}
 		switch {
 		case m.claim != nil && m.claim.Deleting: // the Pod, running or not, is what still holds the data
-		case p.ended():
-			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has ended (%s); making it again", p.Name, p.Phase), DeletePod{p.Name, p.UID, p.NodeID})
+		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
+			why := parenthesis(o.said(p.Problem, p.Detail, p.Claim), string(p.Phase))
+			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has ended%s; making it again", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
 		case !p.Running && p.stuck() && o.outdated(p) && mayTakeOver(o, m):
 			acts := check(o, m)
 			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
@@ -53,7 +57,7 @@ func voterEnds(o Observation) bool {
 
 // stuck: it has never run, or the kubelet waits before it tries again. One that has just ended is given the moment that
 // its restart takes.
-func (p *Pod) stuck() bool { return p.Phase == corev1.PodPending || p.Problem != "" }
+func (p *Pod) stuck() bool { return p.Phase == corev1.PodPending || p.Rejected || p.Problem != "" }
 
 // mayTakeOver: the wanted revision is there to replace a broken member with, and has not broken another one already. A
 // corrected spec is a new revision, which has broken nobody.
@@ -117,7 +121,7 @@ func broken(o Observation) (reason, why string) {
 		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && replaceable(o)) {
 			continue
 		}
-		if reason, text := o.trouble(m.pod); text != "" && o.Now.Sub(m.pod.Created) > problemGrace {
+		if reason, text := o.trouble(m.pod); text != "" && (m.pod.Rejected || o.Now.Sub(m.pod.Created) > problemGrace) {
 			return reason, fmt.Sprintf("Pod %s (%s)", m.pod.Name, text)
 		}
 	}
