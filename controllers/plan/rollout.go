@@ -201,6 +201,9 @@ func successors(o Observation, leader member, fits func(member) bool) []Progress
 		if m.id == leader.id || !o.contributes(m) || !m.pod.Ready || !fits(m) || (!o.View.ChangesVoters && !o.found(m)) {
 			continue
 		}
+		if Fault(o, m.id) != "" { // its Pod may still be called ready
+			continue
+		}
 		p, _, _ := o.progress(m.id)
 		heirs = append(heirs, p)
 	}

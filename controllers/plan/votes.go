@@ -96,7 +96,8 @@ func nextVote(o Observation) (in, out *member) {
 }
 
 // worst is the voter that leaves: one that lost its disk, then one that doesn't contribute for long, then one whose claim is
-// being deleted, then one of the fullest node, then of the fullest zone, then the one with the highest id.
+// being deleted, then one without room, then one of the fullest node, then of the fullest zone, then the one with the
+// highest id.
 func worst(o Observation, all []member) member {
 	crowd := func(of func(member) string) func(member) int {
 		return func(m member) int {
@@ -110,7 +111,7 @@ func worst(o Observation, all []member) member {
 		}
 	}
 	rank := func(m member) []int {
-		useless, leaves := 0, 0
+		useless, leaves, full := 0, 0, 0
 		switch {
 		case o.loss(m) != kept:
 			useless = 2
@@ -120,6 +121,9 @@ func worst(o Observation, all []member) member {
 		if m.claim != nil && m.claim.Deleting {
 			leaves = 1
 		}
+		if Fault(o, m.id) != "" { // while nothing is appended it is caught up, and so not broken
+			full = 1
+		}
 		node := crowd(func(m member) string {
 			if m.pod == nil {
 				return ""
@@ -127,7 +131,7 @@ func worst(o Observation, all []member) member {
 			return m.pod.Node
 		})
 		zone := crowd(func(m member) string { p, _, _ := o.progress(m.id); return p.Zone })
-		return []int{useless, leaves, node(m), zone(m), int(m.id)}
+		return []int{useless, leaves, full, node(m), zone(m), int(m.id)}
 	}
 	return slices.MaxFunc(all, func(a, b member) int { return slices.Compare(rank(a), rank(b)) })
 }
