@@ -360,6 +360,7 @@ func rolloutStatus(s *scene, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 	}
 	switch {
 	case outdated && out.reason == v1alpha1.ReasonInvalidTemplate: // nobody is replaced for it
+	case outdated && (!o.Revision.Stored || !o.Revision.Config): // the API server is asked about its Pods once it is stored
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):
 		next.StartedAt, next.CompletedAt = timePointer(o.Now), nil
 	case !outdated && next.StartedAt != nil && next.CompletedAt == nil && out.reason == v1alpha1.ReasonUpToDate:

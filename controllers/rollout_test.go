@@ -8,6 +8,7 @@ import (
 	eventsv1 "k8s.io/api/events/v1"
 	"k8s.io/apimachinery/pkg/api/equality"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
@@ -348,6 +349,38 @@ var _ = Describe("A rolling upgrade", func() {
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.PodTemplate = nil })
 		expectSteadyState(ctx, op, mq)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody was restarted")
+		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).NotTo(BeEmpty())
+		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty(), "O-20")
+	}, SpecTimeout(2*time.Minute))
+
+	It("goes through under a quota that has no Pod to spare (O-06)", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		startOperator(ctx, ns)
+		mq := testQuorum(ns, "q").create(ctx)
+		expectCurrent(ctx, mq)
+		pods := func(n int) corev1.ResourceList {
+			return corev1.ResourceList{corev1.ResourcePods: *resource.NewQuantity(int64(n), resource.DecimalSI)}
+		}
+		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: pods(3)}}
+		Expect(c.Create(ctx, quota)).To(Succeed())
+		recount := func(g Gomega) { // the API server enforces it; the controller that gives room back does not run here
+			g.Expect(c.Get(ctx, client.ObjectKeyFromObject(quota), quota)).To(Succeed())
+			quota.Status = corev1.ResourceQuotaStatus{Hard: pods(3), Used: pods(len(podsOf(ctx, mq)))}
+			g.Expect(c.Status().Update(ctx, quota)).To(Succeed())
+		}
+		Eventually(func(g Gomega) {
+			recount(g)
+			fourth := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "fourth"}, Spec: membersOf(ctx, mq)["q-0"].Spec}
+			g.Expect(c.Create(ctx, fourth, client.DryRunAll)).To(MatchError(ContainSubstring("exceeded quota")))
+		}).WithContext(ctx).Should(Succeed())
+
+		change(ctx, mq, setImage(imageB))
+		Eventually(func(g Gomega) {
+			recount(g)
+			g.Expect(updated(ctx, mq, imageB)).To(HaveLen(3), func() string { return describe(ctx, refreshed(ctx, mq)) })
+		}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
+		expectRolled(ctx, mq, imageB)
+		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).To(BeEmpty())
 	}, SpecTimeout(2*time.Minute))
 })
 
