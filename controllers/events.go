@@ -48,11 +48,14 @@ const maxNoteBytes = 1024
 
 // event records one; related may be nil.
 func (r *MetadataQuorumReconciler) event(mq *v1alpha1.MetadataQuorum, related runtime.Object, kind, reason, action, format string, args ...any) {
-	note := fmt.Sprintf(format, args...)
+	r.Recorder.Eventf(mq, related, kind, reason, action, "%s", shortNote(fmt.Sprintf(format, args...)))
+}
+
+func shortNote(note string) string {
 	if len(note) > maxNoteBytes {
 		note = strings.ToValidUTF8(note[:maxNoteBytes-len("…")], "") + "…"
 	}
-	r.Recorder.Eventf(mq, related, kind, reason, action, "%s", note)
+	return note
 }
 
 // announce tells what has happened between two statuses. It's called after the

@@ -52,6 +52,7 @@ type MetadataQuorumReconciler struct {
 
 	acted         sync.Map      // when something was done last, by the names of quorums
 	secrets       sync.Map      // keptSecrets, likewise
+	warnings      sync.Map      // keptWarnings, likewise
 	turns         chan struct{} // holds one of each pass that acts; nil: any number may
 	cache         cache.Cache   // for kinds that a cluster may lack; nil without a manager
 	usersAssigned bool          // the cluster gives each namespace its own user ids, as OpenShift does
@@ -60,6 +61,7 @@ type MetadataQuorumReconciler struct {
 // Least privilege: no write to any spec of ours. Nodes and volumes are read to tell a disk that is lost with its
 // machine; without that right such a one is waited for. Deletion is asked for where an orphan may need its
 // owner back: clusters that guard owner references, as OpenShift, let only those set one who may delete the object.
+// Events are read to tell why a Pod does not start; without that right the condition only points to them.
 //
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums,verbs=get;list;watch
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums/status,verbs=update
@@ -72,7 +74,7 @@ type MetadataQuorumReconciler struct {
 // +kubebuilder:rbac:groups="",resources=nodes,verbs=list
 // +kubebuilder:rbac:groups=policy,resources=poddisruptionbudgets,verbs=get;list;watch;create;patch;delete
 // +kubebuilder:rbac:groups=apps,resources=controllerrevisions,verbs=get;list;watch;create;patch;delete
-// +kubebuilder:rbac:groups=events.k8s.io,resources=events,verbs=create;patch
+// +kubebuilder:rbac:groups=events.k8s.io,resources=events,verbs=list;create;patch
 // +kubebuilder:rbac:groups=coordination.k8s.io,resources=leases,verbs=get;create;update,namespace=system
 // +kubebuilder:rbac:groups="",resources=events,verbs=create;patch,namespace=system
 // +kubebuilder:rbac:groups="",resources=pods,verbs=get,namespace=system
@@ -87,6 +89,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 			forgetMetrics(req.Namespace, req.Name)
 			r.acted.Delete(req.NamespacedName)
 			r.secrets.Delete(req.NamespacedName)
+			r.warnings.Delete(req.NamespacedName)
 			return ctrl.Result{}, nil // deletion needs no work of ours; a new resource of this name wakes us up
 		}
 		return ctrl.Result{}, fmt.Errorf("get MetadataQuorum: %w", err)

@@ -272,6 +272,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) er
 		return err
 	}
 	r.observeMachines(ctx, s)
+	r.observeWarnings(ctx, s)
 	return nil
 }
 

@@ -3,6 +3,7 @@ package controllers_test
 import (
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -10,9 +11,11 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -85,3 +88,29 @@ var _ = Describe("Volumes", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
 	}, SpecTimeout(3*time.Minute))
 })
+
+var _ = It("A volume that cannot be mounted is told of in the kubelet's words", func(ctx SpecContext) {
+	const says = `MountVolume.SetUp failed for volume "extra" : configmap "extra" not found`
+	ns := newNamespace(ctx)
+	var ahead atomic.Int64
+	startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) {
+		r.Now = func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }
+	}))
+	b := testQuorum(ns, "q").voters(1)
+	b.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(`{"spec":{"volumes":[{"name":"extra","configMap":{"name":"extra"}}],
+		"containers":[{"name":"quorum","volumeMounts":[{"name":"extra","mountPath":"/extra"}]}]}}`)}
+	mq := b.create(ctx)
+	Eventually(func() []corev1.Pod { return podsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(1))
+	pod := podsOf(ctx, mq)[0]
+	Expect(c.Create(ctx, &corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{Namespace: ns, Name: "mount"},
+		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Namespace: ns, Name: pod.Name, UID: pod.UID},
+		Type:           corev1.EventTypeWarning, Reason: "FailedMount", Message: says, LastTimestamp: metav1.Now(),
+	})).To(Succeed())
+	ahead.Store(int64(2 * time.Minute))
+	Eventually(func() string { return expectStalled(ctx, mq, v1alpha1.ReasonMemberNotReady) }).WithContext(ctx).Should(ContainSubstring("FailedMount: " + says))
+
+	ahead.Store(0)
+	Expect(c.Create(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "extra"}})).To(Succeed())
+	expectCurrent(ctx, mq)
+}, SpecTimeout(2*time.Minute))

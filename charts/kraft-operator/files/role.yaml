@@ -63,6 +63,7 @@ rules:
   - events
   verbs:
   - create
+  - list
   - patch
 - apiGroups:
   - gateway.networking.k8s.io
