@@ -35,7 +35,8 @@ words, and the small files beside them. It reads our directories and those of Ap
 wait to be deleted. With --records it shows the records, too: keys and values quoted as in Go.
 
 Nothing is locked or changed, and a member may run on the directory. Damage is shown where it is; what follows it is
-shown as well, and the exit code is 1. With -o json each line is one value: a file, a batch, a record, or damage.
+shown as well, and the exit code is 1. With -o json each line is one value: a file, a batch, a record, damage, or
+the zeros that a busy member writes ahead.
 
 What can be read: ` + readableFiles + `.`,
 		Example: `  quorum dump /var/lib/quorum
@@ -95,6 +96,7 @@ type dumpLine struct {
 	At       *dumpPosition   `json:"committed,omitempty"`
 	TopicID  string          `json:"topicId,omitempty"`
 	Damage   string          `json:"damage,omitempty"`
+	Zeros    bool            `json:"zeros,omitempty"`
 }
 
 type dumpBatch struct {
@@ -346,9 +348,10 @@ func (d *dumper) part(p storage.Part) error {
 		return nil
 	}
 	if errors.Is(p.Err, storage.ErrZerosAhead) {
-		if d.json == nil {
-			fmt.Fprintf(d.out, "%12d %9d  zeros, as a busy member writes them ahead; quorum verify tells whether records are missing\n", p.Position, p.Bytes)
+		if d.json != nil {
+			return d.json.Encode(dumpLine{File: d.name, Position: &p.Position, Bytes: &p.Bytes, Zeros: true})
 		}
+		fmt.Fprintf(d.out, "%12d %9d  zeros, as a busy member writes them ahead; quorum verify tells whether records are missing\n", p.Position, p.Bytes)
 		return nil
 	}
 	if d.inUse && errors.Is(p.Err, batches.ErrShort) {

@@ -191,9 +191,17 @@ func (r *Replica) keepCommitted() {
 	r.committed = min(r.shown, r.log.FlushedEnd()) // no more than that is noted
 }
 
+// restDue is never beside a flush: to cut a file waits for its sync, and a member on a slow disk must go on answering.
+func (r *Replica) restDue() raft.Instant {
+	if r.flush != nil {
+		return raft.Never
+	}
+	return r.log.RestDue()
+}
+
 // rest tells the log when appends have paused.
 func (r *Replica) rest() {
-	if r.out.Fatal != nil || r.now < r.log.RestDue() {
+	if r.out.Fatal != nil || r.now < r.restDue() {
 		return
 	}
 	if err := r.log.Rest(); err != nil {

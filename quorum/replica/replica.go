@@ -147,7 +147,7 @@ func (r *Replica) Deadline() raft.Instant {
 	if r.persisted || r.untold {
 		return r.now // the core wants to know how long it took, and that the disk has refused a write
 	}
-	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.log.RestDue())
+	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.restDue())
 	if r.shown > r.committed {
 		next = min(next, r.nextCommitted)
 	}

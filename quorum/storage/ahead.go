@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"io"
+	"path"
 	"slices"
 	"time"
 
@@ -20,6 +21,7 @@ import (
 // ahead is what the log's owner knows of the zeros in the last segment.
 type ahead struct {
 	end  int64        // position; there are none unless it is beyond the segment's size
+	none bool         // this process has made the segment, and written no zeros to it
 	run  int64        // bytes of the small appends that have followed one another
 	last raft.Instant // of the last append
 }
@@ -41,6 +43,7 @@ func (l *Log) fillAhead(now raft.Instant, size, unsynced int64) error {
 	if a.run <= step/8 || s.size < a.end || unsynced+step > MaxGroup {
 		return nil
 	}
+	a.none = false
 	for at, end := s.size, min(s.size+step, l.o.SegmentBytes); at < end; at = a.end {
 		piece := zeros[at%int64(len(zeros)):]
 		a.end = min(end, at+int64(len(piece)))
@@ -77,7 +80,7 @@ func (l *Log) Rest() error {
 // seal makes sure that no crash brings back zeros to the last segment, also those that an earlier process has cut off. In the middle
 // of the log they would be damage.
 func (l *Log) seal() error {
-	if l.o.FillAhead == 0 {
+	if l.o.FillAhead == 0 || l.ahead.none {
 		return nil
 	}
 	l.flushMu.Lock() // the kernel reports a lost page to one sync only
@@ -108,4 +111,9 @@ func onlyZeros(file io.ReaderAt, from, to int64) bool {
 		}
 	}
 	return true
+}
+
+func isLastSegment(fsys vfs.FS, name string) bool {
+	names, err := fsys.List(path.Dir(name))
+	return err == nil && !slices.ContainsFunc(names, func(other string) bool { return KindOf(other) == KindSegment && other > path.Base(name) })
 }

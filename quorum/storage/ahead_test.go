@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"errors"
 	"math/rand/v2"
 	"syscall"
 	"testing"
@@ -96,5 +97,35 @@ func TestZerosStayWithinOneGroup(t *testing.T) {
 	}
 	if behind := d.Log.Size() + zerosOf(t, disk, d) - synced; behind > storage.MaxGroup {
 		t.Errorf("%d bytes lie behind the last sync, want at most %d", behind, storage.MaxGroup)
+	}
+}
+
+func TestInspectBesideZeros(t *testing.T) {
+	for name, test := range map[string]struct {
+		before, meanwhile func(*vfs.Mem, *storage.Dir)
+		batches           int
+		ahead             bool
+	}{
+		"at the end of the log":    {batches: 100, ahead: true},
+		"written over meanwhile":   {meanwhile: func(_ *vfs.Mem, d *storage.Dir) { mustAppend(t, d, batch(100, 1, 1), batch(101, 1, 1)) }, batches: 102, ahead: true},
+		"in the middle of the log": {before: func(disk *vfs.Mem, _ *storage.Dir) { writeFile(t, disk, logDir+"/00000000000000000100.log", "") }, batches: 100},
+	} {
+		disk := formatted(t)
+		d := busy(t, disk, 10, 0)
+		if test.before != nil {
+			test.before(disk, d)
+		}
+		batches, faults := 0, []error{}
+		err := storage.Inspect(disk, busySegment, func(p storage.Part) error {
+			if p.Err != nil {
+				faults = append(faults, p.Err)
+			} else if batches++; batches == 1 && test.meanwhile != nil {
+				test.meanwhile(disk, d)
+			}
+			return nil
+		})
+		if err != nil || batches != test.batches || len(faults) != 1 || errors.Is(faults[0], storage.ErrZerosAhead) != test.ahead {
+			t.Errorf("%s: %d batches, then %v, %v; want %d, and zeros ahead: %t", name, batches, faults, err, test.batches, test.ahead)
+		}
 	}
 }

@@ -219,7 +219,6 @@ func (l *Log) startAt(offset int64) error {
 	l.doomed, l.segments = nil, []*segment{fresh} // readers first, and an old one may have its name
 	l.epochs, l.epochsStale = nil, true
 	l.flushed, l.unsynced, l.dirty, l.newFile = offset, 0, offset, false
-	l.committed.mark = max(l.committed.mark, offset)
 	l.generation++
 	l.mu.Unlock()
 	l.ahead = ahead{}
@@ -236,5 +235,6 @@ func (l *Log) startAt(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fresh.file = made.file
+	l.committed.mark = max(l.committed.mark, offset) // only now: below it, a torn tail of the old log would pass for rot
 	return nil
 }

@@ -282,6 +282,7 @@ func (l *Log) roll() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.segments = append(l.segments, fresh)
+	l.ahead = ahead{none: true}
 	l.newFile = true // its entry is synced by the next Flush, as its bytes are
 	return nil
 }
