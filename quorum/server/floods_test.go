@@ -33,6 +33,8 @@ type flood struct {
 
 const floodRate = 2000 // connections a second
 
+const refusals = "quorum_refused_connections_total"
+
 var floodedListeners = []string{config.Controller, config.Client, config.Admin}
 
 func floods(t testing.TB) []*flood {
@@ -127,7 +129,6 @@ func TestFloods(t *testing.T) {
 		c.killMember(follower)
 		ctx, cancel := context.WithCancel(t.Context())
 		t.Cleanup(f.all.Wait)
-		const refusals = "quorum_refused_connections_total"
 		refusedBefore := c.metric(leader, refusals)
 		before, began, logged := heldBytes(), time.Now(), len(leader.said.with(""))
 		for _, name := range floodedListeners {
@@ -172,19 +173,22 @@ const floodSeconds = 4 // of a turn
 // BenchmarkAppendBesideFloods is the latency of one writer's appends to three voters, while a listener of the leader gets 2000
 // connections a second, and while it does not. One iteration is a turn of each for each listener. The flood is another
 // process, so that it does not share the scheduler and the garbage collector of the members.
-// It has the lowest priority, since a real flood makes its keys on other processors than the members have.
+// It runs only on a processor that is idle, since a real flood has its own. With nice it would keep one for a tick of the kernel.
 func BenchmarkAppendBesideFloods(b *testing.B) {
 	var kind, port int
 	if _, err := fmt.Sscan(os.Getenv("QUORUM_TEST_FLOOD"), &kind, &port); err == nil {
 		floods(b)[kind].run(b.Context(), b, fmt.Sprint("127.0.0.1:", port), floodSeconds*floodRate)
 		return
 	}
+	if _, err := exec.LookPath("chrt"); err != nil {
+		b.Skip(err)
+	}
 	c, k := newSecureCluster(b, 3, 0)
 	leader, client := c.leader(), c.appender(k)
 	c.append(client, keyed("warm", "up"))
 	for i, f := range floods(b) {
 		b.Run(f.name, func(b *testing.B) {
-			took := latencies{}
+			took, refused := latencies{}, 0.0
 			turn := func(name string) {
 				for began := time.Now(); time.Since(began) < floodSeconds*time.Second; {
 					took.time(name, func() { c.append(client, keyed("k", "v")) })
@@ -194,18 +198,21 @@ func BenchmarkAppendBesideFloods(b *testing.B) {
 				for _, name := range floodedListeners {
 					turn("alone")
 					_, port, _ := net.SplitHostPort(leader.listeners[name])
-					process := exec.CommandContext(b.Context(), "nice", "-n", "19", os.Args[0], "-test.run=^$", "-test.bench=AppendBesideFloods", "-test.benchtime=1x")
+					process := exec.CommandContext(b.Context(), "chrt", "--idle", "0", os.Args[0], "-test.run=^$", "-test.bench=AppendBesideFloods", "-test.benchtime=1x")
 					process.Env = append(os.Environ(), fmt.Sprintf("QUORUM_TEST_FLOOD=%d %s", i, port))
 					f.all.Go(func() {
 						if out, err := process.CombinedOutput(); err != nil {
 							b.Errorf("the flood: %v\n%s", err, out)
 						}
 					})
+					refused -= float64(c.metric(leader, refusals))
 					turn("beside")
+					refused += float64(c.metric(leader, refusals))
 					f.all.Wait()
 				}
 			}
 			took.report(b)
+			b.ReportMetric(refused/float64(b.N*len(floodedListeners)*floodSeconds), "refused/s") // shows that the flood kept its rate
 		})
 	}
 }

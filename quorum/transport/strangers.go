@@ -39,7 +39,7 @@ type stranger struct {
 const (
 	handshakesAtOnce = 16
 	handshakeStep    = 5 * time.Millisecond
-	handshakeWaitMax = 4 * time.Second // well within Limits.FirstByte
+	handshakeWaitMax = 6 * time.Second // well within Limits.FirstByte
 )
 
 // Enter counts a new connection, until Known or Ended is called for it. Or it closes the connection, and reports false.
@@ -81,19 +81,37 @@ func (s *Strangers) enter(newcomer stranger, now time.Time) (loser net.Conn, why
 func (s *Strangers) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) Secure {
 	return func(hello bool) (*tls.Config, error) {
 		if s != nil && hello {
-			if wait, turn := s.lineUp(conn); wait > 0 {
-				select {
-				case <-time.After(wait):
-				case <-turn:
-				case <-cancel:
-				}
-			}
+			s.wait(conn, cancel)
 			if !s.leaveLine(conn) {
 				return nil, net.ErrClosed // its first message may be in memory, and is not worth an answer
 			}
 		}
 		return secure(hello)
 	}
+}
+
+// wait goes on for as long as the address floods. So most of a flood loses its place before it has cost a handshake.
+func (s *Strangers) wait(conn net.Conn, cancel <-chan struct{}) {
+	wait, turn := s.lineUp(conn)
+	for latest := time.Now().Add(handshakeWaitMax); wait > 0; wait = min(s.floodsFor(conn), time.Until(latest)) {
+		select {
+		case <-time.After(wait):
+		case <-turn:
+			return
+		case <-cancel:
+			return
+		}
+	}
+}
+
+// floodsFor is the time until the failures of a connection's address are forgotten, if it has used up half of what it may.
+func (s *Strangers) floodsFor(conn net.Conn) time.Duration {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if left := time.Until(s.failures[addressOf(conn.RemoteAddr())].full); left > time.Second/2 {
+		return left
+	}
+	return 0
 }
 
 func (s *Strangers) lineUp(conn net.Conn) (wait time.Duration, turn <-chan struct{}) {

@@ -96,6 +96,14 @@ func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
 		if got := waited(&caller{host: 1}); got != time.Millisecond {
 			t.Errorf("waited %v, although a caller got in after 1ms", got)
 		}
+		for range s.FailureRate * 3 / 4 {
+			failing := &caller{host: 1}
+			s.Enter(failing)
+			s.Ended(failing)
+		}
+		if got := waited(&caller{host: 1}); got != 750*time.Millisecond {
+			t.Errorf("waited %v after many failures, want 750ms, when they are forgotten", got)
+		}
 	})
 }
 
