@@ -108,3 +108,9 @@ func (c *eitherConn) Write(p []byte) (int, error) {
 	}
 	return c.Conn.Write(p)
 }
+
+// Close also ends the wait for a handshake.
+func (c *eitherConn) Close() error {
+	c.strangers.Ended(c.Conn)
+	return c.Conn.Close()
+}
