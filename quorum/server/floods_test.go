@@ -174,9 +174,13 @@ const floodSeconds = 4 // of a turn
 // connections a second, and while it does not. One iteration is a turn of each for each listener. The flood is another
 // process, so that it does not share the scheduler and the garbage collector of the members.
 // It runs only on a processor that is idle, since a real flood has its own. With nice it would keep one for a tick of the kernel.
+// What it costs all the same shows in a third turn, "elsewhere", in which it floods a listener of its own.
 func BenchmarkAppendBesideFloods(b *testing.B) {
 	var kind, port int
 	if _, err := fmt.Sscan(os.Getenv("QUORUM_TEST_FLOOD"), &kind, &port); err == nil {
+		if port == 0 {
+			port = closer(b)
+		}
 		floods(b)[kind].run(b.Context(), b, fmt.Sprint("127.0.0.1:", port), floodSeconds*floodRate)
 		return
 	}
@@ -194,25 +198,44 @@ func BenchmarkAppendBesideFloods(b *testing.B) {
 					took.time(name, func() { c.append(client, keyed("k", "v")) })
 				}
 			}
+			beside := func(name, address string) {
+				_, port, _ := net.SplitHostPort(address)
+				process := exec.CommandContext(b.Context(), "chrt", "--idle", "0", os.Args[0], "-test.run=^$", "-test.bench=AppendBesideFloods", "-test.benchtime=1x")
+				process.Env = append(os.Environ(), fmt.Sprintf("QUORUM_TEST_FLOOD=%d %s", i, port))
+				f.all.Go(func() {
+					if out, err := process.CombinedOutput(); err != nil {
+						b.Errorf("the flood: %v\n%s", err, out)
+					}
+				})
+				refused -= c.metric(leader, refusals)
+				turn(name)
+				refused += c.metric(leader, refusals)
+				f.all.Wait()
+			}
 			for b.Loop() {
 				for _, name := range floodedListeners {
 					turn("alone")
-					_, port, _ := net.SplitHostPort(leader.listeners[name])
-					process := exec.CommandContext(b.Context(), "chrt", "--idle", "0", os.Args[0], "-test.run=^$", "-test.bench=AppendBesideFloods", "-test.benchtime=1x")
-					process.Env = append(os.Environ(), fmt.Sprintf("QUORUM_TEST_FLOOD=%d %s", i, port))
-					f.all.Go(func() {
-						if out, err := process.CombinedOutput(); err != nil {
-							b.Errorf("the flood: %v\n%s", err, out)
-						}
-					})
-					refused -= float64(c.metric(leader, refusals))
-					turn("beside")
-					refused += float64(c.metric(leader, refusals))
-					f.all.Wait()
+					beside("elsewhere", ":0")
+					beside("beside", leader.listeners[name])
 				}
 			}
 			took.report(b)
 			b.ReportMetric(refused/float64(b.N*len(floodedListeners)*floodSeconds), "refused/s") // shows that the flood kept its rate
 		})
 	}
+}
+
+// closer returns the port of a listener that closes each connection at once.
+func closer(b *testing.B) int {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		b.Fatal(err)
+	}
+	b.Cleanup(func() { _ = l.Close() })
+	go func() {
+		for conn, err := l.Accept(); err == nil; conn, err = l.Accept() {
+			_ = conn.Close()
+		}
+	}()
+	return l.Addr().(*net.TCPAddr).Port
 }
