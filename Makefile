@@ -88,7 +88,7 @@ SEEDS ?= 2000
 SEED ?=
 SIM = GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
 .PHONY: sim
-sim: ## Simulate SEEDS=n quorums under faults, fresh ones or FROM=n on, or one with a trace: SEED=n
+sim: ## Simulate SEEDS=n quorums under faults, fresh ones (and worlds of whole members) or FROM=n on, or one with a trace: SEED=n
 	$(SIM) -run 'TestSimulation$$' $(if $(SEED),-seed=$(SEED),-seeds=$(SEEDS) $(if $(FROM),-from=$(FROM)))
 	$(if $(SEED)$(FROM),,go test ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
 
