@@ -160,7 +160,9 @@ func (n *Node) addressesOf(id NodeID) string {
 // onLocated learns where others are from somebody who has seen them.
 func (n *Node) onLocated(l Located) {
 	for _, p := range l.Members {
-		if p.Key.ID != n.cfg.Self.ID && n.voters.current().Contains(p.Key) {
+		// Our voter set may lack the leader: it can be old, or one that was never committed.
+		sought := p.Key.ID == n.state.Leader && n.endpointsOf(p.Key.ID) == nil && n.lost(p.Key.ID)
+		if p.Key.ID != n.cfg.Self.ID && (sought || n.voters.current().Contains(p.Key)) {
 			n.found(p.Key.ID, p.Address, false)
 		}
 	}
