@@ -351,7 +351,7 @@ func (d *dumper) part(p storage.Part) error {
 		if d.json != nil {
 			return d.json.Encode(dumpLine{File: d.name, Position: &p.Position, Bytes: &p.Bytes, Zeros: true})
 		}
-		fmt.Fprintf(d.out, "%12d %9d  zeros, as a busy member writes them ahead; quorum verify tells whether records are missing\n", p.Position, p.Bytes)
+		fmt.Fprintf(d.out, "%12d %9d  zeros, as a busy member writes them ahead\n", p.Position, p.Bytes)
 		return nil
 	}
 	if d.inUse && errors.Is(p.Err, batches.ErrShort) {
