@@ -94,7 +94,7 @@ var keys = []Key{
 	integer("log.ballast.bytes", "8454144", 0, math.MaxInt64, func(c *Config, v int64) { c.BallastBytes = v },
 		"Size of a file that only keeps space. If a write finds the disk full although free space was reported (because of a quota, or because another process took it), the member deletes this file and writes again. It counts as below its reserve until the file can be created again. If the file is smaller than the largest batch, the member may end with DISK_FULL. A quarter of the volume at most. 0: no such file."),
 	integer("log.fill.ahead.bytes", "262144", 0, 4<<20, func(c *Config, v int64) { c.FillAheadBytes = v },
-		"While small appends follow one another, so many zeros are written ahead of them, which makes their syncs faster. The member cuts the zeros off 200 ms after the last append. 0: none, for a file system that never writes in place (ZFS, btrfs), or if Kafka's tools are to read the files of a busy member."),
+		"Once small appends of an eighth of this have followed one another, so many zeros are written ahead of them, which makes their syncs faster. The member cuts the zeros off 200 ms after the last append. 0: none, for a file system that never writes in place (ZFS, btrfs), or if Kafka's tools are to read the files of a busy member."),
 	millis("lock.timeout.ms", "30000", 0, maxMs, func(c *Config, v time.Duration) { c.LockTimeout = v },
 		"How long `quorum run` waits for another process to leave the directory."),
 
