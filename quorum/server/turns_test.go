@@ -17,7 +17,7 @@ func TestPanicInTheLoopEndsTheProcessAlthoughTheCallerRecovers(t *testing.T) {
 		// No runLoop, so the turn is sure to be this goroutine's.
 		p := newProcess(Options{FS: vfs.OS})
 		p.idle <- &turn{Loop: &Loop{server: p.server}, due: raft.Never}
-		defer func() { fmt.Println("the caller recovered:", recover()) }() // as net/http does
+		defer func() { fmt.Fprintln(os.Stderr, "the caller recovered:", recover()) }() // as net/http does
 		if err := p.Post(func(*Loop) { panic(why) }); err != nil {
 			t.Fatal(err)
 		}

@@ -50,8 +50,10 @@ var placeBugs = []planted{
 	},
 	{
 		name: "a Fetch counts for two windows", within: 400, finds: []string{"OfficeEnds"},
-		edits: []edit{{"raft/replicate.go", "		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
-			"		if BUG && since.Add(l.window(n)) > l.grace {\n			l.resetCheckQuorum(n)\n		}\n		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n"}},
+		edits: []edit{{
+			"raft/replicate.go", "		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
+			"		if BUG && since.Add(l.window(n)) > l.grace {\n			l.resetCheckQuorum(n)\n		}\n		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
+		}},
 		arrange: func(p *plan) { p.voters, p.every[split], p.every[slowDisks] = 5, time.Second, 0 },
 	},
 	{
