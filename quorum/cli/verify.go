@@ -24,8 +24,8 @@ func newVerify(e *Env) *cobra.Command {
 directories and those of Apache Kafka's controllers.
 
 Damage is named with file, position and offset, and with what helps; the exit code is 1 then. A warning is unusual but
-no damage. Notes are what a crash or a running member leaves behind: a torn tail, which is above all that was committed
-and synced and which the next start cuts off, is one of them.
+no damage. Notes are what a crash or a running member leaves behind: a torn tail, which lies behind all that is known to be
+committed and which the next start cuts off, is one of them.
 
 Nothing is locked or changed, and a member may run on the directory. Not everything can be told: Kafka's quorum-state
 and meta.properties have no checksum, so a value in them may have turned into another one that is as good.`,

@@ -3,6 +3,7 @@ package storage
 import (
 	"fmt"
 	"io"
+	"math"
 	"path"
 	"slices"
 	"time"
@@ -113,7 +114,16 @@ func onlyZeros(file io.ReaderAt, from, to int64) bool {
 	return true
 }
 
-func isLastSegment(fsys vfs.FS, name string) bool {
-	names, err := fsys.List(path.Dir(name))
-	return err == nil && !slices.ContainsFunc(names, func(other string) bool { return KindOf(other) == KindSegment && other > path.Base(name) })
+// zerosFrom is the lowest offset at which a file can have zeros that were written ahead: in the last segment, behind what is committed.
+func zerosFrom(fsys vfs.FS, name string) int64 {
+	dir, base := path.Dir(name), path.Base(name)
+	later := func(other string) bool { return KindOf(other) == KindSegment && other > base }
+	if names, err := fsys.List(dir); err != nil || KindOf(base) != KindSegment || slices.ContainsFunc(names, later) {
+		return math.MaxInt64
+	}
+	raw, _ := vfs.ReadFile(fsys, path.Join(dir, committedFile))
+	if committed, err := decodeCommitted(raw); err == nil {
+		return committed.Offset
+	}
+	return 0
 }

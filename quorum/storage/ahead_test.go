@@ -106,8 +106,13 @@ func TestInspectBesideZeros(t *testing.T) {
 		batches           int
 		ahead             bool
 	}{
-		"at the end of the log":    {batches: 100, ahead: true},
-		"written over meanwhile":   {meanwhile: func(_ *vfs.Mem, d *storage.Dir) { mustAppend(t, d, batch(100, 1, 1), batch(101, 1, 1)) }, batches: 102, ahead: true},
+		"at the end of the log":  {batches: 100, ahead: true},
+		"written over meanwhile": {meanwhile: func(_ *vfs.Mem, d *storage.Dir) { mustAppend(t, d, batch(100, 1, 1), batch(101, 1, 1)) }, batches: 102, ahead: true},
+		"over committed records": {before: func(disk *vfs.Mem, d *storage.Dir) {
+			d.MarkCommitted(0, 100)
+			mustClose(t, d)
+			writeFile(t, disk, busySegment, string(batch(0, 1, 1))+string(make([]byte, 1000)))
+		}, batches: 1},
 		"in the middle of the log": {before: func(disk *vfs.Mem, _ *storage.Dir) { writeFile(t, disk, logDir+"/00000000000000000100.log", "") }, batches: 100},
 	} {
 		disk := formatted(t)

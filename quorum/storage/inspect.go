@@ -132,7 +132,7 @@ func Inspect(fsys vfs.FS, name string, visit func(Part) error) error {
 	kind := content(base)
 	if kind == KindSegment || kind == KindCheckpoint {
 		w := walker{file: f, size: size, visit: visit, expect: expect{next: -1, epoch: -1}}
-		w.active = kind == KindSegment && isLastSegment(fsys, name)
+		w.zerosFrom = zerosFrom(fsys, name)
 		if kind == KindCheckpoint {
 			w.snap, w.next = new(snapshot), 0
 		}
@@ -309,11 +309,11 @@ func checkProducers(b []byte) error {
 
 // walker reads a file of batches, also beyond damage.
 type walker struct {
-	file   vfs.File
-	size   int64
-	visit  func(Part) error
-	snap   *snapshot // nil in a log
-	active bool      // the last segment of its log
+	file      vfs.File
+	size      int64
+	visit     func(Part) error
+	snap      *snapshot // nil in a log
+	zerosFrom int64     // the lowest offset at which zeros may have been written ahead
 	expect
 	scratch []byte
 }
@@ -539,7 +539,7 @@ func (w *walker) whole(at int64) bool {
 // explain adds to the error of a damaged stretch what a person asks next.
 func (w *walker) explain(at, to int64, err error) error {
 	switch zeros := onlyZeros(w.file, at, to); {
-	case zeros && w.active && at > 0 && to == w.size && to-at <= MaxGroup:
+	case zeros && w.next >= w.zerosFrom && at > 0 && to == w.size && to-at <= MaxGroup:
 		return fmt.Errorf("%w: %d zero bytes", ErrZerosAhead, to-at)
 	case zeros:
 		return fmt.Errorf("%w: %d zero bytes", record.ErrCorrupt, to-at)

@@ -260,7 +260,7 @@ func (l *logVerifier) broken(name string, p Part, behind int64) error {
 		l.cut = true
 		l.Bytes += p.Position
 		if errors.Is(p.Err, ErrZerosAhead) && p.Bytes >= behind {
-			l.find(Note, l.file(name), p.Position, offset, "", "%d zero bytes: a busy member writes them ahead of its appends, and cuts them off when it rests or starts", p.Bytes)
+			l.find(Note, l.file(name), p.Position, offset, "", "%d zero bytes: a busy member writes them ahead of its appends; after a crash they are a torn tail, which the next start cuts off", p.Bytes)
 			return errTorn
 		}
 		l.find(Note, l.file(name), p.Position, offset, "", "torn tail of %d bytes, behind all that is known to be committed: %v; %s", behind, p.Err, why)
