@@ -45,6 +45,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 		servers = append(servers, h)
 		l = limitListener(l, p.bounded(name))
 		if name == config.Admin {
+			h.ReadHeaderTimeout = h.ReadTimeout // a handshake may have to wait for its turn
 			l = p.guard(h, l)
 		}
 		workers.Go(func() {

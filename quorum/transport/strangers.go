@@ -39,7 +39,7 @@ type stranger struct {
 const (
 	handshakesAtOnce = 16
 	handshakeStep    = 5 * time.Millisecond
-	handshakeWaitMax = 6 * time.Second // well within Limits.FirstByte
+	handshakeWaitMax = 6 * time.Second // a listener must wait longer than this for a first request
 )
 
 // Enter counts a new connection, until Known or Ended is called for it. Or it closes the connection, and reports false.
