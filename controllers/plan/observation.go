@@ -208,7 +208,7 @@ type FormatPod struct {
 	ClaimUID    types.UID // annotation: UID of the claim at the time the pod was made
 	Revision    string    // annotation
 	Phase       corev1.PodPhase
-	Finished    time.Time // when its container ended, zero if it didn't
+	Finished    time.Time // when its container ended, or a Pod was made that failed without one; else zero
 	Created     time.Time
 	Terminating bool
 	Problem     string // as in Pod

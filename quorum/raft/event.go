@@ -53,7 +53,8 @@ func (o Outcome) Stranger() bool {
 // Failure says why no response came.
 type Failure uint8
 
-// The failures a driver can report. Timeouts are the core's own (RequestTimeout); late responses are ignored.
+// The failures a driver can report. Timeouts are the core's own (RequestTimeout); of a late response only the high
+// watermark can count.
 const (
 	NoFailure         Failure = iota
 	Disconnected              // the connection ended (EOF, reset) or could not be made: BROKER_NOT_AVAILABLE
