@@ -42,6 +42,7 @@ func floods(t testing.TB) []*flood {
 	hello := helloOf(t, nobody)
 	// A record of 15 KiB, which begins a message of 60 KiB.
 	half := slices.Concat([]byte{0x16, 3, 1, 0x3c, 0, 1, 0, 0xf0, 0}, make([]byte, 0x3c00-4))
+	large := slices.Concat([]byte{0, 0x80, 0, 0}, make([]byte, transport.Uncounted)) // the beginning of 8 MiB
 	return []*flood{
 		{name: "handshakes", host: 2, send: func(c net.Conn) { _, _ = c.Write(hello) }},
 		{name: "half-handshakes", host: 3, send: func(c net.Conn) { _, _ = c.Write(half) }},
@@ -53,7 +54,7 @@ func floods(t testing.TB) []*flood {
 				return
 			}
 			_ = c.SetReadDeadline(time.Time{})
-			_, _ = tls.Client(c, nobody).Write(slices.Concat([]byte{0, 0x80, 0, 0}, make([]byte, transport.Uncounted))) // of 8 MiB
+			_, _ = tls.Client(c, nobody).Write(large)
 		}},
 	}
 }
