@@ -99,6 +99,20 @@ func (l *Log) seal() error {
 	return nil
 }
 
+// cutAgain is called before a roll. The process before may have ended because the sync of its cut failed, and a second sync proves
+// nothing. So if this one has not changed the segment's size, it writes a zero for seal to cut off.
+func (l *Log) cutAgain() error {
+	s := l.active()
+	if l.o.FillAhead == 0 || s.aged {
+		return nil
+	}
+	l.ahead.end = s.size + 1
+	if _, err := s.file.WriteAt(zeros[:1], s.size); err != nil && !noRoom(err) {
+		return l.fail(err)
+	}
+	return nil
+}
+
 // ErrZerosAhead is wrapped by the error of a segment's last part if that may be zeros that were written ahead.
 var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
 

@@ -272,6 +272,9 @@ func (l *Log) roll() error {
 	if err := l.writeCommitted(); err != nil && !errors.Is(err, ErrDiskFull) {
 		return err
 	}
+	if err := l.cutAgain(); err != nil {
+		return err
+	}
 	if err := l.seal(); err != nil {
 		return err
 	}
