@@ -74,6 +74,7 @@ func (w *world) restore(m *member, copied *vfs.Mem) {
 	}
 	m.die(true)
 	m.disk.mem, m.disk.FS = copied, copied
+	m.disk.drain() // the copy may be from a time when the disk was full
 	m.disk.rescan()
 	m.restored = true
 	if m.disk.log.end < end {
