@@ -90,16 +90,31 @@ func (p *process) freeBytes() int64 {
 	return int64(st.Bavail) * st.Bsize
 }
 
-// fill takes all of the volume that is free, to the last byte.
-func (p *process) fill() {
+// fill takes all of these members' volumes, to the last byte. A member that notices cuts the zeros off its log, so fill takes their
+// room, too.
+func (q *quorum) fill(members ...*process) {
+	q.t.Helper()
+	for _, p := range members {
+		p.takeFreeBytes()
+	}
+	for _, p := range members {
+		q.await("a member to notice its full disk", func() bool { s := p.status(); return s != nil && s.Disk.Full })
+		q.await("no byte to be free", func() bool { p.takeFreeBytes(); return p.freeBytes() == 0 })
+	}
+}
+
+func (p *process) takeFreeBytes() {
 	p.t.Helper()
-	f, err := os.Create(p.filler())
+	f, err := os.OpenFile(p.filler(), os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		p.t.Fatal(err)
 	}
 	defer f.Close()
 	block := make([]byte, 1<<10)
-	size := int64(0)
+	size, err := f.Seek(0, io.SeekEnd)
+	if err != nil {
+		p.t.Fatal(err)
+	}
 	for free := p.freeBytes(); ; free /= 2 { // the file system needs some of it for the file itself
 		if free < int64(len(block)) {
 			n, err := f.WriteAt(block, size)
@@ -122,9 +137,6 @@ func (p *process) fill() {
 	}
 	if err := f.Sync(); err != nil {
 		p.t.Fatal(err)
-	}
-	if free := p.freeBytes(); free != 0 {
-		p.t.Fatalf("%d bytes are free on the volume of member %d, want none", free, p.id)
 	}
 }
 
@@ -184,12 +196,15 @@ func TestST01DiskFullOnTheLeader(t *testing.T) {
 		}
 		return n
 	}
-	before := ends()
-	old.fill()
-	q.awaitFor(3*time.Second, "another leader", func() bool {
+	before, began := ends(), time.Now()
+	q.fill(old)
+	q.await("another leader", func() bool {
 		s := old.status()
 		return s != nil && s.Role == "Follower" && s.Leader != nil && s.Disk.Full && s.Disk.BelowReserve
 	})
+	if took := time.Since(began); took > 3*time.Second {
+		t.Errorf("another leads after %v, want at most 3s", took)
+	}
 	if ends() == before {
 		t.Error("nobody has got an EndQuorumEpoch: the full leader did not leave by itself")
 	}
@@ -226,17 +241,7 @@ func TestST02DiskFullEverywhere(t *testing.T) {
 	q.settled()
 	l := begin(t, q.bootstrap(), 4)
 	l.run(*steady)
-	for _, p := range q.members {
-		p.fill()
-	}
-	q.await("all to notice", func() bool {
-		for _, p := range q.members {
-			if s := p.status(); s == nil || !s.Disk.Full {
-				return false
-			}
-		}
-		return true
-	})
+	q.fill(q.members...)
 	q.livesOn()
 	for _, p := range q.members {
 		p.kill()
@@ -245,7 +250,7 @@ func TestST02DiskFullEverywhere(t *testing.T) {
 		p.start()
 	}
 	epochs := map[int]int32{}
-	q.await("all to be back", func() bool {
+	q.await("all to be back, in one epoch", func() bool {
 		for _, p := range q.members {
 			s := p.status()
 			if s == nil || !s.Disk.Full {
@@ -253,7 +258,7 @@ func TestST02DiskFullEverywhere(t *testing.T) {
 			}
 			epochs[p.id] = s.Epoch
 		}
-		return true
+		return epochs[0] == epochs[1] && epochs[1] == epochs[2] // one may have begun while the disks ran full
 	})
 	before := l.total.Load()
 	time.Sleep(10 * time.Second) // several election timeouts, in which nothing may happen
