@@ -115,3 +115,24 @@ func TestST02PatienceEndsWithRoom(t *testing.T) {
 		t.Errorf("a sole voter without room: %s, election timer in %d ns", n.role, n.election-n.now)
 	}
 }
+
+// TestST01FullLeaderWaitsForNoVoterChangeInVain: a change whose record has no room is called off. One that is in the log holds up
+// the handoff until it is committed, and no longer.
+func TestST01FullLeaderWaitsForNoVoterChangeInVain(t *testing.T) {
+	for _, appended := range []bool{false, true} {
+		m, n := leaderOf(t)
+		if !appended {
+			do(m, Propose{ID: 50, Records: 1, Bytes: 10}) // the change waits for its flush
+		}
+		do(m, Inbound{ID: 60, Request: removal(3)})
+		do(m, Reserve{Full: true})
+		if n.transfer.active() == appended {
+			t.Errorf("appended %t: the handoff is %q at once", appended, n.transfer.status.Phase)
+		}
+		do(m, m.flushed())
+		fetch(m, 2, 2, n.log.end)
+		if removed := len(n.voters.current()) == 2; !n.transfer.active() || removed != appended || len(n.proposals.held) > 0 {
+			t.Errorf("appended %t: the handoff is %q, removed %t, %d records wait", appended, n.transfer.status.Phase, removed, len(n.proposals.held))
+		}
+	}
+}

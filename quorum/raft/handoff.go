@@ -85,8 +85,13 @@ func (n *Node) pickTarget(h Handoff) (ReplicaKey, string) {
 		}
 		return l.set[i].Key, ""
 	}
+	return l.bestTarget(n, h.Candidates)
+}
+
+// bestTarget returns the first successor that can take over, or why none can.
+func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, string) {
 	refusals := []string{"no voter can take over"}
-	for _, k := range l.successors(n, h.Candidates) {
+	for _, k := range l.successors(n, candidates) {
 		i := l.voterIndex(k)
 		why := l.unfit(n, i)
 		if why == "" && n.now < l.voters[i].deaf {
@@ -155,11 +160,7 @@ func (n *Node) beginTransfer(h Handoff, target ReplicaKey) {
 func (n *Node) driveTransfer() {
 	t := &n.transfer
 	if n.role == Leader && !t.active() && n.now >= n.leader.unsuited(n) && n.now >= n.leader.handoffRetry {
-		n.leader.handoffRetry = n.now.Add(n.cfg.FetchTimeout)
-		if target, refusal := n.pickTarget(Handoff{Target: NoReplica}); refusal == "" {
-			// Not for long: the disk may be well again, or another the better target, when the next is due.
-			n.beginTransfer(Handoff{CatchUpTimeout: n.cfg.FetchTimeout}, target)
-		}
+		n.leaveForDisk()
 	}
 	if !t.active() && n.mustLeave() {
 		n.leave()

@@ -57,12 +57,29 @@ func (n *Node) endPatience() {
 // such a majority nobody would be better; and of disks that are all slow one is rarely three times as slow as the rest.
 func (l *leaderState) unsuited(n *Node) Instant {
 	switch {
+	case n.highWatermark == Unknown || n.voters.offset() >= n.highWatermark: // no handoff begins before that is committed
+	case l.change != nil && !n.full: // the reserve is there for its record
 	case n.belowReserve:
 		return n.now
 	case n.flushing && n.flushed < n.log.end && n.highWatermark == n.log.end:
 		return n.flushBegan.Add(max(n.cfg.FetchTimeout, slowFactor*time.Duration(l.overtaken-n.flushBegan)))
 	}
 	return Never
+}
+
+// leaveForDisk hands over if somebody is fit. It calls off a voter change whose record has no room.
+func (n *Node) leaveForDisk() {
+	l := n.leader
+	l.handoffRetry = n.now.Add(n.cfg.FetchTimeout)
+	target, why := l.bestTarget(n, nil)
+	if why != "" {
+		return
+	}
+	if l.change != nil {
+		n.endChange(refuseForHandoff(target))
+	}
+	// Not for long: the disk may be well again, or another the better target, when the next is due.
+	n.beginTransfer(Handoff{CatchUpTimeout: n.cfg.FetchTimeout}, target)
 }
 
 // slowFactor is how many times as long as the others' a leader's flush must take before it hands over.

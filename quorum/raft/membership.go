@@ -234,9 +234,13 @@ func (n *Node) refuseNow(kind ChangeKind) refusal {
 		return refuse(RequestTimedOut, "the voter set at offset %d is not committed yet, the high watermark is %d: it needs %d of its %d voters",
 			n.voters.offset(), n.highWatermark, n.voters.current().Majority(), len(n.voters.current()))
 	case n.transfer.active():
-		return refuse(RequestTimedOut, "the lead is being handed over to node %d: ask it", n.transfer.status.Target.ID)
+		return refuseForHandoff(n.transfer.status.Target)
 	}
 	return refusal{}
+}
+
+func refuseForHandoff(target ReplicaKey) refusal {
+	return refuse(RequestTimedOut, "the lead is being handed over to node %d: ask it", target.ID)
 }
 
 // refuseNewcomer says why a replica is not fit to become a voter. A new voter counts at once, and until it has caught up
