@@ -81,7 +81,7 @@ func (l *Log) Rest() error {
 // seal makes sure that no crash brings back zeros to the last segment, also those that an earlier process has cut off. In the middle
 // of the log they would be damage.
 func (l *Log) seal() error {
-	if l.o.FillAhead == 0 || l.ahead.none {
+	if l.ahead.end == 0 && (l.o.FillAhead == 0 || l.ahead.none) {
 		return nil
 	}
 	l.flushMu.Lock() // the kernel reports a lost page to one sync only
@@ -100,14 +100,14 @@ func (l *Log) seal() error {
 }
 
 // cutAgain is called before a roll. The process before may have ended because the sync of its cut failed, and a second sync proves
-// nothing. So if this one has not changed the segment's size, it writes a zero for seal to cut off.
+// nothing. So if this one has not changed the segment's size, it adds a zero for seal to cut off. That takes no room.
 func (l *Log) cutAgain() error {
 	s := l.active()
-	if l.o.FillAhead == 0 || s.aged {
+	if s.aged {
 		return nil
 	}
 	l.ahead.end = s.size + 1
-	if _, err := s.file.WriteAt(zeros[:1], s.size); err != nil && !noRoom(err) {
+	if err := s.file.Truncate(l.ahead.end); err != nil && !noRoom(err) {
 		return l.fail(err)
 	}
 	return nil

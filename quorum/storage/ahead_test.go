@@ -73,6 +73,29 @@ func TestZerosGoAway(t *testing.T) {
 	}
 }
 
+// The process that has cut the zeros off ends before that is durable. The next one writes no zeros, and has no room.
+func TestZerosOfAnEarlierProcessStayAway(t *testing.T) {
+	disk := formatted(t)
+	d := busy(t, disk, 10, 0)
+	d.MarkCommitted(0, 100)
+	if err := errors.Join(d.WriteCommitted(), d.Log.Rest()); err != nil {
+		t.Fatal(err)
+	}
+	d.Abandon()
+	d = open(t, vfs.WithFaults(disk, func(c vfs.Call) error {
+		if c.Op == vfs.OpWrite && c.Path == busySegment {
+			return syscall.ENOSPC
+		}
+		return nil
+	}), opts)
+	if err := d.Log.Roll(); err != nil {
+		t.Fatal(err)
+	}
+	if left := zerosOf(t, disk.CrashClone(rand.New(rand.NewPCG(1, 1)), 0), d); left != 0 {
+		t.Errorf("a power cut brings %d zeros back to the middle of the log", left)
+	}
+}
+
 func TestAppendsNeedNoRoomForZeros(t *testing.T) {
 	disk, refused := formatted(t), 0
 	d := busy(t, vfs.WithFaults(disk, func(c vfs.Call) error {
