@@ -29,6 +29,14 @@ type Write struct {
 // patience is how long a member is given for new files. Its kubelet takes two minutes at most.
 const patience = 5 * time.Minute
 
+// patience is halved while a stolen key is good. It may take three stages to end one, and ten minutes are promised.
+func (r *Record) patience(f Facts) time.Duration {
+	if r.urgent(f) {
+		return patience / 2
+	}
+	return patience
+}
+
 // Next decides. r is what ReadRecord gave for these facts, and is changed.
 func Next(f Facts, r *Record) (Plan, error) {
 	if r == nil {
@@ -41,7 +49,7 @@ func Next(f Facts, r *Record) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	s := spreadOf(f, members)
+	s := spreadOf(f, members, r.patience(f))
 	p := r.report(f, s)
 	if moved, err := r.advance(f, s); err != nil {
 		return Plan{}, err
@@ -131,7 +139,7 @@ func (s spread) enough() bool { return s.majority && len(s.awaited) == 0 }
 func (s spread) all() bool { return s.enough() && len(s.late) == 0 }
 
 // spreadOf takes the members' Secrets as they should be, in the order of the members.
-func spreadOf(f Facts, secrets []Write) spread {
+func spreadOf(f Facts, secrets []Write, patience time.Duration) spread {
 	var s spread
 	votes := 0
 	for i, m := range f.Members {

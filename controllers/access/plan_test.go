@@ -178,17 +178,28 @@ func TestDeadKubelet(t *testing.T) {
 	w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead}}
 	w.await("the Secret of billing", patience+tick, func() bool { return w.user("billing") != nil })
 
-	at := w.Now
 	w.rotate()
 	if w.run(time.Hour); !speaks(stolen, w.pods[0]) || !strings.Contains(w.plan.Message, "member 2 got no new files") {
 		t.Fatalf("rotateBefore must wait for a member that runs, and name it: %s", w.plan.Message)
 	}
 	w.distrust()
-	w.Spec.Authority.DistrustBefore.Time = at
 	w.await("the end of the stolen key", 2*patience, func() bool { return !believes(w.pods[3].files.trust, stolen.files) })
 	if bytes.Equal(salt, w.pods[0].files.Users["app"].Keys.Salt) || w.clientSees(w.pods[0], ca) == nil || w.clientSees(stolen, w.user("app")[identity.AuthorityFile]) == nil {
 		t.Error("the old salt or the old authority is still good for something")
 	}
+}
+
+// The authority that is under way has signed the stolen key, so another one has to follow it.
+func TestAStolenKeyCannotPutOffItsEnd(t *testing.T) {
+	w := secured(t)
+	w.rotate()
+	stolen := w.pods[2]
+	w.await("a member to show the new authority", 2*spreads, func() bool {
+		return bytes.Equal(stolen.files.chain[0].AuthorityKeyId, must(ReadRecord(w.Facts)).newest().certificate.SubjectKeyId)
+	})
+	stolen.stuck, stolen.files.generation = true, "not confirmed"
+	w.distrust()
+	w.await("the end of the stolen key", 10*time.Minute, func() bool { return !believes(w.pods[3].files.trust, stolen.files) })
 }
 
 func TestSecretsDeleted(t *testing.T) {
