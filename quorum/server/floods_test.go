@@ -1,10 +1,14 @@
+//go:build linux
+
 package server
 
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"net"
+	"net/netip"
 	"os"
 	"os/exec"
 	"runtime"
@@ -14,7 +18,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sys/unix"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -23,9 +27,10 @@ import (
 
 // flood is many connections to a member of the test that never say who they are. They come from a loopback address of their own.
 type flood struct {
-	name string
-	host byte           // of 127.0.0.x
-	send func(net.Conn) // all that a connection sends
+	name  string
+	host  byte   // of 127.0.0.x
+	first []byte // what a connection sends at once
+	then  []byte // what it sends by TLS, unless it was closed at once
 
 	open, answered atomic.Int64
 	all            sync.WaitGroup
@@ -38,24 +43,15 @@ const refusals = "quorum_refused_connections_total"
 var floodedListeners = []string{config.Controller, config.Client, config.Admin}
 
 func floods(t testing.TB) []*flood {
-	nobody := insecure(new(tls.Config))
-	hello := helloOf(t, nobody)
+	hello := helloOf(t, insecure(new(tls.Config)))
 	// A record of 15 KiB, which begins a message of 60 KiB.
 	half := slices.Concat([]byte{0x16, 3, 1, 0x3c, 0, 1, 0, 0xf0, 0}, make([]byte, 0x3c00-4))
 	large := slices.Concat([]byte{0, 0x80, 0, 0}, make([]byte, transport.Uncounted)) // the beginning of 8 MiB
 	return []*flood{
-		{name: "handshakes", host: 2, send: func(c net.Conn) { _, _ = c.Write(hello) }},
-		{name: "half-handshakes", host: 3, send: func(c net.Conn) { _, _ = c.Write(half) }},
-		{name: "silence", host: 4, send: func(net.Conn) {}},
-		{name: "large-frames", host: 5, send: func(c net.Conn) {
-			// Who is closed at once makes no keys: that would take the processors which the members have.
-			_ = c.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
-			if _, err := c.Read(make([]byte, 1)); !os.IsTimeout(err) {
-				return
-			}
-			_ = c.SetReadDeadline(time.Time{})
-			_, _ = tls.Client(c, nobody).Write(large)
-		}},
+		{name: "handshakes", host: 2, first: hello},
+		{name: "half-handshakes", host: 3, first: half},
+		{name: "silence", host: 4},
+		{name: "large-frames", host: 5, then: large},
 	}
 }
 
@@ -74,34 +70,75 @@ func helloOf(t testing.TB, c *tls.Config) []byte {
 	return hello[:n]
 }
 
-// run makes so many connections. Each stays until the member closes it, or ctx ends.
+// run makes so many connections. Each stays until the member closes it, or ctx ends. The flood shares its processors with the members,
+// and package net would take half of one. So a connection is a bare socket until it has lasted for 50 ms, which few do.
 func (f *flood) run(ctx context.Context, t testing.TB, address string, connections int) {
-	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, f.host)}, Timeout: time.Minute}
-	began := time.Now()
+	var young []int
+	began, to := time.Now(), netip.MustParseAddrPort(address)
 	for i := 0; i < connections && ctx.Err() == nil; i++ {
 		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / floodRate)))
-		conn, err := dialer.Dial("tcp", address)
+		socket, err := f.connect(to)
 		if err != nil {
 			t.Errorf("connection %d: %v", i, err)
-			return
+			break
 		}
-		_ = conn.(*net.TCPConn).SetLinger(0) // its port is free again at once
-		f.open.Add(1)
-		f.all.Go(func() {
-			defer f.open.Add(-1)
-			defer conn.Close()
-			defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-			f.send(conn)
-			some := make([]byte, 512)
-			_, err := conn.Read(some)
-			if err == nil {
-				f.answered.Add(1)
-			}
-			for err == nil {
-				_, err = conn.Read(some)
-			}
-		})
+		if young = append(young, socket); len(young) > floodRate/20 {
+			f.keep(ctx, t, young[0])
+			young = young[1:]
+		}
 	}
+	for _, socket := range young {
+		f.keep(ctx, t, socket)
+	}
+}
+
+func (f *flood) connect(to netip.AddrPort) (int, error) {
+	socket, err := unix.Socket(unix.AF_INET, unix.SOCK_STREAM|unix.SOCK_CLOEXEC, 0)
+	if err != nil {
+		return 0, err
+	}
+	_ = unix.SetsockoptLinger(socket, unix.SOL_SOCKET, unix.SO_LINGER, &unix.Linger{Onoff: 1}) // its port is free again at once
+	err = unix.Bind(socket, &unix.SockaddrInet4{Addr: [4]byte{127, 0, 0, f.host}})
+	if err == nil {
+		err = unix.Connect(socket, &unix.SockaddrInet4{Addr: to.Addr().As4(), Port: int(to.Port())})
+	}
+	if err != nil && !errors.Is(err, unix.ECONNRESET) { // the member may have closed it already
+		return 0, errors.Join(err, unix.Close(socket))
+	}
+	_ = unix.Send(socket, f.first, unix.MSG_NOSIGNAL)
+	return socket, nil
+}
+
+// keep reads from a connection until it ends.
+func (f *flood) keep(ctx context.Context, t testing.TB, socket int) {
+	if n, _, err := unix.Recvfrom(socket, make([]byte, 1), unix.MSG_PEEK|unix.MSG_DONTWAIT); n <= 0 && !errors.Is(err, unix.EAGAIN) {
+		_ = unix.Close(socket)
+		return
+	}
+	file := os.NewFile(uintptr(socket), "")
+	defer file.Close()
+	conn, err := net.FileConn(file)
+	if err != nil {
+		t.Error(err)
+		return
+	}
+	f.open.Add(1)
+	f.all.Go(func() {
+		defer f.open.Add(-1)
+		defer conn.Close()
+		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+		if f.then != nil {
+			_, _ = tls.Client(conn, insecure(new(tls.Config))).Write(f.then)
+		}
+		some := make([]byte, 512)
+		_, err := conn.Read(some)
+		if err == nil {
+			f.answered.Add(1)
+		}
+		for err == nil {
+			_, err = conn.Read(some)
+		}
+	})
 }
 
 // heldBytes is what this process holds, the test's ends of the connections included.
@@ -110,13 +147,6 @@ func heldBytes() int64 {
 	var m runtime.MemStats
 	runtime.ReadMemStats(&m)
 	return int64(m.HeapAlloc + m.StackInuse)
-}
-
-func (c *cluster) appender(k *keeper, opts ...kgo.Opt) *kgo.Client {
-	if k != nil {
-		opts = append(opts, kgo.DialTLSConfig(k.tls(identity.Name{})), login("append", "append"))
-	}
-	return c.client(append(opts, kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
 }
 
 // TestFloods: callers that never say who they are get few handshakes, connections, bytes and lines of the log. Meanwhile a voter

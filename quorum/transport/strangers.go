@@ -49,6 +49,9 @@ func (s *Strangers) Enter(conn net.Conn) bool {
 	}
 	loser, why := s.enter(stranger{conn: conn, from: addressOf(conn.RemoteAddr())}, time.Now())
 	if loser != nil {
+		if tcp, ok := loser.(interface{ SetLinger(seconds int) error }); ok {
+			_ = tcp.SetLinger(0) // after an orderly close the kernel would remember it for a minute
+		}
 		_ = loser.Close()
 		s.Refused(loser.RemoteAddr(), why)
 	}

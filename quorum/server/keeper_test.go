@@ -1,0 +1,129 @@
+package server
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+// keeper makes the access files of a cluster.
+type keeper struct {
+	t         testing.TB
+	authority *identity.Authority
+	access    identity.Access
+	believed  []byte // ca.crt
+	dir       string
+}
+
+// passwords of the users are their names.
+func newKeeper(t testing.TB) *keeper {
+	t.Helper()
+	authority, err := identity.NewAuthority(testCluster, time.Now())
+	if err != nil {
+		t.Fatal(err)
+	}
+	k := &keeper{t: t, authority: authority, dir: t.TempDir(), access: identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{}}}
+	k.believed = identity.CertificatePEM(authority.Certificate.Raw)
+	for _, role := range []identity.Role{identity.None, identity.Read, identity.Append, identity.Admin} {
+		keys, err := identity.KeysOf(string(role))
+		if err != nil {
+			t.Fatal(err)
+		}
+		k.access.Users[string(role)] = identity.Account{Role: role, Keys: keys}
+	}
+	return k
+}
+
+func (k *keeper) member(id raft.NodeID) identity.Name {
+	n := identity.Name{Cluster: testCluster, Kind: identity.Voter, Node: int32(id)}
+	if id >= 1000 {
+		n.Kind = identity.Observer
+	}
+	return n
+}
+
+// write writes a member's files, or writes them anew. access.properties comes last.
+func (k *keeper) write(m *testMember) {
+	k.t.Helper()
+	owner, _ := k.signed(k.member(m.id))
+	dir := filepath.Join(k.dir, fmt.Sprint(m.id))
+	m.access = filepath.Join(dir, "access.properties")
+	if err := os.MkdirAll(dir, 0o700); err != nil {
+		k.t.Fatal(err)
+	}
+	for _, f := range []struct {
+		name string
+		text []byte
+	}{{MemberFile, owner}, {AuthorityFile, k.believed}, {"access.properties", k.access.Render()}} {
+		if err := os.WriteFile(filepath.Join(dir, f.name), f.text, 0o600); err != nil {
+			k.t.Fatal(err)
+		}
+	}
+}
+
+// signed is a certificate with its key, once for each of the two arguments that others want.
+func (k *keeper) signed(n identity.Name) (certificate, key []byte) {
+	k.t.Helper()
+	text, err := k.authority.Sign(n, []string{"127.0.0.1"}, time.Now())
+	if err != nil {
+		k.t.Fatal(err)
+	}
+	return text, text
+}
+
+// tls is how somebody of that name speaks to members; without a kind nobody.
+func (k *keeper) tls(n identity.Name) *tls.Config {
+	n.Cluster = testCluster
+	return k.tlsOf(n)
+}
+
+// tlsOf is the same for any cluster.
+func (k *keeper) tlsOf(n identity.Name) *tls.Config {
+	k.t.Helper()
+	roots := x509.NewCertPool()
+	roots.AppendCertsFromPEM(k.believed)
+	c := &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
+	if n.Kind != "" {
+		own, err := tls.X509KeyPair(k.signed(n))
+		if err != nil {
+			k.t.Fatal(err)
+		}
+		c.GetClientCertificate = func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil }
+	}
+	return c
+}
+
+// insecure believes any server.
+func insecure(c *tls.Config) *tls.Config {
+	c.InsecureSkipVerify = true
+	return c
+}
+
+func newSecureCluster(t testing.TB, voters, observers int, extra ...string) (*cluster, *keeper) {
+	t.Helper()
+	c, k := &cluster{t: t}, newKeeper(t)
+	c.prepare = k.write
+	c.form(voters, observers, extra...)
+	return c, k
+}
+
+func login(user, password string) kgo.Opt {
+	return kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())
+}
+
+func (c *cluster) appender(k *keeper, opts ...kgo.Opt) *kgo.Client {
+	if k != nil {
+		opts = append(opts, kgo.DialTLSConfig(k.tls(identity.Name{})), login("append", "append"))
+	}
+	return c.client(append(opts, kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+}

@@ -1,0 +1,112 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// TestClientsLogIn, append, read, and hear in plain words why they may not.
+func TestClientsLogIn(t *testing.T) {
+	c, k := newSecureCluster(t, 3, 1)
+	c.leader()
+	nobody := kgo.DialTLSConfig(k.tls(identity.Name{}))
+	// large, since it may be the first thing after the login
+	c.append(c.client(nobody, login("append", "append"), kgo.ProducerBatchCompression(kgo.NoCompression())), keyed("a", strings.Repeat("1", 100<<10)))
+	c.append(c.client(kgo.DialTLSConfig(k.tls(identity.Name{Kind: identity.User, User: "admin"}))), keyed("b", "2"))
+	if got := c.readAll(2, nobody, login("read", "read")); string(got[1].Value) != "2" {
+		t.Errorf("read %+v", got)
+	}
+	for user, password := range map[string]string{"append": "wrong", "who": "who"} {
+		if err := c.client(nobody, login(user, password)).Ping(t.Context()); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+			t.Errorf("%s with password %s: %v", user, password, err)
+		}
+	}
+	for what, test := range map[string]struct {
+		opts []kgo.Opt
+		want error
+	}{
+		"a reader":       {[]kgo.Opt{nobody, login("read", "read"), kgo.DisableIdempotentWrite()}, kerr.TopicAuthorizationFailed},
+		"no role":        {[]kgo.Opt{nobody, login("none", "none")}, kerr.TopicAuthorizationFailed},
+		"no login":       {[]kgo.Opt{nobody}, kerr.TopicAuthorizationFailed},
+		"a member's key": {[]kgo.Opt{kgo.DialTLSConfig(k.tls(k.member(1000)))}, kerr.TopicAuthorizationFailed},
+	} {
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
+		err := c.client(test.opts...).ProduceSync(ctx, keyed("c", "3")).FirstErr()
+		if cancel(); !errors.Is(err, test.want) {
+			t.Errorf("%s: got %v, want %v", what, err, test.want)
+		}
+	}
+	for _, m := range c.members {
+		for user := range k.access.Users {
+			if lines := m.said.with("password=" + user); len(lines) > 0 {
+				t.Errorf("a password was logged: %s", lines)
+			}
+		}
+	}
+}
+
+// TestStrangersDoNotHearWhoIsAUser: a login goes as far with a name that nobody has as with a wrong password.
+func TestStrangersDoNotHearWhoIsAUser(t *testing.T) {
+	c, k := newSecureCluster(t, 1, 0)
+	m := c.leader()
+	salts := map[string]string{}
+	for _, user := range []string{"append", "append", "nobody", "nobody", "somebody"} {
+		to := asker{name: user, tls: k.tls(identity.Name{})}.open(t, m.listeners[config.Client])
+		to.send(of(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
+		first, resp := kmsg.NewPtrSASLAuthenticateRequest(), kmsg.NewPtrSASLAuthenticateResponse()
+		first.SASLAuthBytes = []byte("n,,n=" + user + ",r=abc")
+		to.send(first, resp)
+		_, salt, _ := strings.Cut(string(resp.SASLAuthBytes), ",s=")
+		if before, asked := salts[user]; salt == "" || asked && salt != before {
+			t.Errorf("%s is answered error %d, %q; before that with the salt %q", user, resp.ErrorCode, resp.SASLAuthBytes, before)
+		}
+		salts[user] = salt
+	}
+	if salts["nobody"] == salts["somebody"] || len(salts["nobody"]) != len(salts["append"]) {
+		t.Errorf("salts tell who is a user: %q", salts)
+	}
+}
+
+// TestOldClientsLogIn: after version 0 of the handshake the tokens come without a request around them.
+func TestOldClientsLogIn(t *testing.T) {
+	c, k := newSecureCluster(t, 1, 0)
+	m := c.leader()
+	old := asker{name: "an old client", tls: k.tls(identity.Name{})}.open(t, m.listeners[config.Client])
+	handshake := kmsg.NewPtrSASLHandshakeRequest()
+	handshake.Mechanism = identity.Mechanism
+	_, _ = old.conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, handshake, 1)) // version 0
+	if _, err := transport.ReadFrame(old.in); err != nil {
+		t.Fatal(err)
+	}
+	session, token, err := scram.Auth{User: "read", Pass: "read"}.AsSha512Mechanism().Authenticate(t.Context(), "")
+	for done := false; !done && err == nil; {
+		_, _ = old.conn.Write(wire.BareToken(token)[0])
+		_, _ = old.conn.Write(token)
+		var answer []byte
+		if answer, err = transport.ReadFrame(old.in); err == nil {
+			done, token, err = session.Challenge(answer)
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	resp := kmsg.NewPtrListOffsetsResponse()
+	if !old.send(of(wire.ListOffsets, raft.None), resp) || denied(reflect.ValueOf(resp)) {
+		t.Errorf("may not read after its login: %+v", resp)
+	}
+}
