@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -73,6 +74,19 @@ func TestRealClients(t *testing.T) {
 				t.Run("wrong "+wrong, func(t *testing.T) { t.Log(start(t, test.login, "one").says(t, test.says)) })
 			}
 		})
+	}
+}
+
+func TestKcatTakesTheFileOfAUserAsItIs(t *testing.T) {
+	if _, err := exec.LookPath("kcat"); err != nil {
+		t.Skip(err)
+	}
+	inTurn(t, asking)
+	d := startDev(t, "--tls", "--voters", "1", "--observers", "0")
+	kcat := program{"kcat", "-F", d.userFile("dev", "librdkafka.properties"), "-t", "__cluster_metadata"}
+	kcat.output(t, "-P", "-k", "key", writeFile(t, "value", "by-kcat"))
+	if got := kcat.output(t, "-C", "-e"); !strings.Contains(got, "by-kcat") {
+		t.Errorf("read %q, want by-kcat", got)
 	}
 }
 
