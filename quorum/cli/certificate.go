@@ -30,7 +30,7 @@ With --node-id, DIR/member-ID becomes the folder of a member. Copy it to the mem
 the access.properties in it where "quorum run" starts. With --user, DIR/user-NAME becomes the folder of a user: client.properties
 for "--command-config", for Kafka's tools and for Java clients, librdkafka.properties for others, and for the role admin
 admin.properties, which the listeners CONTROLLER and ADMIN want. The same command again makes new ones: a user's former
-password ends.
+password ends. A user keeps its role unless --role is given, and an observer stays one unless --observer=false is.
 
 Each run also brings access.properties and ca.crt of DIR into the members' folders. A running member takes over new files by
 itself.`,
@@ -51,7 +51,10 @@ itself.`,
 	c.Flags().StringVar(&f.role, "role", string(identity.Admin), "what the user may do: none, read, append or admin")
 	o := outputFlag(c)
 	checkFirst(c, f.check)
-	c.RunE = func(_ *cobra.Command, args []string) error { return env.certificate(args[0], f, *o) }
+	c.RunE = func(_ *cobra.Command, args []string) error {
+		f.given = c.Flags().Changed
+		return env.certificate(args[0], f, *o)
+	}
 	return c
 }
 
@@ -62,6 +65,7 @@ type certificateFlags struct {
 	observer bool
 	user     string
 	role     string
+	given    func(flag string) bool
 }
 
 func (f *certificateFlags) check() error {
@@ -89,6 +93,18 @@ func (f *certificateFlags) check() error {
 	return nil
 }
 
+// keepRights fills in what a member or user has been so far, so that a renewal gives no new rights.
+func (f *certificateFlags) keepRights(k *keyring) {
+	if account, known := k.access.Users[f.user]; known && !f.given("role") {
+		f.role = string(account.Role)
+	}
+	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberFolder, f.node), server.MemberFile), config.MaxBytes) // a new one has none
+	if _, chain, err := identity.ReadOwner(text); err == nil && !f.given("observer") {
+		name, _ := identity.NameOf(chain[0])
+		f.observer = name.Kind == identity.Observer
+	}
+}
+
 // certified is what -o json prints.
 type certified struct {
 	Dir    string `json:"dir"`
@@ -102,6 +118,7 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 	if err != nil {
 		return err
 	}
+	f.keepRights(k)
 	made := certified{Dir: dir}
 	if f.node >= 0 {
 		if made.Member, err = k.addMember(f.node, f.observer, f.hosts); err != nil {
@@ -120,10 +137,14 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 		return PrintJSON(env.Stdout, made)
 	}
 	if made.Member != "" {
-		fmt.Fprintf(env.Stdout, "%s: copy it to the member's machine, and start the member with QUORUM_ACCESS_FILE=…/%s\n", made.Member, accessFile)
+		kind := "a voter"
+		if f.observer {
+			kind = "an observer"
+		}
+		fmt.Fprintf(env.Stdout, "%s: for %s. Copy it to the member's machine, and start the member with QUORUM_ACCESS_FILE=…/%s\n", made.Member, kind, accessFile)
 	}
 	if made.User != "" {
-		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients\n", made.User)
+		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients, with the role %s\n", made.User, f.role)
 	}
 	if made.Member == "" && made.User == "" {
 		fmt.Fprintf(env.Stdout, "%s: it has an authority, and the members' folders are up to date\n", dir)

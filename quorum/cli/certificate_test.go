@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -184,6 +185,33 @@ func TestCommandConfig(t *testing.T) {
 		}
 		if test.want == "" && got != "" || !strings.Contains(got, test.want) || err != nil && strings.Contains(got, "secret") {
 			t.Errorf("%s: got %q, want %q", test.what, got, test.want)
+		}
+	}
+}
+
+func TestARenewalGivesNoNewRights(t *testing.T) {
+	dir := t.TempDir()
+	for _, step := range []struct {
+		flags, role string
+		kind        identity.Kind
+	}{
+		{"--observer --role read", "read", identity.Observer},
+		{"", "read", identity.Observer},
+		{"--observer=false --role admin", "admin", identity.Voter},
+	} {
+		flags := strings.Fields("--cluster-id CLU5TERidAAAAAAAAAAAAA --node-id 3 --host q --user app " + step.flags)
+		_, stdout, stderr := new(command).run(t, "", append([]string{"certificate", dir}, flags...)...)
+		_, err := os.Stat(filepath.Join(dir, "user-app", adminProperties))
+		if !strings.Contains(stdout, "with the role "+step.role) || (err == nil) != (step.role == "admin") {
+			t.Errorf("%q: %s%s, %s: %v; want the role %s", step.flags, stdout, stderr, adminProperties, err, step.role)
+		}
+		text, _ := os.ReadFile(filepath.Join(dir, "member-3", identity.MemberFile))
+		_, chain, err := identity.ReadOwner(text)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if name, _ := identity.NameOf(chain[0]); name.Kind != step.kind {
+			t.Errorf("%q: the certificate of %s, want %s", step.flags, name, step.kind)
 		}
 	}
 }
