@@ -29,10 +29,7 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 				level = slog.LevelWarn
 			}
 			if errors.Is(why, errAccess) {
-				p.metrics.refusedCallers.Add(1)
-				if p.toldOfCallers.now(p.Now()) {
-					p.Log.Warn("Turned a caller away", "listener", name, "peer", c.Remote.String(), "reason", why.Error())
-				}
+				p.turnedAway(c, why.Error(), "listener", name)
 			}
 			p.Log.Log(context.Background(), level, "Closed connection", "listener", name, "peer", c.Remote.String(), "err", why)
 			if name == p.cfg.ControllerListener {
@@ -58,6 +55,14 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 	serve(config.Client, clients)
 	serve(config.External, clients)
 	return servers
+}
+
+// turnedAway counts the callers that lack a right or a password, and logs one a minute.
+func (s *server) turnedAway(c *transport.Conn, why string, facts ...any) {
+	s.metrics.refusedCallers.Add(1)
+	if s.toldOfCallers.now(s.now()) {
+		s.Log.Warn("Turned a caller away", append(facts, "peer", c.Remote.String(), "reason", why)...)
+	}
 }
 
 // refusedAt counts the connections that a bound closes, and logs one a minute: there may be thousands a second.

@@ -1,6 +1,7 @@
 package server
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -62,7 +63,7 @@ func (s *server) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 		return identity.Decoy(a.files[0], user), true // all members have that file, and no stranger
 	})
 	if err != nil {
-		s.metrics.refusedCallers.Add(1)
+		s.turnedAway(c, "its login has failed") // the error may quote what it has sent
 		known.login, known.bare = nil, false
 		wait := time.NewTimer(failedLoginPause)
 		defer wait.Stop()
@@ -85,7 +86,7 @@ func (s *server) deny(r *request) error {
 		topic, groups, cluster = wire.TopicAuthorization, wire.GroupAuthorization, raft.ClusterAuthorization
 		sentence               = "the user has no role that allows it"
 	)
-	s.metrics.refusedCallers.Add(1)
+	s.turnedAway(r.conn, fmt.Sprintf("%v: %s", r.Header, sentence))
 	r.errors = nil // those are of requests that were tried
 	switch body := r.Body.(type) {
 	case *wire.ProduceRequest:
