@@ -276,7 +276,7 @@ func (s *server) permit(listener string, c *transport.Conn, r *wire.Request) (re
 	switch verdict := identity.Decide(at, r.Key, caller); {
 	case vouches: // for where this leader is: nothing else can come of it
 	case caller == identity.ByObserver && speaker == node && votes && (r.Key == wire.Fetch || r.Key == wire.FetchSnapshot):
-		return false, fmt.Errorf("%w: node %d is a voter, and has the certificate of an observer: want one without --observer", errAccess, speaker)
+		return false, fmt.Errorf("%w: node %d is a voter, and has the certificate of an observer: want one made with --observer=false", errAccess, speaker)
 	case verdict == identity.Deny:
 		return true, nil
 	case verdict == identity.Self && speaks && speaker != node:
@@ -338,13 +338,13 @@ func speakerOf(r *wire.Request) (raft.NodeID, bool) {
 }
 
 // secureMember makes a connection to a member safe, from the step both on. It finds out who answers there, which must be the one
-// that was meant.
+// that was meant. It must be a voter, too: an answer can name a leader, and bring records.
 func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID) (net.Conn, raft.NodeID, error) {
 	a := s.access.Load()
 	if a == nil || a.Step == identity.StepPlain {
 		return conn, raft.None, nil
 	}
-	answers := raft.None
+	var answers identity.Name
 	safe, _, err := transport.Connect(ctx, conn, &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
 		GetClientCertificate:        func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &a.own, nil },
@@ -358,14 +358,24 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID
 			case !name.IsMember(), to >= 0 && raft.NodeID(name.Node) != to:
 				return fmt.Errorf("%w: it has the certificate of %s", transport.ErrMisdirected, name)
 			}
-			answers = raft.NodeID(name.Node)
+			answers = name
 			return nil
 		},
 	})
-	if err != nil && ctx.Err() == nil && s.toldOfMembers.now(s.now()) {
-		s.Log.Warn("Could not speak TLS with a member", "peer", conn.RemoteAddr().String(), "err", err)
+	switch {
+	case err != nil:
+		if ctx.Err() == nil && s.toldOfMembers.now(s.now()) {
+			s.Log.Warn("Could not speak TLS with a member", "peer", conn.RemoteAddr().String(), "err", err)
+		}
+		return nil, raft.None, err
+	case answers.Kind != identity.Voter:
+		_ = safe.Close()
+		if s.toldOfObservers.now(s.now()) {
+			s.Log.Info("Passed over a member with the certificate of an observer: want a voter", "peer", conn.RemoteAddr().String())
+		}
+		return nil, raft.None, transport.ErrObserver
 	}
-	return safe, answers, err
+	return safe, raft.NodeID(answers.Node), nil
 }
 
 // watchAccess takes over newer files. What does not fit is left alone, so a half written file does no harm.

@@ -102,6 +102,27 @@ func TestAStolenKeyMovesNothing(t *testing.T) {
 	}
 }
 
+// TestNobodyAsksAnObserver: the bootstrap name of the operator leads to observers, too. By its answers a thief could name a leader,
+// hand out records, or tell a voter that starts that it is a copy.
+func TestNobodyAsksAnObserver(t *testing.T) {
+	c, k := newSecureCluster(t, 3, 1)
+	c.leader()
+	for _, m := range c.members {
+		c.killMember(m)
+	}
+	for _, m := range []*testMember{c.members[0], c.members[3]} {
+		impostor := listenAs(t, k)
+		m.bootstrap = []string{impostor.address}
+		c.start(m)
+		c.await("some connections to the bootstrap server", func() bool { return impostor.met.Load() >= 3 })
+		if n := impostor.heard.Load(); n > 0 {
+			t.Fatalf("member %d told the impostor %d bytes", m.id, n)
+		}
+		c.await("the member to say why", func() bool { return len(m.said.with("want a voter")) > 0 })
+		c.killMember(m)
+	}
+}
+
 // TestClientsAreSentToCertifiedHostsOnly: an observer that tells the leader another host is served, but no client hears of it.
 func TestClientsAreSentToCertifiedHostsOnly(t *testing.T) {
 	a := &access{Access: &identity.Access{Step: identity.StepTLS}}
@@ -123,6 +144,7 @@ func TestClientsAreSentToCertifiedHostsOnly(t *testing.T) {
 type impostor struct {
 	address string
 	heard   atomic.Int64 // bytes after a handshake
+	met     atomic.Int64 // connections that have ended
 }
 
 func listenAs(t *testing.T, k *keeper) *impostor {
@@ -149,6 +171,7 @@ func listenAs(t *testing.T, k *keeper) *impostor {
 			_ = conn.SetDeadline(time.Now().Add(time.Second))
 			n, _ := io.Copy(io.Discard, conn)
 			i.heard.Add(n)
+			i.met.Add(1)
 			_ = conn.Close()
 		}
 	}()

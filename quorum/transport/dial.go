@@ -36,6 +36,9 @@ type Dialer struct {
 // maxKnown bounds the names that are remembered: far more than a quorum has.
 const maxKnown = 1000
 
+// leastDial is the time that an address gets to connect, however many others wait: enough for another continent.
+const leastDial = 250 * time.Millisecond
+
 // Dial connects to a host and port.
 func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	host, port, err := net.SplitHostPort(address)
@@ -47,11 +50,12 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
 	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
+	unfitLast(ctx, hosts)
 	var dialer net.Dialer
 	var last error
 	for i, h := range hosts {
 		if deadline, ok := ctx.Deadline(); ok { // one that does not answer must leave time for the others
-			dialer.Timeout = max(time.Until(deadline)/time.Duration(len(hosts)-i), time.Millisecond)
+			dialer.Timeout = shareOf(time.Until(deadline), len(hosts)-i)
 		}
 		conn, err := dialer.DialContext(ctx, network, net.JoinHostPort(h, port))
 		if err == nil {
@@ -60,6 +64,11 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 		last = err
 	}
 	return nil, last
+}
+
+// shareOf is how much of the time that is left the first of so many addresses gets.
+func shareOf(left time.Duration, addresses int) time.Duration {
+	return max(left/time.Duration(addresses), min(left/2, leastDial), time.Millisecond)
 }
 
 // lookup returns a name's addresses, in a slice of the caller's own.

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"slices"
 	"strconv"
 	"time"
 
@@ -28,21 +30,16 @@ func hostPort(to raft.Destination) string {
 	return net.JoinHostPort(to.Host, strconv.Itoa(int(to.Port)))
 }
 
+// ErrObserver is what Peers.Secure says of a member that may not vote, and whose answers therefore count for nothing.
+var ErrObserver = fmt.Errorf("%w: it has the certificate of an observer", ErrMisdirected)
+
 // dial connects and shakes hands. On an error there is no connection.
 func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.RequestTimeout)
 	defer cancel()
-	plain, err := p.Dial(ctx, "tcp", hostPort(to))
+	l, err := p.connect(ctx, to)
 	if err != nil {
 		return nil, err
-	}
-	tune(plain)
-	out := &outlet{Conn: plain}
-	l := &link{to: to, net: out, outlet: out, certified: raft.None, rules: p.renewed.Load()}
-	if p.Secure != nil {
-		if l.net, l.certified, err = p.Secure(ctx, out, to.ID); err != nil {
-			return nil, err
-		}
 	}
 	l.in = bufio.NewReaderSize(l.net, 16<<10)
 	if err := l.greet(ctx, p.Codec); err != nil {
@@ -50,6 +47,34 @@ func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 		return nil, err
 	}
 	return l, nil
+}
+
+// connect makes a safe connection. A name may stand for a hundred observers and three voters, so after an observer it tries the
+// name's other addresses at once.
+func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error) {
+	ctx = context.WithValue(ctx, unfitKey{}, &p.unfit)
+	var observers []netip.Addr
+	for {
+		plain, err := p.Dial(ctx, "tcp", hostPort(to))
+		if err != nil {
+			return nil, err
+		}
+		tune(plain)
+		out := &outlet{Conn: plain}
+		l := &link{to: to, net: out, outlet: out, certified: raft.None, rules: p.renewed.Load()}
+		if p.Secure == nil {
+			return l, nil
+		}
+		if l.net, l.certified, err = p.Secure(ctx, out, to.ID); err == nil {
+			return l, nil
+		}
+		at := addressOf(plain.RemoteAddr())
+		p.unfit.add(at)
+		if !errors.Is(err, ErrObserver) || slices.Contains(observers, at) {
+			return nil, err
+		}
+		observers = append(observers, at)
+	}
 }
 
 // greet asks what the other side speaks, and who it is.

@@ -55,6 +55,7 @@ type Peers struct {
 	closed  chan struct{}
 	wg      sync.WaitGroup
 	renewed atomic.Uint32 // calls of Renew
+	unfit   unfit
 
 	standbys  map[raft.NodeID]standby
 	preparing map[raft.NodeID]bool // a goroutine makes or tries its standby

@@ -1,0 +1,110 @@
+package transport
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// bootstrapName is a name with 30 addresses. ask sends it a request, and counts the handshakes that it takes. Each ends with what
+// shake says of its address.
+func bootstrapName(t *testing.T, shake func(host string) error) (hosts []string, ask func() (raft.Failure, int)) {
+	t.Helper()
+	s := member(func(*wire.Request) any { return nil }, wire.Extra{})
+	t.Cleanup(s.Close)
+	port := "0"
+	for i := range 30 {
+		hosts = append(hosts, fmt.Sprint("127.0.0.", i+1))
+		l, err := testport.Listen(t.Context(), "tcp", net.JoinHostPort(hosts[i], port))
+		if err != nil {
+			t.Skipf("this machine has too few loopback addresses: %v", err)
+		}
+		_, port, _ = net.SplitHostPort(l.Addr().String())
+		go func() { _ = s.Serve(l) }()
+	}
+	r, handshakes := newPeers(t), new(atomic.Int32)
+	r.peers.Dial = (&Dialer{Lookup: func(context.Context, string) ([]string, error) { return slices.Clone(hosts), nil }}).Dial
+	r.peers.Secure = func(_ context.Context, conn net.Conn, _ raft.NodeID) (net.Conn, raft.NodeID, error) {
+		handshakes.Add(1)
+		if err := shake(addressOf(conn.RemoteAddr()).String()); err != nil {
+			_ = conn.Close()
+			return nil, raft.None, err
+		}
+		return conn, 1, nil
+	}
+	return hosts, func() (raft.Failure, int) {
+		r.peers.Send(raft.Send{Correlation: 1, To: destination(t, -2, "peers:"+port), Request: raft.ApiVersionsRequest{}}, nil)
+		return (<-r.got).Outcome.Failure, int(handshakes.Swap(0))
+	}
+}
+
+func TestOneRequestFindsTheVoterAmongTheObserversOfAName(t *testing.T) {
+	var voter atomic.Value
+	hosts, ask := bootstrapName(t, func(host string) error {
+		if host == voter.Load() {
+			return nil
+		}
+		return ErrObserver
+	})
+	// After "nowhere" all addresses are remembered as those of observers.
+	for _, at := range []string{hosts[7], "nowhere", hosts[8], hosts[9]} {
+		voter.Store(at)
+		want := raft.NoFailure
+		if at == "nowhere" {
+			want = raft.Misdirected
+		}
+		if got, n := ask(); got != want || n > len(hosts)+1 {
+			t.Errorf("the voter is at %s: failure %d after %d handshakes, want %d after %d at most", at, got, n, want, len(hosts)+1)
+		}
+	}
+}
+
+func TestObserversAndBrokenMembersOfANameAreMetOnce(t *testing.T) {
+	hosts, ask := bootstrapName(t, func(host string) error {
+		switch host {
+		case "127.0.0.1":
+			return nil
+		case "127.0.0.2", "127.0.0.3":
+			return io.ErrUnexpectedEOF
+		}
+		return ErrObserver
+	})
+	const requests = 20
+	failed, handshakes := 0, 0
+	for range requests {
+		failure, n := ask()
+		if handshakes += n; failure != raft.NoFailure {
+			failed++
+		}
+	}
+	if most := requests + len(hosts); failed > 2 || handshakes > most {
+		t.Errorf("%d requests failed, with %d handshakes in all; want at most 2 and %d", failed, handshakes, most)
+	}
+}
+
+func TestEachAddressOfANameHasTimeToConnect(t *testing.T) {
+	for _, c := range []struct {
+		left      time.Duration
+		addresses int
+		want      time.Duration
+	}{
+		{2 * time.Second, 1, 2 * time.Second},
+		{2 * time.Second, 4, 500 * time.Millisecond},
+		{2 * time.Second, 131, leastDial},
+		{200 * time.Millisecond, 131, 100 * time.Millisecond},
+		{-time.Second, 2, time.Millisecond},
+	} {
+		if got := shareOf(c.left, c.addresses); got != c.want {
+			t.Errorf("%v for %d addresses: the first gets %v, want %v", c.left, c.addresses, got, c.want)
+		}
+	}
+}
