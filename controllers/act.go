@@ -26,7 +26,7 @@ import (
 
 // act carries out a step. One write that fails does not keep the others from
 // being tried, for they don't depend on each other; but it withholds what
-// disrupts, which comes last.
+// disrupts, which comes last, and the Pods of joiners.
 //
 // What disrupts rests on what was seen, for as long as that counts: the call
 // ends by then, whatever it waits for. A client that tries again after ten
@@ -42,6 +42,9 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 		}
 	}
 	for _, a := range step.Actions {
+		if len(errs) > 0 && plan.MakesJoiner(s.obs, a) {
+			continue // the write that failed may be the budget's
+		}
 		if plan.Disruptive(a) {
 			if len(errs) > 0 && !plan.MakesRoom(s.obs, a) {
 				break

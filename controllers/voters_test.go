@@ -2,6 +2,7 @@ package controllers_test
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -10,7 +11,9 @@ import (
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers"
@@ -47,6 +50,34 @@ func expectVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, ids ...int32
 }
 
 var _ = Describe("The voters", func() {
+	It("that join get no Pods before the budget counts them", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		var frozen atomic.Bool // no budget can be written
+		var failed atomic.Int32
+		startOperator(ctx, ns, withFaults(func(inner client.WithWatch) client.WithWatch {
+			return interceptor.NewClient(inner, interceptor.Funcs{
+				Apply: func(ctx context.Context, inner client.WithWatch, obj runtime.ApplyConfiguration, opts ...client.ApplyOption) error {
+					if frozen.Load() {
+						failed.Add(1)
+						return errors.New("no answer")
+					}
+					return inner.Apply(ctx, obj, opts...)
+				},
+			})
+		}))
+		mq := testQuorum(ns, "q").create(ctx)
+		expectCurrent(ctx, mq)
+
+		frozen.Store(true)
+		scaleVoters(ctx, mq, 5)
+		Eventually(failed.Load).WithContext(ctx).Should(BeNumerically(">=", 3), "each pass tries to write the budget once")
+		Expect(claimsOf(ctx, mq)).To(HaveLen(5))
+		Expect(keysOf(membersOf(ctx, mq))).To(ConsistOf("q-0", "q-1", "q-2"))
+
+		frozen.Store(false)
+		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
+	}, SpecTimeout(4*time.Minute))
+
 	It("are scaled from 3 to 5, to 3 and to 1 while a client appends, with an election for the leader that leaves alone", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)

@@ -31,6 +31,13 @@ func Budget(o Observation) int {
 	return max(pods, 0)
 }
 
+// MakesJoiner reports whether a makes the Pod of a member that is to become a voter. The budget has to count such a Pod before
+// it is there: once it is ready, it would let a drain take one more voter.
+func MakesJoiner(o Observation, a Action) bool {
+	pod, ok := a.(CreateMemberPod)
+	return ok && pod.NodeID < v1alpha1.FirstObserverID && LeaderConfirmed(o) && o.entry(pod.NodeID) == nil
+}
+
 // runningLeavers are the Pods of those that were voted out and still run. Kubernetes takes them for voters.
 func runningLeavers(o Observation) []Pod {
 	var left []Pod
