@@ -41,9 +41,14 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 			minor = append(minor, err)
 		}
 	}
+	voterWaits := false // for room in a quota
 	for _, a := range step.Actions {
 		if len(errs) > 0 && plan.MakesJoiner(s.obs, a) {
 			continue // the write that failed may be the budget's
+		}
+		_, pod := a.(plan.CreateMemberPod)
+		if pod && voterWaits && !plan.MakesVoter(s.obs, a) {
+			continue // it would take that room
 		}
 		if plan.Disruptive(a) {
 			if len(errs) > 0 && !plan.MakesRoom(s.obs, a) {
@@ -64,6 +69,7 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 			if refused := refusalOf("a step", false, err); refused != nil && !isRefusal(err) {
 				err = refused
 			}
+			voterWaits = voterWaits || byQuota(err) && plan.MakesVoter(s.obs, a)
 			if err = fmt.Errorf("%T: %w", a, err); plan.Minor(s.obs, a) {
 				if refused := (*refusal)(nil); errors.As(err, &refused) {
 					refused.minor = true
@@ -306,7 +312,7 @@ func (r *MetadataQuorumReconciler) create(ctx context.Context, mq *v1alpha1.Meta
 // is no reason to stop: the member that goes makes room for itself.
 func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scene, a plan.CheckPod) error {
 	err := r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.CheckedPod(s.mq, from, a) }, client.DryRunAll)
-	if refused := (*refusal)(nil); errors.As(err, &refused) && refused.quota {
+	if byQuota(err) {
 		return nil
 	}
 	return err

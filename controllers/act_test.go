@@ -1,22 +1,29 @@
 package controllers
 
 import (
+	"context"
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
 // answering is a reconciler whose API server gives one answer to everything.
@@ -74,6 +81,49 @@ func TestWhatPasses(t *testing.T) {
 		err := r.create(t.Context(), &v1alpha1.MetadataQuorum{}, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q-0"}})
 		if err == nil || !strings.HasPrefix(err.Error(), want+": ") || !strings.Contains(err.Error(), message) {
 			t.Errorf("%s: got %v, want %s", message, err, want)
+		}
+	}
+}
+
+// TestO06NobodyTakesTheRoomOfAVoter: a quota refuses one Pod, and would take the next, which is smaller or comes a moment later.
+func TestO06NobodyTakesTheRoomOfAVoter(t *testing.T) {
+	const quota = "exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3"
+	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}
+	stored, err := resources.Render(mq, "5L6g3nShT-eMCtK--X86sw", "quorum:1")
+	if err != nil {
+		t.Fatal(err)
+	}
+	revision := resources.Revision(mq, stored, 1)
+	var step plan.Step
+	for _, id := range []int32{1, 2, 1000, 3} { // two voters, an observer, a joiner
+		step.Actions = append(step.Actions, plan.CreateMemberPod{NodeID: id, Claim: "data", Revision: revision.Name})
+	}
+	view := &plan.View{Leader: -1, Voters: []plan.Progress{{NodeID: 0}, {NodeID: 1}, {NodeID: 2}}}
+	for _, test := range []struct {
+		name          string
+		view          *plan.View
+		refused, says string
+		made          []string
+	}{
+		{"a voter is refused", view, "q-1", quota, []string{"q-2"}},
+		{"a voter is refused while nobody answers", nil, "q-1", quota, []string{"q-2"}},
+		{"an observer is refused", view, "q-1000", quota, []string{"q-1", "q-2", "q-3"}},
+		{"a voter is refused, and not by a quota", view, "q-1", "no team", []string{"q-2", "q-1000", "q-3"}},
+	} {
+		var made []string
+		r := &MetadataQuorumReconciler{Client: interceptor.NewClient(nil, interceptor.Funcs{
+			Create: func(_ context.Context, _ client.WithWatch, obj client.Object, _ ...client.CreateOption) error {
+				if obj.GetName() == test.refused {
+					return apierrors.NewForbidden(corev1.Resource("pods"), test.refused, errors.New(test.says))
+				}
+				made = append(made, obj.GetName())
+				return nil
+			},
+		})}
+		s := &scene{mq: mq, revisions: []appsv1.ControllerRevision{*revision}}
+		s.obs.Identity, s.obs.View, s.obs.Memory.Voters = &plan.Identity{Sealed: true}, test.view, []int32{0, 1, 2}
+		if err := r.act(t.Context(), s, step); !isRefusal(err) || !slices.Equal(made, test.made) {
+			t.Errorf("%s: made %v, want %v and a refusal; the error is %v", test.name, made, test.made, err)
 		}
 	}
 }

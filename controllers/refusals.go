@@ -30,6 +30,11 @@ func isRefusal(err error) bool {
 	return errors.As(err, &refused)
 }
 
+func byQuota(err error) bool {
+	refused := (*refusal)(nil)
+	return errors.As(err, &refused) && refused.quota
+}
+
 // ignoreRefusal is what is left of act's error to be retried with back-off.
 func ignoreRefusal(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {

@@ -258,6 +258,12 @@ func MakesRoom(o Observation, a Action) bool {
 	return ok && !slices.ContainsFunc(members(o), func(m member) bool { return m.id == d.NodeID })
 }
 
+// MakesVoter reports whether a makes the Pod of a member of the voter set. Under a quota such a Pod goes before all others.
+func MakesVoter(o Observation, a Action) bool {
+	pod, ok := a.(CreateMemberPod)
+	return ok && slices.ContainsFunc(electorate(o), func(m member) bool { return m.id == pod.NodeID })
+}
+
 // Minor reports whether a makes something for a member without a vote or for clients outside, or a volume larger. If that is
 // refused, by a quota perhaps, it holds up nothing else.
 func Minor(o Observation, a Action) bool {
