@@ -336,7 +336,7 @@ func (m *model) recoverDisk() {
 		m.fail("a disk is recovered while voters %v run", m.liveVoters())
 	}
 	c := m.claims[m.recoverPods[0].Claim]
-	m.set, m.end, m.committed = []entry{{c.NodeID, c.dir}}, c.end, c.end
+	m.set, m.end, m.committed = []entry{{c.Recovery.NodeID, c.dir}}, c.end, c.end
 	m.recoverPods[0].Phase = corev1.PodSucceeded
 }
 
@@ -409,7 +409,7 @@ func (m *model) arrive(a Action) {
 	case NoteRecovery:
 		m.claims[a.Claim].Recovery = a.Recovery
 		if a.Recovery != nil && a.Recovery.Done {
-			m.request.Complete = true
+			m.request.Complete, m.claims[a.Claim].NodeID = true, a.Recovery.NodeID
 		}
 	case CreateRecoverPod:
 		m.recoverPods = []FormatPod{{UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID}}
