@@ -9,7 +9,12 @@ import (
 	"sync"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+	storagev1 "k8s.io/api/storage/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -199,3 +204,40 @@ var _ = Describe("A fault at every API call of a bootstrap and a roll", Label("f
 		}
 	}
 })
+
+var _ = It("A fault at every API call of growing volumes leads to the same end", Label("faults"), func(ctx SpecContext) {
+	ns := newNamespace(ctx)
+	class := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: ns}, Provisioner: "example.com/none", AllowVolumeExpansion: new(true)}
+	Expect(c.Create(ctx, class)).To(Succeed())
+	DeferCleanup(func(ctx SpecContext) { Expect(c.Delete(ctx, class)).To(Succeed()) })
+	op := startOperator(ctx, ns)
+	b := testQuorum(ns, "q").voters(1).observers(1)
+	b.Spec.Storage = &v1alpha1.StorageSpec{StorageClassName: &class.Name}
+	mq := b.create(ctx)
+	expectCurrent(ctx, mq)
+	uids, claims := uidsOf(ctx, mq), keysOf(claimsOf(ctx, mq))
+
+	for i, kind := range []fault{callFails, callLost, callConflicts, callLate} {
+		By(fmt.Sprintf("starting an operator of which each distinct call %s the first time", kind))
+		op.stop()
+		size := resource.MustParse(fmt.Sprintf("%dGi", i+2))
+		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Storage.Size = &size })
+		op = startFaultyOperator(ctx, ns, &faultyAPI{kind: kind, pick: func(_ int, first bool) bool { return first }})
+		Eventually(func(g Gomega) {
+			for name, pvc := range claimsOf(ctx, mq) {
+				g.Expect(pvc.Spec.Resources.Requests.Storage().String()).To(Equal(size.String()), name)
+			}
+			g.Expect(meta.FindStatusCondition(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionReconciling)).
+				To(HaveValue(HaveField("Reason", v1alpha1.ReasonResizingStorage)))
+		}).WithContext(ctx).Should(Succeed())
+
+		for _, pvc := range claimsOf(ctx, mq) { // as the storage driver
+			before := pvc.DeepCopy()
+			pvc.Status.Capacity[corev1.ResourceStorage] = size
+			Expect(c.Status().Patch(ctx, &pvc, client.MergeFrom(before))).To(Succeed())
+		}
+		expectCurrent(ctx, mq)
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
+		Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(claims))
+	}
+}, SpecTimeout(4*time.Minute))
