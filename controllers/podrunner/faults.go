@@ -29,6 +29,7 @@ const (
 	unready faultKind = iota
 	down
 	fullDisk
+	stranded // by the name of the claim that the pod mounts
 )
 
 func (f *faults) badImage(image string) bool {
@@ -68,6 +69,10 @@ func (r *Runner) HoldDown(pod types.NamespacedName, hold bool) { r.faults.set(do
 // FillDisk has every Pod of this name find no free byte on its volumes, until
 // they are emptied again.
 func (r *Runner) FillDisk(pod types.NamespacedName, full bool) { r.faults.set(fullDisk, pod, full) }
+
+// StrandClaim leaves new Pods that mount this claim without a node, as if the
+// only node that has its volume were gone. Pods that have a node run on.
+func (r *Runner) StrandClaim(claim types.NamespacedName) { r.faults.set(stranded, claim, true) }
 
 // KillProcess ends the pod's running process as SIGKILL would; the pod stays
 // and its container is restarted. It reports whether there was a process.

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/client-go/rest"
 	ctrl "sigs.k8s.io/controller-runtime"
@@ -173,10 +174,27 @@ func (r *Runner) known(name types.NamespacedName, uid types.UID) *pod {
 // bind plays the scheduler. The pod must be bound, for the API server deletes
 // unbound pods without any grace.
 func (r *Runner) bind(ctx context.Context, obj *corev1.Pod) error {
+	for _, v := range obj.Spec.Volumes {
+		if claim := v.PersistentVolumeClaim; claim != nil && r.faults.has(stranded, types.NamespacedName{Namespace: obj.Namespace, Name: claim.ClaimName}) {
+			return r.leaveUnplaced(ctx, obj)
+		}
+	}
 	err := r.client.SubResource("binding").Create(ctx, obj, &corev1.Binding{
 		Target: corev1.ObjectReference{Kind: "Node", Name: nodeName},
 	})
 	return client.IgnoreNotFound(client.IgnoreAlreadyExists(err))
+}
+
+// leaveUnplaced says what the scheduler says of a pod whose volume no node can mount.
+func (r *Runner) leaveUnplaced(ctx context.Context, obj *corev1.Pod) error {
+	if len(obj.Status.Conditions) > 0 {
+		return nil
+	}
+	obj.Status.Conditions = []corev1.PodCondition{{
+		Type: corev1.PodScheduled, Status: corev1.ConditionFalse, LastTransitionTime: metav1.Now(),
+		Reason: corev1.PodReasonUnschedulable, Message: "0/1 nodes are available: 1 node(s) had volume node affinity conflict.",
+	}}
+	return client.IgnoreNotFound(r.client.Status().Update(ctx, obj))
 }
 
 const nodeName = "podrunner"
