@@ -455,6 +455,28 @@ func TestBackToReleasedOperator(t *testing.T) {
 	}
 }
 
+// A voter with one of the first node ids has left, so the released operator would make it again. The deletion of the claim of
+// the voter that stayed in its place brings that id back.
+func TestFirstNodeIDComesBack(t *testing.T) {
+	for _, deleteWhenScaled := range []bool{false, true} {
+		m := formed(t, 3)
+		m.want.Voters, m.want.DeleteWhenScaled = 5, deleteWhenScaled
+		m.settle(300)
+		for id, node := range []string{"a", "b", "a", "c", "b"} {
+			m.pods[int32(id)].Node = node
+		}
+		m.want.Voters = 3
+		m.endsWith(4, 0, 1, 3)
+		m.claimOf(3).Deleting = true
+		m.endsWith(6, 0, 1, 2)
+		for name, c := range m.claims {
+			if c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !slices.Contains(m.set, entry{c.NodeID, c.dir}) {
+				t.Errorf("claim %s has no vote, and the released operator would use it\n%s", name, m)
+			}
+		}
+	}
+}
+
 func TestRunningVotersClaimDeleted(t *testing.T) {
 	m := formed(t, 3)
 	m.claimOf(2).Deleting = true
