@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"maps"
+	"net/http"
 	"slices"
 	"strconv"
 	"time"
@@ -50,6 +51,7 @@ type operatorOptions struct {
 	wrap   func(client.WithWatch) client.WithWatch // faults between operator and API server
 	change func(*controllers.MetadataQuorumReconciler)
 	oracle *oracle
+	kinds  func(*rest.Config, *http.Client) (meta.RESTMapper, error) // nil: those of the API server
 }
 
 func withImage(image string) operatorOption { return func(o *operatorOptions) { o.image = image } }
@@ -64,6 +66,12 @@ func withChange(change func(*controllers.MetadataQuorumReconciler)) operatorOpti
 
 func withOracle(rules *oracle) operatorOption { return func(o *operatorOptions) { o.oracle = rules } }
 
+func withKinds(kinds meta.RESTMapper) operatorOption {
+	return func(o *operatorOptions) {
+		o.kinds = func(*rest.Config, *http.Client) (meta.RESTMapper, error) { return kinds, nil }
+	}
+}
+
 // startOperator runs an operator until the spec ends or it is stopped. At the
 // end of the spec no rule may have been broken.
 func startOperator(ctx context.Context, ns string, opts ...operatorOption) *operator {
@@ -73,10 +81,11 @@ func startOperator(ctx context.Context, ns string, opts ...operatorOption) *oper
 		opt(&o)
 	}
 	mgr, err := ctrl.NewManager(operatorConfig, ctrl.Options{
-		Scheme:     scheme,
-		Cache:      controllers.CacheOptions(map[string]cache.Config{ns: {}}),
-		Metrics:    metricsserver.Options{BindAddress: "0"},
-		Controller: config.Controller{SkipNameValidation: new(true)},
+		Scheme:         scheme,
+		Cache:          controllers.CacheOptions(map[string]cache.Config{ns: {}}),
+		Metrics:        metricsserver.Options{BindAddress: "0"},
+		Controller:     config.Controller{SkipNameValidation: new(true)},
+		MapperProvider: o.kinds,
 		NewClient: func(cfg *rest.Config, options client.Options) (client.Client, error) {
 			inner, err := client.NewWithWatch(cfg, options)
 			if err != nil {
