@@ -34,8 +34,8 @@ password ends. A user keeps its role unless --role is given, and an observer sta
 
 Each run also brings access.properties and ca.crt of DIR into the members' folders. A running member takes over new files by
 itself.`,
-		Example: `  quorum certificate ./access --cluster-id CLU5TERidAAAAAAAAAAAAA --node-id 0 --host q-0
-  quorum certificate ./access --cluster-id CLU5TERidAAAAAAAAAAAAA --user app --role append`,
+		Example: `  quorum certificate ./access --cluster-id "$CLUSTER_ID" --node-id 0 --host q-0    # the id that quorum format got
+  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return fmt.Errorf("%s: want one, DIR", plural(len(args), "argument"))

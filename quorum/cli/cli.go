@@ -122,7 +122,7 @@ Any Kafka client appends to the log and reads it; Kafka's own quorum tools descr
 	root.SetOut(e.Stdout)
 	root.SetErr(e.Stderr)
 	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(newDev(e), newFormat(e), newRun(e), newDescribe(e), newAppend(e), newRead(e), newHandoff(e), newVoter(e), newTrace(e), newDump(e), newVerify(e), newRecover(e), newCertificate(e), newVersion(e))
+	root.AddCommand(newDev(e), newRandomUUID(e), newFormat(e), newRun(e), newDescribe(e), newAppend(e), newRead(e), newHandoff(e), newVoter(e), newTrace(e), newDump(e), newVerify(e), newRecover(e), newCertificate(e), newVersion(e))
 	return root
 }
 

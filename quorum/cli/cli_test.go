@@ -138,7 +138,7 @@ func closedAddress(t *testing.T) string {
 
 // TestEveryCommandHasAnExample: --help is where people look first.
 func TestEveryCommandHasAnExample(t *testing.T) {
-	for _, command := range []string{"", "format", "run", "dev", "describe", "describe status", "describe replication", "append", "read", "handoff", "voter", "voter add", "voter remove", "dump", "verify", "certificate", "recover"} {
+	for _, command := range []string{"", "format", "run", "dev", "describe", "describe status", "describe replication", "append", "read", "handoff", "voter", "voter add", "voter remove", "dump", "verify", "certificate", "recover", "random-uuid"} {
 		env, stdout, stderr := world(t, append(strings.Fields(command), "--help")...)
 		if code := Run(t.Context(), env); code != 0 || stderr.Len() > 0 {
 			t.Errorf("%s --help: code %d, %s", command, code, stderr)

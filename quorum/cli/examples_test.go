@@ -40,6 +40,10 @@ func TestExamplesRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for cmd := range leaves(newRoot(&Env{})) {
+		variables := "" // the lines that have set some so far
+		if cmd.Name() == "certificate" {
+			variables = "CLUSTER_ID=" + meta.ClusterID + "\n" // its reader has formatted a quorum
+		}
 		for line := range strings.Lines(strings.ReplaceAll(cmd.Example, "\\\n", "")) {
 			line = strings.TrimSpace(line)
 			if cmd.Name() == "dev" || cmd.Name() == "run" || strings.Contains(line, "--follow") || strings.Contains(line, "--accept") {
@@ -52,7 +56,7 @@ func TestExamplesRun(t *testing.T) {
 						t.Fatal(err)
 					}
 				}
-				script := "set -o pipefail; " + here.Replace(line+" ")
+				script := "set -euo pipefail\n" + variables + here.Replace(line+" ")
 				if strings.Contains(line, "--to 2") { // a voter that does not lead
 					q, err := new(client.Client).DescribeQuorum(t.Context(), a.Controller)
 					if err != nil {
@@ -69,6 +73,9 @@ func TestExamplesRun(t *testing.T) {
 					t.Errorf("%v\n%.2000s", err, out)
 				}
 			})
+			if first, _, _ := strings.Cut(line, " "); strings.Contains(first, "=") {
+				variables += line + "\n"
+			}
 		}
 	}
 	c.stop(t)

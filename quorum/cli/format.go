@@ -41,14 +41,15 @@ func newFormat(e *Env) *cobra.Command {
 		Use:   "format --cluster-id ID --config FILE (--standalone | --initial-controllers LIST | --no-initial-controllers)",
 		Short: "Give a member's empty directory its identity",
 		Long: `Give a member's empty directory its identity, as kafka-storage format does: cluster id, node id, directory id, and
-the voters a new quorum begins with.
+the voters a new quorum begins with. Each quorum needs a cluster id of its own: "quorum random-uuid" makes one.
 
 The first voters of a new quorum are formatted with the same --initial-controllers on each (or one with --standalone);
 whoever joins later with --no-initial-controllers. With controller.quorum.voters in the configuration none of the three
 is allowed. Formatting again with the same ids succeeds and changes nothing, with others it fails.`,
-		Example: `  quorum format -t jDyYd8cTQHyrPfDW3Bqw4w -c quorum.properties --standalone
-  quorum format -t jDyYd8cTQHyrPfDW3Bqw4w -c quorum.properties \
-    -I 0@q-0:9093:b8tRS7h4TJ2Vt43Dp85v2A,1@q-1:9093:Nkij_D9XRiYKNb41SiJo7Q,2@q-2:9093:4-e97nI7eHPYKfEDtW8rtQ`,
+		Example: `  quorum format -t "$(quorum random-uuid)" -c quorum.properties --standalone
+  CLUSTER_ID=$(quorum random-uuid)    # for three voters: make these two once, and take them to each machine
+  VOTERS=0@q-0:9093:$(quorum random-uuid),1@q-1:9093:$(quorum random-uuid),2@q-2:9093:$(quorum random-uuid)
+  quorum format -t "$CLUSTER_ID" -c quorum.properties -I "$VOTERS"`,
 		Args: cobra.NoArgs,
 	}
 	cmd.Flags().StringVarP(&f.clusterID, "cluster-id", "t", "", "the quorum's id (required unless the configuration sets cluster.id)")

@@ -1,0 +1,41 @@
+package cli
+
+import (
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+)
+
+// randomUUID is what -o json prints.
+type randomUUID struct {
+	UUID string `json:"uuid"`
+}
+
+func newRandomUUID(e *Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "random-uuid",
+		Short: "Print a new id for a quorum or a directory",
+		Long: `Print a new id for a quorum or a directory, as kafka-storage random-uuid does. It is never one that Kafka reserves, and it
+never begins with a dash.
+
+Give each quorum a cluster id of its own. Members of two quorums with one id can take each other for their own.`,
+		Example: `  quorum random-uuid
+  CLUSTER_ID=$(quorum random-uuid)`,
+		Args: cobra.NoArgs,
+	}
+	o := outputFlag(cmd)
+	cmd.RunE = func(*cobra.Command, []string) error {
+		id, err := storage.NewDirectoryID(nil) // Kafka makes both kinds alike, and reserves no id of version 4
+		if err != nil {
+			return err
+		}
+		if *o == asJSON {
+			return PrintJSON(e.Stdout, randomUUID{id.String()})
+		}
+		_, err = fmt.Fprintln(e.Stdout, id)
+		return err
+	}
+	return cmd
+}

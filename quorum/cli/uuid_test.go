@@ -1,0 +1,38 @@
+package cli
+
+import (
+	"regexp"
+	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+// TestRandomUUIDIsNewEachTime: one id of 64 would begin with a dash by chance, so it takes many to show that none does.
+func TestRandomUUIDIsNewEachTime(t *testing.T) {
+	seen := map[raft.UUID]bool{}
+	for form, want := range map[string]*regexp.Regexp{
+		"table": regexp.MustCompile(`^(\w[\w-]{21})\n$`),
+		"json":  regexp.MustCompile(`^{\s*"uuid": "(\w[\w-]{21})"\s*}\n$`),
+	} {
+		for range 300 {
+			env, stdout, stderr := world(t, "random-uuid", "-o", form)
+			code := Run(t.Context(), env)
+			found := want.FindStringSubmatch(stdout.String())
+			if code != 0 || found == nil {
+				t.Fatalf("code %d, printed %q and %q, want %s", code, stdout, stderr, want)
+			}
+			id, err := raft.ParseUUID(found[1])
+			if err != nil || id[6]>>4 != 4 || seen[id] {
+				t.Fatalf("%s: %v, seen before: %t; want a new id of version 4", found[1], err, seen[id])
+			}
+			seen[id] = true
+		}
+	}
+}
+
+// TestHelpHasNoClusterIDToCopy: two quorums whose owners copy an example would have one id (K-12).
+func TestHelpHasNoClusterIDToCopy(t *testing.T) {
+	if found := regexp.MustCompile(`(--cluster-id|-t)[ =]"?[\w-]{22}`).FindAllString(Markdown(), -1); found != nil {
+		t.Errorf("the help shows %q, want a variable or quorum random-uuid", found)
+	}
+}
