@@ -10,6 +10,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -50,7 +51,7 @@ func expectVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, ids ...int32
 }
 
 var _ = Describe("The voters", func() {
-	It("that join get no Pods before the budget counts them", func(ctx SpecContext) {
+	It("that join get no Pods before the budget counts them, and block drains while a quota refuses them", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		var frozen atomic.Bool // no budget can be written
 		var failed atomic.Int32
@@ -74,7 +75,27 @@ var _ = Describe("The voters", func() {
 		Expect(claimsOf(ctx, mq)).To(HaveLen(5))
 		Expect(keysOf(membersOf(ctx, mq))).To(ConsistOf("q-0", "q-1", "q-2"))
 
+		By("letting the budget be written, under a quota that is used up")
+		all := corev1.ResourceList{corev1.ResourcePods: resource.MustParse("3")}
+		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: all}}
+		Expect(c.Create(ctx, quota)).To(Succeed())
+		quota.Status = corev1.ResourceQuotaStatus{Hard: all, Used: all}
+		Expect(c.Status().Update(ctx, quota)).To(Succeed())
+		Eventually(func() error { // the API server reads quotas from a cache
+			pod := membersOf(ctx, mq)["q-0"]
+			pod.ObjectMeta = metav1.ObjectMeta{Namespace: ns, Name: "fourth"}
+			return c.Create(ctx, &pod, client.DryRunAll)
+		}).WithContext(ctx).Should(MatchError(ContainSubstring("exceeded quota")))
 		frozen.Store(false)
+		Eventually(func(g Gomega) {
+			g.Expect(meta.FindStatusCondition(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionReconciling)).
+				To(HaveValue(And(HaveField("Reason", v1alpha1.ReasonRefusedForNow), HaveField("Message", ContainSubstring("exceeded quota")))))
+			var budget policyv1.PodDisruptionBudget
+			g.Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-voters"}, &budget)).To(Succeed())
+			g.Expect(budget.Status).To(And(HaveField("DesiredHealthy", BeEquivalentTo(4)), HaveField("DisruptionsAllowed", BeZero())))
+		}).WithContext(ctx).Should(Succeed())
+
+		Expect(c.Delete(ctx, quota)).To(Succeed())
 		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
 	}, SpecTimeout(4*time.Minute))
 

@@ -354,6 +354,10 @@ func TestPodsRefusedByQuota(t *testing.T) {
 	before[CreateMemberPod](m)
 	m.revision = "r2"
 	m.untilRolled()
+	m.untilReason(v1alpha1.ReasonScalingVoters) // the report puts the quota's own words in its place
+	if s, want := m.pass(everything), "3 voters, 5 wanted; waiting until 3 and 4 have all of the log"; s.Message != want || m.changes != 0 {
+		t.Errorf("after %d changes of the voters the step says %q, want none and %q", m.changes, s.Message, want)
+	}
 	m.refuses = nil
 	m.endsWith(2, 0, 1, 2, 3, 4)
 }
