@@ -43,8 +43,15 @@ func (l *leaderState) newsDue(n *Node, f *parkedFetch) Instant {
 	if !known || f.offset != l.observers[i].servedEnd {
 		return n.now // it is catching up
 	}
-	return (l.observers[i].served/linger + 1) * linger
+	interval := linger * Instant(min(1+(len(l.observers)-1)/observersALinger, lingersMax))
+	return (l.observers[i].served/interval + 1) * interval
 }
+
+// The interval grows with the number of observers, so that the answers of a second do not.
+const (
+	observersALinger = 20
+	lingersMax       = 10
+)
 
 // endLinger answers the fetches whose news waits. The leader may be gone before their time is over.
 func (l *leaderState) endLinger(n *Node) {

@@ -61,6 +61,33 @@ func TestOnlyNewsLingersThatNoCommitWaitsFor(t *testing.T) {
 	}
 }
 
+func TestManyObserversAreAnsweredLessOften(t *testing.T) {
+	for observers, want := range map[int]int{20: 30, 21: 15, 100: 6, 300: 3} {
+		m, n := leaderOf(t)
+		n.cfg.FetchLinger = testLinger
+		rounds := 0
+		ask := func() {
+			for id := range observers {
+				fetch(m, NodeID(1000+id), ConnID(1000+id), n.log.end)
+			}
+		}
+		ask()
+		n.Step(n.now.Add(2*lingersMax*testLinger), Deadline{})
+		for range 30 {
+			answers := appendOne(m)
+			answers = append(answers, fetch(m, 2, 2, n.log.end)...)
+			n.Step(n.now.Add(testLinger), Deadline{})
+			if slices.ContainsFunc(append(answers, m.take().answers...), func(a Answer) bool { return a.ID == 1000 }) {
+				rounds++
+				ask()
+			}
+		}
+		if rounds < want || rounds > want+1 { // the first answer is at once
+			t.Errorf("%d observers were answered %d times in 30 lingers, want %d", observers, rounds, want)
+		}
+	}
+}
+
 func TestNewsAfterAQuietWhileDoesNotLinger(t *testing.T) {
 	m, n := lingering(t)
 	n.Step(n.now.Add(testLinger), Deadline{})
