@@ -28,10 +28,19 @@ func (r *Replica) read(e Read) {
 
 // releaseReads completes every parked read that has enough by now, or has waited long enough.
 func (r *Replica) releaseReads(grown bool) {
+	if r.now >= r.crowd.due() {
+		grown, r.crowd.waits = true, false
+	}
+	end, served := r.TopicEnd(), 0
 	r.reads = slices.DeleteFunc(r.reads, func(p parkedRead) bool {
 		late := p.until <= r.now
-		return (late || grown) && r.tryRead(p.request, late)
+		done := (late || grown) && r.tryRead(p.request, late)
+		if done && p.request.Offset < end {
+			served++
+		}
+		return done
 	})
+	r.crowd.answered(served, end, r.now, &r.cfg.Raft)
 }
 
 // tryRead answers if there is something to say: an error, enough records or, if last, whatever is there.
@@ -42,6 +51,9 @@ func (r *Replica) tryRead(e Read, last bool) bool {
 		result.Header = r.header(result.Error)
 		r.answer(e.ID, result)
 		return true
+	}
+	if e.Offset < end && !last && r.crowd.holds(e.Offset, r.now) {
+		return false
 	}
 	if e.Offset < end && r.cfg.Beside && e.MinBytes <= 1 {
 		result.Range = r.rangeOf(e)
@@ -101,7 +113,7 @@ func (r *Replica) checkEpoch(believed raft.Epoch) raft.ErrorCode {
 
 // nextRead is when the first parked read has waited long enough.
 func (r *Replica) nextRead() raft.Instant {
-	next := raft.Never
+	next := r.crowd.due()
 	for _, p := range r.reads {
 		next = min(next, p.until)
 	}

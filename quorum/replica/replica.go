@@ -60,6 +60,7 @@ type Replica struct {
 	// nextTimeout is no later than the first proposal to time out.
 	nextTimeout raft.Instant
 	reads       []parkedRead
+	crowd       crowd
 	barriers    map[raft.RequestID]struct{}
 
 	noteBatches uint64 // that this process has written
