@@ -332,10 +332,10 @@ func TestAccessTable(t *testing.T) {
 		if by.user != "" {
 			continue
 		}
-		for _, route := range []string{"GET /v1/loglevel", "PUT /v1/loglevel", "POST " + status.HandoffPath, "POST " + status.VotersPath} {
+		for _, route := range adminRoutes {
 			want := by.by == identity.ByAdmin || by.by == identity.ByPlain
 			code := by.http(t, m.listeners[config.Admin], route)
-			if got := code != 0 && code != http.StatusForbidden; got != want || by.name == "no login" && code != 0 {
+			if got := code != 0 && code != http.StatusForbidden; got != want || got && !served(route, code) || by.name == "no login" && code != 0 {
 				t.Errorf("ADMIN: %s from %s got %d", route, by.name, code)
 			}
 		}
@@ -346,6 +346,39 @@ func TestAccessTable(t *testing.T) {
 		plain.http(t, m.listeners[config.Admin], "GET /v1/loglevel") != 0 || c.status(m) == nil {
 		t.Error("where only TLS is let in, want HEALTH to answer in plain, and no other listener")
 	}
+
+	// At the step plain the table does not count: a plain caller may ask all, in the name of a voter too. Only a login needs TLS.
+	k.access.Step = identity.StepPlain
+	k.tell(c, m)
+	clear(open)
+	for name, speakers := range map[string][]raft.NodeID{config.Controller: {stranger, 0}, config.Client: {raft.None}} {
+		for _, key := range offered(t, k.tls(k.member(0)), m.listeners[name]) {
+			want := answered
+			if key == wire.SaslHandshake || key == wire.SaslAuthenticate {
+				want = closed
+			}
+			for _, node := range speakers {
+				if got := plain.ask(t, open, m.listeners[name], of(key, node)); got != want {
+					t.Errorf("%s at the step plain: a plain %s as node %d was %s, want %s", name, kmsg.NameForKey(key), node, got, want)
+				}
+			}
+		}
+	}
+	for _, route := range adminRoutes {
+		if code := plain.http(t, m.listeners[config.Admin], route); !served(route, code) {
+			t.Errorf("ADMIN at the step plain: a plain %s got %d", route, code)
+		}
+	}
+}
+
+var adminRoutes = []string{"GET " + status.MemberPath, "GET /v1/loglevel", "PUT /v1/loglevel", "POST " + status.HandoffPath, "POST " + status.VotersPath}
+
+// served reports whether the route itself gave that code. What an asker posts is no JSON.
+func served(route string, code int) bool {
+	if strings.HasPrefix(route, http.MethodPost) {
+		return code == http.StatusBadRequest
+	}
+	return code/100 == 2
 }
 
 // mayAsk says a second time who is served, so that a wrong cell of the table fails the test, and so does a request without a row.

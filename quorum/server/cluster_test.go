@@ -196,6 +196,7 @@ func (c *cluster) start(m *testMember) {
 		Config: cfg,
 		FS:     m.fs,
 		Log:    slog.New(slog.NewTextHandler(&m.said, nil)),
+		Level:  new(slog.LevelVar), // so that ADMIN serves /v1/loglevel
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
 			if m.beforeListening != nil {
 				m.beforeListening(address)
