@@ -329,21 +329,53 @@ func TestAnOldImageKeepsTheStepPlain(t *testing.T) {
 	w.until(v1alpha1.ReasonPlainAllowed, 2*spreads)
 }
 
-func TestBackToAnOldImage(t *testing.T) {
+// plainAgain is a quorum that was secured, and has gone back to mode Plain. The step of the status comes too early for an old
+// image: members still call by TLS until their kubelets have brought that step.
+func plainAgain(t *testing.T) *world {
 	w := secured(t)
-	w.pods[2].oldImage, w.cutOff, w.Spec.Mode = true, true, nil // too early, so it is out until the step is plain
-	w.until(v1alpha1.ReasonPlain, patience+spreads)
-	w.run(spreads)
-	w.check()
+	w.Spec.Mode = new(v1alpha1.ModePlain)
+	w.await("the reason Plain", 3*spreads, func() bool { return w.plan.Reason == v1alpha1.ReasonPlain })
+	return w
+}
+
+func TestBackToAnOldImage(t *testing.T) {
+	t.Run("mode Plain first", func(t *testing.T) {
+		w := plainAgain(t)
+		for _, p := range w.pods {
+			p.oldImage = true
+			w.check()
+			w.run(patience + tick) // each tick checks that nobody is out
+			w.until(v1alpha1.ReasonPlain, tick)
+		}
+	})
+	t.Run("too early", func(t *testing.T) {
+		w := secured(t)
+		w.pods[2].oldImage, w.cutOff, w.Spec.Mode = true, true, nil // it is out until the step is plain
+		w.until(v1alpha1.ReasonPlain, patience+spreads)
+		w.run(spreads)
+		w.check()
+	})
 }
 
 // TestBackToAnOldOperator, which makes Pods without Secrets, and forward again: the step of the old record must not count.
 func TestBackToAnOldOperator(t *testing.T) {
-	w := secured(t)
-	for _, p := range w.pods {
-		p.files = nil
-	}
-	w.until(isSecured, 3*spreads)
+	t.Run("mode Plain first", func(t *testing.T) {
+		w := plainAgain(t)
+		for _, p := range w.pods { // no tick, since this operator does not run
+			p.files = nil
+			w.check()
+		}
+		w.until(v1alpha1.ReasonPlain, tick)
+		w.Spec.Mode = new(v1alpha1.ModeTLS)
+		w.until(isSecured, 3*spreads)
+	})
+	t.Run("too early", func(t *testing.T) {
+		w := secured(t)
+		for _, p := range w.pods {
+			p.files = nil
+		}
+		w.until(isSecured, 3*spreads)
+	})
 }
 
 func TestSecretsComeAndGoWithTheirOwners(t *testing.T) {

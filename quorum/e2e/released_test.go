@@ -3,22 +3,29 @@
 package e2e
 
 import (
+	"context"
 	"flag"
+	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"testing"
+	"time"
 )
 
 var released = flag.String("released", "47ad2c2", "commit of the first release, which later ones must be able to follow and to go back to")
 
-// releasedBinary builds the first release out of the repository's history.
+// releasedBinary builds the first release out of the repository's history, once.
 func releasedBinary(t *testing.T) string {
 	t.Helper()
+	program := filepath.Join(filepath.Dir(binary), "released")
+	if _, err := os.Stat(program); err == nil {
+		return program
+	}
 	dir := t.TempDir()
 	if out, err := exec.Command("sh", "-c", "cd \"$(git rev-parse --show-toplevel)\" && git archive "+*released+" | tar -x -C "+dir).CombinedOutput(); err != nil {
 		t.Skipf("no commit %s here: %s", *released, out)
 	}
-	program := filepath.Join(dir, "released")
 	build := exec.Command("go", "build", "-o", program, "./quorum")
 	build.Dir = dir
 	if out, err := build.CombinedOutput(); err != nil {
@@ -68,4 +75,36 @@ func TestRollFromTheFirstRelease(t *testing.T) {
 	r.end()
 	l.end()
 	t.Logf("e2e: %d records over 9 restarts with another release, committed up to %d, %d came twice before their commit was acknowledged", l.total.Load(), r.committed, r.again)
+}
+
+// The operator tells a member of its access file in two ways (controllers/resources/secret.go). The first release passes over the
+// variable, and runs in plain. Where only TLS may be spoken the operator adds a flag, and with that the first release does not start.
+func TestTheFirstReleaseIsToldOfAnAccessFile(t *testing.T) {
+	old, dir := releasedBinary(t), t.TempDir()
+	file := filepath.Join(dir, "member-0", "access.properties")
+	q := startOn(t, 1, func(p *process) {
+		command(t, "certificate", dir, "--cluster-id", "E2E-TESTiEaAAAAAAAAAAA", "--node-id", "0", "--host", p.address)
+		p.env = "QUORUM_ACCESS_FILE=" + file
+	})
+	p, s := q.settled()
+	if s.Access == nil || s.Access.Step != "tls" {
+		t.Fatalf("this release says %+v of its files, want the step tls", s.Access)
+	}
+	p.terminate()
+
+	p.program = old
+	p.start()
+	if _, s := q.settled(); s.Access != nil {
+		t.Fatalf("with the variable the first release says %+v of its files, want nothing", s.Access)
+	}
+	command(t, "append", "in", "plain", "--bootstrap-server", p.client(), "--timeout", "1m")
+	p.terminate()
+
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	run := exec.CommandContext(ctx, old, "run", "--config", p.config(), "--access-file", file)
+	run.Env = append(os.Environ(), p.env)
+	if out, err := run.CombinedOutput(); run.ProcessState.ExitCode() <= 0 || !strings.Contains(string(out), "unknown flag: --access-file") {
+		t.Errorf("with the flag the first release ended with %v, want it to refuse the flag:\n%s", err, out)
+	}
 }
