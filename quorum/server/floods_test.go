@@ -72,17 +72,17 @@ func helloOf(t testing.TB, c *tls.Config) []byte {
 
 // run makes so many connections. Each stays until the member closes it, or ctx ends. The flood shares its processors with the members,
 // and package net would take half of one. So a connection is a bare socket until it has lasted for 50 ms, which few do.
-func (f *flood) run(ctx context.Context, t testing.TB, address string, connections int) {
+func (f *flood) run(ctx context.Context, t testing.TB, address string, connections, rate int) {
 	var young []int
 	began, to := time.Now(), netip.MustParseAddrPort(address)
 	for i := 0; i < connections && ctx.Err() == nil; i++ {
-		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / floodRate)))
+		time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(rate))))
 		socket, err := f.connect(to)
 		if err != nil {
 			t.Errorf("connection %d: %v", i, err)
 			break
 		}
-		if young = append(young, socket); len(young) > floodRate/20 {
+		if young = append(young, socket); len(young) > rate/20 {
 			f.keep(ctx, t, young[0])
 			young = young[1:]
 		}
@@ -149,10 +149,18 @@ func heldBytes() int64 {
 	return int64(m.HeapAlloc + m.StackInuse)
 }
 
-// TestFloods: callers that never say who they are get few handshakes, connections, bytes and lines of the log. Meanwhile a voter
-// comes back, and a new client logs in and appends. BenchmarkAppendBesideFloods has the times.
+// floodSecondsMax bounds a flood that the test does not end. It is longer than all waits beside the flood together.
+const floodSecondsMax = 90
+
+// lastingRate is that of a flood after two seconds. It keeps the bounds used up, and spares the processors of a busy machine.
+const lastingRate = 4 * strangerFailureRate
+
+// TestFloods: callers that never say who they are get few handshakes, connections, bytes and lines of the log. The flood goes on
+// until a voter has come back, and a new client has logged in and appended. BenchmarkAppendBesideFloods has the times.
 func TestFloods(t *testing.T) {
 	const connections = 1000 // to each listener
+	// With the race detector the flood ends after two seconds. Its own handshakes would leave the members no processor.
+	lasts := !raceDetector
 	c, k := newSecureCluster(t, 3, 0)
 	for _, f := range floods(t) {
 		leader := c.leader()
@@ -163,7 +171,7 @@ func TestFloods(t *testing.T) {
 		refusedBefore := c.metric(leader, refusals)
 		before, began, logged := heldBytes(), time.Now(), len(leader.said.with(""))
 		for _, name := range floodedListeners {
-			f.run(ctx, t, leader.listeners[name], connections)
+			f.run(ctx, t, leader.listeners[name], connections, floodRate)
 		}
 		for _, name := range floodedListeners { // who is answered has waited behind all of the flood
 			conn, err := tls.Dial("tcp", leader.listeners[name], k.tls(identity.Name{Kind: identity.Operator}))
@@ -184,12 +192,25 @@ func TestFloods(t *testing.T) {
 		if max(answered, kept) > mayStay+mayFail {
 			t.Errorf("%s: %d were answered and %d not refused, want at most %d", f.name, answered, kept, mayStay+mayFail)
 		}
+		flooding, stop := context.WithTimeout(ctx, floodSecondsMax*time.Second)
+		refusedBefore = c.metric(leader, refusals)
 		for _, name := range []string{config.Controller, config.Client} {
-			f.all.Go(func() { f.run(ctx, t, leader.listeners[name], 2*floodRate) })
+			f.all.Go(func() {
+				f.run(flooding, t, leader.listeners[name], 2*floodRate, floodRate)
+				if lasts {
+					f.run(flooding, t, leader.listeners[name], floodSecondsMax*lastingRate, lastingRate)
+					stop()
+				}
+			})
 		}
+		c.await("the flood to be refused again", func() bool { return !lasts || c.metric(leader, refusals) > refusedBefore+2*maxStrangers })
 		c.start(follower)
 		c.leader()
 		c.append(c.appender(k), keyed("k", f.name))
+		if lasts && flooding.Err() != nil {
+			t.Errorf("%s: the flood had ended before the voter was back and the client had appended", f.name)
+		}
+		stop()
 		if lines := len(leader.said.with("")) - logged; lines > 100 {
 			t.Errorf("%s: %d lines were logged", f.name, lines)
 		}
@@ -212,7 +233,7 @@ func BenchmarkAppendBesideFloods(b *testing.B) {
 		if port == 0 {
 			port = closer(b)
 		}
-		floods(b)[kind].run(b.Context(), b, fmt.Sprint("127.0.0.1:", port), floodSeconds*floodRate)
+		floods(b)[kind].run(b.Context(), b, fmt.Sprint("127.0.0.1:", port), floodSeconds*floodRate, floodRate)
 		return
 	}
 	if _, err := exec.LookPath("chrt"); err != nil {
