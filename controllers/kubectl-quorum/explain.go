@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -56,6 +57,7 @@ type explanation struct {
 	Reason   string   `json:"reason"`             // a condition reason
 	Message  string   `json:"message"`            // the sentence that goes with it
 	Stalled  bool     `json:"stalled"`            // a person has to do something
+	Refused  bool     `json:"refused,omitempty"`  // the operator has tried the next steps, and the message tells what came of it
 	Next     []string `json:"next"`               // what the operator does in its next pass
 	Outdated []int32  `json:"outdated,omitempty"` // members that are to be replaced, one after the other
 	Gate     string   `json:"gate,omitempty"`     // why no member may be restarted now
@@ -83,17 +85,36 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 	if gate := plan.SafeToRestart(seen); gate.Reason != "" && gate.Reason != step.Reason {
 		e.Gate = gate.Reason + ": " + gate.Message
 	}
-	if ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady); ready == nil || ready.Reason != step.Reason {
+	e.compareWith(mq)
+	return e, nil
+}
+
+// compareWith adds what the operator has reported. Only the operator knows that a step is refused, since only it tries one.
+func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
+	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
+	refusals := []string{
+		v1alpha1.ReasonRefused, v1alpha1.ReasonRefusedForNow, v1alpha1.ReasonInvalidTemplate, v1alpha1.ReasonNameConflict,
+		v1alpha1.ReasonVolumeNotGrown, v1alpha1.ReasonDisruptionBudget,
+	}
+	switch {
+	case ready != nil && ready.Reason == e.Reason:
+	case ready != nil && len(e.Next) > 0 && mq.Status.ObservedGeneration == mq.Generation && slices.Contains(refusals, ready.Reason):
+		e.Reason, e.Message, e.Refused = ready.Reason, ready.Message, true
+		e.Stalled = meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionStalled)
+	default:
 		e.Reported = headline(mq)
 	}
-	return e, nil
 }
 
 func (e *explanation) show(w io.Writer) error {
 	fmt.Fprintf(w, "%s: %s\n  %s\n", e.Name, e.Reason, e.Message)
 	switch {
 	case len(e.Next) > 0:
-		fmt.Fprintln(w, "\nThe operator's next steps:")
+		if e.Refused {
+			fmt.Fprintln(w, "\nThe operator keeps trying to:")
+		} else {
+			fmt.Fprintln(w, "\nThe operator's next steps:")
+		}
 		for _, a := range e.Next {
 			fmt.Fprintf(w, "  %s\n", a)
 		}

@@ -1,0 +1,34 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+func TestExplainLeadsWithARefusal(t *testing.T) {
+	for name, c := range map[string]struct {
+		reported   string
+		generation int64
+		next       []string
+		want       string
+	}{
+		"the step was refused":    {v1alpha1.ReasonVolumeNotGrown, 1, []string{"resize"}, "q: VolumeNotGrown\n  no\n\nThe operator keeps trying to:\n  resize\n"},
+		"the spec is newer":       {v1alpha1.ReasonRefused, 2, []string{"resize"}, "q: ResizingStorage\n"},
+		"there is nothing to try": {v1alpha1.ReasonRefused, 1, nil, "q: ResizingStorage\n"},
+		"it is no refusal":        {v1alpha1.ReasonNoLeader, 1, []string{"resize"}, "q: ResizingStorage\n"},
+	} {
+		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Generation: c.generation}}
+		mq.Status.ObservedGeneration = 1
+		mq.Status.Conditions = []metav1.Condition{{Type: v1alpha1.ConditionReady, Status: metav1.ConditionFalse, Reason: c.reported, Message: "no"}}
+		e := &explanation{Name: "q", Reason: v1alpha1.ReasonResizingStorage, Next: c.next}
+		e.compareWith(mq)
+		var out strings.Builder
+		if err := e.show(&out); err != nil || !strings.HasPrefix(out.String(), c.want) || e.Refused == strings.Contains(out.String(), "another state") {
+			t.Errorf("%s: %v\n%s\nwant it to begin with\n%s", name, err, &out, c.want)
+		}
+	}
+}
