@@ -247,7 +247,8 @@ func memberMessage(o plan.Observation, p *plan.Pod) string {
 func parkedClaims(o plan.Observation) []string {
 	var names []string
 	for _, c := range o.Claims {
-		if c.Parked && v1alpha1.Pool(c.NodeID) == v1alpha1.PoolObservers && len(names) < maxObserversListed {
+		replacedVoter := c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == plan.ParkedReplaced // those have a list of their own
+		if c.Parked && !replacedVoter && len(names) < maxObserversListed {
 			names = append(names, c.Name)
 		}
 	}

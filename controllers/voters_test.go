@@ -123,13 +123,14 @@ var _ = Describe("The voters", func() {
 		Expect(one.Status.Leader.Epoch-three.Status.Leader.Epoch).To(BeNumerically("<=", 1), "one election at most")
 		writes.expectAllKept(ctx, mq)
 		AddReportEntry("longest gap between two acknowledged appends", writes.longestGap())
-		parked := 0
+		var parked []string
 		for _, pvc := range claimsOf(ctx, mq) {
 			if pvc.Annotations[v1alpha1.AnnotationParked] != "" {
-				parked++
+				parked = append(parked, pvc.Name)
 			}
 		}
-		Expect(parked).To(Equal(4), "the claims of those that left stay")
+		Expect(parked).To(HaveLen(4), "the claims of those that left stay")
+		Eventually(func() []string { return refreshed(ctx, mq).Status.ParkedClaims }).WithContext(ctx).Should(ConsistOf(parked))
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(6*time.Minute))
 

@@ -38,8 +38,9 @@ type MetadataQuorumStatus struct {
 	// Observers feeds the scale subresource.
 	// +optional
 	Observers *ObserversStatus `json:"observers,omitempty"`
-	// ParkedClaims are the claims of observers that are set aside. One that was scaled away is used again when there are more
-	// observers, if a new claim would be of the same class and access mode.
+	// ParkedClaims are the claims that are set aside: of observers, and of voters that were scaled away. That of an observer that was
+	// scaled away is used again when there are more observers, if a new claim would be of the same class and access mode. A new
+	// voter always gets a new claim.
 	// +optional
 	// +listType=atomic
 	ParkedClaims []string `json:"parkedClaims,omitempty"`
