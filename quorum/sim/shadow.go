@@ -45,6 +45,7 @@ type shadowSegment struct {
 	name   string
 	linked bool  // its directory entry is durable
 	synced int64 // bytes
+	padded bool  // a power cut has left nothing but zeros behind its last batch
 }
 
 func (l *shadow) segment(name string) *shadowSegment {
@@ -245,12 +246,17 @@ func (l *shadow) rescan(name string, content []byte) {
 		l.add(name, position, b.Header, slices.Clone(b.Raw))
 		position += int64(b.Size)
 	}
+	s.padded = position > 0 && !slices.ContainsFunc(content[position:], func(b byte) bool { return b != 0 })
 	l.durable, l.grown = len(l.batches), 0
 }
 
-// torn reports whether an earlier segment ended before its file did: what comes behind is cut by recovery.
+// torn reports whether an earlier segment ended before its file did: what comes behind is cut by recovery. Zeros before a segment
+// that goes on without a gap do not count.
 func (l *shadow) torn() bool {
-	before := l.segments[len(l.segments)-2]
+	before, last := l.segments[len(l.segments)-2], l.segments[len(l.segments)-1]
+	if before.padded && segmentBase(last.name) == l.end {
+		return false
+	}
 	n := len(l.batches)
 	return n == 0 || l.batches[n-1].segment != before.name && before.synced > 0 ||
 		l.batches[n-1].segment == before.name && l.batches[n-1].position+int64(l.batches[n-1].Size) != before.synced

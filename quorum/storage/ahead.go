@@ -79,7 +79,7 @@ func (l *Log) Rest() error {
 }
 
 // seal makes sure that no crash brings back zeros to the last segment, also those that an earlier process has cut off. In the middle
-// of the log they would be damage.
+// of the log, earlier releases and Kafka would take them for damage.
 func (l *Log) seal() error {
 	if l.ahead.end == 0 && (l.o.FillAhead == 0 || l.ahead.none) {
 		return nil
@@ -115,6 +115,9 @@ func (l *Log) cutAgain() error {
 
 // ErrZerosAhead is wrapped by the error of a segment's last part if that may be zeros that were written ahead.
 var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
+
+// errZeros is wrapped by the error of any other part that has nothing but zeros.
+var errZeros = fmt.Errorf("%w", record.ErrCorrupt)
 
 // onlyZeros reports whether a part of a file has no other bytes, as far as it can be read.
 func onlyZeros(file io.ReaderAt, from, to int64) bool {

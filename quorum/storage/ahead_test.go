@@ -96,6 +96,43 @@ func TestZerosOfAnEarlierProcessStayAway(t *testing.T) {
 	}
 }
 
+// A file system may bring zeros back although their cut was synced, if a sync before that has failed.
+func TestZerosBetweenSegmentsCostNoRecord(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage func(segment string) string
+		end    int64
+	}{
+		"one zero":    {func(s string) string { return s + "\x00" }, 101},
+		"many":        {func(s string) string { return s + string(make([]byte, zerosAhead)) }, 101},
+		"other bytes": {func(s string) string { return s + "\x00\x01" }, 100},
+		"zeros for a last batch": {func(s string) string {
+			last := len(batchOf(99, 1, 1, 10))
+			return s[:len(s)-last] + string(make([]byte, last))
+		}, 99},
+	} {
+		disk := formatted(t)
+		d := busy(t, disk, 10, 0)
+		d.MarkCommitted(0, 50)
+		if err := errors.Join(d.WriteElectionState(raft.ElectionState{Epoch: 1, Leader: raft.None, Voted: raft.NoReplica}, 0, nil), d.Log.Roll()); err != nil {
+			t.Fatal(err)
+		}
+		mustAppend(t, d, batch(100, 1, 1))
+		mustClose(t, d)
+		writeFile(t, disk, busySegment, c.damage(string(readFile(t, disk, busySegment))))
+		if r, err := storage.Verify(disk, dataDir, nil); err != nil || !r.Whole() || r.Logs[0].End != c.end {
+			t.Errorf("%s: verify says %+v, %v; want a whole log up to %d", name, r, err, c.end)
+		}
+		d = open(t, disk, opts)
+		if d.Log.End() != c.end {
+			t.Errorf("%s: the log ends at %d, want %d", name, d.Log.End(), c.end)
+		}
+		want := d.Log.Size() - max(c.end-100, 0)*int64(len(batch(100, 1, 1)))
+		if left := readFile(t, disk.CrashClone(rand.New(rand.NewPCG(1, 1)), 0), busySegment); int64(len(left)) != want {
+			t.Errorf("%s: the first segment keeps %d bytes, want the %d of its batches", name, len(left), want)
+		}
+	}
+}
+
 func TestAppendsNeedNoRoomForZeros(t *testing.T) {
 	disk, refused := formatted(t), 0
 	d := busy(t, vfs.WithFaults(disk, func(c vfs.Call) error {

@@ -22,6 +22,7 @@
 // That is what lets Open tell a torn tail from rot. Damage above the committed position is torn if it and all behind it
 // fit one group: then the log is cut there. Any other damage is LOG_CORRUPT and nothing is cut. (The price: rot in the
 // last group before a crash looks torn.) Zeros that were written ahead of the appends are such a tail, too (ahead.go).
+// Between two segments that join without a gap, only the zeros are cut.
 //
 // After an fsync error nothing is tried again: every later call fails with the same Fault. One is forgiven: that of the new
 // room for the next vote on a full disk (spare.go), which held nothing, and is removed.

@@ -542,7 +542,7 @@ func (w *walker) explain(at, to int64, err error) error {
 	case zeros && w.next >= w.zerosFrom && at > 0 && to == w.size && to-at <= MaxGroup:
 		return fmt.Errorf("%w: %d zero bytes", ErrZerosAhead, to-at)
 	case zeros:
-		return fmt.Errorf("%w: %d zero bytes", record.ErrCorrupt, to-at)
+		return fmt.Errorf("%w: %d zero bytes", errZeros, to-at)
 	case to < w.size:
 		return fmt.Errorf("%w; whole batches go on at position %d", err, to)
 	}

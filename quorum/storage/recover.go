@@ -24,8 +24,9 @@ type recoverer struct {
 
 	safe   raft.OffsetAndEpoch // content of the file committed
 	epochs []raft.OffsetAndEpoch
-	next   int64    // end of what was read
-	copies []string // files that hold what a segment before them does, too: see Dir.shorten
+	next   int64      // end of what was read
+	copies []string   // files that hold what a segment before them does, too: see Dir.shorten
+	padded []*segment // with zeros behind their last batch, although the next segment goes on there
 }
 
 // damage is the first place where the log does not go on.
@@ -63,6 +64,11 @@ func (r *recoverer) run(names []string) error {
 	}
 	if err := r.dropCopies(); err != nil {
 		return err
+	}
+	for _, s := range r.padded {
+		if err := l.cut(s, nil); err != nil {
+			return err
+		}
 	}
 	if bad != nil {
 		if err := r.cut(*bad); err != nil {
@@ -122,7 +128,10 @@ func (r *recoverer) scan() (*damage, error) {
 			switch {
 			case errors.Is(err, io.EOF):
 			case errors.Is(err, record.ErrShort), errors.Is(err, record.ErrCorrupt):
-				return &damage{segment: i, position: at, reason: err}, nil
+				if !r.zerosBetween(i, at, size) {
+					return &damage{segment: i, position: at, reason: err}, nil
+				}
+				r.padded = append(r.padded, s)
 			case err != nil:
 				return nil, fmt.Errorf("read %s at position %d: %w", s.name, at, err)
 			case b.BaseOffset != r.next:
@@ -141,6 +150,14 @@ func (r *recoverer) scan() (*damage, error) {
 		}
 	}
 	return nil, nil
+}
+
+// zerosBetween reports whether the rest of a segment is zeros that were written ahead, and the next segment goes on without a gap.
+// Their cut is synced before a roll, but a file system may lose that after a sync has failed. No record is missing then, and the
+// segments behind may hold acknowledged ones.
+func (r *recoverer) zerosBetween(i int, at, size int64) bool {
+	s := r.log.segments
+	return i+1 < len(s) && s[i+1].base == r.next && size-at <= MaxGroup && onlyZeros(s[i].file, at, size)
 }
 
 // take adds a good batch.
