@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/netip"
-	"slices"
 	"strconv"
 	"time"
 
@@ -50,10 +48,9 @@ func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 }
 
 // connect makes a safe connection. A name may stand for a hundred observers and three voters, so after an observer it tries the
-// name's other addresses at once.
+// name's other addresses at once. It gives up at an observer that it knew of: those come last.
 func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error) {
 	ctx = context.WithValue(ctx, unfitKey{}, &p.unfit)
-	var observers []netip.Addr
 	for {
 		plain, err := p.Dial(ctx, "tcp", hostPort(to))
 		if err != nil {
@@ -69,11 +66,13 @@ func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error)
 			return l, nil
 		}
 		at := addressOf(plain.RemoteAddr())
-		p.unfit.add(at)
-		if !errors.Is(err, ErrObserver) || slices.Contains(observers, at) {
+		if !errors.Is(err, ErrObserver) {
+			p.unfit.add(at, handshakeFailed)
 			return nil, err
 		}
-		observers = append(observers, at)
+		if p.unfit.add(at, anObserver) == anObserver {
+			return nil, err
+		}
 	}
 }
 

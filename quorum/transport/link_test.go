@@ -47,25 +47,40 @@ func bootstrapName(t *testing.T, shake func(host string) error) (hosts []string,
 	}
 }
 
-func TestOneRequestFindsTheVoterAmongTheObserversOfAName(t *testing.T) {
-	var voter atomic.Value
-	hosts, ask := bootstrapName(t, func(host string) error {
+// voterAt is for bootstrapName: all other addresses are those of observers.
+func voterAt(voter *atomic.Value) func(string) error {
+	return func(host string) error {
 		if host == voter.Load() {
 			return nil
 		}
 		return ErrObserver
-	})
-	// After "nowhere" all addresses are remembered as those of observers.
-	for _, at := range []string{hosts[7], "nowhere", hosts[8], hosts[9]} {
-		voter.Store(at)
-		want := raft.NoFailure
-		if at == "nowhere" {
-			want = raft.Misdirected
-		}
-		if got, n := ask(); got != want || n > len(hosts)+1 {
-			t.Errorf("the voter is at %s: failure %d after %d handshakes, want %d after %d at most", at, got, n, want, len(hosts)+1)
+	}
+}
+
+func TestOneRequestFindsTheVoterAmongTheObserversOfAName(t *testing.T) {
+	var voter atomic.Value
+	hosts, ask := bootstrapName(t, voterAt(&voter))
+	voter.Store(hosts[7])
+	if got, n := ask(); got != raft.NoFailure || n > len(hosts) {
+		t.Errorf("failure %d after %d handshakes, want none after %d at most", got, n, len(hosts))
+	}
+}
+
+func TestANameWithoutAVoterCostsOneHandshakeARequest(t *testing.T) {
+	var voter atomic.Value
+	hosts, ask := bootstrapName(t, voterAt(&voter))
+	for _, want := range []int{len(hosts) + 1, 1, 1} {
+		if got, n := ask(); got != raft.Misdirected || n != want {
+			t.Errorf("failure %d after %d handshakes, want %d after %d", got, n, raft.Misdirected, want)
 		}
 	}
+	voter.Store(hosts[7])
+	for range hosts {
+		if got, _ := ask(); got == raft.NoFailure {
+			return
+		}
+	}
+	t.Errorf("%d requests have not found a voter at the former address of an observer", len(hosts))
 }
 
 func TestObserversAndBrokenMembersOfANameAreMetOnce(t *testing.T) {
