@@ -112,6 +112,9 @@ func (s *server) describeOpened(st raft.Status) {
 		s.Log.Warn("Cut a torn tail off the log", "segment", rec.Torn.File, "position", rec.Torn.Position, "bytes", rec.Torn.Bytes,
 			"offset", rec.Torn.Offset, "reason", rec.Torn.Reason)
 	}
+	for _, name := range rec.Padded {
+		s.Log.Warn("Cut zeros from the middle of the log: no record is missing, but the disk has lost a change that was synced", "segment", name)
+	}
 	if st.Lacks.Offset > 0 {
 		s.Log.Warn("The log lacks committed records, so this member votes only for one that has them: if no disk has them any more, delete the file lacks and restart it",
 			"offset", st.LogEnd.Offset, "highWatermark", st.Lacks.Offset)

@@ -133,6 +133,22 @@ func TestZerosBetweenSegmentsCostNoRecord(t *testing.T) {
 	}
 }
 
+// The power fails while a start puts a copy of a segment's end in the segment's place.
+func TestZerosBeforeACopyCostNoRecord(t *testing.T) {
+	disk := formatted(t)
+	d := busy(t, disk, 10, 0)
+	if err := d.Log.Roll(); err != nil {
+		t.Fatal(err)
+	}
+	mustAppend(t, d, batch(100, 1, 1))
+	mustClose(t, d)
+	writeFile(t, disk, logDir+"/00000000000000000099.log", string(batchOf(99, 1, 1, 10)))
+	writeFile(t, disk, busySegment, string(readFile(t, disk, busySegment))+string(make([]byte, 100)))
+	if d = open(t, disk, opts); d.Log.End() != 101 || len(d.Recovery().Padded) != 1 {
+		t.Errorf("the log ends at %d after %+v, want 101 and zeros cut from one segment", d.Log.End(), d.Recovery())
+	}
+}
+
 func TestAppendsNeedNoRoomForZeros(t *testing.T) {
 	disk, refused := formatted(t), 0
 	d := busy(t, vfs.WithFaults(disk, func(c vfs.Call) error {

@@ -80,6 +80,7 @@ type Recovery struct {
 		Reason   string
 		Zeros    bool // nothing but zeros, as a member leaves them that was busy
 	}
+	Padded  []string  // segments before the last from which zeros were cut
 	Removed []string  // leftovers of interrupted writes, and checkpoints that are damaged or end before the log begins
 	Damaged []Damaged // of those the checkpoints that an older one, or the log, stands in for
 	Freed   int64     // bytes of the log that a checkpoint covers, removed since the disk was below its reserve

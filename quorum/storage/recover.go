@@ -69,6 +69,7 @@ func (r *recoverer) run(names []string) error {
 		if err := l.cut(s, nil); err != nil {
 			return err
 		}
+		r.recovery.Padded = append(r.recovery.Padded, s.name)
 	}
 	if bad != nil {
 		if err := r.cut(*bad); err != nil {
@@ -157,7 +158,8 @@ func (r *recoverer) scan() (*damage, error) {
 // segments behind may hold acknowledged ones.
 func (r *recoverer) zerosBetween(i int, at, size int64) bool {
 	s := r.log.segments
-	return i+1 < len(s) && s[i+1].base == r.next && size-at <= MaxGroup && onlyZeros(s[i].file, at, size)
+	goesOn := func(later *segment) bool { return later.base == r.next } // a copy may lie before it: see copied
+	return slices.ContainsFunc(s[i+1:], goesOn) && size-at <= MaxGroup && onlyZeros(s[i].file, at, size)
 }
 
 // take adds a good batch.

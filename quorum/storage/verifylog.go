@@ -223,7 +223,8 @@ func (l *logVerifier) readSegments() error {
 		}
 		l.next = base
 		err := l.read(name, doReplace, func(p Part) error {
-			if i+1 < len(names) && l.zerosBetween(name, names[i+1], p) {
+			if l.zerosBetween(name, names[i+1:], p) {
+				l.sizes[name], behind = p.Position, behind-p.Bytes
 				l.find(Note, l.file(name), p.Position, l.next, "", "%d zero bytes, and the next segment goes on without a gap: the next start cuts them off", p.Bytes)
 				return nil
 			}
@@ -253,9 +254,8 @@ func (l *logVerifier) copied(before, name string, base int64) bool {
 }
 
 // zerosBetween is what recoverer.zerosBetween is.
-func (l *logVerifier) zerosBetween(name, next string, p Part) bool {
-	base, _ := parseSegmentName(next)
-	return errors.Is(p.Err, errZeros) && p.Position+p.Bytes == l.sizes[name] && p.Bytes <= MaxGroup && base == l.next
+func (l *logVerifier) zerosBetween(name string, later []string, p Part) bool {
+	return errors.Is(p.Err, errZeros) && p.Position+p.Bytes == l.sizes[name] && p.Bytes <= MaxGroup && slices.Contains(later, segmentName(l.next))
 }
 
 // broken tells a torn tail, which only a write that was never synced leaves, from damage. The rule is that of recoverer.judge.
