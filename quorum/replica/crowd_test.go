@@ -44,7 +44,7 @@ func TestManyReadersAreAnsweredTogether(t *testing.T) {
 		d.produce(d.batch(-1, -1, 1), 0)
 		late := d.read(from, 1, time.Second)
 		waited := time.Duration(0)
-		for ; !d.answered(early) && !d.answered(late); waited += time.Millisecond {
+		for ; waited < time.Second && !d.answered(early) && !d.answered(late); waited += time.Millisecond {
 			d.pass(time.Millisecond)
 		}
 		if waited != c.want {
