@@ -145,7 +145,7 @@ func (n *Node) placed(c *conn, o Outcome) {
 		n.found(o.From.Key.ID, c.to, true)
 	case c.id < 0:
 	case o.Stranger():
-		n.missed(c)
+		n.avoid(c)
 	default:
 		n.found(c.id, c.to, true)
 	}
@@ -220,7 +220,7 @@ func (n *Node) misinformed(c *conn, h *Header) bool {
 }
 
 // refused takes in a refusal that would be the same the next time. It may come from a stranger, for an address can lead to
-// anybody. So it ends this process only if our leader gives no other answer for a whole fetch timeout, at any of its addresses.
+// anybody. So it ends this process only if our leader refuses each request for a whole fetch timeout, at all of its addresses.
 func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	n.backOff(c)
 	if n.role != Follower || c.id != n.state.Leader {

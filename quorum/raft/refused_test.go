@@ -33,6 +33,33 @@ func TestNotAuthorizedIsFatal(t *testing.T) {
 	t.Errorf("refused by everybody, %d times at bootstrap servers, it goes on for ever", strangers)
 }
 
+// A stranger may stand at the leader's address now and then, while the leader is out of reach.
+func TestRefusalsWithSilenceBetweenAreNotFatal(t *testing.T) {
+	m, n := followerOf(t)
+	respond(m, FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown})
+	asked := 0
+	for began := n.now; n.now < began.Add(20*n.cfg.FetchTimeout); {
+		n.Step(max(n.Deadline(), n.now), Deadline{})
+		for sends := m.take().sends; len(sends) > 0; sends = sends[1:] {
+			s := sends[0]
+			o := Outcome{Correlation: s.Correlation, Failure: Disconnected}
+			if s.To.ID == 2 {
+				if asked++; asked%2 == 0 {
+					o = Outcome{Correlation: s.Correlation, Response: refusedAs(s.Request)}
+				}
+			}
+			n.Step(n.now, o)
+			out := m.take()
+			if sends = append(sends, out.sends...); out.ready.Fatal != nil {
+				t.Fatalf("after %d requests to the leader, each second one refused: %+v", asked, out.ready.Fatal)
+			}
+		}
+	}
+	if asked < 10 {
+		t.Errorf("the leader was asked %d times, want 10 or more", asked)
+	}
+}
+
 func refusedAs(r Request) Response {
 	if _, vote := r.(VoteRequest); vote {
 		return VoteResponse{Header: topError(ClusterAuthorization)}

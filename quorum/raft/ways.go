@@ -170,6 +170,14 @@ func (n *Node) onLocated(l Located) {
 
 // missed notes that a request to a member came to nothing, at the address that it went to.
 func (n *Node) missed(c *conn) {
+	if c.id == n.state.Leader {
+		n.refusedSince = Instant(Unknown) // who has refused before may have been a stranger
+	}
+	n.avoid(c)
+}
+
+// avoid lets the other addresses of a member go before the one that the last request went to.
+func (n *Node) avoid(c *conn) {
 	if w := n.wayTo(c.id, c.to); w != nil {
 		n.sign++
 		w.missed = n.sign
