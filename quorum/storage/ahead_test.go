@@ -118,7 +118,7 @@ func TestZerosBetweenSegmentsCostNoRecord(t *testing.T) {
 		}
 		mustAppend(t, d, batch(100, 1, 1))
 		mustClose(t, d)
-		writeFile(t, disk, busySegment, c.damage(string(readFile(t, disk, busySegment))))
+		writeFile(t, disk, busySegment, c.damage(readFile(t, disk, busySegment)))
 		if r, err := storage.Verify(disk, dataDir, nil); err != nil || !r.Whole() || r.Logs[0].End != c.end {
 			t.Errorf("%s: verify says %+v, %v; want a whole log up to %d", name, r, err, c.end)
 		}
@@ -143,7 +143,7 @@ func TestZerosBeforeACopyCostNoRecord(t *testing.T) {
 	mustAppend(t, d, batch(100, 1, 1))
 	mustClose(t, d)
 	writeFile(t, disk, logDir+"/00000000000000000099.log", string(batchOf(99, 1, 1, 10)))
-	writeFile(t, disk, busySegment, string(readFile(t, disk, busySegment))+string(make([]byte, 100)))
+	writeFile(t, disk, busySegment, readFile(t, disk, busySegment)+string(make([]byte, 100)))
 	if d = open(t, disk, opts); d.Log.End() != 101 || len(d.Recovery().Padded) != 1 {
 		t.Errorf("the log ends at %d after %+v, want 101 and zeros cut from one segment", d.Log.End(), d.Recovery())
 	}
