@@ -119,7 +119,9 @@ func TestRefusedBatchComesFirst(t *testing.T) {
 			p.Refused(now, 11, 7)
 			p.Refused(now, 12, 7)
 			again := Decision{Verdict: Refuse, Error: raft.NotEnoughReplicas}
-			send(now, two, again)
+			for range onTheirWay {
+				send(now.Add(time.Minute), two, again) // the leader was frozen
+			}
 			send(now.Add(refusedFirst-1), two, again)
 			send(now.Add(refusedFirst), two, test.late)
 
@@ -137,10 +139,10 @@ func TestRefusalsAreForgotten(t *testing.T) {
 	p := New(Options{MaxProducers: 100}, 0)
 	for i := range int64(1000) {
 		p.Propose(raft.RequestID(i), batch(i, 0, 0, 1))
-		p.Refused(raft.Instant(i)*raft.Instant(refusedFirst/10), raft.RequestID(i), i)
+		p.Refused(raft.Instant(i)*raft.Instant(refusedMax/10), raft.RequestID(i), i)
 	}
-	if len(p.refused.first) != len(p.refused.byTime) || len(p.refused.first) > 11 {
-		t.Errorf("%d refusals are known, in a list of %d; those of the last ten would do", len(p.refused.first), len(p.refused.byTime))
+	if len(p.refused.first) > 11 {
+		t.Errorf("%d refusals are known; those of the last ten would do", len(p.refused.first))
 	}
 	for i := range int64(1000) {
 		p.Propose(raft.RequestID(i), batch(i, 0, 0, 1))

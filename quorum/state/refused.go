@@ -1,14 +1,20 @@
 package state
 
 import (
+	"maps"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// refusedFirst is how long the batches behind a refused one are held off. They were on their way when it was refused; its
-// sender stops as soon as it hears of that, and begins again with the refused one.
-const refusedFirst = 5 * time.Second
+// The batches behind a refused one were on their way when it was refused; its sender stops as soon as it hears of that, and
+// begins again with the refused one. But it may also give that one up, so they are not held off for ever. Time alone does not
+// show that they have all come: the leader may have been frozen meanwhile, or the network.
+const (
+	refusedFirst = 5 * time.Second // they are held off for so long
+	onTheirWay   = 4               // … and until so many have come
+	refusedMax   = 5 * time.Minute // … but no longer than this
+)
 
 // refusals are the batches that were refused a moment ago for a reason that passes.
 //
@@ -16,48 +22,50 @@ const refusedFirst = 5 * time.Second
 // librdkafka that is a fatal error, and kafka-python gives the message up. Of a producer that is known the gap shows. Of
 // one that is not known any sequence may be the next, since it may have been forgotten, so what is missing must be noted.
 type refusals struct {
-	first  map[int64]refusal // the lowest sequence of each producer
-	byTime []refused
+	first map[int64]refusal // the lowest sequence of each producer
+	sweep raft.Instant      // when to look for old ones next
 }
 
 type refusal struct {
 	epoch    int16
 	sequence int32
-	until    raft.Instant
+	at       raft.Instant
+	heldOff  int
 }
 
-type refused struct {
-	id    int64
-	until raft.Instant
+func (f refusal) over(now raft.Instant) bool {
+	return now >= f.at.Add(refusedMax) || now >= f.at.Add(refusedFirst) && f.heldOff >= onTheirWay
 }
 
 // note remembers a batch, unless an earlier one is missing already; of at most so many producers.
 func (r *refusals) note(now raft.Instant, b Batch, most int) {
-	for len(r.byTime) > 0 && r.byTime[0].until <= now {
-		if id := r.byTime[0].id; r.first[id].until <= now {
-			delete(r.first, id)
-		}
-		r.byTime = r.byTime[1:]
+	if now >= r.sweep {
+		r.sweep = now.Add(time.Second)
+		full := most > 0 && len(r.first) >= most
+		maps.DeleteFunc(r.first, func(_ int64, f refusal) bool { return f.over(now) || full && now >= f.at.Add(refusedFirst) })
 	}
 	if r.first == nil {
 		r.first = map[int64]refusal{}
 	}
 	f, known := r.first[b.ProducerID]
 	switch {
-	case known && f.epoch == b.ProducerEpoch && behind(b.BaseSequence, f.sequence):
+	case known && !f.over(now) && f.epoch == b.ProducerEpoch && behind(b.BaseSequence, f.sequence):
 		return
 	case !known && most > 0 && len(r.first) >= most:
 		return
 	}
-	until := now.Add(refusedFirst)
-	r.first[b.ProducerID] = refusal{b.ProducerEpoch, b.BaseSequence, until}
-	r.byTime = append(r.byTime, refused{b.ProducerID, until})
+	r.first[b.ProducerID] = refusal{epoch: b.ProducerEpoch, sequence: b.BaseSequence, at: now}
 }
 
 // missing reports whether an earlier batch of the same producer has to come first, and its sequence.
 func (r *refusals) missing(now raft.Instant, b Batch) (sequence int32, yes bool) {
 	f, known := r.first[b.ProducerID]
-	return f.sequence, known && f.until > now && f.epoch == b.ProducerEpoch && behind(b.BaseSequence, f.sequence)
+	if !known || f.over(now) || f.epoch != b.ProducerEpoch || !behind(b.BaseSequence, f.sequence) {
+		return 0, false
+	}
+	f.heldOff++
+	r.first[b.ProducerID] = f
+	return f.sequence, true
 }
 
 // behind reports whether sequence a comes after b. Sequences go round, so the shorter way counts.
