@@ -111,7 +111,7 @@ var keys = []Key{
 	millis("controller.quorum.fetch.max.wait.ms", "500", 0, maxMs, func(c *Config, v time.Duration) { c.FetchMaxWait = v },
 		"How long the leader may hold a member's Fetch while there is nothing new. (500 in Kafka, where it is fixed.)"),
 	millis("controller.quorum.fetch.linger.ms", "10", 0, 100, func(c *Config, v time.Duration) { c.FetchLinger = v },
-		"How long the leader gathers news that no commit waits for: records for observers, and the high watermark for all. Readers at other members see a record up to this much later. The wait grows by this much for every twenty observers, up to ten times as long. A voter gathers records in the same way for ten or more readers that follow the log. A member with observer.only syncs its log once in twenty times this time. 0: everybody is told at once, as in Kafka."),
+		"How long the leader gathers news that no commit waits for: records for observers, and the high watermark for all. Readers at other members see a record up to twice this much later. The wait grows by this much for every twenty observers, up to ten times as long. A voter gathers records in the same way for ten or more readers that follow the log. A member with observer.only syncs its log once in twenty times this time. 0: everybody is told at once, as in Kafka."),
 	kafka(millis("controller.quorum.request.timeout.ms", "2000", 1, maxMs, func(c *Config, v time.Duration) { c.RequestTimeout = v },
 		"A request to a peer that is not answered for this long has failed.")),
 	kafka(millis("controller.quorum.retry.backoff.ms", "20", 0, maxMs, func(c *Config, v time.Duration) { c.RetryBackoff = v },
