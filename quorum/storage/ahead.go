@@ -116,8 +116,8 @@ func (l *Log) cutAgain() error {
 // ErrZerosAhead is wrapped by the error of a segment's last part if that may be zeros that were written ahead.
 var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
 
-// errZeros is wrapped by the error of any other part that has nothing but zeros.
-var errZeros = fmt.Errorf("%w", record.ErrCorrupt)
+// errZerosBetween is ErrZerosAhead before a segment that goes on without a gap (recoverer.zerosBetween).
+var errZerosBetween = fmt.Errorf("%w", ErrZerosAhead)
 
 // onlyZeros reports whether a part of a file has no other bytes, as far as it can be read.
 func onlyZeros(file io.ReaderAt, from, to int64) bool {
@@ -131,16 +131,20 @@ func onlyZeros(file io.ReaderAt, from, to int64) bool {
 	return true
 }
 
-// zerosFrom is the lowest offset at which a file can have zeros that were written ahead: in the last segment, behind what is committed.
-func zerosFrom(fsys vfs.FS, name string) int64 {
+// zerosAt tells where a file can have zeros that were written ahead. In the last segment that is from an offset on: behind what is
+// committed. In another one it is where one of the later segments begins.
+func zerosAt(fsys vfs.FS, name string) (from int64, later []string) {
 	dir, base := path.Dir(name), path.Base(name)
-	later := func(other string) bool { return KindOf(other) == KindSegment && other > base }
-	if names, err := fsys.List(dir); err != nil || KindOf(base) != KindSegment || slices.ContainsFunc(names, later) {
-		return math.MaxInt64
+	names, err := fsys.List(dir)
+	if err != nil || KindOf(base) != KindSegment {
+		return math.MaxInt64, nil
+	}
+	if later = slices.DeleteFunc(names, func(other string) bool { return KindOf(other) != KindSegment || other <= base }); len(later) > 0 {
+		return math.MaxInt64, later
 	}
 	raw, _ := vfs.ReadFile(fsys, path.Join(dir, committedFile))
 	if committed, err := decodeCommitted(raw); err == nil {
-		return committed.Offset
+		return committed.Offset, nil
 	}
-	return 0
+	return 0, nil
 }

@@ -189,7 +189,8 @@ func TestInspectBesideZeros(t *testing.T) {
 			mustClose(t, d)
 			writeFile(t, disk, busySegment, string(batch(0, 1, 1))+string(make([]byte, 1000)))
 		}, batches: 1},
-		"in the middle of the log": {before: func(disk *vfs.Mem, _ *storage.Dir) { writeFile(t, disk, logDir+"/00000000000000000100.log", "") }, batches: 100},
+		"before a gap in the log":       {before: func(disk *vfs.Mem, _ *storage.Dir) { writeFile(t, disk, logDir+"/00000000000000000101.log", "") }, batches: 100},
+		"before a segment that goes on": {before: func(disk *vfs.Mem, _ *storage.Dir) { writeFile(t, disk, logDir+"/00000000000000000100.log", "") }, batches: 100, ahead: true},
 	} {
 		disk := formatted(t)
 		d := busy(t, disk, 10, 0)

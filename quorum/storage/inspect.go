@@ -132,7 +132,7 @@ func Inspect(fsys vfs.FS, name string, visit func(Part) error) error {
 	kind := content(base)
 	if kind == KindSegment || kind == KindCheckpoint {
 		w := walker{file: f, size: size, visit: visit, expect: expect{next: -1, epoch: -1}}
-		w.zerosFrom = zerosFrom(fsys, name)
+		w.zerosFrom, w.later = zerosAt(fsys, name)
 		if kind == KindCheckpoint {
 			w.snap, w.next = new(snapshot), 0
 		}
@@ -314,6 +314,7 @@ type walker struct {
 	visit     func(Part) error
 	snap      *snapshot // nil in a log
 	zerosFrom int64     // the lowest offset at which zeros may have been written ahead
+	later     []string  // the segments behind this one
 	expect
 	scratch []byte
 }
@@ -538,11 +539,13 @@ func (w *walker) whole(at int64) bool {
 
 // explain adds to the error of a damaged stretch what a person asks next.
 func (w *walker) explain(at, to int64, err error) error {
-	switch zeros := onlyZeros(w.file, at, to); {
-	case zeros && w.next >= w.zerosFrom && at > 0 && to == w.size && to-at <= MaxGroup:
+	switch zeros, tail := onlyZeros(w.file, at, to), to == w.size && to-at <= MaxGroup; {
+	case zeros && tail && w.next >= w.zerosFrom && at > 0:
 		return fmt.Errorf("%w: %d zero bytes", ErrZerosAhead, to-at)
+	case zeros && tail && slices.Contains(w.later, segmentName(w.next)):
+		return fmt.Errorf("%w: %d zero bytes", errZerosBetween, to-at)
 	case zeros:
-		return fmt.Errorf("%w: %d zero bytes", errZeros, to-at)
+		return fmt.Errorf("%w: %d zero bytes", record.ErrCorrupt, to-at)
 	case to < w.size:
 		return fmt.Errorf("%w; whole batches go on at position %d", err, to)
 	}

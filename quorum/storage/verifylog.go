@@ -223,7 +223,7 @@ func (l *logVerifier) readSegments() error {
 		}
 		l.next = base
 		err := l.read(name, doReplace, func(p Part) error {
-			if l.zerosBetween(name, names[i+1:], p) {
+			if errors.Is(p.Err, errZerosBetween) {
 				l.sizes[name], behind = p.Position, behind-p.Bytes
 				l.find(Note, l.file(name), p.Position, l.next, "", "%d zero bytes, and the next segment goes on without a gap: the next start cuts them off", p.Bytes)
 				return nil
@@ -251,11 +251,6 @@ func (l *logVerifier) readSegments() error {
 func (l *logVerifier) copied(before, name string, base int64) bool {
 	from, ok := l.boundaries[base]
 	return ok && from >= 0 && base < l.next && l.sizes[before]-from == l.sizes[name]
-}
-
-// zerosBetween is what recoverer.zerosBetween is.
-func (l *logVerifier) zerosBetween(name string, later []string, p Part) bool {
-	return errors.Is(p.Err, errZeros) && p.Position+p.Bytes == l.sizes[name] && p.Bytes <= MaxGroup && slices.Contains(later, segmentName(l.next))
 }
 
 // broken tells a torn tail, which only a write that was never synced leaves, from damage. The rule is that of recoverer.judge.
