@@ -117,3 +117,39 @@ func misled(clusterID string, to raft.ReplicaKey, at *wire.Introduction) error {
 	}
 	return nil
 }
+
+// checkCluster closes a link that leads to another cluster. ApiVersions has no cluster id, so any Kafka would pass a probe. One that
+// has not said who it is gets a request for a vote in epoch 0. Nobody grants that, but Kafka compares the cluster ids first.
+func (p *Peers) checkCluster(ctx context.Context, l *link) error {
+	if l.versions.Peer != nil {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, p.RequestTimeout)
+	defer cancel()
+	defer context.AfterFunc(ctx, l.abandon)()
+	answer, err := l.ask(p.Codec, raft.VoteRequest{ClusterID: &p.Codec.ClusterID, Voter: raft.NoReplica, Replica: raft.NoReplica})
+	if (raft.Outcome{Response: answer}).Stranger() {
+		err = fmt.Errorf("%w: it is of another cluster, or refuses this member", ErrMisdirected)
+	}
+	if err != nil {
+		l.abandon()
+	}
+	return err
+}
+
+// ask sends a request on a link that nobody else reads yet.
+func (l *link) ask(codec *wire.Codec, r raft.Request) (raft.Response, error) {
+	version, _ := l.versions.VersionFor(r)
+	frame, err := codec.EncodeRequest(version, 0, r, nil)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := l.net.Write(frame); err != nil {
+		return nil, err
+	}
+	if frame, err = ReadFrame(l.in); err != nil {
+		return nil, err
+	}
+	reply, err := codec.DecodeResponse(wire.Header{Key: wire.KeyOf(r), Version: version}, frame)
+	return reply.Response, err
+}

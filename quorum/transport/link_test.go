@@ -123,3 +123,69 @@ func TestEachAddressOfANameHasTimeToConnect(t *testing.T) {
 		}
 	}
 }
+
+// A listener for clients serves no Vote. If the core heard that as a voter without pre-vote, it would campaign without one, and
+// depose a healthy leader.
+func TestAWrongPortIsNoVoterWithoutPreVote(t *testing.T) {
+	clients := codec()
+	clients.Serves = wire.Clients
+	s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
+		r, err := clients.Decode(in.Frame)
+		if err == nil {
+			in.Reply(r.Answer)
+		}
+		return err
+	}}
+	r, preVote := newPeers(t), vote
+	preVote.PreVote = true
+	r.peers.Send(raft.Send{Correlation: 1, To: destination(t, 1, serve(t, s)), Request: preVote}, nil)
+	if got := (<-r.got).Outcome.Failure; got != raft.Misdirected {
+		t.Errorf("a pre-vote at a listener for clients ends with failure %d, want %d (misdirected)", got, raft.Misdirected)
+	}
+}
+
+// Apache Kafka does not say who it is. If one of another cluster passed the probe, the leader would give a vote to a member that it
+// cannot reach, or that can have none.
+func TestAProbeIsNotAnsweredByAStranger(t *testing.T) {
+	for name, c := range map[string]struct {
+		answer raft.Header
+		want   raft.Failure
+	}{
+		"of this cluster":    {raft.Header{Error: raft.InvalidRequest, Leader: raft.None}, raft.NoFailure},
+		"of another cluster": {raft.Header{TopError: raft.InconsistentClusterID}, raft.Misdirected},
+		"that refuses us":    {raft.Header{TopError: raft.ClusterAuthorization}, raft.Misdirected},
+	} {
+		s := member(func(r *wire.Request) any {
+			if v := r.Body.(raft.VoteRequest); v.ClusterID == nil || *v.ClusterID != "c" || v.PreVote || v.Epoch != 0 {
+				t.Errorf("%s: it is asked %+v, want a vote of epoch 0 in cluster c", name, v)
+			}
+			return raft.VoteResponse{Header: c.answer}
+		}, wire.Extra{})
+		r := newPeers(t)
+		r.peers.Send(raft.Send{Correlation: 1, To: destination(t, 1, serve(t, s)), Request: raft.ApiVersionsRequest{}}, nil)
+		if got := (<-r.got).Outcome.Failure; got != c.want {
+			t.Errorf("a listener %s: the probe ends with failure %d, want %d", name, got, c.want)
+		}
+	}
+}
+
+// With certificates a request for a vote must name its sender, and that of a probe names nobody.
+func TestAProbeAsksNoVoteOfAMemberThatSaysWhoItIs(t *testing.T) {
+	theirs, r := codec(), newPeers(t)
+	theirs.Self = &wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 1}}
+	r.peers.Codec.Self = &wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 2}}
+	s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
+		request, err := theirs.Decode(in.Frame)
+		if err == nil && request.Body != nil {
+			return fmt.Errorf("no %T is served", request.Body)
+		}
+		if err == nil {
+			in.Reply(request.Answer)
+		}
+		return err
+	}}
+	r.peers.Send(raft.Send{Correlation: 1, To: destination(t, 1, serve(t, s)), Request: raft.ApiVersionsRequest{}}, nil)
+	if got := (<-r.got).Outcome; got.Response == nil || got.From == nil {
+		t.Errorf("the probe ends with %+v, want an answer of node 1", got)
+	}
+}

@@ -259,9 +259,11 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 		}
 	}
 	if c == nil {
-		var err error
-		c, err = w.connect(ctx)
+		l, err := w.owner.dial(ctx, w.to)
 		r = w.newest(append([]outbound{r}, w.take()...)) // it may have taken long
+		if err == nil && r.probes() && w.to.ID >= 0 {
+			err = w.owner.checkCluster(ctx, l)
+		}
 		if err != nil {
 			why := raft.Disconnected
 			switch {
@@ -273,6 +275,7 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 			w.fail([]outbound{r}, why)
 			return nil
 		}
+		c = w.use(l)
 	}
 	if err := c.write(r); err != nil {
 		c.end() // reports r as well

@@ -102,7 +102,13 @@ func TestB56EveryRequestOverSockets(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			received := make(chan *wire.Request, 1)
-			s := member(func(r *wire.Request) any { received <- r; return test.response }, wire.Extra{Records: [][]byte{[]byte("batch "), []byte("bytes")}, Table: table})
+			s := member(func(r *wire.Request) any {
+				if r.Header.Key != wire.KeyOf(test.request) { // before a probe: is this our cluster?
+					return raft.VoteResponse{Header: raft.Header{Error: raft.InvalidRequest, Leader: raft.None}}
+				}
+				received <- r
+				return test.response
+			}, wire.Extra{Records: [][]byte{[]byte("batch "), []byte("bytes")}, Table: table})
 			to := destination(t, 1, serve(t, s))
 			r := newPeers(t)
 			tag := &wire.FetchTag{TableVersion: 8, Listeners: endpoints, Rack: "b", BelowReserve: true}

@@ -56,7 +56,8 @@ func TestRequestTakesOnlyAStandbyThatFits(t *testing.T) {
 }
 
 func TestEachProbeGetsANewConnection(t *testing.T) {
-	r, to := newPeers(t), destination(t, 1, serve(t, member(nil, wire.Extra{})))
+	s := member(func(*wire.Request) any { return raft.VoteResponse{Header: raft.Header{Leader: raft.None}} }, wire.Extra{})
+	r, to := newPeers(t), destination(t, 1, serve(t, s))
 	r.standBy(t, to)
 	for i := range int32(2) {
 		r.peers.Send(raft.Send{Correlation: 1, To: to, Request: raft.ApiVersionsRequest{}}, nil)
