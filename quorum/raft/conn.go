@@ -127,7 +127,7 @@ func (n *Node) onOutcome(o Outcome) {
 	case AddRaftVoterResponse, RemoveRaftVoterResponse:
 		// How it went shows in the log. If nothing does, the request is repeated, no matter why.
 	case ApiVersionsResponse:
-		n.onApiVersions(c, o.From, &r)
+		n.onApiVersions(c, o.From, &r, NoFailure)
 	default: // requests of these kinds are never sent yet
 		n.backOff(c)
 	}
@@ -161,7 +161,7 @@ func (n *Node) onFailure(c *conn, request Request, f Failure) {
 	case FetchRequest, FetchSnapshotRequest:
 		n.onFetchFailure(c, f)
 	case ApiVersionsRequest:
-		n.onApiVersions(c, nil, nil)
+		n.onApiVersions(c, nil, nil, f)
 	case BeginQuorumEpochRequest:
 		n.greeted(c, false)
 	case UpdateRaftVoterRequest, AddRaftVoterRequest, RemoveRaftVoterRequest:
@@ -185,6 +185,10 @@ func (n *Node) onCommon(c *conn, h *Header) bool {
 		return false
 	}
 	if h.Epoch < n.state.Epoch || h.Error == UnknownLeaderEpoch {
+		return false
+	}
+	if n.leaps(h.Epoch, answerLeap) && !n.newcomer() || h.Leader < None {
+		n.backOff(c)
 		return false
 	}
 	endpoints := h.LeaderEndpoints
@@ -223,7 +227,16 @@ func (n *Node) misinformed(c *conn, h *Header) bool {
 // anybody. So it ends this process only if our leader refuses each request for a whole fetch timeout, at all of its addresses.
 func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	n.backOff(c)
-	if n.role != Follower || c.id != n.state.Leader {
+	if c.id != n.state.Leader {
+		return
+	}
+	// Between two requests to the leader lie a back-off and the turn of a bootstrap server. Of a longer pause we know nothing,
+	// so it does not count.
+	usual := max(n.cfg.FetchTimeout/2, 3*backoffSteps*n.cfg.RetryBackoff)
+	if pause := time.Duration(n.now - n.refusedLast); pause > usual && n.refusedSince != Instant(Unknown) {
+		n.refusedSince = n.refusedSince.Add(pause)
+	}
+	if n.refusedLast = n.now; n.role != Follower {
 		return
 	}
 	if n.refusedSince == Instant(Unknown) {

@@ -41,6 +41,7 @@
 //   - A snapshot never takes away what is committed. Where the log begins, one ends.
 //   - No request and no answer ends a replica, whoever sends it, but for a leader that refuses it for good. Who contradicts what
 //     is known of an epoch, or what is committed, is not believed.
+//   - No message uses up the epochs or the offsets, and neither ever wraps (limits.go).
 //   - Others are asked where they were last found. What somebody says of an address counts until it is tried (ways.go).
 //   - A timer that has no action is no deadline: nobody spins.
 //
@@ -62,6 +63,7 @@
 //   - A follower whose Fetch went to a bootstrap server goes back to its leader when that announces itself.
 //   - A new leader does not write another address of its own into the voter set. A follower does, which has found it there.
 //   - Another leader of a known epoch, a lowered high watermark and a cut of committed records end no process.
+//   - Above epoch 2^30 a request that is far ahead gets UNKNOWN_LEADER_EPOCH, and an answer that is very far ahead is ignored.
 //   - Parked fetches fail whenever the leader leaves office; a Fetch with the leader's own id gets INVALID_REQUEST.
 //   - A follower takes a snapshot whose end is behind its log's in the order of votes, if what it loses is not committed; a
 //     whole log is never replaced for want of an epoch in it; while a snapshot is checked its last byte is asked for again.
@@ -70,6 +72,7 @@
 //     join again by itself, unless it restarts when only a snapshot tells of the voters; a voter's own update makes way for
 //     an addition or a removal.
 //   - A removed leader goes whenever it sees that its removal is committed, also if the request timed out (KIP-853 forgets).
+//     Unless it is stopped, it stays while a voter's disk has gone back and no majority has what is committed.
 //   - A replica whose own removal may stand nowhere but in its log campaigns on, without counting itself: without it, a
 //     quorum of KIP-853 could be left with nobody who can win (see electable in voters.go).
 //   - A follower whose leader is silent for a fetch timeout grants pre-votes even if it has not heard that it is a voter.
@@ -89,7 +92,7 @@
 // election.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch, Resigned), fetch.go (follower), replicate.go and linger.go (leader),
 // history.go (where logs part), snapshot.go, watermark.go (what is committed), propose.go (writes), voters.go (voter sets
 // and what follows from them), membership.go (their changes, on the leader), join.go (on followers), handoff.go, leave.go,
-// conn.go, ways.go (where the others are), setback.go (disks that go back).
+// conn.go, ways.go (where the others are), setback.go (disks that go back), limits.go (numbers that are too large).
 //
 // # Stories
 //

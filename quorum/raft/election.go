@@ -87,6 +87,8 @@ func (n *Node) refuseVoterRPC(epoch Epoch, sender NodeID) ErrorCode {
 		return FencedLeaderEpoch
 	case sender < 0:
 		return InvalidRequest
+	case n.leaps(epoch, requestLeap):
+		return UnknownLeaderEpoch
 	}
 	return NoError
 }

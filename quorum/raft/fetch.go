@@ -27,6 +27,7 @@ type fetchState struct {
 	epoch       Epoch       // of the request in flight
 	misses      int         // fetches in a row that brought nothing
 	notBefore   Instant
+	recall      Instant // if the misses go on until then, the bootstrap servers that have failed are called again
 	asking      Instant // until then others are asked who leads: the leader has let a whole request timeout pass
 	stalled     bool    // observer only: the next batch does not fit beside what is unsynced
 	hurried     Instant // observer only: until then it counts as catching up, and no flush lingers
@@ -116,6 +117,20 @@ func (n *Node) callRoll() {
 			c.failures++ // it has not answered the last time either
 		}
 		n.transmit(c, Endpoint{Name: n.cfg.Listener, Host: s.Host, Port: s.Port}, ApiVersionsRequest{})
+	}
+}
+
+// recall asks the bootstrap servers that have failed whether they are back, once the others have long been of no use. Each failure
+// counts against a server, so after a long absence it would be asked last, although it may be the only one that knows the leader.
+func (n *Node) recall() {
+	if n.now < n.fetch.recall {
+		return
+	}
+	n.fetch.recall = n.now.Add(2 * n.cfg.FetchTimeout)
+	for _, s := range n.cfg.Bootstrap {
+		if c := n.conn(s.ID); c.failures > 1 && c.correlation == 0 {
+			n.transmit(c, Endpoint{Name: n.cfg.Listener, Host: s.Host, Port: s.Port}, ApiVersionsRequest{})
+		}
 	}
 }
 
@@ -223,7 +238,9 @@ func (n *Node) against(s *Destination) int64 {
 // bootstrap server at once; after that each miss waits a little longer.
 func (n *Node) fetchMissed(wait bool) {
 	f := &n.fetch
-	f.misses++
+	if f.misses++; f.misses == 1 {
+		f.recall = n.now.Add(2 * n.cfg.FetchTimeout)
+	}
 	if wait {
 		f.notBefore = n.now.Add(n.backoff(f.misses))
 	}
@@ -315,6 +332,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 			n.backOff(c)
 		}
 		n.fetchMissed(true)
+		n.recall()
 		return false
 	}
 	if c.id < 0 && h.Error == NoError && n.state.Leader != None {
@@ -441,7 +459,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 	a := Append{Fetched: correlation, Base: n.log.end}
 	end, epoch, size := n.log.end, n.log.lastEpoch(), 0
 	for _, b := range batches {
-		if b.BaseOffset < end || b.LastOffset < b.BaseOffset || b.Epoch < epoch || b.Epoch > n.fetch.epoch {
+		if b.BaseOffset < end || b.LastOffset < b.BaseOffset || b.LastOffset >= maxOffset || b.Epoch < epoch || b.Epoch > n.fetch.epoch {
 			break
 		}
 		if n.unsynced+size+b.Bytes > maxGroup && n.unsynced+size > 0 {
@@ -451,6 +469,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 		if !n.controlAppended(b) {
 			return
 		}
+		n.recognize(b)
 		n.log.assign(b.Epoch, b.BaseOffset)
 		end, epoch, size = b.LastOffset+1, b.Epoch, size+b.Bytes
 		a.Count++

@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"math"
 	"slices"
 	"testing"
 	"time"
@@ -15,10 +16,17 @@ func FuzzStep(f *testing.F) {
 	f.Add([]byte{1, 7, 2, 1, 3, 2, 2, 6, 2, 2, 5, 2, 4, 1, 1, 1, 8, 1, 1, 1, 9, 0, 0, 0})
 	f.Add([]byte{2, 0, 0, 0, 9, 0, 0, 0, 6, 1, 0, 0, 10, 1, 0, 0, 7, 3, 1, 0, 12, 0, 0, 0, 0, 0, 0, 0})
 	f.Add([]byte{3, 3, 2, 0, 0, 3, 2, 2, 1, 3, 2, 2, 3, 3, 11, 0, 0, 0, 13, 1, 1, 1, 14, 0, 0, 0})
-	f.Fuzz(fuzzRun)
+	f.Fuzz(func(t *testing.T, script []byte) { fuzzRun(t, script, false) })
 }
 
-func fuzzRun(t *testing.T, script []byte) {
+// FuzzExtremes is FuzzStep with peers that now and then tell epochs and offsets from the ends of their ranges.
+func FuzzExtremes(f *testing.F) {
+	f.Add([]byte{0, 2, 192, 0, 0, 0, 0, 0, 0, 21, 1, 1, 0, 21, 1, 1, 2})
+	f.Add([]byte{32, 3, 194, 1, 1, 21, 1, 0, 196, 21, 193, 1, 1, 7, 1, 1, 192})
+	f.Fuzz(func(t *testing.T, script []byte) { fuzzRun(t, script, true) })
+}
+
+func fuzzRun(t *testing.T, script []byte, extremes bool) {
 	if len(script) == 0 {
 		return
 	}
@@ -33,7 +41,7 @@ func fuzzRun(t *testing.T, script []byte) {
 	for i := range end {
 		s := script[4*i : 4*i+4]
 		n := m.node
-		ev := fuzzEvent(m, s[0], s[1], s[2], s[3], sent)
+		ev := fuzzEvent(m, s[0], s[1], s[2], s[3], sent, extremes)
 		if p, ok := ev.(Propose); ok {
 			m.payloads[p.ID] = "x"
 		}
@@ -136,12 +144,21 @@ func fuzzCluster(kind byte) *string {
 	return testCluster
 }
 
-func fuzzEvent(m *member, kind, a, b, c byte, sent []Send) Event {
+func fuzzEvent(m *member, kind, a, b, c byte, sent []Send, extremes bool) Event {
 	n := m.node
 	id := RequestID(kind)<<24 | RequestID(a)<<16 | RequestID(b)<<8 | RequestID(c)
 	epoch := n.state.Epoch + Epoch(a%4) - 1
 	peer := testKey(NodeID(1 + b%5))
 	position := OffsetAndEpoch{Offset: int64(c % 16), Epoch: max(epoch-Epoch(b%3), 0)}
+	mark := int64(a) - 1
+	if extremes && a >= 192 {
+		epoch = []Epoch{maxEpoch, maxEpoch - 1, freeEpochs + requestLeap, freeEpochs + answerLeap, -1, math.MinInt32}[a%6]
+	}
+	if extremes && c >= 192 {
+		position.Offset = []int64{math.MaxInt64, math.MaxInt64 - 1, maxOffset, -1, math.MinInt64}[b%5]
+		position.Epoch = []Epoch{position.Epoch, maxEpoch, -1}[a%3]
+		mark = position.Offset
+	}
 	endpoints := testEndpoints(peer.ID)
 	if c%7 == 0 {
 		endpoints = nil
@@ -232,7 +249,7 @@ func fuzzEvent(m *member, kind, a, b, c byte, sent []Send) Event {
 		r = VoteResponse{Header: h, Granted: c%2 == 0}
 	case FetchRequest:
 		h.Epoch = max(h.Epoch, n.state.Epoch)
-		f := FetchResponse{Header: h, HighWatermark: max(n.highWatermark, int64(a)-1)}
+		f := FetchResponse{Header: h, HighWatermark: max(n.highWatermark, mark)}
 		switch c % 5 {
 		case 0: // logs part between batches, never within one
 			if i := int(a) % (len(m.log) + 1); i < len(m.log) {
@@ -240,11 +257,17 @@ func fuzzEvent(m *member, kind, a, b, c byte, sent []Send) Event {
 			} else {
 				position.Offset = m.end()
 			}
+			if extremes && c >= 192 {
+				position.Offset = mark
+			}
 			f.Diverging = &position
 		case 1:
 			f.Snapshot = &position
 		default:
 			base := n.log.end
+			if extremes && c >= 192 {
+				base = position.Offset
+			}
 			for i := range int64(c % 5) {
 				f.Batches = append(f.Batches, Batch{BaseOffset: base, LastOffset: base + i, Epoch: n.log.lastEpoch() + Epoch(b%3), Bytes: int(a) << 15})
 				base += i + 1

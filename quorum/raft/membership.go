@@ -45,12 +45,12 @@ func (n *Node) onRemoveVoter(in Inbound, r RemoveRaftVoterRequest) {
 }
 
 // doubted waits, before a voter makes way for one that has its node id on another disk, until it has been silent for a fetch
-// timeout. If it fetches it is alive, and somebody has copied its node id.
+// timeout. If it fetches it is alive, and somebody has copied its node id. Of the time before its office a leader knows nothing.
 func (n *Node) doubted(c *change) bool {
 	p := n.leader.voter(c.voter.Key)
-	last := Instant(Unknown)
+	last := n.leader.began
 	if p != nil {
-		last = max(p.lastFetch, p.heard) // it may be at a snapshot
+		last = max(last, p.lastFetch, p.heard) // it may be at a snapshot
 	}
 	switch {
 	case !c.succeeds:
@@ -58,7 +58,7 @@ func (n *Node) doubted(c *change) bool {
 	case c.voter.Key == n.cfg.Self:
 		n.answerChange(c, refuseLiving(c))
 		return true
-	case last == Instant(Unknown) || n.now >= last.Add(n.cfg.FetchTimeout):
+	case n.now >= last.Add(n.cfg.FetchTimeout):
 		return false
 	}
 	n.beginChange(c)
@@ -278,7 +278,7 @@ func (n *Node) probe(c *change) refusal {
 }
 
 // onApiVersions ends the probe of an endpoint; r is nil if it failed.
-func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse) {
+func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Failure) {
 	if n.role != Leader || n.leader.change == nil {
 		return
 	}
@@ -289,6 +289,8 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse) {
 	key, version := c.voter.Key, n.voters.version()
 	e, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 	switch {
+	case f == Misdirected:
+		n.endChange(refuse(RequestTimedOut, "what answers at %s:%d is not the %s listener of node %d: it is of another quorum, of another member, or for clients", e.Host, e.Port, n.cfg.Listener, key.ID))
 	case r == nil:
 		n.endChange(refuse(RequestTimedOut, "node %d cannot be reached at %s:%d", key.ID, e.Host, e.Port))
 	case who != nil && who.Key != key:

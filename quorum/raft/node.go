@@ -52,14 +52,16 @@ type Node struct {
 	lacks          OffsetAndEpoch
 	savedLacks     OffsetAndEpoch // what the last Ready.Lacks said
 	heardCommitted bool           // a leader has told this process its high watermark
+	memory         memory
 
 	// Leader as others reach it: what messages told, else its entry in the voter set. Empty if only its id is known.
 	leaderEndpoints []Endpoint
 	distrustUntil   Instant   // the leader of this epoch is not followed before
 	contradiction   string    // … since it contradicts what is committed here
 	stranger        string    // whose claim to lead was refused last
-	wentBack        *WentBack // leader: the last voter that came back with less than it had
-	refusedSince    Instant   // our leader has refused all requests since, as it does for good; Unknown
+	wentBack        *WentBack // the last voter that came back with less than it had: a follower of this replica, or this replica
+	refusedSince    Instant   // our leader has refused all requests since, long pauses left out; Unknown
+	refusedLast     Instant   // when it refused last
 	election        Instant   // election timer of Unattached, Prospective, Candidate, Resigned; Never for observers
 
 	follower  followerState // Follower
@@ -111,6 +113,7 @@ func New(cfg Config, now Instant) (*Node, error) {
 		election: Never, shutdown: Never, deadline: Never, refusedSince: Instant(Unknown),
 		belowReserve: cfg.Reserve.Below || cfg.Reserve.Full, full: cfg.Reserve.Full,
 	}
+	n.memory = memory{epoch: max(cfg.State.Epoch, history.lastEpoch()), offset: history.end}
 	n.proposals.parkUntil = Never
 	n.proposals.lingerUntil = Never
 	if s := history.latest; s != nil {
@@ -255,10 +258,11 @@ func (n *Node) wakeForTimers() {
 }
 
 // mayElect reports whether an expired timer may start an election: not one of an observer, not while stopping, not without
-// room to open an epoch, not while the log's tail is not on disk, which no vote is asked for (sendVotes), and not without all
-// that is known to be committed. Its timers run on meanwhile, so once nothing is in the way it goes at once.
+// room to open an epoch, not while the log's tail is not on disk, which no vote is asked for (sendVotes), not without all
+// that is known to be committed, and not in the last epoch. Its timers run on meanwhile, so once nothing is in the way it goes
+// at once.
 func (n *Node) mayElect() bool {
-	return n.electable() && !n.stopping && !n.full && n.flushed == n.log.end && n.reaches(n.lacks)
+	return n.electable() && !n.stopping && !n.full && n.flushed == n.log.end && n.reaches(n.lacks) && n.state.Epoch < maxEpoch
 }
 
 // onDeadline acts on every timer that has expired.

@@ -162,7 +162,7 @@ type Status struct {
 	Stopping        bool            // a Shutdown was asked for
 	Contradiction   string          // how the leader of this epoch contradicts what is committed here: it is not followed
 	Stranger        string          // who has last claimed a leadership that cannot be: of another quorum, or with an id that is not its own
-	WentBack        *WentBack       // leader: the last voter that came back with less than it had acknowledged; nil: none has
+	WentBack        *WentBack       // the last voter that came back with less than it had: one that this replica leads, or itself; nil: none has
 	Lacks           OffsetAndEpoch  // a committed position that the log does not reach, or zero: it votes for no log that ends before
 	ParkedFetches   int
 	PendingAppends  int
@@ -173,7 +173,7 @@ type Status struct {
 // pointer.
 type WentBack struct {
 	Voter        ReplicaKey
-	Acknowledged int64 // the end of what it had acknowledged to this leader
+	Acknowledged int64 // the end of what it had acknowledged to this leader; Unknown if it tells of itself
 	End          int64 // … and of what it has left
 }
 

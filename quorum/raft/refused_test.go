@@ -60,6 +60,41 @@ func TestRefusalsWithSilenceBetweenAreNotFatal(t *testing.T) {
 	}
 }
 
+// Between two refusals a member may wait long for bootstrap servers that are silent. Of that time it knows nothing.
+func TestRefusalsFarApartAreNotFatal(t *testing.T) {
+	_, n := followerOf(t)
+	for range 3 {
+		n.refused(n.conn(2), NotAuthorized, "node %d")
+		if n.ready.Fatal != nil {
+			t.Fatalf("%+v", n.ready.Fatal)
+		}
+		n.now = n.now.Add(n.cfg.RequestTimeout)
+	}
+}
+
+// A bootstrap server that is silent makes long pauses. The member must still find out that it is refused for good.
+func TestNotAuthorizedIsFatalBesideASilentServer(t *testing.T) {
+	m, n := followerOf(t)
+	sends := respond(m, FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown}).sends
+	for began := n.now; n.now < began.Add(20*n.cfg.FetchTimeout); {
+		if len(sends) == 0 {
+			n.Step(max(n.Deadline(), n.now), Deadline{})
+		} else if s := sends[0]; s.To.Host != testEndpoints(3)[0].Host {
+			answer := refusedAs(s.Request)
+			if isProbe(s.Request) {
+				answer = ApiVersionsResponse{}
+			}
+			n.Step(n.now, Outcome{Correlation: s.Correlation, Response: answer})
+		}
+		out := m.take()
+		if out.ready.Fatal != nil {
+			return
+		}
+		sends = append(sends[min(1, len(sends)):], out.sends...)
+	}
+	t.Error("it goes on for ever")
+}
+
 func refusedAs(r Request) Response {
 	if _, vote := r.(VoteRequest); vote {
 		return VoteResponse{Header: topError(ClusterAuthorization)}

@@ -19,7 +19,7 @@ type progress struct {
 	introduced   bool    // it says who it is
 	over         ConnID  // the connection of its last Fetch
 	promised     int64   // a voter's largest end
-	doubt        doubt   // its last Fetch from below that
+	doubts       []doubt // its last fetches from below that
 	deaf         Instant // it did not answer when it was to take over; until then others are preferred
 	served       Instant // when its last Fetch was answered
 	servedEnd    int64   // … and our log end then
@@ -62,6 +62,7 @@ type leaderState struct {
 	own        int        // our place among them; -1 for a leader on its way out
 	observers  []progress // by key
 
+	began       Instant // its office
 	checkQuorum Instant // resign then, unless a majority fetches before
 	grace       Instant // … and not before this, whoever fetches
 	begin       Instant // next round of BeginQuorumEpoch
@@ -79,7 +80,7 @@ type leaderState struct {
 }
 
 func newLeaderState(n *Node, epochStart int64) *leaderState {
-	l := &leaderState{epochStart: epochStart, groupStart: epochStart, begin: n.now, handoffRetry: n.now, checkQuorum: Never}
+	l := &leaderState{epochStart: epochStart, groupStart: epochStart, began: n.now, begin: n.now, handoffRetry: n.now, checkQuorum: Never}
 	l.track(n)
 	return l
 }

@@ -141,8 +141,8 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 }
 
 // ledUnknowingly takes in that a peer believes this replica to lead an epoch, though it does not. If that epoch is later than
-// ours, our disk has gone back to an older state: we did lead, and count as resigned, as after any restart. If it is our own
-// epoch, the peer is wrong.
+// ours, our disk may have gone back to an older state: we count as resigned, as after any restart. That is no alarm yet, for the
+// peer may mean another disk with our id; the log will tell (recognize). If it is our own epoch, the peer is wrong.
 func (n *Node) ledUnknowingly(epoch Epoch) bool {
 	if epoch == n.state.Epoch {
 		n.stranger = fmt.Sprintf("node %d is said to lead epoch %d, and this node %d does not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
@@ -204,6 +204,10 @@ func (n *Node) becomeProspective(cause electionCause) {
 
 // becomeCandidate opens a new epoch with a vote for itself.
 func (n *Node) becomeCandidate() {
+	if n.state.Epoch == maxEpoch {
+		n.becomeUnattached(n.state.Epoch, n.state.Leader)
+		return
+	}
 	n.enter(ElectionState{Epoch: n.state.Epoch + 1, Leader: None, Voted: n.cfg.Self})
 	n.leaderEndpoints = nil
 	n.standForElection()
@@ -233,6 +237,7 @@ func (n *Node) becomeLeader() {
 	granting := n.tally.granting()
 	n.state = ElectionState{Epoch: n.state.Epoch, Leader: n.cfg.Self.ID, Voted: NoReplica}
 	n.leaderEndpoints = n.cfg.Endpoints
+	n.memory.epoch = n.state.Epoch
 	n.setRole(Leader)
 	n.campaign = campaign{}
 	n.highWatermark = Unknown

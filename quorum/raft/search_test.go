@@ -36,6 +36,33 @@ func TestSilentServersCostNoTimeOfTheirOwn(t *testing.T) {
 	}
 }
 
+// One server has failed often, and is back. The others answer at once, and know of no leader.
+func TestAServerThatWasLongAwayIsAskedAgain(t *testing.T) {
+	set := testVoters(2, 3, 4)
+	m := newMember(testConfig(1, set), dynamic(set))
+	if err := m.boot(0); err != nil {
+		t.Fatal(err)
+	}
+	m.take()
+	n, back := m.node, m.cfg.Bootstrap[0].ID
+	if n.fetch.to == back {
+		back = m.cfg.Bootstrap[1].ID
+	}
+	n.conn(back).failures = 100
+	for n.fetch.to != back && n.now < Instant(time.Hour) {
+		if n.fetch.correlation != 0 {
+			do(m, Outcome{Correlation: n.fetch.correlation, Response: FetchResponse{Header: Header{Error: NotLeaderOrFollower, Leader: None}, HighWatermark: Unknown}})
+		} else {
+			n.now = n.Deadline()
+			do(m, Deadline{})
+		}
+		answerRoll(m, m.cfg.Bootstrap)
+	}
+	if took := time.Duration(n.now); took > 3*m.cfg.FetchTimeout {
+		t.Errorf("it gets a Fetch after %v, want within three fetch timeouts of %v", took, m.cfg.FetchTimeout)
+	}
+}
+
 func TestALeaderThatServesIsNotLeftForAServer(t *testing.T) {
 	m, n := followerOf(t)
 	do(m, Outcome{Correlation: n.fetch.correlation, Failure: Disconnected})

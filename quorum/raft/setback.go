@@ -1,13 +1,20 @@
 package raft
 
-// A voter's disk may be set back to an older state, or lose what it had flushed. Then those who lack committed records can be a
-// majority. The leader sees that and says so. The voter learns what it lacks, and helps nobody to lead without it.
+import "slices"
 
-// doubt is a Fetch from below what its voter had acknowledged. The zero value is none.
+// A voter's disk may be set back to an older state, or lose what it had flushed. Then those who lack committed records can be a
+// majority. The leader sees that and says so. The voter learns what it lacks, and helps nobody to lead without it. The disk of a
+// leader has nobody to watch it: that member says so itself, once it fetches what it must have had.
+
+// doubt is a Fetch from below what its voter had acknowledged.
 type doubt struct {
 	conn     ConnID
 	promised int64 // what the voter had acknowledged when that Fetch was answered
 }
+
+// maxDoubts bounds the connections of a voter that are doubted at once. One is too few: a voter may take turns between its
+// connection to the leader and new ones to a bootstrap server, which is the leader, too.
+const maxDoubts = 16
 
 // asksAgain compares a voter's Fetch with what the voter has acknowledged to this leader, and reports whether it must be
 // answered without records. A Fetch from further back may only have been on its way for long. The next one on that connection
@@ -21,13 +28,57 @@ func (n *Node) asksAgain(p *progress, offset int64, conn ConnID) bool {
 	if conn == p.over {
 		return false // the process that has acknowledged more is still there
 	}
-	if conn != p.doubt.conn || offset >= p.doubt.promised {
-		p.doubt = doubt{conn: conn, promised: p.promised}
+	i := slices.IndexFunc(p.doubts, func(d doubt) bool { return d.conn == conn && offset < d.promised })
+	if i < 0 {
+		p.doubts = append(p.doubts[max(0, len(p.doubts)+1-maxDoubts):], doubt{conn: conn, promised: p.promised})
 		return true
 	}
-	n.wentBack = &WentBack{Voter: p.key, Acknowledged: p.doubt.promised, End: offset}
-	p.doubt, p.promised = doubt{}, offset
+	n.wentBack = &WentBack{Voter: p.key, Acknowledged: p.doubts[i].promised, End: offset}
+	p.doubts, p.promised = nil, offset
 	return false
+}
+
+// majorityHas reports whether a majority of the voters has last fetched from that offset, or from beyond it.
+func (l *leaderState) majorityHas(offset int64) bool {
+	have := 0
+	for i := range l.voters {
+		if l.voters[i].end >= offset {
+			have++
+		}
+	}
+	return have >= l.set.Majority()
+}
+
+// memory is what a replica knows of its own offices.
+type memory struct {
+	epoch  Epoch // it has led no later one
+	offset int64 // if it led when its last process ended: how far it has fetched what it wrote then
+	bytes  int   // … and how much that is
+	told   bool
+}
+
+// recognize looks whether a fetched batch proves that our own disk has gone back.
+func (n *Node) recognize(b Batch) {
+	m, was := &n.memory, n.cfg.State
+	if was.Leader != None && was.Leader == n.cfg.Self.ID && b.Epoch == was.Epoch && b.BaseOffset >= m.offset {
+		m.offset, m.bytes = b.LastOffset+1, m.bytes+b.Bytes
+	}
+	// A leader sends a group before it has flushed it, so a power cut may cost it one. Twice that leaves no doubt.
+	if !m.told && (m.bytes > 2*maxGroup || b.Epoch > m.epoch && n.opensOwnEpoch(b)) {
+		m.told, n.wentBack = true, &WentBack{Voter: n.cfg.Self, Acknowledged: Unknown, End: n.cfg.Log.End}
+	}
+}
+
+// opensOwnEpoch reports whether the batch that was just appended says that this very directory was elected. Of static voters the
+// log has only node ids, which may mean another disk.
+func (n *Node) opensOwnEpoch(b Batch) bool {
+	if len(b.Control) == 0 || n.voters.offset() < 0 {
+		return false
+	}
+	self := n.cfg.Self
+	change, ok := b.Control[0].(LeaderChange)
+	entry, _ := n.voters.current().ByID(self.ID)
+	return ok && change.Leader == self.ID && slices.Contains(change.Granting, self.ID) && entry.Key == self && !self.DirectoryID.IsZero()
 }
 
 // hearCommitted takes in the leader's high watermark. The record before it is of the leader's epoch.

@@ -31,3 +31,85 @@ func TestLateAnswerOfTheLeaderEndsACampaignWithoutCommittedRecords(t *testing.T)
 		t.Errorf("it is %v and has written that it lacks %+v, want a Follower that lacks offset 40", n.role, n.savedLacks)
 	}
 }
+
+// A member that is told no high watermark also asks bootstrap servers, each time on a new connection. One of them is the leader.
+func TestADiskThatWentBackIsServedThoughItsConnectionsTakeTurns(t *testing.T) {
+	m, n := leaderOf(t)
+	fetch(m, 2, 2, n.log.end)
+	for _, conn := range []ConnID{7, 8, 7} {
+		if n.Status().WentBack != nil {
+			t.Fatal("an alarm before any connection has asked twice")
+		}
+		fetch(m, 2, conn, n.log.end-1)
+	}
+	if p := n.leader.voter(testKey(2)); n.Status().WentBack == nil || p.promised != n.log.end-1 {
+		t.Errorf("it says %+v, and still expects a Fetch from offset %d", n.Status().WentBack, p.promised)
+	}
+}
+
+// Nobody can elect a leader that has left the voters. So it must not go while it alone has committed records.
+func TestRemovedLeaderStaysUntilTheVotersHaveWhatIsCommitted(t *testing.T) {
+	m, n := leaderOf(t)
+	for _, id := range []NodeID{3, 1} {
+		do(m, Inbound{ID: 60, Request: removal(id)})
+		do(m, m.flushed())
+		fetch(m, 2, 2, n.log.end)
+	}
+	if s := n.Status(); s.IsVoter || s.Handoff.Phase != HandoffConverging {
+		t.Fatalf("it has not begun to leave: %+v", s)
+	}
+	fetch(m, 2, 7, n.log.end-1) // the disk of the only voter has gone back
+	n.Step(n.now.Add(n.cfg.FetchTimeout), Deadline{})
+	if m.take(); n.role != Leader {
+		t.Fatalf("it is %v, although the only voter lacks committed records", n.role)
+	}
+	fetch(m, 2, 7, n.log.end)
+	if s := n.Status(); s.Handoff.Phase != HandoffConverging {
+		t.Errorf("the voter has all again, and the handoff is %v", s.Handoff.Phase)
+	}
+}
+
+// Voter 1 starts with a log that ends at offset 3, follows the leader of epoch 9, and fetches.
+func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
+	opening := func(epoch Epoch, leader NodeID, voters VoterSet) []Batch {
+		b := Batch{BaseOffset: 3, LastOffset: 3, Epoch: epoch, Control: []ControlRecord{LeaderChange{Leader: leader, Granting: []NodeID{leader, 3}}}}
+		if voters != nil {
+			b.LastOffset, b.Control = 4, append(b.Control, Voters{voters})
+		}
+		return []Batch{b}
+	}
+	groups := func(count int64) (batches []Batch) {
+		for i := range count {
+			batches = append(batches, Batch{BaseOffset: 3 + i, LastOffset: 3 + i, Epoch: 6, Bytes: maxGroup})
+		}
+		return batches
+	}
+	ours, others := testVoters(1, 2, 3), testVoters(1, 2, 3)
+	others[0].Key.DirectoryID = UUID{9}
+	for name, c := range map[string]struct {
+		leader  NodeID // of epoch 6, by its disk
+		fetched []Batch
+		want    bool
+	}{
+		"an office that it has forgotten":    {2, opening(8, 1, ours), true},
+		"another's office":                   {2, opening(8, 3, ours), false},
+		"the office of its id on other disk": {2, opening(8, 1, others), false},
+		"a log that names no directories":    {2, opening(8, 1, nil), false},
+		"an opening that was not flushed":    {1, opening(6, 1, ours), false},
+		"a group that was not flushed":       {1, groups(1), false},
+		"more of its own than that":          {1, groups(3), true},
+		"as much of another leader's":        {2, groups(3), false},
+	} {
+		m, n := nodeOf(t, ElectionState{6, c.leader, NoReplica}, 5, 5, 5)
+		ask(t, m, BeginQuorumEpochRequest{ClusterID: testCluster, Voter: testKey(1), Leader: 3, Epoch: 9})
+		for _, b := range c.fetched {
+			respond(m, FetchResponse{Batches: []Batch{b}})
+			if do(m, m.flushed()); n.log.end != b.LastOffset+1 {
+				t.Fatalf("%s: %+v was not appended", name, b)
+			}
+		}
+		if got := n.Status().WentBack; (got != nil) != c.want || c.want && *got != (WentBack{testKey(1), Unknown, 3}) {
+			t.Errorf("%s: it says %+v, want an alarm: %t", name, got, c.want)
+		}
+	}
+}

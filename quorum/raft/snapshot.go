@@ -49,7 +49,8 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 // the log in the order of votes, as Kafka insists: the tail of a leader that was deposed may have a higher epoch and fewer
 // records than what was committed in its stead. But a log that has the snapshot's end in it needs no snapshot.
 func (n *Node) offered(id OffsetAndEpoch) bool {
-	if id.Offset <= n.everCommitted() || id.Offset <= 0 || id.Epoch < 0 || n.log.holds(id) {
+	possible := id.Offset > 0 && id.Offset <= maxOffset && id.Epoch >= 0 && id.Epoch <= n.state.Epoch
+	if !possible || id.Offset <= n.everCommitted() || n.log.holds(id) {
 		return false
 	}
 	n.download = &download{id: id, size: Unknown}

@@ -60,3 +60,28 @@ func TestMB11TwinOfAVoter(t *testing.T) {
 		t.Errorf("BeginQuorumEpoch to the twin: %+v", r)
 	}
 }
+
+// A new leader has heard of nobody. A voter that has yet to find it has a whole fetch timeout for that, and no longer.
+func TestSilenceCountsFromTheStartOfTheOffice(t *testing.T) {
+	for _, lives := range []bool{true, false} {
+		m, n := nodeOf(t, ElectionState{0, None, NoReplica})
+		m.ends(n.now.Add(time.Minute))
+		win(n)
+		m.take()
+		do(m, m.flushed())
+		fetch(m, 3, 3, n.log.end)
+		end := n.now.Add(n.cfg.FetchTimeout)
+
+		m.ends(n.now.Add(n.cfg.FetchTimeout / 2))
+		do(m, Inbound{ID: 20, Conn: 99, From: &Peer{Key: ReplicaKey{2, UUID{9}}}, Request: removal(2)})
+		if m.ends(end - 1); !n.voters.current().Contains(testKey(2)) {
+			t.Fatal("voter 2 has lost its place to a twin within the first fetch timeout of the office")
+		}
+		if lives {
+			fetch(m, 2, 2, n.log.end)
+		}
+		if m.ends(end); n.voters.current().Contains(testKey(2)) != lives {
+			t.Errorf("voter 2 lives: %t, and the voters are %v", lives, n.voters.current())
+		}
+	}
+}

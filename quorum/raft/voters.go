@@ -136,9 +136,10 @@ func (n *Node) electable() bool {
 // alone reports whether this replica is the only voter.
 func (n *Node) alone() bool { return n.isVoter && len(n.voters.current()) == 1 }
 
-// removed reports whether this leader has committed a voter set without itself, so that its office ends.
+// removed reports whether this leader has committed a voter set without itself, so that its office ends. Nobody can elect it
+// again. So it stays while the voters lack what is committed, which they can after a disk has gone back.
 func (n *Node) removed() bool {
-	return n.role == Leader && !n.isVoter && n.voters.offset() < n.highWatermark
+	return n.role == Leader && !n.isVoter && n.voters.offset() < n.highWatermark && n.leader.majorityHas(n.highWatermark)
 }
 
 func sameSet(a, b VoterSet) bool {

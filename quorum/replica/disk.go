@@ -71,9 +71,25 @@ func (r *Replica) receive(e Fetched) {
 		r.out.Dropped = append(r.out.Dropped, fmt.Errorf("records of a Fetch in epoch %d: %w", r.epoch, err))
 	}
 	e.Response.Batches = batches
+	if d := e.Response.Diverging; d != nil {
+		e.Response.Diverging = &raft.OffsetAndEpoch{Offset: r.batchStart(d.Offset), Epoch: d.Epoch}
+	}
 	r.fetched[e.Correlation] = e.Records[:size]
 	r.feed(raft.Outcome{Correlation: e.Correlation, From: e.From, Response: e.Response})
 	delete(r.fetched, e.Correlation)
+}
+
+// batchStart is where the batch begins that holds an offset, or the offset if the log has none. A log is cut between batches only.
+// A leader of this quorum names no other place, but one of another quorum may.
+func (r *Replica) batchStart(offset int64) int64 {
+	start, found := offset, errors.New("found")
+	if offset > r.log.Start() && offset < r.log.End() {
+		_ = r.log.Walk(offset, r.log.End(), func(b record.Batch) error { // the cut reports a log that cannot be read
+			start = min(b.BaseOffset, offset)
+			return found
+		})
+	}
+	return start
 }
 
 // continues checks that a fetched batch may follow what the log holds. The core judges the leader's word; this is about

@@ -408,6 +408,9 @@ func (r *Replica) rebuildProducers() error {
 // observe notes who leads and how far the log is committed, and completes what waited for that.
 func (r *Replica) observe(rd raft.Ready) {
 	v := r.node.Status()
+	if !r.leads && v.Role == raft.Leader {
+		r.producers.TookOffice(r.now)
+	}
 	r.leads = v.Role == raft.Leader
 	moved := r.epoch != v.Election.Epoch
 	r.leader, r.epoch = v.Leader, v.Election.Epoch

@@ -413,6 +413,22 @@ func TestPR03TruncationBelowHighWatermarkIsRefusedAfterARestart(t *testing.T) {
 	}
 }
 
+// The leader of another quorum with our cluster id has other batches, so its log may part from ours in the middle of one.
+func TestACutInsideABatchTakesAllOfIt(t *testing.T) {
+	d := newDriver(t, 3)
+	three, err := record.NewBuilder(0, record.None).Append(0, nil, []byte("a")).Append(0, nil, []byte("b")).Append(0, nil, []byte("c")).Build(1, 6)
+	if err != nil {
+		t.Fatal(err)
+	}
+	d.respond(d.follow(6), 6, join(append(logged(t, 0, 6), three)...), 1)
+	out := d.r.Step(d.now, Fetched{Correlation: d.follow(7).Correlation, Response: raft.FetchResponse{
+		Header: raft.Header{Epoch: 7, Leader: 1}, HighWatermark: raft.Unknown, Diverging: &raft.OffsetAndEpoch{Offset: 3, Epoch: 6},
+	}})
+	if end := d.r.Status().LogEnd.Offset; out.Fatal != nil || end != 1 {
+		t.Errorf("asked to cut the batch 1-3 at offset 3: fatal %+v, log end %d, want 1", out.Fatal, end)
+	}
+}
+
 func TestListOffsets(t *testing.T) {
 	d := newDriver(t, 1)
 	d.pass(10 * time.Second)

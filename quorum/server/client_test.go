@@ -136,8 +136,11 @@ func TestDuplicateIsRecognisedByTheNextLeader(t *testing.T) {
 	if gap, _ := c.produceRaw(next, build(t, id, 0, 9, 1), -1); code(gap.ErrorCode) != kerr.OutOfOrderSequenceNumber {
 		t.Errorf("a gap in sequences: %v", code(gap.ErrorCode))
 	}
+	if early, _ := c.produceRaw(next, build(t, id+1, 0, 9, 1), -1); code(early.ErrorCode) != kerr.NotEnoughReplicas {
+		t.Errorf("an unknown producer in mid-sequence, whose earlier batches may be on their way to the old leader: %v", code(early.ErrorCode))
+	}
 	if stranger, _ := c.produceRaw(next, build(t, id+1, 0, 9, 1), -1); stranger.ErrorCode != 0 {
-		t.Errorf("an unknown producer in mid-sequence, which may have been forgotten: %v", code(stranger.ErrorCode))
+		t.Errorf("an unknown producer that repeats it, and so has been forgotten: %v", code(stranger.ErrorCode))
 	}
 }
 

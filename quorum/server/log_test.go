@@ -3,8 +3,10 @@ package server
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
 // MB-15: a member starts whatever its list of servers says, and says once how that differs from the voters.
@@ -78,5 +80,16 @@ func TestB20SilentVotersAreNamed(t *testing.T) {
 	said := leader.said.with(message)
 	if want := "silent=\"[" + strings.Join(silent, " ") + "]\""; len(said) != 1 || !strings.Contains(said[0], want) {
 		t.Errorf("the leader said %q, want %s", said, want)
+	}
+}
+
+func TestNobodyIsSilentToALeaderThatHasJustBegun(t *testing.T) {
+	key, began := raft.ReplicaKey{ID: 2}, raft.Instant(time.Hour)
+	v := &view{fetchTimeout: int64(2 * time.Second)}
+	v.Voters, v.Progress = raft.VoterSet{{Key: key}}, []raft.ReplicaProgress{{Key: key, LastFetch: raft.Instant(raft.Unknown)}}
+	for led, want := range map[time.Duration]int{time.Second: 0, 3 * time.Second: 1} {
+		if got := v.silent(began, began.Add(led)); len(got) != want {
+			t.Errorf("after %v in office %v are silent, want %d", led, got, want)
+		}
 	}
 }

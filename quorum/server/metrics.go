@@ -201,7 +201,7 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.refusedObservers.Load())
 	e.counter("quorum_refused_callers_total", "Callers that were turned away, because they could not log in or may not do what they tried.", m.refusedCallers.Load())
 	e.counter("quorum_replica_key_conflicts_total", "Fetches of a replica that another process fetches as, too; on the leader only.", m.keyConflicts.Load())
-	e.counter("quorum_disks_gone_back_total", "Voters that came back with less than they had acknowledged; on the leader only.", m.wentBack.Load())
+	e.counter("quorum_disks_gone_back_total", "Voters that came back with less than they had acknowledged. Their leader counts them, and a former leader counts itself.", m.wentBack.Load())
 	m.requests.expose(e, "quorum_requests_total", "Requests that came in, by listener and kind.", "listener")
 	m.clientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
 	e.histogram("quorum_fsync_seconds", "One fsync of the log.", &m.fsync)

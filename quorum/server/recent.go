@@ -36,9 +36,13 @@ func recent(before, v *view, at time.Time) []status.Event {
 		}
 	}
 	if b := v.WentBack; b != nil && b != before.WentBack {
+		had := fmt.Sprintf("acknowledged all up to %d", b.Acknowledged)
+		if b.Acknowledged == raft.Unknown {
+			had = "written more as the leader"
+		}
 		add(status.Event{
 			Kind: status.DiskWentBack, Epoch: epoch, NodeID: int32(b.Voter.ID),
-			Message: fmt.Sprintf("node %d came back with its log up to offset %d, and had acknowledged all up to %d", b.Voter.ID, b.End, b.Acknowledged),
+			Message: fmt.Sprintf("node %d came back with its log up to offset %d, and had %s", b.Voter.ID, b.End, had),
 		})
 	}
 	for _, voter := range v.Voters {

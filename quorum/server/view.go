@@ -61,8 +61,12 @@ func (v *view) hint(listener string) wire.LeaderHint {
 	return h
 }
 
-// silent names the voters that a leader has not heard of for as long as it may stay in office without a majority.
-func (v *view) silent(now raft.Instant) []string {
+// silent names the voters that a leader has not heard of for as long as it may stay in office without a majority. Early
+// in its office there are none: they may not have found it yet.
+func (v *view) silent(ledSince, now raft.Instant) []string {
+	if now < ledSince+raft.Instant(v.fetchTimeout) {
+		return nil
+	}
 	var names []string
 	for _, p := range v.Progress {
 		if p.Key != v.Self && v.Voters.Contains(p.Key) && p.LastFetch <= now-raft.Instant(v.fetchTimeout*3/2) {
@@ -156,7 +160,7 @@ func (l *Loop) logChanges(before, v *view) {
 			"offset", v.LogEnd.Offset, "highWatermark", v.Status.HighWatermark)
 	}
 	if before.Role == raft.Leader && v.Role != raft.Leader {
-		if silent := before.silent(v.now); len(before.Voters)-len(silent) < before.Voters.Majority() {
+		if silent := before.silent(l.ledSince, v.now); len(before.Voters)-len(silent) < before.Voters.Majority() {
 			l.Log.Warn("Gave up the lead: no majority of the voters fetches any more", "epoch", before.Election.Epoch, "silent", silent)
 		}
 	}
@@ -167,7 +171,12 @@ func (l *Loop) logChanges(before, v *view) {
 	if v.Stranger != before.Stranger {
 		l.Log.Error("Refused a member that wrongly claims to lead", "reason", v.Stranger)
 	}
-	if b := v.WentBack; b != nil && b != before.WentBack {
+	switch b := v.WentBack; {
+	case b == nil || b == before.WentBack:
+	case b.Voter == v.Self:
+		l.Log.Error("A voter came back with less than it had written as the leader: its disk was set back to an older state, or loses what it has flushed",
+			"member", b.Voter.String(), "offset", b.End)
+	default:
 		l.Log.Error("A voter came back with less than it had acknowledged: its disk was set back to an older state, or loses what it has flushed",
 			"member", b.Voter.String(), "offset", b.End, "acknowledged", b.Acknowledged)
 	}

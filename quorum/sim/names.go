@@ -143,6 +143,9 @@ func (w *world) elsewhere(d dice, m *member) site {
 // serves reports whether a listener knows such a request at all.
 func (d door) serves(r raft.Request) bool { return d == controller || d.answer(r) != nil }
 
+// refuses reports whether a listener turns down all of a member's requests that name a cluster.
+func (d door) refuses() bool { return d == foreign || d == guarded }
+
 // answer is what a listener that is not a member's own says to a member's request; nil: it does not know such a request.
 func (d door) answer(r raft.Request) any {
 	top := raft.Header{TopError: raft.ClusterAuthorization, Leader: raft.None}
@@ -183,11 +186,13 @@ func (d door) answer(r raft.Request) any {
 }
 
 // guarded reports whether a member has come to a guarded listener for a fetch timeout, by its own clock, whenever it asked for
-// its leader by name. What that listener says then is all that it can know.
+// its leader by name. What that listener says then is all that it can know. The name may be another member's, if the leader
+// advertises that.
 func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
 	return slices.ContainsFunc(n.detours, func(d detour) bool {
-		return d.to.door == guarded && d.to.m.id == leader && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == everybody)
+		asked := m.peers[leader] != nil && m.peers[leader].address.Host == d.name
+		return d.to.door == guarded && (asked || d.to.m.id == leader) && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == everybody)
 	})
 }
 

@@ -83,6 +83,7 @@ type conn struct {
 	lost     [2]bool          // a message of this direction is lost for good: nothing after it arrives either
 	lossy    bool             // what is in flight when it is closed is lost
 	queue    []*exchange      // requests at the listener, in order: so are their answers
+	asked    int              // requests whose answers have not come back
 }
 
 // The directions of a conn.
@@ -258,7 +259,7 @@ func (k *caller) dial(done func(refused bool)) {
 		}
 		attempt, k.dialing = false, false
 		if done != nil {
-			done(why == raft.Refused)
+			defer done(why == raft.Refused) // what it sends goes over this connection, or dials anew if there is none
 		}
 		if c == nil {
 			k.fail(why)
@@ -279,15 +280,7 @@ func (k *caller) dial(done func(refused bool)) {
 		}
 	}
 	k.n.dial(k, finish)
-	k.n.w.in(k.timeout, func() {
-		if attempt && !k.dead {
-			attempt, k.dialing = false, false
-			if done != nil {
-				done(false)
-			}
-			k.fail(raft.Disconnected)
-		}
-	})
+	k.n.w.in(k.timeout, func() { finish(nil, raft.Disconnected) })
 }
 
 // misdirected reports whether a connection has led to somebody else, or to no listener for members. Package transport learns
@@ -312,6 +305,9 @@ func (k *caller) transmit(x *exchange) {
 		x.open = false
 		k.n.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })
 		return
+	}
+	if c.asked++; c.asked > 1 && k.single {
+		k.n.w.violate("OneRequestAConnection", "%d has %d requests without an answer on connection %d", k.n.w.hostName(k.from), c.asked, c.id)
 	}
 	k.n.transmit(c, toListener, func() { c.arrived(x) })
 	if _, peer := x.payload.(raft.Request); peer && k.n.dice.chance(k.n.w.duplicate) {
@@ -358,6 +354,7 @@ func (x *exchange) reply(answer any) {
 		c.queue = c.queue[1:]
 		c.listener.w.net.transmit(c, toDialer, func() {
 			if !c.closed {
+				c.asked--
 				c.caller.answered(first)
 			}
 		})

@@ -25,7 +25,7 @@ var placeBugs = []planted{
 	},
 	{
 		name: "anybody's refusal ends a member", within: 100, finds: []string{"NoIllegalState"},
-		edits:   []edit{{"raft/conn.go", "	if n.role != Follower || c.id != n.state.Leader {\n", "	if BUG {\n		n.fatal(reason, \"node %d\", c.id)\n	}\n	if n.role != Follower || c.id != n.state.Leader {\n"}},
+		edits:   []edit{{"raft/conn.go", "	if c.id != n.state.Leader {\n", "	if BUG {\n		n.fatal(reason, \"node %d\", c.id)\n	}\n	if c.id != n.state.Leader {\n"}},
 		arrange: misnamed,
 	},
 	{
@@ -85,7 +85,7 @@ var placeBugs = []planted{
 	},
 	{
 		name: "a late Fetch is taken for a disk that has gone back", within: 40, finds: []string{"WentBackIsTold"},
-		edits: []edit{{"raft/setback.go", "conn != p.doubt.conn ||", "conn != p.doubt.conn && !BUG ||"}},
+		edits: []edit{{"raft/setback.go", "d.conn == conn &&", "(d.conn == conn || BUG) &&"}},
 	},
 }
 

@@ -27,7 +27,7 @@ var wholeBugs = []planted{
 	},
 	{
 		name: "a static voter formats an empty directory", within: 40, finds: []string{"has formatted", "was acknowledged"},
-		edits: []edit{{"server/firststart.go", "; !votes ||", "; BUG || !votes ||"}},
+		edits: []edit{{"server/firststart.go", "	if !votes ||", "	if BUG || !votes ||"}},
 	},
 	{
 		name: "all quorums count producer ids alike", within: 10, finds: []string{"was handed out before"},

@@ -291,10 +291,14 @@ func (m *member) send(s raft.Send) {
 	}
 	m.w.trace.member(m, "-> %d: %s%s", to, about{s.Request}, bootstrap(s.To))
 	life := m.life
+	_, probe := s.Request.(raft.ApiVersionsRequest)
 	x := &exchange{payload: s.Request}
 	x.outcome = func(answer any, f raft.Failure) {
 		if !m.up || m.life != life {
 			return
+		}
+		if answer != nil && probe && s.To.ID >= 0 && x.conn.door.refuses() {
+			answer, f = nil, raft.Misdirected // transport.Peers asks for a vote before it sends a probe
 		}
 		var who *raft.Peer
 		if answer != nil && x.conn.door == controller {
@@ -302,7 +306,6 @@ func (m *member) send(s raft.Send) {
 		}
 		m.whenAwake(func() { m.outcome(to, s, answer, f, who) })
 	}
-	_, probe := s.Request.(raft.ApiVersionsRequest)
 	if probe && s.To.ID >= 0 {
 		peer.close() // as transport.Peers does
 	}

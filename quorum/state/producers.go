@@ -51,7 +51,8 @@ type Producers struct {
 	byAge   *list.List              // oldest append first
 	pending map[int64][]proposal    // proposed, not yet appended, in order
 	refused refusals
-	undo    []undo // one for each appended batch at or above exactFrom
+	wary    raft.Instant // until then a producer that is not known has to repeat a batch that is not its first
+	undo    []undo       // one for each appended batch at or above exactFrom
 	// exactFrom is the lowest offset Truncate can restore to.
 	exactFrom int64
 }
@@ -134,8 +135,8 @@ const (
 )
 
 // Check decides on a batch that was sent to the leader. The rules are those of Kafka's broker: a producer that is not known
-// may begin with any sequence, for it may have been forgotten. The batches behind one that was refused a moment ago are
-// refused with NOT_ENOUGH_REPLICAS, which every client repeats.
+// may begin with any sequence, for it may have been forgotten. Unlike there, a new leader asks for such a batch twice (TookOffice),
+// and the batches behind one that was refused a moment ago are refused, too: with NOT_ENOUGH_REPLICAS, which every client repeats.
 func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 	if b.ProducerID < 0 {
 		return Decision{Verdict: Accept}
@@ -163,6 +164,8 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 		return refuse(raft.NotEnoughReplicas, "producer %d sent sequence %d, and has to repeat %d first", b.ProducerID, b.BaseSequence, first)
 	}
 	switch {
+	case !ok && now < p.wary && b.BaseSequence != 0 && p.refused.once(p.wary.Add(-waryFor), now, b, p.options.MaxProducers):
+		return refuse(raft.NotEnoughReplicas, "producer %d is not known, and begins with sequence %d: it has to repeat that, or what came before", b.ProducerID, b.BaseSequence)
 	case !ok:
 		return Decision{Verdict: Accept}
 	case b.ProducerEpoch < epoch:
@@ -175,6 +178,14 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 		return refuse(raft.OutOfOrderSequence, "producer %d sent sequence %d, expected %d", b.ProducerID, b.BaseSequence, next(last))
 	}
 }
+
+// waryFor is longer than clients wait for an answer.
+const waryFor = time.Minute
+
+// TookOffice tells that this replica has become the leader. The first batches of a new producer may still be on their way to
+// another member then, while the next come here. Taken at once, those would make the first ones out of order for ever. So for
+// a while they are refused once: a client repeats its batches in order.
+func (p *Producers) TookOffice(now raft.Instant) { p.wary = now.Add(waryFor) }
 
 // tail is the newest batch of a producer, in flight or appended.
 func (p *Producers) tail(known *producer, inFlight []proposal) (epoch int16, last int32, ok bool) {

@@ -252,3 +252,36 @@ func TestTruncationEqualsRebuild(t *testing.T) {
 		}
 	}
 }
+
+// The first batches of a new producer went to a member that does not lead, and the next ones come to the new leader.
+func TestANewLeaderWaitsForAProducersFirstBatch(t *testing.T) {
+	const early, late = raft.Instant(time.Second), raft.Instant(2 * time.Minute)
+	for name, c := range map[string]struct {
+		at        raft.Instant
+		sequences []int32
+		taken     []int32
+	}{
+		"they are repeated in order":        {early, []int32{2, 3, 0, 1, 2, 3}, []int32{0, 1, 2, 3}},
+		"a forgotten producer repeats once": {early, []int32{2, 3, 2, 3}, []int32{2, 3}},
+		"and later not at all":              {late, []int32{2, 3}, []int32{2, 3}},
+		"nor does one that begins":          {early, []int32{0, 1}, []int32{0, 1}},
+	} {
+		p := New(Options{}, 0)
+		p.Propose(99, Batch{ProducerID: 9, BaseSequence: 2, Records: 1})
+		p.Refused(0, 99, 9) // as a follower, which does not count
+		p.TookOffice(1)
+		var taken []int32
+		for i, sequence := range c.sequences {
+			b := Batch{ProducerID: 9, BaseSequence: sequence, Records: 1}
+			if d := p.Check(c.at, b); d.Verdict == Accept {
+				p.Propose(raft.RequestID(i), b)
+				taken = append(taken, sequence)
+			} else if d.Error != raft.NotEnoughReplicas {
+				t.Errorf("%s: sequence %d gets %+v, which no client repeats", name, sequence, d)
+			}
+		}
+		if !slices.Equal(taken, c.taken) {
+			t.Errorf("%s: took %v, want %v", name, taken, c.taken)
+		}
+	}
+}

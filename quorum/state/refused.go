@@ -57,6 +57,20 @@ func (r *refusals) note(now raft.Instant, b Batch, most int) {
 	r.first[b.ProducerID] = refusal{epoch: b.ProducerEpoch, sequence: b.BaseSequence, at: now}
 }
 
+// once notes a batch, and reports whether that is its first refusal since then. Without room for the note it reports false, for
+// the repeat could not be recognised.
+func (r *refusals) once(since, now raft.Instant, b Batch, most int) bool {
+	noted := func() bool {
+		f, known := r.first[b.ProducerID]
+		return known && f.at >= since && f.epoch == b.ProducerEpoch && f.sequence == b.BaseSequence
+	}
+	if noted() {
+		return false
+	}
+	r.note(now, b, most)
+	return noted()
+}
+
 // missing reports whether an earlier batch of the same producer has to come first, and its sequence.
 func (r *refusals) missing(now raft.Instant, b Batch) (sequence int32, yes bool) {
 	f, known := r.first[b.ProducerID]

@@ -98,7 +98,7 @@ const (
 	HandoffFailed         = "HandoffFailed"
 	VoterAdded            = "VoterAdded"
 	VoterRemoved          = "VoterRemoved"
-	DiskWentBack          = "DiskWentBack" // a voter's, which the leader has seen: the operator has no such event
+	DiskWentBack          = "DiskWentBack" // a voter's, seen by its leader or by itself: the operator has no such event
 )
 
 // Event is something that happened to the quorum, as one member saw it.

@@ -1,0 +1,43 @@
+package server
+
+import (
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+)
+
+// The disk of the leader goes back to a time before its election. No other member can know that.
+func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWorld(t, 1)
+		for seed := uint64(2); w.quorums[0].static; seed++ {
+			w = newWorld(t, seed)
+		}
+		s := w.quorums[0]
+		for _, m := range s.members {
+			m.start()
+			defer m.end(true)
+		}
+		time.Sleep(10 * time.Second)
+		backups, first := map[*citizen]*citizen{}, s.leading()
+		for _, m := range s.members {
+			backups[m] = m.copied()
+		}
+		first.end(false)
+		time.Sleep(5 * time.Second)
+		first.start()
+		time.Sleep(5 * time.Second)
+
+		m := s.leading()
+		m.end(true)
+		time.Sleep(5 * time.Second)
+		m.disk = backups[m].disk
+		m.start()
+		time.Sleep(10 * time.Second)
+		said := strings.Count(w.log.String(), "came back with less than it had written as the leader")
+		if counted := m.process.metrics.wentBack.Load(); said != 1 || counted != 1 {
+			t.Errorf("it was said %d times and counted %d times, want once:\n%s", said, counted, w.log.String())
+		}
+	})
+}
