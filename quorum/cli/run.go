@@ -29,7 +29,7 @@ func newRun(env *Env) *cobra.Command {
 
 The directory must be formatted (quorum format), unless the file sets cluster.id: then an empty directory becomes a new
 member of that quorum, without a vote. A voter that controller.quorum.voters lists asks the others first whether it can be
-new, for its volume may not be mounted.
+new, for its volume may not be mounted. It waits until all of them have answered. To start it without them, format it.
 
 --access-file names the access.properties of the member's folder that "quorum certificate" made.
 Without it all connections are plain, and whoever reaches the member may do everything.

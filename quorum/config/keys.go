@@ -36,7 +36,7 @@ var keys = []Key{
 	kafka(integer("node.id", "", 0, math.MaxInt32, func(c *Config, v int64) { c.NodeID = raft.NodeID(v) },
 		"Id of the member, unique in its quorum. It must agree with meta.properties.")).required(),
 	text("cluster.id", "", "1 to 128 printable characters without spaces", clusterID, func(c *Config, v string) { c.ClusterID = v },
-		"The quorum's id. If set, an empty directory is formatted at start as by `quorum format --no-initial-controllers`, and a directory of another cluster is refused. A voter of `controller.quorum.voters` asks the other voters before: it ends with NOT_FORMATTED if they know it. If unset, the directory must be formatted."),
+		"The quorum's id. If set, an empty directory is formatted at start as by `quorum format --no-initial-controllers`, and a directory of another cluster is refused. A voter of `controller.quorum.voters` first waits for an answer from all other voters, and ends with NOT_FORMATTED if they know it. To start it without them, run `quorum format`. If unset, the directory must be formatted."),
 	boolean("cluster.id.optional", "false", func(c *Config, v bool) { c.ClusterIDOptional = v },
 		"Accept peers' requests that carry no cluster id. Only for peers that cannot send one."),
 	boolean("observer.only", "false", func(c *Config, v bool) { c.ObserverOnly = v },

@@ -14,10 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-const (
-	firstStartEvery    = 200 * time.Millisecond // how often the other voters are asked
-	firstStartPatience = 10 * time.Second       // how long those are waited for that do not answer
-)
+const firstStartEvery = 200 * time.Millisecond // how often the other voters are asked
 
 // firstStart holds a static voter back that finds its directory empty, until it is sure that it is new. Its volume may not be
 // mounted, and then it would vote without the records that it has acknowledged. For other members that is no danger: by its
@@ -26,7 +23,11 @@ const (
 // Only the others can tell. So they are asked, and who waits as this one does is answered meanwhile.
 func (p *process) firstStart(ctx context.Context, listener net.Listener) error {
 	_, votes := p.cfg.StaticVoters.ByID(p.cfg.NodeID)
-	if _, err := storage.ReadMeta(p.FS, p.cfg.LogDir); !votes || p.cfg.ClusterID == "" || !storage.IsToken(err, storage.NotFormatted) {
+	empty := func() bool {
+		_, err := storage.ReadMeta(p.FS, p.cfg.LogDir)
+		return storage.IsToken(err, storage.NotFormatted)
+	}
+	if !votes || p.cfg.ClusterID == "" || !empty() {
 		return nil // if anything is wrong, open says it
 	}
 	codec := &wire.Codec{
@@ -36,14 +37,17 @@ func (p *process) firstStart(ctx context.Context, listener net.Listener) error {
 	}
 	defer answerAsNew(codec, listener, p.secure(p.cfg.ControllerListener))()
 	sleep, told := sleeper(ctx, p.Kill), ""
-	for began, epoch := time.Now(), raft.Epoch(0); ctx.Err() == nil; sleep(firstStartEvery) {
+	for epoch := raft.Epoch(0); ctx.Err() == nil; sleep(firstStartEvery) {
 		select {
 		case <-p.Kill:
 			return ErrKilled
 		default:
 		}
 		words := p.askVoters(ctx, codec, epoch)
-		isNew, why, err := judge(words, p.cfg.StaticVoters, p.cfg.NodeID, time.Since(began) < firstStartPatience)
+		if !empty() {
+			return nil // somebody has mounted the volume, or run quorum format
+		}
+		isNew, why, err := judge(words, p.cfg.StaticVoters, p.cfg.NodeID)
 		if isNew {
 			return nil
 		}
@@ -71,18 +75,16 @@ type word struct {
 	table *wire.MemberTable // of a leader that has committed something in its epoch; else nil
 }
 
-// judge decides whether a static voter is new. It is if the others are, and if a leader has been able to commit without it and
-// nobody remembers it. Why says what is waited for, and an error that the member is not new.
+// judge decides whether a static voter is new. It is if all others are. It also is if they have begun a moment earlier: a leader
+// has been able to commit without it, and does not remember it. Why says what is waited for, and an error that the member is not new.
 //
-// Who does not answer is not waited for for ever if most are new: a quorum has begun without its last member before.
-func judge(words []word, voters raft.VoterSet, self raft.NodeID, wait bool) (isNew bool, why string, err error) {
-	fresh, newest := 0, word{voter: raft.None}
+// Either way all must answer, however long that takes. A majority that says it is new may be without its volumes after a power
+// cut, and who is silent may be the only one that has the records, or that knows of a later leader.
+func judge(words []word, voters raft.VoterSet, self raft.NodeID) (isNew bool, why string, err error) {
+	newest := word{voter: raft.None}
 	silent := slices.DeleteFunc(slices.Clone(voters), func(v raft.Voter) bool { return v.Key.ID == self })
 	for _, w := range words {
 		silent = slices.DeleteFunc(silent, func(v raft.Voter) bool { return v.Key.ID == w.voter })
-		if w.epoch == 0 {
-			fresh++
-		}
 		if w.epoch > newest.epoch {
 			newest = w
 		}
@@ -97,17 +99,17 @@ func judge(words []word, voters raft.VoterSet, self raft.NodeID, wait bool) (isN
 					"If the data is lost, run `quorum format`", self, m.Key.DirectoryID)
 			}
 		}
-		return true, "", nil
 	case newest.epoch > 0:
 		return false, fmt.Sprintf("the quorum is at epoch %d, and no leader says that this member is new. If it is, or if its data is lost for good, run `quorum format`", newest.epoch), nil
-	case len(silent) == 0, !wait && fresh+1 >= voters.Majority():
+	}
+	if len(silent) == 0 {
 		return true, "", nil
 	}
 	why = "no answer from node"
 	for _, v := range silent {
 		why += fmt.Sprintf(" %d", v.Key.ID)
 	}
-	return false, why, nil
+	return false, why + ". To start a new member without an answer from all voters, run `quorum format`", nil
 }
 
 // askVoters asks all other voters at once. Who does not answer says nothing.
