@@ -160,7 +160,11 @@ const lastingRate = 4 * strangerFailureRate
 func TestFloods(t *testing.T) {
 	const connections = 1000 // to each listener
 	// With the race detector the flood ends after two seconds. Its own handshakes would leave the members no processor.
-	lasts := !raceDetector
+	// The clock ends it, not the count: a busy machine takes half a minute for the connections of two seconds.
+	lasts, floodTime := !raceDetector, floodSecondsMax*time.Second
+	if !lasts {
+		floodTime = 2 * time.Second
+	}
 	c, k := newSecureCluster(t, 3, 0)
 	for _, f := range floods(t) {
 		leader := c.leader()
@@ -192,7 +196,7 @@ func TestFloods(t *testing.T) {
 		if max(answered, kept) > mayStay+mayFail {
 			t.Errorf("%s: %d were answered and %d not refused, want at most %d", f.name, answered, kept, mayStay+mayFail)
 		}
-		flooding, stop := context.WithTimeout(ctx, floodSecondsMax*time.Second)
+		flooding, stop := context.WithTimeout(ctx, floodTime)
 		refusedBefore = c.metric(leader, refusals)
 		for _, name := range []string{config.Controller, config.Client} {
 			f.all.Go(func() {
