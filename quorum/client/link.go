@@ -364,7 +364,9 @@ func (c *watched) note(h wire.Header, frame []byte) {
 		}
 		c.link.attempted(code == 0)
 	case *kmsg.InitProducerIDResponse:
-		code = r.ErrorCode
+		if code = r.ErrorCode; raft.ErrorCode(code) == raft.ClusterAuthorization { // the Kafka client may keep this to itself, and wait
+			message = new(wantRole + appendingRoles)
+		}
 	case *kmsg.MetadataResponse:
 		for _, t := range r.Topics {
 			code = t.ErrorCode

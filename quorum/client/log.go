@@ -208,7 +208,7 @@ func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset 
 			done(-1, &Error{Code: raft.ErrorCode(kerr.MessageTooLarge.Code), Message: fmt.Sprintf("key, value and headers have %d bytes: "+
 				"with some that say how long they are, a record may take %d, or less where message.max.bytes is lower", size, MaxRecordBytes)})
 		case err != nil:
-			done(-1, plainFor("append or admin", err))
+			done(-1, plainFor(appendingRoles, err))
 		default:
 			done(r.Offset, nil)
 		}
@@ -399,13 +399,17 @@ func recordOf(r *kgo.Record) Record {
 	return out
 }
 
-const readingRoles = "read, append or admin"
+const (
+	wantRole       = "want the login of a user with the role "
+	readingRoles   = "read, append or admin"
+	appendingRoles = "append or admin"
+)
 
 // plainFor is plain for a request that only these roles may make. A refusal names them.
 func plainFor(roles string, err error) error {
 	for _, denied := range []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed} {
 		if errors.Is(err, denied) {
-			return &Error{Code: raft.ErrorCode(denied.Code), Message: "want the login of a user with the role " + roles}
+			return &Error{Code: raft.ErrorCode(denied.Code), Message: wantRole + roles}
 		}
 	}
 	return plain(err)
