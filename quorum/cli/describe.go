@@ -73,19 +73,26 @@ func showStatus(w io.Writer, q *client.Quorum) error {
 	return showLostDisks(w, q)
 }
 
+// lostAfter is how much longer than its namesake a voter must have been silent. If both run, they are the last to fetch by turns.
+const lostAfter = 2 * time.Second
+
 // showLostDisks tells of voters that run with another directory than the one that votes, and how to let them vote again.
 func showLostDisks(w io.Writer, q *client.Quorum) error {
 	for _, v := range q.Voters {
 		for _, o := range q.Observers {
-			if o.NodeID != v.NodeID || o.LastFetchTimestamp <= v.LastFetchTimestamp {
+			if o.NodeID != v.NodeID || o.LastFetchTimestamp-v.LastFetchTimestamp < lostAfter.Milliseconds() {
 				continue
+			}
+			doubt := ""
+			if v.LastFetchTimestamp < 0 { // the answer does not tell for how long the leader has led
+				doubt = "Just after an election it may only be late: look again in a few seconds.\n"
 			}
 			_, err := fmt.Fprintf(w, `
 Node %d votes with directory %s and runs with directory %s: its disk was lost, or is not mounted.
-To let it vote with what it has:
+%sTo let it vote with what it has:
   quorum voter remove --node-id %d --directory-id %s
   quorum voter add --node-id %d
-`, v.NodeID, v.DirectoryID, o.DirectoryID, v.NodeID, v.DirectoryID, v.NodeID)
+`, v.NodeID, v.DirectoryID, o.DirectoryID, doubt, v.NodeID, v.DirectoryID, v.NodeID)
 			if err != nil {
 				return err
 			}

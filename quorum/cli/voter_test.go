@@ -150,21 +150,34 @@ func (c *deafConn) Read(p []byte) (int, error) {
 }
 
 func TestStatusTellsOfALostDisk(t *testing.T) {
-	q := &client.Quorum{
-		Voters:    []client.Replica{{NodeID: 1, DirectoryID: "A", LastFetchTimestamp: 900}, {NodeID: 2, DirectoryID: "B", LastFetchTimestamp: 100}},
-		Observers: []client.Replica{{NodeID: 1, DirectoryID: "old", LastFetchTimestamp: 200}, {NodeID: 2, DirectoryID: "C", LastFetchTimestamp: 900}},
-	}
-	var out strings.Builder
-	if err := showStatus(&out, q); err != nil {
-		t.Fatal(err)
-	}
-	_, said, _ := strings.Cut(out.String(), "\n\n")
-	want := `Node 2 votes with directory B and runs with directory C: its disk was lost, or is not mounted.
-To let it vote with what it has:
+	const (
+		lost   = "Node 2 votes with directory B and runs with directory C: its disk was lost, or is not mounted.\n"
+		doubt  = "Just after an election it may only be late: look again in a few seconds.\n"
+		wayOut = `To let it vote with what it has:
   quorum voter remove --node-id 2 --directory-id B
   quorum voter add --node-id 2
 `
-	if diff := cmp.Diff(want, said); diff != "" {
-		t.Errorf("(-want +got)\n%s", diff)
+	)
+	for name, row := range map[string]struct {
+		voterFetched, observerFetched int64
+		want                          string
+	}{
+		"the voter is silent":                      {1000, 9000, lost + wayOut},
+		"the voter has not fetched from this one":  {-1, 9000, lost + doubt + wayOut},
+		"the observer is its former disk":          {9000, 2000, ""},
+		"both run, and the observer was the later": {8600, 9000, ""},
+	} {
+		q := &client.Quorum{
+			Voters:    []client.Replica{{NodeID: 1, DirectoryID: "A", LastFetchTimestamp: 9000}, {NodeID: 2, DirectoryID: "B", LastFetchTimestamp: row.voterFetched}},
+			Observers: []client.Replica{{NodeID: 2, DirectoryID: "C", LastFetchTimestamp: row.observerFetched}},
+		}
+		var out strings.Builder
+		if err := showStatus(&out, q); err != nil {
+			t.Fatal(err)
+		}
+		_, said, _ := strings.Cut(out.String(), "\n\n")
+		if diff := cmp.Diff(row.want, said); diff != "" {
+			t.Errorf("%s: (-want +got)\n%s", name, diff)
+		}
 	}
 }
