@@ -98,7 +98,11 @@ func (q *quorum) fill(members ...*process) {
 		p.takeFreeBytes()
 	}
 	for _, p := range members {
-		q.await("a member to notice its full disk", func() bool { s := p.status(); return s != nil && s.Disk.Full })
+		q.await("a member to notice its full disk", func() bool {
+			p.takeFreeBytes() // it may have cut the zeros off as soon as it was below its reserve
+			s := p.status()
+			return s != nil && s.Disk.Full
+		})
 		q.await("no byte to be free", func() bool { p.takeFreeBytes(); return p.freeBytes() == 0 })
 	}
 }

@@ -171,23 +171,37 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 	q := startOn(t, 3, func(p *process) { p.mountMemory(soakVolume) })
 	q.settled()
 	w := newImage(t, q)
-	for refused := false; !refused; {
+	offer := func(patience time.Duration) error {
 		var records []*kgo.Record
 		for range appendRecords {
 			w.newest = append(w.newest, 0)
 			records = append(records, w.record(len(w.newest)-1))
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-		err := w.client.ProduceSync(ctx, records...).FirstErr()
-		cancel()
-		if err != nil {
-			t.Logf("with %d MiB of live data: %v", len(w.newest)*valueBytes>>20, err)
-			refused = true // some of them may be there all the same
-		}
-		if len(w.newest)*valueBytes > soakVolume {
+		// The leader may keep some room, and take a batch that nobody else can store. A client would wait for that for ever, and
+		// send nothing else.
+		client := dial(t, q.bootstrap(), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
+		defer client.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), patience)
+		defer cancel()
+		defer context.AfterFunc(ctx, client.Close)()
+		return client.ProduceSync(ctx, records...).FirstErr()
+	}
+	var err error
+	for err == nil {
+		if err = offer(10 * time.Second); len(w.newest)*valueBytes > soakVolume {
 			t.Fatal("more live data was taken than the volume has bytes")
 		}
 	}
+	t.Logf("with %d MiB of live data: %v", len(w.newest)*valueBytes>>20, err)
+	unsure := len(w.newest) - appendRecords // some of the keys from here on may be there all the same
+	q.await("the leader to be below its reserve", func() bool {
+		s := q.leads().status()
+		full := s != nil && s.Role == "Leader" && s.Disk.BelowReserve
+		if !full {
+			_ = offer(time.Second)
+		}
+		return full
+	})
 	const advice = "make the volume larger"
 	q.await("all members to be below their reserve, and those that follow to say what helps", func() bool {
 		for _, p := range q.members {
@@ -212,7 +226,7 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 	}
 	q.settled()
 	var again []*kgo.Record
-	for key := len(w.newest) - appendRecords; key < len(w.newest); key++ {
+	for key := unsure; key < len(w.newest); key++ {
 		again = append(again, w.record(key))
 	}
 	w.write(again)
