@@ -10,6 +10,7 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	policyv1 "k8s.io/api/policy/v1"
+	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/types"
@@ -26,7 +27,8 @@ import (
 
 // act carries out a step. One write that fails does not keep the others from
 // being tried, for they don't depend on each other; but it withholds what
-// disrupts, which comes last, and the Pods of joiners.
+// disrupts, which comes last. A budget that is not written withholds the Pods
+// of joiners.
 //
 // What disrupts rests on what was seen, for as long as that counts: the call
 // ends by then, whatever it waits for. A client that tries again after ten
@@ -42,16 +44,24 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 		}
 	}
 	voterWaits := false // for room in a quota
+	gotRoom := false    // a member that the plan has passed over
+	staleBudget := false
+	var refusedPods []plan.CreateMemberPod // by a quota
+	var noRoom error                       // what it said last
 	for _, a := range step.Actions {
-		if len(errs) > 0 && plan.MakesJoiner(s.obs, a) {
-			continue // the write that failed may be the budget's
+		if staleBudget && plan.MakesJoiner(s.obs, a) {
+			continue
 		}
-		_, pod := a.(plan.CreateMemberPod)
-		if pod && voterWaits && !plan.MakesVoter(s.obs, a) {
+		pod, isPod := a.(plan.CreateMemberPod)
+		if isPod && voterWaits && !plan.MakesVoter(s.obs, a) {
 			continue // it would take that room
 		}
+		if isPod && slices.ContainsFunc(refusedPods, func(refused plan.CreateMemberPod) bool { return s.needSameRoom(refused, pod) }) {
+			s.triedPod(pod.NodeID, noRoom) // room that comes free a moment later is for the one before
+			continue
+		}
 		if plan.Disruptive(a) {
-			if len(errs) > 0 && !plan.MakesRoom(s.obs, a) {
+			if gotRoom || len(errs) > 0 && !plan.MakesRoom(s.obs, a) {
 				break
 			}
 			left := plan.MaxViewAge - r.now().Sub(s.lookedAt())
@@ -62,13 +72,22 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 			ctx, cancel = context.WithTimeout(ctx, left) //nolint:fatcontext // once: at most one action disrupts
 			defer cancel()
 		}
-		if err := r.one(ctx, s, a); err != nil {
+		err := r.one(ctx, s, a)
+		if isPod {
+			s.triedPod(pod.NodeID, err)
+			gotRoom = gotRoom || err == nil && plan.WaitsForRoom(s.obs, a)
+			if byQuota(err) {
+				refusedPods, noRoom = append(refusedPods, pod), err
+			}
+		}
+		if err != nil {
 			if plan.Disruptive(a) && ctx.Err() != nil {
 				err = &refusal{Reason: v1alpha1.ReasonViewStale, Message: "there was no answer for as long as what was seen counts, so it is looked at anew: " + step.Message}
 			}
 			if refused := refusalOf("a step", false, err); refused != nil && !isRefusal(err) {
 				err = refused
 			}
+			staleBudget = staleBudget || plan.WritesBudget(a)
 			voterWaits = voterWaits || byQuota(err) && plan.MakesVoter(s.obs, a)
 			if err = fmt.Errorf("%T: %w", a, err); plan.Minor(s.obs, a) {
 				if refused := (*refusal)(nil); errors.As(err, &refused) {
@@ -83,6 +102,15 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 		log.FromContext(ctx).V(verbosity(a)).Info("Acted", "action", fmt.Sprintf("%T", a), "details", a, "reason", step.Reason)
 	}
 	return errors.Join(append(errs, minor...)...)
+}
+
+// needSameRoom reports whether two Pods are of observers, and ask a quota for the same.
+func (s *scene) needSameRoom(a, b plan.CreateMemberPod) bool {
+	if min(a.NodeID, b.NodeID) < v1alpha1.FirstObserverID || plan.MakesVoter(s.obs, b) {
+		return false
+	}
+	first, second := s.stored(a.Revision), s.stored(b.Revision)
+	return first != nil && second != nil && resources.PlacedAlike(s.mq.Name, v1alpha1.PoolObservers, first, second)
 }
 
 func verbosity(a plan.Action) int {
@@ -126,11 +154,17 @@ func (r *MetadataQuorumReconciler) one(ctx context.Context, s *scene, a plan.Act
 	case plan.ResizeClaim:
 		return r.resize(ctx, mq, a)
 	case plan.Adopt:
-		return r.edit(ctx, objectOf(mq, a.Kind, a.Name), a.UID, func(obj client.Object) { own(mq, obj, true) })
+		return r.edit(ctx, objectOf(mq, a.Kind, a.Name), a.UID, func(obj client.Object) {
+			resources.Relabel(obj, s.labels[a.UID])
+			own(mq, obj, true)
+		})
 	case plan.OwnClaim:
 		return r.edit(ctx, claimOf(mq, a.Name), a.UID, func(obj client.Object) { own(mq, obj, a.Own) })
 	case plan.ProtectClaim:
-		return r.edit(ctx, claimOf(mq, a.Name), a.UID, func(obj client.Object) { resources.Protect(obj) })
+		return r.edit(ctx, claimOf(mq, a.Name), a.UID, func(obj client.Object) {
+			resources.Relabel(obj, s.labels[a.UID])
+			resources.Protect(obj)
+		})
 	case plan.AcceptClaim:
 		return r.acceptClaim(ctx, mq, a)
 	case plan.ParkClaim:
@@ -349,6 +383,7 @@ func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scene, revi
 
 // alreadyThere says what an object that we were about to make means to us. It
 // asks the API server: the cache has not seen the object, or holds no others.
+// One of ours that was not seen for want of its labels gets them back.
 func (r *MetadataQuorumReconciler) alreadyThere(ctx context.Context, mq *v1alpha1.MetadataQuorum, obj client.Object) error {
 	live, err := r.metadata(ctx, obj)
 	if err != nil {
@@ -357,7 +392,17 @@ func (r *MetadataQuorumReconciler) alreadyThere(ctx context.Context, mq *v1alpha
 		}
 		return err
 	}
-	return inTheWay(mq, obj.GetObjectKind().GroupVersionKind().Kind, live)
+	if err := inTheWay(mq, obj.GetObjectKind().GroupVersionKind().Kind, live); err != nil {
+		return err
+	}
+	before := live.DeepCopy()
+	if !resources.Relabel(live, obj.GetLabels()) {
+		return nil
+	}
+	if err := r.Patch(ctx, live, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{}), fieldOwner); err != nil {
+		return fmt.Errorf("put back the labels of %s: %w", klog.KObj(obj), err)
+	}
+	return nil
 }
 
 // inTheWay refuses an object that has a name of ours, unless it is ours.
@@ -397,10 +442,31 @@ func (r *MetadataQuorumReconciler) apply(ctx context.Context, obj client.Object,
 	if err != nil {
 		return err
 	}
+	if err := r.makeWay(ctx, obj, uid); err != nil {
+		return err
+	}
 	// Forced: these fields are rendered by us, and whoever changed one by hand
 	// is told so by its being put back.
 	if err := r.Apply(ctx, wanted, fieldOwner, client.ForceOwnership); err != nil {
 		return fmt.Errorf("apply %s: %w", klog.KObj(obj), err)
+	}
+	return nil
+}
+
+// makeWay undoes those changes by hand over which an apply would be refused.
+func (r *MetadataQuorumReconciler) makeWay(ctx context.Context, want client.Object, uid types.UID) error {
+	meta := metav1.ObjectMeta{Namespace: want.GetNamespace(), Name: want.GetName()}
+	switch want := want.(type) {
+	case *corev1.Service:
+		live := &corev1.Service{ObjectMeta: meta}
+		return r.edit(ctx, live, uid, func(client.Object) { resources.MakeWay(live, want) })
+	case *policyv1.PodDisruptionBudget:
+		live := &policyv1.PodDisruptionBudget{ObjectMeta: meta}
+		return r.edit(ctx, live, uid, func(client.Object) {
+			if live.Spec.MaxUnavailable != nil { // a budget has only one of the two
+				live.Spec.MinAvailable, live.Spec.MaxUnavailable = want.Spec.MinAvailable, nil
+			}
+		})
 	}
 	return nil
 }
@@ -423,7 +489,7 @@ func (r *MetadataQuorumReconciler) unpark(ctx context.Context, claim client.Obje
 	return nil
 }
 
-// edit changes metadata that others write, too. Fenced by the resource version,
+// edit changes fields that others write, too. Fenced by the resource version,
 // since it may write whole lists.
 func (r *MetadataQuorumReconciler) edit(ctx context.Context, obj client.Object, uid types.UID, change func(client.Object)) error {
 	if err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(obj), obj); err != nil {
@@ -434,9 +500,12 @@ func (r *MetadataQuorumReconciler) edit(ctx context.Context, obj client.Object, 
 	}
 	before := obj.DeepCopyObject().(client.Object)
 	change(obj)
+	if equality.Semantic.DeepEqual(before, obj) {
+		return nil
+	}
 	patch := client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{})
 	if err := r.Patch(ctx, obj, patch, fieldOwner); err != nil {
-		return fmt.Errorf("change the metadata of %T %s: %w", obj, klog.KObj(obj), err)
+		return fmt.Errorf("change %T %s: %w", obj, klog.KObj(obj), err)
 	}
 	return nil
 }

@@ -18,6 +18,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
+	"k8s.io/client-go/tools/events"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
 
@@ -85,15 +86,88 @@ func TestWhatPasses(t *testing.T) {
 	}
 }
 
-// TestO06NobodyTakesTheRoomOfAVoter: a quota refuses one Pod, and would take the next, which is smaller or comes a moment later.
-func TestO06NobodyTakesTheRoomOfAVoter(t *testing.T) {
-	const quota = "exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3"
+const exceededQuota = "exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3"
+
+// sceneWithRevision is of the quorum q, whose Pods can be made from the one revision that it has.
+func sceneWithRevision(t *testing.T) *scene {
+	t.Helper()
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}
 	stored, err := resources.Render(mq, "5L6g3nShT-eMCtK--X86sw", "quorum:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	revision := resources.Revision(mq, stored, 1)
+	return &scene{mq: mq, revisions: []appsv1.ControllerRevision{*resources.Revision(mq, stored, 1)}}
+}
+
+// refusing is a reconciler whose API server refuses to create one object, if says is not empty. It lists what else it was asked
+// to create or delete.
+func refusing(name, says string) (*MetadataQuorumReconciler, *[]string) {
+	var done []string
+	return &MetadataQuorumReconciler{Client: interceptor.NewClient(nil, interceptor.Funcs{
+		Create: func(_ context.Context, _ client.WithWatch, obj client.Object, _ ...client.CreateOption) error {
+			if obj.GetName() == name && says != "" {
+				return apierrors.NewForbidden(corev1.Resource("pods"), name, errors.New(says))
+			}
+			done = append(done, obj.GetName())
+			return nil
+		},
+		Delete: func(_ context.Context, _ client.WithWatch, obj client.Object, _ ...client.DeleteOption) error {
+			done = append(done, "delete "+obj.GetName())
+			return nil
+		},
+	})}, &done
+}
+
+// TestAQuotaIsRememberedForEachMember: the conditions name one cause, so a volume that cannot grow once hid the quota from the next pass.
+func TestAQuotaIsRememberedForEachMember(t *testing.T) {
+	s := sceneWithRevision(t)
+	create := []plan.Action{plan.CreateMemberPod{NodeID: 1000, Claim: "data", Revision: s.revisions[0].Name}}
+	for _, pass := range []struct {
+		name, says string
+		actions    []plan.Action
+		want       []int32
+	}{
+		{"the quota refuses", exceededQuota, create, []int32{1000}},
+		{"nothing is tried", "", nil, []int32{1000}},
+		{"something else refuses", "no team", create, nil},
+		{"the quota refuses again", exceededQuota, create, []int32{1000}},
+		{"the Pod is made", "", create, nil},
+	} {
+		s = &scene{mq: s.mq, revisions: s.revisions}
+		s.obs.Memory, s.obs.Claims = memoryOf(s.mq), []plan.Claim{{Name: "data", NodeID: 1000}, {Name: "other", NodeID: 1001}}
+		r, _ := refusing("q-1000", pass.says)
+		step := plan.Step{Reason: v1alpha1.ReasonMemberNotReady, Stalled: true, Actions: pass.actions}
+		other := &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, minor: true}
+		s.mq.Status = statusOf(s, step, errors.Join(other, r.act(t.Context(), s, step)))
+		if got := memoryOf(s.mq).OverQuota; !slices.Equal(got, pass.want) {
+			t.Errorf("%s: over the quota are %v, want %v", pass.name, got, pass.want)
+		}
+	}
+}
+
+// TestAMemberGoesBesideOneOverTheQuota: the plan passes over an observer that a quota has refused, and here nobody answers.
+func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
+	for says, want := range map[string][]string{
+		exceededQuota: {"delete q-0"},
+		"":            {"q-1000"}, // it has its room after all, and may be the one that has to show that a new revision runs
+	} {
+		s := sceneWithRevision(t)
+		s.obs.Now, s.obs.Identity = time.Now().Add(time.Hour), &plan.Identity{Sealed: true} // however slow the test, the view counts
+		s.obs.Memory = plan.Memory{Voters: []int32{0}, OverQuota: []int32{1000}}
+		r, done := refusing("q-1000", says)
+		r.Recorder = events.NewFakeRecorder(1)
+		err := r.act(t.Context(), s, plan.Step{Actions: []plan.Action{
+			plan.CreateMemberPod{NodeID: 1000, Claim: "data", Revision: s.revisions[0].Name}, plan.DeletePod{Pod: "q-0", UID: "u"},
+		}})
+		if ignoreRefusal(err) != nil || !slices.Equal(*done, want) {
+			t.Errorf("the API server says %q: did %v, want %v; the error is %v", says, *done, want, err)
+		}
+	}
+}
+
+// TestO06NobodyTakesTheRoomOfAVoter: a quota refuses one Pod, and would take the next, which is smaller or comes a moment later.
+func TestO06NobodyTakesTheRoomOfAVoter(t *testing.T) {
+	revision := sceneWithRevision(t).revisions[0]
 	var step plan.Step
 	for _, id := range []int32{1, 2, 1000, 3} { // two voters, an observer, a joiner
 		step.Actions = append(step.Actions, plan.CreateMemberPod{NodeID: id, Claim: "data", Revision: revision.Name})
@@ -105,26 +179,41 @@ func TestO06NobodyTakesTheRoomOfAVoter(t *testing.T) {
 		refused, says string
 		made          []string
 	}{
-		{"a voter is refused", view, "q-1", quota, []string{"q-2"}},
-		{"a voter is refused while nobody answers", nil, "q-1", quota, []string{"q-2"}},
-		{"an observer is refused", view, "q-1000", quota, []string{"q-1", "q-2", "q-3"}},
+		{"a voter is refused", view, "q-1", exceededQuota, []string{"q-2"}},
+		{"a voter is refused while nobody answers", nil, "q-1", exceededQuota, []string{"q-2"}},
+		{"an observer is refused", view, "q-1000", exceededQuota, []string{"q-1", "q-2", "q-3"}},
 		{"a voter is refused, and not by a quota", view, "q-1", "no team", []string{"q-2", "q-1000", "q-3"}},
 	} {
-		var made []string
-		r := &MetadataQuorumReconciler{Client: interceptor.NewClient(nil, interceptor.Funcs{
-			Create: func(_ context.Context, _ client.WithWatch, obj client.Object, _ ...client.CreateOption) error {
-				if obj.GetName() == test.refused {
-					return apierrors.NewForbidden(corev1.Resource("pods"), test.refused, errors.New(test.says))
-				}
-				made = append(made, obj.GetName())
-				return nil
-			},
-		})}
-		s := &scene{mq: mq, revisions: []appsv1.ControllerRevision{*revision}}
+		r, made := refusing(test.refused, test.says)
+		s := sceneWithRevision(t)
 		s.obs.Identity, s.obs.View, s.obs.Memory.Voters = &plan.Identity{Sealed: true}, test.view, []int32{0, 1, 2}
-		if err := r.act(t.Context(), s, step); !isRefusal(err) || !slices.Equal(made, test.made) {
-			t.Errorf("%s: made %v, want %v and a refusal; the error is %v", test.name, made, test.made, err)
+		if err := r.act(t.Context(), s, step); !isRefusal(err) || !slices.Equal(*made, test.made) {
+			t.Errorf("%s: made %v, want %v and a refusal; the error is %v", test.name, *made, test.made, err)
 		}
+	}
+}
+
+// TestO06ObserversGetRoomInTheirOrder: the quota gives the room of a replaced observer back just after it has refused the successor.
+// The next observer must not take it, unless it may ask for less.
+func TestO06ObserversGetRoomInTheirOrder(t *testing.T) {
+	s := sceneWithRevision(t)
+	for i, change := range []func(*corev1.Container){
+		func(c *corev1.Container) { c.Image = "quorum:0" },
+		func(c *corev1.Container) { c.Resources = corev1.ResourceRequirements{} },
+	} {
+		older := s.stored(s.revisions[0].Name)
+		change(&older.Observer.Spec.Containers[0])
+		older.Image = fmt.Sprint("older:", i) // names the revision
+		s.revisions = append(s.revisions, *resources.Revision(s.mq, older, 0))
+	}
+	var step plan.Step
+	for i, revision := range []int{0, 0, 1, 2} {
+		step.Actions = append(step.Actions, plan.CreateMemberPod{NodeID: int32(1000 + i), Claim: "data", Revision: s.revisions[revision].Name})
+	}
+	s.obs.Identity, s.obs.Memory.Voters = &plan.Identity{Sealed: true}, []int32{0}
+	r, made := refusing("q-1000", exceededQuota)
+	if err, want := r.act(t.Context(), s, step), []string{"q-1003"}; !isRefusal(err) || !slices.Equal(*made, want) || !s.overQuota(1001) {
+		t.Errorf("made %v, want %v; observer 1001 waits for room: %t; the error is %v", *made, want, s.overQuota(1001), err)
 	}
 }
 

@@ -73,7 +73,7 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scene, out outcome) {
 		flag(v1alpha1.ConditionReconciling, unready != "", v1alpha1.ReasonMembersNotReady, unready)
 	}
 	switch {
-	case available != metav1.ConditionTrue && !o.Want.Paused && !stalled:
+	case available != metav1.ConditionTrue && !o.Want.Paused && !stalled && reason != v1alpha1.ReasonRecovering:
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse, why.Reason, why.Message)
 	case !done:
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse, reason, message)

@@ -150,6 +150,16 @@ func TestTroubleInConditions(t *testing.T) {
 			},
 			available: "False MajorityLost", stalled: "MajorityLost", ready: "1 of 3 voters have their disks", member: 0, message: "there is no Pod",
 		},
+		"a person has accepted a recovery, and is no longer asked for": {
+			change: func(s *scene, a []*status.Member) {
+				s.obs.Claims, s.obs.Pods = s.obs.Claims[2:], s.obs.Pods[2:]
+				s.obs.Claims[0].Recovery, s.obs.Request = &plan.Recovery{Verdict: "v", NodeID: 2}, &plan.Request{Accepted: "v"}
+				s.obs.Pods[0].Terminating = true
+				a[0], a[1] = nil, nil
+				leaderGone(a)
+			},
+			available: "False MajorityLost", ready: "has ended", member: 0, message: "there is no Pod",
+		},
 		"ST-23 a majority came back on empty disks": {
 			change: func(s *scene, a []*status.Member) {
 				for id := range 2 {

@@ -53,7 +53,7 @@ type MetadataQuorumReconciler struct {
 	acted         sync.Map      // when something was done last, by the names of quorums
 	secrets       sync.Map      // keptSecrets, likewise
 	warnings      sync.Map      // keptWarnings, likewise
-	turns         chan struct{} // holds one of each pass that acts; nil: any number may
+	turns         chan struct{} // holds one of each pass that has a turn; nil: none needs one
 	cache         cache.Cache   // for kinds that a cluster may lack; nil without a manager
 	usersAssigned bool          // the cluster gives each namespace its own user ids, as OpenShift does
 }
@@ -107,14 +107,11 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 	}
 	// What is to be done is decided anew, on what the API server itself tells: acting on a stale copy could restart a second
 	// voter, give a second claim the right to format, or roll back an image.
-	if r.turns != nil {
-		select {
-		case r.turns <- struct{}{}:
-			defer func() { <-r.turns }()
-		case <-ctx.Done():
-			return ctrl.Result{}, fmt.Errorf("wait for a turn: %w", ctx.Err())
-		}
+	ctx, giveBack, err := r.takeTurn(ctx)
+	if err != nil {
+		return ctrl.Result{}, err
 	}
+	defer giveBack()
 	ctx, end := context.WithTimeout(ctx, passTimeout)
 	defer end()
 	mq = &v1alpha1.MetadataQuorum{}
@@ -217,12 +214,9 @@ const (
 
 // concurrency is how many quorums are looked at once. A member that hangs keeps
 // a look waiting for a second, which costs nothing else: so many may hang before
-// another quorum has to wait. Only turns of them ask the API server and act, so
-// that it answers each before its view is too old.
-const (
-	concurrency = 256
-	turns       = 32
-)
+// another quorum has to wait. Those that act take turns, so that the API server
+// answers each before its view is too old.
+const concurrency = 256
 
 // SetupWithManager registers the controller.
 func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {

@@ -12,6 +12,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -39,7 +40,24 @@ type scene struct {
 	mounting  []int32   // members whose Pods mount their Secrets
 	security  *security // nil: the quorum has no certificates
 
-	recoveries []v1alpha1.QuorumRecovery // that ask for this quorum, the oldest first
+	labels     map[types.UID]map[string]string // that objects of ours are to get back
+	recoveries []v1alpha1.QuorumRecovery       // that ask for this quorum, the oldest first
+
+	refusedByQuota map[int32]bool // of the members whose Pods this pass has tried to make
+}
+
+// triedPod notes what became of the Pod of a member.
+func (s *scene) triedPod(nodeID int32, err error) {
+	if s.refusedByQuota == nil {
+		s.refusedByQuota = map[int32]bool{}
+	}
+	s.refusedByQuota[nodeID] = byQuota(err)
+}
+
+// overQuota: a quota refused the member's Pod when it was last tried, in this pass or an earlier one.
+func (s *scene) overQuota(nodeID int32) bool {
+	refused, tried := s.refusedByQuota[nodeID]
+	return refused || !tried && slices.Contains(s.obs.Memory.OverQuota, nodeID)
 }
 
 // lookedAt is when the quorum was asked: of all that was seen the first to grow
@@ -82,7 +100,7 @@ func (s *scene) member(nodeID int32) (Target, bool) {
 // from the cache or from the API server. A quorum that doesn't answer is a fact,
 // not an error.
 func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.MetadataQuorum, cached bool) (*scene, error) {
-	s := &scene{mq: mq, volumes: map[string]string{}, cached: cached, from: r.APIReader}
+	s := &scene{mq: mq, volumes: map[string]string{}, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
 	if cached {
 		s.from = r.Client
 	}
@@ -172,9 +190,12 @@ func isClaim(obj metav1.Object) bool {
 	return false
 }
 
-// orphan notes one of our objects if it has lost its owner.
+// orphan notes one of our objects if it has lost its owner, or a label.
 func (s *scene) orphan(kind plan.Kind, obj metav1.Object) {
-	if metav1.GetControllerOf(obj) == nil {
+	if kind != plan.KindPod { // observePods has seen to those
+		s.relabel(obj, resources.Labels(s.mq))
+	}
+	if metav1.GetControllerOf(obj) == nil || s.labels[obj.GetUID()] != nil {
 		s.obs.Orphans = append(s.obs.Orphans, plan.Orphan{Kind: kind, Name: obj.GetName(), UID: obj.GetUID()})
 	}
 }
@@ -194,6 +215,9 @@ func (s *scene) labelled() []client.ListOption {
 func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scene) error {
 	cm := identityOf(s.mq)
 	err := s.from.Get(ctx, client.ObjectKeyFromObject(cm), cm)
+	if apierrors.IsNotFound(err) && s.cached && s.mq.Status.ClusterID != "" { // the cache holds only what has our label
+		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(cm), cm)
+	}
 	switch {
 	case apierrors.IsNotFound(err):
 		return nil
@@ -215,13 +239,22 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scene) 
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
 		return fmt.Errorf("list claims: %w", err)
 	}
-	for i := range list.Items {
-		pvc := &list.Items[i]
+	expected := s.expected(func(m v1alpha1.MemberStatus) string { return m.Claim })
+	claims, err := withStrays(ctx, r.APIReader, s.mq.Namespace, list.Items, expected, s.provenClaim)
+	if err != nil {
+		return err
+	}
+	for i := range claims {
+		pvc := &claims[i]
+		if s.provenClaim(pvc) {
+			s.relabelClaim(pvc)
+		}
 		c, err := resources.ReadClaim(pvc, s.mq.UID)
 		if err != nil || ownership(s.mq, pvc) != ours {
 			s.notOurs(plan.KindClaim, pvc)
 			continue
 		}
+		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil
 		s.obs.Claims = append(s.obs.Claims, c)
 		s.volumes[pvc.Name] = pvc.Spec.VolumeName
 	}
@@ -236,8 +269,15 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) er
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
 		return fmt.Errorf("list Pods: %w", err)
 	}
-	for i := range list.Items {
-		pod := &list.Items[i]
+	pods, err := withStrays(ctx, r.APIReader, s.mq.Namespace, list.Items, s.expectedPods(), controlledBy[*corev1.Pod](s.mq))
+	if err != nil {
+		return err
+	}
+	for i := range pods {
+		pod := &pods[i]
+		if metav1.IsControlledBy(pod, s.mq) {
+			s.relabel(pod, resources.LabelsOfPod(s.mq, pod.Name))
+		}
 		id, ok := resources.NodeID(pod.Labels)
 		switch {
 		case !ok:
@@ -267,7 +307,8 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) er
 	})
 	slices.SortFunc(s.obs.FormatPods, func(a, b plan.FormatPod) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	slices.SortFunc(s.targets, func(a, b Target) int { return cmp.Compare(a.NodeID, b.NodeID) })
-	s.obs.Revision.PlacedAlike = s.placedAlike()
+	s.obs.Revision.PlacedAlike = s.placedAlike(v1alpha1.PoolObservers)
+	s.obs.Revision.VotersPlacedAlike = s.placedAlike(v1alpha1.PoolVoters)
 	if err := r.observeSecurity(ctx, s); err != nil { // it finds more Pods outdated
 		return err
 	}
@@ -276,16 +317,19 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) er
 	return nil
 }
 
-// placedAlike: a running member's revision asks the scheduler for what the
-// wanted one does.
-func (s *scene) placedAlike() bool {
+// placedAlike: a running member of the pool asks the scheduler for what the
+// wanted revision does. Or all of the pool that run have the wanted one, as in
+// a restart.
+func (s *scene) placedAlike(pool string) bool {
 	wanted := s.stored(s.obs.Revision.Name)
-	return wanted != nil && slices.ContainsFunc(s.obs.Pods, func(p plan.Pod) bool {
-		if !p.Running || p.Revision == s.obs.Revision.Name {
-			return false
-		}
+	running := slices.DeleteFunc(slices.Clone(s.obs.Pods), func(p plan.Pod) bool { return !p.Running || v1alpha1.Pool(p.NodeID) != pool })
+	if wanted == nil || len(running) == 0 {
+		return false
+	}
+	others := slices.DeleteFunc(running, func(p plan.Pod) bool { return p.Revision == s.obs.Revision.Name })
+	return len(others) == 0 || slices.ContainsFunc(others, func(p plan.Pod) bool {
 		other := s.stored(p.Revision)
-		return other != nil && resources.PlacedAlike(s.mq.Name, wanted, other)
+		return other != nil && resources.PlacedAlike(s.mq.Name, pool, wanted, other)
 	})
 }
 
@@ -312,7 +356,12 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scen
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
 		return fmt.Errorf("list ControllerRevisions: %w", err)
 	}
-	for _, rev := range list.Items {
+	expected := append(s.expected(func(m v1alpha1.MemberStatus) string { return m.Revision }), s.mq.Status.Revision)
+	revisions, err := withStrays(ctx, r.APIReader, s.mq.Namespace, list.Items, expected, controlledBy[*appsv1.ControllerRevision](s.mq))
+	if err != nil {
+		return err
+	}
+	for _, rev := range revisions {
 		if ownership(s.mq, &rev) != ours || !s.ofOurCluster(&rev) {
 			s.notOurs(plan.KindControllerRevision, &rev)
 			continue
@@ -326,6 +375,10 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scen
 	var configs corev1.ConfigMapList
 	if err := r.List(ctx, &configs, s.labelled()...); err != nil {
 		return fmt.Errorf("list ConfigMaps: %w", err)
+	}
+	configs.Items, err = withStrays(ctx, r.APIReader, s.mq.Namespace, configs.Items, expected, controlledBy[*corev1.ConfigMap](s.mq))
+	if err != nil {
+		return err
 	}
 	config := map[string]*corev1.ConfigMap{}
 	for i := range configs.Items {
@@ -448,6 +501,7 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scene) 
 // quorum. An answer of another cluster, or of another member, comes from a
 // process that has got the address of one of ours, and counts for nothing.
 func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scene) error {
+	endTurnSoon(ctx)
 	var answers []*status.Member
 	if s.obs.Identity != nil {
 		for i, m := range r.Admin.Look(ctx, s.targets) {

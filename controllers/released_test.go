@@ -3,13 +3,18 @@ package controllers_test
 import (
 	"context"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
+	policyv1 "k8s.io/api/policy/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"k8s.io/apimachinery/pkg/types"
+	"k8s.io/apimachinery/pkg/util/intstr"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
@@ -80,6 +85,78 @@ func released(ctx context.Context) *v1alpha1.MetadataQuorum {
 	}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
 	return refreshed(ctx, mq)
 }
+
+// startReleasedOperator builds the operator of commit 47ad2c2 out of the
+// repository's history, and runs it until the spec ends or it is stopped.
+func startReleasedOperator(ctx context.Context, ns string) (stop func()) {
+	GinkgoHelper()
+	dir := GinkgoT().TempDir()
+	archive, program, kubeConfig := filepath.Join(dir, "source.tar"), filepath.Join(dir, "manager"), filepath.Join(dir, "kubeconfig")
+	if out, err := exec.CommandContext(ctx, "git", "-C", "..", "archive", "--output", archive, "47ad2c2").CombinedOutput(); err != nil {
+		Skip("the history has no commit 47ad2c2: " + string(out))
+	}
+	for _, words := range [][]string{{"tar", "-xf", archive}, {"go", "build", "-o", program, "."}} {
+		step := exec.CommandContext(ctx, words[0], words[1:]...)
+		step.Dir = dir
+		out, err := step.CombinedOutput()
+		Expect(err).NotTo(HaveOccurred(), string(out))
+	}
+	Expect(os.WriteFile(kubeConfig, adminKubeConfig, 0o600)).To(Succeed())
+	manager := exec.Command(program, "--kubeconfig", kubeConfig, "--watch-namespaces", ns, "--quorum-image", imageA,
+		"--metrics-bind-address", "0", "--health-probe-bind-address", "0")
+	manager.Stdout, manager.Stderr = GinkgoWriter, GinkgoWriter
+	Expect(manager.Start()).To(Succeed())
+	stop = sync.OnceFunc(func() {
+		Expect(manager.Process.Kill()).To(Succeed())
+		_ = manager.Wait()
+	})
+	DeferCleanup(stop)
+	return stop
+}
+
+var _ = Describe("The released operator", func() {
+	It("takes a quorum back that had five voters and lost a disk, and rolls it (BackToReleasedOperator)", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		op := startOperator(ctx, ns)
+		mq := testQuorum(ns, "q").create(ctx)
+		expectCurrent(ctx, mq)
+		writes := startAppender(ctx, mq)
+		scaleVoters(ctx, mq, 5)
+		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
+		scaleVoters(ctx, mq, 3)
+		live := expectVoters(ctx, mq, 0, 1, 2)
+		lost := memberStatusOf(live, (live.Status.Leader.NodeID+1)%3)
+		deleteClaim(ctx, ns, lost.Claim)
+		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: lost.Pod}})).To(Succeed())
+		Eventually(func() []string { return eventsOf(ctx, mq, "VoterReplaced") }).WithContext(ctx).WithTimeout(time.Minute).Should(HaveLen(1))
+		expectVoters(ctx, mq, 0, 1, 2)
+		op.stop()
+		uids, claims := uidsOf(ctx, mq), keysOf(claimsOf(ctx, mq))
+
+		By("going back, with an edit that shows when that operator has looked")
+		stop := startReleasedOperator(ctx, ns)
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(1)) })
+		before := expectVoters(ctx, mq, 0, 1, 2)
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
+		var budget policyv1.PodDisruptionBudget
+		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-voters"}, &budget)).To(Succeed())
+		Expect(budget.Spec.MinAvailable).To(HaveValue(Equal(intstr.FromInt32(2))))
+
+		change(ctx, mq, setImage(imageB))
+		expectOneElection(before, expectRolled(ctx, mq, imageB))
+		stop()
+		uids = uidsOf(ctx, mq)
+
+		By("upgrading again")
+		op = startOperator(ctx, ns)
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(0)) })
+		expectVoters(ctx, mq, 0, 1, 2)
+		expectSteadyState(ctx, op, mq)
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
+		Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(claims), "no disk is made, and none is deleted")
+		writes.expectAllKept(ctx, mq)
+	}, SpecTimeout(10*time.Minute))
+})
 
 var _ = Describe("A quorum of a released operator", func() {
 	It("is taken over: nobody restarts, and nothing is written but what mends it", Label("TestPlainQuorumIsLeftAlone"), func(ctx SpecContext) {

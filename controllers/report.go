@@ -101,7 +101,7 @@ func statusOf(s *scene, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	members := plan.Members(o)
 	next.Leader = leaderStatus(o)
 	next.Quorum = quorumStatus(o)
-	next.Members = memberStatuses(o, members)
+	next.Members = memberStatuses(o, members, s.overQuota)
 	next.Membership = membershipStatus(o, next.Membership)
 	next.External = s.outside.status
 	next.Observers = observersStatus(o)
@@ -192,7 +192,10 @@ func lagOf(v *plan.View, p *plan.Progress) int64 {
 // status stays far below what an object may weigh all the same.
 const maxObserversListed = 128
 
-func memberStatuses(o plan.Observation, members []plan.Member) []v1alpha1.MemberStatus {
+// noRoomInQuota is a member's message, which the next pass reads back. The conditions cannot tell: they have room for one cause.
+const noRoomInQuota = "there is no Pod: a ResourceQuota has refused it"
+
+func memberStatuses(o plan.Observation, members []plan.Member, overQuota func(nodeID int32) bool) []v1alpha1.MemberStatus {
 	var list []v1alpha1.MemberStatus
 	observers := 0
 	for _, m := range members { // voters first
@@ -213,6 +216,9 @@ func memberStatuses(o plan.Observation, members []plan.Member) []v1alpha1.Member
 		}
 		if p := m.Pod; p == nil {
 			s.Message = "there is no Pod"
+			if overQuota(m.NodeID) {
+				s.Message = noRoomInQuota
+			}
 		} else {
 			s.Pod, s.Node, s.Revision, s.Ready = p.Name, p.Node, p.Revision, p.Ready
 			s.Message = memberMessage(o, p)
@@ -297,13 +303,19 @@ func summaryOf(o plan.Observation, members []plan.Member, q *v1alpha1.QuorumStat
 
 // memoryOf is what the last pass left for this one.
 func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
-	var voters []int32
+	var voters, withoutPod, overQuota []int32
 	for _, s := range mq.Status.Members {
 		if s.Role == v1alpha1.RoleVoter {
 			voters = append(voters, s.NodeID)
 		}
+		if s.Pod == "" {
+			withoutPod = append(withoutPod, s.NodeID)
+		}
+		if s.Message == noRoomInQuota {
+			overQuota = append(overQuota, s.NodeID)
+		}
 	}
-	m := plan.Memory{Voters: voters, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
+	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
 	if e := mq.Status.Effective; e != nil {
 		m.SpecVoters = e.Voters
 		if size, err := resource.ParseQuantity(e.Storage.Size); err == nil {

@@ -353,35 +353,45 @@ var _ = Describe("A rolling upgrade", func() {
 		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty(), "O-20")
 	}, SpecTimeout(2*time.Minute))
 
-	It("goes through under a quota that has no Pod to spare (O-06)", func(ctx SpecContext) {
+	DescribeTable("goes through under a quota that has no Pod to spare (O-06)", func(ctx SpecContext, observers, refused int32) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
-		mq := testQuorum(ns, "q").create(ctx)
+		mq := testQuorum(ns, "q").observers(observers).create(ctx)
 		expectCurrent(ctx, mq)
+		room := 3 + int(observers)
 		pods := func(n int) corev1.ResourceList {
 			return corev1.ResourceList{corev1.ResourcePods: *resource.NewQuantity(int64(n), resource.DecimalSI)}
 		}
-		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: pods(3)}}
+		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: pods(room)}}
 		Expect(c.Create(ctx, quota)).To(Succeed())
 		recount := func(g Gomega) { // the API server enforces it; the controller that gives room back does not run here
+			seen := quota.ResourceVersion
 			g.Expect(c.Get(ctx, client.ObjectKeyFromObject(quota), quota)).To(Succeed())
-			quota.Status = corev1.ResourceQuotaStatus{Hard: pods(3), Used: pods(len(podsOf(ctx, mq)))}
+			g.Expect(quota.ResourceVersion).To(Equal(seen), "the API server has just counted a Pod that may not be listed yet")
+			quota.Status = corev1.ResourceQuotaStatus{Hard: pods(room), Used: pods(len(podsOf(ctx, mq)))}
 			g.Expect(c.Status().Update(ctx, quota)).To(Succeed())
 		}
 		Eventually(func(g Gomega) {
 			recount(g)
-			fourth := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "fourth"}, Spec: membersOf(ctx, mq)["q-0"].Spec}
-			g.Expect(c.Create(ctx, fourth, client.DryRunAll)).To(MatchError(ContainSubstring("exceeded quota")))
+			another := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "another"}, Spec: membersOf(ctx, mq)["q-0"].Spec}
+			g.Expect(c.Create(ctx, another, client.DryRunAll)).To(MatchError(ContainSubstring("exceeded quota")))
 		}).WithContext(ctx).Should(Succeed())
 
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Observers.Replicas = new(observers + refused) })
+		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(room + int(refused)))
 		change(ctx, mq, setImage(imageB))
 		Eventually(func(g Gomega) {
 			recount(g)
-			g.Expect(updated(ctx, mq, imageB)).To(HaveLen(3), func() string { return describe(ctx, refreshed(ctx, mq)) })
+			g.Expect(updated(ctx, mq, imageB)).To(HaveLen(room), func() string { return describe(ctx, refreshed(ctx, mq)) })
 		}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
+		Expect(membersOf(ctx, mq)).NotTo(HaveKey("q-1001"), "it has taken the room of another member")
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Observers.Replicas = new(observers) })
 		expectRolled(ctx, mq, imageB)
 		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).To(BeEmpty())
-	}, SpecTimeout(2*time.Minute))
+	},
+		Entry("with voters alone", SpecTimeout(2*time.Minute), int32(0), int32(0)),
+		Entry("and refuses the second observer", SpecTimeout(2*time.Minute), int32(1), int32(1)),
+	)
 })
 
 // updated are the member Pods that were made with the image, by name.

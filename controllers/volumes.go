@@ -3,8 +3,10 @@ package controllers
 import (
 	"context"
 	"slices"
+	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
 	"k8s.io/apimachinery/pkg/selection"
 	"sigs.k8s.io/controller-runtime/pkg/client"
@@ -39,14 +41,14 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 		return plan.Machine{}
 	}
 	where := volume.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions
-	byHost := slices.ContainsFunc(where, func(e corev1.NodeSelectorRequirement) bool {
-		return e.Key == corev1.LabelHostname && e.Operator == corev1.NodeSelectorOpIn && len(e.Values) == 1
-	})
-	if volume.Spec.Local == nil && volume.Spec.HostPath == nil && !byHost {
+	named := slices.IndexFunc(where, namesNode)
+	if named < 0 && (volume.Spec.Local != nil || volume.Spec.HostPath != nil) {
+		named = slices.IndexFunc(where, func(e corev1.NodeSelectorRequirement) bool { return !keyIs(e, "zone", "region") })
+	}
+	if named < 0 {
 		return plan.Machine{}
 	}
 	selector := labels.NewSelector()
-	host := ""
 	for _, e := range where {
 		if e.Operator != corev1.NodeSelectorOpIn {
 			return plan.Machine{}
@@ -55,7 +57,7 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 		if err != nil {
 			return plan.Machine{}
 		}
-		selector, host = selector.Add(*requirement), e.Values[0]
+		selector = selector.Add(*requirement)
 	}
 	var nodes corev1.NodeList
 	if err := r.APIReader.List(ctx, &nodes, client.MatchingLabelsSelector{Selector: selector}); err != nil {
@@ -63,9 +65,25 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 	}
 	switch len(nodes.Items) {
 	case 0:
-		return plan.Machine{Name: host, Gone: true}
+		// A node that registers anew lacks a driver's label until the driver runs there. Its disk is not lost.
+		host := where[named].Values[0]
+		if err := r.APIReader.List(ctx, &nodes, client.MatchingFields{metav1.ObjectNameField: host}); err == nil && len(nodes.Items) == 0 {
+			return plan.Machine{Name: host, Gone: true}
+		}
 	case 1:
 		return plan.Machine{Name: nodes.Items[0].Name, Cordoned: nodes.Items[0].Spec.Unschedulable}
 	}
 	return plan.Machine{}
+}
+
+// namesNode: drivers of local disks have keys of their own, such as
+// topology.topolvm.io/node and openebs.io/nodeid.
+func namesNode(e corev1.NodeSelectorRequirement) bool {
+	return keyIs(e, "hostname", "node", "nodename", "nodeid") && len(e.Values) == 1
+}
+
+// keyIs compares the part of the key after the slash.
+func keyIs(e corev1.NodeSelectorRequirement, names ...string) bool {
+	_, name, _ := strings.Cut(e.Key, "/")
+	return slices.Contains(names, name)
 }

@@ -5,10 +5,17 @@ import (
 
 	corev1 "k8s.io/api/core/v1"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/fake"
 
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
+
+// readerOf can list Nodes by name, as an API server can.
+func readerOf(objects ...client.Object) client.Reader {
+	name := func(o client.Object) []string { return []string{o.GetName()} }
+	return fake.NewClientBuilder().WithIndex(&corev1.Node{}, metav1.ObjectNameField, name).WithObjects(objects...).Build()
+}
 
 func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 	volume := func(key, value string) *corev1.PersistentVolume {
@@ -19,8 +26,8 @@ func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 		return v
 	}
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{corev1.LabelHostname: "drained"}}, Spec: corev1.NodeSpec{Unschedulable: true}}
-	r := &MetadataQuorumReconciler{APIReader: fake.NewClientBuilder().WithObjects(node,
-		volume(corev1.LabelHostname, "drained"), volume(corev1.LabelHostname, "deleted"), volume(corev1.LabelTopologyZone, "empty-zone")).Build()}
+	r := &MetadataQuorumReconciler{APIReader: readerOf(node,
+		volume(corev1.LabelHostname, "drained"), volume(corev1.LabelHostname, "deleted"), volume(corev1.LabelTopologyZone, "empty-zone"))}
 	for name, want := range map[string]plan.Machine{
 		"drained":    {Name: "n1", Cordoned: true},
 		"deleted":    {Name: "deleted", Gone: true},
@@ -29,6 +36,48 @@ func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 	} {
 		if got := r.pinnedTo(t.Context(), name); got != want {
 			t.Errorf("volume %s is pinned to %+v, want %+v", name, got, want)
+		}
+	}
+}
+
+func TestALocalDriverNamesItsNodeByAKeyOfItsOwn(t *testing.T) {
+	type term = []corev1.NodeSelectorRequirement
+	in := func(key string, values ...string) corev1.NodeSelectorRequirement {
+		return corev1.NodeSelectorRequirement{Key: key, Operator: corev1.NodeSelectorOpIn, Values: values}
+	}
+	const topolvm = "topology.topolvm.io/node"
+	csi := corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{}}
+	local := corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{}}
+	gone := plan.Machine{Name: "deleted", Gone: true}
+	for _, row := range []struct {
+		name   string
+		source corev1.PersistentVolumeSource
+		where  term
+		want   plan.Machine
+	}{
+		{"TopoLVM", csi, term{in(topolvm, "deleted")}, gone},
+		{"LVMS", csi, term{in("topology.lvms.io/node", "deleted")}, gone},
+		{"OpenEBS by name", csi, term{in("openebs.io/nodename", "deleted")}, gone},
+		{"OpenEBS by id", csi, term{in("openebs.io/nodeid", "deleted")}, gone},
+		{"DirectPV", csi, term{in("directpv.min.io/rack", "r"), in("directpv.min.io/node", "deleted"), in("directpv.min.io/zone", "z")}, gone},
+		{"a host before a zone", csi, term{in(corev1.LabelHostname, "deleted"), in(corev1.LabelTopologyZone, "z")}, gone},
+		{"a cordoned node", csi, term{in(topolvm, "drained")}, plan.Machine{Name: "drained", Cordoned: true}},
+		{"a node that the driver has not labelled yet", csi, term{in(topolvm, "new")}, plan.Machine{}},
+		{"two nodes", csi, term{in(topolvm, "deleted", "other")}, plan.Machine{}},
+		{"a pool of nodes", csi, term{in("example.com/nodepool", "deleted")}, plan.Machine{}},
+		{"a driver's zone", csi, term{in("directpv.min.io/zone", "z")}, plan.Machine{}},
+		{"a local volume with any key", local, term{in("disk", "deleted"), in(corev1.LabelTopologyZone, "z")}, gone},
+		{"a local volume with a zone alone", local, term{in(corev1.LabelTopologyZone, "z")}, plan.Machine{}},
+	} {
+		volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}, Spec: corev1.PersistentVolumeSpec{
+			PersistentVolumeSource: row.source,
+			NodeAffinity:           &corev1.VolumeNodeAffinity{Required: &corev1.NodeSelector{NodeSelectorTerms: []corev1.NodeSelectorTerm{{MatchExpressions: row.where}}}},
+		}}
+		r := &MetadataQuorumReconciler{APIReader: readerOf(volume,
+			&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "drained", Labels: map[string]string{topolvm: "drained"}}, Spec: corev1.NodeSpec{Unschedulable: true}},
+			&corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "new"}})}
+		if got := r.pinnedTo(t.Context(), "v"); got != row.want {
+			t.Errorf("%s: the volume is pinned to %+v, want %+v", row.name, got, row.want)
 		}
 	}
 }

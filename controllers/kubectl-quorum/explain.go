@@ -62,6 +62,8 @@ type explanation struct {
 	Outdated []int32  `json:"outdated,omitempty"` // members that are to be replaced, one after the other
 	Gate     string   `json:"gate,omitempty"`     // why no member may be restarted now
 	Reported string   `json:"reported,omitempty"` // what the operator wrote last, if that is something else
+
+	namespace string
 }
 
 func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*explanation, error) {
@@ -73,7 +75,7 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 	if err := errors.Join(err, c.wayRefused()); err != nil {
 		return nil, err
 	}
-	e := &explanation{Name: mq.Name, Reason: step.Reason, Message: step.Message, Stalled: step.Stalled, Next: []string{}}
+	e := &explanation{Name: mq.Name, namespace: mq.Namespace, Reason: step.Reason, Message: step.Message, Stalled: step.Stalled, Next: []string{}}
 	for _, a := range step.Actions {
 		e.Next = append(e.Next, controllers.Describe(a))
 	}
@@ -118,6 +120,8 @@ func (e *explanation) show(w io.Writer) error {
 		for _, a := range e.Next {
 			fmt.Fprintf(w, "  %s\n", a)
 		}
+	case e.Reason == v1alpha1.ReasonPaused:
+		fmt.Fprintf(w, "\nThe operator does nothing until you take that back: kubectl patch mq -n %s %s --type merge -p '{\"spec\":{\"paused\":false}}'\n", e.namespace, e.Name)
 	case e.Stalled:
 		fmt.Fprintln(w, "\nThe operator does nothing until somebody has dealt with this.")
 	case e.Reason != v1alpha1.ReasonUpToDate:

@@ -32,3 +32,11 @@ func TestExplainLeadsWithARefusal(t *testing.T) {
 		}
 	}
 }
+
+func TestExplainTellsHowToEndAPause(t *testing.T) {
+	const want = `kubectl patch mq -n shop q --type merge -p '{"spec":{"paused":false}}'`
+	var out strings.Builder
+	if err := (&explanation{Name: "q", namespace: "shop", Reason: v1alpha1.ReasonPaused}).show(&out); err != nil || !strings.Contains(out.String(), want) {
+		t.Errorf("%v\n%s\nwant it to say %s", err, &out, want)
+	}
+}

@@ -264,6 +264,13 @@ func MakesVoter(o Observation, a Action) bool {
 	return ok && slices.ContainsFunc(electorate(o), func(m member) bool { return m.id == pod.NodeID })
 }
 
+// WaitsForRoom reports whether a makes the Pod of a member without a vote that a quota has refused before. The plan passes over
+// such a member.
+func WaitsForRoom(o Observation, a Action) bool {
+	pod, ok := a.(CreateMemberPod)
+	return ok && o.overQuota(member{id: pod.NodeID})
+}
+
 // Minor reports whether a makes something for a member without a vote or for clients outside, or a volume larger. If that is
 // refused, by a quota perhaps, it holds up nothing else.
 func Minor(o Observation, a Action) bool {
@@ -271,7 +278,7 @@ func Minor(o Observation, a Action) bool {
 	case CreateClaim:
 		return o.Identity != nil && o.Identity.Sealed && o.entry(a.NodeID) == nil
 	case CreateMemberPod:
-		return o.View != nil && o.entry(a.NodeID) == nil
+		return o.View != nil && o.entry(a.NodeID) == nil || WaitsForRoom(o, a)
 	case ResizeClaim, ApplyExternal, DeleteExternal, TellAddresses:
 		return true
 	default:

@@ -33,7 +33,7 @@ func (m *model) pass(works int) Step {
 	for _, a := range s.Actions[:min(works, len(s.Actions))] {
 		if m.refuses != nil && m.refuses(a) {
 			withheld = withheld || !Minor(o, a)
-		} else if !withheld || !Disruptive(a) && !MakesJoiner(o, a) {
+		} else if !withheld || !Disruptive(a) {
 			m.apply(a)
 		}
 	}

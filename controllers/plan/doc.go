@@ -27,7 +27,7 @@
 //	shrink                  a voter that is one too many leaves before it would be restarted
 //	invalidTemplate         the spec can't be rendered: what runs stays
 //	rollout                 outdated members one by one: a canary observer, follower voters, one handoff, the old
-//	                        leader, the other observers
+//	                        leader, the other observers; while it waits for a person, changes of the voters pass it
 //	changeVoters            as many voters as the spec asks for; a voter whose claim is being deleted is exchanged
 //	voterLost               what the replacement of a lost disk waits for
 //	cordonedNode            an outdated member that would find no node, so the roll has left it out

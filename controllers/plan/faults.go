@@ -121,19 +121,26 @@ func majorityLost(o Observation) Refusal {
 	if !o.Identity.Sealed {
 		return Refusal{}
 	}
-	vs, kept := electorate(o), 0
+	vs, kept, warnings := electorate(o), 0, ""
 	for _, m := range vs {
-		if o.diskThere(m) {
-			kept++
+		if !o.diskThere(m) {
+			continue
+		}
+		if kept++; m.claim.Deleting {
+			warnings += fmt.Sprintf(". Do not delete Pod %s: its claim %s is being deleted, so that disk would go with it", m.pod.Name, m.claim.Name)
 		}
 	}
 	need := len(vs)/2 + 1
 	if kept >= need {
 		return Refusal{}
 	}
+	next := "nothing is done without a person"
+	if o.recovering() != nil {
+		next = "a person has accepted a recovery"
+	}
 	return Refusal{
 		Reason: v1alpha1.ReasonMajorityLost, Stalled: true,
-		Message: fmt.Sprintf("%d of %d voters have their disks, %d needed: a majority of disks is gone; nothing is done without a person", kept, len(vs), need),
+		Message: fmt.Sprintf("%d of %d voters have their disks, %d needed: a majority of disks is gone; %s%s", kept, len(vs), need, next, warnings),
 	}
 }
 

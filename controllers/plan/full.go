@@ -12,7 +12,7 @@ import (
 //
 // No append misses such a voter. The others still keep their leader, or elect one: those without room vote.
 func makeRoom(o Observation) (Step, bool) {
-	if o.Revision.Invalid != "" || !replaceable(o) || failing(o, nobody) || !agreed(o) || gateOneAtATime(o, electorate(o)).Reason != "" {
+	if o.Revision.Invalid != "" || !replaceable(o) || failing(o, member{id: nobody}) || !agreed(o) || gateOneAtATime(o, electorate(o)).Reason != "" {
 		return Step{}, false
 	}
 	vs := electorate(o)

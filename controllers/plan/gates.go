@@ -27,7 +27,7 @@ const (
 var gates = []func(Observation, member) Refusal{
 	func(o Observation, _ member) Refusal { return gateLeader(o) },
 	func(o Observation, _ member) Refusal { return gateOneAtATime(o, electorate(o)) },
-	func(o Observation, m member) Refusal { return gatePrevious(o, electorate(o), m) },
+	gatePreviousVoters,
 	func(o Observation, _ member) Refusal { return gateCanary(o) },
 	gateClaim,
 	gateQuorum,
@@ -137,13 +137,22 @@ func gatePrevious(o Observation, among []member, next member) Refusal {
 	return Refusal{}
 }
 
+// gatePreviousVoters names a lost disk before its effect, that the voter is not ready yet.
+func gatePreviousVoters(o Observation, next member) Refusal {
+	r := gatePrevious(o, electorate(o), next)
+	if lost := lostDisk(o); r.Reason != "" && !r.Stalled && lost.Reason != "" {
+		return lost
+	}
+	return r
+}
+
 // gateCanary: where there are observers, one of them has to show that a revision runs before the first voter gets it.
 func gateCanary(o Observation) Refusal {
 	if shown(o) {
 		return Refusal{}
 	}
 	var waits Refusal
-	for _, m := range canaries(o) {
+	for _, m := range slices.DeleteFunc(canaries(o), o.placedApart) {
 		r := gateOneAtATime(o, []member{m})
 		if r.Reason == "" {
 			r = settled(o, m)
@@ -163,12 +172,15 @@ func shown(o Observation) bool {
 	return slices.ContainsFunc(electorate(o), func(m member) bool { return m.pod != nil && m.pod.Running && !o.outdated(m.pod) })
 }
 
-// canaries are the observers that show whether the wanted revision runs, or soon will. One that has no node, or whose node
+// canaries are the observers that show whether the wanted revision runs, or soon will. One that has no place, or whose node
 // is gone, shows nothing.
 func canaries(o Observation) []member {
 	return slices.DeleteFunc(observerMembers(o), func(m member) bool {
 		p := m.pod
-		return p != nil && (o.onLostNode(p) || p.Silent || (!p.Terminating && (o.outdated(p) || o.crowdedOut(p))))
+		if p == nil {
+			return o.noPlace(m)
+		}
+		return o.onLostNode(p) || p.Silent || (!p.Terminating && (o.outdated(p) || o.noPlace(m)))
 	})
 }
 
@@ -199,7 +211,7 @@ func settled(o Observation, m member) Refusal {
 		}
 		return Refusal{Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: behind > o.Want.MemberTimeout, Message: fmt.Sprintf("member %d does not hold yet what the leader has", m.id)}
 	}
-	if left := o.Want.MinReady - o.Now.Sub(p.ReadySince); left > 0 {
+	if left := o.Want.MinReady - max(o.uptime(p)-p.ReadySince.Sub(p.Started), 0); left > 0 { // both times are of the node's clock
 		return Refusal{Reason: v1alpha1.ReasonSettling, Again: left, Message: fmt.Sprintf("member %d is ready and caught up, for less than %s", m.id, o.Want.MinReady)}
 	}
 	return Refusal{}

@@ -159,6 +159,13 @@ func TestRestlessMember(t *testing.T) {
 	}
 }
 
+func TestMemberThatEndsAgainAndAgain(t *testing.T) {
+	o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Restarts = 3 }, 2), func(o *Observation) { o.View.Uptime = map[int32]time.Duration{2: time.Minute} })
+	if s := Next(o); !s.Stalled || len(s.Actions) > 0 || !strings.Contains(s.Message, "has ended 3 times; the next member goes when it has run for 1m20s") {
+		t.Errorf("got %+v, want a roll that is stalled and says why", s)
+	}
+}
+
 // TestClocksOfOtherMachines: a node whose clock is ahead says that the process began in the future.
 func TestClocksOfOtherMachines(t *testing.T) {
 	o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Started = now.Add(time.Hour) }, 2), func(o *Observation) {
@@ -166,5 +173,20 @@ func TestClocksOfOtherMachines(t *testing.T) {
 	})
 	if !CaughtUp(o, 2) {
 		t.Error("voter 2 has run for a minute and has everything, and counts for nothing")
+	}
+}
+
+// TestSettlingOnANodeWithAnotherClock: voter 2 has been ready since a second after its start.
+func TestSettlingOnANodeWithAnotherClock(t *testing.T) {
+	for _, ahead := range []time.Duration{-time.Hour, 0, time.Hour} {
+		for uptime, want := range map[time.Duration]string{5 * time.Second: v1alpha1.ReasonSettling, 12 * time.Second: ""} {
+			started := now.Add(ahead - uptime)
+			o := build(3, 0, pods(func(p *Pod) { p.Started, p.ReadySince = started, started.Add(time.Second) }, 2), func(o *Observation) {
+				o.Want.MinReady, o.View.Uptime = 10*time.Second, map[int32]time.Duration{2: uptime}
+			})
+			if got := settled(o, electorate(o)[2]); got.Reason != want {
+				t.Errorf("%s after its start, on a node that is %s ahead: got %+v, want reason %q", uptime, ahead, got, want)
+			}
+		}
 	}
 }

@@ -120,7 +120,14 @@ func TestUpgradeFindsOtherNumbers(t *testing.T) {
 	if diff := cmp.Diff(note(Found{Spec: 1, Set: 3, Size: 2 * gi}), noteFound(o)); diff != "" {
 		t.Errorf("first (-want +got):\n%s", diff)
 	}
-	o.Identity.Found = &Found{Spec: 3, Set: 3, Size: 2 * gi}
+	o.Want.Voters = 1
+	for _, found := range []*Found{nil, {Spec: 1, Set: 3, Size: 2 * gi}} { // three voters under replicas: 1, on claims that are too small
+		o.Identity.Found = found
+		if diff := cmp.Diff(noteFound(o), Next(o).Actions); diff != "" {
+			t.Errorf("with %+v noted, nothing else may be done (-want +got):\n%s", found, diff)
+		}
+	}
+	o.Want.Voters, o.Identity.Found = 3, &Found{Spec: 3, Set: 3, Size: 2 * gi}
 	if diff := cmp.Diff([]Action(nil), noteFound(o)); diff != "" {
 		t.Errorf("then (-want +got):\n%s", diff)
 	}

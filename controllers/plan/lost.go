@@ -68,15 +68,19 @@ func (o Observation) latched(m member) bool {
 
 // latch says until when no further replacement may begin; the zero value: one may.
 func (o Observation) latch(m member) Refusal {
+	reason, cause := v1alpha1.ReasonVoterLost, fmt.Sprintf("voter %d lost its disk", m.id)
+	if o.loss(m) == kept {
+		reason, cause = v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the claim of voter %d is being deleted", m.id)
+	}
 	for _, r := range slices.Backward(o.Identity.Latch) {
 		if until := r.At.Add(latchSame); r.NodeID == m.id && o.Now.Before(until) {
-			return Refusal{Reason: v1alpha1.ReasonReplacedTwice, Stalled: true, Message: fmt.Sprintf("voter %d lost its disk again, after one was replaced at %s: look at its storage. It is replaced from %s on", m.id, clock(r.At), clock(until))}
+			return Refusal{Reason: v1alpha1.ReasonReplacedTwice, Stalled: true, Message: fmt.Sprintf("%s, and its last disk was replaced at %s: look at its storage. It is replaced from %s on", cause, clock(r.At), clock(until))}
 		}
 	}
 	if n := len(o.Identity.Latch); n > 0 {
 		last := o.Identity.Latch[n-1]
 		if until := last.At.Add(latchAny); o.Now.Before(until) {
-			return Refusal{Reason: v1alpha1.ReasonVoterLost, Message: fmt.Sprintf("voter %d lost its disk; voter %d was replaced at %s, and the next one is from %s on", m.id, last.NodeID, clock(last.At), clock(until))}
+			return Refusal{Reason: reason, Message: fmt.Sprintf("%s; voter %d was replaced at %s, and the next one is from %s on", cause, last.NodeID, clock(last.At), clock(until))}
 		}
 	}
 	return Refusal{}

@@ -69,7 +69,7 @@ func TestLostDisks(t *testing.T) {
 			o: quiet(newDisk(2), fresh(2), unready(2)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"a roll waits for it, and says so": {
-			o: quiet(newDisk(2), fresh(2), unready(2), upgrade(2, 1000)), reason: v1alpha1.ReasonMemberNotReady,
+			o: quiet(newDisk(2), fresh(2), unready(2), upgrade(2, 1000)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"the claim is gone: there is a new one, whatever the latch says": {
 			o: quiet(noClaim(2), noPod(2), old, latched(time.Second, 0)), reason: v1alpha1.ReasonReplacingVoter,
@@ -168,7 +168,7 @@ func TestExchange(t *testing.T) {
 			o: quiet(deletingClaim(2), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"nor just after another replacement": {
-			o: quiet(deletingClaim(2), latchedOther(time.Minute, 0)), reason: v1alpha1.ReasonVoterLost,
+			o: quiet(deletingClaim(2), latchedOther(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"a new member is made": {
 			o: quiet(deletingClaim(2), second), reason: v1alpha1.ReasonScalingVoters, actions: []Action{newClaim(quiet(), 3)},
@@ -201,4 +201,11 @@ func TestExchange(t *testing.T) {
 			actions: []Action{newClaim(quiet(), 3), ParkClaim{"c2", "u-c2", 2, ParkedReplaced}},
 		},
 	})
+}
+
+func TestAnExchangeNamesItsClaim(t *testing.T) {
+	o := quiet(deletingClaim(2), latched(time.Second, 2))
+	if got, want := joinersWait(o).Message, "claim c2 of voter 2 is being deleted, and a new voter joins first; making more"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
 }

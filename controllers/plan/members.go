@@ -182,14 +182,14 @@ func (o Observation) outdated(p *Pod) bool {
 // gone comes back as it was, from an older revision that serves, while the wanted one can't be rendered, and while it has
 // not been shown to run: a drained node must not take a second voter into a spec that may have broken the first. Of
 // several that are gone the first one tries.
-func makeFrom(o Observation, tried bool) string {
+func makeFrom(o Observation, m member, tried bool) string {
 	wanted := o.Revision.Name
 	switch {
 	case o.Revision.Invalid != "":
 		wanted = ""
 	case !replaceable(o):
 		return ""
-	case !failing(o, nobody) && (!tried || runs(o)):
+	case !failing(o, m) && (!tried || runs(o)):
 		return wanted
 	}
 	for _, r := range slices.Backward(o.Revisions) {
@@ -203,20 +203,77 @@ func makeFrom(o Observation, tried bool) string {
 // nobody is no node id.
 const nobody int32 = -1
 
-// failing: a member made from the wanted revision, other than one, doesn't run, not yet or not any more.
-func failing(o Observation, except int32) bool {
+// failing: a member made from the wanted revision doesn't run, not yet or not any more, and the next one might fare no better.
+func failing(o Observation, next member) bool {
 	return slices.ContainsFunc(members(o), func(m member) bool {
-		return m.id != except && m.pod != nil && m.pod.Revision == o.Revision.Name && !m.pod.Running && !o.crowdedOut(m.pod)
+		if m.id == next.id || m.pod == nil || !next.observer && o.placedApart(m) {
+			return false
+		}
+		return m.pod.Revision == o.Revision.Name && !m.pod.Running && !o.crowdedOut(m.pod)
 	})
+}
+
+// unplaced: the scheduler finds no node for the Pod.
+func (p *Pod) unplaced() bool {
+	return p.Phase == corev1.PodPending && p.Node == "" && p.Problem == corev1.PodReasonUnschedulable
+}
+
+// placedApart: the member is an observer without a place, and that says nothing about voters, who ask for nothing new.
+func (o Observation) placedApart(m member) bool {
+	return m.observer && (o.overQuota(m) || m.pod != nil && m.pod.unplaced()) && o.Revision.VotersPlacedAlike
+}
+
+// overQuota: the member has no vote, and no Pod because a quota refused the last one.
+func (o Observation) overQuota(m member) bool {
+	return m.pod == nil && slices.Contains(o.Memory.OverQuota, m.id) &&
+		!slices.ContainsFunc(electorate(o), func(voter member) bool { return voter.id == m.id })
+}
+
+// voterMakesRoom: a voter is about to get a new Pod. A quota stops counting the old one when its process has ended, before that
+// Pod is gone and the new one can be made.
+func voterMakesRoom(o Observation) bool {
+	if c := o.recovering(); voterEnds(o) || c != nil && c.changing() {
+		return true
+	}
+	return slices.ContainsFunc(electorate(o), func(m member) bool {
+		diskGoes := m.claim == nil || m.claim.Deleting
+		if m.pod == nil {
+			return diskGoes && gateLeader(o).Reason == "" // without a leader it gets no new one
+		}
+		return m.pod.ended() && !m.pod.Terminating && !m.pod.Rejected && !diskGoes
+	})
+}
+
+// observerMakesRoom: an observer with a lower id is about to get a new Pod.
+func observerMakesRoom(o Observation, id int32) bool {
+	return slices.ContainsFunc(observerMembers(o), func(m member) bool {
+		return m.id < id && m.pod != nil && (m.pod.Terminating || m.pod.ended() && !m.pod.Rejected) && !o.onLostNode(m.pod)
+	})
+}
+
+// placedAlike: the wanted revision asks for nothing new for members like this one.
+func (o Observation) placedAlike(id int32) bool {
+	if id < v1alpha1.FirstObserverID {
+		return o.Revision.VotersPlacedAlike
+	}
+	return o.Revision.PlacedAlike
+}
+
+// noPlace: there is no node for the member, or no room in a quota. The wanted revision is not why.
+func (o Observation) noPlace(m member) bool {
+	if m.pod == nil {
+		return o.overQuota(m) && o.placedAlike(m.id)
+	}
+	return o.crowdedOut(m.pod)
 }
 
 // crowdedOut: there is no node for the Pod, and its revision is not why.
 func (o Observation) crowdedOut(p *Pod) bool {
-	if p.Phase != corev1.PodPending || p.Node != "" || p.Problem != corev1.PodReasonUnschedulable {
+	if !p.unplaced() {
 		return false
 	}
 	c := o.claim(p.Claim)
-	return p.Revision != o.Revision.Name || o.Revision.PlacedAlike || c != nil && c.PinnedTo.Gone
+	return p.Revision != o.Revision.Name || o.placedAlike(p.NodeID) || c != nil && c.PinnedTo.Gone
 }
 
 // runs: a member made from the wanted revision does.
@@ -283,6 +340,16 @@ func (o Observation) current(m member, p Progress) bool {
 		return m.id == o.View.Leader || *p.CaughtUpAge+answersApart < up
 	}
 	return m.id == o.View.Leader || o.Now.Add(-*p.CaughtUpAge).After(m.pod.Started)
+}
+
+// uptime is how long a member's process has run: by its own word, which needs no common clock, else by its node's.
+func (o Observation) uptime(p *Pod) time.Duration {
+	if o.View != nil {
+		if up, ok := o.View.Uptime[p.NodeID]; ok {
+			return up
+		}
+	}
+	return o.Now.Sub(p.Started)
 }
 
 // answersApart is how much later than its leader a member may have been heard in one look, more or less.

@@ -275,9 +275,11 @@ type Revision struct {
 	Invalid string // why it can't be rendered (podTemplate breaks a protected field); "" if it can
 	// VotersAlike are stored revisions that differ from it in what only observers get, by number.
 	VotersAlike []string
-	// PlacedAlike: it asks the scheduler for nothing that a revision which runs doesn't ask for. So if its Pods find no
+	// PlacedAlike: it asks the scheduler for nothing that an observer which runs doesn't ask for. So if its observers find no
 	// node, it is not why.
 	PlacedAlike bool
+	// VotersPlacedAlike is the same for voters.
+	VotersPlacedAlike bool
 }
 
 // OldRevision is a stored revision other than the wanted one, by number, oldest first.
@@ -361,6 +363,9 @@ type Memory struct {
 	// Voters are the node ids of the voter set as it was told last; from status.members. Counted on only in words, while
 	// no voter answers.
 	Voters []int32
+	// WithoutPod are the members that had no Pod in the last pass. OverQuota are those of them whose Pod a quota refused when it
+	// was last tried. Both are from status.members.
+	WithoutPod, OverQuota []int32
 	// Committed is the newest high watermark that a leader was seen to have, and its epoch.
 	Committed struct {
 		Epoch  int32

@@ -2,6 +2,7 @@ package plan
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -37,7 +38,7 @@ var rules = []func(Observation) (Step, bool){
 	repair,
 	shrink,
 	invalidTemplate,
-	rollout,
+	rolloutOrVote,
 	changeVoters,
 	voterLost,
 	cordonedNode,
@@ -202,7 +203,7 @@ func claimMarks(o Observation) []Action {
 
 // missingPods makes the Pod of every member that has a usable claim and no Pod, all at once: a whole quorum that went
 // down comes back together, and a Pod that doesn't run yet disturbs nobody. Joiners come last: under a quota they must not
-// take the place of a member that restarts.
+// take the place of a member that restarts. Nor must observers whose Pods could not be made before.
 func missingPods(o Observation) []Action {
 	if !accountExists(o) {
 		return nil
@@ -211,15 +212,15 @@ func missingPods(o Observation) []Action {
 	var first, last []member
 	for _, m := range members(o) {
 		switch {
-		case !m.missing(o):
-		case o.joins(m):
+		case !m.missing(o), o.overQuota(m) && (voterMakesRoom(o) || observerMakesRoom(o, m.id)):
+		case o.joins(m), m.observer && slices.Contains(o.Memory.WithoutPod, m.id):
 			last = append(last, m)
 		default:
 			first = append(first, m)
 		}
 	}
 	for _, m := range append(first, last...) {
-		if revision := makeFrom(o, len(acts) > 0); revision != "" {
+		if revision := makeFrom(o, m, len(acts) > 0); revision != "" {
 			acts = append(acts, CreateMemberPod{m.id, m.claim.Name, revision, o.restartDue()})
 		}
 	}

@@ -302,7 +302,7 @@ func TestBrokenMembers(t *testing.T) {
 			actions: []Action{DeletePod{"orders-1", "u-1", 1}},
 		},
 		"RL-07 not before: the corrected spec may be as bad as the last": {
-			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), waiting("", 0), noView), reason: v1alpha1.ReasonNoLeader,
+			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), waiting("", 0), created(now.Add(-time.Second), 0), noView), reason: v1alpha1.ReasonNoLeader,
 		},
 		"RL-01 a spec that broke one member breaks no second one that ails": {
 			o: quiet(upgrade(1000), waiting("ImagePullBackOff", 1000), waiting("CrashLoopBackOff", 0)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,

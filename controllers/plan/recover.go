@@ -70,10 +70,14 @@ func Judge(o Observation) Verdict {
 		return v
 	}
 	v.Unheard = unheardObservers(o)
+	var unfit []Survivor // their claims cannot be kept
 	for _, s := range o.Survivors {
 		m := o.mounted(s.NodeID)
 		switch {
-		case m == nil || m.Deleting || m.Parked:
+		case m == nil:
+			continue
+		case m.Deleting || m.Parked:
+			unfit = append(unfit, s)
 			continue
 		case s.Epoch == 0 && s.End > 0:
 			v.Why = fmt.Sprintf("member %d runs a release that does not tell how good its log is: set spec.image to the operator's image, and delete Pod %s, which comes back with it", s.NodeID, o.pod(s.NodeID).Name)
@@ -82,6 +86,9 @@ func Judge(o Observation) Verdict {
 		if v.Claim == "" || o.better(s, v.Kept) {
 			v.Kept, v.Claim = s, m.Name
 		}
+	}
+	if i := slices.IndexFunc(unfit, func(s Survivor) bool { return s.Epoch == 0 && s.End > 0 || s.compare(v.Kept) > 0 }); i >= 0 {
+		return Verdict{Lost: v.Lost, Why: o.howToSave(unfit[i])}
 	}
 	if v.Claim == "" || v.Kept.End == 0 {
 		v.Claim, v.Why = "", "no member with a log answers: only a backup helps"
@@ -103,6 +110,16 @@ func Judge(o Observation) Verdict {
 	return v
 }
 
+// howToSave is about a log that a recovery would throw away although no other has as much.
+func (o Observation) howToSave(s Survivor) string {
+	c := o.mounted(s.NodeID)
+	keep := fmt.Sprintf("is set aside. To keep that log, run: kubectl annotate -n %s pvc %s %s-", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked)
+	if c.Deleting {
+		keep = "is being deleted, so the disk goes with the Pod. To keep that log, first set the reclaim policy of the volume to Retain; docs/operations.md has all steps"
+	}
+	return fmt.Sprintf("member %d may have the best log, all before offset %d, and its claim %s %s. To give it up instead, delete Pod %s", s.NodeID, s.End, c.Name, keep, o.pod(s.NodeID).Name)
+}
+
 // unheardObservers names those whose logs could not be compared. They hold up no verdict: one may never find a node again.
 func unheardObservers(o Observation) string {
 	var names []string
@@ -122,7 +139,12 @@ func (o Observation) better(a, b Survivor) bool {
 		}
 		return 0
 	}
-	return cmp.Or(cmp.Compare(a.Epoch, b.Epoch), cmp.Compare(a.End, b.End), cmp.Compare(isVoter(a), isVoter(b))) > 0
+	return cmp.Or(a.compare(b), cmp.Compare(isVoter(a), isVoter(b))) > 0
+}
+
+// compare orders logs as votes do.
+func (s Survivor) compare(other Survivor) int {
+	return cmp.Or(cmp.Compare(s.Epoch, other.Epoch), cmp.Compare(s.End, other.End))
 }
 
 // mounted is the claim that a member's Pod runs on.
@@ -208,7 +230,11 @@ func (o Observation) howToRecover() string {
 
 // howToAccept is the verdict, and what a person types to accept it.
 func (o Observation) howToAccept(v Verdict) string {
-	return fmt.Sprintf(`%s. Make sure that the lost voters stay off, then accept: kubectl patch mqr -n %s %s --type merge -p '{"spec":{"acceptedVerdict":"%s"}}'`,
+	mismatch := ""
+	if a := o.Request.Accepted; a != "" && a != v.ID {
+		mismatch = fmt.Sprintf("spec.acceptedVerdict is %q, and the verdict is another one. ", a)
+	}
+	return mismatch + fmt.Sprintf(`%s. Make sure that the lost voters stay off, then accept: kubectl patch mqr -n %s %s --type merge -p '{"spec":{"acceptedVerdict":"%s"}}'`,
 		strings.ToUpper(v.Sentence()[:1])+v.Sentence()[1:], o.Want.Namespace, o.Request.Name, v.ID)
 }
 
@@ -243,6 +269,9 @@ func goOnRecovering(o Observation, c *Claim) (Step, bool) {
 	withdrawn := o.Request == nil || o.Request.Accepted != r.Verdict // a person has thought better of it
 	if withdrawn && len(o.RecoverPods) == 0 {
 		return do(v1alpha1.ReasonRecovering, "the verdict is no longer accepted; claims that were set aside stay so", NoteRecovery{Claim: c.Name, UID: c.UID})
+	}
+	if c.Deleting && len(o.RecoverPods) == 0 {
+		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("claim %s is being deleted: the verdict no longer holds", c.Name), NoteRecovery{Claim: c.Name, UID: c.UID})
 	}
 	if s, ok := keepLostOut(o, c); ok {
 		return s, true
@@ -346,6 +375,9 @@ func Answer(o Observation, step Step) (complete bool, reason, message string, v 
 	}
 	if v = Judge(o); v.ID == "" {
 		return false, v1alpha1.ReasonNoVerdict, v.Why, v
+	}
+	if step.Reason == v1alpha1.ReasonRecovering { // the mark is set in this pass
+		return false, v1alpha1.ReasonRecovering, step.Message, v
 	}
 	return false, v1alpha1.ReasonNotAccepted, o.howToAccept(v), v
 }

@@ -79,6 +79,9 @@ func TestRecovery(t *testing.T) {
 		"then the member stops": {
 			o: mostLost(requested(accepted), marked(false)), reason: v1alpha1.ReasonRecovering, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
+		"not if its claim is being deleted by now: the log would go with the Pod": {
+			o: mostLost(requested(accepted), marked(false), deletingClaim(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{NoteRecovery{"c2", "u-c2", nil}},
+		},
 		"it isn't made again, but its disk is changed": {
 			o: mostLost(requested(accepted), marked(false), noPod(2)), reason: v1alpha1.ReasonRecovering,
 			actions: []Action{CreateRecoverPod{2, "c2", "u-c2", newRevision, accepted, 2}},
@@ -143,6 +146,10 @@ func TestVerdict(t *testing.T) {
 		{"a release that doesn't tell", mostLost(survivors(Survivor{2, dir(2), 0, 100})), "", 0, 0, "set spec.image"},
 		{"an observer that is silent is named", mostLost(survivors(Survivor{2, dir(2), 7, 90})), "dir-2:7:90", 2, 0, "1000 (claim c1000)"},
 		{"only silent observers are left", mostLost(noClaim(2), noPod(2, 1000, 1001), survivors()), "", 0, 0, "bring up the observers"},
+		{"the best log is on a claim that goes", mostLost(deletingClaim(2), survivors(Survivor{2, dir(2), 7, 100}, Survivor{1000, dir(1000), 7, 60})), "", 0, 0, "member 2 may have the best log, all before offset 100, and its claim c2 is being deleted"},
+		{"the only one is", mostLost(deletingClaim(2), noClaim(1000, 1001), noPod(1000, 1001), survivors(Survivor{2, dir(2), 7, 100})), "", 0, 0, "Retain"},
+		{"the best log is set aside", mostLost(claims(func(c *Claim) { c.Parked = true }, 1000), survivors(Survivor{2, dir(2), 7, 90}, Survivor{1000, dir(1000), 7, 100})), "", 0, 0, "pvc c1000 kraft-operator.io/parked-"},
+		{"another log is as good as the one that goes", mostLost(deletingClaim(2)), "dir-1000:7:100", 0, 0, "member 1000"},
 		{"nothing is left", mostLost(noClaim(2, 1000, 1001), noPod(2, 1000, 1001), survivors()), "", 0, 0, "only a backup helps"},
 	} {
 		v := Judge(test.o)
@@ -155,5 +162,29 @@ func TestVerdict(t *testing.T) {
 	}
 	if s := Next(mostLost(func(o *Observation) { o.Recoverable = false })); !strings.Contains(s.Message, "install the kind QuorumRecovery") {
 		t.Errorf("the message doesn't say how to install the kind (RecoveryKindNotInstalled): %s", s.Message)
+	}
+}
+
+// TestALostMajorityWarnsOfADiskThatGoesWithItsPod: that Pod is not ready, and people restart such Pods before they ask for a verdict.
+func TestALostMajorityWarnsOfADiskThatGoesWithItsPod(t *testing.T) {
+	const warning = "Do not delete Pod orders-2: its claim c2 is being deleted, so that disk would go with it"
+	if got := Next(mostLost(deletingClaim(2))).Message; !strings.Contains(got, warning) {
+		t.Errorf("got %q, want it to say %q", got, warning)
+	}
+	if got := Next(mostLost()).Message; strings.Contains(got, "Do not delete") {
+		t.Errorf("no claim is being deleted, and it says %q", got)
+	}
+}
+
+func TestARequestIsToldWhatItHasAccepted(t *testing.T) {
+	for _, test := range []struct{ accepted, reason, begins string }{
+		{"", v1alpha1.ReasonNotAccepted, "The log of member 2"},
+		{"ID", v1alpha1.ReasonNotAccepted, `spec.acceptedVerdict is "ID", and the verdict is another one. The log of member 2`},
+		{"dir-2:7:100", v1alpha1.ReasonRecovering, "the verdict dir-2:7:100 is accepted"},
+	} {
+		o := mostLost(requested(test.accepted))
+		if _, reason, message, _ := Answer(o, Next(o)); reason != test.reason || !strings.HasPrefix(message, test.begins) {
+			t.Errorf("%q: got %s: %s\nwant %s: %s", test.accepted, reason, message, test.reason, test.begins)
+		}
 	}
 }

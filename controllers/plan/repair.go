@@ -62,10 +62,10 @@ func (p *Pod) stuck() bool { return p.Phase == corev1.PodPending || p.Rejected |
 // mayTakeOver: the wanted revision is there to replace a broken member with, and has not broken another one already. A
 // corrected spec is a new revision, which has broken nobody.
 func mayTakeOver(o Observation, next member) bool {
-	if !replaceable(o) || failing(o, next.id) {
+	if !replaceable(o) || failing(o, next) {
 		return false
 	}
-	return !slices.ContainsFunc(members(o), func(m member) bool { return m.id != next.id && m.missing(o) })
+	return !slices.ContainsFunc(members(o), func(m member) bool { return m.id != next.id && m.missing(o) && !o.overQuota(m) })
 }
 
 // onLostNode: the Pod should have ended long ago.
@@ -108,6 +108,11 @@ func noQuorum(o Observation) (Step, bool) {
 		}
 		if lost := gateOneAtATime(o, members(o)); lost.Stalled {
 			return refused(lost)
+		}
+		for _, m := range vs { // nobody has said why: an init container hangs, or the operator may not read events
+			if p := m.pod; p != nil && !p.Terminating && p.stuck() && !o.outdated(p) && o.unready(p) > o.Want.MemberTimeout {
+				return stall(v1alpha1.ReasonMemberNotReady, "%d of %d voters run and can append, %d needed: %s", able, len(vs), need, settled(o, m).Message)
+			}
 		}
 		return wait(refusal.Reason, "%d of %d voters run and can append, %d needed", able, len(vs), need)
 	}

@@ -12,6 +12,17 @@ import (
 // silentAfter is how long a voter may be behind before a roll takes it for one that won't come back by itself.
 const silentAfter = 10 * time.Second
 
+// rolloutOrVote lets changes of the voters pass a roll that waits for a person. Their own gates keep them safe.
+func rolloutOrVote(o Observation) (Step, bool) {
+	s, ok := rollout(o)
+	if s.Stalled {
+		if vote, _ := changeVoters(o); len(vote.Actions) > 0 {
+			return vote, true
+		}
+	}
+	return s, ok
+}
+
 // rollout replaces outdated members one by one: one canary observer, the follower voters, then the leader hands over,
 // once and to an updated voter, and goes as a follower; then the other observers. When none is outdated it sees the last
 // one settle.
@@ -80,17 +91,28 @@ func settle(o Observation) (Step, bool) {
 // restless names an updated member whose process has ended by itself in its Pod. It has to run for longer each time until
 // the next member goes: else a memory limit that is too small, say, would be everybody's before it kills the first.
 func restless(o Observation, next member) Refusal {
-	const first, most = 20 * time.Second, 5 * time.Minute
 	for _, m := range members(o) {
-		if m.id == next.id || m.pod == nil || m.pod.Restarts == 0 || o.outdated(m.pod) || (m.observer && !next.observer) {
+		if m.id == next.id || m.pod == nil || o.outdated(m.pod) || (m.observer && !next.observer) {
 			continue
 		}
-		need := min(first<<min(m.pod.Restarts-1, 10), most)
-		if up, known := o.View.Uptime[m.id]; known && up < need {
-			return Refusal{
-				Reason: v1alpha1.ReasonSettling, Stalled: m.pod.Restarts >= 3, Again: need - up,
-				Message: fmt.Sprintf("the process of Pod %s has ended %d times%s; the next member goes when it has run for %s", m.pod.Name, m.pod.Restarts, parenthesis(m.pod.Detail), need),
-			}
+		if r := gateSteady(o, m.pod, "the next member goes"); r.Reason != "" {
+			return r
+		}
+	}
+	return Refusal{}
+}
+
+// gateSteady: the Pod's process has never ended, or has run for long enough since. then says what waits for that.
+func gateSteady(o Observation, p *Pod, then string) Refusal {
+	const first, most = 20 * time.Second, 5 * time.Minute
+	if p == nil || p.Restarts == 0 {
+		return Refusal{}
+	}
+	need := min(first<<min(p.Restarts-1, 10), most)
+	if up, known := o.View.Uptime[p.NodeID]; known && up < need {
+		return Refusal{
+			Reason: v1alpha1.ReasonSettling, Stalled: p.Restarts >= 3, Again: need - up,
+			Message: fmt.Sprintf("the process of Pod %s has ended %d times%s; %s when it has run for %s", p.Name, p.Restarts, parenthesis(p.Detail), then, need),
 		}
 	}
 	return Refusal{}
@@ -105,14 +127,16 @@ func canaryDue(o Observation, outdated []member) bool {
 func replaceObserver(o Observation, observers []member) (Step, bool) {
 	m := observers[max(slices.IndexFunc(observers, func(m member) bool { return !m.pod.Ready }), 0)]
 	others := slices.DeleteFunc(members(o), func(m member) bool { // who has neither a vote nor a place holds up nobody
-		return o.joins(m) && m.pod == nil || (m.observer || o.joins(m)) && m.pod != nil && o.crowdedOut(m.pod)
+		return o.joins(m) && m.pod == nil || (m.observer || o.joins(m)) && o.noPlace(m)
 	})
 	for _, gate := range []Refusal{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), restless(o, m)} {
 		if gate.Reason != "" {
 			return refused(gate)
 		}
 	}
-	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready)
+	// An observer without a place has used up the observers' budget: no drain takes another one, and an eviction would wait for ever.
+	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.noPlace)
+	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready && !spent)
 }
 
 // replaceFollower takes the highest id first; those that have long been behind before all others, since nobody misses
@@ -145,7 +169,7 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 
 // silent: not caught up for so long, in this life and under this leader, that waiting for it is no use.
 func (o Observation) silent(m member) bool {
-	if o.Now.Sub(m.pod.Started) < silentAfter || o.Memory.Epoch != o.View.Epoch || o.Now.Sub(o.Memory.LastLeaderChange) < silentAfter {
+	if o.uptime(m.pod) < silentAfter || o.Memory.Epoch != o.View.Epoch || o.Now.Sub(o.Memory.LastLeaderChange) < silentAfter {
 		return false
 	}
 	p, _, ok := o.progress(m.id)
@@ -192,7 +216,7 @@ const nameCache = 30 * time.Second
 
 // found: the others find the member where it is. Leaders of earlier releases know it by its name alone, and would resign in
 // favour of one that they can't reach.
-func (o Observation) found(m member) bool { return o.Now.Sub(m.pod.Started) >= nameCache }
+func (o Observation) found(m member) bool { return o.uptime(m.pod) >= nameCache }
 
 // successors are the voters that fit and could lead at once, those that are easily found first, then those that hold most.
 func successors(o Observation, leader member, fits func(member) bool) []Progress {

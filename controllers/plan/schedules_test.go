@@ -355,7 +355,7 @@ func TestPodsRefusedByQuota(t *testing.T) {
 	m.revision = "r2"
 	m.untilRolled()
 	m.untilReason(v1alpha1.ReasonScalingVoters) // the report puts the quota's own words in its place
-	if s, want := m.pass(everything), "3 voters, 5 wanted; waiting until 3 and 4 have all of the log"; s.Message != want || m.changes != 0 {
+	if s, want := m.pass(everything), "3 voters, 5 wanted; waiting for member 3 and member 4 to have all of the log"; s.Message != want || m.changes != 0 {
 		t.Errorf("after %d changes of the voters the step says %q, want none and %q", m.changes, s.Message, want)
 	}
 	m.refuses = nil
@@ -489,4 +489,13 @@ func TestRunningVotersClaimDeleted(t *testing.T) {
 	}
 	m.endsWith(2, 0, 1, 3)
 	m.drain(1, 0, 1, 3)
+}
+
+func TestOnlyVotersClaimDeleted(t *testing.T) {
+	m := formed(t, 1)
+	m.claimOf(0).Deleting = true
+	for begun := m.now; m.isVoter(0) && m.now.Sub(begun) < time.Minute; m.pass(everything) {
+		m.drain(0, 0)
+	}
+	m.endsWith(2, 1)
 }

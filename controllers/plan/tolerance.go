@@ -25,17 +25,31 @@ func Budget(o Observation) int {
 			pods++
 		}
 	}
-	if len(voters) == 1 || kept > majority(o) || o.Identity == nil || !o.Identity.Sealed {
+	alone := len(voters) == 1 && (voters[0].claim == nil || !voters[0].claim.Deleting) // else the only log would go with its Pod
+	if alone || kept > majority(o) || o.Identity == nil || !o.Identity.Sealed {
 		pods--
 	}
 	return max(pods, 0)
 }
 
 // MakesJoiner reports whether a makes the Pod of a member that is to become a voter. The budget has to count such a Pod before
-// it is there: once it is ready, it would let a drain take one more voter.
+// it is there: once it is ready, it would let a drain take one more voter. While nobody leads, the newest voter set that a voter
+// tells of decides: a candidate needs no vote from outside its own set.
 func MakesJoiner(o Observation, a Action) bool {
 	pod, ok := a.(CreateMemberPod)
-	return ok && pod.NodeID < v1alpha1.FirstObserverID && LeaderConfirmed(o) && o.entry(pod.NodeID) == nil
+	return ok && pod.NodeID < v1alpha1.FirstObserverID && o.joins(member{id: pod.NodeID})
+}
+
+// WritesBudget reports whether a makes or changes a disruption budget.
+func WritesBudget(a Action) bool {
+	switch a := a.(type) {
+	case CreateShared:
+		return a.Kind == KindBudget
+	case ApplyShared:
+		return a.Kind == KindBudget
+	default:
+		return false
+	}
 }
 
 // runningLeavers are the Pods of those that were voted out and still run. Kubernetes takes them for voters.

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
+
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
@@ -101,10 +103,11 @@ func TestBudget(t *testing.T) {
 		o    Observation
 		want int
 	}{
-		"one voter may always go": {build(1, 0), 0},
-		"of three one may go":     {quiet(), 2},
-		"of five one, too":        {build(5, 0), 4},
-		"none of three, if one of them is on a disk without vote": {quiet(newDisk(2)), 3},
+		"a single voter may go":                                     {build(1, 0), 0},
+		"unless its disk would go with it":                          {build(1, 0, deletingClaim(0), leader(0)), 1},
+		"of three one may go":                                       {quiet(), 2},
+		"of five one, too":                                          {build(5, 0), 4},
+		"none of three, if one of them is on a disk without vote":   {quiet(newDisk(2)), 3},
 		"one of five then":                                          {build(5, 0, newDisk(2)), 4},
 		"none, if there are two such":                               {build(5, 0, newDisk(2, 4)), 5},
 		"none, if a claim goes with its Pod":                        {quiet(deletingClaim(2)), 3},
@@ -119,6 +122,26 @@ func TestBudget(t *testing.T) {
 	} {
 		if got := Budget(c.o); got != c.want {
 			t.Errorf("%s: %d Pods have to stay, want %d", name, got, c.want)
+		}
+	}
+}
+
+// TestMakesJoiner: such a Pod waits for the budget, and a voter's Pod never does.
+func TestMakesJoiner(t *testing.T) {
+	for name, c := range map[string]struct {
+		o    Observation
+		id   int32
+		want bool
+	}{
+		"one without a vote":              {quiet(), 3, true},
+		"also during an election":         {quiet(noLeader), 3, true},
+		"a voter":                         {quiet(), 2, false},
+		"a voter during an election":      {quiet(noLeader), 2, false},
+		"an observer":                     {quiet(), 1000, false},
+		"anybody while no voter is heard": {quiet(noView), 3, false},
+	} {
+		if got := MakesJoiner(c.o, CreateMemberPod{NodeID: c.id}); got != c.want {
+			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}
 }
@@ -164,10 +187,24 @@ func TestDeadNodes(t *testing.T) {
 	}
 }
 
+// overQuota: a quota refused the Pods of these members in the last pass.
+func overQuota(ids ...int32) change {
+	return func(o *Observation) { o.Memory.WithoutPod, o.Memory.OverQuota = ids, ids }
+}
+
 // TestObserversHoldUpNoVoter: what observers have costs no commit.
 func TestObserversHoldUpNoVoter(t *testing.T) {
 	next := []Action{EvictPod{"orders-0", "u-0", 0}}
 	alike := func(o *Observation) { o.Revision.PlacedAlike = true }
+	votersAlike := func(o *Observation) { o.Revision.VotersPlacedAlike = true }
+	refusedPod := overQuota(1001)
+	settledJoiners := func(ids ...int32) change {
+		return func(o *Observation) {
+			for _, id := range ids {
+				o.View.Observers = append(o.View.Observers, following(id))
+			}
+		}
+	}
 	unplaced := func(ids ...int32) change {
 		return func(o *Observation) {
 			waiting("Unschedulable", ids...)(o)
@@ -192,6 +229,56 @@ func TestObserversHoldUpNoVoter(t *testing.T) {
 		"it may be why": {
 			o: build(3, 1, upgrade(1000), unplaced(1000)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
+		"but not for voters, if only observers ask for another place": {
+			o: quiet(upgrade(1000), unplaced(1000), votersAlike), reason: v1alpha1.ReasonReplacing,
+			actions: []Action{EvictPod{"orders-2", "u-2", 2}},
+		},
+		"and such a voter comes back with the new revision": {
+			o: quiet(upgrade(1000), unplaced(1000), votersAlike, noPod(2), func(o *Observation) {
+				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
+			}),
+			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}},
+		},
+		"the next observer waits then": {
+			o: quiet(upgrade(0, 1, 2, 1000), unplaced(1000), votersAlike), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
+		},
+		"a voter joins meanwhile": {
+			o:      quiet(upgrade(0, 1, 2, 1000), unplaced(1000), func(o *Observation) { o.View.Voters = o.View.Voters[:1] }, leader(0), settledJoiners(1, 2)),
+			reason: v1alpha1.ReasonScalingVoters, actions: []Action{AddVoter{0, 7, -1, 1, dir(1)}},
+		},
+		"not one that keeps ending": {
+			o: quiet(upgrade(0, 1, 2, 1000), unplaced(1000), func(o *Observation) {
+				o.View.Voters, o.View.Uptime = o.View.Voters[:1], map[int32]time.Duration{2: time.Minute}
+			}, leader(0), settledJoiners(1, 2), pods(func(p *Pod) { p.Restarts = 3 }, 2)),
+			reason: v1alpha1.ReasonMemberNotReady, stalled: true,
+		},
+		"one whose Pod a quota refuses shows nothing: another one goes first": {
+			o: quiet(upgrade(), noPod(1001), alike, refusedPod), reason: v1alpha1.ReasonReplacing,
+			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}, CheckPod{1000, "c1000", newRevision}, DeletePod{"orders-1000", "u-1000", 1000}},
+		},
+		"not if that Pod is tried for the first time": {
+			o: quiet(upgrade(), noPod(1001), alike), reason: v1alpha1.ReasonCreatingMembers,
+			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
+		},
+		"nor if something else has kept it from being made": {
+			o: quiet(upgrade(), noPod(1001), alike, votersAlike, refusedPod, func(o *Observation) { o.Memory.OverQuota = nil }), reason: v1alpha1.ReasonCreatingMembers,
+			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
+		},
+		"the one that went first takes its room back, and tries the new revision": {
+			o: quiet(upgrade(), noPod(1000, 1001), func(o *Observation) {
+				o.Memory.WithoutPod, o.Revisions = []int32{1000}, []OldRevision{{oldRevision, "u-old", "u-config"}}
+			}),
+			reason:  v1alpha1.ReasonCreatingMembers,
+			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}, CreateMemberPod{1000, "c1000", oldRevision, time.Time{}}},
+		},
+		"voters go first if a quota refuses the only observer": {
+			o: build(3, 1, upgrade(), noPod(1000), votersAlike, overQuota(1000)), reason: v1alpha1.ReasonReplacing,
+			actions: []Action{CreateMemberPod{1000, "c1000", newRevision, time.Time{}}, CheckPod{2, "c2", newRevision}, EvictPod{"orders-2", "u-2", 2}},
+		},
+		"nor if the new revision asks for more": {
+			o: quiet(upgrade(), noPod(1001), refusedPod), reason: v1alpha1.ReasonCreatingMembers,
+			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
+		},
 		"a voter that is gone gets the new revision all the same": {
 			o: build(3, 1, upgrade(1000), unplaced(1000), alike, noPod(2), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
@@ -200,6 +287,50 @@ func TestObserversHoldUpNoVoter(t *testing.T) {
 		},
 		"in the end it is named": {
 			o: quiet(unplaced(1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
+		},
+	})
+}
+
+// TestRoomInAQuota: a member without a vote waits for room, and a voter's comes free.
+func TestRoomInAQuota(t *testing.T) {
+	tried := CreateMemberPod{1001, "c1001", newRevision, time.Time{}}
+	run(t, map[string]row{
+		"it is not tried while a voter's Pod shuts down": {
+			o: quiet(noPod(1001), overQuota(1001), terminating(2)), reason: v1alpha1.ReasonMemberTerminating,
+		},
+		"nor while that of an observer before it does": {
+			o: quiet(noPod(1001), overQuota(1001), terminating(1000)), reason: v1alpha1.ReasonMemberTerminating,
+		},
+		"nor when that observer's Pod has ended": {
+			o: quiet(noPod(1001), overQuota(1001), ended(1000)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-1000", "u-1000", 1000}},
+		},
+		"nor when a voter's Pod has ended": {
+			o: quiet(noPod(1001), overQuota(1001), ended(2)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
+		},
+		"nor before a voter that lost its disk has a new one": {
+			o: quiet(noPod(2, 1001), noClaim(2), lagging(time.Minute, 2), overQuota(1001)), reason: v1alpha1.ReasonReplacingVoter,
+			actions: []Action{newClaim(quiet(), 2)},
+		},
+		"without a leader it is: a verdict may need its log": {
+			o: mostLost(noPod(1001), overQuota(1001)), reason: v1alpha1.ReasonMajorityLost, stalled: true, actions: []Action{tried},
+		},
+		"but not while the kept disk is changed": {
+			o: mostLost(requested("dir-2:7:100"), marked(false), noPod(2, 1001), overQuota(1001), recoverPod(corev1.PodRunning)), reason: v1alpha1.ReasonRecovering,
+		},
+		"one that no quota has refused does not wait": {
+			o: quiet(noPod(1001), terminating(2)), reason: v1alpha1.ReasonMemberTerminating, actions: []Action{tried},
+		},
+		"it is tried after the voter": {
+			o: quiet(noPod(2, 1001), overQuota(2, 1001)), reason: v1alpha1.ReasonCreatingMembers,
+			actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}, tried},
+		},
+		"it keeps no corrected spec from voters that all crash": {
+			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), noView, noPod(1001), overQuota(1001)), reason: v1alpha1.ReasonReplacingBroken,
+			actions: []Action{tried, CheckPod{0, "c0", newRevision}, DeletePod{"orders-0", "u-0", 0}},
+		},
+		"a voter that was refused waits for no other": {
+			o: quiet(noPod(1), overQuota(1), terminating(2)), reason: v1alpha1.ReasonCreatingMembers,
+			actions: []Action{CreateMemberPod{1, "c1", newRevision, time.Time{}}},
 		},
 	})
 }

@@ -178,11 +178,17 @@ func gateVote(o Observation) Refusal {
 }
 
 // gateIn: without the newcomer a majority of the larger set has everything. From one voter to two that cannot be had.
+// An even set needs one more for a majority than the odd one before it, so it is not begun with joiners that keep ending.
 func gateIn(o Observation) Refusal {
 	if r := gateVote(o); r.Reason != "" {
 		return r
 	}
 	size := len(o.View.Voters) + 1
+	for _, m := range joiners(o) {
+		if r := gateSteady(o, m.pod, "a voter joins"); r.Reason != "" && size%2 == 0 {
+			return r
+		}
+	}
 	if good := len(Contributing(o)); size > 2 && good < size/2+1 {
 		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of %d voters have everything, and %d are needed before another one joins", good, size-1, size/2+1)}
 	}
@@ -320,9 +326,12 @@ func leaversGo(o Observation) (Step, bool) {
 // joinersWait says what the next vote waits for: members that are still on their way.
 func joinersWait(o Observation) Refusal {
 	message := fmt.Sprintf("%d voters, %d wanted", len(o.View.Voters), o.wantedVoters())
+	if l := leaving(o); len(l) > 0 {
+		message = fmt.Sprintf("claim %s of voter %d is being deleted, and a new voter joins first", l[0].claim.Name, l[0].id)
+	}
 	var names []string
 	for _, m := range joiners(o) {
-		names = append(names, fmt.Sprint(m.id))
+		names = append(names, fmt.Sprint("member ", m.id))
 		if m.pod == nil {
 			continue
 		}
@@ -333,7 +342,7 @@ func joinersWait(o Observation) Refusal {
 	if len(names) == 0 {
 		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: message + "; making more"}
 	}
-	return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("%s; waiting until %s have all of the log", message, strings.Join(names, " and "))}
+	return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("%s; waiting for %s to have all of the log", message, strings.Join(names, " and "))}
 }
 
 // Standing duties of votes.

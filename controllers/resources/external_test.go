@@ -1,7 +1,10 @@
 package resources
 
 import (
+	"fmt"
 	"testing"
+
+	"github.com/google/go-cmp/cmp"
 
 	corev1 "k8s.io/api/core/v1"
 	"sigs.k8s.io/yaml"
@@ -38,6 +41,46 @@ func TestAddressesForClientsOutside(t *testing.T) {
 		}
 		if got := (Entrance{mq, c.member}).Address(service, []string{"10.0.0.1", "fd00::1"}); got != c.want {
 			t.Errorf("member %d of %s with Service %q: got %q, want %q", c.member, c.spec, c.service, got, c.want)
+		}
+	}
+}
+
+func TestAHostForEachMemberGivesATLSRoute(t *testing.T) {
+	mq := orders(`{external: {type: Gateway, host: 'Q-{member}.test', port: 443, gateway: {name: gate, namespace: edge}}}`)
+	for member, name := range map[int32]string{2: "2", AnyMember: "bootstrap"} {
+		route := Entrance{mq, member}.Route("v1alpha2")
+		got, err := yaml.Marshal([]any{route.GetAPIVersion(), route.GetKind(), route.Object["spec"]})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := `- gateway.networking.k8s.io/v1alpha2
+- TLSRoute
+- hostnames:
+  - q-` + name + `.test
+  parentRefs:
+  - name: gate
+    namespace: edge
+    port: 443
+  rules:
+  - backendRefs:
+    - name: orders-external-` + name + `
+      port: 9094
+`
+		if diff := cmp.Diff(want, string(got)); diff != "" {
+			t.Errorf("route of member %d (-want +got):\n%s", member, diff)
+		}
+	}
+}
+
+func TestTwoFamiliesRequireDualStack(t *testing.T) {
+	for families, want := range map[string]string{
+		"[]":           "SingleStack []",
+		"[IPv6]":       "SingleStack [IPv6]",
+		"[IPv6, IPv4]": "RequireDualStack [IPv6 IPv4]",
+	} {
+		spec := Entrance{orders("{external: {type: NodePort, ipFamilies: " + families + "}}"), 0}.Service().Spec
+		if got := fmt.Sprintf("%s %s", *spec.IPFamilyPolicy, spec.IPFamilies); got != want {
+			t.Errorf("ipFamilies %s: got %s, want %s", families, got, want)
 		}
 	}
 }

@@ -42,12 +42,15 @@ func spread(s *corev1.PodSpec, quorum, pool string) {
 	}
 }
 
-// PlacedAlike reports whether two revisions ask the scheduler for the same: if Pods of one find no node, those of the other
-// would not either. Observers are asked, who try a revision first.
-func PlacedAlike(quorum string, a, b *Stored) bool {
+// PlacedAlike reports whether two revisions ask the scheduler for the same, for members of one pool: if Pods of one find no node,
+// those of the other would not either.
+func PlacedAlike(quorum, pool string, a, b *Stored) bool {
 	asks := func(s *Stored) any {
 		spec := s.Observer.Spec.DeepCopy()
-		spread(spec, quorum, v1alpha1.PoolObservers) // earlier operators wished otherwise
+		if pool == v1alpha1.PoolVoters {
+			spec = s.Voter.Spec.DeepCopy()
+		}
+		spread(spec, quorum, pool) // earlier operators wished otherwise
 		var resources []corev1.ResourceList
 		for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
 			resources = append(resources, c.Resources.Requests, c.Resources.Limits)

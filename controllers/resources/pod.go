@@ -62,9 +62,19 @@ func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *
 	return pod
 }
 
-// LeaveUser leaves user and groups of a Pod to the cluster, where the user of the operator has set them to null, and where
-// the cluster assigns them, as OpenShift does: it refuses all others.
+// noID says what null says, and survives kubectl apply, which drops nulls. No Pod may have it.
+const noID = -1
+
+// LeaveUser leaves user and groups of a Pod to the cluster, where the user of the operator has set them to -1 or null, and
+// where the cluster assigns them, as OpenShift does: it refuses all others.
 func LeaveUser(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod, assigned bool) {
+	sc := pod.Spec.SecurityContext
+	ids := map[string]**int64{"runAsUser": &sc.RunAsUser, "runAsGroup": &sc.RunAsGroup, "fsGroup": &sc.FSGroup}
+	for _, value := range ids {
+		if *value != nil && **value == noID {
+			*value = nil
+		}
+	}
 	var t struct {
 		Spec struct {
 			SecurityContext map[string]json.RawMessage `json:"securityContext"`
@@ -73,8 +83,7 @@ func LeaveUser(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod, assigned bool) {
 	if raw, _ := templateOf(mq, pod.Labels[v1alpha1.LabelPool]); raw != nil && len(raw.Raw) > 0 && json.Unmarshal(raw.Raw, &t) != nil {
 		return // an older revision runs on, and this one is refused
 	}
-	sc := pod.Spec.SecurityContext
-	for field, value := range map[string]**int64{"runAsUser": &sc.RunAsUser, "runAsGroup": &sc.RunAsGroup, "fsGroup": &sc.FSGroup} {
+	for field, value := range ids {
 		if given, ok := t.Spec.SecurityContext[field]; string(given) == "null" || (!ok && assigned) {
 			*value = nil
 		}

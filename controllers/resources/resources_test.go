@@ -515,6 +515,8 @@ func TestLeaveUser(t *testing.T) {
 	for spec, want := range map[string][2]string{ // user and group, where they are not assigned and where they are
 		`{}`: {"65532 65532", "- -"},
 		`{podTemplate: {spec: {securityContext: {runAsUser: null}}}}`: {"- 65532", "- -"},
+		`{podTemplate: {spec: {securityContext: {runAsUser: -1}}}}`:   {"- 65532", "- -"},
+		`{podTemplate: {spec: {securityContext: {runAsGroup: -1}}}}`:  {"65532 -", "- -"},
 		`{podTemplate: {spec: {securityContext: {runAsUser: 1001}}}}`: {"1001 65532", "1001 -"},
 	} {
 		mq := orders(spec)

@@ -96,6 +96,36 @@ func Looser(want, live Object) bool {
 	return ok && also && l.Spec.MinAvailable != nil && w.Spec.MinAvailable.IntVal < l.Spec.MinAvailable.IntVal
 }
 
+// MakeWay changes a live Service so that the wanted one can be applied. An apply tells ports apart by number and protocol: it
+// would add ours beside one of the same name whose number was changed, and be refused for that. A port of somebody else stays
+// unless it collides with one of ours.
+func MakeWay(live, want *corev1.Service) {
+	if live.Spec.Type == corev1.ServiceTypeExternalName { // it can't be headless
+		live.Spec = *want.Spec.DeepCopy()
+		return
+	}
+	var ports []corev1.ServicePort
+	for _, p := range live.Spec.Ports {
+		named := slices.IndexFunc(want.Spec.Ports, func(w corev1.ServicePort) bool { return w.Name == p.Name })
+		like := slices.IndexFunc(want.Spec.Ports, func(w corev1.ServicePort) bool {
+			return w.Protocol == p.Protocol && (w.Port == p.Port || w.NodePort != 0 && w.NodePort == p.NodePort)
+		})
+		if named < 0 && like < 0 && p.Name != "" { // one without a name is valid only alone
+			ports = append(ports, p)
+			continue
+		}
+		w := want.Spec.Ports[max(like, 0)]
+		if named >= 0 {
+			w = want.Spec.Ports[named]
+		} else if slices.ContainsFunc(slices.Concat(live.Spec.Ports, ports), func(l corev1.ServicePort) bool { return l.Name == w.Name }) {
+			continue
+		}
+		p.Name, p.Port, p.Protocol = w.Name, w.Port, w.Protocol // it keeps its node port, which clients know
+		ports = append(ports, p)
+	}
+	live.Spec.Ports = ports
+}
+
 // Current reports whether a live object holds all that is rendered. What others have added, and what the API server has
 // defaulted, is no drift.
 func Current(live, rendered Object) bool { return holds(generic(live), generic(rendered)) }

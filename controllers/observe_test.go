@@ -1,0 +1,28 @@
+package controllers
+
+import (
+	"testing"
+
+	appsv1 "k8s.io/api/apps/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+)
+
+// TestPlacedAlike: revisions b and c send observers to other nodes than a does. That voters run b shows nothing about those nodes.
+func TestPlacedAlike(t *testing.T) {
+	s := &scene{mq: &v1alpha1.MetadataQuorum{}}
+	for name, nodes := range map[string]string{"a": "small", "b": "large", "c": "large"} {
+		rev := appsv1.ControllerRevision{Data: runtime.RawExtension{Raw: []byte(`{"image":"` + name + `","properties":"p","observer":{"spec":{"nodeSelector":{"size":"` + nodes + `"}}}}`)}}
+		rev.Name = name
+		s.revisions = append(s.revisions, rev)
+	}
+	s.obs.Revision.Name = "c"
+	for observerRuns, want := range map[string]bool{"a": false, "b": true, "c": true, "": false} {
+		s.obs.Pods = []plan.Pod{{NodeID: 0, Revision: "b", Running: true}, {NodeID: 1000, Revision: observerRuns, Running: observerRuns != ""}}
+		if got := s.placedAlike(v1alpha1.PoolObservers); got != want || !s.placedAlike(v1alpha1.PoolVoters) {
+			t.Errorf("an observer runs %q: observers are placed alike: %t, want %t; voters always are", observerRuns, got, want)
+		}
+	}
+}

@@ -1,0 +1,79 @@
+package resources
+
+import (
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+)
+
+// Relabel gives an object these labels of ours, and reports whether that changed it. Labels of others stay.
+func Relabel(o metav1.Object, ours map[string]string) bool {
+	if len(ours) == 0 {
+		return false
+	}
+	before := o.GetLabels()
+	labels := with(before, ours)
+	if ours[componentLabel] == componentMember {
+		delete(labels, v1alpha1.LabelFormat)
+	}
+	o.SetLabels(labels)
+	return !maps.Equal(before, labels)
+}
+
+// LabelsOfPod are those that a Pod of this name is made with; nil for a name that no Pod of ours has.
+func LabelsOfPod(mq *v1alpha1.MetadataQuorum, name string) map[string]string {
+	switch id := nodeIDIn(mq, name); name {
+	case plan.PodName(mq.Name, id):
+		return memberLabels(mq, id)
+	case plan.FormatPodName(mq.Name, id):
+		return with(podLabels(mq, id, componentFormat), map[string]string{v1alpha1.LabelFormat: "true"})
+	case plan.RecoverPodName(mq.Name, id):
+		return with(podLabels(mq, id, componentFormat), map[string]string{v1alpha1.LabelFormat: recoverLabel})
+	}
+	return nil
+}
+
+// LabelsOfClaim are those that a claim should have; nil if nothing tells whose it is. last is the member that had it last,
+// if that is known. Its name counts least: a recovery can give a claim to another node id.
+func LabelsOfClaim(mq *v1alpha1.MetadataQuorum, claim metav1.Object, last *int32) map[string]string {
+	id, labelled := NodeID(claim.GetLabels())
+	switch r := recovery(claim); {
+	case r != nil && r.Done:
+		id = r.NodeID
+	case last != nil:
+		id = *last
+	case !labelled:
+		id = nodeIDIn(mq, claim.GetName())
+	}
+	if id < 0 {
+		return nil
+	}
+	return claimLabels(mq, id)
+}
+
+// nodeIDIn reads the name of a Pod or a claim; -1 if it holds none.
+func nodeIDIn(mq *v1alpha1.MetadataQuorum, name string) int32 {
+	rest, ok := strings.CutPrefix(name, mq.Name+"-")
+	number, _, _ := strings.Cut(rest, "-")
+	id, err := strconv.ParseInt(number, 10, 32)
+	if !ok || err != nil {
+		return -1
+	}
+	return int32(id)
+}
+
+// ClaimMatches reports whether a claim was made under this record, and is no copy.
+func ClaimMatches(pvc *corev1.PersistentVolumeClaim, id *plan.Identity) bool {
+	formatted := pvc.Annotations[v1alpha1.AnnotationFormatted]
+	return pvc.Annotations[v1alpha1.AnnotationClusterID] == id.ClusterID &&
+		pvc.Annotations[v1alpha1.AnnotationInitialVoters] == encodeVoters(id.Voters) &&
+		(formatted == "" || formatted == string(pvc.UID)) &&
+		!slices.ContainsFunc(id.Voters, func(v plan.InitialVoter) bool { return id.Sealed && v.Claim == pvc.Name && v.ClaimUID != pvc.UID })
+}
