@@ -477,6 +477,9 @@ func copyTime(t *testing.T, from, to string) time.Duration {
 			return err
 		}
 		in, err := os.Open(path)
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // just removed: the member runs
+		}
 		if err != nil {
 			return err
 		}

@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -34,9 +35,12 @@ func TestST21FrozenProcessHoldsItsDirectory(t *testing.T) {
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	q.await("it to have stopped", func() bool {
-		stat, err := os.ReadFile(p.proc("stat"))
-		return err == nil && strings.Contains(string(stat), ") T ")
+	q.await("all its threads to have stopped", func() bool {
+		threads, _ := filepath.Glob(p.proc("task/*/stat"))
+		return len(threads) > 0 && !slices.ContainsFunc(threads, func(name string) bool {
+			stat, err := os.ReadFile(name)
+			return err != nil || !strings.Contains(string(stat), ") T ")
+		})
 	})
 	held := contents(t, p.data())
 	text, err := os.ReadFile(p.config())

@@ -3,6 +3,7 @@ package server
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"io/fs"
@@ -418,6 +419,9 @@ func bytesIn(t *testing.T, dir string) (total int64) {
 			return err
 		}
 		info, err := d.Info()
+		if errors.Is(err, fs.ErrNotExist) {
+			return nil // just removed: the member may run
+		}
 		if err == nil {
 			total += info.Size()
 		}
