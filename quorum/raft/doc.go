@@ -67,6 +67,7 @@
 //   - Parked fetches fail whenever the leader leaves office; a Fetch with the leader's own id gets INVALID_REQUEST.
 //   - A follower takes a snapshot whose end is behind its log's in the order of votes, if what it loses is not committed; a
 //     whole log is never replaced for want of an epoch in it; while a snapshot is checked its last byte is asked for again.
+//   - A process gives no new vote in the epoch that it found on its disk, which may have forgotten one.
 //   - A replica that voted for itself and then learnt of a leader restarts as its follower, not as a candidate.
 //   - A newcomer must have caught up within the last fetch timeout, not once in its life; a voter that was removed does not
 //     join again by itself, unless it restarts when only a snapshot tells of the voters; a voter's own update makes way for

@@ -175,7 +175,7 @@ func (n *Node) grants(r VoteRequest) bool {
 	case voted.ID != None:
 		// The log is looked at again, unlike in Kafka: a candidate that lost power since may ask again with less.
 		return voted.ID == r.Replica.ID && (voted.DirectoryID.IsZero() || voted.DirectoryID == r.Replica.DirectoryID) && upToDate
-	case n.state.Leader != None:
+	case n.state.Leader != None, n.mayHaveVoted():
 		return false
 	}
 	return upToDate

@@ -164,19 +164,22 @@ func TestCandidateAsksWithWhatIsDurable(t *testing.T) {
 // in epoch 5.
 func TestGranting(t *testing.T) {
 	good, shorter, older := OffsetAndEpoch{3, 4}, OffsetAndEpoch{2, 4}, OffsetAndEpoch{9, 3}
+	enters := func(n *Node) { n.becomeUnattached(5, None) }
 	states := map[string]struct {
 		state   ElectionState
 		prepare func(*Node)
 		// standard vote and pre-vote of replica 2 with an up-to-date log, in epoch 5
 		vote, preVote bool
 	}{
-		"Unattached":                             {ElectionState{5, None, NoReplica}, nil, true, true},
+		"Unattached":                             {ElectionState{4, None, NoReplica}, enters, true, true},
+		"Unattached, started in this epoch":      {ElectionState{5, None, NoReplica}, nil, false, true},
 		"Unattached, voted for the asker":        {ElectionState{5, None, testKey(2)}, nil, true, true},
 		"Unattached, voted for the asker by id":  {ElectionState{5, None, ReplicaKey{ID: 2}}, nil, true, true},
 		"Unattached, voted for its old disk":     {ElectionState{5, None, ReplicaKey{2, UUID{9}}}, nil, false, true},
 		"Unattached, voted for another":          {ElectionState{5, None, testKey(3)}, nil, false, true},
 		"Unattached, leader known":               {ElectionState{5, 9, NoReplica}, nil, false, true},
-		"Prospective":                            {ElectionState{5, None, NoReplica}, func(n *Node) { n.becomeProspective(causeTimer) }, true, true},
+		"Prospective":                            {ElectionState{4, None, NoReplica}, func(n *Node) { enters(n); n.becomeProspective(causeTimer) }, true, true},
+		"Prospective, started in this epoch":     {ElectionState{5, None, NoReplica}, func(n *Node) { n.becomeProspective(causeTimer) }, false, true},
 		"Prospective, voted for another":         {ElectionState{5, None, testKey(3)}, func(n *Node) { n.becomeProspective(causeTimer) }, false, true},
 		"Prospective, leader known":              {ElectionState{5, 3, NoReplica}, func(n *Node) { n.becomeProspective(causeTimer) }, false, true},
 		"Candidate":                              {ElectionState{5, None, testKey(1)}, nil, false, true},

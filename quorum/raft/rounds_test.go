@@ -120,6 +120,7 @@ func TestLostPreVote(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, n := nodeOf(t, c.state, 6)
+			n.cfg.State.Epoch = 6            // it has entered epoch 7 since it started
 			n.Step(n.Deadline(), Deadline{}) // first the search for a leader, perhaps
 			m.take()
 			for n.role != Prospective {

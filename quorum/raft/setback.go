@@ -118,3 +118,7 @@ func (n *Node) forgetLacks() {
 
 // reaches reports whether the log ends at that position or later, as votes compare them.
 func (n *Node) reaches(p OffsetAndEpoch) bool { return n.log.position().Compare(p) >= 0 }
+
+// mayHaveVoted reports whether the replica is still in the epoch that it found on its disk. That disk may have gone back to before
+// a vote in it. So this process gives none there; a candidate that needs it gets it in the next epoch.
+func (n *Node) mayHaveVoted() bool { return n.state.Epoch == n.cfg.State.Epoch }

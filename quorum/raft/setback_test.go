@@ -113,3 +113,14 @@ func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
 		}
 	}
 }
+
+// The disk may have gone back to before a vote for another candidate, and two would lead one epoch.
+func TestNoVoteInTheEpochThatWasFoundOnTheDisk(t *testing.T) {
+	m, n := nodeOf(t, ElectionState{5, None, NoReplica}, 1, 2, 4)
+	for _, epoch := range []Epoch{5, 6} {
+		r := ask(t, m, VoteRequest{ClusterID: testCluster, Voter: testKey(1), Replica: testKey(2), Epoch: epoch, Last: n.log.position()})
+		if got, want := r.(VoteResponse).Granted, epoch == 6; got != want {
+			t.Errorf("asked for a vote in epoch %d: granted %v, want %v", epoch, got, want)
+		}
+	}
+}
