@@ -36,7 +36,12 @@ Without it all connections are plain, and whoever reaches the member may do ever
 
 A fault that ends the process is one upper-case token and one sentence on standard
 error and in /dev/termination-log.`,
-		Example:     `  quorum run --config /etc/quorum/quorum.properties`,
+		Example: `  quorum run --config /etc/quorum/quorum.properties
+  # a sole voter on this machine, from nothing:
+  printf '%s\n' node.id=0 "log.dirs=$PWD/data" controller.quorum.bootstrap.servers=127.0.0.1:9093 \
+    listeners=CONTROLLER://127.0.0.1:9093,CLIENT://127.0.0.1:9092 > quorum.properties
+  quorum format -t "$(quorum random-uuid)" -c quorum.properties --standalone
+  quorum run --config quorum.properties`,
 		Args:        cobra.NoArgs,
 		Annotations: map[string]string{endsByItself: "a leader hands over first"},
 		RunE: func(c *cobra.Command, _ []string) error {

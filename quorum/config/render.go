@@ -37,7 +37,7 @@ func Markdown() string {
 	b.WriteString(`# Configuration of a member
 
 On Kubernetes the operator writes this file, from the fields of [MetadataQuorum](reference.md). This page is for whoever runs
-` + "`quorum run`" + ` alone.
+` + "`quorum run`" + ` alone. [A quorum without Kubernetes](../quorum/README.md#a-quorum-without-kubernetes) has a whole file to begin with.
 
 A member reads one file in the syntax of Java's properties: ` + "`key=value`" + `, comments with ` + "`#`" + `, a line continued by ` + "`\\`" + `, a
 backslash written as ` + "`\\\\`" + `. It may have 1 MiB, in UTF-8, or in UTF-16 with a byte order mark. ` + "`${env:NAME}`" + ` in a value is replaced
