@@ -1,6 +1,9 @@
 package controllers
 
 import (
+	"maps"
+	"slices"
+	"sync/atomic"
 	"unique"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -47,8 +50,10 @@ func slim(obj any) (any, error) {
 		}
 	case *corev1.Pod:
 		o.ManagedFields = nil
-		s := &o.Spec
-		s.Containers, s.InitContainers, s.Affinity, s.TopologySpreadConstraints, s.Tolerations, s.SecurityContext = nil, nil, nil, nil, nil, nil
+		slimPod(o)
+	case *corev1.PersistentVolumeClaim:
+		o.ManagedFields = nil
+		o.Spec.Resources.Requests, o.Status.Capacity = sharedSize(o.Spec.Resources.Requests), sharedSize(o.Status.Capacity)
 	case client.Object:
 		o.SetManagedFields(nil)
 	}
@@ -57,6 +62,41 @@ func slim(obj any) (any, error) {
 		o.SetAnnotations(interned(o.GetAnnotations()))
 	}
 	return obj, nil
+}
+
+// slimPod keeps what pods.go reads, and the volumes that tell a Pod's claim and Secret.
+func slimPod(pod *corev1.Pod) {
+	s := &pod.Spec
+	s.Containers, s.InitContainers, s.Affinity, s.TopologySpreadConstraints, s.Tolerations, s.SecurityContext = nil, nil, nil, nil, nil, nil
+	s.Volumes = only(s.Volumes, func(v corev1.Volume) bool { return v.PersistentVolumeClaim != nil || v.Secret != nil })
+	pod.Status.Conditions = only(pod.Status.Conditions, func(c corev1.PodCondition) bool {
+		return c.Type == corev1.PodScheduled || c.Type == corev1.ContainersReady || c.Type == corev1.PodReady
+	})
+	for _, statuses := range [][]corev1.ContainerStatus{pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses} {
+		for i, c := range statuses {
+			statuses[i] = corev1.ContainerStatus{Name: c.Name, State: c.State, LastTerminationState: c.LastTerminationState, RestartCount: c.RestartCount}
+		}
+	}
+}
+
+// only filters a list into memory of its own, so that the longer one can be freed.
+func only[T any](list []T, keep func(T) bool) []T {
+	return append([]T(nil), slices.DeleteFunc(list, func(v T) bool { return !keep(v) })...)
+}
+
+// lastSize is what sharedSize has returned last.
+var lastSize atomic.Pointer[corev1.ResourceList]
+
+// sharedSize lets claims of one size that arrive in a row share one map. Each would take more than half a KiB.
+func sharedSize(size corev1.ResourceList) corev1.ResourceList {
+	if len(size) == 0 {
+		return size
+	}
+	if last := lastSize.Load(); last != nil && maps.Equal(*last, size) {
+		return *last
+	}
+	lastSize.Store(&size)
+	return size
 }
 
 // interned lets objects that arrive at about the same time share their strings: nearly all are the same.
