@@ -5,9 +5,11 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"io"
 	"net"
 	"os"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -24,6 +26,8 @@ type link struct {
 	to     int16              // key of the request that it was the answer to
 	dialed error              // why a member could not be reached at last
 	silent map[string]silence // addresses that were given up because nobody answered there
+
+	served atomic.Bool // a member has answered Metadata: addresses, encryption and login are right
 
 	awaited int       // appends and reads that wait for a member
 	moved   time.Time // when one of them got on last
@@ -153,6 +157,7 @@ func (l *link) watch(dial DialFunc) DialFunc {
 		switch {
 		case err == nil:
 			return newWatched(c, l, address, patience), nil
+		case over(ctx) && l.served.Load(): // the caller's time has ended just now, which says nothing of the member
 		case within.Err() != nil && ctx.Err() == nil:
 			l.answered(address, false)
 		default:
@@ -289,6 +294,10 @@ func (c *watched) Read(p []byte) (int, error) {
 		}
 		came = c.take(came)
 	}
+	if errors.Is(err, io.EOF) && c.link.served.Load() {
+		// If this is the first read, the Kafka client would take io.EOF for a wrong setting, and fail all appends.
+		err = fmt.Errorf("%s has hung up: %w", c.address, net.ErrClosed)
+	}
 	return n, err
 }
 
@@ -368,6 +377,7 @@ func (c *watched) note(h wire.Header, frame []byte) {
 			message = new(wantRole + appendingRoles)
 		}
 	case *kmsg.MetadataResponse:
+		c.link.served.Store(true)
 		for _, t := range r.Topics {
 			code = t.ErrorCode
 			for _, p := range t.Partitions {

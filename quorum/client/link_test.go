@@ -5,6 +5,7 @@ import (
 	"context"
 	"net"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"testing/iotest"
 	"time"
@@ -134,5 +135,33 @@ func TestTroubleIsOver(t *testing.T) {
 	defer log.Close()
 	if offset, err := log.Append(t.Context(), []byte("k"), nil); err != nil || offset != 7 || log.Trouble() != nil {
 		t.Errorf("appended at %d, %v, trouble %v", offset, err, log.Trouble())
+	}
+}
+
+// A member that ends may close a new connection before its first answer. The Kafka client takes that for a wrong setting.
+func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
+	var looks, appends atomic.Int32
+	address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
+		switch body.(type) {
+		case *wire.MetadataRequest:
+			if appends.Load() > 0 && looks.Add(1) <= 3 {
+				return nil
+			}
+			return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
+		case *wire.InitProducerIDRequest:
+			return &wire.InitProducerIDResponse{ProducerID: 1}
+		default:
+			if appends.Add(1); looks.Load() <= 3 {
+				return &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}
+			}
+			return &wire.ProduceResponse{BaseOffset: 7}
+		}
+	})
+	log := must(new(Client).OpenLog([]string{address}, FromEarliest))
+	defer log.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if offset, err := log.Append(ctx, []byte("k"), nil); err != nil || offset != 7 {
+		t.Errorf("appended at %d: %v, want offset 7", offset, err)
 	}
 }
