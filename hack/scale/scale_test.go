@@ -13,6 +13,9 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
+	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -47,7 +50,7 @@ func BenchmarkManyQuorums(b *testing.B) {
 	api, err := rest.HTTPClientFor(server.Config)
 	must(b, err)
 	apiServer := process{b, api, strings.TrimSuffix(server.Config.Host, "/") + "/metrics"}
-	operator := startOperator(b, server.KubeConfig)
+	operator, manager := startOperator(b, server.KubeConfig)
 	for i := range *quorums {
 		mq := quorum(i)
 		mq.Spec.Observers.Replicas = new(int32(1))
@@ -73,11 +76,29 @@ func BenchmarkManyQuorums(b *testing.B) {
 	hanging := *quorums / 5
 	n.hanging.Store(int32(hanging))
 	awaitReady(b, n, *quorums-hanging)
-	var took []time.Duration
-	for i := hanging; i < min(hanging+15, *quorums); i++ {
+	took := addObservers(b, n, hanging)
+	b.ReportMetric(took[len(took)/2].Seconds(), "new-pod-median-s")
+	b.ReportMetric(slices.Max(took).Seconds(), "new-pod-max-s")
+	b.ReportMetric(operator.sum(memory)/1e6, "operator-in-trouble-MB")
+
+	fmt.Fprintln(os.Stderr, "for a minute the operator runs for a fifth of the time only")
+	awaitReady(b, n, *quorums-hanging)
+	defer starve(manager)()
+	fewest := *quorums
+	for began := time.Now(); time.Since(began) < time.Minute; time.Sleep(5 * time.Second) {
+		fewest = min(fewest, ready(b, n, began))
+	}
+	b.ReportMetric(float64(*quorums-hanging-fewest), "starved-false-alarms")
+	b.ReportMetric(slices.Max(addObservers(b, n, 2*hanging)).Seconds(), "starved-new-pod-max-s")
+	b.ReportMetric(0, "ns/op")
+}
+
+// addObservers gives some quorums, from that one on, a second observer. It returns the times until their Pods, the shortest first.
+func addObservers(b *testing.B, c client.Client, first int) (took []time.Duration) {
+	for i := first; i < min(first+15, *quorums); i++ {
 		began := time.Now()
-		must(b, n.Patch(b.Context(), quorum(i), client.RawPatch(types.MergePatchType, []byte(`{"spec":{"observers":{"replicas":2}}}`))))
-		for n.Get(b.Context(), client.ObjectKey{Namespace: "default", Name: name(i) + "-1001"}, &corev1.Pod{}) != nil {
+		must(b, c.Patch(b.Context(), quorum(i), client.RawPatch(types.MergePatchType, []byte(`{"spec":{"observers":{"replicas":2}}}`))))
+		for c.Get(b.Context(), client.ObjectKey{Namespace: "default", Name: name(i) + "-1001"}, &corev1.Pod{}) != nil {
 			if time.Since(began) > time.Minute {
 				b.Fatalf("%s has no new Pod after a minute", name(i))
 			}
@@ -87,10 +108,22 @@ func BenchmarkManyQuorums(b *testing.B) {
 		time.Sleep(700 * time.Millisecond)
 	}
 	slices.Sort(took)
-	b.ReportMetric(took[len(took)/2].Seconds(), "new-pod-median-s")
-	b.ReportMetric(slices.Max(took).Seconds(), "new-pod-max-s")
-	b.ReportMetric(operator.sum(memory)/1e6, "operator-in-trouble-MB")
-	b.ReportMetric(0, "ns/op")
+	return took
+}
+
+// starve stops a process for 80 of each 100 ms, as a limit on its processor time would, until the function is called.
+func starve(p *os.Process) (end func()) {
+	var ended atomic.Bool
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		for !ended.Load() {
+			_ = p.Signal(syscall.SIGSTOP)
+			time.Sleep(80 * time.Millisecond)
+			_ = p.Signal(syscall.SIGCONT)
+			time.Sleep(20 * time.Millisecond)
+		}
+	})
+	return func() { ended.Store(true); wg.Wait() }
 }
 
 func startCluster(b *testing.B, audit string) (*envtest.Environment, *node) {
@@ -115,7 +148,7 @@ func startCluster(b *testing.B, audit string) (*envtest.Environment, *node) {
 	return server, n
 }
 
-func startOperator(b *testing.B, kubeConfig []byte) process {
+func startOperator(b *testing.B, kubeConfig []byte) (process, *os.Process) {
 	program, config := filepath.Join(b.TempDir(), "manager"), filepath.Join(b.TempDir(), "kubeconfig")
 	must(b, os.WriteFile(config, kubeConfig, 0o600))
 	if out, err := exec.CommandContext(b.Context(), "go", "build", "-ldflags=-s -w", "-o", program, "../..").CombinedOutput(); err != nil {
@@ -129,7 +162,7 @@ func startOperator(b *testing.B, kubeConfig []byte) process {
 	cmd.Stderr = os.Stderr
 	must(b, cmd.Start())
 	b.Cleanup(func() { _ = cmd.Wait() }) // the end of the context has killed it
-	return process{b, http.DefaultClient, "http://" + free.Addr().String() + "/metrics"}
+	return process{b, http.DefaultClient, "http://" + free.Addr().String() + "/metrics"}, cmd.Process
 }
 
 // watches counts those that the operator has begun. client-go begins each anew after five to ten minutes, however few quorums there are.
@@ -146,20 +179,25 @@ func watches(b *testing.B, audit string) float64 {
 // awaitReady waits until exactly so many quorums are ready.
 func awaitReady(b *testing.B, c client.Reader, want int) {
 	for began := time.Now(); time.Since(began) < 30*time.Minute; time.Sleep(10 * time.Second) {
-		var list v1alpha1.MetadataQuorumList
-		must(b, c.List(b.Context(), &list))
-		reasons := map[string]int{}
-		for i := range list.Items {
-			if ready := meta.FindStatusCondition(list.Items[i].Status.Conditions, v1alpha1.ConditionReady); ready != nil {
-				reasons[ready.Reason]++
-			}
-		}
-		fmt.Fprintf(os.Stderr, "%4.0f s: %v\n", time.Since(began).Seconds(), reasons)
-		if reasons[v1alpha1.ReasonUpToDate] == want {
+		if ready(b, c, began) == want {
 			return
 		}
 	}
 	b.Fatalf("want %d quorums to be ready", want)
+}
+
+// ready counts the quorums that are, and prints the reasons of all.
+func ready(b *testing.B, c client.Reader, began time.Time) int {
+	var list v1alpha1.MetadataQuorumList
+	must(b, c.List(b.Context(), &list))
+	reasons := map[string]int{}
+	for i := range list.Items {
+		if ready := meta.FindStatusCondition(list.Items[i].Status.Conditions, v1alpha1.ConditionReady); ready != nil {
+			reasons[ready.Reason]++
+		}
+	}
+	fmt.Fprintf(os.Stderr, "%4.0f s: %v\n", time.Since(began).Seconds(), reasons)
+	return reasons[v1alpha1.ReasonUpToDate]
 }
 
 // process is one that serves metrics.
