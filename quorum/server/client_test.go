@@ -296,7 +296,7 @@ func TestListOffsets(t *testing.T) {
 // The largest batch that may be appended can be replicated and read, though it is eight times what a Fetch asks for.
 func TestPR21LargestBatchIsReplicated(t *testing.T) {
 	c := newCluster(t, 3, 1)
-	leader := c.leader()
+	leader := c.settled()
 	epoch := c.status(leader).Epoch
 	sized := func(size int) []byte {
 		b := record.NewBuilder(0, record.None)
@@ -333,9 +333,6 @@ func TestPR21LargestBatchIsReplicated(t *testing.T) {
 		if p, _ := c.produceRaw(leader, tt.batch, -1); code(p.ErrorCode) != kerr.MessageTooLarge {
 			t.Errorf("%s: %d bytes: %v, want MESSAGE_TOO_LARGE", tt.name, len(tt.batch), code(p.ErrorCode))
 		}
-	}
-	if at := c.status(leader).VotersOffset; at >= end {
-		end = at + 1 // a voter has told its addresses meanwhile
 	}
 	if next, _ := c.produceRaw(leader, build(t, -1, -1, -1, 1), -1); next.ErrorCode != 0 || next.BaseOffset != end {
 		t.Errorf("the next batch: %v at offset %d, want it at %d", code(next.ErrorCode), next.BaseOffset, end)

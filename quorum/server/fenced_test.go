@@ -20,7 +20,7 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 	c := &cluster{t: t}
 	c.form(3, 0)
 	four := c.join(3)
-	leader := c.leader()
+	leader := c.settled()
 	c.await("node 3 to have all", func() bool {
 		s := c.status(leader)
 		return s != nil && len(s.Observers) == 1 && s.Observers[0].LastCaughtUpMs >= 0
@@ -66,20 +66,15 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 		t.Fatal(err)
 	}
 	after := c.status(leader)
-	if len(after.Voters) != 4 || !after.VotersCommitted || after.VotersOffset <= before.VotersOffset {
-		t.Errorf("%d voters, committed %t, at offset %d after %d", len(after.Voters), after.VotersCommitted, after.VotersOffset, before.VotersOffset)
+	if len(after.Voters) != 4 || after.HighWatermark <= before.LogEndOffset || after.VotersOffset < before.LogEndOffset {
+		t.Errorf("%d voters at offset %d, committed up to %d; the log had ended at %d", len(after.Voters), after.VotersOffset, after.HighWatermark, before.LogEndOffset)
 	}
+	c.settled()                                                            // once it votes, node 3 tells all of its addresses, and the leader writes a new voter set
 	refused(leader, add, status.Refused, "the voters are those of offset") // the same request again
-	// Once it votes, node 3 tells all of its addresses, and the leader writes a new voter set: who asks looks again then.
-	c.await("node 3 to be removed", func() bool {
-		now := c.status(leader)
-		err := ask(leader, status.VotersRequest{Change: status.RemoveVoter, Voter: add.Voter, ExpectEpoch: now.Epoch, ExpectVotersOffset: now.VotersOffset})
-		problem := &status.Problem{}
-		if err != nil && (!errors.As(err, &problem) || !strings.Contains(problem.Message, "the voters are those of offset")) {
-			t.Fatal(err)
-		}
-		return err == nil
-	})
+	now := c.status(leader)
+	if err := ask(leader, status.VotersRequest{Change: status.RemoveVoter, Voter: add.Voter, ExpectEpoch: now.Epoch, ExpectVotersOffset: now.VotersOffset}); err != nil {
+		t.Fatal(err)
+	}
 	if n := len(c.status(leader).Voters); n != 3 {
 		t.Errorf("%d voters, want 3", n)
 	}

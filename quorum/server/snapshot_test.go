@@ -199,12 +199,19 @@ func TestLeaderChangesInMidDownload(t *testing.T) {
 	observer := c.members[3]
 	c.killMember(observer)
 	want := c.rewrite(100)
+	var ration atomic.Int64
+	ration.Store(c.status(leader).Snapshot.Bytes / 2)
+	observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		return rationedConn{conn, &ration}, err
+	}
 	c.start(observer)
 	c.await("the download to begin", func() bool {
 		s := c.status(observer)
 		return s != nil && s.Download != nil && s.Download.Position > 0
 	})
 	c.killMember(leader)
+	ration.Store(math.MaxInt64)
 	c.caughtUp(observer)
 	if got := c.state(observer); !maps.Equal(got, want) {
 		t.Errorf("%d keys, want %d, or other values", len(got), len(want))
@@ -376,31 +383,30 @@ func TestST09SnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
 // A member that is killed again and again while it downloads begins anew each time, and its disk never holds more than one
 // download and what it has installed.
 func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
-	c := &cluster{t: t}
-	var slow atomic.Bool
-	c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, address)
-		return slowConn{conn, &slow}, err
-	}
-	c.form(3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=1000", "log.ballast.bytes=0")...)
+	c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=1000", "log.ballast.bytes=0")...)
 	leader, observer := c.leader(), c.members[3]
 	c.killMember(observer)
 	want := c.rewrite(100)
-	slow.Store(true)
+	var ration atomic.Int64
+	observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, network, address)
+		return rationedConn{conn, &ration}, err
+	}
 	size := c.status(leader).Snapshot.Bytes
 	const kills = 8
 	for i := range int64(kills) {
+		ration.Store(size * (i + 1) / kills) // each piece comes with a header, so the last round does not get to the end either
 		c.start(observer)
 		c.await("the download to be that far", func() bool {
 			s := c.status(observer)
-			return s != nil && s.Download != nil && s.Download.Position >= size*i/kills
+			return s != nil && s.Download != nil && s.Download.Position >= size*i/kills*9/10
 		})
 		c.killMember(observer)
 		if held := bytesIn(t, observer.dir); held > size+64<<10 {
 			t.Fatalf("after kill %d the directory holds %d bytes, the snapshot has %d", i, held, size)
 		}
 	}
-	slow.Store(false)
+	ration.Store(math.MaxInt64)
 	c.start(observer)
 	c.caughtUp(observer)
 	if got := c.state(observer); !maps.Equal(got, want) {
@@ -444,15 +450,17 @@ func (c pacedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// slowConn is a connection to a peer that takes a while to send, now and then.
-type slowConn struct {
+// rationedConn is one of some connections that all break once so many bytes have come through them. A download then stands still,
+// however late the test looks at it.
+type rationedConn struct {
 	net.Conn
-	slow *atomic.Bool
+	left *atomic.Int64
 }
 
-func (c slowConn) Write(p []byte) (int, error) {
-	if c.slow.Load() {
-		time.Sleep(2 * time.Millisecond)
+func (c rationedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	if c.left.Add(-int64(n)) < 0 {
+		return 0, io.EOF
 	}
-	return c.Conn.Write(p)
+	return n, err
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -301,21 +302,55 @@ func (c *cluster) voterSets(from, to int64) (sets []raft.VoterSet) {
 			if err != nil {
 				c.t.Fatal(err)
 			}
-			if from = b.NextOffset(); !b.IsControl() {
-				continue
-			}
-			controls, err := record.DecodeControls(b)
-			if err != nil {
-				c.t.Fatal(err)
-			}
-			for _, r := range controls {
-				if voters, ok := r.Record.(raft.Voters); ok {
-					sets = append(sets, voters.Set)
-				}
-			}
+			from, sets = b.NextOffset(), append(sets, c.setsIn(b)...)
 		}
 	}
 	return sets
+}
+
+func (c *cluster) setsIn(b record.Batch) (sets []raft.VoterSet) {
+	c.t.Helper()
+	if !b.IsControl() {
+		return nil
+	}
+	controls, err := record.DecodeControls(b)
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	for _, r := range controls {
+		if voters, ok := r.Record.(raft.Voters); ok {
+			sets = append(sets, voters.Set)
+		}
+	}
+	return sets
+}
+
+// settled is the leader of a young quorum, once the log grows no more by itself. Each voter tells its listeners when it has found
+// the leader, and that takes a record; the second one may come half a second later. The status shows them before that.
+func (c *cluster) settled() *testMember {
+	c.t.Helper()
+	var leader *testMember
+	c.await("the listeners of all voters to be in all logs", func() bool {
+		leader = c.leader()
+		segment, err := os.ReadFile(filepath.Join(leader.dir, topic+"-0", "00000000000000000000.log"))
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		var sets []raft.VoterSet
+		var end int64
+		for b, err := range record.All(segment) {
+			if err != nil {
+				break // zeros, or a write under way
+			}
+			end, sets = b.NextOffset(), append(sets, c.setsIn(b)...)
+		}
+		return !slices.ContainsFunc(sets[len(sets)-1], func(v raft.Voter) bool {
+			m := c.members[slices.IndexFunc(c.members, func(m *testMember) bool { return m.id == v.Key.ID })]
+			s := c.status(m)
+			return len(v.Endpoints) != len(m.listeners) || s == nil || s.HighWatermark != end
+		})
+	})
+	return leader
 }
 
 func TestMB10RefusedChangesOfTheVoters(t *testing.T) {
@@ -358,6 +393,7 @@ func TestMB10RefusalsOnTheWire(t *testing.T) {
 	}
 	// One that fetches from the beginning has 10 000 records before it.
 	newWire(t, leader).ask(produceOf(batchOf(t, 10_000, 1)))
+	c.settled()
 	behind := raft.ReplicaKey{ID: 9, DirectoryID: raft.UUID{9}}
 	codec := wire.Codec{Topic: topic, TopicID: raft.UUID{15: 1}}
 	fetch, err := codec.EncodeRequest(17, 1, raft.FetchRequest{

@@ -219,6 +219,7 @@ func TestDrainAnswersWhatWasRead(t *testing.T) {
 	busy, idle := dial(t, address), dial(t, address)
 	_, _ = busy.Write(frame("x"))
 	in := <-requests
+	await(t, "both are accepted", func() bool { return s.Connections() == 2 })
 	drained := make(chan struct{})
 	go func() { s.Drain(t.Context()); close(drained) }()
 	if _, err := idle.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
