@@ -78,8 +78,14 @@ func chromium(t *testing.T) context.Context {
 	if path == "" {
 		t.Fatal("no Chromium on PATH: install it, on Debian with apt-get install chromium-headless-shell")
 	}
+	// Not t.TempDir, which fails the test if a process of the browser still writes there.
+	profile, err := os.MkdirTemp("", "chromium-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(profile) })
 	options := append(chromedp.DefaultExecAllocatorOptions[:],
-		chromedp.ExecPath(path), chromedp.UserDataDir(t.TempDir()), chromedp.Flag("disable-quic", true),
+		chromedp.ExecPath(path), chromedp.UserDataDir(profile), chromedp.Flag("disable-quic", true),
 		chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-background-networking", true))
 	if os.Geteuid() == 0 { // else it refuses to start
 		options = append(options, chromedp.NoSandbox)
@@ -162,6 +168,21 @@ func (r *tide) Read(p []byte) (int, error) {
 	return copy(p, strings.Repeat("key\tvalue\n", int(25+10*math.Sin(seconds/5)+3*math.Sin(seconds*1.7)))), nil
 }
 
+// handOff asks again while a quorum that has just formed is busy: its voters tell the leader their listeners.
+func handOff(t *testing.T, binary, controller string) {
+	t.Helper()
+	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
+		out, err := exec.Command(binary, "handoff", "--bootstrap-controller", controller).CombinedOutput()
+		if err == nil {
+			return
+		}
+		busy := bytes.Contains(out, []byte("a voter change is under way")) || bytes.Contains(out, []byte("has not fetched"))
+		if !busy || time.Since(began) > 30*time.Second {
+			t.Fatalf("quorum handoff: %v\n%s", err, out)
+		}
+	}
+}
+
 func TestThePageShowsTheQuorum(t *testing.T) {
 	binary, quorum := quorum(t)
 	run := func(stdin string, arguments ...string) {
@@ -181,7 +202,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	page.until(`document.querySelectorAll("#voters details").length === 3 && document.querySelectorAll("#observers details").length === 1`)
 	before := page.text("#leader")
 
-	run("", "handoff", "--bootstrap-controller", quorum.Controller[0])
+	handOff(t, binary, quorum.Controller[0])
 	var lines bytes.Buffer
 	for i := range 3000 {
 		fmt.Fprintf(&lines, "key-%d\tvalue\n", i)

@@ -109,6 +109,9 @@ func TestKafkasToolsAdminister(t *testing.T) {
 		{tool(certificate, "describe --status"), `CurrentObservers:.*"id": ?1000`},
 		{tool(newcomer, "add-controller"), "Added controller 1000"},
 		{tool(certificate, "describe --status"), `CurrentVoters:.*"id": ?1000`},
+	})
+	// The new voter tells its other listeners half a second later, and a removal just then is refused. A new JVM takes longer.
+	runTools(t, []toolCall{
 		{tool(certificate, "remove-controller --controller-id 1000 --controller-directory-id "+directoryID(t, filepath.Join(d.dir, "1000"))), "Removed .*1000"},
 		{tool(certificate, "describe --status"), `CurrentVoters: *\[(\{"id": ?[012],[^}]*\},? ?){3}\]`},
 	})

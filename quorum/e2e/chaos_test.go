@@ -5,6 +5,7 @@ package e2e
 import (
 	"flag"
 	"math/rand/v2"
+	"net"
 	"syscall"
 	"testing"
 	"time"
@@ -39,6 +40,10 @@ func TestChaos(t *testing.T) {
 			p.start()
 		case 1:
 			faults["SIGTERM"]++
+			q.await("it to listen, and so to handle signals", func() bool {
+				c, err := net.Dial("tcp", p.health())
+				return err == nil && c.Close() == nil
+			})
 			p.terminate()
 			p.start()
 		case 2:

@@ -103,8 +103,18 @@ func (q *quorum) fill(members ...*process) {
 			s := p.status()
 			return s != nil && s.Disk.Full
 		})
-		q.await("no byte to be free", func() bool { p.takeFreeBytes(); return p.freeBytes() == 0 })
 	}
+	// It also tries a snapshot, and gives back room when that has ended, one way or the other.
+	taken := time.Now()
+	q.await("no byte to be free for a while", func() bool {
+		for _, p := range members {
+			if p.freeBytes() > 0 || usage(q.t, p.data()).partial > 0 {
+				p.takeFreeBytes()
+				taken = time.Now()
+			}
+		}
+		return time.Since(taken) > 300*time.Millisecond
+	})
 }
 
 func (p *process) takeFreeBytes() {
@@ -201,14 +211,16 @@ func TestST01DiskFullOnTheLeader(t *testing.T) {
 		return n
 	}
 	before, began := ends(), time.Now()
-	q.fill(old)
+	old.takeFreeBytes()
 	q.await("another leader", func() bool {
+		old.takeFreeBytes() // it cuts the zeros off its log
 		s := old.status()
 		return s != nil && s.Role == "Follower" && s.Leader != nil && s.Disk.Full && s.Disk.BelowReserve
 	})
 	if took := time.Since(began); took > 3*time.Second {
 		t.Errorf("another leads after %v, want at most 3s", took)
 	}
+	q.fill(old)
 	if ends() == before {
 		t.Error("nobody has got an EndQuorumEpoch: the full leader did not leave by itself")
 	}

@@ -84,8 +84,11 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 		}
 		w.rewrite(max(1, int(*logBytes/valueBytes*3/2)/max(1, *kills))) // the leader's snapshot is replaced now and then
 	}
-	p.start()
 	leader, _ = q.settled()
+	q.await("the leader to have made the snapshot that is due", func() bool { // else the log behind the old one has no bound
+		return leader.metric("quorum_snapshot_uncovered_bytes") < float64(betweenSnapshots())
+	})
+	p.start()
 	q.awaitFor(10*time.Minute, "the killed member to catch up", func() bool { return caughtUp(p, leader) })
 	most := watch.end()
 	snapshot := max(usage(t, leader.data()).largest, most.largest)
