@@ -54,7 +54,7 @@ type MetadataQuorumReconciler struct {
 	secrets       sync.Map      // keptSecrets, likewise
 	warnings      sync.Map      // keptWarnings, likewise
 	turns         chan struct{} // holds one of each pass that has a turn; nil: none needs one
-	cacheTurns    chan struct{} // likewise, of passes on the cache
+	pace          *pace         // of passes on the cache; nil: none waits
 	cache         cache.Cache   // for kinds that a cluster may lack; nil without a manager
 	usersAssigned bool          // the cluster gives each namespace its own user ids, as OpenShift does
 }
@@ -98,10 +98,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 
 	// The cache comes first: most of the time there is nothing to do, and then a pass costs the API server nothing.
 	if !r.ahead(mq) {
-		look, err := r.takeCacheTurn(look)
-		if err != nil {
-			return ctrl.Result{}, err
-		}
+		defer r.pace.begin()()
 		s, err := r.observe(look, mq, true)
 		if err != nil {
 			return retry(fmt.Errorf("observe: %w", err))
@@ -231,7 +228,7 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	}
 	r.usersAssigned = err == nil
 	r.cache = mgr.GetCache()
-	r.turns, r.cacheTurns = make(chan struct{}, turns), make(chan struct{}, cacheTurns)
+	r.turns, r.pace = make(chan struct{}, turns), newPace(processorBusy)
 	for _, kind := range []client.Object{&corev1.Pod{}, &corev1.PersistentVolumeClaim{}, &corev1.ConfigMap{}, &corev1.Service{}, &appsv1.ControllerRevision{}} {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), kind, quorumIndex, quorumLabel); err != nil {
 			return fmt.Errorf("index %T by quorum: %w", kind, err)

@@ -93,7 +93,7 @@ func newCrowd(t *testing.T, n int, identity *plan.Identity) *crowd {
 	}
 	api := b.Build()
 	c.r = &MetadataQuorumReconciler{Client: api, APIReader: api, Admin: c, Recorder: &events.FakeRecorder{}, DefaultImage: "image"}
-	c.r.turns, c.r.cacheTurns = make(chan struct{}, turns), make(chan struct{}, cacheTurns)
+	c.r.turns = make(chan struct{}, turns)
 	t.Cleanup(c.passes.Wait)
 	return c
 }
@@ -150,34 +150,4 @@ func TestASlowAPIServerIsNotAskedByMoreQuorums(t *testing.T) {
 			t.Errorf("%d passes wait for the API server, want %d", got, turns)
 		}
 	})
-}
-
-// Reading the cache takes long when the operator lacks processor time. Asking a member that hangs takes none.
-func TestPassesOnTheCacheWaitBeforeTheyAskMembers(t *testing.T) {
-	const quorums = 100
-	identity := &plan.Identity{ClusterID: "cluster", Image: "image", Voters: []plan.InitialVoter{{NodeID: 0, Claim: "c0"}}}
-	for call, want := range map[string][2]int32{callList: {cacheTurns, 2 * cacheTurns}, callLook: {quorums, quorums}} {
-		synctest.Test(t, func(t *testing.T) {
-			c := newCrowd(t, quorums, identity)
-			c.r.Client = interceptor.NewClient(c.r.Client.(client.WithWatch), interceptor.Funcs{
-				Get: func(ctx context.Context, api client.WithWatch, key client.ObjectKey, obj client.Object, _ ...client.GetOption) error {
-					err := api.Get(ctx, key, obj)
-					if mq, ok := obj.(*v1alpha1.MetadataQuorum); ok {
-						mq.Status.ObservedGeneration = mq.Generation // no new spec: the pass reads the cache
-					}
-					return err
-				},
-			})
-			for i := range quorums {
-				c.begin(t.Context(), i, call)
-			}
-			for i, want := range want {
-				synctest.Wait()
-				if got := c.hanging.Load(); got != want {
-					t.Errorf("after %v %d passes are at their %s, want %d", time.Duration(i)*cacheTurnMax, got, call, want)
-				}
-				time.Sleep(cacheTurnMax)
-			}
-		})
-	}
 }
