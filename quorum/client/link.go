@@ -27,7 +27,7 @@ type link struct {
 	dialed error              // why a member could not be reached at last
 	silent map[string]silence // addresses that were given up because nobody answered there
 
-	served atomic.Bool // a member has answered Metadata: addresses, encryption and login are right
+	served atomic.Bool // a member has answered Metadata, so the settings were right
 
 	awaited int       // appends and reads that wait for a member
 	moved   time.Time // when one of them got on last
@@ -165,8 +165,17 @@ func (l *link) watch(dial DialFunc) DialFunc {
 			l.dialed = short(address, err)
 			l.mu.Unlock()
 		}
-		return nil, err
+		return nil, l.passing(address, err)
 	}
+}
+
+// passing makes the end of a connection an error after which the Kafka client tries again, if the settings have worked before.
+// Before a first answer it would take io.EOF for a wrong setting, and fail all appends. But a member may just have ended.
+func (l *link) passing(address string, err error) error {
+	if errors.Is(err, io.EOF) && l.served.Load() {
+		return fmt.Errorf("%s has hung up: %w", address, net.ErrClosed)
+	}
+	return err
 }
 
 // watched is a connection whose deadlines are limits of silence: each byte that goes over it extends them. It follows the
@@ -276,6 +285,10 @@ func (c *watched) Read(p []byte) (int, error) {
 		}
 		if n > 0 {
 			c.patience = 0
+		} else if errors.Is(err, io.EOF) {
+			c.link.mu.Lock()
+			c.link.dialed = fmt.Errorf("%s hangs up before its first answer: it may have ended, or want TLS", c.address)
+			c.link.mu.Unlock()
 		}
 	}
 	if n > 0 {
@@ -294,11 +307,7 @@ func (c *watched) Read(p []byte) (int, error) {
 		}
 		came = c.take(came)
 	}
-	if errors.Is(err, io.EOF) && c.link.served.Load() {
-		// If this is the first read, the Kafka client would take io.EOF for a wrong setting, and fail all appends.
-		err = fmt.Errorf("%s has hung up: %w", c.address, net.ErrClosed)
-	}
-	return n, err
+	return n, c.link.passing(c.address, err)
 }
 
 // Close notes which attempts have ended without an answer.

@@ -3,6 +3,8 @@ package client
 import (
 	"bytes"
 	"context"
+	"errors"
+	"io"
 	"net"
 	"strings"
 	"sync/atomic"
@@ -157,11 +159,27 @@ func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
 			return &wire.ProduceResponse{BaseOffset: 7}
 		}
 	})
-	log := must(new(Client).OpenLog([]string{address}, FromEarliest))
+	var handshakes atomic.Int32
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		if looks.Load() > 0 && handshakes.Add(1) <= 3 {
+			return nil, io.EOF // as in a handshake of TLS
+		}
+		return new(net.Dialer).DialContext(ctx, network, address)
+	}
+	log := must((&Client{Dial: dial}).OpenLog([]string{address}, FromEarliest))
 	defer log.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if offset, err := log.Append(ctx, []byte("k"), nil); err != nil || offset != 7 {
 		t.Errorf("appended at %d: %v, want offset 7", offset, err)
+	}
+}
+
+func TestAMemberThatHangsUpAtOnceIsTrouble(t *testing.T) {
+	l := &link{}
+	l.served.Store(true)
+	_, err := newWatched(said{Reader: bytes.NewReader(nil)}, l, "q-0:9092", time.Second).Read(make([]byte, 1))
+	if trouble := l.trouble(); !errors.Is(err, net.ErrClosed) || trouble == nil || !strings.Contains(trouble.Error(), "q-0:9092 hangs up") {
+		t.Errorf("read: %v; trouble: %v", err, trouble)
 	}
 }

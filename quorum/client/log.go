@@ -144,11 +144,11 @@ func (l *Log) Ping(ctx context.Context) error {
 			}
 			return errors.New("the connection was closed: want the CLIENT address of a member")
 		}
-		if over(ctx) {
-			return errors.New("the time is up: want the CLIENT address of a member")
-		}
-		if !l.link.anySilent() || !pause(ctx, retryAfter) {
+		if !over(ctx) && !l.link.anySilent() {
 			return plain(err)
+		}
+		if !pause(ctx, retryAfter) {
+			return errors.New("the time is up: want the CLIENT address of a member")
 		}
 	}
 }

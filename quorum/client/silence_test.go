@@ -5,6 +5,7 @@ import (
 	"errors"
 	"math/rand/v2"
 	"net"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -172,5 +173,16 @@ func TestSilenceEndsAReadWhoseLeaderCannotBeReached(t *testing.T) {
 	}
 	if _, ok := errors.AsType[*SilenceError](context.Cause(ctx)); !ok {
 		t.Errorf("ended by %v", context.Cause(ctx))
+	}
+}
+
+// The time may end during a dial, or between two. An HTTP port is silent like this.
+func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
+	log := must(new(Client).OpenLog([]string{startSilent(t)}, FromEarliest))
+	defer log.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), firstAnswer+askOthers/2)
+	defer cancel()
+	if err := log.Ping(ctx); err == nil || !strings.Contains(err.Error(), "want the CLIENT address") {
+		t.Errorf("got %v", err)
 	}
 }
