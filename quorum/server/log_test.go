@@ -93,3 +93,10 @@ func TestNobodyIsSilentToALeaderThatHasJustBegun(t *testing.T) {
 		}
 	}
 }
+
+func TestASoleVoterSaysThatItLeads(t *testing.T) {
+	m := newCluster(t, 1, 0).leader()
+	if lines := m.said.with("Changed role"); len(lines) != 1 || !strings.Contains(lines[0], "role=Leader") {
+		t.Errorf("it has logged %q, want one line that it leads", lines)
+	}
+}

@@ -152,12 +152,16 @@ func (l *Loop) Publish() {
 
 // logChanges logs what has changed since the view before.
 func (l *Loop) logChanges(before, v *view) {
-	if before == nil {
-		return
+	changed := v.Role == raft.Leader // a sole voter leads from its first view on
+	if before != nil {
+		changed = before.Role != v.Role || before.Leader != v.Leader || before.Election.Epoch != v.Election.Epoch
 	}
-	if before.Role != v.Role || before.Leader != v.Leader || before.Election.Epoch != v.Election.Epoch {
+	if changed {
 		l.Log.Info("Changed role", "role", v.Role.String(), "leader", v.Leader, "epoch", v.Election.Epoch, "voter", v.IsVoter,
 			"offset", v.LogEnd.Offset, "highWatermark", v.Status.HighWatermark)
+	}
+	if before == nil {
+		return
 	}
 	if before.Role == raft.Leader && v.Role != raft.Leader {
 		if silent := before.silent(l.ledSince, v.now); len(before.Voters)-len(silent) < before.Voters.Majority() {
