@@ -82,10 +82,10 @@ type MetadataQuorumReconciler struct {
 
 // Reconcile makes one pass. All judgement is in the packages plan and access; the rest moves data.
 func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	look, cancel := context.WithTimeout(ctx, passTimeout)
+	get, cancel := context.WithTimeout(ctx, passTimeout)
 	defer cancel()
 	mq := &v1alpha1.MetadataQuorum{}
-	if err := r.Get(look, req.NamespacedName, mq); err != nil {
+	if err := r.Get(get, req.NamespacedName, mq); err != nil {
 		if apierrors.IsNotFound(err) {
 			forgetMetrics(req.Namespace, req.Name)
 			r.acted.Delete(req.NamespacedName)
@@ -99,6 +99,8 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 	// The cache comes first: most of the time there is nothing to do, and then a pass costs the API server nothing.
 	if !r.ahead(mq) {
 		defer r.pace.begin()()
+		look, cancel := context.WithTimeout(ctx, passTimeout)
+		defer cancel()
 		s, err := r.observe(look, mq, true)
 		if err != nil {
 			return retry(fmt.Errorf("observe: %w", err))

@@ -8,7 +8,7 @@ import (
 
 // pace holds passes back while the operator lacks processor time. Without it hundreds of passes would share the processor during
 // the second that members have for their answers. They would take healthy quorums for silent, look at those ten times as often,
-// and so never catch up. A pass that waits for a member or for the API server takes no processor, and holds nobody back.
+// and so never catch up. A pass that waits for a member or for the API server takes no processor, so any number may.
 type pace struct {
 	busy   func() bool
 	passes atomic.Int32  // under way
@@ -20,7 +20,7 @@ func newPace(busy func() bool) *pace { return &pace{busy: busy, gate: make(chan 
 const (
 	freePasses = 8 // so many never wait
 	paceStep   = time.Millisecond
-	paceMax    = 100 * time.Millisecond // one more pass begins so often, whatever keeps the processor busy
+	paceMax    = 100 * time.Millisecond // after so much sleep the next pass begins, however busy the processor is
 )
 
 // begin waits until a pass may begin. The function ends the pass.

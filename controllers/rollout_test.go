@@ -364,10 +364,14 @@ var _ = Describe("A rolling upgrade", func() {
 		}
 		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: pods(room)}}
 		Expect(c.Create(ctx, quota)).To(Succeed())
+		var counted time.Time
 		recount := func(g Gomega) { // the API server enforces it; the controller that gives room back does not run here
 			seen := quota.ResourceVersion
 			g.Expect(c.Get(ctx, client.ObjectKeyFromObject(quota), quota)).To(Succeed())
-			g.Expect(quota.ResourceVersion).To(Equal(seen), "the API server has just counted a Pod that may not be listed yet")
+			if quota.ResourceVersion != seen {
+				counted = time.Now()
+			}
+			g.Expect(time.Since(counted)).To(BeNumerically(">", time.Second/2), "the API server has just counted a Pod that may not be listed yet")
 			quota.Status = corev1.ResourceQuotaStatus{Hard: pods(room), Used: pods(len(podsOf(ctx, mq)))}
 			g.Expect(c.Status().Update(ctx, quota)).To(Succeed())
 		}

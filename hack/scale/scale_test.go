@@ -90,7 +90,27 @@ func BenchmarkManyQuorums(b *testing.B) {
 	}
 	b.ReportMetric(float64(*quorums-hanging-fewest), "starved-false-alarms")
 	b.ReportMetric(slices.Max(addObservers(b, n, 2*hanging)).Seconds(), "starved-new-pod-max-s")
+	var slowest time.Duration
+	for i := 3 * hanging; i < min(3*hanging+5, *quorums); i++ { // no spec changes, so these passes begin on the cache
+		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name(i) + "-1000"}}
+		must(b, n.Get(b.Context(), client.ObjectKeyFromObject(pod), pod))
+		must(b, n.Delete(b.Context(), pod))
+		slowest = max(slowest, awaitPod(b, n, pod.Name, pod.UID, time.Now()))
+	}
+	b.ReportMetric(slowest.Seconds(), "starved-deleted-pod-max-s")
 	b.ReportMetric(0, "ns/op")
+}
+
+// awaitPod returns how long it took until there was a Pod of that name, other than the old one.
+func awaitPod(b *testing.B, c client.Reader, name string, old types.UID, began time.Time) time.Duration {
+	var pod corev1.Pod
+	for c.Get(b.Context(), client.ObjectKey{Namespace: "default", Name: name}, &pod) != nil || pod.UID == old {
+		if time.Since(began) > time.Minute {
+			b.Fatalf("there is no new Pod %s after a minute", name)
+		}
+		time.Sleep(5 * time.Millisecond)
+	}
+	return time.Since(began)
 }
 
 // addObservers gives some quorums, from that one on, a second observer. It returns the times until their Pods, the shortest first.
@@ -98,13 +118,7 @@ func addObservers(b *testing.B, c client.Client, first int) (took []time.Duratio
 	for i := first; i < min(first+15, *quorums); i++ {
 		began := time.Now()
 		must(b, c.Patch(b.Context(), quorum(i), client.RawPatch(types.MergePatchType, []byte(`{"spec":{"observers":{"replicas":2}}}`))))
-		for c.Get(b.Context(), client.ObjectKey{Namespace: "default", Name: name(i) + "-1001"}, &corev1.Pod{}) != nil {
-			if time.Since(began) > time.Minute {
-				b.Fatalf("%s has no new Pod after a minute", name(i))
-			}
-			time.Sleep(5 * time.Millisecond)
-		}
-		took = append(took, time.Since(began))
+		took = append(took, awaitPod(b, c, name(i)+"-1001", "", began))
 		time.Sleep(700 * time.Millisecond)
 	}
 	slices.Sort(took)
