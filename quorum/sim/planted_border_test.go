@@ -21,20 +21,6 @@ var borderBugs = []planted{
 		},
 	},
 	{
-		name: "the vote is forgotten in a crash", within: 200, finds: []string{"OneVotePerEpoch", "SingleLeader"},
-		plant: func() *plant {
-			return &plant{afterCrash: func(m *member, _ *raft.ElectionState) {
-				if s := m.disk.state; s != nil && s.Voted.ID != raft.None {
-					m.rewriteState(raft.ElectionState{Epoch: s.Epoch, Leader: raft.None, Voted: raft.NoReplica})
-				}
-			}}
-		},
-		arrange: func(p *plan) { // elections that collide, and crashes in their midst
-			p.voters, p.delayMean, p.down, p.loss = 5, 150*time.Millisecond, 30*time.Millisecond, 0
-			p.every[powerCut], p.every[kill] = 400*time.Millisecond, 400*time.Millisecond
-		},
-	},
-	{
 		name: "quorum-state is lost in a crash", within: 40, finds: []string{"MonotonicEpoch", "OneVotePerEpoch", "SingleLeader", "UniquePosition", "RecoversFromCrash", "NoIllegalState"},
 		deaf: []string{"CommitsAfterHealing"}, // a leader that has forgotten that it led gets no pre-vote from who still names it
 		plant: func() *plant {

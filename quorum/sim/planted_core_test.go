@@ -3,6 +3,8 @@ package sim
 import (
 	"slices"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
 // coreBugs are put into the code under test itself.
@@ -82,6 +84,21 @@ var coreBugs = slices.Concat(placeBugs, []planted{
 	{
 		name: "the leader counts what it has not on disk", within: 20, finds: []string{"MajorityReachedHighWatermark"},
 		edits: []edit{{"raft/replicate.go", "			l.values[i] = n.flushed\n", "			l.values[i] = n.flushed\n			if BUG {\n				l.values[i] = n.log.end\n			}\n"}},
+	},
+	{
+		name: "a process votes in the epoch of a vote that a crash has taken", within: 200, finds: []string{"OneVotePerEpoch", "SingleLeader"},
+		edits: []edit{{"raft/election.go", "	case n.state.Leader != None, n.mayHaveVoted():\n", "	case n.state.Leader != None, n.mayHaveVoted() && !BUG:\n"}},
+		plant: func() *plant {
+			return &plant{afterCrash: func(m *member, _ *raft.ElectionState) {
+				if s := m.disk.state; s != nil && s.Voted.ID != raft.None {
+					m.rewriteState(raft.ElectionState{Epoch: s.Epoch, Leader: raft.None, Voted: raft.NoReplica})
+				}
+			}}
+		},
+		arrange: func(p *plan) { // elections that collide, and crashes in their midst
+			p.voters, p.delayMean, p.down, p.loss = 5, 150*time.Millisecond, 30*time.Millisecond, 0
+			p.every[powerCut], p.every[kill] = 400*time.Millisecond, 400*time.Millisecond
+		},
 	},
 	{
 		name: "votes do not look at the log", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoTruncationBelowHW", "NoLogDivergence"},

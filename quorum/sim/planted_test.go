@@ -24,7 +24,7 @@ type planted struct {
 	finds  []string // invariants that may find it
 	// deaf names invariants that must not: they would find nothing but this very bug.
 	deaf    []string
-	edits   []edit // of the code under test, or
+	edits   []edit // of the code under test; a bug has these, a plant, or both
 	plant   func() *plant
 	arrange func(*plan) // makes sure that the bug has a chance
 }
