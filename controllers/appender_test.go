@@ -60,7 +60,7 @@ func (a *appender) goOn(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appen
 
 func appendAfter(ctx context.Context, mq *v1alpha1.MetadataQuorum, there []string) *appender {
 	GinkgoHelper()
-	a := &appender{client: kafkaClient(mq, kgo.AlwaysRetryEOF()), acked: there} // a member may end before its first answer
+	a := &appender{client: kafkaClient(mq), acked: there}
 	ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
 	DeferCleanup(a.stop)
 	a.done.Go(func() {

@@ -51,7 +51,6 @@ func kafkaClient(way []kgo.Opt, more ...kgo.Opt) (*kgo.Client, error) {
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),
 		kgo.MetadataMinAge(10 * time.Millisecond),
 		kgo.UnknownTopicRetries(-1),
-		kgo.AlwaysRetryEOF(), // a member may be killed before its first answer on a connection
 	}, more)...)
 }
 

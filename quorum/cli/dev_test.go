@@ -112,28 +112,17 @@ func appendAndRead(t *testing.T, brokers []string, from, n int) {
 	}
 }
 
-// The best of three starts counts: other tests use the same disk.
-func TestDevTellsItsAddressesWithinASecond(t *testing.T) {
-	var took []time.Duration
-	for i := range 3 {
-		began := time.Now()
-		c := start(t, "dev", "-o", "json")
-		c.addresses(t)
-		took = append(took, time.Since(began))
-		if c.stop(t); took[i] <= time.Second {
-			return
-		}
-	}
-	t.Errorf("addresses after %v, want them within a second", took)
-}
-
 func TestDevAppendsAndReadsHundredThousandRecords(t *testing.T) {
 	n := 100_000
 	if testing.Short() {
 		n = 5_000
 	}
+	began := time.Now()
 	c := start(t, "dev", "-o", "json")
 	a := c.addresses(t)
+	if took := time.Since(began); took > time.Second {
+		t.Errorf("addresses after %v, want them within a second", took)
+	}
 	if len(a.Client) != 4 || len(a.Controller) != 4 {
 		t.Fatalf("addresses %+v, want those of three voters and an observer", a)
 	}

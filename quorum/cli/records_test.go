@@ -186,8 +186,8 @@ func TestCopyOfALog(t *testing.T) {
 		t.Fatalf("%d records came back", n)
 	}
 	// Whoever reads the output may take his time: only the quorum's silence counts.
-	env, _, stderr := world(t, "read", "--timeout", "1s", "--bootstrap-server", server)
-	pager := &slowPager{wait: 2 * time.Second}
+	env, _, stderr := world(t, "read", "--timeout", "200ms", "--bootstrap-server", server)
+	pager := &slowPager{wait: 500 * time.Millisecond}
 	env.Stdout = pager
 	if code := Run(t.Context(), env); code != 0 || pager.bytes < len(large) {
 		t.Errorf("read into a pager: code %d after %d bytes: %s", code, pager.bytes, stderr)

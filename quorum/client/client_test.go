@@ -265,7 +265,7 @@ func TestAwaitHandoff(t *testing.T) {
 		}
 	})
 	t.Run("never ends", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
 		defer cancel()
 		h, err := (&Client{}).AwaitHandoff(ctx, accepted, []string{health(t, at(status.Handoff{ID: "1-a", Phase: status.Resigned}))}, nil)
 		if err == nil || h == nil || h.Phase != status.Resigned {

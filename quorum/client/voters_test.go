@@ -273,7 +273,7 @@ func TestAddVoterThatIsNotKnownYet(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			l := startLeader(t, 3, test.edit)
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 			defer cancel()
 			if _, err := new(Client).AddVoter(ctx, []string{l.address}, Voter{NodeID: test.node}, nil); err == nil || err.Error() != test.says {
 				t.Errorf("\n got %v\nwant %s", err, test.says)

@@ -364,7 +364,6 @@ func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),
 		kgo.MetadataMinAge(10 * time.Millisecond),
-		kgo.AlwaysRetryEOF(), // a member may be killed before its first answer on a connection
 	}, opts...)...)
 	if err != nil {
 		c.t.Fatal(err)

@@ -58,11 +58,6 @@ func (c *cluster) lead(m *testMember) {
 	c.await("the member to lead", func() bool { s := c.status(m); return s != nil && s.Role == "Leader" && s.EpochCommitted })
 }
 
-// patientHandoff is not given up for one slow fsync of a disk that other tests use, too.
-func patientHandoff(epoch int32, to *testMember) status.HandoffRequest {
-	return status.HandoffRequest{ExpectEpoch: epoch, Target: &status.ReplicaKey{NodeID: int32(to.id)}, MaxPause: status.Duration(2 * time.Second)}
-}
-
 func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
 	c := newCluster(t, 3, 1)
 	leader := c.leader()
@@ -73,7 +68,7 @@ func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
 			continue
 		}
 		before := c.status(leader)
-		code, body, _ := c.post(leader, patientHandoff(before.Epoch, target))
+		code, body, _ := c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
 		var accepted status.HandoffAccepted
 		if err := json.Unmarshal(body, &accepted); code != http.StatusAccepted || err != nil || accepted.ID == "" {
 			t.Fatalf("handoff %d: %d %s", i, code, body)

@@ -399,7 +399,7 @@ func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 		c.start(observer)
 		c.await("the download to be that far", func() bool {
 			s := c.status(observer)
-			return s != nil && s.Download != nil && s.Download.Position >= size*i/kills*9/10
+			return s != nil && s.Download != nil && s.Download.Position >= size*i/kills
 		})
 		c.killMember(observer)
 		if held := bytesIn(t, observer.dir); held > size+64<<10 {
