@@ -119,13 +119,13 @@ func (e *Env) append(ctx context.Context, r *remote, records iter.Seq2[input, er
 	// An interrupt ends the reading; what is under way then gets a moment to end by itself, so that its fate is known.
 	work, cancel := log.WithSilence(context.WithoutCancel(ctx), r.timeout)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(graceForWords/2, cancel) })()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace/2, cancel) })()
 	a := &appender{ctx: ctx, work: work, log: log, progress: e.progressLine(), result: appended{FirstOffset: -1, LastOffset: -1}}
 	ended := a.all(records)
 	err = cmp.Or(a.wait(), ended)
 	a.progress.end()
 	if err != nil {
-		return fmt.Errorf("append: %w (%s)", err, a.before())
+		return fmt.Errorf("append: %w (%s)", err, a.summary())
 	}
 	if o == asJSON {
 		return PrintJSON(e.Stdout, a.result)
@@ -216,7 +216,7 @@ func (a *appender) all(records iter.Seq2[input, error]) error {
 		case <-a.ctx.Done():
 			return context.Cause(a.ctx)
 		case <-a.work.Done():
-			return a.why()
+			return a.abortReason()
 		}
 	}
 	return nil
@@ -240,7 +240,7 @@ func (a *appender) fail(err error) {
 func (a *appender) done(r input, offset int64, err error) {
 	if err != nil {
 		if a.work.Err() != nil {
-			err = a.why() // whatever the last attempt came to
+			err = a.abortReason() // whatever the last attempt came to
 		} else if r.number > 0 {
 			err = &inputError{r.unit, r.number, err}
 		}
@@ -263,8 +263,8 @@ func (a *appender) done(r input, offset int64, err error) {
 	a.progress.show("appended %d records, up to offset %d", a.result.Records, offset)
 }
 
-// why is the reason that appends were given up.
-func (a *appender) why() error {
+// abortReason is the reason that appends were given up.
+func (a *appender) abortReason() error {
 	if a.ctx.Err() != nil {
 		return context.Cause(a.ctx)
 	}
@@ -282,7 +282,7 @@ func (a *appender) why() error {
 func (a *appender) wait() error {
 	flushed := a.log.Flush(a.work)
 	if a.work.Err() != nil {
-		a.fail(a.why())
+		a.fail(a.abortReason())
 	}
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -292,8 +292,8 @@ func (a *appender) wait() error {
 	return flushed
 }
 
-// before says where to go on after a failure.
-func (a *appender) before() string {
+// summary says where to go on after a failure.
+func (a *appender) summary() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	s := "1 record was appended"

@@ -93,12 +93,12 @@ func (f *certificateFlags) check() error {
 	return nil
 }
 
-// keepRights fills in what a member or user has been so far, so that a renewal gives no new rights.
-func (f *certificateFlags) keepRights(k *keyring) {
+// keepPermissions fills in what a member or user has been so far, so that a renewal gives no new rights.
+func (f *certificateFlags) keepPermissions(k *keyring) {
 	if account, known := k.access.Users[f.user]; known && !f.given("role") {
 		f.role = string(account.Role)
 	}
-	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberFolder, f.node), server.MemberFile), config.MaxBytes) // a new one has none
+	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberDirPrefix, f.node), server.MemberFile), config.MaxBytes) // a new one has none
 	if _, chain, err := identity.ReadOwner(text); err == nil && !f.given("observer") {
 		name, _ := identity.NameOf(chain[0])
 		f.observer = name.Kind == identity.Observer
@@ -118,7 +118,7 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 	if err != nil {
 		return err
 	}
-	f.keepRights(k)
+	f.keepPermissions(k)
 	made := certified{Dir: dir}
 	if f.node >= 0 {
 		if made.Member, err = k.addMember(f.node, f.observer, f.hosts); err != nil {
@@ -164,15 +164,15 @@ type keyring struct {
 	now       time.Time
 	cluster   string
 	authority *identity.Authority
-	believed  []byte
+	trusted   []byte
 	access    *identity.Access
 }
 
 const (
-	accessFile   = identity.AccessFile
-	keyFile      = "ca.key"
-	memberFolder = "member-"
-	userFolder   = "user-"
+	accessFile      = identity.AccessFile
+	keyFile         = "ca.key"
+	memberDirPrefix = "member-"
+	userDirPrefix   = "user-"
 )
 
 // openKeyring reads the directory, or makes a new authority in it.
@@ -195,7 +195,7 @@ func (env *Env) openKeyring(dir, cluster string, now time.Time) (*keyring, error
 	if k.cluster = k.authority.Cluster(); cluster != "" && cluster != k.cluster {
 		return nil, fmt.Errorf("%s is for cluster %s: want another directory for %s", dir, k.cluster, cluster)
 	}
-	if k.believed, err = env.readFile(k.path(server.AuthorityFile), config.MaxBytes); err != nil {
+	if k.trusted, err = env.readFile(k.path(server.AuthorityFile), config.MaxBytes); err != nil {
 		return nil, err
 	}
 	if text, err = env.readFile(k.path(accessFile), config.MaxBytes); err != nil {
@@ -224,12 +224,12 @@ func (k *keyring) create() (err error) {
 	if err != nil {
 		return err
 	}
-	k.believed = identity.CertificatePEM(k.authority.Certificate.Raw)
+	k.trusted = identity.CertificatePEM(k.authority.Certificate.Raw)
 	k.access = &identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{}}
 	if err := k.env.FS.MkdirAll(k.dir); err != nil {
 		return err
 	}
-	for name, content := range map[string][]byte{server.AuthorityFile: k.believed, accessFile: k.access.Render()} {
+	for name, content := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: k.access.Render()} {
 		if err := vfs.WriteFileAtomic(k.env.FS, k.path(name), content); err != nil {
 			return err
 		}
@@ -247,7 +247,7 @@ func (k *keyring) addMember(node int32, observer bool, hosts []string) (folder s
 	if err != nil {
 		return "", err
 	}
-	folder = k.path(fmt.Sprint(memberFolder, node))
+	folder = k.path(fmt.Sprint(memberDirPrefix, node))
 	if err := k.env.FS.MkdirAll(folder); err != nil {
 		return "", err
 	}
@@ -262,7 +262,7 @@ func (k *keyring) addUser(name string, role identity.Role, bootstrap []string) (
 		return "", err
 	}
 	k.access.Users[name] = identity.Account{Role: role, Keys: keys}
-	folder = k.path(userFolder + name)
+	folder = k.path(userDirPrefix + name)
 	if err := k.env.FS.MkdirAll(folder); err != nil {
 		return "", err
 	}
@@ -270,7 +270,7 @@ func (k *keyring) addUser(name string, role identity.Role, bootstrap []string) (
 	if err != nil {
 		return "", err
 	}
-	files := identity.UserFiles{Name: name, Password: password, Bootstrap: bootstrap, Authorities: k.believed, Dir: filepath.ToSlash(absolute)}
+	files := identity.UserFiles{Name: name, Password: password, Bootstrap: bootstrap, Authorities: k.trusted, Dir: filepath.ToSlash(absolute)}
 	if role == identity.Admin {
 		if files.Own, err = k.authority.Sign(identity.Name{Cluster: k.cluster, Kind: identity.User, User: name}, nil, k.now); err != nil {
 			return "", err
@@ -299,10 +299,10 @@ func (k *keyring) save() error {
 	}
 	access := k.access.Render()
 	for _, name := range append([]string{"."}, names...) {
-		if name != "." && !strings.HasPrefix(name, memberFolder) {
+		if name != "." && !strings.HasPrefix(name, memberDirPrefix) {
 			continue
 		}
-		for file, text := range map[string][]byte{server.AuthorityFile: k.believed, accessFile: access} {
+		for file, text := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: access} {
 			file = path.Join(k.dir, name, file)
 			if before, err := vfs.ReadFile(k.env.FS, file); err == nil && bytes.Equal(before, text) {
 				continue

@@ -76,7 +76,7 @@ func TestARefusalNamesTheRole(t *testing.T) {
 		{"none", "read", "read, append or admin"},
 		{"none", "read --follow", "read, append or admin"},
 	} {
-		file := filepath.Join(dir, "access", userFolder+test.role, clientProperties)
+		file := filepath.Join(dir, "access", userDirPrefix+test.role, clientProperties)
 		code, _, stderr := c.run(t, "", append(strings.Fields(test.command), "--bootstrap-server", address, "--command-config", file)...)
 		if want := "_AUTHORIZATION_FAILED: want the login of a user with the role " + test.want; code != 1 || !strings.Contains(stderr, want) {
 			t.Errorf("%s with the role %s: code %d, %s, want %s", test.command, test.role, code, stderr, want)

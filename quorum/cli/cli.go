@@ -53,7 +53,7 @@ func run(ctx context.Context, env *Env, root *cobra.Command) int {
 		run := cmd.RunE
 		cmd.RunE = func(cmd *cobra.Command, args []string) error {
 			begun = true
-			if cmd.Annotations[endsByItself] == "" {
+			if cmd.Annotations[handlesShutdown] == "" {
 				return interruptible(cmd, args, run)
 			}
 			return run(cmd, args)

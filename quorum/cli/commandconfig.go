@@ -78,7 +78,7 @@ func (c *commandConfig) security() (*client.Security, error) {
 		}
 	}
 	if algorithm, set := c.values["ssl.endpoint.identification.algorithm"]; set && algorithm == "" {
-		anyHost(s.TLS)
+		skipHostnameCheck(s.TLS)
 	}
 	if logsIn {
 		var err error
@@ -217,8 +217,8 @@ func (c *commandConfig) login() (user, password string, err error) {
 	return user, password, nil
 }
 
-// anyHost takes the certificate of whoever has one of the authorities, whatever its host is called.
-func anyHost(t *tls.Config) {
+// skipHostnameCheck takes the certificate of whoever has one of the authorities, whatever its host is called.
+func skipHostnameCheck(t *tls.Config) {
 	roots := t.RootCAs
 	t.InsecureSkipVerify = true // all but the host is checked here
 	t.VerifyConnection = func(c tls.ConnectionState) error {

@@ -62,8 +62,8 @@ func showStatus(w io.Writer, q *client.Quorum) error {
 		{"HighWatermark", q.HighWatermark},
 		{"MaxFollowerLag", q.MaxFollowerLag},
 		{"MaxFollowerLagTimeMs", q.MaxFollowerLagTimeMs},
-		{"CurrentVoters", briefly(q.Voters)},
-		{"CurrentObservers", briefly(q.Observers)},
+		{"CurrentVoters", formatMembers(q.Voters)},
+		{"CurrentObservers", formatMembers(q.Observers)},
 	} {
 		fmt.Fprintf(t, "%s:\t%v\n", line.name, line.value)
 	}
@@ -101,8 +101,8 @@ Node %d votes with directory %s and runs with directory %s: its disk was lost, o
 	return nil
 }
 
-// briefly is the list of members as Kafka's tool prints it: JSON in one line, static voters without a directory id.
-func briefly(replicas []client.Replica) string {
+// formatMembers is the list of members as Kafka's tool prints it: JSON in one line, static voters without a directory id.
+func formatMembers(replicas []client.Replica) string {
 	type brief struct {
 		ID          int32    `json:"id"`
 		DirectoryID string   `json:"directoryId,omitempty"`

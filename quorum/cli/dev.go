@@ -32,7 +32,7 @@ quorum dev with the same --dir goes on with it, on the same ports.`,
 		Example: `  quorum dev
   quorum dev --voters 5 --observers 2 --dir ./data --port-base 9092`,
 		Args:        cobra.NoArgs,
-		Annotations: map[string]string{endsByItself: "members stop, files are removed"},
+		Annotations: map[string]string{handlesShutdown: "members stop, files are removed"},
 		RunE:        func(c *cobra.Command, _ []string) error { return env.dev(c.Context(), o) },
 	}
 	checkFirst(c, o.check)
@@ -69,7 +69,7 @@ func (o *devOptions) check() error {
 }
 
 func (env *Env) dev(ctx context.Context, o devOptions) (err error) {
-	env.outliveReaders()
+	env.ignoreSIGPIPE()
 	dir, kept := o.dir, o.dir != ""
 	if !kept {
 		dir = path.Join(filepath.ToSlash(os.TempDir()), fmt.Sprintf("quorum-dev-%d-%d", os.Getpid(), time.Now().UnixNano()))
@@ -90,7 +90,7 @@ func (env *Env) dev(ctx context.Context, o devOptions) (err error) {
 			return err
 		}
 	}
-	if err := q.introduce(kept, *o.form); err != nil {
+	if err := q.printUsage(kept, *o.form); err != nil {
 		return err
 	}
 	if err := q.run(ctx, o.level); err != nil {
@@ -102,8 +102,8 @@ func (env *Env) dev(ctx context.Context, o devOptions) (err error) {
 	return nil
 }
 
-// introduce prints how to reach the quorum.
-func (q *devQuorum) introduce(kept bool, form output) error {
+// printUsage prints how to reach the quorum.
+func (q *devQuorum) printUsage(kept bool, form output) error {
 	if form == asJSON {
 		return PrintJSON(q.env.Stdout, devAddresses{
 			Client: q.addresses(config.Client), Controller: q.addresses(config.Controller),

@@ -26,7 +26,7 @@ func (q *devQuorum) secure() error {
 		return err
 	}
 	for _, m := range q.members {
-		there, err := vfs.Exists(q.env.FS, k.path(fmt.Sprint(memberFolder, m.id)))
+		there, err := vfs.Exists(q.env.FS, k.path(fmt.Sprint(memberDirPrefix, m.id)))
 		if err == nil && !there {
 			_, err = k.addMember(int32(m.id), false, []string{"127.0.0.1", "localhost"}) // an observer may become a voter here
 		}
@@ -48,7 +48,7 @@ func (q *devQuorum) accessFile(id raft.NodeID) string {
 	if q.access == "" {
 		return ""
 	}
-	return path.Join(q.access, fmt.Sprint(memberFolder, id), accessFile)
+	return path.Join(q.access, fmt.Sprint(memberDirPrefix, id), accessFile)
 }
 
 // userFile is a file of the user; empty: the quorum is plain.
@@ -56,5 +56,5 @@ func (q *devQuorum) userFile(name string) string {
 	if q.access == "" {
 		return ""
 	}
-	return path.Join(q.access, userFolder+devUser, name)
+	return path.Join(q.access, userDirPrefix+devUser, name)
 }

@@ -382,7 +382,7 @@ func (d *dumper) batch(p storage.Part, b batches.Batch) error {
 		}
 	} else {
 		d.row(fmt.Sprint(p.Position), fmt.Sprint(p.Bytes), fmt.Sprintf("%d-%d", b.BaseOffset, b.LastOffset()), fmt.Sprint(b.Epoch),
-			fmt.Sprint(b.Count), moment(b.MaxTimestamp), fmt.Sprintf("%08x", b.CRC), strings.Join(features(b), ", "))
+			fmt.Sprint(b.Count), formatTimestamp(b.MaxTimestamp), fmt.Sprintf("%08x", b.CRC), strings.Join(features(b), ", "))
 	}
 	if b.IsControl() {
 		controls, err := batches.DecodeControls(b)
@@ -425,14 +425,14 @@ func features(b batches.Batch) (all []string) {
 		all = append(all, fmt.Sprintf("producer %d epoch %d sequences %d-%d", b.ProducerID, b.ProducerEpoch, b.BaseSequence, b.LastSequence()))
 	}
 	if b.HasDeleteHorizon() {
-		all = append(all, "tombstones until "+moment(b.BaseTimestamp))
+		all = append(all, "tombstones until "+formatTimestamp(b.BaseTimestamp))
 	}
 	return all
 }
 
 func (d *dumper) record(r batches.Record) error {
 	if d.json == nil {
-		fmt.Fprintf(d.out, "%24s%-17d %17s%s  %s = %s", "", r.Offset, "", moment(r.Timestamp), quoted(r.Key), quoted(r.Value))
+		fmt.Fprintf(d.out, "%24s%-17d %17s%s  %s = %s", "", r.Offset, "", formatTimestamp(r.Timestamp), quoted(r.Key), quoted(r.Value))
 		for _, h := range r.Headers() {
 			fmt.Fprintf(d.out, "  %s: %s", strconv.Quote(h.Key), quoted(h.Value))
 		}
@@ -490,7 +490,7 @@ func (d *dumper) control(c batches.Control) error {
 	default:
 		if c.Type == batches.TypeSnapshotHeader {
 			line.Time = &c.LastContainedLogTimestamp
-			words = "of a log up to " + moment(c.LastContainedLogTimestamp)
+			words = "of a log up to " + formatTimestamp(c.LastContainedLogTimestamp)
 		}
 	}
 	notes := c.Notes
@@ -519,7 +519,7 @@ func (d *dumper) small(p storage.Part) error {
 		words = []string{fmt.Sprintf("cluster %s, node %d, directory %s", v.ClusterID, v.NodeID, v.DirectoryID)}
 	case storage.State:
 		line.State = &dumpState{v.Version, v.Epoch, v.Leader, v.Voted.ID, v.Voted.DirectoryID.String(), v.Voters}
-		words = []string{fmt.Sprintf("version %d: epoch %d, leader %s, voted for %s", v.Version, v.Epoch, someone(raft.ReplicaKey{ID: v.Leader}), someone(v.Voted))}
+		words = []string{fmt.Sprintf("version %d: epoch %d, leader %s, voted for %s", v.Version, v.Epoch, nodeOrNone(raft.ReplicaKey{ID: v.Leader}), nodeOrNone(v.Voted))}
 		if v.Version == 0 {
 			words[0] += fmt.Sprintf(", voters %v", v.Voters)
 		}
@@ -548,7 +548,7 @@ func (d *dumper) small(p storage.Part) error {
 	return nil
 }
 
-func someone(k raft.ReplicaKey) string {
+func nodeOrNone(k raft.ReplicaKey) string {
 	if k.ID == raft.None {
 		return "nobody"
 	}
@@ -562,8 +562,8 @@ func hostPort(e raft.Endpoint) string {
 	return fmt.Sprintf("%s:%d", e.Host, e.Port)
 }
 
-// moment prints a timestamp of a record; what is far from any clock is printed as the number that it is.
-func moment(millis int64) string {
+// formatTimestamp prints a timestamp of a record; what is far from any clock is printed as the number that it is.
+func formatTimestamp(millis int64) string {
 	if millis < 0 || millis >= 253402300800000 { // the year 10000
 		return fmt.Sprint(millis)
 	}

@@ -74,18 +74,18 @@ func withSignals(parent context.Context) (context.Context, context.CancelFunc) {
 	return ctx, func() { cancel(nil) }
 }
 
-func (e *Env) outliveReaders() {
+func (e *Env) ignoreSIGPIPE() {
 	if e.OutliveReaders != nil {
 		e.OutliveReaders()
 	}
 }
 
-// endsByItself is the annotation of a command that ends in its own time once its context has: it has to clean up.
-const endsByItself = "ends by itself"
+// handlesShutdown is the annotation of a command that ends in its own time once its context has: it has to clean up.
+const handlesShutdown = "ends by itself"
 
-// graceForWords is how long an interrupted command may take to say what came of its work. After that the process ends, whatever
+// interruptGrace is how long an interrupted command may take to say what came of its work. After that the process ends, whatever
 // holds the command: a keyboard, a full pipe, a disk that does not answer.
-const graceForWords = 500 * time.Millisecond
+const interruptGrace = 500 * time.Millisecond
 
 func interruptible(cmd *cobra.Command, args []string, run func(*cobra.Command, []string) error) error {
 	ctx := cmd.Context()
@@ -99,16 +99,16 @@ func interruptible(cmd *cobra.Command, args []string, run func(*cobra.Command, [
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(graceForWords):
+	case <-time.After(interruptGrace):
 		return context.Cause(ctx)
 	}
 }
 
 // Exit codes, beside 0 and 1. docs/cli.md lists them.
 const (
-	badUsage  = 2   // the command line is wrong: nothing was done
-	unsettled = 3   // what was asked may have been done, or not
-	signalled = 128 // and the number of the signal, as a shell has it
+	badUsage       = 2   // the command line is wrong: nothing was done
+	unknownOutcome = 3   // what was asked may have been done, or not
+	signalled      = 128 // and the number of the signal, as a shell has it
 )
 
 // exitCode is an error that ends the process with a code of its own.

@@ -43,12 +43,12 @@ error and in /dev/termination-log.`,
   quorum format -t "$(quorum random-uuid)" -c quorum.properties --standalone
   quorum run --config quorum.properties`,
 		Args:        cobra.NoArgs,
-		Annotations: map[string]string{endsByItself: "a leader hands over first"},
+		Annotations: map[string]string{handlesShutdown: "a leader hands over first"},
 		RunE: func(c *cobra.Command, _ []string) error {
-			env.outliveReaders()
+			env.ignoreSIGPIPE()
 			err := env.runMember(c.Context(), file, access, level, format)
 			if fatal, ok := errors.AsType[*server.Fatal](err); ok {
-				env.lastWords(fatal)
+				env.writeTerminationLog(fatal)
 			}
 			if errors.Is(err, server.ErrKilled) {
 				return exitCode{err, 128 + int(syscall.SIGKILL)}
@@ -106,8 +106,8 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar,
 	}
 }
 
-// lastWords tells Kubernetes why the process ends. What goes wrong with that is no news: standard error has it too.
-func (env *Env) lastWords(fatal *server.Fatal) {
+// writeTerminationLog tells Kubernetes why the process ends. What goes wrong with that is no news: standard error has it too.
+func (env *Env) writeTerminationLog(fatal *server.Fatal) {
 	if there, _ := vfs.Exists(env.FS, terminationLog); there {
 		_ = vfs.WriteFile(env.FS, terminationLog, []byte(fatal.Error()+"\n"))
 	}

@@ -47,7 +47,7 @@ If "checked" or only "answered" is, the leader lacks processor time.`,
 		return check(cmd, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		t, err := askTrace(cmd.Context(), r, health)
+		t, err := fetchTrace(cmd.Context(), r, health)
 		switch {
 		case err != nil:
 			return err
@@ -59,7 +59,7 @@ If "checked" or only "answered" is, the leader lacks processor time.`,
 	return cmd
 }
 
-func askTrace(ctx context.Context, r *remote, health string) (*status.Trace, error) {
+func fetchTrace(ctx context.Context, r *remote, health string) (*status.Trace, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()
 	c := r.client()

@@ -133,7 +133,7 @@ func printReport(w io.Writer, dir string, r *storage.Report) error {
 	for _, l := range r.Logs {
 		line("log", "%s: offsets %d to %d, records: %d, batches: %d, segments: %d, bytes: %d", l.Name, l.Start, l.End, l.Records, l.Batches, l.Segments, l.Bytes)
 		if l.State != nil {
-			line("election", "epoch %d, leader %s, voted for %s", l.State.Epoch, someone(raft.ReplicaKey{ID: l.State.Leader}), someone(l.State.Voted))
+			line("election", "epoch %d, leader %s, voted for %s", l.State.Epoch, nodeOrNone(raft.ReplicaKey{ID: l.State.Leader}), nodeOrNone(l.State.Voted))
 		}
 		if len(l.Epochs) > 0 {
 			line("epochs", "%s", joined(l.Epochs, "%d from offset %d"))

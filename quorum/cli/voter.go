@@ -176,22 +176,22 @@ would be without a leader. --force does it all the same.
 	return cmd
 }
 
-// tellEvery is how often progress is printed at most.
-const tellEvery = time.Second
+// progressInterval is how often progress is printed at most.
+const progressInterval = time.Second
 
 func (e *Env) changeVoters(ctx context.Context, f *voterFlags, is string, change func(context.Context, *client.Client, []string, func(string)) (*client.Changed, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, f.remote.timeout)
 	defer cancel()
 	var told time.Time
 	did, err := change(ctx, f.remote.client(), f.remote.bootstrap, func(why string) {
-		if *f.out == table && time.Since(told) >= tellEvery {
+		if *f.out == table && time.Since(told) >= progressInterval {
 			told = time.Now()
 			fmt.Fprintf(e.Stderr, "waiting: %s\n", why)
 		}
 	})
 	switch {
 	case errors.Is(err, client.ErrUnsettled):
-		return exitCode{err, unsettled}
+		return exitCode{err, unknownOutcome}
 	case err != nil:
 		return err
 	case *f.out == asJSON:

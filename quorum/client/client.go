@@ -65,8 +65,8 @@ type conn struct {
 	next     int32
 }
 
-// within connects to a member and calls f; both have to be done within the limit.
-func (c *Client) within(ctx context.Context, limit time.Duration, address string, f func(*conn) error) error {
+// withConn connects to a member and calls f; both have to be done within the limit.
+func (c *Client) withConn(ctx context.Context, limit time.Duration, address string, f func(*conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	nc, err := c.connect(ctx, address)
@@ -74,15 +74,15 @@ func (c *Client) within(ctx context.Context, limit time.Duration, address string
 		err = errSilent
 	}
 	if err != nil {
-		return short(address, err)
+		return withAddress(address, err)
 	}
 	defer nc.Close()
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
 	k := &conn{Conn: nc, in: bufio.NewReader(nc)}
 	if k.versions, err = transport.Handshake(nc, k.in, clientID); err != nil {
-		if err = plainEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, address) {
-			return short(address, errWantsTLS)
+		if err = describeEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, address) {
+			return withAddress(address, errWantsTLS)
 		}
 		err = fmt.Errorf("%w: is it a listener that speaks Kafka's protocol?", err)
 	} else {
@@ -91,13 +91,13 @@ func (c *Client) within(ctx context.Context, limit time.Duration, address string
 	if err != nil && ctx.Err() != nil {
 		err = errSilent
 	}
-	return short(address, err)
+	return withAddress(address, err)
 }
 
 var errSilent = errors.New("does not answer in time")
 
-// short names the member once: errors of package net name the address too, in many words.
-func short(address string, err error) error {
+// withAddress names the member once: errors of package net name the address too, in many words.
+func withAddress(address string, err error) error {
 	if err == nil {
 		return nil
 	}
@@ -107,11 +107,11 @@ func short(address string, err error) error {
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return fmt.Errorf("%s: %w", address, op.Err)
 	}
-	return fmt.Errorf("%s: %w", address, plainEOF(err))
+	return fmt.Errorf("%s: %w", address, describeEOF(err))
 }
 
-// plainEOF says what an EOF is to people.
-func plainEOF(err error) error {
+// describeEOF says what an EOF is to people.
+func describeEOF(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errClosed
 	}

@@ -97,7 +97,7 @@ type view struct {
 func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	var why error
 	// A member that is silent is left for the next one after a second. If none helps, they get more time.
-	for limit := min(firstAnswer, c.timeout()); ; limit = min(2*limit, c.timeout()) {
+	for limit := min(firstResponseTimeout, c.timeout()); ; limit = min(2*limit, c.timeout()) {
 		var failed attempts
 		again := false
 		for _, address := range bootstrap {
@@ -108,7 +108,7 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 			failed.add(err)
 			again = again || soon || errors.Is(err, errSilent) && limit < c.timeout()
 		}
-		if why == nil || !over(ctx) { // a round that the end of the time cut short says less than the one before
+		if why == nil || !expired(ctx) { // a round that the end of the time cut short says less than the one before
 			why = failed.error("no leader was found")
 		}
 		if !again || !pause(ctx, retryAfter) {
@@ -123,7 +123,7 @@ func (c *Client) viewBy(ctx context.Context, limit time.Duration, address string
 	v = &view{nodes: map[int32]string{}}
 	var clusterID string
 	var leaderID int32
-	err = c.within(ctx, limit, address, func(k *conn) error {
+	err = c.withConn(ctx, limit, address, func(k *conn) error {
 		cluster, err := k.describeCluster()
 		if err != nil {
 			return err
@@ -141,7 +141,7 @@ func (c *Client) viewBy(ctx context.Context, limit time.Duration, address string
 	if v.leader == "" {
 		return nil, true, fmt.Errorf("%s: knows no leader", address)
 	}
-	err = c.within(ctx, limit, v.leader, func(k *conn) error {
+	err = c.withConn(ctx, limit, v.leader, func(k *conn) error {
 		v.Quorum, err = c.describeQuorum(k)
 		return err
 	})

@@ -155,12 +155,12 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 		if ctx.Err() != nil {
 			return fmt.Errorf("%s: %w", address, errSilent)
 		}
-		return short(address, err)
+		return withAddress(address, err)
 	}
 	defer resp.Body.Close()
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
-		return short(address, err)
+		return withAddress(address, err)
 	}
 	if resp.StatusCode >= 300 {
 		problem := &status.Problem{}

@@ -42,12 +42,12 @@ const MaxRecordBytes = 8 << 20
 // Log appends to and reads the log through CLIENT listeners, as any Kafka client does. Its methods may be called at the same
 // time, but for those that read: one after the other. Close it.
 type Log struct {
-	kafka *kgo.Client
-	large *largeRecords
-	turns *turns
-	topic string
-	from  int64
-	link  *link
+	kafka   *kgo.Client
+	large   *largeRecords
+	barrier *barrier
+	topic   string
+	from    int64
+	monitor *monitor
 
 	servers *servers
 }
@@ -72,7 +72,7 @@ type largeRecords struct {
 
 // OpenLog prepares a Log; nothing is dialed yet. from is where Read begins: an offset, FromEarliest or FromLatest.
 func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
-	l := &Log{topic: c.topic(), from: from, link: &link{}, turns: &turns{}, servers: &servers{c, bootstrap}}
+	l := &Log{topic: c.topic(), from: from, monitor: &monitor{}, barrier: &barrier{}, servers: &servers{c, bootstrap}}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(bootstrap...),
 		kgo.ClientID(clientID),
@@ -92,9 +92,9 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), // an offset that does not exist is an error, not another offset
 		// Control records are not shown, but without them nobody could tell that the end was reached.
 		kgo.KeepControlRecords(),
-		kgo.Dialer(l.link.watch(func(ctx context.Context, _, host string) (net.Conn, error) { return c.connect(ctx, host) })),
+		kgo.Dialer(l.monitor.watch(func(ctx context.Context, _, host string) (net.Conn, error) { return c.connect(ctx, host) })),
 	}
-	options = append(options, c.logins()...)
+	options = append(options, c.saslOptions()...)
 	var err error
 	if l.kafka, err = kgo.NewClient(options...); err != nil {
 		return nil, err
@@ -105,7 +105,7 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 
 // Trouble is what a member answered last, or why it could not be reached, when nothing gets on. The Kafka client tries again
 // for as long as it may and then only tells that the time is up.
-func (l *Log) Trouble() error { return l.link.trouble() }
+func (l *Log) Trouble() error { return l.monitor.lastError() }
 
 // Where Read begins.
 const (
@@ -144,8 +144,8 @@ func (l *Log) Ping(ctx context.Context) error {
 			}
 			return errors.New("the connection was closed: want the CLIENT address of a member")
 		}
-		if !over(ctx) && !l.link.anySilent() {
-			return plain(err)
+		if !expired(ctx) && !l.monitor.anySilent() {
+			return simplify(err)
 		}
 		if !pause(ctx, retryAfter) {
 			return errors.New("the time is up: want the CLIENT address of a member")
@@ -164,8 +164,8 @@ func (e *SilenceError) Error() string { return fmt.Sprintf("nothing came for %s"
 func (l *Log) WithSilence(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	go func() {
-		for pause(ctx, max(limit-l.link.quiet(), time.Millisecond)) {
-			if l.link.quiet() >= limit {
+		for pause(ctx, max(limit-l.monitor.idleTime(), time.Millisecond)) {
+			if l.monitor.idleTime() >= limit {
 				cancel(&SilenceError{limit})
 			}
 		}
@@ -200,23 +200,23 @@ func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset 
 		r.Headers = append(r.Headers, kgo.RecordHeader(h))
 		size += len(h.Key) + len(h.Value)
 	}
-	l.link.await(1)
+	l.monitor.addPending(1)
 	finished := func(r *kgo.Record, err error) {
-		l.link.await(-1)
+		l.monitor.addPending(-1)
 		switch {
 		case errors.Is(err, kerr.MessageTooLarge):
 			done(-1, &Error{Code: raft.ErrorCode(kerr.MessageTooLarge.Code), Message: fmt.Sprintf("key, value and headers have %d bytes: "+
 				"with some that say how long they are, a record may take %d, or less where message.max.bytes is lower", size, MaxRecordBytes)})
 		case err != nil:
-			done(-1, plainFor(appendingRoles, err))
+			done(-1, simplifyFor(appendingRoles, err))
 		default:
 			done(r.Offset, nil)
 		}
 	}
 	if size+perRecord+perHeader*len(r.Headers) <= sharedBatch {
-		turn := l.turns.begin()
+		generation := l.barrier.begin()
 		l.kafka.Produce(ctx, r, func(r *kgo.Record, err error) {
-			defer l.turns.end(turn)
+			defer l.barrier.end(generation)
 			finished(r, err)
 		})
 		return
@@ -224,7 +224,7 @@ func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset 
 	// Alone, after all before it and before all after it.
 	large, err := l.large.client()
 	if err == nil {
-		err = l.turns.next(ctx)
+		err = l.barrier.wait(ctx)
 	}
 	if err == nil {
 		err = large.ProduceSync(ctx, r).FirstErr()
@@ -265,28 +265,28 @@ func (l *Log) Flush(ctx context.Context) error { return l.kafka.Flush(ctx) }
 // End returns the end of what is committed, as the leader knows it now. It waits for an election to end, before which the
 // leader may not be reached, and after which it does not know what is committed before its own first record is.
 func (l *Log) End(ctx context.Context) (int64, error) {
-	l.link.await(1)
-	defer l.link.await(-1)
+	l.monitor.addPending(1)
+	defer l.monitor.addPending(-1)
 	var why error
 	for {
 		end, err := l.end(ctx)
 		if err == nil {
 			return end, nil
 		}
-		if why == nil || !over(ctx) { // an attempt that the end of the time cut short says less than the one before
+		if why == nil || !expired(ctx) { // an attempt that the end of the time cut short says less than the one before
 			why = err
 		}
 		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable || !pause(ctx, retryAfter) {
 			break
 		}
 	}
-	if trouble := l.Trouble(); trouble != nil && over(ctx) {
+	if trouble := l.Trouble(); trouble != nil && expired(ctx) {
 		return -1, trouble
 	}
 	if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
 		return -1, silence
 	}
-	return -1, plainFor(readingRoles, why)
+	return -1, simplifyFor(readingRoles, why)
 }
 
 func (l *Log) end(ctx context.Context) (int64, error) {
@@ -356,11 +356,11 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 	defer l.kafka.RemoveConsumePartitions(map[string][]int32{l.topic: {0}})
 	for {
 		if until >= 0 { // else silence is no failure
-			l.link.await(1)
+			l.monitor.addPending(1)
 		}
 		fetches := l.kafka.PollFetches(ctx)
 		if until >= 0 {
-			l.link.await(-1)
+			l.monitor.addPending(-1)
 		}
 		if err := ctx.Err(); err != nil {
 			if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
@@ -370,7 +370,7 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 		}
 		for _, e := range fetches.Errors() {
 			if code, ok := errors.AsType[*kerr.Error](e.Err); ok && !code.Retriable {
-				return plainFor(readingRoles, e.Err)
+				return simplifyFor(readingRoles, e.Err)
 			}
 			// No connection, or an election: it goes on by itself. Whoever does not want to wait ends the context.
 		}
@@ -405,18 +405,18 @@ const (
 	appendingRoles = "append or admin"
 )
 
-// plainFor is plain for a request that only these roles may make. A refusal names them.
-func plainFor(roles string, err error) error {
+// simplifyFor is plain for a request that only these roles may make. A refusal names them.
+func simplifyFor(roles string, err error) error {
 	for _, denied := range []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed} {
 		if errors.Is(err, denied) {
 			return &Error{Code: raft.ErrorCode(denied.Code), Message: wantRole + roles}
 		}
 	}
-	return plain(err)
+	return simplify(err)
 }
 
-// plain drops what the Kafka client wraps around an error that says it all.
-func plain(err error) error {
+// simplify drops what the Kafka client wraps around an error that says it all.
+func simplify(err error) error {
 	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		return &Error{Code: raft.ErrorCode(e.Code), Message: e.Description}
 	}

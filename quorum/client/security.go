@@ -41,8 +41,8 @@ func (c *Client) connect(ctx context.Context, address string) (net.Conn, error) 
 	return safe, err
 }
 
-// logins are the options of the Kafka client for it.
-func (c *Client) logins() []kgo.Opt {
+// saslOptions are the options of the Kafka client for it.
+func (c *Client) saslOptions() []kgo.Opt {
 	if c.Security == nil || c.Security.User == "" {
 		return nil
 	}

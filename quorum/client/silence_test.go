@@ -180,7 +180,7 @@ func TestSilenceEndsAReadWhoseLeaderCannotBeReached(t *testing.T) {
 func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
 	log := must(new(Client).OpenLog([]string{startSilent(t)}, FromEarliest))
 	defer log.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), firstAnswer+askOthers/2)
+	ctx, cancel := context.WithTimeout(t.Context(), firstResponseTimeout+silentBackoff/2)
 	defer cancel()
 	if err := log.Ping(ctx); err == nil || !strings.Contains(err.Error(), "want the CLIENT address") {
 		t.Errorf("got %v", err)

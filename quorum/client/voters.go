@@ -41,7 +41,7 @@ var ErrUnsettled = errors.New("it is unknown whether the change was made")
 // change is under way, it tries again until the context ends. tell, if not nil, hears what it waits for.
 func (c *Client) AddVoter(ctx context.Context, bootstrap []string, voter Voter, tell func(string)) (*Changed, error) {
 	w := change{c: c, bootstrap: bootstrap, name: fmt.Sprintf("add voter %d", voter.NodeID), voter: voter, next: addition}
-	return w.make(ctx, tell)
+	return w.run(ctx, tell)
 }
 
 // RemoveVoter makes an observer of a voter, which may be the leader, and waits until that is committed. Unless forced it
@@ -52,12 +52,12 @@ func (c *Client) RemoveVoter(ctx context.Context, bootstrap []string, voter Vote
 		w.next = func(w *change, v *view) (kmsg.Request, error) {
 			request, err := removal(w, v)
 			if request != nil {
-				err = v.risk(w.voter.NodeID)
+				err = v.checkMajority(w.voter.NodeID)
 			}
 			return request, err
 		}
 	}
-	return w.make(ctx, tell)
+	return w.run(ctx, tell)
 }
 
 // change is a change of the voters on its way.
@@ -70,43 +70,43 @@ type change struct {
 	// voter left out.
 	next func(*change, *view) (kmsg.Request, error)
 
-	askedIn  int32 // epoch of the leader that was asked last; 0: none was
-	answered bool  // and it has answered
-	doubt    bool  // what was asked may have been done, or may yet be
-	appended view  // the first of those in a row that have the voters as wanted
+	requestEpoch int32 // epoch of the leader that was asked last; 0: none was
+	responded    bool  // and it has answered
+	uncertain    bool  // what was asked may have been done, or may yet be
+	appended     view  // the first of those in a row that have the voters as wanted
 }
 
-// notYet is why a change is not made so far, which may pass by itself. All other errors are final.
+// transient is why a change is not made so far, which may pass by itself. All other errors are final.
 //
 //nolint:errname // a reason to wait
-type notYet struct{ error }
+type transient struct{ error }
 
-func (n notYet) Unwrap() error { return n.error }
+func (n transient) Unwrap() error { return n.error }
 
 const (
-	changeAgainAfter = 250 * time.Millisecond
+	changeRetryInterval = 250 * time.Millisecond
 	// changeTimeout bounds one request: the leader probes the new voter and waits for the commit, with two seconds for
 	// each unless it is configured otherwise.
 	changeTimeout = 10 * time.Second
 )
 
-func (w *change) make(ctx context.Context, tell func(string)) (*Changed, error) {
+func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 	var told string
 	var why error  // the last request was not granted
 	var last error // what was waited for last
 	for {
-		v, request, err := w.look(ctx)
+		v, request, err := w.inspect(ctx)
 		switch {
 		case err == nil && request == nil:
-			return w.made(v), nil
-		case err != nil && over(ctx) && (last != nil || w.askedIn > 0):
+			return w.result(v), nil
+		case err != nil && expired(ctx) && (last != nil || w.requestEpoch > 0):
 			return nil, w.failed(ctx, cmp.Or(last, err)) // the end came in the middle of a question, which says nothing
 		}
 		if err == nil && why == nil {
-			if why = w.ask(ctx, v, request); why == nil {
+			if why = w.send(ctx, v, request); why == nil {
 				return w.confirmed(ctx), nil
 			}
-			if _, wait := errors.AsType[notYet](why); wait {
+			if _, wait := errors.AsType[transient](why); wait {
 				continue // with a look at what became of it
 			}
 			err = why
@@ -114,7 +114,7 @@ func (w *change) make(ctx context.Context, tell func(string)) (*Changed, error) 
 		if err == nil {
 			err = why
 		}
-		wait, ok := errors.AsType[notYet](err)
+		wait, ok := errors.AsType[transient](err)
 		if !ok {
 			return nil, fmt.Errorf("%s: %w", w.name, err)
 		}
@@ -123,24 +123,24 @@ func (w *change) make(ctx context.Context, tell func(string)) (*Changed, error) 
 			told = wait.Error()
 			tell(told)
 		}
-		if !pause(ctx, changeAgainAfter) {
+		if !pause(ctx, changeRetryInterval) {
 			return nil, w.failed(ctx, wait)
 		}
 		why = nil
 	}
 }
 
-// over reports whether the time of a context is up, which a dialer with the same deadline may see a moment earlier.
-func over(ctx context.Context) bool {
+// expired reports whether the time of a context is up, which a dialer with the same deadline may see a moment earlier.
+func expired(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && time.Until(deadline) <= 0
 }
 
-// look says what is left to do. No request and no error: the voters are as wanted, for good.
-func (w *change) look(ctx context.Context) (*view, kmsg.Request, error) {
+// inspect says what is left to do. No request and no error: the voters are as wanted, for good.
+func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 	v, err := w.c.view(ctx, w.bootstrap)
-	if err != nil && w.askedIn > 0 {
-		return nil, nil, notYet{err}
+	if err != nil && w.requestEpoch > 0 {
+		return nil, nil, transient{err}
 	}
 	if err != nil {
 		return nil, nil, err
@@ -159,30 +159,30 @@ func (w *change) look(ctx context.Context) (*view, kmsg.Request, error) {
 			*first = *v
 		}
 		if leader, ok := first.Leader(); !ok || v.HighWatermark < leader.LogEndOffset {
-			err = notYet{errors.New("the change is not committed yet")}
+			err = transient{errors.New("the change is not committed yet")}
 		}
 		return v, nil, err
 	}
 	w.appended = view{}
-	if v.HighWatermark >= 0 && (v.LeaderEpoch > w.askedIn || v.LeaderEpoch == w.askedIn && w.answered) {
+	if v.HighWatermark >= 0 && (v.LeaderEpoch > w.requestEpoch || v.LeaderEpoch == w.requestEpoch && w.responded) {
 		// Had it been appended, this leader would show it or will undo it. One that has committed nothing so far may lose
 		// to a log that has it.
-		w.doubt = false
+		w.uncertain = false
 	}
 	return v, request, err
 }
 
-// ask sends the request to the leader and reports why it is not granted.
-func (w *change) ask(ctx context.Context, v *view, request kmsg.Request) error {
+// send sends the request to the leader and reports why it is not granted.
+func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error {
 	var code int16
 	var message *string
 	name := kmsg.NameForKey(request.Key())
-	err := w.c.within(ctx, changeTimeout, v.leader, func(k *conn) (err error) {
+	err := w.c.withConn(ctx, changeTimeout, v.leader, func(k *conn) (err error) {
 		if _, ok := k.versions.Of(request.Key()); !ok {
 			code, message = int16(raft.UnsupportedVersion), new("it does not serve "+name)
 			return nil
 		}
-		w.askedIn, w.answered, w.doubt = v.LeaderEpoch, false, true
+		w.requestEpoch, w.responded, w.uncertain = v.LeaderEpoch, false, true
 		switch request := request.(type) {
 		case *kmsg.AddRaftVoterRequest:
 			resp := kmsg.NewPtrAddRaftVoterResponse()
@@ -193,7 +193,7 @@ func (w *change) ask(ctx context.Context, v *view, request kmsg.Request) error {
 			err = k.request(request, 0, resp)
 			code, message = resp.ErrorCode, resp.ErrorMessage
 		}
-		w.answered = err == nil
+		w.responded = err == nil
 		return err
 	})
 	if err == nil {
@@ -204,10 +204,10 @@ func (w *change) ask(ctx context.Context, v *view, request kmsg.Request) error {
 	case err == nil:
 		return nil
 	case !ok:
-		return notYet{err}
+		return transient{err}
 	}
-	if slices.Contains(passing, refusal.Code) {
-		return notYet{fmt.Errorf("node %d answers %w", v.LeaderID, refusal)}
+	if slices.Contains(transientCodes, refusal.Code) {
+		return transient{fmt.Errorf("node %d answers %w", v.LeaderID, refusal)}
 	}
 	if refusal.Message == "" { // Kafka says no more than the code in some cases
 		switch _, adds := request.(*kmsg.AddRaftVoterRequest); {
@@ -220,8 +220,8 @@ func (w *change) ask(ctx context.Context, v *view, request kmsg.Request) error {
 	return fmt.Errorf("node %d answers %w", v.LeaderID, refusal)
 }
 
-// passing are refusals after which it may be tried again. The last two tell that the voters are others than a moment ago.
-var passing = []raft.ErrorCode{raft.RequestTimedOut, raft.NotLeaderOrFollower, raft.NotController, raft.DuplicateVoter, raft.VoterNotFound}
+// transientCodes are refusals after which it may be tried again. The last two tell that the voters are others than a moment ago.
+var transientCodes = []raft.ErrorCode{raft.RequestTimedOut, raft.NotLeaderOrFollower, raft.NotController, raft.DuplicateVoter, raft.VoterNotFound}
 
 // confirmed is the outcome after the leader's word that the change is committed.
 func (w *change) confirmed(ctx context.Context) *Changed {
@@ -229,12 +229,12 @@ func (w *change) confirmed(ctx context.Context) *Changed {
 	if err != nil {
 		v = &view{Quorum: &Quorum{}} // a leader that removed itself may have no successor yet
 	}
-	return w.made(v)
+	return w.result(v)
 }
 
-func (w *change) made(v *view) *Changed {
-	asked := w.askedIn > 0
-	return &Changed{NodeID: w.voter.NodeID, DirectoryID: w.voter.DirectoryID.String(), Changed: asked, AnswerLost: asked && !w.answered, Voters: v.Voters}
+func (w *change) result(v *view) *Changed {
+	asked := w.requestEpoch > 0
+	return &Changed{NodeID: w.voter.NodeID, DirectoryID: w.voter.DirectoryID.String(), Changed: asked, AnswerLost: asked && !w.responded, Voters: v.Voters}
 }
 
 // failed is the error when the context has ended.
@@ -243,7 +243,7 @@ func (w *change) failed(ctx context.Context, why error) error {
 	if errors.Is(ctx.Err(), context.Canceled) {
 		end = "interrupted"
 	}
-	if w.doubt || w.appended.Quorum != nil {
+	if w.uncertain || w.appended.Quorum != nil {
 		return fmt.Errorf("%s: %s: %w; %w: see quorum describe status", w.name, end, why, ErrUnsettled)
 	}
 	return fmt.Errorf("%s: %s: %w; the voters are as they were", w.name, end, why)
@@ -293,7 +293,7 @@ func removal(w *change, v *view) (kmsg.Request, error) {
 	entry, votes := replica(v.Voters, want.NodeID)
 	other := votes && !want.DirectoryID.IsZero() && entry.DirectoryID != want.DirectoryID.String()
 	switch {
-	case (!votes || other) && w.askedIn > 0:
+	case (!votes || other) && w.requestEpoch > 0:
 		return nil, nil
 	case !votes:
 		is := ""
@@ -332,11 +332,11 @@ func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 	}
 	switch {
 	case len(found) == 0 && directory.IsZero():
-		return nil, notYet{fmt.Errorf("node %d does not fetch from node %d, the leader: want it running as an observer", id, v.LeaderID)}
+		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader: want it running as an observer", id, v.LeaderID)}
 	case len(found) == 0:
-		return nil, notYet{fmt.Errorf("node %d does not fetch from node %d, the leader, with directory %s: want it running as an observer", id, v.LeaderID, directory)}
+		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader, with directory %s: want it running as an observer", id, v.LeaderID, directory)}
 	case len(found) > 1:
-		return nil, notYet{fmt.Errorf("node %d was just seen with directories %s and %s: want --directory-id, or only one of them running", id, found[0].DirectoryID, found[1].DirectoryID)}
+		return nil, transient{fmt.Errorf("node %d was just seen with directories %s and %s: want --directory-id, or only one of them running", id, found[0].DirectoryID, found[1].DirectoryID)}
 	case found[0].DirectoryID == (raft.UUID{}).String():
 		return nil, fmt.Errorf("node %d has no directory id: want one formatted for kraft.version 1", id)
 	}
@@ -348,7 +348,7 @@ func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 func (v *view) endpoint(id int32) (Endpoint, error) {
 	host, port, err := net.SplitHostPort(v.nodes[id])
 	if err != nil {
-		return Endpoint{}, notYet{fmt.Errorf("the quorum does not tell how node %d is reached: want --endpoint CONTROLLER://HOST:PORT", id)}
+		return Endpoint{}, transient{fmt.Errorf("the quorum does not tell how node %d is reached: want --endpoint CONTROLLER://HOST:PORT", id)}
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
@@ -365,8 +365,8 @@ func (v *view) endpoint(id int32) (Endpoint, error) {
 	return Endpoint{Name: name, Host: host, Port: uint16(n)}, nil
 }
 
-// risk is why the removal of a voter would cost the quorum: those that stay and are up to date are not a majority.
-func (v *view) risk(id int32) error {
+// checkMajority is why the removal of a voter would cost the quorum: those that stay and are up to date are not a majority.
+func (v *view) checkMajority(id int32) error {
 	var stay, able []Replica
 	for _, r := range v.Voters {
 		if r.NodeID == id {

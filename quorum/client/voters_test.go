@@ -396,7 +396,7 @@ func TestMB04RemovalThatCostsTheQuorum(t *testing.T) {
 						able++
 					}
 				}
-				if got, want := v.risk(int32(id)) == nil, able > (n-1)/2; got != want {
+				if got, want := v.checkMajority(int32(id)) == nil, able > (n-1)/2; got != want {
 					t.Errorf("%d voters, down %s: removal of node %d is allowed: %v, want %v", n, fmt.Sprintf("%0*b", n, down), id, got, want)
 				}
 			}

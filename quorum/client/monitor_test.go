@@ -96,8 +96,8 @@ func (s said) Read(p []byte) (int, error) { return s.Reader.Read(p) }
 // TestAnswerWithoutRoomForItself: who listens there may be anything. The Kafka client complains.
 func TestAnswerWithoutRoomForItself(t *testing.T) {
 	for length := range byte(9) {
-		c := newWatched(said{Reader: bytes.NewReader([]byte{0, 0, 0, length, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0})}, &link{}, "address", time.Second)
-		c.asked[7] = wire.Header{Key: wire.Produce, Version: 9}
+		c := newMonitoredConn(said{Reader: bytes.NewReader([]byte{0, 0, 0, length, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0})}, &monitor{}, "address", time.Second)
+		c.inFlight[7] = wire.Header{Key: wire.Produce, Version: 9}
 		if n, err := c.Read(make([]byte, 100)); n != 14 || err != nil {
 			t.Errorf("an answer of %d bytes: %d, %v", length, n, err)
 		}
@@ -176,10 +176,10 @@ func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
 }
 
 func TestAMemberThatHangsUpAtOnceIsTrouble(t *testing.T) {
-	l := &link{}
+	l := &monitor{}
 	l.served.Store(true)
-	_, err := newWatched(said{Reader: bytes.NewReader(nil)}, l, "q-0:9092", time.Second).Read(make([]byte, 1))
-	if trouble := l.trouble(); !errors.Is(err, net.ErrClosed) || trouble == nil || !strings.Contains(trouble.Error(), "q-0:9092 hangs up") {
+	_, err := newMonitoredConn(said{Reader: bytes.NewReader(nil)}, l, "q-0:9092", time.Second).Read(make([]byte, 1))
+	if trouble := l.lastError(); !errors.Is(err, net.ErrClosed) || trouble == nil || !strings.Contains(trouble.Error(), "q-0:9092 hangs up") {
 		t.Errorf("read: %v; trouble: %v", err, trouble)
 	}
 }

@@ -8,14 +8,14 @@ import (
 
 func TestTurns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var turns turns
-		if err := turns.next(t.Context()); err != nil {
+		var turns barrier
+		if err := turns.wait(t.Context()); err != nil {
 			t.Error(err)
 		}
 		early := turns.begin()
 		var ended [2]bool
 		wait := func(i int) {
-			go func() { ended[i] = turns.next(t.Context()) == nil }()
+			go func() { ended[i] = turns.wait(t.Context()) == nil }()
 			synctest.Wait()
 		}
 		wait(0)
@@ -34,7 +34,7 @@ func TestTurns(t *testing.T) {
 		}
 		over, cancel := context.WithCancel(t.Context())
 		cancel()
-		if err := turns.next(over); err == nil {
+		if err := turns.wait(over); err == nil {
 			t.Error("waited for an open append no longer than its context, and said that it has ended")
 		}
 		turns.end(later)
