@@ -60,8 +60,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// TestB17BadValues: one line that names file, key, value and what is allowed; and all problems of a file at once.
-func TestB17BadValues(t *testing.T) {
+// TestBadValuesAreExplained: one line that names file, key, value and what is allowed; and all problems of a file at once.
+func TestBadValuesAreExplained(t *testing.T) {
 	for _, test := range []struct{ name, data, want string }{
 		{"unknown key", minimal + "fetch.timeout.ms=1", "quorum.properties: line 5: fetch.timeout.ms=1: unknown key"},
 		{"misspelt key", minimal + "controller.quorum.fetch.timeout.m=1", "quorum.properties: line 5: controller.quorum.fetch.timeout.m=1: unknown key: want controller.quorum.fetch.timeout.ms?"},
@@ -107,9 +107,9 @@ func TestB17BadValues(t *testing.T) {
 	}
 }
 
-// TestB70Advertised: advertised.listeners, else the bound address, else the own static voter, else the host's name;
+// TestAdvertisedAddresses: advertised.listeners, else the bound address, else the own static voter, else the host's name;
 // never a wildcard.
-func TestB70Advertised(t *testing.T) {
+func TestAdvertisedAddresses(t *testing.T) {
 	const wild = "node.id=1\nlog.dirs=/d\ncontroller.quorum.bootstrap.servers=a:1\nlisteners=CONTROLLER://:9093,CLIENT://[::]:9092,HEALTH://10.0.0.1:0\n"
 	for _, test := range []struct {
 		name, data, hostname string

@@ -132,7 +132,7 @@ var keys = []Key{
 		"Name of the one topic, on the wire and on disk. The same on every member."),
 	custom("topic.id", "AAAAAAAAAAAAAAAAAAAAAQ", "22 characters of base64url, not all zero", func(c *Config, v string) (err error) {
 		if c.TopicID, err = raft.ParseUUID(v); err == nil && c.TopicID.IsZero() {
-			err = errWant
+			err = errNotAllowed
 		}
 		return err
 	}, "Id of the one topic. The same on every member. Never change it: clients remember it."),
@@ -181,7 +181,7 @@ func custom(name, def, want string, set func(*Config, string) error, doc string)
 func text(name, def, want string, ok func(string) bool, set func(*Config, string), doc string) Key {
 	return custom(name, def, want, func(c *Config, v string) error {
 		if !ok(v) {
-			return errWant
+			return errNotAllowed
 		}
 		set(c, v)
 		return nil
@@ -196,7 +196,7 @@ func enum(name, def string, values []string, set func(*Config, string), doc stri
 				return nil
 			}
 		}
-		return errWant
+		return errNotAllowed
 	}, doc)
 }
 
@@ -208,7 +208,7 @@ func integer(name, def string, lo, hi int64, set func(*Config, int64), doc strin
 	return custom(name, def, "an integer "+interval(lo, hi), func(c *Config, v string) error {
 		n, err := strconv.ParseInt(v, 10, 64)
 		if err != nil || n < lo || n > hi {
-			return errWant
+			return errNotAllowed
 		}
 		set(c, n)
 		return nil

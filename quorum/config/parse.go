@@ -15,8 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// errWant stands for "not what Key.Type says", which Parse then quotes.
-var errWant = errors.New("not allowed")
+// errNotAllowed stands for "not what Key.Type says", which Parse then quotes.
+var errNotAllowed = errors.New("not allowed")
 
 // Error holds everything that is wrong with a file. It prints as one line.
 type Error struct {
@@ -229,7 +229,7 @@ func quotes(value string) string {
 }
 
 func detail(err error) string {
-	if err == nil || errors.Is(err, errWant) {
+	if err == nil || errors.Is(err, errNotAllowed) {
 		return ""
 	}
 	return " (" + err.Error() + ")"

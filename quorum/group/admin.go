@@ -39,7 +39,7 @@ func (g *state) stateName() string {
 		return "PreparingRebalance"
 	case g.phase == syncing:
 		return "CompletingRebalance"
-	case slices.ContainsFunc(g.members, func(m *member) bool { return m.returnBy > 0 }):
+	case slices.ContainsFunc(g.members, func(m *member) bool { return m.revokeBy > 0 }):
 		return "Reconciling"
 	}
 	return "Stable"
@@ -69,7 +69,7 @@ func (g *state) info() Info {
 	for _, m := range g.members {
 		i.Members = append(i.Members, MemberInfo{
 			Member: m.id, Instance: m.instance, Client: m.client, Metadata: m.metadata(g.protocol), Assignment: m.assignment,
-			Epoch: m.epoch, Topics: m.topics, Regex: m.regex, Has: m.has, Shall: m == owner,
+			Epoch: m.epoch, Topics: m.topics, Regex: m.regex, Has: m.has, Target: m == owner,
 		})
 	}
 	return i
@@ -89,12 +89,12 @@ func (c *Coordinator) delete(id raft.RequestID, r Delete) {
 		case len(g.members) > 0:
 			code = NonEmptyGroup
 		case r.OffsetsOnly:
-			g.position = Nowhere
-			c.unnote(offsetKey(name))
+			g.position = NoPosition
+			c.deleteRecord(offsetKey(name))
 		default:
-			c.forget(g)
+			c.deleteGroup(g)
 		}
 		d.Errors = append(d.Errors, code)
 	}
-	c.settle(id, d)
+	c.answerAfterCommit(id, d)
 }

@@ -20,7 +20,7 @@ type classic struct {
 	protocolType string
 	protocol     string                  // of the generation
 	leader       string                  // the member that assigns
-	named        map[string]raft.Instant // ids that were handed out and not joined with, and until when they hold
+	pendingIDs   map[string]raft.Instant // ids that were handed out and not joined with, and until when they hold
 }
 
 type phase uint8
@@ -85,10 +85,10 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 			c.replace(g, s, id, r)
 			return
 		}
-	} else if m, code := g.known(r.Member, r.Instance); code == raft.NoError {
+	} else if m, code := g.lookupMember(r.Member, r.Instance); code == raft.NoError {
 		c.rejoin(g, m, id, r)
 		return
-	} else if _, named := g.named[r.Member]; !named || code != UnknownMemberID {
+	} else if _, named := g.pendingIDs[r.Member]; !named || code != UnknownMemberID {
 		refuse(code)
 		return
 	}
@@ -98,37 +98,37 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 	}
 	name := r.Member
 	if name == "" {
-		name = c.name()
+		name = c.newMemberID()
 	}
 	if r.Member == "" && r.Instance == "" && r.WantsMemberIDOnly {
-		if len(g.members)+len(g.named) >= maxMembers {
+		if len(g.members)+len(g.pendingIDs) >= maxMembers {
 			refuse(GroupMaxSizeReached)
 			return
 		}
-		if g.named == nil {
-			g.named = map[string]raft.Instant{}
+		if g.pendingIDs == nil {
+			g.pendingIDs = map[string]raft.Instant{}
 		}
-		g.named[name] = c.now.Add(r.SessionTimeout)
-		c.at(g.named[name])
+		g.pendingIDs[name] = c.now.Add(r.SessionTimeout)
+		c.scheduleTick(g.pendingIDs[name])
 		c.answer(id, Joined{Error: MemberIDRequired, Member: name, Generation: -1})
 		return
 	}
-	delete(g.named, name)
+	delete(g.pendingIDs, name)
 	if len(g.members) == 0 {
 		g.notBefore = c.now.Add(c.o.FirstJoinDelay)
 	}
 	m := &member{id: name, instance: r.Instance}
 	g.members = append(g.members, m)
 	g.kind, g.protocolType, g.emptySince = classics, r.ProtocolType, 0
-	m.wants(r)
-	c.wait(m, id)
+	m.updateFromJoin(r)
+	c.parkJoin(m, id)
 	c.rebalance(g)
 }
 
-// name makes an id for a member. Nobody has had it before, whatever was forgotten since: a coordinator may be made anew within an
+// newMemberID makes an id for a member. Nobody has had it before, whatever was forgotten since: a coordinator may be made anew within an
 // epoch, and a log that is lost begins with epoch 1 again, while its clients still have their ids. Later ids sort behind earlier
 // ones, also those of later leaders. So assignors that go by the order of ids leave a partition with who has had it longest.
-func (c *Coordinator) name() string {
+func (c *Coordinator) newMemberID() string {
 	c.lastID++
 	return fmt.Sprintf("%08x-%08x-%016x", uint32(c.o.Epoch), c.lastID, c.o.Rand.Uint64())
 }
@@ -139,25 +139,25 @@ func (g *state) supports(r Join) bool {
 		return true
 	}
 	return g.kind == classics && g.protocolType == r.ProtocolType && slices.ContainsFunc(r.Protocols, func(p Protocol) bool {
-		return !slices.ContainsFunc(g.members, func(m *member) bool { return m.id != r.Member && !m.speaks(p.Name) })
+		return !slices.ContainsFunc(g.members, func(m *member) bool { return m.id != r.Member && !m.supportsProtocol(p.Name) })
 	})
 }
 
-func (m *member) speaks(protocol string) bool {
+func (m *member) supportsProtocol(protocol string) bool {
 	return slices.ContainsFunc(m.protocols, func(p Protocol) bool { return p.Name == protocol })
 }
 
-// wants takes over what a member says of itself when it joins.
-func (m *member) wants(r Join) {
-	m.client, m.protocols, m.session, m.patience = r.Client, r.Protocols, r.SessionTimeout, r.RebalanceTimeout
+// updateFromJoin takes over what a member says of itself when it joins.
+func (m *member) updateFromJoin(r Join) {
+	m.client, m.protocols, m.session, m.rebalanceTimeout = r.Client, r.Protocols, r.SessionTimeout, r.RebalanceTimeout
 }
 
 func sameProtocols(a, b []Protocol) bool {
 	return slices.EqualFunc(a, b, func(a, b Protocol) bool { return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata) })
 }
 
-// wait parks a Join until the generation begins. An older one of the same member is of a connection that it has given up.
-func (c *Coordinator) wait(m *member, id raft.RequestID) {
+// parkJoin parks a Join until the generation begins. An older one of the same member is of a connection that it has given up.
+func (c *Coordinator) parkJoin(m *member, id raft.RequestID) {
 	if m.join != 0 {
 		c.answer(m.join, Joined{Error: RebalanceInProgress, Member: m.id, Generation: -1})
 	}
@@ -167,13 +167,13 @@ func (c *Coordinator) wait(m *member, id raft.RequestID) {
 // rejoin takes in the Join of a member.
 func (c *Coordinator) rejoin(g *state, m *member, id raft.RequestID, r Join) {
 	same := sameProtocols(m.protocols, r.Protocols)
-	m.wants(r)
-	c.heard(m)
+	m.updateFromJoin(r)
+	c.renewSession(m)
 	if same && (g.phase == syncing || g.phase == stable && g.leader != m.id) {
 		c.answer(id, g.joined(m)) // it has missed the answer
 		return
 	}
-	c.wait(m, id) // a leader that joins again wants to assign anew
+	c.parkJoin(m, id) // a leader that joins again wants to assign anew
 	c.rebalance(g)
 }
 
@@ -188,20 +188,20 @@ func (c *Coordinator) replace(g *state, m *member, id raft.RequestID, r Join) {
 	}
 	m.join, m.sync = 0, 0
 	leader, before := g.leader, m.id
-	m.id = c.name()
-	m.wants(r)
-	c.heard(m)
+	m.id = c.newMemberID()
+	m.updateFromJoin(r)
+	c.renewSession(m)
 	if g.leader == before {
 		g.leader = m.id
 	}
-	if g.phase == stable && m.speaks(g.protocol) {
+	if g.phase == stable && m.supportsProtocol(g.protocol) {
 		c.saveGroup(g)
 		joined := g.joined(m)
 		joined.Leader, joined.Members = leader, nil // under its old name: else it would assign anew
-		c.settle(id, joined)
+		c.answerAfterCommit(id, joined)
 		return
 	}
-	c.wait(m, id)
+	c.parkJoin(m, id)
 	c.rebalance(g)
 }
 
@@ -223,7 +223,7 @@ func (c *Coordinator) rebalance(g *state) {
 			if m.sync != 0 {
 				c.answer(m.sync, Synced{Error: RebalanceInProgress})
 				m.sync = 0
-				c.heard(m)
+				c.renewSession(m)
 			}
 		}
 		c.enter(g, joining)
@@ -232,9 +232,9 @@ func (c *Coordinator) rebalance(g *state) {
 	case slices.ContainsFunc(g.members, func(m *member) bool { return m.join == 0 }):
 	case c.now < g.notBefore:
 		g.until = min(g.until, g.notBefore)
-		c.at(g.until)
+		c.scheduleTick(g.until)
 	default:
-		c.begin(g)
+		c.beginGeneration(g)
 	}
 }
 
@@ -244,14 +244,14 @@ func (c *Coordinator) enter(g *state, p phase) {
 	if p == joining || p == syncing {
 		g.until = c.now
 		for _, m := range g.members {
-			g.until = max(g.until, c.now.Add(m.patience))
+			g.until = max(g.until, c.now.Add(m.rebalanceTimeout))
 		}
-		c.at(g.until)
+		c.scheduleTick(g.until)
 	}
 }
 
-// begin begins a generation with those that have joined.
-func (c *Coordinator) begin(g *state) {
+// beginGeneration begins a generation with those that have joined.
+func (c *Coordinator) beginGeneration(g *state) {
 	g.members = slices.DeleteFunc(g.members, func(m *member) bool { return m.join == 0 })
 	if len(g.members) == 0 {
 		c.emptied(g)
@@ -261,22 +261,22 @@ func (c *Coordinator) begin(g *state) {
 		g.leader = g.members[0].id
 	}
 	g.generation = max(g.generation, 0) + 1
-	g.protocol = g.choose()
+	g.protocol = g.chooseProtocol()
 	c.enter(g, syncing)
 	for _, m := range g.members {
 		c.answer(m.join, g.joined(m))
 		m.join, m.assignment = 0, nil
-		c.heard(m)
+		c.renewSession(m)
 	}
 }
 
-// choose returns the protocol that most members like best, of those that all speak.
-func (g *state) choose() string {
+// chooseProtocol returns the protocol that most members like best, of those that all speak.
+func (g *state) chooseProtocol() string {
 	votes := map[string]int{}
 	best := ""
 	for _, m := range g.members {
 		for _, p := range m.protocols {
-			if slices.ContainsFunc(g.members, func(m *member) bool { return !m.speaks(p.Name) }) {
+			if slices.ContainsFunc(g.members, func(m *member) bool { return !m.supportsProtocol(p.Name) }) {
 				continue
 			}
 			if votes[p.Name]++; votes[p.Name] > votes[best] {
@@ -309,9 +309,9 @@ func (c *Coordinator) sync(id raft.RequestID, r Sync) {
 		refuse(RebalanceInProgress)
 		return
 	}
-	c.heard(m)
+	c.renewSession(m)
 	if g.phase == stable {
-		c.settle(id, g.synced(m))
+		c.answerAfterCommit(id, g.synced(m))
 		return
 	}
 	if m.sync != 0 { // of a connection that it has given up
@@ -330,9 +330,9 @@ func (c *Coordinator) sync(id raft.RequestID, r Sync) {
 	c.saveGroup(g)
 	for _, m := range g.members {
 		if m.sync != 0 {
-			c.settle(m.sync, g.synced(m))
+			c.answerAfterCommit(m.sync, g.synced(m))
 			m.sync = 0
-			c.heard(m)
+			c.renewSession(m)
 		}
 	}
 }
@@ -347,7 +347,7 @@ func (c *Coordinator) member(group, id, instance string, generation int32) (*mem
 	if g == nil || g.kind != classics {
 		return nil, nil, UnknownMemberID
 	}
-	m, code := g.known(id, instance)
+	m, code := g.lookupMember(id, instance)
 	if code == raft.NoError && generation != g.generation {
 		code = IllegalGeneration
 	}
@@ -357,7 +357,7 @@ func (c *Coordinator) member(group, id, instance string, generation int32) (*mem
 func (c *Coordinator) heartbeat(id raft.RequestID, r Heartbeat) {
 	m, g, code := c.member(r.Group, r.Member, r.Instance, r.Generation)
 	if code == raft.NoError {
-		c.heard(m)
+		c.renewSession(m)
 		if g.phase == joining {
 			code = RebalanceInProgress
 		}
@@ -373,8 +373,8 @@ func (c *Coordinator) leave(id raft.RequestID, r Leave) {
 	for _, l := range r.Members {
 		l.Error = UnknownMemberID
 		if g != nil {
-			if _, named := g.named[l.Member]; named {
-				delete(g.named, l.Member)
+			if _, named := g.pendingIDs[l.Member]; named {
+				delete(g.pendingIDs, l.Member)
 				l.Error = raft.NoError
 			} else if m, code := g.leaver(l); code != raft.NoError {
 				l.Error = code
@@ -386,9 +386,9 @@ func (c *Coordinator) leave(id raft.RequestID, r Leave) {
 		}
 		left.Members = append(left.Members, l)
 	}
-	c.settle(id, left)
+	c.answerAfterCommit(id, left)
 	if gone > 0 {
-		c.changed(g)
+		c.membersRemoved(g)
 	}
 }
 
@@ -397,7 +397,7 @@ func (g *state) leaver(l Leaver) (*member, raft.ErrorCode) {
 	if s := g.static(l.Instance); s != nil && l.Member == "" {
 		return s, raft.NoError
 	}
-	return g.known(l.Member, l.Instance)
+	return g.lookupMember(l.Member, l.Instance)
 }
 
 func (c *Coordinator) remove(g *state, m *member) {
@@ -410,13 +410,13 @@ func (c *Coordinator) remove(g *state, m *member) {
 	g.members = slices.DeleteFunc(g.members, func(each *member) bool { return each == m })
 }
 
-// changed is what follows when members are gone.
-func (c *Coordinator) changed(g *state) {
+// membersRemoved is what follows when members are gone.
+func (c *Coordinator) membersRemoved(g *state) {
 	switch {
 	case len(g.members) == 0:
 		c.emptied(g)
 	case g.kind == consumers:
-		c.share(g)
+		c.bumpGroupEpoch(g)
 	default:
 		c.rebalance(g)
 	}
@@ -424,16 +424,16 @@ func (c *Coordinator) changed(g *state) {
 
 // expireMembers gives up the members that are silent, and ends what took too long.
 func (c *Coordinator) expireMembers(g *state) {
-	for id, until := range g.named {
+	for id, until := range g.pendingIDs {
 		if until <= c.now {
-			delete(g.named, id)
+			delete(g.pendingIDs, id)
 			continue
 		}
-		c.at(until)
+		c.scheduleTick(until)
 	}
 	gone := 0
 	for _, m := range slices.Clone(g.members) {
-		late := g.phase == syncing && g.until <= c.now && m.sync == 0 || m.returnBy > 0 && m.returnBy <= c.now
+		late := g.phase == syncing && g.until <= c.now && m.sync == 0 || m.revokeBy > 0 && m.revokeBy <= c.now
 		if !m.waits() && m.expires <= c.now || late {
 			c.remove(g, m)
 			gone++
@@ -441,19 +441,19 @@ func (c *Coordinator) expireMembers(g *state) {
 	}
 	switch {
 	case gone > 0:
-		c.changed(g)
+		c.membersRemoved(g)
 	case g.phase == joining && g.until <= c.now:
-		c.begin(g)
+		c.beginGeneration(g)
 	}
 	for _, m := range g.members {
 		if !m.waits() {
-			c.at(m.expires)
+			c.scheduleTick(m.expires)
 		}
-		if m.returnBy > 0 {
-			c.at(m.returnBy)
+		if m.revokeBy > 0 {
+			c.scheduleTick(m.revokeBy)
 		}
 	}
 	if g.phase == joining || g.phase == syncing {
-		c.at(g.until)
+		c.scheduleTick(g.until)
 	}
 }

@@ -14,18 +14,18 @@ import (
 // There is one partition, so sharing out is small: the one who has had it longest keeps it while it subscribes. Then the
 // oldest member that subscribes gets it, once nobody else has it any more.
 type consumer struct {
-	epoch    int32 // of the last answer that changed something; a commit must come with it
-	topics   []string
-	regex    string
-	reads    bool         // it subscribes to the topic that there is: by name, or by the expression
-	has      bool         // it was told to have the partition, and has not given it back
-	away     bool         // a static member whose place is kept
-	returnBy raft.Instant // when it must have given the partition back; 0: it need not
+	epoch      int32 // of the last answer that changed something; a commit must come with it
+	topics     []string
+	regex      string
+	subscribed bool         // it subscribes to the topic that there is: by name, or by the expression
+	has        bool         // it was told to have the partition, and has not given it back
+	away       bool         // a static member whose place is kept
+	revokeBy   raft.Instant // when it must have given the partition back; 0: it need not
 }
 
 const (
-	heartbeatEvery = 3 * time.Second  // as classic clients do
-	silence        = 45 * time.Second // as classic clients have it, and Kafka (group.consumer.session.timeout.ms)
+	heartbeatEvery  = 3 * time.Second  // as classic clients do
+	consumerSession = 45 * time.Second // as classic clients have it, and Kafka (group.consumer.session.timeout.ms)
 )
 
 func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) {
@@ -62,13 +62,13 @@ func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) 
 		refuse(code, "%s", why)
 	case r.Epoch == LeaveEpoch:
 		c.remove(g, m)
-		c.changed(g)
-		c.settle(id, ConsumerBeat{Member: m.id, Epoch: LeaveEpoch})
+		c.membersRemoved(g)
+		c.answerAfterCommit(id, ConsumerBeat{Member: m.id, Epoch: LeaveEpoch})
 	case r.Epoch == AwayEpoch:
 		m.away = true // it keeps what it has until it is given up
-		c.heard(m)
+		c.renewSession(m)
 		c.saveGroup(g)
-		c.settle(id, ConsumerBeat{Member: m.id, Epoch: AwayEpoch})
+		c.answerAfterCommit(id, ConsumerBeat{Member: m.id, Epoch: AwayEpoch})
 	default:
 		c.beat(id, g, m, r)
 	}
@@ -87,7 +87,7 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 			return nil, UnreleasedInstanceID, fmt.Sprintf("Instance %s is in use by member %s, which has not left.", r.Instance, s.id)
 		default:
 			if s.id = r.Member; s.id == "" || m != nil { // version 0 leaves the name to us, and no two members share one
-				s.id = c.name()
+				s.id = c.newMemberID()
 			}
 			m = s // its place was kept for this
 		}
@@ -102,9 +102,9 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 	case len(g.members) >= maxMembers:
 		return nil, GroupMaxSizeReached, fmt.Sprintf("Group %s has %d members: more are not taken.", r.Group, maxMembers)
 	}
-	m = &member{id: r.Member, instance: r.Instance, session: silence}
+	m = &member{id: r.Member, instance: r.Instance, session: consumerSession}
 	if m.id == "" {
-		m.id = c.name()
+		m.id = c.newMemberID()
 	}
 	g.members = append(g.members, m)
 	g.kind, g.protocolType, g.protocol, g.emptySince = consumers, "consumer", "", 0
@@ -118,7 +118,7 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 		m.client, m.away, changed = r.Client, false, true
 	}
 	if r.RebalanceTimeout > 0 {
-		m.patience = r.RebalanceTimeout
+		m.rebalanceTimeout = r.RebalanceTimeout
 	}
 	topics, regex := m.topics, m.regex
 	if r.Topics != nil {
@@ -131,21 +131,21 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 		m.subscribe(topics, regex, c.o.Topic)
 		changed = true
 	}
-	if m.has && m.returnBy > 0 && r.Has != nil && !*r.Has {
+	if m.has && m.revokeBy > 0 && r.Has != nil && !*r.Has {
 		m.has, changed = false, true
 	}
-	c.heard(m)
+	c.renewSession(m)
 	owner := g.owner()
 	switch taken := slices.ContainsFunc(g.members, func(o *member) bool { return o != m && o.has }); {
 	case m == owner && !m.has && !taken:
 		m.has, changed = true, true
 	case m == owner || !m.has:
-		m.returnBy = 0
-	case m.returnBy == 0:
-		m.returnBy, changed = c.now.Add(m.patience), true
-		c.at(m.returnBy)
+		m.revokeBy = 0
+	case m.revokeBy == 0:
+		m.revokeBy, changed = c.now.Add(m.rebalanceTimeout), true
+		c.scheduleTick(m.revokeBy)
 	}
-	shall := m.has && m.returnBy == 0
+	shall := m.has && m.revokeBy == 0
 	answer := ConsumerBeat{Member: m.id, Interval: heartbeatEvery}
 	if changed {
 		g.generation++
@@ -155,7 +155,7 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 	answer.Epoch = m.epoch
 	if full := r.RebalanceTimeout > 0 && r.Has != nil; changed || full || r.Epoch < m.epoch {
 		answer.Has = &shall
-		c.settle(id, answer)
+		c.answerAfterCommit(id, answer)
 		return
 	}
 	c.answer(id, answer)
@@ -165,7 +165,7 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 func (g *state) owner() *member {
 	var oldest *member
 	for _, m := range g.members {
-		if !m.reads {
+		if !m.subscribed {
 			continue
 		}
 		if m.has {
@@ -180,15 +180,15 @@ func (g *state) owner() *member {
 
 // subscribe takes over what a member subscribes to. An expression is compiled here alone: most heartbeats bring none.
 func (m *member) subscribe(topics []string, regex, topic string) {
-	m.topics, m.regex, m.reads = topics, regex, slices.Contains(topics, topic)
-	if regex != "" && !m.reads {
+	m.topics, m.regex, m.subscribed = topics, regex, slices.Contains(topics, topic)
+	if regex != "" && !m.subscribed {
 		pattern, err := regexp.Compile("^(?:" + regex + ")$")
-		m.reads = err == nil && pattern.MatchString(topic)
+		m.subscribed = err == nil && pattern.MatchString(topic)
 	}
 }
 
-// share is what follows when members of the newer protocol are gone. The next owner hears of it with its next heartbeat.
-func (c *Coordinator) share(g *state) {
+// bumpGroupEpoch is what follows when members of the newer protocol are gone. The next owner hears of it with its next heartbeat.
+func (c *Coordinator) bumpGroupEpoch(g *state) {
 	g.generation++
 	c.saveGroup(g)
 }

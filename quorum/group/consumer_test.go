@@ -208,7 +208,7 @@ func TestConsumerEpochs(t *testing.T) {
 		t.Errorf("with an epoch that nobody gave it is told %+v", got)
 	}
 	d := got[Described](b, b.ask(Describe{Groups: []string{"g"}, Consumer: true})).Groups[0]
-	if d.Type != "Consumer" || d.State != "Stable" || len(d.Members) != 1 || !d.Members[0].Has || !d.Members[0].Shall {
+	if d.Type != "Consumer" || d.State != "Stable" || len(d.Members) != 1 || !d.Members[0].Has || !d.Members[0].Target {
 		t.Errorf("described as %+v", d)
 	}
 }

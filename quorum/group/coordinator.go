@@ -28,10 +28,10 @@ const FirstJoinDelay = time.Second
 
 // Limits. What is beyond them is refused.
 const (
-	maxGroups   = 1000
-	maxMembers  = 250     // of one group
-	maxNotes    = 1 << 20 // bytes of all notes, which every checkpoint and every full repeat holds
-	maxMetadata = 4 << 10 // bytes that a client may commit beside an offset (offset.metadata.max.bytes)
+	maxGroups      = 1000
+	maxMembers     = 250     // of one group
+	maxRecordBytes = 1 << 20 // bytes of all notes, which every checkpoint and every full repeat holds
+	maxMetadata    = 4 << 10 // bytes that a client may commit beside an offset (offset.metadata.max.bytes)
 
 	minSession = 6 * time.Second // as in Kafka (group.min.session.timeout.ms, group.max.session.timeout.ms)
 	maxSession = 30 * time.Minute
@@ -54,7 +54,7 @@ type Coordinator struct {
 // Output is what came of a Step.
 type Output struct {
 	Answers []Answer
-	Notes   []record.Note // to be written to the log
+	Records []record.Note // to be written to the log
 }
 
 // Answer answers the request with that id.
@@ -62,7 +62,7 @@ type Answer struct {
 	ID       raft.RequestID
 	Response Response
 	// Settled: it may leave only once all notes are committed that were written up to this Step.
-	Settled bool
+	AfterCommit bool
 }
 
 // state is one group.
@@ -90,12 +90,12 @@ const (
 
 // member is one of a group's.
 type member struct {
-	id       string
-	instance string // of a static member; else empty
-	client   Client
-	session  time.Duration
-	patience time.Duration // how long it may take to join again, or to give the partition back
-	expires  raft.Instant  // when it is given up, unless it is heard of before
+	id               string
+	instance         string // of a static member; else empty
+	client           Client
+	session          time.Duration
+	rebalanceTimeout time.Duration // how long it may take to join again, or to give the partition back
+	expires          raft.Instant  // when it is given up, unless it is heard of before
 
 	classicMember
 	consumer
@@ -108,16 +108,16 @@ func New(o Options, now raft.Instant, wall time.Time, notes []record.Note) *Coor
 		c.load(n)
 	}
 	for _, g := range c.groups {
-		c.welcome(g)
+		c.renewSessions(g)
 	}
-	c.at(now.Add(idleEvery))
+	c.scheduleTick(now.Add(idleEvery))
 	return c
 }
 
-// welcome gives all members of a group that was loaded a whole session.
-func (c *Coordinator) welcome(g *state) {
+// renewSessions gives all members of a group that was loaded a whole session.
+func (c *Coordinator) renewSessions(g *state) {
 	for _, m := range g.members {
-		c.heard(m)
+		c.renewSession(m)
 	}
 }
 
@@ -139,13 +139,13 @@ func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.
 			delete(c.groups, name)
 		}
 		for _, key := range []string{groupKey(name), offsetKey(name)} {
-			c.count(key, nil)
+			c.trackSize(key, nil)
 			if v := value(key); v != nil {
 				c.load(record.Note{Key: []byte(key), Value: v})
 			}
 		}
 		if g := c.groups[name]; g != nil {
-			c.welcome(g)
+			c.renewSessions(g)
 		}
 	}
 	return c.out
@@ -185,8 +185,8 @@ func (c *Coordinator) Len() int { return len(c.groups) }
 // Deadline is when Tick has something to do.
 func (c *Coordinator) Deadline() raft.Instant { return c.next }
 
-// at sees to a Tick no later than that.
-func (c *Coordinator) at(t raft.Instant) { c.next = min(c.next, t) }
+// scheduleTick sees to a Tick no later than that.
+func (c *Coordinator) scheduleTick(t raft.Instant) { c.next = min(c.next, t) }
 
 // idleEvery is how often groups without members are looked at.
 const idleEvery = 10 * time.Minute
@@ -211,8 +211,8 @@ func (c *Coordinator) Tick(now raft.Instant, wall time.Time) Output {
 // group finds a group, or makes it. Nil: there are too many.
 func (c *Coordinator) group(name string) *state {
 	g := c.groups[name]
-	if g == nil && len(c.groups) < maxGroups && c.size < maxNotes {
-		g = &state{name: name, position: Nowhere, emptySince: c.wall}
+	if g == nil && len(c.groups) < maxGroups && c.size < maxRecordBytes {
+		g = &state{name: name, position: NoPosition, emptySince: c.wall}
 		c.groups[name] = g
 	}
 	return g
@@ -220,26 +220,26 @@ func (c *Coordinator) group(name string) *state {
 
 // expireGroup forgets a group without members that has done nothing for so long, or has never done anything.
 func (c *Coordinator) expireGroup(g *state) {
-	if len(g.named) > 0 {
+	if len(g.pendingIDs) > 0 {
 		return
 	}
 	last := max(g.emptySince, g.committed)
 	if c.sizes[groupKey(g.name)]+c.sizes[offsetKey(g.name)] > 0 && c.wall-last < c.o.Retention.Milliseconds() {
 		return
 	}
-	c.forget(g)
+	c.deleteGroup(g)
 }
 
-func (c *Coordinator) forget(g *state) {
+func (c *Coordinator) deleteGroup(g *state) {
 	delete(c.groups, g.name)
-	c.unnote(groupKey(g.name))
-	c.unnote(offsetKey(g.name))
+	c.deleteRecord(groupKey(g.name))
+	c.deleteRecord(offsetKey(g.name))
 }
 
-// heard gives a member another session.
-func (c *Coordinator) heard(m *member) {
+// renewSession gives a member another session.
+func (c *Coordinator) renewSession(m *member) {
 	m.expires = c.now.Add(m.session)
-	c.at(m.expires)
+	c.scheduleTick(m.expires)
 }
 
 func (g *state) find(id string) *member {
@@ -261,8 +261,8 @@ func (g *state) static(instance string) *member {
 	return nil
 }
 
-// known finds who a request says it is from.
-func (g *state) known(id, instance string) (*member, raft.ErrorCode) {
+// lookupMember finds who a request says it is from.
+func (g *state) lookupMember(id, instance string) (*member, raft.ErrorCode) {
 	if instance != "" {
 		if s := g.static(instance); s != nil && s.id != id {
 			return nil, FencedInstanceID // another process has its place
@@ -279,7 +279,7 @@ func (c *Coordinator) answer(id raft.RequestID, r Response) {
 	c.out.Answers = append(c.out.Answers, Answer{ID: id, Response: r})
 }
 
-// settle answers once everything that was decided up to now cannot be taken back any more.
-func (c *Coordinator) settle(id raft.RequestID, r Response) {
-	c.out.Answers = append(c.out.Answers, Answer{ID: id, Response: r, Settled: true})
+// answerAfterCommit answers once everything that was decided up to now cannot be taken back any more.
+func (c *Coordinator) answerAfterCommit(id raft.RequestID, r Response) {
+	c.out.Answers = append(c.out.Answers, Answer{ID: id, Response: r, AfterCommit: true})
 }

@@ -52,7 +52,7 @@ func (b *board) wall() time.Time { return time.UnixMilli(1_700_000_000_000).Add(
 
 func (b *board) take(out Output) {
 	b.t.Helper()
-	for _, n := range out.Notes {
+	for _, n := range out.Records {
 		if n.Value == nil {
 			delete(b.notes, string(n.Key))
 		} else {
@@ -159,7 +159,7 @@ func (b *board) share(joined ...raft.RequestID) {
 	}
 	syncs = append(syncs, b.ask(leader))
 	for _, id := range syncs {
-		if s := got[Synced](b, id); s.Error != raft.NoError || !b.answers[id].Settled {
+		if s := got[Synced](b, id); s.Error != raft.NoError || !b.answers[id].AfterCommit {
 			b.t.Fatalf("sync is answered %+v", b.answers[id])
 		}
 	}
@@ -287,7 +287,7 @@ func TestClassicFencing(t *testing.T) {
 		"commit of a former generation":      {Commit{Group: "g", Member: one, Generation: generation - 1}, IllegalGeneration},
 		"commit without a member":            {Commit{Group: "g", Generation: -1}, UnknownMemberID},
 		"commit to an unknown group":         {Commit{Group: "h", Member: one, Generation: 1}, GroupIDNotFound},
-		"… by an old client":                 {Commit{Group: "h", Member: one, Generation: 1, Unversed: true}, IllegalGeneration},
+		"… by an old client":                 {Commit{Group: "h", Member: one, Generation: 1, OldVersion: true}, IllegalGeneration},
 		"commit with much metadata":          {Commit{Group: "g", Member: one, Generation: generation, Position: Position{Metadata: string(make([]byte, 5000))}}, OffsetMetadataTooLarge},
 		"join without a group":               {func() Join { j := join(""); j.Group = ""; return j }(), InvalidGroupID},
 		"join with a short session":          {func() Join { j := join(""); j.SessionTimeout = time.Second; return j }(), InvalidSessionTimeout},
@@ -370,7 +370,7 @@ func TestNextLeaderGoesOn(t *testing.T) {
 	one := b.enter()
 	two := b.enter(one)
 	commit := Commit{Group: "g", Member: one, Generation: b.generation(), Position: Position{Offset: 42, Epoch: 3, Metadata: "m"}}
-	if a := b.answers[b.ask(commit)]; !a.Settled || a.Response != (Committed{}) {
+	if a := b.answers[b.ask(commit)]; !a.AfterCommit || a.Response != (Committed{}) {
 		t.Fatalf("a commit is answered %+v", a)
 	}
 	b.lead()
@@ -420,7 +420,7 @@ func (b *board) position(group string) Position {
 // Whoever reads with assign() commits under a group's name without being a member, while there are none.
 func TestCommitsWithoutMembers(t *testing.T) {
 	b := newBoard(t)
-	if got := b.position("g"); got != Nowhere {
+	if got := b.position("g"); got != NoPosition {
 		t.Errorf("before any commit: %+v", got)
 	}
 	commit := Commit{Group: "g", Generation: -1, Position: Position{Offset: 5, Epoch: -1}}
@@ -491,7 +491,7 @@ func TestGroupsAreListedAndDescribed(t *testing.T) {
 		t.Errorf("as a group of the newer protocol: %+v", d)
 	}
 	b.ask(Delete{Groups: []string{"h"}})
-	if got := b.position("h"); got != Nowhere || len(b.c.groups) != 1 {
+	if got := b.position("h"); got != NoPosition || len(b.c.groups) != 1 {
 		t.Errorf("deleted, its position is %+v", got)
 	}
 }
@@ -536,7 +536,7 @@ func TestGroupsAreBounded(t *testing.T) {
 	for key, value := range full.notes {
 		size += len(key) + len(value)
 	}
-	if refused == 0 || size > maxNotes+maxMetadata*8 || size != full.c.size {
+	if refused == 0 || size > maxRecordBytes+maxMetadata*8 || size != full.c.size {
 		t.Errorf("%d commits were refused, and %d bytes are kept, counted as %d", refused, size, full.c.size)
 	}
 }

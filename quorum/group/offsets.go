@@ -15,7 +15,7 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 	}
 	g := c.groups[r.Group]
 	if g == nil && r.Generation >= 0 {
-		if r.Unversed {
+		if r.OldVersion {
 			refuse(IllegalGeneration)
 		} else {
 			refuse(GroupIDNotFound)
@@ -36,14 +36,14 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 	// else shows that the group is in use.
 	stale := len(g.members) == 0 && c.wall-g.committed >= refreshEvery.Milliseconds()
 	if r.Position != g.position || stale {
-		if c.size >= maxNotes && c.sizes[offsetKey(g.name)] == 0 {
+		if c.size >= maxRecordBytes && c.sizes[offsetKey(g.name)] == 0 {
 			refuse(InvalidCommitOffsetSize)
 			return
 		}
 		g.position, g.committed = r.Position, c.wall
 		c.saveOffset(g)
 	}
-	c.settle(id, Committed{})
+	c.answerAfterCommit(id, Committed{})
 }
 
 // refreshEvery is how often the time of a commit is renewed that says nothing new, of a group without members.
@@ -57,11 +57,11 @@ func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 	case r.Generation < 0 && r.Member == "" && r.Instance == "":
 		return UnknownMemberID
 	}
-	m, code := g.known(r.Member, r.Instance)
+	m, code := g.lookupMember(r.Member, r.Instance)
 	switch {
 	case code != raft.NoError:
 		return code
-	case g.kind == consumers && r.Unversed:
+	case g.kind == consumers && r.OldVersion:
 		return raft.UnsupportedVersion
 	case g.kind == consumers && r.Generation != m.epoch:
 		return StaleMemberEpoch // the client commits again, with the epoch of its next heartbeat
@@ -70,7 +70,7 @@ func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 	case g.phase == syncing:
 		return RebalanceInProgress
 	}
-	c.heard(m)
+	c.renewSession(m)
 	return raft.NoError
 }
 
@@ -80,7 +80,7 @@ func (c *Coordinator) Fetched(r Fetch, value func(key string) []byte) Fetched {
 	var f Fetched
 	for _, asked := range r.Groups {
 		if code := c.mayFetch(asked); code != raft.NoError {
-			f.Groups = append(f.Groups, FetchedGroup{Error: code, Position: Nowhere})
+			f.Groups = append(f.Groups, FetchedGroup{Error: code, Position: NoPosition})
 			continue
 		}
 		f.Groups = append(f.Groups, FetchedGroup{Position: PositionOf(value(offsetKey(asked.Group)))})

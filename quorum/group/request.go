@@ -160,7 +160,7 @@ type (
 		Instance   string
 		Generation int32 // or member epoch; negative: the client is no member
 		Position   Position
-		Unversed   bool // the client does not know GROUP_ID_NOT_FOUND here, nor STALE_MEMBER_EPOCH
+		OldVersion bool // the client does not know GROUP_ID_NOT_FOUND here, nor STALE_MEMBER_EPOCH
 	}
 	// Committed answers Commit.
 	Committed struct{ Error raft.ErrorCode }
@@ -217,7 +217,7 @@ type (
 		Topics     []string
 		Regex      string
 		Has        bool // has the partition
-		Shall      bool // shall have it
+		Target     bool // shall have it
 	}
 
 	// Describe asks for groups of the classic protocol, or of the newer one.
@@ -280,7 +280,7 @@ func Refuse(r Request, code raft.ErrorCode) Response {
 	case Fetch:
 		f := Fetched{Error: code}
 		for range r.Groups {
-			f.Groups = append(f.Groups, FetchedGroup{Error: code, Position: Nowhere})
+			f.Groups = append(f.Groups, FetchedGroup{Error: code, Position: NoPosition})
 		}
 		return f
 	case ConsumerHeartbeat:
@@ -352,5 +352,5 @@ func RefuseTooLarge(r Request) Response {
 	return Refuse(r, raft.UnknownServerError)
 }
 
-// Nowhere is the position of a group that has committed none.
-var Nowhere = Position{Offset: -1, Epoch: -1}
+// NoPosition is the position of a group that has committed none.
+var NoPosition = Position{Offset: -1, Epoch: -1}

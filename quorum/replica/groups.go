@@ -65,12 +65,12 @@ func (r *Replica) fetchGroup(id raft.RequestID, asked group.Fetch, b raft.Barrie
 // decided takes over what came of a step of the coordinator.
 func (r *Replica) decided(out group.Output) {
 	g := &r.groups
-	g.gathered = append(g.gathered, out.Notes...)
+	g.gathered = append(g.gathered, out.Records...)
 	for _, a := range out.Answers {
 		switch {
-		case a.Settled && len(g.gathered) > 0:
+		case a.AfterCommit && len(g.gathered) > 0:
 			g.settled = append(g.settled, a)
-		case a.Settled && g.writing:
+		case a.AfterCommit && g.writing:
 			g.written = append(g.written, a)
 		default:
 			r.answerGroup(a)

@@ -135,8 +135,8 @@ func (c *Codec) decodeOffsetCommit(r *Request, req *kmsg.OffsetCommitRequest) {
 			if ours {
 				r.Body = group.Commit{
 					Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), Generation: req.Generation,
-					Position: group.Position{Offset: p.Offset, Epoch: raft.Epoch(p.LeaderEpoch), Metadata: deref(p.Metadata)},
-					Unversed: r.Version < 9,
+					Position:   group.Position{Offset: p.Offset, Epoch: raft.Epoch(p.LeaderEpoch), Metadata: deref(p.Metadata)},
+					OldVersion: r.Version < 9,
 				}
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
@@ -214,7 +214,7 @@ func (c *Codec) offsetFetchResponse(r *Request, f group.Fetched) kmsg.Response {
 		for _, t := range e.topics {
 			topic := kmsg.OffsetFetchResponseGroupTopic{Topic: t.name}
 			for _, p := range t.partitions {
-				at := group.Nowhere
+				at := group.NoPosition
 				if p.ours {
 					at = found.Position
 				}

@@ -141,7 +141,7 @@ func TestOffsets(t *testing.T) {
 				{Topic: c.Topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: 42, LeaderEpoch: 3, Metadata: new("note")}}},
 			}
 			r, resp := answer(t, c, req, version, group.Committed{}, Extra{})
-			want := group.Commit{Group: "g", Member: "m", Generation: 7, Position: group.Position{Offset: 42, Epoch: 3, Metadata: "note"}, Unversed: version < 9}
+			want := group.Commit{Group: "g", Member: "m", Generation: 7, Position: group.Position{Offset: 42, Epoch: 3, Metadata: "note"}, OldVersion: version < 9}
 			if version < 6 {
 				want.Position.Epoch = -1
 			}
@@ -203,7 +203,7 @@ func TestOffsets(t *testing.T) {
 			if got := ask(group.FetchedGroup{Position: at}); len(got) != 1 || got[0].Topic != c.Topic || got[0].Partitions[0].Offset != 42 {
 				t.Errorf("all that is committed: %+v", got)
 			}
-			if got := ask(group.FetchedGroup{Position: group.Nowhere}); len(got) != 0 {
+			if got := ask(group.FetchedGroup{Position: group.NoPosition}); len(got) != 0 {
 				t.Errorf("all, of a group that has committed nothing: %+v", got)
 			}
 		})

@@ -117,7 +117,7 @@ func (c *Codec) consumerDescribeResponse(d group.Described) kmsg.Response {
 			member.MemberID, member.InstanceID, member.MemberEpoch = m.Member, message(m.Instance), m.Epoch
 			member.ClientID, member.ClientHost = m.Client.ID, m.Client.Host
 			member.SubscribedTopics, member.SubscribedTopicRegex = m.Topics, message(m.Regex)
-			member.Assignment, member.TargetAssignment = c.assignment(m.Has), c.assignment(m.Shall)
+			member.Assignment, member.TargetAssignment = c.assignment(m.Has), c.assignment(m.Target)
 			member.MemberType = newerMember
 			each.Members = append(each.Members, member)
 		}

@@ -26,25 +26,25 @@ func Of(n record.Note) string {
 func groupKey(name string) string  { return groupPrefix + name }
 func offsetKey(name string) string { return offsetPrefix + name }
 
-type groupNote struct {
-	Kind         kind         `json:"kind,omitempty"`
-	Generation   int32        `json:"generation"`
-	ProtocolType string       `json:"protocolType,omitempty"`
-	Protocol     string       `json:"protocol,omitempty"`
-	Leader       string       `json:"leader,omitempty"`
-	EmptySince   int64        `json:"emptySince,omitempty"`
-	Members      []memberNote `json:"members,omitempty"`
+type groupValue struct {
+	Kind         kind          `json:"kind,omitempty"`
+	Generation   int32         `json:"generation"`
+	ProtocolType string        `json:"protocolType,omitempty"`
+	Protocol     string        `json:"protocol,omitempty"`
+	Leader       string        `json:"leader,omitempty"`
+	EmptySince   int64         `json:"emptySince,omitempty"`
+	Members      []memberValue `json:"members,omitempty"`
 }
 
-type memberNote struct {
-	ID         string `json:"id"`
-	Instance   string `json:"instance,omitempty"`
-	ClientID   string `json:"clientId,omitempty"`
-	Host       string `json:"host,omitempty"`
-	SessionMs  int64  `json:"sessionMs"`
-	PatienceMs int64  `json:"patienceMs"`
-	Metadata   []byte `json:"metadata,omitempty"` // for the protocol in force
-	Assignment []byte `json:"assignment,omitempty"`
+type memberValue struct {
+	ID                 string `json:"id"`
+	Instance           string `json:"instance,omitempty"`
+	ClientID           string `json:"clientId,omitempty"`
+	Host               string `json:"host,omitempty"`
+	SessionMs          int64  `json:"sessionMs"`
+	RebalanceTimeoutMs int64  `json:"patienceMs"`
+	Metadata           []byte `json:"metadata,omitempty"` // for the protocol in force
+	Assignment         []byte `json:"assignment,omitempty"`
 
 	Epoch  int32    `json:"epoch,omitempty"`
 	Topics []string `json:"topics,omitempty"`
@@ -53,7 +53,7 @@ type memberNote struct {
 	Away   bool     `json:"away,omitempty"`
 }
 
-type offsetNote struct {
+type offsetValue struct {
 	Offset    int64      `json:"offset"`
 	Epoch     raft.Epoch `json:"epoch"`
 	Metadata  string     `json:"metadata,omitempty"`
@@ -62,24 +62,24 @@ type offsetNote struct {
 
 // saveGroup notes who is in a group, and what for.
 func (c *Coordinator) saveGroup(g *state) {
-	n := groupNote{Kind: g.kind, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader, EmptySince: g.emptySince}
+	n := groupValue{Kind: g.kind, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader, EmptySince: g.emptySince}
 	for _, m := range g.members {
-		n.Members = append(n.Members, memberNote{
+		n.Members = append(n.Members, memberValue{
 			ID: m.id, Instance: m.instance, ClientID: m.client.ID, Host: m.client.Host,
-			SessionMs: m.session.Milliseconds(), PatienceMs: m.patience.Milliseconds(),
+			SessionMs: m.session.Milliseconds(), RebalanceTimeoutMs: m.rebalanceTimeout.Milliseconds(),
 			Metadata: m.metadata(g.protocol), Assignment: m.assignment,
 			Epoch: m.epoch, Topics: m.topics, Regex: m.regex, Has: m.has, Away: m.away,
 		})
 	}
-	c.note(groupKey(g.name), n)
+	c.putRecord(groupKey(g.name), n)
 }
 
 // saveOffset notes how far a group has read.
 func (c *Coordinator) saveOffset(g *state) {
-	c.note(offsetKey(g.name), offsetNote{Offset: g.position.Offset, Epoch: g.position.Epoch, Metadata: g.position.Metadata, Committed: g.committed})
+	c.putRecord(offsetKey(g.name), offsetValue{Offset: g.position.Offset, Epoch: g.position.Epoch, Metadata: g.position.Metadata, Committed: g.committed})
 }
 
-func (c *Coordinator) note(key string, value any) {
+func (c *Coordinator) putRecord(key string, value any) {
 	raw, err := json.Marshal(value)
 	if err != nil {
 		panic(fmt.Sprintf("group: note %s: %v", key, err))
@@ -87,19 +87,19 @@ func (c *Coordinator) note(key string, value any) {
 	c.write(key, raw)
 }
 
-func (c *Coordinator) unnote(key string) {
+func (c *Coordinator) deleteRecord(key string) {
 	if c.sizes[key] > 0 {
 		c.write(key, nil)
 	}
 }
 
 func (c *Coordinator) write(key string, value []byte) {
-	c.out.Notes = append(c.out.Notes, record.Note{Key: []byte(key), Value: value})
-	c.count(key, value)
+	c.out.Records = append(c.out.Records, record.Note{Key: []byte(key), Value: value})
+	c.trackSize(key, value)
 }
 
-// count keeps the sizes up to date.
-func (c *Coordinator) count(key string, value []byte) {
+// trackSize keeps the sizes up to date.
+func (c *Coordinator) trackSize(key string, value []byte) {
 	c.size -= c.sizes[key]
 	delete(c.sizes, key)
 	if value != nil {
@@ -112,24 +112,24 @@ func (c *Coordinator) count(key string, value []byte) {
 func (c *Coordinator) load(n record.Note) {
 	key := string(n.Key)
 	if name, ok := strings.CutPrefix(key, offsetPrefix); ok {
-		var o offsetNote
+		var o offsetValue
 		if json.Unmarshal(n.Value, &o) != nil {
 			return
 		}
-		g := c.loaded(name)
+		g := c.loadedGroup(name)
 		g.position, g.committed = Position{Offset: o.Offset, Epoch: o.Epoch, Metadata: o.Metadata}, o.Committed
 	} else if name, ok := strings.CutPrefix(key, groupPrefix); ok {
-		var saved groupNote
+		var saved groupValue
 		if json.Unmarshal(n.Value, &saved) != nil {
 			return
 		}
-		g := c.loaded(name)
+		g := c.loadedGroup(name)
 		g.kind, g.generation, g.emptySince = saved.Kind, saved.Generation, saved.EmptySince
 		g.protocolType, g.protocol, g.leader = saved.ProtocolType, saved.Protocol, saved.Leader
 		for _, m := range saved.Members {
 			loaded := &member{
 				id: m.ID, instance: m.Instance, client: Client{m.ClientID, m.Host},
-				session: time.Duration(m.SessionMs) * time.Millisecond, patience: time.Duration(m.PatienceMs) * time.Millisecond,
+				session: time.Duration(m.SessionMs) * time.Millisecond, rebalanceTimeout: time.Duration(m.RebalanceTimeoutMs) * time.Millisecond,
 				classicMember: classicMember{protocols: []Protocol{{saved.Protocol, m.Metadata}}, assignment: m.Assignment},
 				consumer:      consumer{epoch: m.Epoch, has: m.Has, away: m.Away},
 			}
@@ -142,13 +142,13 @@ func (c *Coordinator) load(n record.Note) {
 	} else {
 		return
 	}
-	c.count(key, n.Value)
+	c.trackSize(key, n.Value)
 }
 
-func (c *Coordinator) loaded(name string) *state {
+func (c *Coordinator) loadedGroup(name string) *state {
 	g := c.groups[name]
 	if g == nil {
-		g = &state{name: name, position: Nowhere}
+		g = &state{name: name, position: NoPosition}
 		c.groups[name] = g
 	}
 	return g
@@ -156,9 +156,9 @@ func (c *Coordinator) loaded(name string) *state {
 
 // PositionOf reads the position of a group from the value of its note, which OffsetNote names; nil: it has committed none.
 func PositionOf(value []byte) Position {
-	var o offsetNote
+	var o offsetValue
 	if value == nil || json.Unmarshal(value, &o) != nil {
-		return Nowhere
+		return NoPosition
 	}
 	return Position{Offset: o.Offset, Epoch: o.Epoch, Metadata: o.Metadata}
 }
