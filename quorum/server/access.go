@@ -269,7 +269,7 @@ func (s *server) permit(listener string, c *transport.Conn, r *wire.Request) (re
 	if err != nil {
 		return false, err
 	}
-	c.Known = caller != identity.ByStranger
+	c.Authenticated = caller != identity.ByStranger
 	speaker, speaks := speakerOf(r)
 	_, votes := s.view.Load().Voters.ByID(speaker)
 	vouches := r.Key == wire.UpdateRaftVoter && speaker == s.cfg.NodeID && (caller == identity.ByVoter || caller == identity.ByObserver)
@@ -364,13 +364,13 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID
 	})
 	switch {
 	case err != nil:
-		if ctx.Err() == nil && s.toldOfMembers.now(s.now()) {
+		if ctx.Err() == nil && s.memberTLSLog.allow(s.now()) {
 			s.Log.Warn("Could not speak TLS with a member", "peer", conn.RemoteAddr().String(), "err", err)
 		}
 		return nil, raft.None, err
 	case answers.Kind != identity.Voter:
 		_ = safe.Close()
-		if s.toldOfObservers.now(s.now()) {
+		if s.observerPeerLog.allow(s.now()) {
 			s.Log.Info("Passed over a member with the certificate of an observer: want a voter", "peer", conn.RemoteAddr().String())
 		}
 		return nil, raft.None, transport.ErrObserver
@@ -412,11 +412,11 @@ func (p *process) watchAccess() {
 	}
 }
 
-// seldom keeps a log short when something happens all the time.
-type seldom struct{ last atomic.Int64 }
+// logLimiter keeps a log short when something happens all the time.
+type logLimiter struct{ last atomic.Int64 }
 
-// now reports whether it is time to say it again.
-func (s *seldom) now(at raft.Instant) bool {
+// allow reports whether it is time to say it again.
+func (s *logLimiter) allow(at raft.Instant) bool {
 	last := s.last.Load()
 	return (last == 0 || int64(at)-last > int64(time.Minute)) && s.last.CompareAndSwap(last, int64(at))
 }

@@ -40,7 +40,7 @@ func (s *server) guard(h *http.Server, l net.Listener) net.Listener {
 		}
 		inner.ServeHTTP(w, r)
 	})
-	return &eitherListener{l, secure, s.strangersOf(config.Admin)}
+	return &eitherListener{l, secure, s.unauthenticatedLimits(config.Admin)}
 }
 
 type connKey struct{}
@@ -49,7 +49,7 @@ type connKey struct{}
 type eitherListener struct {
 	net.Listener
 	secure    transport.Secure
-	strangers *transport.Strangers
+	strangers *transport.Unauthenticated
 }
 
 func (l *eitherListener) Accept() (net.Conn, error) {
@@ -67,7 +67,7 @@ func (l *eitherListener) Accept() (net.Conn, error) {
 type eitherConn struct {
 	net.Conn
 	secure    transport.Secure
-	strangers *transport.Strangers
+	strangers *transport.Unauthenticated
 	once      sync.Once
 	failed    error
 	in        *bufio.Reader // of a plain one
@@ -85,7 +85,7 @@ func (c *eitherConn) begin() {
 		c.strangers.Ended(c.Conn)
 		return
 	}
-	c.strangers.Known(c.Conn)
+	c.strangers.Authenticated(c.Conn)
 }
 
 func (c *eitherConn) Read(p []byte) (int, error) {

@@ -104,7 +104,7 @@ func (l *Loop) claimed(conn *transport.Conn, key raft.ReplicaKey, tag *wire.Fetc
 	if from := conn.From.Load(); from != nil && from.Key == key {
 		mine.address = from.Address
 	}
-	mine.ours = mine.ours || tag != nil && tag.Mark.Next <= l.dir.Log.End()
+	mine.ours = mine.ours || tag != nil && tag.Fingerprint.Next <= l.dir.Log.End()
 	if mine.began == 0 {
 		mine.began = l.beganOf(tag)
 	}
@@ -166,7 +166,7 @@ func (l *Loop) doublesLeader(conn *transport.Conn) raft.ErrorCode {
 		l.leaderOf != l.epoch || from.Key.ID != l.view.Load().Leader || l.leaderContact < 0 || l.now() > l.leaderContact.Add(l.cfg.FetchTimeout/2) {
 		return raft.NoError
 	}
-	if l.strangers.now(l.now()) {
+	if l.strangers.allow(l.now()) {
 		l.Log.Error("Refused a second process on the leader's directory or its copy: stop one of the two", "member", from.Key.String(),
 			"peer", conn.Remote.String(), "rival", l.leaderFrom.Address.Host)
 	}

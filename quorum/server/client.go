@@ -39,7 +39,7 @@ func (s *server) handleClient(r *request) error {
 	case group.Request:
 		return s.askGroup(r, body)
 	case *wire.MetadataRequest:
-		if body.Others && s.toldOfTopics.now(s.now()) { // the answer has no room for a sentence
+		if body.Others && s.topicLog.allow(s.now()) { // the answer has no room for a sentence
 			s.Log.Warn("Refused another topic: a quorum has one, so make another quorum for it", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
 		}
 		r.reply(s.metadata())
@@ -62,7 +62,7 @@ func (s *server) handleClient(r *request) error {
 
 // produce appends one batch. With acks=0 the client wants no answer, so it gets neither an answer nor a promise (see request.mute).
 func (s *server) produce(r *request, p *wire.ProduceRequest) error {
-	r.mute = p.Acks == 0
+	r.noAck = p.Acks == 0
 	arrived := s.now()
 	if p.Acks < -1 || p.Acks > 1 {
 		r.reply(&wire.ProduceResponse{Error: invalidRequiredAcks, Message: fmt.Sprintf("acks is %d: want -1, 0 or 1", p.Acks), Hint: noHint})
@@ -112,7 +112,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 func (l *Loop) refusal(code raft.ErrorCode) string {
 	switch code {
 	case raft.KafkaStorageError:
-		return fmt.Sprintf("its disk is full but for log.reserve.bytes=%d, or has refused a write; %s", l.dir.Reserve(), l.wantsRoom())
+		return fmt.Sprintf("its disk is full but for log.reserve.bytes=%d, or has refused a write; %s", l.dir.Reserve(), l.diskAdvice())
 	case raft.NotEnoughReplicas:
 		return "too many appends wait for a majority of the voters"
 	default:
@@ -140,10 +140,10 @@ func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	v := s.view.Load()
 	if id := readReplica(s.cfg.ReadReplicas, v, f.Rack, f.Offset, r.conn.ID); id != raft.None && r.Version >= preferredReadReplicaSince && r.route.reaches(id) {
-		r.reply(&wire.ClientFetchResponse{HighWatermark: v.shown, LogStart: v.LogStart, ReadReplica: id, Hint: noHint})
+		r.reply(&wire.ClientFetchResponse{HighWatermark: v.topicEnd, LogStart: v.LogStart, ReadReplica: id, Hint: noHint})
 		return nil
 	}
-	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.shown && v.standsStill() {
+	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.topicEnd && v.stalled() {
 		// Older clients have no way back, and would stay here for ever. Of the others some look for the leader when they get this
 		// error, and some, franz-go among them, leave only when they are sent on.
 		elsewhere := raft.None
@@ -171,7 +171,7 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 				r.replyRecords(resp, wire.Extra{}, storage.Records{Bytes: shownTo(r, done.Records)})
 				return
 			}
-			s.readBeside(r, func() (err error) {
+			s.readInBackground(r, func() (err error) {
 				var found storage.Records
 				if r.Splits() && r.Version >= preferredReadReplicaSince {
 					found, err = done.Range.Find()
@@ -196,10 +196,10 @@ func shownTo(r *request, records []byte) []byte {
 	return records
 }
 
-// readBeside runs a read of the log beside the loop, a few at a time. If it fails the connection is closed: what is wrong
+// readInBackground runs a read of the log beside the loop, a few at a time. If it fails the connection is closed: what is wrong
 // with the disk is for the loop to find out, which uses it all the time.
-func (s *server) readBeside(r *request, read func() error) {
-	s.host.Beside(func() {
+func (s *server) readInBackground(r *request, read func() error) {
+	s.host.Go(func() {
 		select {
 		case s.reading <- struct{}{}:
 			defer func() { <-s.reading }()
@@ -238,7 +238,7 @@ func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
 				r.reply(resp)
 				return
 			}
-			s.readBeside(r, func() (err error) {
+			s.readInBackground(r, func() (err error) {
 				if resp.Offset, resp.Timestamp, resp.LeaderEpoch, err = done.Search.Run(); err == nil {
 					r.reply(resp)
 				}

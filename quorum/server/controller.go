@@ -116,8 +116,8 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 		}
 		l.claimed(r.conn, f.Replica, r.Tag)
 		if r.Tag != nil && f.Epoch == l.epoch {
-			l.members.heard(l.now(), l.epoch, f.Replica, r.Tag, r.conn.From.Load())
-			l.notes[f.Replica.ID] = r.Tag.Notes
+			l.members.recordFetch(l.now(), l.epoch, f.Replica, r.Tag, r.conn.From.Load())
+			l.groupRecords[f.Replica.ID] = r.Tag.GroupRecords
 		}
 	}
 	if r.Tag != nil {
@@ -133,7 +133,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 			l.trace.sent.reach(fetched.End, l.now())
 		}
 	})
-	l.keepNotes()
+	l.repairGroupRecords()
 }
 
 // refuses tells those that a member must not listen to: the double of another one, and who is of another quorum. That one must not
@@ -148,7 +148,7 @@ func (l *Loop) refuses(r *request) raft.ErrorCode {
 	if code != raft.NoError {
 		return code
 	}
-	if c := l.claims.byConn[raft.ConnID(r.conn.ID)]; r.Tag != nil && (c == nil || !c.ours) && l.contradicts(r.Tag.Mark) {
+	if c := l.claims.byConn[raft.ConnID(r.conn.ID)]; r.Tag != nil && (c == nil || !c.ours) && l.contradicts(r.Tag.Fingerprint) {
 		l.logForeign(r.conn.Remote.String())
 		return raft.InconsistentClusterID
 	}

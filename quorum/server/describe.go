@@ -16,13 +16,13 @@ func (s *server) describeQuorum(r *request, body raft.Request) error {
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, r.inbound(body), func(found raft.DescribeQuorumResponse) {
 			answer := func() { r.replyWith(found, wire.Extra{Now: s.now(), Wall: s.Wall()}) }
-			leader := l.leaderForQuestions()
-			if found.Error != raft.NotLeaderOrFollower || leader.Address.Host == "" || strings.HasPrefix(r.ClientID, askedByMember) {
+			leader := l.forwardTarget()
+			if found.Error != raft.NotLeaderOrFollower || leader.Address.Host == "" || strings.HasPrefix(r.ClientID, forwardedPrefix) {
 				answer()
 				return
 			}
-			frame := wire.DescribeQuorumFrame(r.Header, s.codecs.client.Topic, askedByMember+r.ClientID)
-			s.askFor(leader, frame, func(response []byte, err error) {
+			frame := wire.DescribeQuorumFrame(r.Header, s.codecs.client.Topic, forwardedPrefix+r.ClientID)
+			s.forwardToLeader(leader, frame, func(response []byte, err error) {
 				if err != nil {
 					s.Log.Debug("Could not ask the leader for the quorum's progress", "leader", leader.Key.ID, "err", err)
 					answer()
@@ -34,8 +34,8 @@ func (s *server) describeQuorum(r *request, body raft.Request) error {
 	})
 }
 
-// askedByMember begins the client id of what a member asks on a client's behalf: it is not passed on again.
-const askedByMember = "quorum-for-"
+// forwardedPrefix begins the client id of what a member asks on a client's behalf: it is not passed on again.
+const forwardedPrefix = "quorum-for-"
 
 // describeConfigs tells what the topic and this member are set to.
 func (s *server) describeConfigs() *wire.DescribeConfigsResponse {

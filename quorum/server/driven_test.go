@@ -147,7 +147,7 @@ func (m *playedMember) happens(do func()) {
 
 func (m *playedMember) Now() raft.Instant { return raft.Instant(m.now) + 1 }
 func (m *playedMember) Queued() int       { return 0 }
-func (m *playedMember) Beside(f func())   { m.in(time.Millisecond, f) }
+func (m *playedMember) Go(f func())       { m.in(time.Millisecond, f) }
 
 func (m *playedMember) Post(f func(*Loop)) error {
 	m.in(0, func() { m.happens(func() { f(m.loop) }) })
@@ -257,7 +257,7 @@ func TestMembersRunWithoutGoroutinesSocketsAndClock(t *testing.T) {
 			acknowledged = response.Topics[0].Partitions[0].BaseOffset
 		})
 		p.until("the append at every member", func() bool {
-			return acknowledged >= 0 && min(view(0).shown, view(1).shown, view(2).shown) > acknowledged
+			return acknowledged >= 0 && min(view(0).topicEnd, view(1).topicEnd, view(2).topicEnd) > acknowledged
 		})
 		happened := fmt.Sprintf("%v\n%s", p.now, &p.log)
 		if first == "" {

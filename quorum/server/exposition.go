@@ -122,15 +122,15 @@ func (s *sampled) add(value float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()
-	s.turn(now)
+	s.rotate(now)
 	w := &s.windows[1]
 	w.count++
 	w.sum += value
 	w.worst = max(w.worst, value)
 }
 
-// turn begins a new window if the filling one is full.
-func (s *sampled) turn(now time.Time) {
+// rotate begins a new window if the filling one is full.
+func (s *sampled) rotate(now time.Time) {
 	switch age := now.Sub(s.windows[1].since); {
 	case age >= 2*windowSize:
 		s.windows = [2]window{{since: now}, {since: now}}
@@ -142,7 +142,7 @@ func (s *sampled) turn(now time.Time) {
 func (s *sampled) read() window {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.turn(time.Now())
+	s.rotate(time.Now())
 	a, b := s.windows[0], s.windows[1]
 	return window{since: a.since, count: a.count + b.count, sum: a.sum + b.sum, worst: max(a.worst, b.worst)}
 }

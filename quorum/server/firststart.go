@@ -144,7 +144,7 @@ func (p *process) askVoter(ctx context.Context, codec *wire.Codec, voter raft.Pe
 	w := word{voter: voter.Key.ID}
 	fetch := raft.FetchRequest{ClusterID: &p.cfg.ClusterID, Replica: raft.NoReplica, Epoch: epoch, HighWatermark: raft.Unknown, MaxBytes: 1}
 	h := wire.Header{Key: wire.Fetch, Correlation: 1}
-	frame, err := transport.Ask(ctx, p.dialMember(voter.Key.ID), codec, voter, func(speaks wire.Versions) (request []byte, err error) {
+	frame, err := transport.RoundTrip(ctx, p.dialMember(voter.Key.ID), codec, voter, func(speaks wire.Versions) (request []byte, err error) {
 		if _, members := speaks.Of(wire.Vote); !members {
 			return nil, transport.ErrMisdirected
 		}

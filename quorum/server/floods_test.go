@@ -153,7 +153,7 @@ func heldBytes() int64 {
 const floodSecondsMax = 90
 
 // lastingRate is that of a flood after two seconds. It keeps the bounds used up, and spares the processors of a busy machine.
-const lastingRate = 4 * strangerFailureRate
+const lastingRate = 4 * authFailureRate
 
 // TestFloods: callers that never say who they are get few handshakes, connections, bytes and lines of the log. The flood goes on
 // until a voter has come back, and a new client has logged in and appended. BenchmarkAppendBesideFloods has the times.
@@ -184,14 +184,14 @@ func TestFloods(t *testing.T) {
 			}
 			_ = conn.Close()
 		}
-		mayStay := int64(len(floodedListeners)*maxStrangers + transport.DefaultLimits().AcceptRate)
+		mayStay := int64(len(floodedListeners)*maxUnauthenticated + transport.DefaultLimits().AcceptRate)
 		c.await("the flood's connections to be closed", func() bool { return f.open.Load() <= mayStay })
 		grown := heldBytes() - before
 		if grown > 64<<20 && !raceDetector { // which makes stacks larger
 			t.Errorf("%s: memory has grown by %d MiB, want at most 64", f.name, grown>>20)
 		}
 		answered, open := f.answered.Load(), f.open.Load()
-		mayFail := int64(float64(len(floodedListeners)*strangerFailureRate) * (1 + time.Since(began).Seconds()))
+		mayFail := int64(float64(len(floodedListeners)*authFailureRate) * (1 + time.Since(began).Seconds()))
 		kept := int64(len(floodedListeners)*connections) - int64(c.metric(leader, refusals)-refusedBefore)
 		if max(answered, kept) > mayStay+mayFail {
 			t.Errorf("%s: %d were answered and %d not refused, want at most %d", f.name, answered, kept, mayStay+mayFail)
@@ -207,7 +207,7 @@ func TestFloods(t *testing.T) {
 				}
 			})
 		}
-		c.await("the flood to be refused again", func() bool { return !lasts || c.metric(leader, refusals) > refusedBefore+2*maxStrangers })
+		c.await("the flood to be refused again", func() bool { return !lasts || c.metric(leader, refusals) > refusedBefore+2*maxUnauthenticated })
 		c.start(follower)
 		c.leader()
 		c.append(c.appender(k), keyed("k", f.name))

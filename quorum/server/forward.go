@@ -20,7 +20,7 @@ func (s *server) initProducerID(r *request, i *wire.InitProducerIDRequest) error
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, replica.InitProducer{ID: r.id}, func(done replica.InitProducerResult) {
 			if done.Error == raft.NotLeaderOrFollower {
-				s.forward(r, l.leaderForQuestions())
+				s.forward(r, l.forwardTarget())
 				return
 			}
 			r.reply(&wire.InitProducerIDResponse{Error: done.Error, ProducerID: done.ProducerID, ProducerEpoch: done.ProducerEpoch})
@@ -33,8 +33,8 @@ const maxForwards = 32
 
 var errForwards = fmt.Errorf("%d questions of clients wait for the leader's answer", maxForwards)
 
-// leaderForQuestions is who leads, and where its CLIENT listener is. Without a host it is not known, or leads no more.
-func (l *Loop) leaderForQuestions() raft.Peer {
+// forwardTarget is who leads, and where its CLIENT listener is. Without a host it is not known, or leads no more.
+func (l *Loop) forwardTarget() raft.Peer {
 	n := l.hintFor(raft.Header{Error: raft.NotLeaderOrFollower}).Node
 	leader := raft.Peer{Key: raft.ReplicaKey{ID: n.ID}}
 	if n.ID == l.cfg.NodeID {
@@ -47,8 +47,8 @@ func (l *Loop) leaderForQuestions() raft.Peer {
 	return leader
 }
 
-// askFor asks the leader on a client's behalf, and calls done with the response frame (without its length prefix) or an error.
-func (s *server) askFor(leader raft.Peer, frame []byte, done func(response []byte, err error)) {
+// forwardToLeader asks the leader on a client's behalf, and calls done with the response frame (without its length prefix) or an error.
+func (s *server) forwardToLeader(leader raft.Peer, frame []byte, done func(response []byte, err error)) {
 	if s.forwards.Add(1) > maxForwards {
 		s.forwards.Add(-1)
 		done(nil, errForwards)
@@ -68,7 +68,7 @@ func (s *server) forward(r *request, leader raft.Peer) {
 		r.reply(again)
 		return
 	}
-	s.askFor(leader, askForProducerID(), func(response []byte, err error) {
+	s.forwardToLeader(leader, askForProducerID(), func(response []byte, err error) {
 		id, code := int64(0), raft.NoError
 		if err == nil {
 			id, code, err = producerIDIn(response)

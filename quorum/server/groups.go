@@ -53,7 +53,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 	default: // the coordinator knows the sender by its member id
 	}
 	if group.Oversized(asked) {
-		if s.toldOfGroups.now(s.now()) {
+		if s.groupLog.allow(s.now()) {
 			s.Log.Warn("Refused a member of a consumer group: its names, subscription or assignment exceed 4 KiB, so subscribe to the one topic alone", "peer", r.conn.Remote.String())
 		}
 		r.reply(group.RefuseTooLarge(asked))
@@ -64,7 +64,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 			if listed, ok := done.(group.Listed); ok && listed.Error == group.NotCoordinator {
 				done = s.listElsewhere()
 			}
-			if group.ErrorOf(done) == raft.UnknownServerError && s.toldOfGroups.now(s.now()) {
+			if group.ErrorOf(done) == raft.UnknownServerError && s.groupLog.allow(s.now()) {
 				s.Log.Warn("Refused a consumer group: all groups together take too much room", "peer", r.conn.Remote.String())
 			}
 			r.reply(done)
@@ -94,47 +94,47 @@ func (r *request) client() group.Client {
 // sentence of ours, so that is logged.
 func (s *server) refuseGroup(r *request, asked group.Request) {
 	r.reply(group.Refuse(asked, raft.UnsupportedVersion))
-	if s.toldOfGroups.now(s.now()) {
+	if s.groupLog.allow(s.now()) {
 		s.Log.Warn("Refused a consumer group: topic.mode=opaque has none, so read with assign()", "peer", r.conn.Remote.String())
 	}
 }
 
-// knownNotes is what this member says of its notes when it fetches.
-func (l *Loop) knownNotes() wire.Notes {
+// groupRecordsState is what this member says of its notes when it fetches.
+func (l *Loop) groupRecordsState() wire.GroupRecords {
 	if l.replica.Groups().NotesComplete {
-		return wire.NotesComplete
+		return wire.GroupRecordsComplete
 	}
-	return wire.NotesIncomplete
+	return wire.GroupRecordsIncomplete
 }
 
 // repeatEvery is how often a leader may write all notes once more, or try to give the lead to somebody who knows them.
 const repeatEvery = 10 * time.Second
 
-// keepNotes sees to it that every member knows all notes, where some have been too old to keep them: they made snapshots
+// repairGroupRecords sees to it that every member knows all notes, where some have been too old to keep them: they made snapshots
 // without, and whoever begins with such a snapshot may miss committed offsets. A leader that knows all repeats them for the
 // others. One that does not gives the lead to a voter that does. If a majority of the voters does not either, nobody has any:
 // but one that is silent may, and is waited for.
-func (l *Loop) keepNotes() {
-	if !l.leads || l.now() < l.nextNotes || l.groupRetention() == 0 {
+func (l *Loop) repairGroupRecords() {
+	if !l.leads || l.now() < l.nextGroupRepair || l.groupRetention() == 0 {
 		return
 	}
-	l.nextNotes = l.now().Add(beatEvery)
+	l.nextGroupRepair = l.now().Add(beatEvery)
 	voters := l.replica.Status().Voters
 	missing, said, alike, successor := false, 0, 0, raft.NoReplica
-	for id, notes := range l.notes {
-		if m := l.members.byID[id]; m.heard.Add(l.cfg.FetchTimeout) < l.now() {
-			delete(l.notes, id) // gone: what it said last says nothing
+	for id, notes := range l.groupRecords {
+		if m := l.members.byID[id]; m.lastFetch.Add(l.cfg.FetchTimeout) < l.now() {
+			delete(l.groupRecords, id) // gone: what it said last says nothing
 			continue
 		}
 		voter, votes := voters.ByID(id)
-		missing = missing || notes == wire.NotesIncomplete
+		missing = missing || notes == wire.GroupRecordsIncomplete
 		if votes {
 			said++
 		}
 		switch {
-		case votes && notes == wire.NotesIncomplete:
+		case votes && notes == wire.GroupRecordsIncomplete:
 			alike++
-		case votes && notes == wire.NotesComplete:
+		case votes && notes == wire.GroupRecordsComplete:
 			successor = voter.Key
 		}
 	}
@@ -146,10 +146,10 @@ func (l *Loop) keepNotes() {
 	complete := l.replica.Groups().NotesComplete
 	switch {
 	case complete && missing, !complete && successor == raft.NoReplica && alike >= voters.Majority() && waited:
-		l.nextNotes = l.now().Add(repeatEvery)
+		l.nextGroupRepair = l.now().Add(repeatEvery)
 		l.step(replica.RepeatNotes{})
 	case !complete && successor != raft.NoReplica:
-		l.nextNotes = l.now().Add(repeatEvery)
+		l.nextGroupRepair = l.now().Add(repeatEvery)
 		l.Log.Info("Handing over to a voter that knows the consumer groups", "voter", successor.String())
 		h := raft.Handoff{ID: l.newID(), Target: successor, MaxPause: l.cfg.HandoffMaxPause, CatchUpTimeout: l.cfg.HandoffCatchUpTimeout}
 		l.ask(h.ID, waiter{reply: func(any) {}, drop: func() {}}, replica.Core{Event: h}) // how it goes is in the status

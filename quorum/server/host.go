@@ -21,8 +21,8 @@ type Host interface {
 	Post(f func(*Loop)) error
 	// Queued is how many events wait for the loop.
 	Queued() int
-	// Beside runs f on a goroutine of its own, or at any later time.
-	Beside(f func())
+	// Go runs f on a goroutine of its own, or at any later time.
+	Go(f func())
 	// Flush runs f beside the loop, and reports the outcome with Loop.Flushed. At most one flush is outstanding.
 	Flush(f *replica.Flush)
 	// Send sends a request of the core to another member. What becomes of it is reported with Loop.Replied, and the end of

@@ -43,7 +43,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 			ErrorLog:          slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug),
 		}
 		servers = append(servers, h)
-		l = limitListener(l, p.bounded(name))
+		l = limitListener(l, p.connectionLimit(name))
 		if name == config.Admin {
 			h.ReadHeaderTimeout = h.ReadTimeout // a handshake may have to wait for its turn
 			l = p.guard(h, l)

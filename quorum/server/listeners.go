@@ -21,15 +21,15 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 			return
 		}
 		delete(listeners, name) // the transport closes it
-		t := &transport.Server{Limits: limits, Secure: p.secure(name), Strangers: p.strangersOf(name), Refused: p.refusedAt(name)}
-		t.Handle = func(in *transport.Inbound) error { return p.handleBeginning(name, in.Conn, in.Frame, in.Size, in) }
+		t := &transport.Server{Limits: limits, Secure: p.secure(name), Unauthenticated: p.unauthenticatedLimits(name), Refused: p.refusalReporter(name)}
+		t.Handle = func(in *transport.Inbound) error { return p.handlePrefix(name, in.Conn, in.Frame, in.Size, in) }
 		t.Closed = func(c *transport.Conn, why error) {
 			level := slog.LevelDebug
 			if errors.Is(why, transport.ErrUnreadable) { // the peer asks again, and should not be the only one to know
 				level = slog.LevelWarn
 			}
 			if errors.Is(why, errAccess) {
-				p.turnedAway(c, why.Error(), "listener", name)
+				p.rejectCaller(c, why.Error(), "listener", name)
 			}
 			p.Log.Log(context.Background(), level, "Closed connection", "listener", name, "peer", c.Remote.String(), "err", why)
 			if name == p.cfg.ControllerListener {
@@ -57,20 +57,20 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 	return servers
 }
 
-// turnedAway counts the callers that lack a right or a password, and logs one a minute.
-func (s *server) turnedAway(c *transport.Conn, why string, facts ...any) {
+// rejectCaller counts the callers that lack a right or a password, and logs one a minute.
+func (s *server) rejectCaller(c *transport.Conn, why string, facts ...any) {
 	s.metrics.refusedCallers.Add(1)
-	if s.toldOfCallers.now(s.now()) {
+	if s.callerLog.allow(s.now()) {
 		s.Log.Warn("Turned a caller away", append(facts, "peer", c.Remote.String(), "reason", why)...)
 	}
 }
 
-// refusedAt counts the connections that a bound closes, and logs one a minute: there may be thousands a second.
-func (s *server) refusedAt(listener string) func(remote net.Addr, why string) {
-	var told seldom
+// refusalReporter counts the connections that a bound closes, and logs one a minute: there may be thousands a second.
+func (s *server) refusalReporter(listener string) func(remote net.Addr, why string) {
+	var told logLimiter
 	return func(remote net.Addr, why string) {
 		s.metrics.refusedConnections.Add(1)
-		if told.now(s.now()) {
+		if told.allow(s.now()) {
 			s.Log.Warn("Refused connection", "listener", listener, "peer", remote.String(), "reason", why)
 		}
 	}
@@ -78,20 +78,20 @@ func (s *server) refusedAt(listener string) func(remote net.Addr, why string) {
 
 // Bounds for callers that have not shown yet who they are. Each listener counts by itself, so clients cannot keep voters out.
 const (
-	maxStrangers        = 128
-	strangerFailureRate = 64
+	maxUnauthenticated = 128
+	authFailureRate    = 64
 )
 
-// strangersOf returns those bounds for a listener. A member without access files has none, since it asks nobody who they are.
-func (s *server) strangersOf(listener string) *transport.Strangers {
+// unauthenticatedLimits returns those bounds for a listener. A member without access files has none, since it asks nobody who they are.
+func (s *server) unauthenticatedLimits(listener string) *transport.Unauthenticated {
 	if s.access.Load() == nil {
 		return nil
 	}
-	most := maxStrangers
+	most := maxUnauthenticated
 	if listener == config.Client || listener == config.External {
 		most += s.cfg.MaxConnectionRate // so many are accepted at once when all clients come to a new leader
 	}
-	return &transport.Strangers{Most: most, FailureRate: strangerFailureRate, Refused: s.refusedAt(listener)}
+	return &transport.Unauthenticated{Max: most, FailureRate: authFailureRate, Refused: s.refusalReporter(listener)}
 }
 
 // Requests of one connection that may be under way at once. A peer has one; Kafka's clients have up to five.
@@ -108,7 +108,7 @@ func (p *process) limits(listener string, inFlight int) transport.Limits {
 	l.FrameBytes = p.cfg.MaxRequestBytes
 	l.QueuedBytes = p.cfg.MaxQueuedBytes
 	l.InFlight = inFlight
-	l.Connections = p.bounded(listener)
+	l.Connections = p.connectionLimit(listener)
 	l.PerIP = p.cfg.MaxConnectionsIP
 	l.AcceptRate = p.cfg.MaxConnectionRate
 	l.Idle = p.cfg.MaxConnectionsIdle

@@ -38,37 +38,37 @@ type Loop struct {
 	stopped  bool // the replica has nothing left to do
 	over     bool // the loop has ended: nothing happens to the replica any more
 
-	leads         bool
-	ledSince      raft.Instant // the last time that it began to
-	epoch         raft.Epoch
-	leaderContact raft.Instant
-	leaderFrom    raft.Peer    // who led when it last said so, and where it came from
-	leaderOf      raft.Epoch   // … and which epoch that was
-	refusedSince  raft.Instant // since when others say that they know another process of this directory …
-	refusedLast   raft.Instant // … and when one last did; 0: none does
-	inTouch       raft.Instant // when it last heard from a leader, of whatever epoch, or led itself
-	caughtUp      bool
-	nextPrune     raft.Instant
-	late          raft.Instant // the last deadline that was met late
+	leads          bool
+	ledSince       raft.Instant // the last time that it began to
+	epoch          raft.Epoch
+	leaderContact  raft.Instant
+	leaderFrom     raft.Peer    // who led when it last said so, and where it came from
+	leaderOf       raft.Epoch   // … and which epoch that was
+	refusedSince   raft.Instant // since when others say that they know another process of this directory …
+	refusedLast    raft.Instant // … and when one last did; 0: none does
+	lastLeaderSeen raft.Instant // when it last heard from a leader, of whatever epoch, or led itself
+	caughtUp       bool
+	nextPrune      raft.Instant
+	late           raft.Instant // the last deadline that was met late
 
-	mark      wire.Mark    // shown to the leader
-	nextMark  raft.Instant // when to look for a newer one
-	strangers seldom       // whether to log that one was refused
+	mark      wire.Fingerprint // shown to the leader
+	nextMark  raft.Instant     // when to look for a newer one
+	strangers logLimiter       // whether to log that one was refused
 
-	notes     map[raft.NodeID]wire.Notes // leader: what the others have said since it leads
-	nextNotes raft.Instant               // leader: when to look at that again
+	groupRecords    map[raft.NodeID]wire.GroupRecords // leader: what the others have said since it leads
+	nextGroupRepair raft.Instant                      // leader: when to look at that again
 }
 
 func newLoop(s *server, r *replica.Replica) *Loop {
 	return &Loop{
-		server:        s,
-		replica:       r,
-		members:       newMembers(wire.Member{Key: r.Status().Self, Listeners: s.advertised, Rack: s.cfg.Rack}),
-		claims:        newClaims(s.cfg.FetchTimeout),
-		waiting:       map[raft.RequestID]waiter{},
-		jobs:          map[*replica.Job]struct{}{},
-		leaderContact: -1,
-		inTouch:       s.now(),
+		server:         s,
+		replica:        r,
+		members:        newMembers(wire.Member{Key: r.Status().Self, Listeners: s.advertised, Rack: s.cfg.Rack}),
+		claims:         newClaims(s.cfg.FetchTimeout),
+		waiting:        map[raft.RequestID]waiter{},
+		jobs:           map[*replica.Job]struct{}{},
+		leaderContact:  -1,
+		lastLeaderSeen: s.now(),
 	}
 }
 
@@ -76,7 +76,7 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 const beatEvery = time.Second
 
 // Start does the work that a fresh replica has.
-func (l *Loop) Start() { l.carryOut(l.replica.Start(l.now())) }
+func (l *Loop) Start() { l.apply(l.replica.Start(l.now())) }
 
 // Due is when the loop has to come round next.
 func (l *Loop) Due() raft.Instant {
@@ -86,7 +86,7 @@ func (l *Loop) Due() raft.Instant {
 // Tick lets the time pass.
 func (l *Loop) Tick() {
 	l.step(replica.Tick{})
-	l.keepNotes()
+	l.repairGroupRecords()
 }
 
 // Stop begins a graceful stop: a leader hands over, everybody else has nothing to wait for.
@@ -131,7 +131,7 @@ func (l *Loop) Abandon() { l.replica.Abandon() }
 // step lets one event happen to the replica and does what comes of it.
 func (l *Loop) step(event replica.Event) {
 	if l.fatal == nil && !l.over {
-		l.carryOut(l.replica.Step(l.now(), event))
+		l.apply(l.replica.Step(l.now(), event))
 	}
 }
 
@@ -145,13 +145,13 @@ func (l *Loop) ask(id raft.RequestID, w waiter, event replica.Event) {
 	l.step(event)
 }
 
-// carryOut does the work of an Output.
-func (l *Loop) carryOut(out replica.Output) {
+// apply does the work of an Output.
+func (l *Loop) apply(out replica.Output) {
 	if out.Fatal != nil {
 		l.fatal = &Fatal{Token: out.Fatal.Reason, Message: out.Fatal.Message}
 		return
 	}
-	l.noteLeadership()
+	l.syncLeadership()
 	if l.leads {
 		l.traceLog()
 	}
@@ -163,14 +163,14 @@ func (l *Loop) carryOut(out replica.Output) {
 		l.host.Flush(out.Flush)
 	}
 	if out.WriteCommitted {
-		l.noteCommitted()
+		l.requestCommittedWrite()
 	}
 	for _, job := range out.Jobs {
 		l.jobs[job] = struct{}{}
 		s := l.server
-		s.host.Beside(func() { s.runJob(job) })
+		s.host.Go(func() { s.runJob(job) })
 	}
-	if len(out.Answers) > 0 && l.viewIsOld() {
+	if len(out.Answers) > 0 && l.viewIsStale() {
 		l.Publish() // an answer may leave at once, and its client may ask for the status next
 	}
 	for _, a := range out.Answers {
@@ -189,8 +189,8 @@ func (l *Loop) carryOut(out replica.Output) {
 				Listeners:    l.advertised,
 				Rack:         l.cfg.Rack,
 				BelowReserve: l.replica.BelowReserve(),
-				Notes:        l.knownNotes(),
-				Mark:         l.newestMark(),
+				GroupRecords: l.groupRecordsState(),
+				Fingerprint:  l.newestMark(),
 				Uptime:       time.Duration(l.now()),
 			}
 		}
@@ -199,16 +199,16 @@ func (l *Loop) carryOut(out replica.Output) {
 	l.stopped = l.stopped || out.Stopped
 }
 
-// noteLeadership keeps the member table and the log of what happened in step with the core.
-func (l *Loop) noteLeadership() {
+// syncLeadership keeps the member table and the log of what happened in step with the core.
+func (l *Loop) syncLeadership() {
 	leads, epoch := l.replica.Leads()
 	if leads {
-		l.inTouch = l.now()
+		l.lastLeaderSeen = l.now()
 		if !l.leads || l.epoch != epoch {
 			l.members.lead(l.now(), epoch)
 			l.trace = trace{} // offsets may have other records by now
 			l.ledSince, l.nextPrune = l.now(), l.now().Add(forgetAfter)
-			l.notes, l.nextNotes = map[raft.NodeID]wire.Notes{}, 0
+			l.groupRecords, l.nextGroupRepair = map[raft.NodeID]wire.GroupRecords{}, 0
 		}
 		l.members.setSelf(l.now(), epoch, l.replica.BelowReserve())
 		if l.now() >= l.nextPrune {
@@ -238,7 +238,7 @@ func (l *Loop) Replied(r transport.Reply) {
 	if piece, ok := r.Outcome.Response.(raft.FetchSnapshotResponse); ok {
 		l.step(replica.FetchedSnapshot{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: piece, Data: r.Records})
 		if piece.TopError == raft.NoError && piece.Error == raft.NoError && piece.Epoch == l.epoch {
-			l.leaderContact, l.inTouch = l.now(), l.now()
+			l.leaderContact, l.lastLeaderSeen = l.now(), l.now()
 		}
 		return
 	}
@@ -262,7 +262,7 @@ func (l *Loop) Replied(r transport.Reply) {
 	}
 	l.step(replica.Fetched{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: fetch, Records: r.Records})
 	if fetch.TopError == raft.NoError && fetch.Error == raft.NoError && fetch.Diverging == nil && fetch.Epoch == l.epoch {
-		l.leaderContact, l.inTouch, l.refusedLast = l.now(), l.now(), 0
+		l.leaderContact, l.lastLeaderSeen, l.refusedLast = l.now(), l.now(), 0
 		if fetch.HighWatermark >= 0 && l.dir.Log.End() >= fetch.HighWatermark {
 			l.caughtUp = true
 		}
@@ -270,10 +270,10 @@ func (l *Loop) Replied(r transport.Reply) {
 	}
 }
 
-// noteCommitted has the committed file renewed beside the loop, by one goroutine at a time.
-func (s *server) noteCommitted() {
+// requestCommittedWrite has the committed file renewed beside the loop, by one goroutine at a time.
+func (s *server) requestCommittedWrite() {
 	if s.renewals.Add(1) == 1 {
-		s.host.Beside(s.writeCommitted)
+		s.host.Go(s.writeCommitted)
 	}
 }
 

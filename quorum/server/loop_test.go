@@ -35,7 +35,7 @@ func TestRequestThatCameAsTheLoopEndedIsTurnedAway(t *testing.T) {
 			t.Fatal("taken after the loop has ended")
 		}
 	}
-	p.turnAway(l, dropped) // returns once the request was let go
+	p.rejectPosted(l, dropped) // returns once the request was let go
 }
 
 // PR-36: who is woken late, by a disk that holds up the loop or for want of processor time, can be told from one that was not.
@@ -68,7 +68,7 @@ func TestLateTickCountsOnce(t *testing.T) {
 	l := &Loop{server: p.server}
 	now := p.Now()
 	for _, late := range []time.Duration{lateAfter / 2, 2 * lateAfter, 2 * lateAfter, 3 * lateAfter} {
-		l.woke(now, now.Add(-late))
+		l.recordWakeup(now, now.Add(-late))
 	}
 	if got := p.metrics.lateTicks.Load(); got != 2 {
 		t.Errorf("counted %d late ticks, want 2", got)

@@ -17,7 +17,7 @@ import (
 const markEvery = 10 * time.Second
 
 // newestMark is the last batch that was committed, as of a moment ago.
-func (l *Loop) newestMark() wire.Mark {
+func (l *Loop) newestMark() wire.Fingerprint {
 	if l.now() >= l.nextMark || l.mark.Next == 0 {
 		l.nextMark = l.now().Add(markEvery)
 		if m := l.committedMark(); m.Next > 0 {
@@ -27,7 +27,7 @@ func (l *Loop) newestMark() wire.Mark {
 	return l.mark
 }
 
-func (s *server) committedMark() wire.Mark {
+func (s *server) committedMark() wire.Fingerprint {
 	m, _ := s.markAt(s.dir.Log.Committed())
 	return m
 }
@@ -36,10 +36,10 @@ func (s *server) committedMark() wire.Mark {
 // this directory is let in, so that it learns what it is.
 func (s *server) foreign(who *wire.Introduction, address string) bool {
 	self := s.codecs.controller.Self
-	if who.ClusterID != self.ClusterID || who.Key == self.Key || who.Mark.Next > s.dir.Log.Committed() {
+	if who.ClusterID != self.ClusterID || who.Key == self.Key || who.Fingerprint.Next > s.dir.Log.Committed() {
 		return false
 	}
-	if here, there := s.markAt(who.Mark.Next); !there || here == who.Mark {
+	if here, there := s.markAt(who.Fingerprint.Next); !there || here == who.Fingerprint {
 		return false
 	}
 	s.logForeign(address)
@@ -47,7 +47,7 @@ func (s *server) foreign(who *wire.Introduction, address string) bool {
 }
 
 func (s *server) logForeign(address string) {
-	if s.toldOfForeign.now(s.now()) {
+	if s.foreignLog.allow(s.now()) {
 		s.Log.Error("Refused a member of another quorum that has this cluster id: look at its bootstrap servers and initial controllers, and give each quorum an id of its own",
 			"peer", address)
 	}
@@ -55,7 +55,7 @@ func (s *server) logForeign(address string) {
 
 // contradicts reports whether the own log has something else where a member knows a batch to be committed. What is not here
 // contradicts nothing: the core looks at where logs end. Nor does what a leader may still cut off this log.
-func (l *Loop) contradicts(m wire.Mark) bool {
+func (l *Loop) contradicts(m wire.Fingerprint) bool {
 	if m.Next > l.dir.Log.End() || !l.leads && m.Next > l.dir.Log.Committed() {
 		return false
 	}
@@ -64,7 +64,7 @@ func (l *Loop) contradicts(m wire.Mark) bool {
 }
 
 // markAt reads the batch that ends before an offset. It is zero if none ends there, and there is false if that cannot be told.
-func (s *server) markAt(next int64) (m wire.Mark, there bool) {
+func (s *server) markAt(next int64) (m wire.Fingerprint, there bool) {
 	if next <= s.dir.Log.Start() {
 		return m, false
 	}
@@ -74,7 +74,7 @@ func (s *server) markAt(next int64) (m wire.Mark, there bool) {
 	}
 	for b, err := range record.All(raw) {
 		if err == nil {
-			m = wire.Mark{Next: next, CRC: b.CRC}
+			m = wire.Fingerprint{Next: next, CRC: b.CRC}
 		}
 		break
 	}

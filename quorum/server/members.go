@@ -23,7 +23,7 @@ type members struct {
 
 type member struct {
 	wire.Member
-	heard raft.Instant // leader: when its last Fetch came, or when we began to lead
+	lastFetch raft.Instant // leader: when its last Fetch came, or when we began to lead
 }
 
 // forgetAfter is how long the leader shows a member that neither votes nor fetches. (Kafka's own session of observers,
@@ -38,7 +38,7 @@ func newMembers(self wire.Member) *members {
 func (m *members) lead(now raft.Instant, epoch raft.Epoch) {
 	m.bump(epoch)
 	for id, e := range m.byID {
-		e.heard = now
+		e.lastFetch = now
 		m.byID[id] = e
 	}
 }
@@ -47,8 +47,8 @@ func (m *members) bump(epoch raft.Epoch) {
 	m.version = max(m.version, int64(epoch)<<32) + 1
 }
 
-// heard notes what a replica said of itself in its Fetch.
-func (m *members) heard(now raft.Instant, epoch raft.Epoch, key raft.ReplicaKey, tag *wire.FetchTag, from *raft.Peer) {
+// recordFetch notes what a replica said of itself in its Fetch.
+func (m *members) recordFetch(now raft.Instant, epoch raft.Epoch, key raft.ReplicaKey, tag *wire.FetchTag, from *raft.Peer) {
 	next := wire.Member{Key: key, Listeners: tag.Listeners, Rack: tag.Rack, BelowReserve: tag.BelowReserve}
 	if from != nil && from.Key == key {
 		next.Address = from.Address
@@ -57,7 +57,7 @@ func (m *members) heard(now raft.Instant, epoch raft.Epoch, key raft.ReplicaKey,
 	if !known || !same(before.Member, next) {
 		m.bump(epoch)
 	}
-	m.byID[key.ID] = member{Member: next, heard: now}
+	m.byID[key.ID] = member{Member: next, lastFetch: now}
 }
 
 // setSelf renews the own entry.
@@ -67,14 +67,14 @@ func (m *members) setSelf(now raft.Instant, epoch raft.Epoch, belowReserve bool)
 	if !same(before.Member, m.self) {
 		m.bump(epoch)
 	}
-	m.byID[m.self.Key.ID] = member{Member: m.self, heard: now}
+	m.byID[m.self.Key.ID] = member{Member: m.self, lastFetch: now}
 }
 
 // prune forgets those that have gone, and notes which voters have: only the leader can tell.
 func (m *members) prune(now raft.Instant, epoch raft.Epoch, voters raft.VoterSet) {
 	for id, e := range m.byID {
 		_, votes := voters.ByID(id)
-		if id == m.self.Key.ID || e.heard.Add(forgetAfter) >= now || votes && e.Silent {
+		if id == m.self.Key.ID || e.lastFetch.Add(forgetAfter) >= now || votes && e.Silent {
 			continue
 		}
 		if votes {

@@ -23,7 +23,7 @@ func TestSilentVotersAreNotShownToClients(t *testing.T) {
 	for id := range raft.NodeID(3) {
 		e := member(id)
 		voters = append(voters, raft.Voter{Key: e.Key, Endpoints: e.Listeners})
-		m.heard(0, 1, e.Key, &wire.FetchTag{Listeners: e.Listeners}, nil)
+		m.recordFetch(0, 1, e.Key, &wire.FetchTag{Listeners: e.Listeners}, nil)
 	}
 	see := func(what string, clients, peers int) {
 		t.Helper()
@@ -34,7 +34,7 @@ func TestSilentVotersAreNotShownToClients(t *testing.T) {
 	}
 	see("all fetch", 3, 3)
 	later := raft.Instant(forgetAfter + time.Second)
-	m.heard(later, 1, member(1).Key, &wire.FetchTag{Listeners: member(1).Listeners}, nil)
+	m.recordFetch(later, 1, member(1).Key, &wire.FetchTag{Listeners: member(1).Listeners}, nil)
 	before := m.version
 	m.prune(later, 1, voters)
 	see("one is silent", 2, 3)
@@ -46,7 +46,7 @@ func TestSilentVotersAreNotShownToClients(t *testing.T) {
 	if m.version != before {
 		t.Error("the table changes again though nothing has happened")
 	}
-	m.heard(later, 1, member(2).Key, &wire.FetchTag{Listeners: member(2).Listeners}, nil)
+	m.recordFetch(later, 1, member(2).Key, &wire.FetchTag{Listeners: member(2).Listeners}, nil)
 	see("it is back", 3, 3)
 	m.prune(2*later, 1, voters)
 	m.prune(2*later, 1, voters[:1])

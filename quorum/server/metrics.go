@@ -169,7 +169,7 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	}
 	e.gauge("quorum_flushed_offset", "Offset below which the own log is on disk.", float64(v.FlushedEnd))
 	e.gauge("quorum_log_start_offset", "First offset of the own log.", float64(v.LogStart))
-	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: behind the last record below the high watermark.", float64(v.shown))
+	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: behind the last record below the high watermark.", float64(v.topicEnd))
 	e.gauge("quorum_parked_fetches", "Fetches of replicas that wait for records.", float64(v.ParkedFetches))
 	e.gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.counts.Reads))
 	e.gauge("quorum_pending_appends", "Appends that wait for the high watermark.", float64(v.counts.Proposals))

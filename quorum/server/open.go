@@ -70,7 +70,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 	s.codecs.controller = s.codec(wire.Peers, s.cfg.ControllerListener)
 	s.codecs.client = s.codec(wire.Clients, config.Client)
 	logins := *s.codecs.client
-	logins.Logins = true
+	logins.SASL = true
 	s.codecs.logins = &logins
 	return newLoop(s, r), nil
 }
@@ -210,7 +210,7 @@ func (s *server) codec(serves wire.Serves, listener string) *wire.Codec {
 			return wire.Features{KRaftVersion: v.KRaftVersion, Epoch: max(v.VotersOffset, 0)}
 		},
 	}
-	c.Mark, c.Foreign = s.committedMark, s.foreign
+	c.Fingerprint, c.Foreign = s.committedMark, s.foreign
 	if a := s.access.Load(); !s.cfg.ObserverOnly && (a == nil || a.name.Kind == identity.Voter) {
 		c.KRaft = &kraftVersions
 	}

@@ -118,7 +118,7 @@ func (p *process) askForOriginal(ctx context.Context, at raft.Peer) finding {
 	codec.ClientID = p.lookingID
 	question := raft.VoteRequest{ClusterID: &codec.ClusterID, Voter: raft.NoReplica, Replica: codec.Self.Key, PreVote: true}
 	h, same := wire.Header{Key: wire.Vote, Correlation: 1}, false
-	frame, err := transport.Ask(ctx, p.dialMember(at.Key.ID), &codec, at, func(speaks wire.Versions) ([]byte, error) {
+	frame, err := transport.RoundTrip(ctx, p.dialMember(at.Key.ID), &codec, at, func(speaks wire.Versions) ([]byte, error) {
 		version, ok := speaks.VersionFor(question)
 		if !ok || speaks.Peer == nil {
 			return nil, errors.ErrUnsupported

@@ -31,10 +31,10 @@ func newProcess(o Options) *process {
 		inbox:   make(chan func(*Loop), inboxSize),
 		flushes: make(chan *replica.Flush, 1), // at most one is outstanding
 		flushed: make(chan func(*Loop), 1),
-		idle:    make(chan *turn, 1),
+		idle:    make(chan *ownedLoop, 1),
 		wanted:  make(chan struct{}, 1),
 	}
-	o.FS = vfs.Patient(o.FS, filePatience, p.pause)
+	o.FS = vfs.Patient(o.FS, fileRetryTimeout, p.waitForFiles)
 	p.server = newServer(o, p)
 	p.done = ended.Done()
 	return p
@@ -47,7 +47,7 @@ type process struct {
 	inbox   chan func(*Loop)
 	flushes chan *replica.Flush
 	flushed chan func(*Loop) // the next appends wait for it, so it does not queue in the inbox
-	idle    chan *turn       // holds the Loop while nobody runs it
+	idle    chan *ownedLoop  // holds the Loop while nobody runs it
 	wanted  chan struct{}    // runLoop is to take a turn
 	ended   context.Context  // done when the loop has ended
 	end     context.CancelFunc
@@ -84,11 +84,11 @@ func (p *process) run(ctx context.Context) error {
 	defer stopHTTP()
 
 	if err := p.firstStart(ctx, listeners[p.cfg.ControllerListener]); err != nil {
-		return p.excused(ctx, err)
+		return p.ignoreIfStopping(ctx, err)
 	}
 	l, err := p.open(sleeper(ctx, p.Kill))
 	if err != nil {
-		return p.excused(ctx, err)
+		return p.ignoreIfStopping(ctx, err)
 	}
 	if a := p.access.Load(); a != nil {
 		if err := p.suits(a); err != nil { // now that the cluster is known
@@ -154,9 +154,9 @@ func sleeper(ctx context.Context, kill <-chan struct{}) func(time.Duration) {
 	}
 }
 
-// excused forgives what failed only because the process is not wanted any more: the wait for the directory's lock, or for
+// ignoreIfStopping forgives what failed only because the process is not wanted any more: the wait for the directory's lock, or for
 // other voters.
-func (p *process) excused(ctx context.Context, err error) error {
+func (p *process) ignoreIfStopping(ctx context.Context, err error) error {
 	select {
 	case <-p.Kill:
 		return ErrKilled
@@ -209,7 +209,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 			server.Close()
 		}
 	})
-	p.turnAway(l, closed)
+	p.rejectPosted(l, closed)
 	p.peers.Close()
 	p.workers.Wait()
 	if !graceful {
@@ -225,8 +225,8 @@ const drainTimeout = time.Second
 // Now implements Host.
 func (p *process) Now() raft.Instant { return raft.Instant(time.Since(p.began)) }
 
-// Beside implements Host.
-func (p *process) Beside(f func()) { p.workers.Go(f) }
+// Go implements Host.
+func (p *process) Go(f func()) { p.workers.Go(f) }
 
 // Flush implements Host.
 func (p *process) Flush(f *replica.Flush) { p.flushes <- f } // has room: one is outstanding
@@ -238,7 +238,7 @@ func (p *process) flushLoop() {
 		err := f.Run()
 		took := time.Since(began)
 		p.flushed <- func(l *Loop) { l.Flushed(f, err, took) } // has room, too
-		p.takeTurn()
+		p.tryRunLoop()
 	}
 }
 
@@ -251,7 +251,7 @@ func (p *process) Call(to raft.Peer, frame []byte, done func([]byte, error)) {
 		ctx, cancel := context.WithTimeout(context.Background(), p.cfg.RequestTimeout)
 		defer cancel()
 		defer context.AfterFunc(p.ended, cancel)()
-		done(transport.Ask(ctx, p.dialMember(to.Key.ID), p.codecs.client, to, func(wire.Versions) ([]byte, error) { return frame, nil }))
+		done(transport.RoundTrip(ctx, p.dialMember(to.Key.ID), p.codecs.client, to, func(wire.Versions) ([]byte, error) { return frame, nil }))
 	})
 }
 

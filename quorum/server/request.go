@@ -21,20 +21,20 @@ type request struct {
 	codec *wire.Codec // of the listener that it came to
 	in    Inbound
 	route route // of a client on EXTERNAL; nil for all others
-	// mute is a client's wish for no answer (acks=0). The request counts as open until its fate is known all the same, or
+	// noAck is a client's wish for no answer (acks=0). The request counts as open until its fate is known all the same, or
 	// such a client could fill the memory. An error closes the connection, as in Kafka: only so does the client learn that
 	// it has to look for the leader anew.
-	mute   bool
+	noAck  bool
 	errors *requestCounts // of a client's requests, by error
 }
 
 // Handle takes in a request frame that came to a listener, CONTROLLER's or CLIENT. After an error the connection is closed.
 func (s *server) Handle(listener string, conn *transport.Conn, frame []byte, in Inbound) error {
-	return s.handleBeginning(listener, conn, frame, len(frame), in)
+	return s.handlePrefix(listener, conn, frame, len(frame), in)
 }
 
-// handleBeginning is Handle for a frame of that size of which only the beginning was kept: it was a Produce.
-func (s *server) handleBeginning(listener string, conn *transport.Conn, frame []byte, size int, in Inbound) error {
+// handlePrefix is Handle for a frame of that size of which only the beginning was kept: it was a Produce.
+func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byte, size int, in Inbound) error {
 	codec, handle, told := s.codecs.client, s.handleClient, &s.metrics.clientErrors
 	switch {
 	case listener == s.cfg.ControllerListener:
@@ -44,7 +44,7 @@ func (s *server) handleBeginning(listener string, conn *transport.Conn, frame []
 	case conn.TLS != nil:
 		codec = s.codecs.logins
 	}
-	decoded, err := codec.DecodeBeginning(frame, size)
+	decoded, err := codec.DecodePrefix(frame, size)
 	denied := false
 	if err == nil {
 		denied, err = s.permit(listener, conn, decoded)
@@ -98,11 +98,11 @@ func (r *request) replyWith(response any, extra wire.Extra) {
 		r.errors.count(wire.ErrorName(code), r.Key)
 	}
 	switch {
-	case r.mute && code != raft.NoError:
+	case r.noAck && code != raft.NoError:
 		r.in.Close(fmt.Errorf("%v with acks=0: %s", r.Header, wire.ErrorName(code)))
-	case r.mute && r.Misses(): // ours has been appended, and the client must hear of the others
+	case r.noAck && r.HasUnknownPartitions(): // ours has been appended, and the client must hear of the others
 		r.in.Close(fmt.Errorf("%v with acks=0 names a partition that does not exist, too", r.Header))
-	case r.mute:
+	case r.noAck:
 		r.in.Drop()
 	default:
 		r.in.Reply(r.codec.Encode(r.Request, response, extra))
@@ -112,7 +112,7 @@ func (r *request) replyWith(response any, extra wire.Extra) {
 // replyRecords answers a Fetch or a FetchSnapshot. A section is closed by the transport.
 func (r *request) replyRecords(response any, extra wire.Extra, found storage.Records) {
 	if found.Section != nil {
-		extra.Apart = found.Size()
+		extra.SectionBytes = found.Size()
 		r.in.ReplyWith(r.codec.Encode(r.Request, response, extra), found.Section)
 		return
 	}
@@ -131,7 +131,7 @@ func (r *request) recycle() {
 
 // drop lets the client go without an answer: the loop has ended.
 func (r *request) drop() {
-	if r.mute {
+	if r.noAck {
 		r.in.Drop()
 		return
 	}

@@ -21,7 +21,7 @@ func TestWhatFillsAVolume(t *testing.T) {
 		"nothing is left, and no quota":  {own: 40 * mib, want: "others"},
 		"as much is left as the reserve": {free: 64 * mib, own: 900 * mib, want: "its own data"},
 	} {
-		if got := wantsRoom(storage.Space{Free: c.free}, 64*mib, 1024*mib, c.own); !strings.HasPrefix(got, c.want) {
+		if got := diskAdvice(storage.Space{Free: c.free}, 64*mib, 1024*mib, c.own); !strings.HasPrefix(got, c.want) {
 			t.Errorf("%s: %q, want %q", name, got, c.want)
 		}
 	}

@@ -63,7 +63,7 @@ func (s *server) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 		return identity.Decoy(a.files[0], user), true // all members have that file, and no stranger
 	})
 	if err != nil {
-		s.turnedAway(c, "its login has failed") // the error may quote what it has sent
+		s.rejectCaller(c, "its login has failed") // the error may quote what it has sent
 		known.login, known.bare = nil, false
 		wait := time.NewTimer(failedLoginPause)
 		defer wait.Stop()
@@ -75,7 +75,7 @@ func (s *server) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 	}
 	if done {
 		known.user, known.login, known.bare = known.login.User, nil, false
-		c.Known = true // the next frame may be a large append
+		c.Authenticated = true // the next frame may be a large append
 	}
 	return answer, nil
 }
@@ -86,11 +86,11 @@ func (s *server) deny(r *request) error {
 		topic, groups, cluster = wire.TopicAuthorization, wire.GroupAuthorization, raft.ClusterAuthorization
 		sentence               = "the user has no role that allows it"
 	)
-	s.turnedAway(r.conn, fmt.Sprintf("%v: %s", r.Header, sentence))
+	s.rejectCaller(r.conn, fmt.Sprintf("%v: %s", r.Header, sentence))
 	r.errors = nil // those are of requests that were tried
 	switch body := r.Body.(type) {
 	case *wire.ProduceRequest:
-		r.mute = body.Acks == 0
+		r.noAck = body.Acks == 0
 		r.reply(&wire.ProduceResponse{Error: topic, Message: sentence + ": want append or admin", Hint: noHint})
 	case *wire.ClientFetchRequest:
 		r.reply(&wire.ClientFetchResponse{Error: topic, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint})

@@ -73,12 +73,12 @@ type server struct {
 	checks   chan struct{} // one element for each batch that is being checked
 
 	access          atomic.Pointer[access] // nil for ever if there are no files
-	toldOfMembers   seldom                 // that TLS with them fails
-	toldOfObservers seldom                 // that one has answered in the place of a voter
-	toldOfCallers   seldom                 // that some are turned away
-	toldOfGroups    seldom                 // that there are none
-	toldOfForeign   seldom                 // that a member of another quorum was refused
-	toldOfTopics    seldom                 // that there is one
+	memberTLSLog    logLimiter             // that TLS with them fails
+	observerPeerLog logLimiter             // that one has answered in the place of a voter
+	callerLog       logLimiter             // that some are turned away
+	groupLog        logLimiter             // that there are none
+	foreignLog      logLimiter             // that a member of another quorum was refused
+	topicLog        logLimiter             // that there is one
 }
 
 // maxReading bounds the clients' reads of the log that are under way at once: the memory they take, and what they take

@@ -16,7 +16,7 @@ func TestPanicInTheLoopEndsTheProcessAlthoughTheCallerRecovers(t *testing.T) {
 	if os.Getenv(inChild) != "" {
 		// No runLoop, so the turn is sure to be this goroutine's.
 		p := newProcess(Options{FS: vfs.OS})
-		p.idle <- &turn{Loop: &Loop{server: p.server}, due: raft.Never}
+		p.idle <- &ownedLoop{Loop: &Loop{server: p.server}, due: raft.Never}
 		defer func() { fmt.Fprintln(os.Stderr, "the caller recovered:", recover()) }() // as net/http does
 		if err := p.Post(func(*Loop) { panic(why) }); err != nil {
 			t.Fatal(err)

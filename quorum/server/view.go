@@ -14,20 +14,20 @@ import (
 type view struct {
 	raft.Status
 	now          raft.Instant // of the snapshot
-	shown        int64        // end of the topic as clients see it
+	topicEnd     int64        // end of the topic as clients see it
 	committed    int64        // … and of all that is committed
 	counts       replica.Counts
 	snapshots    replica.SnapshotStatus
 	belowReserve bool
-	wantsRoom    string // what would help then
+	diskAdvice   string // what would help then
 	groups       replica.GroupStatus
 	table        *wire.MemberTable
 
-	leaderContact raft.Instant // last Fetch answer of the leader without an error; -1: never
-	inTouch       raft.Instant // when it last heard from any leader, or led
-	caughtUp      bool         // has once had all that the leader had committed
-	stopping      bool
-	recent        []status.Event // never changed in place
+	leaderContact  raft.Instant // last Fetch answer of the leader without an error; -1: never
+	lastLeaderSeen raft.Instant // when it last heard from any leader, or led
+	caughtUp       bool         // has once had all that the leader had committed
+	stopping       bool
+	recent         []status.Event // never changed in place
 
 	fetchTimeout int64 // nanoseconds, as raft.Instant counts
 }
@@ -86,10 +86,10 @@ func (v *view) ready() (bool, string) {
 	case v.Role == raft.Leader:
 		return true, "" // below its reserve, too: it is read from, and would have handed over if another could store more
 	case v.belowReserve:
-		return false, "its disk is below the reserve, so it stores nothing more; " + v.wantsRoom
+		return false, "its disk is below the reserve, so it stores nothing more; " + v.diskAdvice
 	case v.Contradiction != "":
 		return false, v.Contradiction
-	case v.Lacks.Offset > 0 && v.standsStill():
+	case v.Lacks.Offset > 0 && v.stalled():
 		return false, fmt.Sprintf("hears no leader, and lacks committed records up to offset %d: it votes only for a member that has them. "+
 			"If no disk has them any more, delete the file lacks in its log directory and restart it", v.Lacks.Offset)
 	case v.Leader == raft.None || v.Role != raft.Follower:
@@ -104,14 +104,14 @@ func (v *view) ready() (bool, string) {
 	return true, ""
 }
 
-// standsStill reports whether a replica gets no new records, and not only for the moment that an election takes. Consumers that
+// stalled reports whether a replica gets no new records, and not only for the moment that an election takes. Consumers that
 // read here would wait for them in vain.
-func (v *view) standsStill() bool {
-	return v.Role != raft.Leader && (v.belowReserve || v.now-v.inTouch > raft.Instant(2*v.fetchTimeout))
+func (v *view) stalled() bool {
+	return v.Role != raft.Leader && (v.belowReserve || v.now-v.lastLeaderSeen > raft.Instant(2*v.fetchTimeout))
 }
 
-// viewIsOld reports whether others see less committed than there is, or another leader.
-func (l *Loop) viewIsOld() bool {
+// viewIsStale reports whether others see less committed than there is, or another leader.
+func (l *Loop) viewIsStale() bool {
 	v := l.view.Load()
 	return v != nil && (v.committed != l.replica.HighWatermark() || v.Election.Epoch != l.epoch || v.Leader != l.replica.Leader())
 }
@@ -120,22 +120,22 @@ func (l *Loop) viewIsOld() bool {
 func (l *Loop) Publish() {
 	now := l.now()
 	v := &view{
-		Status:        l.replica.Status(),
-		now:           now,
-		shown:         l.replica.TopicEnd(),
-		committed:     l.replica.HighWatermark(),
-		counts:        l.replica.Counts(),
-		snapshots:     l.replica.Snapshots(),
-		groups:        l.replica.Groups(),
-		belowReserve:  l.replica.BelowReserve(),
-		leaderContact: l.leaderContact,
-		inTouch:       l.inTouch,
-		caughtUp:      l.caughtUp,
-		stopping:      l.stopping,
-		fetchTimeout:  int64(l.cfg.FetchTimeout),
+		Status:         l.replica.Status(),
+		now:            now,
+		topicEnd:       l.replica.TopicEnd(),
+		committed:      l.replica.HighWatermark(),
+		counts:         l.replica.Counts(),
+		snapshots:      l.replica.Snapshots(),
+		groups:         l.replica.Groups(),
+		belowReserve:   l.replica.BelowReserve(),
+		leaderContact:  l.leaderContact,
+		lastLeaderSeen: l.lastLeaderSeen,
+		caughtUp:       l.caughtUp,
+		stopping:       l.stopping,
+		fetchTimeout:   int64(l.cfg.FetchTimeout),
 	}
 	if v.belowReserve {
-		v.wantsRoom = l.wantsRoom()
+		v.diskAdvice = l.diskAdvice()
 	}
 	before := l.view.Load()
 	if before != nil && before.table.Version == l.members.version && before.VotersOffset == v.VotersOffset {
@@ -202,6 +202,6 @@ func (l *Loop) logChanges(before, v *view) {
 	}
 	if before.belowReserve != v.belowReserve {
 		l.Log.Warn("Free space crossed the reserve", "below", v.belowReserve, "reserve", l.dir.Reserve(),
-			"ballast", l.dir.HasBallast(), "reason", v.wantsRoom)
+			"ballast", l.dir.HasBallast(), "reason", v.diskAdvice)
 	}
 }

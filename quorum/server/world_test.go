@@ -431,7 +431,7 @@ func (w *world) look() {
 				continue // it may have led for three of them, or still wait for its first start
 			}
 			leader := m.process.view.Load().Election.Leader // as far as it knows
-			answer, err := s.read(m, m.process.view.Load().shown, "")
+			answer, err := s.read(m, m.process.view.Load().topicEnd, "")
 			if code, sentTo := raft.ErrorCode(answer.ErrorCode), raft.NodeID(answer.PreferredReadReplica); err != nil || code != raft.NotLeaderOrFollower || sentTo != leader && leader != raft.NodeID(m.id) {
 				w.wrong("%v has reached nobody for %v, and answers a consumer with %v, sends it to node %d, %v; want it sent to %d", m, time.Since(m.lonely), code, sentTo, err, leader)
 			}

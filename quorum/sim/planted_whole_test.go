@@ -13,7 +13,7 @@ import (
 var flagWhole = flag.Bool("whole", false, "plant bugs in whole members too, for TestWorlds of quorum/server to find")
 
 // noMarks lets members connect without showing what they have committed.
-var noMarks = edit{"server/open.go", "s.committedMark, s.foreign\n", "s.committedMark, s.foreign\n	if BUG {\n		c.Mark = nil\n	}\n"}
+var noMarks = edit{"server/open.go", "s.committedMark, s.foreign\n", "s.committedMark, s.foreign\n	if BUG {\n		c.Fingerprint = nil\n	}\n"}
 
 // wholeBugs take away what protects a quorum outside its replicas. What may find one is a part of a complaint of TestWorlds.
 var wholeBugs = []planted{
@@ -39,7 +39,7 @@ var wholeBugs = []planted{
 	},
 	{
 		name: "a leader serves the members of another quorum with its cluster id", within: 100, finds: []string{"another quorum", "was acknowledged", "put right", "want three voters"},
-		edits: []edit{{"server/controller.go", " && l.contradicts(r.Tag.Mark)", " && !BUG && l.contradicts(r.Tag.Mark)"}, noMarks},
+		edits: []edit{{"server/controller.go", " && l.contradicts(r.Tag.Fingerprint)", " && !BUG && l.contradicts(r.Tag.Fingerprint)"}, noMarks},
 	},
 	{
 		name: "members of two quorums with one cluster id keep a connection", within: 40, finds: []string{"by the word of"},

@@ -50,7 +50,7 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 		return nil, &net.OpError{Op: "dial", Net: network, Err: err}
 	}
 	rand.Shuffle(len(hosts), func(i, j int) { hosts[i], hosts[j] = hosts[j], hosts[i] })
-	unfitLast(ctx, hosts)
+	sortPenalizedLast(ctx, hosts)
 	var dialer net.Dialer
 	var last error
 	for i, h := range hosts {

@@ -15,13 +15,13 @@ import (
 
 // link is a connection to a member that has shown who it is.
 type link struct {
-	to        raft.Destination
-	net       net.Conn
-	outlet    *outlet // net, or what TLS lies on
-	in        *bufio.Reader
-	certified raft.NodeID // None on a plain connection
-	versions  wire.Versions
-	rules     uint32 // how often they had been renewed
+	to         raft.Destination
+	net        net.Conn
+	socket     *nonblockingConn // net, or what TLS lies on
+	in         *bufio.Reader
+	certified  raft.NodeID // None on a plain connection
+	versions   wire.Versions
+	generation uint32 // how often they had been renewed
 }
 
 func hostPort(to raft.Destination) string {
@@ -40,7 +40,7 @@ func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 		return nil, err
 	}
 	l.in = bufio.NewReaderSize(l.net, 16<<10)
-	if err := l.greet(ctx, p.Codec); err != nil {
+	if err := l.handshake(ctx, p.Codec); err != nil {
 		l.abandon()
 		return nil, err
 	}
@@ -50,15 +50,15 @@ func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 // connect makes a safe connection. A name may stand for a hundred observers and three voters, so after an observer it tries the
 // name's other addresses at once. It gives up at an observer that it knew of: those come last.
 func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error) {
-	ctx = context.WithValue(ctx, unfitKey{}, &p.unfit)
+	ctx = context.WithValue(ctx, penaltiesKey{}, &p.penalties)
 	for {
 		plain, err := p.Dial(ctx, "tcp", hostPort(to))
 		if err != nil {
 			return nil, err
 		}
 		tune(plain)
-		out := &outlet{Conn: plain}
-		l := &link{to: to, net: out, outlet: out, certified: raft.None, rules: p.renewed.Load()}
+		out := &nonblockingConn{Conn: plain}
+		l := &link{to: to, net: out, socket: out, certified: raft.None, generation: p.renewed.Load()}
 		if p.Secure == nil {
 			return l, nil
 		}
@@ -67,17 +67,17 @@ func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error)
 		}
 		at := addressOf(plain.RemoteAddr())
 		if !errors.Is(err, ErrObserver) {
-			p.unfit.add(at, handshakeFailed)
+			p.penalties.add(at, handshakeFailed)
 			return nil, err
 		}
-		if p.unfit.add(at, anObserver) == anObserver {
+		if p.penalties.add(at, anObserver) == anObserver {
 			return nil, err
 		}
 	}
 }
 
-// greet asks what the other side speaks, and who it is.
-func (l *link) greet(ctx context.Context, codec *wire.Codec) (err error) {
+// handshake asks what the other side speaks, and who it is.
+func (l *link) handshake(ctx context.Context, codec *wire.Codec) (err error) {
 	stop := context.AfterFunc(ctx, func() { _ = l.net.SetDeadline(time.Unix(1, 0)) })
 	l.versions, err = shakeHands(l.net, l.in, codec)
 	if !stop() && err == nil {
@@ -86,7 +86,7 @@ func (l *link) greet(ctx context.Context, codec *wire.Codec) (err error) {
 	if err != nil {
 		return err
 	}
-	return l.misled(codec.ClusterID)
+	return l.checkIdentity(codec.ClusterID)
 }
 
 func (l *link) abandon() { _ = l.net.Close() }
@@ -94,8 +94,8 @@ func (l *link) abandon() { _ = l.net.Close() }
 // ErrMisdirected is an address that leads to somebody else.
 var ErrMisdirected = errors.New("another listens there")
 
-// misled reports who answers in the place of the destination. Names go astray, and addresses are used again.
-func (l *link) misled(clusterID string) error {
+// checkIdentity reports who answers in the place of the destination. Names go astray, and addresses are used again.
+func (l *link) checkIdentity(clusterID string) error {
 	if _, votes := l.versions.Of(wire.Vote); !votes {
 		return fmt.Errorf("%w: it is no listener for members", ErrMisdirected)
 	}
@@ -103,11 +103,11 @@ func (l *link) misled(clusterID string) error {
 	if at != nil && l.certified != raft.None && at.Key.ID != l.certified {
 		return fmt.Errorf("%w: it says that it is node %s, and its certificate is node %d's", ErrMisdirected, at.Key, l.certified)
 	}
-	return misled(clusterID, raft.ReplicaKey{ID: l.to.ID}, at)
+	return checkIdentity(clusterID, raft.ReplicaKey{ID: l.to.ID}, at)
 }
 
-// misled compares who answers with who is meant; without a cluster id, node id or directory id any will do.
-func misled(clusterID string, to raft.ReplicaKey, at *wire.Introduction) error {
+// checkIdentity compares who answers with who is meant; without a cluster id, node id or directory id any will do.
+func checkIdentity(clusterID string, to raft.ReplicaKey, at *wire.Introduction) error {
 	switch {
 	case at == nil: // it does not say
 	case clusterID != "" && at.ClusterID != clusterID:

@@ -50,12 +50,12 @@ type Peers struct {
 	OnReply func(Reply)
 	OnLost  func(raft.ConnectionLost)
 
-	mu      sync.Mutex
-	peers   map[raft.NodeID]*peer
-	closed  chan struct{}
-	wg      sync.WaitGroup
-	renewed atomic.Uint32 // calls of Renew
-	unfit   unfit
+	mu        sync.Mutex
+	peers     map[raft.NodeID]*peer
+	closed    chan struct{}
+	wg        sync.WaitGroup
+	renewed   atomic.Uint32 // calls of Renew
+	penalties penalties
 
 	standbys  map[raft.NodeID]standby
 	preparing map[raft.NodeID]bool // a goroutine makes or tries its standby
@@ -203,7 +203,7 @@ func (w *peer) run(ctx context.Context) {
 		case ended := <-w.lost:
 			w.lend(nil)
 			if ended == c {
-				c = w.again(ctx, c)
+				c = w.reconnect(ctx, c)
 			}
 		case <-w.wake:
 			w.lend(nil)
@@ -211,7 +211,7 @@ func (w *peer) run(ctx context.Context) {
 			if len(requests) == 0 {
 				continue // taken along with earlier ones
 			}
-			if c != nil && (w.to.ID < 0 || c.busy() && !c.isOver() || c.rules != w.owner.renewed.Load() && !c.isOver()) {
+			if c != nil && (w.to.ID < 0 || c.busy() && !c.isOver() || c.generation != w.owner.renewed.Load() && !c.isOver()) {
 				// A bootstrap server's name may stand for many members, and the one that we got is asked again because
 				// it did not know the leader. Two members that have each other would ask for ever.
 				c.end()
@@ -224,10 +224,10 @@ func (w *peer) run(ctx context.Context) {
 					w.fail(requests, raft.Disconnected)
 					continue
 				}
-				c = w.again(ctx, c)
+				c = w.reconnect(ctx, c)
 			}
 			if c = w.write(ctx, c, w.newest(requests)); c != nil {
-				if left, busy := c.patience(); busy {
+				if left, busy := c.timeLeft(); busy {
 					w.overdue.Reset(left)
 				}
 			}
@@ -237,7 +237,7 @@ func (w *peer) run(ctx context.Context) {
 			if c == nil {
 				continue
 			}
-			if left, busy := c.patience(); busy && left > 0 {
+			if left, busy := c.timeLeft(); busy && left > 0 {
 				w.overdue.Reset(left)
 			} else if busy {
 				c.end()
@@ -282,20 +282,20 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil
 		}
-		return w.again(ctx, c)
+		return w.reconnect(ctx, c)
 	}
 	return c
 }
 
-// again dials once more after the other side has ended a connection, and tells what came of it. A connection that
+// reconnect dials once more after the other side has ended a connection, and tells what came of it. A connection that
 // nothing was ever sent on is not worth it: it was itself a second attempt, and a peer that accepts and closes would
 // keep us busy for ever.
-func (w *peer) again(ctx context.Context, lost *conn) *conn {
+func (w *peer) reconnect(ctx context.Context, lost *conn) *conn {
 	if l := w.owner.takeStandby(w.to); l != nil {
 		l.abandon() // it is likely to end, too, and says nothing of the process
 	}
 	if !lost.used() {
-		w.tellLost(false)
+		w.reportLost(false)
 		return nil
 	}
 	c, err := w.connect(ctx)
@@ -303,11 +303,11 @@ func (w *peer) again(ctx context.Context, lost *conn) *conn {
 		// The kernel closes the sockets of a killed process one by one. Its listener may still have taken this connection.
 		c, err = w.connect(ctx)
 	}
-	w.tellLost(errors.Is(err, syscall.ECONNREFUSED))
+	w.reportLost(errors.Is(err, syscall.ECONNREFUSED))
 	return c
 }
 
-func (w *peer) tellLost(refused bool) {
+func (w *peer) reportLost(refused bool) {
 	if w.to.ID < 0 || w.owner.OnLost == nil || isClosed(w.gone) {
 		return
 	}
@@ -318,11 +318,11 @@ func (w *peer) tellLost(refused bool) {
 
 func (w *peer) fail(requests []outbound, why raft.Failure) {
 	for _, r := range requests {
-		w.tell(Reply{Outcome: raft.Outcome{Correlation: r.send.Correlation, Failure: why}, To: w.to})
+		w.reportReply(Reply{Outcome: raft.Outcome{Correlation: r.send.Correlation, Failure: why}, To: w.to})
 	}
 }
 
-func (w *peer) tell(r Reply) {
+func (w *peer) reportReply(r Reply) {
 	w.report.Lock()
 	defer w.report.Unlock()
 	if !isClosed(w.owner.closed) {
@@ -342,7 +342,7 @@ func (w *peer) connect(ctx context.Context) (*conn, error) {
 // use begins to read responses.
 func (w *peer) use(l *link) *conn {
 	c := &conn{link: l, peer: w, ended: make(chan struct{})}
-	l.outlet.stopWaiting()
+	l.socket.setNonblocking()
 	w.owner.wg.Go(c.read)
 	return c
 }
@@ -389,14 +389,14 @@ func (c *conn) write(r outbound) error {
 	if _, err := c.net.Write(frame); err != nil {
 		return err
 	}
-	return c.outlet.drain()
+	return c.socket.drain()
 }
 
 // writeAtOnce sends a request in the usual case, in which nothing has to be decided or waited for. The kernel has room for it, since
 // the request before was answered. If it has not, this one times out. If the connection has ended, the reader reports that.
 func (c *conn) writeAtOnce(r outbound) bool {
 	version, ok := c.versions.VersionFor(r.send.Request)
-	if !ok || r.probes() || c.outlet.waits() || c.peer.to.ID < 0 || c.rules != c.peer.owner.renewed.Load() || c.busy() || c.isOver() {
+	if !ok || r.probes() || c.socket.blocking() || c.peer.to.ID < 0 || c.generation != c.peer.owner.renewed.Load() || c.busy() || c.isOver() {
 		return false
 	}
 	frame, open := c.begin(r, version)
@@ -432,7 +432,7 @@ func (c *conn) read() {
 	left := c.inFlight
 	c.mu.Unlock()
 	for _, p := range left {
-		c.peer.tell(Reply{Outcome: raft.Outcome{Correlation: p.correlation, Failure: raft.Disconnected}, To: c.peer.to})
+		c.peer.reportReply(Reply{Outcome: raft.Outcome{Correlation: p.correlation, Failure: raft.Disconnected}, To: c.peer.to})
 	}
 	close(c.ended)
 	if errors.Is(err, net.ErrClosed) {
@@ -469,15 +469,15 @@ func (c *conn) responses() error {
 		c.inFlight = c.inFlight[1:]
 		c.mu.Unlock()
 		outcome := raft.Outcome{Correlation: p.correlation, Response: reply.Response, From: c.from()}
-		c.peer.tell(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table, frame: frame})
+		c.peer.reportReply(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table, frame: frame})
 		if outcome.Stranger() {
 			return ErrMisdirected // the next connection may lead to who is meant
 		}
 	}
 }
 
-// patience is how long the oldest open request may still take; false if there is none.
-func (c *conn) patience() (left time.Duration, busy bool) {
+// timeLeft is how long the oldest open request may still take; false if there is none.
+func (c *conn) timeLeft() (left time.Duration, busy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if len(c.inFlight) == 0 {

@@ -68,8 +68,8 @@ type Server struct {
 	Refused func(remote net.Addr, why string)
 	// Secure lets callers speak TLS. nil: all is plain.
 	Secure Secure
-	// Strangers bounds connections until Secure lets them go on in plain, or Handle sets Conn.Known. May be nil.
-	Strangers *Strangers
+	// Unauthenticated bounds connections until Secure lets them go on in plain, or Handle sets Conn.Known. May be nil.
+	Unauthenticated *Unauthenticated
 
 	once   sync.Once
 	closed chan struct{}
@@ -95,14 +95,14 @@ type Conn struct {
 	TLS *tls.ConnectionState
 	// Session is what Handle keeps of the connection, for itself alone.
 	Session any
-	// Known is set by Handle once it knows who is at the other end of a connection by TLS. Until then no frame may be larger than
+	// Authenticated is set by Handle once it knows who is at the other end of a connection by TLS. Until then no frame may be larger than
 	// Uncounted: a stranger takes no room from others.
-	Known bool
+	Authenticated bool
 
 	of     *Server
 	net    net.Conn
-	outlet outlet    // on net
-	out    io.Writer // the outlet, or TLS on it
+	socket nonblockingConn // on net
+	out    io.Writer       // the outlet, or TLS on it
 	ip     netip.Addr
 	queue  queue
 	closed chan struct{}
@@ -147,7 +147,7 @@ func (s *Server) Serve(ln net.Listener) error {
 		conn, err := ln.Accept()
 		switch {
 		case err == nil:
-			if !s.Strangers.Enter(conn) {
+			if !s.Unauthenticated.Enter(conn) {
 				continue // without a turn: others wait behind it
 			}
 			s.admit(conn)
@@ -162,7 +162,7 @@ func (s *Server) Serve(ln net.Listener) error {
 			// Nothing of this ends the listener: the peer gave up while it waited, or something has run out that others give
 			// back. An idle connection gives back its own.
 			if exhausted(err) {
-				s.MakeRoom(err)
+				s.EvictIdleConn(err)
 			}
 			if !s.sleep(50 * time.Millisecond) {
 				return nil
@@ -192,8 +192,8 @@ func (s *Server) isDraining() bool {
 func (s *Server) add(conn net.Conn, ip netip.Addr) {
 	s.nextID++
 	c := &Conn{
-		ID: s.nextID, Remote: conn.RemoteAddr(), of: s, net: conn, outlet: outlet{Conn: conn}, ip: ip,
-		queue:  queue{places: make(chan struct{}, max(s.Limits.InFlight, 1)), wake: make(chan struct{}, 1)},
+		ID: s.nextID, Remote: conn.RemoteAddr(), of: s, net: conn, socket: nonblockingConn{Conn: conn}, ip: ip,
+		queue:  queue{slots: make(chan struct{}, max(s.Limits.InFlight, 1)), wake: make(chan struct{}, 1)},
 		closed: make(chan struct{}),
 	}
 	c.quiet.Store(time.Now().UnixNano())
@@ -235,8 +235,8 @@ func (s *Server) serve(c *Conn) {
 	s.write(c)
 	c.close(errClosing)
 	reading.Wait()
-	c.giveUp()
-	s.Strangers.Ended(c.net)
+	c.discardRequests()
+	s.Unauthenticated.Ended(c.net)
 
 	s.mu.Lock()
 	s.forget(c)
@@ -258,12 +258,12 @@ func (c *Conn) close(why error) {
 func (s *Server) read(c *Conn) error {
 	in := bufio.NewReaderSize(c.net, 4<<10)
 	wait := s.Limits.FirstByte
-	c.out = &c.outlet
+	c.out = &c.socket
 	if s.Secure != nil {
 		if !s.setReadDeadline(c, wait) {
 			return errClosing
 		}
-		secured, err := s.Strangers.Paced(s.Secure, c.net, c.closed).Accept(&c.outlet, in)
+		secured, err := s.Unauthenticated.Paced(s.Secure, c.net, c.closed).Accept(&c.socket, in)
 		switch {
 		case err != nil && s.isDraining():
 			return errClosing
@@ -275,11 +275,11 @@ func (s *Server) read(c *Conn) error {
 			in = bufio.NewReaderSize(secured, 4<<10)
 		}
 	}
-	c.outlet.stopWaiting()
+	c.socket.setNonblocking()
 	for stranger := true; ; {
-		if stranger && (c.TLS == nil || c.Known) {
+		if stranger && (c.TLS == nil || c.Authenticated) {
 			stranger = false
-			s.Strangers.Known(c.net)
+			s.Unauthenticated.Authenticated(c.net)
 		}
 		if !s.setReadDeadline(c, wait) {
 			return errClosing
@@ -330,7 +330,7 @@ func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, e
 	defer c.awaited.Store(0)
 	s.await(c)
 	most := s.Limits.FrameBytes
-	if c.TLS != nil && !c.Known {
+	if c.TLS != nil && !c.Authenticated {
 		most = Uncounted
 	}
 	size, err = frameSize(in, most)

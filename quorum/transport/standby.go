@@ -55,7 +55,7 @@ func (p *Peers) prepare(ctx context.Context, old *link, addresses []raft.Destina
 	if old != nil {
 		brief, cancel := context.WithTimeout(ctx, p.RequestTimeout)
 		defer cancel()
-		if old.rules == p.renewed.Load() && old.greet(brief, p.Codec) == nil {
+		if old.generation == p.renewed.Load() && old.handshake(brief, p.Codec) == nil {
 			return old
 		}
 		old.abandon()
@@ -77,7 +77,7 @@ func (p *Peers) takeStandby(to raft.Destination) *link {
 		return nil
 	}
 	delete(p.standbys, to.ID)
-	if time.Since(s.answered) > 2*StandbyEvery || s.rules != p.renewed.Load() || s.outlet.ended() {
+	if time.Since(s.answered) > 2*StandbyEvery || s.generation != p.renewed.Load() || s.socket.ended() {
 		s.abandon()
 		return nil
 	}

@@ -36,7 +36,7 @@ func TestRequestTakesOnlyAStandbyThatFits(t *testing.T) {
 		}, 2, false},
 		"the member has ended": {func(r *replies, s *Server, _ *raft.Destination) {
 			s.Close()
-			await(t, "the end has arrived", r.peers.standbys[1].outlet.ended)
+			await(t, "the end has arrived", r.peers.standbys[1].socket.ended)
 		}, 2, true},
 	} {
 		if test.refused && !writesAtOnce {

@@ -46,7 +46,7 @@ func TestOnePortSpeaksPlainAndTLS(t *testing.T) {
 		Limits: Limits{InFlight: 2, FrameBytes: 1 << 20},
 		Secure: func(hello bool) (*tls.Config, error) { return server, nil },
 		Handle: func(in *Inbound) error {
-			in.Conn.Known = true
+			in.Conn.Authenticated = true
 			if (string(in.Frame) == "by tls") != (in.Conn.TLS != nil) {
 				t.Errorf("%s: the state of TLS is %v", in.Frame, in.Conn.TLS)
 			}
@@ -163,7 +163,7 @@ func TestStrangersTakeNoRoom(t *testing.T) {
 		Limits: Limits{Connections: 5, FrameBytes: 1 << 20, InFlight: 1},
 		Secure: func(bool) (*tls.Config, error) { return server, nil },
 		Handle: func(in *Inbound) error {
-			in.Conn.Known = string(in.Frame) == "it is me"
+			in.Conn.Authenticated = string(in.Frame) == "it is me"
 			in.Reply([][]byte{frame("ok")})
 			return nil
 		},

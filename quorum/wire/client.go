@@ -34,7 +34,7 @@ func (c *Codec) decodeClient(r *Request, body []byte, missing int) error {
 	case *kmsg.OffsetForLeaderEpochRequest:
 		c.decodeOffsetForLeaderEpoch(r, req)
 	case *kmsg.DescribeConfigsRequest:
-		req.Resources = once(req.Resources, func(asked kmsg.DescribeConfigsRequestResource) any {
+		req.Resources = deduplicate(req.Resources, func(asked kmsg.DescribeConfigsRequestResource) any {
 			return [2]any{asked.ResourceType, asked.ResourceName}
 		})
 		r.Body, r.echo = &DescribeConfigsRequest{}, req
@@ -65,9 +65,9 @@ func (c *Codec) decodeClient(r *Request, body []byte, missing int) error {
 	case *kmsg.ListGroupsRequest:
 		r.Body = group.List{States: req.StatesFilter, Types: req.TypesFilter}
 	case *kmsg.DescribeGroupsRequest:
-		r.Body = group.Describe{Groups: once(req.Groups, itself)}
+		r.Body = group.Describe{Groups: deduplicate(req.Groups, itself)}
 	case *kmsg.ConsumerGroupDescribeRequest:
-		r.Body = group.Describe{Groups: once(req.Groups, itself), Consumer: true}
+		r.Body = group.Describe{Groups: deduplicate(req.Groups, itself), Consumer: true}
 	case *kmsg.DeleteGroupsRequest:
 		r.Body, r.echo = group.Delete{Groups: req.Groups}, req.Groups
 	default:
@@ -76,9 +76,9 @@ func (c *Codec) decodeClient(r *Request, body []byte, missing int) error {
 	return nil
 }
 
-// once drops what a request asks for again. No client repeats anything, and a small request must not make an answer that fills
+// deduplicate drops what a request asks for again. No client repeats anything, and a small request must not make an answer that fills
 // the memory: all members of a group, say, thousands of times.
-func once[T any](asked []T, name func(T) any) []T {
+func deduplicate[T any](asked []T, name func(T) any) []T {
 	seen := map[any]bool{}
 	return slices.DeleteFunc(asked, func(each T) bool {
 		again := seen[name(each)]
@@ -94,7 +94,7 @@ func (c *Codec) encodeClient(r *Request, response any, x Extra) Frame {
 	case *ProduceResponse:
 		return responseFrame(r.Header, c.produceResponse(r, resp))
 	case *ClientFetchResponse:
-		return c.encodeClientFetch(r, resp, x.Records, x.Apart)
+		return c.encodeClientFetch(r, resp, x.Records, x.SectionBytes)
 	case *ListOffsetsResponse:
 		return responseFrame(r.Header, c.listOffsetsResponse(r, resp))
 	case *MetadataResponse:
@@ -129,8 +129,8 @@ func (r *Request) Splits() bool {
 	return !client || len(echo[0].partitions) > 0 && echo[0].partitions[0].ours
 }
 
-// Misses reports whether a Produce names partitions that do not exist, beside ours.
-func (r *Request) Misses() bool {
+// HasUnknownPartitions reports whether a Produce names partitions that do not exist, beside ours.
+func (r *Request) HasUnknownPartitions() bool {
 	echo, _ := r.echo.([]topicEcho)
 	return slices.ContainsFunc(echo, func(t topicEcho) bool {
 		return slices.ContainsFunc(t.partitions, func(p partitionEcho) bool { return !p.ours })

@@ -14,7 +14,7 @@ import (
 // Codec knows what one listener speaks. It holds no state and may be used by all connections at once.
 type Codec struct {
 	Serves    Serves
-	Logins    bool   // offers the requests to log in
+	SASL      bool   // offers the requests to log in
 	Listener  string // name of the listener: responses carry addresses of this one
 	ClusterID string
 	Topic     string
@@ -25,35 +25,35 @@ type Codec struct {
 	KRaft    *raft.VersionRange // kraft.version we support; nil (observer.only) leaves the feature out, so that nobody adds us as a voter
 	Features func() Features    // what is finalized; may be called by any goroutine; nil: not known
 
-	// Mark is shown with Self, and Foreign tells by the mark of another whether that is of another quorum. Any goroutine may
+	// Fingerprint is shown with Self, and Foreign tells by the mark of another whether that is of another quorum. Any goroutine may
 	// call them. Both may be nil.
-	Mark    func() Mark
-	Foreign func(who *Introduction, address string) bool
+	Fingerprint func() Fingerprint
+	Foreign     func(who *Introduction, address string) bool
 }
 
 func (c *Codec) introduction() []byte {
 	self := *c.Self
-	if c.Mark != nil {
-		self.Mark = c.Mark()
+	if c.Fingerprint != nil {
+		self.Fingerprint = c.Fingerprint()
 	}
 	return appendIntroduction(nil, &self)
 }
 
 // Extra is what responses need beside the core's answer.
 type Extra struct {
-	Records [][]byte     // Fetch: whole batches; FetchSnapshot: bytes of the snapshot. Sent as they are and not copied
-	Apart   int          // FetchSnapshot, or Fetch that Splits: how many of these bytes the sender puts behind the frame's first piece
-	Table   *MemberTable // Fetch of a replica: sent if not nil
-	Now     raft.Instant // DescribeQuorum: what the clocks show at this moment
-	Wall    time.Time
+	Records      [][]byte     // Fetch: whole batches; FetchSnapshot: bytes of the snapshot. Sent as they are and not copied
+	SectionBytes int          // FetchSnapshot, or Fetch that Splits: how many of these bytes the sender puts behind the frame's first piece
+	Table        *MemberTable // Fetch of a replica: sent if not nil
+	Now          raft.Instant // DescribeQuorum: what the clocks show at this moment
+	Wall         time.Time
 }
 
 // Decode reads one request frame (without its length prefix). The result may alias the frame. An error means that the
 // connection must be closed; it says why in one sentence.
-func (c *Codec) Decode(frame []byte) (*Request, error) { return c.DecodeBeginning(frame, len(frame)) }
+func (c *Codec) Decode(frame []byte) (*Request, error) { return c.DecodePrefix(frame, len(frame)) }
 
-// DecodeBeginning is Decode for a frame of that size of which only the beginning was kept. That happens to a Produce alone.
-func (c *Codec) DecodeBeginning(frame []byte, size int) (*Request, error) {
+// DecodePrefix is Decode for a frame of that size of which only the beginning was kept. That happens to a Produce alone.
+func (c *Codec) DecodePrefix(frame []byte, size int) (*Request, error) {
 	h, body, err := ReadHeader(frame)
 	if err != nil {
 		return nil, err
@@ -97,9 +97,9 @@ func (c *Codec) Encode(r *Request, response any, x Extra) Frame {
 	case raft.DescribeQuorumResponse:
 		return responseFrame(r.Header, c.describeQuorum(response, x))
 	case raft.FetchResponse:
-		return fetchFrame(r.Header, c.peerFetchResponse(r.Header, response, x), x.Records, x.Apart)
+		return fetchFrame(r.Header, c.peerFetchResponse(r.Header, response, x), x.Records, x.SectionBytes)
 	case raft.FetchSnapshotResponse:
-		return splice(r.Header, c.fetchSnapshotResponse(response), c.snapshotBytesAt(), x.Records, x.Apart)
+		return splice(r.Header, c.fetchSnapshotResponse(response), c.snapshotBytesAt(), x.Records, x.SectionBytes)
 	case raft.Response:
 		return responseFrame(r.Header, c.peerResponse(response))
 	case *DescribeClusterResponse:
@@ -123,8 +123,8 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 		return nil
 	}
 	offered := offers[c.Serves]
-	if c.Logins {
-		offered = slices.Concat(offered, logins)
+	if c.SASL {
+		offered = slices.Concat(offered, saslOffers)
 	}
 	for _, o := range offered {
 		k := kmsg.NewApiVersionsResponseApiKey()

@@ -183,15 +183,15 @@ func (c *Codec) decodeOffsetFetch(r *Request, req *kmsg.OffsetFetchRequest) {
 	}
 	var fetch group.Fetch
 	var echo []offsetFetchEcho
-	for _, g := range once(req.Groups, func(g kmsg.OffsetFetchRequestGroup) any { return g.Group }) {
+	for _, g := range deduplicate(req.Groups, func(g kmsg.OffsetFetchRequestGroup) any { return g.Group }) {
 		fetch.Groups = append(fetch.Groups, group.FetchGroup{Group: g.Group, Member: deref(g.MemberID), Epoch: g.MemberEpoch})
 		e := offsetFetchEcho{group: g.Group}
 		if g.Topics != nil {
 			e.topics = []topicEcho{}
 		}
-		for _, t := range once(g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) any { return t.Topic }) {
+		for _, t := range deduplicate(g.Topics, func(t kmsg.OffsetFetchRequestGroupTopic) any { return t.Topic }) {
 			asked := topicEcho{name: t.Topic}
-			for _, p := range once(t.Partitions, func(p int32) any { return p }) {
+			for _, p := range deduplicate(t.Partitions, func(p int32) any { return p }) {
 				asked.partitions = append(asked.partitions, partitionEcho{p, c.named(t.Topic, p)})
 			}
 			e.topics = append(e.topics, asked)

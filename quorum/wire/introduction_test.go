@@ -13,7 +13,7 @@ import (
 // told either.
 func TestMembersIntroduceThemselves(t *testing.T) {
 	who := func(id raft.NodeID) *Introduction {
-		return &Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{15: byte(id)}}, Port: 9093, Mark: Mark{Next: int64(id % 2), CRC: uint32(id % 2 * 77)}}
+		return &Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{15: byte(id)}}, Port: 9093, Fingerprint: Fingerprint{Next: int64(id % 2), CRC: uint32(id % 2 * 77)}}
 	}
 	for name, c := range map[string]struct{ dialer, listener, heard, told *Introduction }{
 		"both of ours":            {who(1), who(2), who(1), who(2)},

@@ -80,7 +80,7 @@ func TestFetchSnapshotFrame(t *testing.T) {
 				if got := slices.Concat(inside...); !bytes.Equal(got, want) {
 					t.Errorf("version %d, %d bytes, topic of %d:\n got %.200x\nwant %.200x", version, size, len(topic), got, want)
 				}
-				apart := c.Encode(r, body, Extra{Apart: size})
+				apart := c.Encode(r, body, Extra{SectionBytes: size})
 				if got := slices.Concat(append([][]byte{apart[0], content}, apart[1:]...)...); !bytes.Equal(got, want) {
 					t.Errorf("version %d, %d bytes sent apart, topic of %d:\n got %.200x\nwant %.200x", version, size, len(topic), got, want)
 				}

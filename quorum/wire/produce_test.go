@@ -68,7 +68,7 @@ func TestProduceThatIsTooLargeToKeep(t *testing.T) {
 		ours := kmsg.ProduceRequestTopic{Topic: c.Topic, TopicID: c.TopicID, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: make([]byte, size)}}}
 		req.Topics = []kmsg.ProduceRequestTopic{ours}
 		whole := frameOf(req, version)
-		r, err := c.DecodeBeginning(whole[:kept:kept], len(whole))
+		r, err := c.DecodePrefix(whole[:kept:kept], len(whole))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -85,7 +85,7 @@ func TestProduceThatIsTooLargeToKeep(t *testing.T) {
 
 		req.Topics = append(req.Topics, ours)
 		whole = frameOf(req, version)
-		if r, err := c.DecodeBeginning(whole[:kept:kept], len(whole)); err == nil {
+		if r, err := c.DecodePrefix(whole[:kept:kept], len(whole)); err == nil {
 			t.Errorf("of two topics one cannot be seen, and yet it was decoded: %+v", r.Body)
 		}
 	})

@@ -8,9 +8,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// logins is what a listener for clients offers besides to who comes by TLS. Without version 0 of the handshake librdkafka would
+// saslOffers is what a listener for clients offers besides to who comes by TLS. Without version 0 of the handshake librdkafka would
 // leave it out.
-var logins = []offer{
+var saslOffers = []offer{
 	{SaslHandshake, Range{0, 1}},
 	{SaslAuthenticate, Range{0, 2}},
 }

@@ -48,30 +48,30 @@ func appendIntroduction(dst []byte, i *Introduction) []byte {
 	dst = binary.BigEndian.AppendUint32(dst, uint32(i.Key.ID))
 	dst = append(dst, i.Key.DirectoryID[:]...)
 	dst = binary.BigEndian.AppendUint16(dst, i.Port)
-	return appendMark(append(dst, flag(i.Mark.Next > 0)), i.Mark)
+	return appendFingerprint(append(dst, flag(i.Fingerprint.Next > 0)), i.Fingerprint)
 }
 
-// appendMark encodes a tagged field, if there is a mark.
-func appendMark(dst []byte, m Mark) []byte {
+// appendFingerprint encodes a tagged field, if there is a mark.
+func appendFingerprint(dst []byte, m Fingerprint) []byte {
 	if m.Next <= 0 {
 		return dst
 	}
-	dst = binary.BigEndian.AppendUint64(append(dst, markField, markSize), uint64(m.Next))
+	dst = binary.BigEndian.AppendUint64(append(dst, fingerprintField, fingerprintSize), uint64(m.Next))
 	return binary.BigEndian.AppendUint32(dst, m.CRC)
 }
 
-const markSize = 8 + 4
+const fingerprintSize = 8 + 4
 
-func readMark(value []byte) Mark {
-	return Mark{Next: int64(binary.BigEndian.Uint64(value)), CRC: binary.BigEndian.Uint32(value[8:])}
+func readFingerprint(value []byte) Fingerprint {
+	return Fingerprint{Next: int64(binary.BigEndian.Uint64(value)), CRC: binary.BigEndian.Uint32(value[8:])}
 }
 
 func readIntroduction(value []byte) *Introduction {
 	r := reader{src: value}
 	i := &Introduction{ClusterID: string(r.compact()), Key: raft.ReplicaKey{ID: raft.NodeID(r.int32()), DirectoryID: r.uuid()}, Port: uint16(r.int16())}
 	for left := r.uvarint(); left > 0 && !r.bad; left-- {
-		if number, value := r.uvarint(), r.take(r.uvarint()); number == markField && len(value) == markSize {
-			i.Mark = readMark(value)
+		if number, value := r.uvarint(), r.take(r.uvarint()); number == fingerprintField && len(value) == fingerprintSize {
+			i.Fingerprint = readFingerprint(value)
 		}
 	}
 	if r.bad {
@@ -84,8 +84,8 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(t.TableVersion))
 	dst = appendListeners(dst, t.Listeners)
 	dst = appendCompact(dst, t.Rack)
-	dst = append(dst, flag(t.BelowReserve), 1+flag(t.Mark.Next > 0)+flag(t.Uptime > 0), notesField, 1, byte(t.Notes))
-	dst = appendMark(dst, t.Mark)
+	dst = append(dst, flag(t.BelowReserve), 1+flag(t.Fingerprint.Next > 0)+flag(t.Uptime > 0), groupRecordsField, 1, byte(t.GroupRecords))
+	dst = appendFingerprint(dst, t.Fingerprint)
 	if t.Uptime > 0 {
 		dst = binary.BigEndian.AppendUint64(append(dst, uptimeField, 8), uint64(t.Uptime))
 	}
@@ -95,9 +95,9 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 // The tagged fields of our field: whether the sender knows all notes, its Mark, and its uptime. Members of the first release do
 // not send them, and pass over them.
 const (
-	notesField  = 0
-	markField   = 1
-	uptimeField = 2
+	groupRecordsField = 0
+	fingerprintField  = 1
+	uptimeField       = 2
 )
 
 func readFetchTag(value []byte) *FetchTag {
@@ -105,11 +105,11 @@ func readFetchTag(value []byte) *FetchTag {
 	t := &FetchTag{TableVersion: r.int64(), Listeners: r.listeners(), Rack: string(r.compact()), BelowReserve: r.bool()}
 	for range r.uvarint() {
 		number, value := r.uvarint(), r.take(r.uvarint())
-		if number == notesField && len(value) == 1 {
-			t.Notes = Notes(value[0])
+		if number == groupRecordsField && len(value) == 1 {
+			t.GroupRecords = GroupRecords(value[0])
 		}
-		if number == markField && len(value) == markSize {
-			t.Mark = readMark(value)
+		if number == fingerprintField && len(value) == fingerprintSize {
+			t.Fingerprint = readFingerprint(value)
 		}
 		if number == uptimeField && len(value) == 8 {
 			t.Uptime = time.Duration(binary.BigEndian.Uint64(value))

@@ -116,35 +116,35 @@ type FetchTag struct {
 	Listeners    []raft.Endpoint
 	Rack         string
 	BelowReserve bool // its disk is below its reserve
-	Notes        Notes
-	Mark         Mark
+	GroupRecords GroupRecords
+	Fingerprint  Fingerprint
 	Uptime       time.Duration // of the sender's process; 0: it does not say
 }
 
-// Mark is a batch that is committed, by the offset behind it and its checksum; zero: none is known. Two logs that differ there
+// Fingerprint is a batch that is committed, by the offset behind it and its checksum; zero: none is known. Two logs that differ there
 // are of two quorums.
-type Mark struct {
+type Fingerprint struct {
 	Next int64
 	CRC  uint32
 }
 
-// Notes says whether a member knows all notes of the log (see record.Note).
-type Notes int8
+// GroupRecords says whether a member knows all notes of the log (see record.Note).
+type GroupRecords int8
 
 // What a member may say of its notes.
 const (
-	NotesNotKept    Notes = iota // it is too old to keep any
-	NotesIncomplete              // its snapshot was made by one that is, so that some may be missing
-	NotesComplete
+	GroupRecordsUnsupported GroupRecords = iota // it is too old to keep any
+	GroupRecordsIncomplete                      // its snapshot was made by one that is, so that some may be missing
+	GroupRecordsComplete
 )
 
 // Introduction is who a member is. It says so when it makes a connection, and is told in return who answers (tagged field 4096
 // of ApiVersions). Kafka skips it.
 type Introduction struct {
-	ClusterID string
-	Key       raft.ReplicaKey
-	Port      uint16 // on which its machine listens for members
-	Mark      Mark   // zero: it does not say
+	ClusterID   string
+	Key         raft.ReplicaKey
+	Port        uint16      // on which its machine listens for members
+	Fingerprint Fingerprint // zero: it does not say
 }
 
 // MemberTable is our own part of a Fetch response (tagged field 4096): every replica the leader knows.

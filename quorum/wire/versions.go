@@ -103,8 +103,8 @@ func find(among []offer, key int16) (Range, bool) {
 // find looks up what is offered.
 func (c *Codec) find(key int16) (Range, bool) {
 	r, ok := c.Serves.find(key)
-	if !ok && c.Logins {
-		return find(logins, key)
+	if !ok && c.SASL {
+		return find(saslOffers, key)
 	}
 	return r, ok
 }

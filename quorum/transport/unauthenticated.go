@@ -11,11 +11,11 @@ import (
 	"time"
 )
 
-// Strangers bounds the connections of one listener whose callers have not shown yet who they are. Each may cost a handshake, and
+// Unauthenticated bounds the connections of one listener whose callers have not shown yet who they are. Each may cost a handshake, and
 // the memory for it. A nil *Strangers bounds nothing.
-type Strangers struct {
-	// Most may be open at once. One more closes the oldest of the address that has the most.
-	Most int
+type Unauthenticated struct {
+	// Max may be open at once. One more closes the oldest of the address that has the most.
+	Max int
 	// FailureRate is how many connections of one address may end in a second before their caller is known. Beyond that its new
 	// ones are closed unread. To let them wait would make everybody wait behind them. Callers that get in never count, so any
 	// number of those may share an address.
@@ -24,15 +24,15 @@ type Strangers struct {
 	Refused func(remote net.Addr, why string)
 
 	mu       sync.Mutex
-	open     []stranger // the oldest first
+	open     []pendingConn // the oldest first
 	failures map[netip.Addr]pacer
 	swept    time.Time // when addresses without recent failures were last forgotten
 }
 
-type stranger struct {
-	conn net.Conn
-	from netip.Addr
-	turn chan struct{} // while its handshake waits: closed to end that
+type pendingConn struct {
+	conn    net.Conn
+	from    netip.Addr
+	proceed chan struct{} // while its handshake waits: closed to end that
 }
 
 // Of the strangers of one address, so many shake hands at once. Each further one waits a step longer.
@@ -43,11 +43,11 @@ const (
 )
 
 // Enter counts a new connection, until Known or Ended is called for it. Or it closes the connection, and reports false.
-func (s *Strangers) Enter(conn net.Conn) bool {
+func (s *Unauthenticated) Enter(conn net.Conn) bool {
 	if s == nil {
 		return true
 	}
-	loser, why := s.enter(stranger{conn: conn, from: addressOf(conn.RemoteAddr())}, time.Now())
+	loser, why := s.enter(pendingConn{conn: conn, from: addressOf(conn.RemoteAddr())}, time.Now())
 	if loser != nil {
 		if tcp, ok := loser.(interface{ SetLinger(seconds int) error }); ok {
 			_ = tcp.SetLinger(0) // after an orderly close the kernel would remember it for a minute
@@ -59,13 +59,13 @@ func (s *Strangers) Enter(conn net.Conn) bool {
 }
 
 // enter returns the connection that has to be closed, if one has.
-func (s *Strangers) enter(newcomer stranger, now time.Time) (loser net.Conn, why string) {
+func (s *Unauthenticated) enter(newcomer pendingConn, now time.Time) (loser net.Conn, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if trial := s.failures[newcomer.from]; trial.take(now) > 0 { // a copy: it has not failed yet
 		return newcomer.conn, fmt.Sprintf("%d connections a second from its address end without a certificate or a login", s.FailureRate)
 	}
-	if s.open = append(s.open, newcomer); len(s.open) <= s.Most {
+	if s.open = append(s.open, newcomer); len(s.open) <= s.Max {
 		return nil, ""
 	}
 	count, most := map[netip.Addr]int{}, 0
@@ -73,19 +73,19 @@ func (s *Strangers) enter(newcomer stranger, now time.Time) (loser net.Conn, why
 		count[each.from]++
 		most = max(most, count[each.from])
 	}
-	oldest := s.open[slices.IndexFunc(s.open, func(each stranger) bool { return count[each.from] == most })]
+	oldest := s.open[slices.IndexFunc(s.open, func(each pendingConn) bool { return count[each.from] == most })]
 	s.remove(oldest.conn)
 	s.fail(oldest.from, now)
-	return oldest.conn, fmt.Sprintf("%d connections have shown no certificate and no login yet, and its address has the most", s.Most)
+	return oldest.conn, fmt.Sprintf("%d connections have shown no certificate and no login yet, and its address has the most", s.Max)
 }
 
 // Paced returns secure with a wait before the handshake of conn, if its address has many strangers already. Hundreds of handshakes
 // at once would take the processors from the appends. Each caller that gets in ends the wait of the next one, and so does cancel.
-func (s *Strangers) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) Secure {
+func (s *Unauthenticated) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) Secure {
 	return func(hello bool) (*tls.Config, error) {
 		if s != nil && hello {
 			s.wait(conn, cancel)
-			if !s.leaveLine(conn) {
+			if !s.dequeueHandshake(conn) {
 				return nil, net.ErrClosed // its first message may be in memory, and is not worth an answer
 			}
 		}
@@ -94,8 +94,8 @@ func (s *Strangers) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) 
 }
 
 // wait goes on for as long as the address floods. So most of a flood loses its place before it has cost a handshake.
-func (s *Strangers) wait(conn net.Conn, cancel <-chan struct{}) {
-	wait, turn := s.lineUp(conn)
+func (s *Unauthenticated) wait(conn net.Conn, cancel <-chan struct{}) {
+	wait, turn := s.enqueueHandshake(conn)
 	for latest := time.Now().Add(handshakeWaitMax); wait > 0; wait = min(s.floodsFor(conn), time.Until(latest)) {
 		select {
 		case <-time.After(wait):
@@ -108,7 +108,7 @@ func (s *Strangers) wait(conn net.Conn, cancel <-chan struct{}) {
 }
 
 // floodsFor is the time until the failures of a connection's address are forgotten, if it has used up half of what it may.
-func (s *Strangers) floodsFor(conn net.Conn) time.Duration {
+func (s *Unauthenticated) floodsFor(conn net.Conn) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if left := time.Until(s.failures[addressOf(conn.RemoteAddr())].full); left > time.Second/2 {
@@ -117,7 +117,7 @@ func (s *Strangers) floodsFor(conn net.Conn) time.Duration {
 	return 0
 }
 
-func (s *Strangers) lineUp(conn net.Conn) (wait time.Duration, turn <-chan struct{}) {
+func (s *Unauthenticated) enqueueHandshake(conn net.Conn) (wait time.Duration, turn <-chan struct{}) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	from, place := addressOf(conn.RemoteAddr()), 0
@@ -126,35 +126,35 @@ func (s *Strangers) lineUp(conn net.Conn) (wait time.Duration, turn <-chan struc
 			place++
 		}
 		if each.conn == conn && place > handshakesAtOnce {
-			s.open[i].turn = make(chan struct{})
-			return min(time.Duration(place-handshakesAtOnce)*handshakeStep, handshakeWaitMax), s.open[i].turn
+			s.open[i].proceed = make(chan struct{})
+			return min(time.Duration(place-handshakesAtOnce)*handshakeStep, handshakeWaitMax), s.open[i].proceed
 		}
 	}
 	return 0, nil
 }
 
-// leaveLine reports whether the connection is still open.
-func (s *Strangers) leaveLine(conn net.Conn) bool {
+// dequeueHandshake reports whether the connection is still open.
+func (s *Unauthenticated) dequeueHandshake(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.call(on(conn))
+	s.wakeOldest(on(conn))
 	return slices.ContainsFunc(s.open, on(conn))
 }
 
-func on(conn net.Conn) func(stranger) bool {
-	return func(each stranger) bool { return each.conn == conn }
+func on(conn net.Conn) func(pendingConn) bool {
+	return func(each pendingConn) bool { return each.conn == conn }
 }
 
-// call ends the wait of the oldest stranger that fits.
-func (s *Strangers) call(fits func(stranger) bool) {
-	if i := slices.IndexFunc(s.open, func(each stranger) bool { return each.turn != nil && fits(each) }); i >= 0 {
-		close(s.open[i].turn)
-		s.open[i].turn = nil
+// wakeOldest ends the wait of the oldest stranger that fits.
+func (s *Unauthenticated) wakeOldest(fits func(pendingConn) bool) {
+	if i := slices.IndexFunc(s.open, func(each pendingConn) bool { return each.proceed != nil && fits(each) }); i >= 0 {
+		close(s.open[i].proceed)
+		s.open[i].proceed = nil
 	}
 }
 
-// Known says that the caller of a connection has shown who it is, or need not.
-func (s *Strangers) Known(conn net.Conn) {
+// Authenticated says that the caller of a connection has shown who it is, or need not.
+func (s *Unauthenticated) Authenticated(conn net.Conn) {
 	if s == nil {
 		return
 	}
@@ -162,11 +162,11 @@ func (s *Strangers) Known(conn net.Conn) {
 	defer s.mu.Unlock()
 	s.remove(conn)
 	from := addressOf(conn.RemoteAddr())
-	s.call(func(each stranger) bool { return each.from == from })
+	s.wakeOldest(func(each pendingConn) bool { return each.from == from })
 }
 
 // Ended says that a connection is over. Unless its caller was known, that counts against its address.
-func (s *Strangers) Ended(conn net.Conn) {
+func (s *Unauthenticated) Ended(conn net.Conn) {
 	if s == nil {
 		return
 	}
@@ -177,14 +177,14 @@ func (s *Strangers) Ended(conn net.Conn) {
 	}
 }
 
-func (s *Strangers) remove(conn net.Conn) (found bool) {
+func (s *Unauthenticated) remove(conn net.Conn) (found bool) {
 	before := len(s.open)
-	s.call(on(conn))
+	s.wakeOldest(on(conn))
 	s.open = slices.DeleteFunc(s.open, on(conn))
 	return len(s.open) < before
 }
 
-func (s *Strangers) fail(from netip.Addr, now time.Time) {
+func (s *Unauthenticated) fail(from netip.Addr, now time.Time) {
 	if s.failures == nil {
 		s.failures = map[netip.Addr]pacer{}
 	}

@@ -17,7 +17,7 @@ func TestAnswersToAClientThatDoesNotReadNeitherWaitNorGetLost(t *testing.T) {
 	kept := make(chan bool, 1)
 	c := dial(t, serve(t, &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
 		in.Reply([][]byte{frame(string(bytes.Repeat(in.Frame, size)))})
-		kept <- !in.Conn.outlet.drained()
+		kept <- !in.Conn.socket.drained()
 		return nil
 	}}))
 	var asked []string

@@ -32,7 +32,7 @@ func TestAskSendsNothingToAnotherMember(t *testing.T) {
 			return err
 		}}))
 		to := raft.Peer{Key: meant, Address: raft.Endpoint{Host: at.Host, Port: at.Port}}
-		_, err := Ask(t.Context(), new(net.Dialer).DialContext, ours, to, func(wire.Versions) ([]byte, error) { return nil, errAsked })
+		_, err := RoundTrip(t.Context(), new(net.Dialer).DialContext, ours, to, func(wire.Versions) ([]byte, error) { return nil, errAsked })
 		if !errors.Is(err, test.want) {
 			t.Errorf("%+v is there: %v, want %v", test.there, err, test.want)
 		}

@@ -2,8 +2,8 @@ package server
 
 import "github.com/kraft-operator/kraft-operator/quorum/storage"
 
-// wantsRoom says why a member is below its reserve, and so what helps.
-func (l *Loop) wantsRoom() string {
+// diskAdvice says why a member is below its reserve, and so what helps.
+func (l *Loop) diskAdvice() string {
 	own := l.dir.Log.Size()
 	for _, c := range l.dir.Checkpoints() {
 		own += c.Size
@@ -12,10 +12,10 @@ func (l *Loop) wantsRoom() string {
 	if err != nil {
 		space.Free = 0
 	}
-	return wantsRoom(space, l.dir.Reserve(), l.dir.VolumeSize(), own)
+	return diskAdvice(space, l.dir.Reserve(), l.dir.VolumeSize(), own)
 }
 
-func wantsRoom(space storage.Space, reserve, volume, own int64) string {
+func diskAdvice(space storage.Space, reserve, volume, own int64) string {
 	switch {
 	case space.Free > reserve:
 		return "a write was refused although there is free space: a quota is used up, or there are too many files (df --inodes)"

@@ -7,65 +7,65 @@ import (
 	"syscall"
 )
 
-// outlet is a TCP connection on which a small message can be sent without waiting. So whoever has one sends it at once, and need
+// nonblockingConn is a TCP connection on which a small message can be sent without waiting. So whoever has one sends it at once, and need
 // not wake a goroutine for that. What the kernel does not take is kept, and goes before all that is written later. TLS lies on top
 // of it, and so never sees a short write.
-type outlet struct {
+type nonblockingConn struct {
 	net.Conn
 	raw syscall.RawConn
 
 	mu       sync.Mutex
-	kept     []byte
+	pending  []byte
 	draining bool
 }
 
 // smallMessage bounds what is written to an outlet at once.
 const smallMessage = 64 << 10
 
-// errDeaf ends a connection on which TLS itself has to say more and more, and nothing is read.
-var errDeaf = errors.New("the other end reads nothing")
+// errPeerNotReading ends a connection on which TLS itself has to say more and more, and nothing is read.
+var errPeerNotReading = errors.New("the other end reads nothing")
 
-// stopWaiting is called once the handshake is over, before other goroutines write. Until then Write waits like any other. It goes on
+// setNonblocking is called once the handshake is over, before other goroutines write. Until then Write waits like any other. It goes on
 // to do so on connections that are not the machine's.
-func (o *outlet) stopWaiting() {
+func (o *nonblockingConn) setNonblocking() {
 	if tcp, ok := o.Conn.(*net.TCPConn); ok && writesAtOnce {
 		o.raw, _ = tcp.SyscallConn()
 	}
 }
 
-func (o *outlet) waits() bool { return o.raw == nil }
+func (o *nonblockingConn) blocking() bool { return o.raw == nil }
 
 // Write leaves what is wrong with the connection for drain to report, or for its reader.
-func (o *outlet) Write(p []byte) (int, error) {
-	if o.waits() {
+func (o *nonblockingConn) Write(p []byte) (int, error) {
+	if o.blocking() {
 		return o.Conn.Write(p)
 	}
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	sent := 0
-	if len(o.kept) == 0 && !o.draining {
+	if len(o.pending) == 0 && !o.draining {
 		sent = writeAtOnce(o.raw, p)
 	}
-	if len(o.kept) > 2*smallMessage {
-		return 0, errDeaf
+	if len(o.pending) > 2*smallMessage {
+		return 0, errPeerNotReading
 	}
-	o.kept = append(o.kept, p[sent:]...)
+	o.pending = append(o.pending, p[sent:]...)
 	return len(p), nil
 }
 
 // drained reports whether the kernel has all that was written.
-func (o *outlet) drained() bool {
+func (o *nonblockingConn) drained() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	return len(o.kept) == 0 && !o.draining
+	return len(o.pending) == 0 && !o.draining
 }
 
 // drain waits until it has, or until the connection's write deadline. One goroutine calls it.
-func (o *outlet) drain() error {
+func (o *nonblockingConn) drain() error {
 	for {
 		o.mu.Lock()
-		kept := o.kept
-		o.kept, o.draining = nil, len(kept) > 0
+		kept := o.pending
+		o.pending, o.draining = nil, len(kept) > 0
 		o.mu.Unlock()
 		if len(kept) == 0 {
 			return nil
@@ -77,7 +77,7 @@ func (o *outlet) drain() error {
 }
 
 // ended reports whether the other side is known to have closed a connection on which nothing is expected.
-func (o *outlet) ended() bool {
+func (o *nonblockingConn) ended() bool {
 	tcp, ok := o.Conn.(*net.TCPConn)
 	if !ok {
 		return false

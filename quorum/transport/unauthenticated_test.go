@@ -18,8 +18,8 @@ type caller struct {
 func (c *caller) RemoteAddr() net.Addr { return &net.TCPAddr{IP: net.IPv4(127, 0, 0, c.host)} }
 func (c *caller) Close() error         { c.closed = true; return nil }
 
-func fewStrangers() *Strangers {
-	return &Strangers{Most: 3, FailureRate: 10, Refused: func(net.Addr, string) {}}
+func fewStrangers() *Unauthenticated {
+	return &Unauthenticated{Max: 3, FailureRate: 10, Refused: func(net.Addr, string) {}}
 }
 
 func TestTheAddressWithMostStrangersMakesRoom(t *testing.T) {
@@ -59,7 +59,7 @@ func TestOnlyFailuresCountAgainstAnAddress(t *testing.T) {
 					got++
 				}
 				if step.known {
-					s.Known(c)
+					s.Authenticated(c)
 				}
 				s.Ended(c)
 			}
@@ -75,7 +75,7 @@ func TestOnlyFailuresCountAgainstAnAddress(t *testing.T) {
 
 func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Strangers{Most: 100, FailureRate: 100}
+		s := &Unauthenticated{Max: 100, FailureRate: 100}
 		waited := func(c *caller) time.Duration {
 			s.Enter(c)
 			began := time.Now()
@@ -92,7 +92,7 @@ func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
 		if got := waited(&caller{host: 2}); got != 0 {
 			t.Errorf("another address waited %v", got)
 		}
-		time.AfterFunc(time.Millisecond, func() { s.Known(last) })
+		time.AfterFunc(time.Millisecond, func() { s.Authenticated(last) })
 		if got := waited(&caller{host: 1}); got != time.Millisecond {
 			t.Errorf("waited %v, although a caller got in after 1ms", got)
 		}
@@ -108,7 +108,7 @@ func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
 }
 
 func TestStrangerThatLostItsPlaceGetsNoHandshake(t *testing.T) {
-	s := &Strangers{Most: 1, FailureRate: 100, Refused: func(net.Addr, string) {}}
+	s := &Unauthenticated{Max: 1, FailureRate: 100, Refused: func(net.Addr, string) {}}
 	first := &caller{host: 1}
 	s.Enter(first)
 	s.Enter(&caller{host: 1})

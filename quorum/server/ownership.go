@@ -22,12 +22,12 @@ const roundSize = 256
 // lateAfter is how late a deadline may be met before it is counted as late: a small part of the timeouts that elect leaders.
 const lateAfter = 100 * time.Millisecond
 
-// turn is the Loop, and what its last owner leaves for the next.
-type turn struct {
+// ownedLoop is the Loop, and what its last owner leaves for the next.
+type ownedLoop struct {
 	*Loop
 	since, due raft.Instant // when the last turn ended, and when the next must begin
 	timer      *time.Timer
-	rings      raft.Instant // when the timer does; not later than due
+	timerAt    raft.Instant // when the timer does; not later than due
 }
 
 // Post implements Host.
@@ -42,12 +42,12 @@ func (p *process) Post(f func(*Loop)) error {
 	case <-p.done:
 		return errEnded
 	}
-	p.takeTurn()
+	p.tryRunLoop()
 	return nil
 }
 
-// takeTurn runs the loop, unless somebody else does. That one looks for more events when it lets go.
-func (p *process) takeTurn() {
+// tryRunLoop runs the loop, unless somebody else does. That one looks for more events when it lets go.
+func (p *process) tryRunLoop() {
 	select {
 	case t := <-p.idle:
 		defer endOnPanic()
@@ -72,7 +72,7 @@ func (p *process) Queued() int { return len(p.inbox) }
 func (p *process) runLoop(ctx context.Context, l *Loop) error {
 	p.metrics.idle.add(0) // its time begins
 	l.Start()
-	t := &turn{Loop: l, timer: time.NewTimer(beatEvery), rings: raft.Never}
+	t := &ownedLoop{Loop: l, timer: time.NewTimer(beatEvery), timerAt: raft.Never}
 	defer t.timer.Stop()
 	stop := ctx.Done()
 	var giveUp <-chan time.Time
@@ -87,7 +87,7 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 			p.round(<-p.idle)
 		case <-t.timer.C:
 			p.round(<-p.idle) // what has come already comes first: a late wake-up is no silent leader
-			t.rings = raft.Never
+			t.timerAt = raft.Never
 			l.Tick()
 		case <-stop:
 			p.round(<-p.idle)
@@ -108,8 +108,8 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 }
 
 // round begins a turn with the events that are there.
-func (p *process) round(t *turn) {
-	t.woke(t.since, t.due)
+func (p *process) round(t *ownedLoop) {
+	t.recordWakeup(t.since, t.due)
 	for range roundSize {
 		if t.fatal != nil {
 			return
@@ -126,11 +126,11 @@ func (p *process) round(t *turn) {
 }
 
 // release ends a turn. What is left to do is for runLoop, so that no connection's goroutine is kept from reading for long.
-func (p *process) release(t *turn) {
+func (p *process) release(t *ownedLoop) {
 	t.Publish()
 	t.since, t.due = p.Now(), t.Due()
-	if t.due < t.rings { // one that rings too early costs less than to set it after each event
-		t.rings = t.due
+	if t.due < t.timerAt { // one that rings too early costs less than to set it after each event
+		t.timerAt = t.due
 		t.timer.Reset(time.Duration(t.due - t.since))
 	}
 	over, _ := t.Ended()
@@ -143,9 +143,9 @@ func (p *process) release(t *turn) {
 	}
 }
 
-// woke notes how long the loop has waited, and whether for longer than it may. A deadline that passed while it worked is late
+// recordWakeup notes how long the loop has waited, and whether for longer than it may. A deadline that passed while it worked is late
 // as well, but only once.
-func (l *Loop) woke(since, due raft.Instant) {
+func (l *Loop) recordWakeup(since, due raft.Instant) {
 	now := l.now()
 	l.metrics.idle.add(time.Duration(now - since).Seconds())
 	if now > due.Add(lateAfter) && due != l.late {
@@ -154,9 +154,9 @@ func (l *Loop) woke(since, due raft.Instant) {
 	}
 }
 
-// turnAway takes events until closed, and lets those who ask for something go at once. An event that was handed in as the
+// rejectPosted takes events until closed, and lets those who ask for something go at once. An event that was handed in as the
 // loop ended would else never be looked at: its client would wait for the end of the drain, and a new leader is there.
-func (p *process) turnAway(l *Loop, closed <-chan struct{}) {
+func (p *process) rejectPosted(l *Loop, closed <-chan struct{}) {
 	for {
 		select {
 		case f := <-p.inbox:

@@ -26,8 +26,8 @@ type Inbound struct {
 
 // queue is the requests of a connection whose answers are not sent yet.
 type queue struct {
-	places chan struct{} // one element for each request that counts against Limits.InFlight
-	wake   chan struct{} // capacity 1: the writer is to look
+	slots chan struct{} // one element for each request that counts against Limits.InFlight
+	wake  chan struct{} // capacity 1: the writer is to look
 
 	mu       sync.Mutex
 	requests []*Inbound // in order of arrival
@@ -47,7 +47,7 @@ func (q *queue) wakeWriter() {
 func (c *Conn) enqueue(in *Inbound) bool {
 	q := &c.queue
 	select {
-	case q.places <- struct{}{}:
+	case q.slots <- struct{}{}:
 	case <-c.closed:
 		return false
 	}
@@ -73,7 +73,7 @@ func (in *Inbound) Reply(frame [][]byte) { in.ReplyWith(frame, nil) }
 // be.
 func (in *Inbound) ReplyWith(frame [][]byte, section Section) {
 	s := in.Conn.of
-	if slowest := in.Conn.answer(in, frame, section); slowest != nil {
+	if slowest := in.Conn.respond(in, frame, section); slowest != nil {
 		slowest.close(errUnread)
 		if s.Refused != nil {
 			s.Refused(slowest.Remote, errUnread.Error())
@@ -90,9 +90,9 @@ func (in *Inbound) Close(why error) {
 	in.Reply(nil)
 }
 
-// answer sends a small answer to the only request at once. It leaves all others to the writer, which sends several in one piece.
+// respond sends a small answer to the only request at once. It leaves all others to the writer, which sends several in one piece.
 // It returns the connection that has to end, if unread answers take too much memory now.
-func (c *Conn) answer(in *Inbound, frame [][]byte, section Section) (slowest *Conn) {
+func (c *Conn) respond(in *Inbound, frame [][]byte, section Section) (slowest *Conn) {
 	q := &c.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -104,13 +104,13 @@ func (c *Conn) answer(in *Inbound, frame [][]byte, section Section) (slowest *Co
 		in.forget()
 		return nil
 	}
-	size := answerSize(frame, nil)
-	if !c.outlet.waits() && len(q.requests) == 1 && !q.writing && !q.complete && section == nil && size <= smallMessage {
+	size := responseSize(frame, nil)
+	if !c.socket.blocking() && len(q.requests) == 1 && !q.writing && !q.complete && section == nil && size <= smallMessage {
 		in.reply = nil
 		if err := gather(c.out, frame, nil); err != nil {
 			c.close(fmt.Errorf("write an answer: %w", err))
 		}
-		if c.outlet.drained() {
+		if c.socket.drained() {
 			q.requests = slices.Delete(q.requests, 0, 1)
 			c.of.budget.release(len(in.Frame))
 			c.finish(1)
@@ -129,7 +129,7 @@ func (c *Conn) finish(requests int) {
 	c.quiet.Store(time.Now().UnixNano())
 	c.open.Add(-int32(requests))
 	for range requests {
-		<-c.queue.places
+		<-c.queue.slots
 	}
 }
 
@@ -141,8 +141,8 @@ func (in *Inbound) forget() {
 	}
 }
 
-// giveUp lets go of the requests that are left when reader and writer have ended.
-func (c *Conn) giveUp() {
+// discardRequests lets go of the requests that are left when reader and writer have ended.
+func (c *Conn) discardRequests() {
 	q := &c.queue
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -191,7 +191,7 @@ func (s *Server) write(c *Conn) {
 			out, held = append(out, in.reply...), held+in.held
 			s.budget.release(len(in.Frame))
 		}
-		_ = c.net.SetWriteDeadline(deadline(s.Limits.Write * time.Duration(1+answerSize(out, section)/step)))
+		_ = c.net.SetWriteDeadline(deadline(s.Limits.Write * time.Duration(1+responseSize(out, section)/step)))
 		err := c.send(out, section)
 		s.unread.remove(c, held)
 		if err != nil {
@@ -202,7 +202,7 @@ func (s *Server) write(c *Conn) {
 	}
 }
 
-func answerSize(frame net.Buffers, s Section) int64 {
+func responseSize(frame net.Buffers, s Section) int64 {
 	size := int64(0)
 	for _, piece := range frame {
 		size += int64(len(piece))
@@ -218,7 +218,7 @@ func (c *Conn) send(frame net.Buffers, s Section) error {
 	if s != nil {
 		defer s.Close()
 	}
-	if err := c.outlet.drain(); err != nil {
+	if err := c.socket.drain(); err != nil {
 		return err
 	}
 	if c.TLS == nil {
@@ -235,7 +235,7 @@ func (c paced) Write(p []byte) (n int, err error) {
 		if _, err := c.out.Write(piece); err != nil {
 			return n, err
 		}
-		if err := c.outlet.drain(); err != nil {
+		if err := c.socket.drain(); err != nil {
 			return n, err
 		}
 		n += len(piece)

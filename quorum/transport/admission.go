@@ -14,11 +14,11 @@ func exhausted(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.ENOBUFS)
 }
 
-// MakeRoom closes the connection that has been silent for longest, as something has run out that it takes.
-func (s *Server) MakeRoom(why error) {
+// EvictIdleConn closes the connection that has been silent for longest, as something has run out that it takes.
+func (s *Server) EvictIdleConn(why error) {
 	s.start()
 	s.mu.Lock()
-	silent := s.payer(netip.Addr{})
+	silent := s.evictionCandidate(netip.Addr{})
 	if silent != nil {
 		s.forget(silent)
 	}
@@ -26,7 +26,7 @@ func (s *Server) MakeRoom(why error) {
 	if silent == nil {
 		return
 	}
-	silent.close(errOusted)
+	silent.close(errEvicted)
 	if s.Refused != nil {
 		s.Refused(silent.Remote, fmt.Sprintf("%v; it was silent for longest", why))
 	}
@@ -51,7 +51,7 @@ func (s *Server) admit(conn net.Conn) {
 		room = silent != nil
 	case s.Limits.Connections > 0 && len(s.conns) >= s.Limits.Connections:
 		why = fmt.Sprintf("max.connections: %d are open", len(s.conns))
-		silent = s.payer(ip)
+		silent = s.evictionCandidate(ip)
 		room = silent != nil
 	}
 	if silent != nil {
@@ -62,11 +62,11 @@ func (s *Server) admit(conn net.Conn) {
 	}
 	s.mu.Unlock()
 	if silent != nil {
-		silent.close(errOusted)
+		silent.close(errEvicted)
 	}
 	if !room {
 		_ = conn.Close()
-		s.Strangers.Ended(conn)
+		s.Unauthenticated.Ended(conn)
 	}
 	if why != "" && s.Refused != nil {
 		if silent != nil {
@@ -77,8 +77,8 @@ func (s *Server) admit(conn net.Conn) {
 	}
 }
 
-// errOusted ends a connection that made room for a new one, or for a file that the log has to open.
-var errOusted = errors.New("it was silent for longest, and something else needed its room")
+// errEvicted ends a connection that made room for a new one, or for a file that the log has to open.
+var errEvicted = errors.New("it was silent for longest, and something else needed its room")
 
 // inUse is how long a connection counts as in use after an answer: its client may be about to ask again.
 const inUse = 100 * time.Millisecond
@@ -106,12 +106,12 @@ func (s *Server) longest(of netip.Addr, since func(*Conn) int64) *Conn {
 	return found
 }
 
-// payer is the connection that makes room for a new one: an idle one of the address that has the most. If that address uses
+// evictionCandidate is the connection that makes room for a new one: an idle one of the address that has the most. If that address uses
 // all of its own, it is another's, but not for one more of the same address, which could so drive out everybody else.
 //
 // If nobody's is idle, the address that has the most gives up a half-sent request, as long as it keeps as many connections as
 // the newcomer gets. Or it could keep out all others with requests that it never sends to their end.
-func (s *Server) payer(newcomer netip.Addr) *Conn {
+func (s *Server) evictionCandidate(newcomer netip.Addr) *Conn {
 	busiest := s.busiest()
 	c := s.longest(busiest, (*Conn).idleSince)
 	if c == nil && newcomer != busiest {

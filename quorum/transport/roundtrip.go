@@ -11,9 +11,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Ask sends one request to a member, over a connection of its own, and returns the response frame without its length prefix.
+// RoundTrip sends one request to a member, over a connection of its own, and returns the response frame without its length prefix.
 // The request is made once it is known what the member speaks. Whoever else answers there is an error.
-func Ask(ctx context.Context, dial DialFunc, codec *wire.Codec, to raft.Peer, request func(wire.Versions) ([]byte, error)) ([]byte, error) {
+func RoundTrip(ctx context.Context, dial DialFunc, codec *wire.Codec, to raft.Peer, request func(wire.Versions) ([]byte, error)) ([]byte, error) {
 	conn, err := dial(ctx, "tcp", net.JoinHostPort(to.Address.Host, strconv.Itoa(int(to.Address.Port))))
 	if err != nil {
 		return nil, err
@@ -26,7 +26,7 @@ func Ask(ctx context.Context, dial DialFunc, codec *wire.Codec, to raft.Peer, re
 	if err != nil {
 		return nil, err
 	}
-	if err := misled(codec.ClusterID, to.Key, speaks.Peer); err != nil {
+	if err := checkIdentity(codec.ClusterID, to.Key, speaks.Peer); err != nil {
 		return nil, err
 	}
 	frame, err := request(speaks)
