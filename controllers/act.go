@@ -34,7 +34,7 @@ import (
 // ends by then, whatever it waits for. A client that tries again after ten
 // seconds, as a busy API server asks for, would remove a member on the word of
 // another time.
-func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.Step) error {
+func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.Step) error {
 	var errs, minor []error
 	if s.secretsDue(step) { // before any Pod
 		if err := r.writeSecrets(ctx, s); err != nil && s.security.holdsUp(step) {
@@ -49,22 +49,22 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 	var refusedPods []plan.CreateMemberPod // by a quota
 	var noRoom error                       // what it said last
 	for _, a := range step.Actions {
-		if staleBudget && plan.MakesJoiner(s.obs, a) {
+		if staleBudget && plan.CreatesJoinerPod(s.obs, a) {
 			continue
 		}
 		pod, isPod := a.(plan.CreateMemberPod)
-		if isPod && voterWaits && !plan.MakesVoter(s.obs, a) {
+		if isPod && voterWaits && !plan.CreatesVoterPod(s.obs, a) {
 			continue // it would take that room
 		}
-		if isPod && slices.ContainsFunc(refusedPods, func(refused plan.CreateMemberPod) bool { return s.needSameRoom(refused, pod) }) {
+		if isPod && slices.ContainsFunc(refusedPods, func(refused plan.CreateMemberPod) bool { return s.needSameQuota(refused, pod) }) {
 			s.triedPod(pod.NodeID, noRoom) // room that comes free a moment later is for the one before
 			continue
 		}
 		if plan.Disruptive(a) {
-			if gotRoom || len(errs) > 0 && !plan.MakesRoom(s.obs, a) {
+			if gotRoom || len(errs) > 0 && !plan.FreesQuota(s.obs, a) {
 				break
 			}
-			left := plan.MaxViewAge - r.now().Sub(s.lookedAt())
+			left := plan.MaxViewAge - r.now().Sub(s.polledAt())
 			if left <= 0 {
 				return &refusal{Reason: v1alpha1.ReasonViewStale, Message: "the writes before it took so long that what was seen no longer counts: " + step.Message}
 			}
@@ -72,10 +72,10 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 			ctx, cancel = context.WithTimeout(ctx, left) //nolint:fatcontext // once: at most one action disrupts
 			defer cancel()
 		}
-		err := r.one(ctx, s, a)
+		err := r.execute(ctx, s, a)
 		if isPod {
 			s.triedPod(pod.NodeID, err)
-			gotRoom = gotRoom || err == nil && plan.WaitsForRoom(s.obs, a)
+			gotRoom = gotRoom || err == nil && plan.WaitsForQuota(s.obs, a)
 			if byQuota(err) {
 				refusedPods, noRoom = append(refusedPods, pod), err
 			}
@@ -88,7 +88,7 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 				err = refused
 			}
 			staleBudget = staleBudget || plan.WritesBudget(a)
-			voterWaits = voterWaits || byQuota(err) && plan.MakesVoter(s.obs, a)
+			voterWaits = voterWaits || byQuota(err) && plan.CreatesVoterPod(s.obs, a)
 			if err = fmt.Errorf("%T: %w", a, err); plan.Minor(s.obs, a) {
 				if refused := (*refusal)(nil); errors.As(err, &refused) {
 					refused.minor = true
@@ -104,9 +104,9 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scene, step plan.
 	return errors.Join(append(errs, minor...)...)
 }
 
-// needSameRoom reports whether two Pods are of observers, and ask a quota for the same.
-func (s *scene) needSameRoom(a, b plan.CreateMemberPod) bool {
-	if min(a.NodeID, b.NodeID) < v1alpha1.FirstObserverID || plan.MakesVoter(s.obs, b) {
+// needSameQuota reports whether two Pods are of observers, and ask a quota for the same.
+func (s *scope) needSameQuota(a, b plan.CreateMemberPod) bool {
+	if min(a.NodeID, b.NodeID) < v1alpha1.FirstObserverID || plan.CreatesVoterPod(s.obs, b) {
 		return false
 	}
 	first, second := s.stored(a.Revision), s.stored(b.Revision)
@@ -120,18 +120,18 @@ func verbosity(a plan.Action) int {
 	return 1
 }
 
-// one carries out one action. Each case is idempotent or fenced.
-func (r *MetadataQuorumReconciler) one(ctx context.Context, s *scene, a plan.Action) error {
+// execute carries out one action. Each case is idempotent or fenced.
+func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan.Action) error {
 	mq := s.mq
 	switch a := a.(type) {
 	case plan.CreateIdentity:
 		return r.create(ctx, mq, resources.Identity(mq, a.Identity))
 	case plan.SealIdentity:
 		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationSeal, resources.Seal(a.Voters))
-	case plan.NoteFound:
-		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationFound, resources.FoundText(a.Found))
-	case plan.NoteReplacement:
-		return r.noteReplacement(ctx, mq, a)
+	case plan.RecordBaseline:
+		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationFound, resources.FoundText(a.Baseline))
+	case plan.RecordReplacement:
+		return r.recordReplacement(ctx, mq, a)
 	case plan.CreateShared:
 		return r.create(ctx, mq, s.rendered(a.Kind, a.Name))
 	case plan.ApplyShared:
@@ -140,7 +140,7 @@ func (r *MetadataQuorumReconciler) one(ctx context.Context, s *scene, a plan.Act
 		return r.applyExternal(ctx, s, a)
 	case plan.DeleteExternal:
 		return r.delete(ctx, s.outside.live[objectName{a.Kind, a.Name}], a.UID)
-	case plan.TellAddresses:
+	case plan.PublishAddresses:
 		return client.IgnoreNotFound(r.annotate(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.AnnotationExternalAddresses, s.obs.External.Addresses))
 	case plan.CreateRevision:
 		return r.createRevision(ctx, s, a.Name)
@@ -180,8 +180,8 @@ func (r *MetadataQuorumReconciler) one(ctx context.Context, s *scene, a plan.Act
 		r.event(mq, claimOf(mq, a.Claim), corev1.EventTypeNormal, eventClaimFormatted, actionFormat, "claim %s is formatted, once and for all", a.Claim)
 		return nil
 
-	case plan.NoteRecovery:
-		return r.noteRecovery(ctx, mq, a)
+	case plan.MarkRecovery:
+		return r.markRecovery(ctx, mq, a)
 	case plan.CreateRecoverPod:
 		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.RecoverPod(mq, from, a, r.DefaultImage) })
 	case plan.CreateFormatPod:
@@ -265,15 +265,15 @@ func (r *MetadataQuorumReconciler) resize(ctx context.Context, mq *v1alpha1.Meta
 	return nil
 }
 
-// noteReplacement writes the latch, unless somebody else has written to the
+// recordReplacement writes the latch, unless somebody else has written to the
 // record: of two operators one begins.
-func (r *MetadataQuorumReconciler) noteReplacement(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.NoteReplacement) error {
+func (r *MetadataQuorumReconciler) recordReplacement(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.RecordReplacement) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:%q}}}`,
-		a.UID, a.ResourceVersion, v1alpha1.AnnotationReplaced, resources.Latch(a.Latch))
+		a.UID, a.ResourceVersion, v1alpha1.AnnotationReplaced, resources.Latch(a.Replacements))
 	if err := r.Patch(ctx, identityOf(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
 		return fmt.Errorf("write down a replacement: %w", err)
 	}
-	last := a.Latch[len(a.Latch)-1]
+	last := a.Replacements[len(a.Replacements)-1]
 	r.event(mq, nil, corev1.EventTypeWarning, eventVoterReplaced, actionScale, "voter %d is replaced: its disk with directory %s loses its vote to a new one", last.NodeID, last.DirectoryID)
 	return nil
 }
@@ -281,7 +281,7 @@ func (r *MetadataQuorumReconciler) noteReplacement(ctx context.Context, mq *v1al
 // changeVoters asks the leader for one change of the voter set. It names what it
 // was decided on, and the leader counts for itself. After a lost answer the next
 // look shows the set as it is.
-func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scene, id int32, request status.VotersRequest) error {
+func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scope, id int32, request status.VotersRequest) error {
 	leader, ok := s.member(id)
 	if !ok {
 		return &refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d has no address", id)}
@@ -300,7 +300,7 @@ func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scene, i
 
 // handOff asks the leader to hand over. The epoch fences it: a plan made on an
 // older leadership is refused.
-func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scene, a plan.HandOff) error {
+func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan.HandOff) error {
 	leader, ok := s.member(a.Leader)
 	if !ok {
 		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d has no address", a.Leader)}
@@ -334,7 +334,7 @@ func (r *MetadataQuorumReconciler) create(ctx context.Context, mq *v1alpha1.Meta
 	case err == nil:
 		return nil
 	case apierrors.IsAlreadyExists(err):
-		return r.alreadyThere(ctx, mq, obj)
+		return r.checkExisting(ctx, mq, obj)
 	}
 	if refused := refusalOf(obj.GetName(), isPod(obj), err); refused != nil {
 		return refused
@@ -344,7 +344,7 @@ func (r *MetadataQuorumReconciler) create(ctx context.Context, mq *v1alpha1.Meta
 
 // checkPod asks whether the API server would take a member's next Pod. A quota
 // is no reason to stop: the member that goes makes room for itself.
-func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scene, a plan.CheckPod) error {
+func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scope, a plan.CheckPod) error {
 	err := r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.CheckedPod(s.mq, from, a) }, client.DryRunAll)
 	if byQuota(err) {
 		return nil
@@ -358,7 +358,7 @@ func isPod(obj client.Object) bool {
 }
 
 // createPod makes a Pod from the stored bytes of a revision.
-func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scene, revision string, pod func(*resources.Stored) *corev1.Pod, opts ...client.CreateOption) error {
+func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revision string, pod func(*resources.Stored) *corev1.Pod, opts ...client.CreateOption) error {
 	rev := s.revision(revision)
 	if rev == nil {
 		return fmt.Errorf("ControllerRevision %s is gone", revision)
@@ -381,10 +381,10 @@ func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scene, revi
 	return r.create(ctx, s.mq, p, opts...)
 }
 
-// alreadyThere says what an object that we were about to make means to us. It
+// checkExisting says what an object that we were about to make means to us. It
 // asks the API server: the cache has not seen the object, or holds no others.
 // One of ours that was not seen for want of its labels gets them back.
-func (r *MetadataQuorumReconciler) alreadyThere(ctx context.Context, mq *v1alpha1.MetadataQuorum, obj client.Object) error {
+func (r *MetadataQuorumReconciler) checkExisting(ctx context.Context, mq *v1alpha1.MetadataQuorum, obj client.Object) error {
 	live, err := r.metadata(ctx, obj)
 	if err != nil {
 		if apierrors.IsNotFound(err) { // it went meanwhile; the next pass makes it
@@ -392,7 +392,7 @@ func (r *MetadataQuorumReconciler) alreadyThere(ctx context.Context, mq *v1alpha
 		}
 		return err
 	}
-	if err := inTheWay(mq, obj.GetObjectKind().GroupVersionKind().Kind, live); err != nil {
+	if err := ownershipConflict(mq, obj.GetObjectKind().GroupVersionKind().Kind, live); err != nil {
 		return err
 	}
 	before := live.DeepCopy()
@@ -405,8 +405,8 @@ func (r *MetadataQuorumReconciler) alreadyThere(ctx context.Context, mq *v1alpha
 	return nil
 }
 
-// inTheWay refuses an object that has a name of ours, unless it is ours.
-func inTheWay(mq *v1alpha1.MetadataQuorum, kind string, live metav1.Object) error {
+// ownershipConflict refuses an object that has a name of ours, unless it is ours.
+func ownershipConflict(mq *v1alpha1.MetadataQuorum, kind string, live metav1.Object) error {
 	switch ownership(mq, live) {
 	case ours:
 		return nil
@@ -442,7 +442,7 @@ func (r *MetadataQuorumReconciler) apply(ctx context.Context, obj client.Object,
 	if err != nil {
 		return err
 	}
-	if err := r.makeWay(ctx, obj, uid); err != nil {
+	if err := r.resetConflictingFields(ctx, obj, uid); err != nil {
 		return err
 	}
 	// Forced: these fields are rendered by us, and whoever changed one by hand
@@ -453,8 +453,8 @@ func (r *MetadataQuorumReconciler) apply(ctx context.Context, obj client.Object,
 	return nil
 }
 
-// makeWay undoes those changes by hand over which an apply would be refused.
-func (r *MetadataQuorumReconciler) makeWay(ctx context.Context, want client.Object, uid types.UID) error {
+// resetConflictingFields undoes those changes by hand over which an apply would be refused.
+func (r *MetadataQuorumReconciler) resetConflictingFields(ctx context.Context, want client.Object, uid types.UID) error {
 	meta := metav1.ObjectMeta{Namespace: want.GetNamespace(), Name: want.GetName()}
 	switch want := want.(type) {
 	case *corev1.Service:

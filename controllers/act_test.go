@@ -56,7 +56,7 @@ func problemStatus(code int, reason, message string) string {
 // that the eviction rests on says nothing any more.
 func TestDisruptionEndsWithItsView(t *testing.T) {
 	r := answering(t, http.StatusTooManyRequests, "10", problemStatus(429, "TooManyRequests", "still being processed"))
-	s := &scene{mq: &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}}
+	s := &scope{mq: &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}}
 	s.obs.View = &plan.View{At: time.Now().Add(300*time.Millisecond - plan.MaxViewAge)}
 	began := time.Now()
 	err := r.act(t.Context(), s, plan.Step{Message: "replacing voter 0", Actions: []plan.Action{plan.EvictPod{Pod: "q-0", UID: "u"}}})
@@ -89,14 +89,14 @@ func TestWhatPasses(t *testing.T) {
 const exceededQuota = "exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3"
 
 // sceneWithRevision is of the quorum q, whose Pods can be made from the one revision that it has.
-func sceneWithRevision(t *testing.T) *scene {
+func sceneWithRevision(t *testing.T) *scope {
 	t.Helper()
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}
 	stored, err := resources.Render(mq, "5L6g3nShT-eMCtK--X86sw", "quorum:1")
 	if err != nil {
 		t.Fatal(err)
 	}
-	return &scene{mq: mq, revisions: []appsv1.ControllerRevision{*resources.Revision(mq, stored, 1)}}
+	return &scope{mq: mq, revisions: []appsv1.ControllerRevision{*resources.Revision(mq, stored, 1)}}
 }
 
 // refusing is a reconciler whose API server refuses to create one object, if says is not empty. It lists what else it was asked
@@ -133,7 +133,7 @@ func TestAQuotaIsRememberedForEachMember(t *testing.T) {
 		{"the quota refuses again", exceededQuota, create, []int32{1000}},
 		{"the Pod is made", "", create, nil},
 	} {
-		s = &scene{mq: s.mq, revisions: s.revisions}
+		s = &scope{mq: s.mq, revisions: s.revisions}
 		s.obs.Memory, s.obs.Claims = memoryOf(s.mq), []plan.Claim{{Name: "data", NodeID: 1000}, {Name: "other", NodeID: 1001}}
 		r, _ := refusing("q-1000", pass.says)
 		step := plan.Step{Reason: v1alpha1.ReasonMemberNotReady, Stalled: true, Actions: pass.actions}

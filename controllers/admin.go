@@ -36,9 +36,9 @@ type QuorumAdmin interface {
 }
 
 const (
-	// lookTimeout bounds one look: a member that takes longer to tell its own
+	// statusTimeout bounds one look: a member that takes longer to tell its own
 	// state is as good as gone, and one pass must not wait for the slowest.
-	lookTimeout    = time.Second
+	statusTimeout  = time.Second
 	handOffTimeout = 5 * time.Second // to begin; the handoff itself is polled for
 )
 
@@ -49,7 +49,7 @@ type admin struct{ look, handOff *quorum.Client }
 // the usual one.
 func NewAdmin(dial quorum.DialFunc) QuorumAdmin {
 	return admin{
-		look:    &quorum.Client{Dial: dial, Timeout: lookTimeout},
+		look:    &quorum.Client{Dial: dial, Timeout: statusTimeout},
 		handOff: &quorum.Client{Dial: dial, Timeout: handOffTimeout},
 	}
 }

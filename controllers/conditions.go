@@ -13,7 +13,7 @@ import (
 )
 
 // setConditions sets all of them, with lastTransitionTime only on a change.
-func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scene, out outcome) {
+func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	o := s.obs
 	set := func(t string, value metav1.ConditionStatus, reason, message string) {
 		meta.SetStatusCondition(&next.Conditions, metav1.Condition{

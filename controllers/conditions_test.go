@@ -18,9 +18,9 @@ import (
 
 // trouble is a pass at three voters, of which 1 leads, after a change to their Pods and to what they answer. A member
 // without an answer is nil.
-func trouble(change func(s *scene, answers []*status.Member)) *scene {
+func trouble(change func(s *scope, answers []*status.Member)) *scope {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Name: "q", Namespace: "ns", UID: "u-q", Generation: 3}}
-	s := &scene{mq: mq, obs: plan.Observation{
+	s := &scope{mq: mq, obs: plan.Observation{
 		Now: passTime, Want: wantOf(mq, "image"), Identity: &plan.Identity{ClusterID: "cluster", Sealed: true},
 		Revision: plan.Revision{Name: "r", Stored: true, Newest: true, Config: true},
 	}}
@@ -61,14 +61,14 @@ func trouble(change func(s *scene, answers []*status.Member)) *scene {
 }
 
 // crash: a voter's process ends with a token, and says nothing any more.
-func crash(s *scene, answers []*status.Member, id int, token string) {
+func crash(s *scope, answers []*status.Member, id int, token string) {
 	p := &s.obs.Pods[id]
 	p.Running, p.Ready, p.Problem, p.Token = false, false, "CrashLoopBackOff", token
 	answers[id] = nil
 }
 
 // noRoom: a voter's disk falls below its reserve. A follower is then not ready, a leader is.
-func noRoom(s *scene, answers []*status.Member, id int) {
+func noRoom(s *scope, answers []*status.Member, id int) {
 	answers[id].Disk.BelowReserve = true
 	s.obs.Pods[id].Ready = answers[id].Role == roleLeader
 }
@@ -86,7 +86,7 @@ func leaderGone(answers []*status.Member) {
 // ST-23). Conditions are shown as they are once the step of the same facts was taken.
 func TestTroubleInConditions(t *testing.T) {
 	for name, c := range map[string]struct {
-		change    func(s *scene, answers []*status.Member)
+		change    func(s *scope, answers []*status.Member)
 		available string // status and reason of QuorumAvailable
 		stalled   string // reason; "" if it is not there
 		ready     string // a part of Ready's message
@@ -94,7 +94,7 @@ func TestTroubleInConditions(t *testing.T) {
 		message   string // this part
 	}{
 		"ST-02 all disks are full and the leader still leads": {
-			change: func(s *scene, a []*status.Member) {
+			change: func(s *scope, a []*status.Member) {
 				for id := range a {
 					noRoom(s, a, id)
 				}
@@ -102,7 +102,7 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False DiskFull", stalled: "DiskFull", ready: "q-0", member: 1, message: "less free space than its reserve",
 		},
 		"ST-02 all disks are full and nobody leads": {
-			change: func(s *scene, a []*status.Member) {
+			change: func(s *scope, a []*status.Member) {
 				leaderGone(a)
 				for id := range a {
 					noRoom(s, a, id)
@@ -111,7 +111,7 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False DiskFull", stalled: "DiskFull", ready: "q-0", member: 2, message: "less free space than its reserve",
 		},
 		"ST-02 all have ended since a vote could not be written": {
-			change: func(s *scene, a []*status.Member) {
+			change: func(s *scope, a []*status.Member) {
 				for id := range a {
 					crash(s, a, id, "DISK_FULL")
 				}
@@ -119,23 +119,23 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False DiskFull", stalled: "DiskFull", ready: "DISK_FULL", member: 0, message: "CrashLoopBackOff: DISK_FULL",
 		},
 		"ST-02 the leader's disk alone is full": {
-			change:    func(s *scene, a []*status.Member) { noRoom(s, a, 1) },
+			change:    func(s *scope, a []*status.Member) { noRoom(s, a, 1) },
 			available: "False DiskFull", ready: "leader 1: its disk", member: 1, message: "less free space than its reserve",
 		},
 		"ST-02 a follower's disk alone is full": {
-			change:    func(s *scene, a []*status.Member) { noRoom(s, a, 2) },
+			change:    func(s *scope, a []*status.Member) { noRoom(s, a, 2) },
 			available: "True Available", stalled: "DiskFull", ready: "q-2 is not ready: its disk", member: 2, message: "less free space than its reserve",
 		},
 		"ST-02 two disks of three have room again": {
-			change:    func(s *scene, a []*status.Member) { noRoom(s, a, 0) },
+			change:    func(s *scope, a []*status.Member) { noRoom(s, a, 0) },
 			available: "True Available", stalled: "DiskFull", ready: "q-0", member: 1, message: "",
 		},
 		"ST-04 a follower's log is damaged": {
-			change:    func(s *scene, a []*status.Member) { crash(s, a, 2, "LOG_CORRUPT") },
+			change:    func(s *scope, a []*status.Member) { crash(s, a, 2, "LOG_CORRUPT") },
 			available: "True Available", stalled: "LogCorrupt", ready: "q-2 is not ready: LOG_CORRUPT", member: 2, message: "LOG_CORRUPT",
 		},
 		"ST-04 damage costs the majority": {
-			change: func(s *scene, a []*status.Member) {
+			change: func(s *scope, a []*status.Member) {
 				crash(s, a, 0, "LOG_CORRUPT")
 				crash(s, a, 1, "STATE_FILE_CORRUPT")
 				leaderGone(a)
@@ -143,7 +143,7 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False LogCorrupt", stalled: "LogCorrupt", ready: "LOG_CORRUPT", member: 1, message: "STATE_FILE_CORRUPT",
 		},
 		"ST-23 a majority of claims is gone": {
-			change: func(s *scene, a []*status.Member) {
+			change: func(s *scope, a []*status.Member) {
 				s.obs.Claims, s.obs.Pods = s.obs.Claims[2:], s.obs.Pods[2:]
 				a[0], a[1] = nil, nil
 				leaderGone(a)
@@ -151,7 +151,7 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False MajorityLost", stalled: "MajorityLost", ready: "1 of 3 voters have their disks", member: 0, message: "there is no Pod",
 		},
 		"a person has accepted a recovery, and is no longer asked for": {
-			change: func(s *scene, a []*status.Member) {
+			change: func(s *scope, a []*status.Member) {
 				s.obs.Claims, s.obs.Pods = s.obs.Claims[2:], s.obs.Pods[2:]
 				s.obs.Claims[0].Recovery, s.obs.Request = &plan.Recovery{Verdict: "v", NodeID: 2}, &plan.Request{Accepted: "v"}
 				s.obs.Pods[0].Terminating = true
@@ -161,7 +161,7 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False MajorityLost", ready: "has ended", member: 0, message: "there is no Pod",
 		},
 		"ST-23 a majority came back on empty disks": {
-			change: func(s *scene, a []*status.Member) {
+			change: func(s *scope, a []*status.Member) {
 				for id := range 2 {
 					a[id].DirectoryID, a[id].IsVoter, a[id].Voters = "new", false, nil
 					s.obs.Pods[id].Ready = false
@@ -171,7 +171,7 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False MajorityLost", stalled: "MajorityLost", ready: "1 of 3 voters have their disks", member: 2, message: "",
 		},
 		"a voter set without directory ids does not make its voters strangers": {
-			change: func(_ *scene, a []*status.Member) {
+			change: func(_ *scope, a []*status.Member) {
 				for i := range a[0].Voters { // all share it
 					a[0].Voters[i].DirectoryID = ""
 				}
@@ -213,9 +213,9 @@ func TestTroubleInConditions(t *testing.T) {
 
 // TestST23MajorityLostIsAnEvent: it is told once, as the quorum's loss and as what a person is asked for.
 func TestST23MajorityLostIsAnEvent(t *testing.T) {
-	well := trouble(func(*scene, []*status.Member) {})
+	well := trouble(func(*scope, []*status.Member) {})
 	before := statusOf(well, plan.Next(well.obs), nil)
-	s := trouble(func(s *scene, a []*status.Member) {
+	s := trouble(func(s *scope, a []*status.Member) {
 		s.obs.Claims, s.obs.Pods = s.obs.Claims[2:], s.obs.Pods[2:]
 		a[0], a[1] = nil, nil
 		leaderGone(a)
@@ -238,7 +238,7 @@ func TestST23MajorityLostIsAnEvent(t *testing.T) {
 
 // TestRecordIsDeletedByHand: it is made again from the claims, and the quorum runs on meanwhile: no false alarm.
 func TestRecordIsDeletedByHand(t *testing.T) {
-	s := trouble(func(*scene, []*status.Member) {})
+	s := trouble(func(*scope, []*status.Member) {})
 	before := statusOf(s, plan.Next(s.obs), nil)
 	s.mq.Status, s.obs.Identity, s.obs.View = before, nil, nil
 	after := statusOf(s, plan.Next(s.obs), nil)

@@ -20,7 +20,7 @@ func TestAnOpenLoadBalancerWaitsForTLS(t *testing.T) {
 		{step: "tls", upToDate: true, behind: 1},
 		{step: "tls", upToDate: true, made: true},
 	} {
-		s := trouble(func(*scene, []*status.Member) {})
+		s := trouble(func(*scope, []*status.Member) {})
 		s.mq.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalLoadBalancer}
 		s.mq.Status.Security = &v1alpha1.SecurityStatus{Step: c.step, UpToDate: c.upToDate}
 		s.mq.Generation = s.mq.Status.ObservedGeneration + c.behind

@@ -60,7 +60,7 @@ func shortNote(note string) string {
 
 // announce tells what has happened between two statuses. It's called after the
 // newer one was written, so each change is told once.
-func (r *MetadataQuorumReconciler) announce(s *scene, old, next *v1alpha1.MetadataQuorumStatus) {
+func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.MetadataQuorumStatus) {
 	mq := s.mq
 	r.announceLeadership(mq, old, next)
 	r.announceVoters(mq, old, next)

@@ -32,7 +32,7 @@ func Describe(a plan.Action) string {
 		return fmt.Sprintf("bring %s %s in line with spec.external", a.Kind, a.Name)
 	case plan.DeleteExternal:
 		return fmt.Sprintf("delete %s %s", a.Kind, a.Name)
-	case plan.TellAddresses:
+	case plan.PublishAddresses:
 		return fmt.Sprintf("tell Pod %s the addresses for clients outside", a.Pod)
 	case plan.CreateClaim:
 		return fmt.Sprintf("create claim %s of member %d", a.Name, a.NodeID)

@@ -45,7 +45,7 @@ type objectName struct {
 }
 
 // observeExternal compares the Services and routes with spec.external, and reads the addresses off them.
-func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope) error {
 	if s.mq.Spec.External == nil && s.mq.Status.External == nil {
 		return nil
 	}
@@ -75,7 +75,7 @@ func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scene
 	return nil
 }
 
-func (s *scene) foundEntrance(kind plan.Kind, obj client.Object) {
+func (s *scope) foundEntrance(kind plan.Kind, obj client.Object) {
 	if resources.IsEntrance(obj) && ownership(s.mq, obj) == ours {
 		s.outside.live[objectName{kind, obj.GetName()}] = obj
 	}
@@ -83,7 +83,7 @@ func (s *scene) foundEntrance(kind plan.Kind, obj client.Object) {
 
 // observeRoutes finds the routes of one kind. Those of a kind that is not wanted are left over from an earlier spec, so a quiet
 // pass does not look for them. An error here stops no repair.
-func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scene, kind string) {
+func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scope, kind string) {
 	wanted := kind == resources.RouteKind(s.mq.Spec.External)
 	if !wanted && s.cached {
 		return
@@ -112,7 +112,7 @@ func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scene, 
 
 // listRoutes begins to watch a kind when a quiet pass first needs it: most clusters have no Gateway API. The API server answers
 // until the cache can. When it refuses, as after the kind was removed, the watch ends.
-func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scene, routes *unstructured.UnstructuredList) error {
+func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scope, routes *unstructured.UnstructuredList) error {
 	kind, from := &unstructured.Unstructured{}, r.APIReader
 	kind.SetGroupVersionKind(routes.GroupVersionKind())
 	if s.cached && r.cache != nil {
@@ -128,7 +128,7 @@ func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scene, rou
 }
 
 // wantEntrances works out the entrance of each member and the one for bootstrap, and their addresses.
-func (s *scene) wantEntrances() {
+func (s *scope) wantEntrances() {
 	s.obs.External.Wanted = true
 	status := &v1alpha1.ExternalStatus{Members: map[string]string{}}
 	first := resources.Entrance{Quorum: s.mq, NodeID: resources.AnyMember}
@@ -163,7 +163,7 @@ func (s *scene) wantEntrances() {
 }
 
 // wantEntrance returns its Service as it is, or as it is about to be. Routed: it needs no route, or has one that works.
-func (s *scene) wantEntrance(e resources.Entrance) (service *corev1.Service, routed bool) {
+func (s *scope) wantEntrance(e resources.Entrance) (service *corev1.Service, routed bool) {
 	service = s.wantExternal(e.Service()).(*corev1.Service)
 	if s.outside.routeVersion == "" {
 		return service, resources.RouteKind(s.mq.Spec.External) == ""
@@ -177,7 +177,7 @@ func (s *scene) wantEntrance(e resources.Entrance) (service *corev1.Service, rou
 }
 
 // wantExternal notes how an object differs from the live one. It returns the live one, if there is one.
-func (s *scene) wantExternal(want client.Object) client.Object {
+func (s *scope) wantExternal(want client.Object) client.Object {
 	key := objectName{resources.SharedKind(want), want.GetName()}
 	s.outside.wanted[key] = want
 	live, state := s.outside.live[key], plan.SharedCurrent
@@ -230,12 +230,12 @@ func notAccepted(route *unstructured.Unstructured) string {
 	return why
 }
 
-func (s *scene) lacksAddress(service *corev1.Service) {
+func (s *scope) lacksAddress(service *corev1.Service) {
 	s.lacks(s.awaitedSince(service), "Service %s has no address for clients outside yet; its events may say why: kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
 }
 
 // awaitedSince is when the wait for an object began: when it was made, or when the quorum was last ready, whichever is later.
-func (s *scene) awaitedSince(obj client.Object) time.Time {
+func (s *scope) awaitedSince(obj client.Object) time.Time {
 	ready := meta.FindStatusCondition(s.mq.Status.Conditions, v1alpha1.ConditionReady)
 	if obj.GetUID() == "" || ready == nil || ready.Status == metav1.ConditionTrue {
 		return s.obs.Now
@@ -244,7 +244,7 @@ func (s *scene) awaitedSince(obj client.Object) time.Time {
 }
 
 // lacks notes the first reason why clients outside do not get in.
-func (s *scene) lacks(since time.Time, format string, args ...any) {
+func (s *scope) lacks(since time.Time, format string, args ...any) {
 	if e := &s.obs.External; e.Lacks == "" {
 		e.Lacks, e.Since = fmt.Sprintf(format, args...), since
 	}
@@ -252,7 +252,7 @@ func (s *scene) lacks(since time.Time, format string, args ...any) {
 
 // applyExternal makes an object, or brings it in line. An apply takes off only what was applied before, so what Create wrote
 // is first declared as applied.
-func (r *MetadataQuorumReconciler) applyExternal(ctx context.Context, s *scene, a plan.ApplyExternal) error {
+func (r *MetadataQuorumReconciler) applyExternal(ctx context.Context, s *scope, a plan.ApplyExternal) error {
 	key := objectName{a.Kind, a.Name}
 	if a.UID == "" {
 		return r.create(ctx, s.mq, s.outside.wanted[key])

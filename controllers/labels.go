@@ -19,9 +19,9 @@ import (
 // that it should have, and puts them back. Otherwise a claim without its label would be a lost disk, and without the newest
 // revision the members would go back to an older image.
 
-// withStrays adds to a list those objects of ours that it lacks, of the names that are expected in it. While it lacks none,
+// withUnlabelled adds to a list those objects of ours that it lacks, of the names that are expected in it. While it lacks none,
 // the API server is asked nothing.
-func withStrays[T any, P interface {
+func withUnlabelled[T any, P interface {
 	*T
 	client.Object
 }](ctx context.Context, from client.Reader, namespace string, list []T, expected []string, isOurs func(P) bool) ([]T, error) {
@@ -52,7 +52,7 @@ func controlledBy[P client.Object](mq *v1alpha1.MetadataQuorum) func(P) bool {
 }
 
 // expected are the names that the status has for one object of each member.
-func (s *scene) expected(name func(v1alpha1.MemberStatus) string) []string {
+func (s *scope) expected(name func(v1alpha1.MemberStatus) string) []string {
 	var names []string
 	for _, m := range s.mq.Status.Members {
 		names = append(names, name(m))
@@ -61,7 +61,7 @@ func (s *scene) expected(name func(v1alpha1.MemberStatus) string) []string {
 }
 
 // relabel gives the copy that this pass reads its labels, and notes them for act if it lacked any.
-func (s *scene) relabel(obj metav1.Object, labels map[string]string) {
+func (s *scope) relabel(obj metav1.Object, labels map[string]string) {
 	if resources.Relabel(obj, labels) {
 		s.labels[obj.GetUID()] = labels
 	}
@@ -69,13 +69,13 @@ func (s *scene) relabel(obj metav1.Object, labels map[string]string) {
 
 // provenClaim: a claim is ours whatever its labels say. One that the identity record contradicts is not: a person is told to
 // take the label off such a one, and it has to stay off.
-func (s *scene) provenClaim(pvc *corev1.PersistentVolumeClaim) bool {
+func (s *scope) provenClaim(pvc *corev1.PersistentVolumeClaim) bool {
 	return s.obs.Identity != nil && resources.ClaimMatches(pvc, s.obs.Identity) &&
 		(metav1.GetControllerOf(pvc) == nil || metav1.IsControlledBy(pvc, s.mq))
 }
 
 // relabelClaim asks the status whose claim it is before it asks the claim.
-func (s *scene) relabelClaim(pvc *corev1.PersistentVolumeClaim) {
+func (s *scope) relabelClaim(pvc *corev1.PersistentVolumeClaim) {
 	var last *int32
 	if i := slices.IndexFunc(s.mq.Status.Members, func(m v1alpha1.MemberStatus) bool { return m.Claim == pvc.Name }); i >= 0 {
 		last = &s.mq.Status.Members[i].NodeID
@@ -84,7 +84,7 @@ func (s *scene) relabelClaim(pvc *corev1.PersistentVolumeClaim) {
 }
 
 // expectedPods are those of the status, and those of the claims in use.
-func (s *scene) expectedPods() []string {
+func (s *scope) expectedPods() []string {
 	names := s.expected(func(m v1alpha1.MemberStatus) string { return m.Pod })
 	for _, c := range s.obs.Claims {
 		if !c.Parked {

@@ -82,7 +82,7 @@ type MetadataQuorumReconciler struct {
 
 // Reconcile makes one pass. All judgement is in the packages plan and access; the rest moves data.
 func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	get, cancel := context.WithTimeout(ctx, passTimeout)
+	get, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
 	mq := &v1alpha1.MetadataQuorum{}
 	if err := r.Get(get, req.NamespacedName, mq); err != nil {
@@ -97,9 +97,9 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 	}
 
 	// The cache comes first: most of the time there is nothing to do, and then a pass costs the API server nothing.
-	if !r.ahead(mq) {
+	if !r.cacheMayBeStale(mq) {
 		defer r.pace.begin()()
-		look, cancel := context.WithTimeout(ctx, passTimeout)
+		look, cancel := context.WithTimeout(ctx, reconcileTimeout)
 		defer cancel()
 		s, err := r.observe(look, mq, true)
 		if err != nil {
@@ -116,7 +116,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 		return ctrl.Result{}, err
 	}
 	defer giveBack()
-	ctx, end := context.WithTimeout(ctx, passTimeout)
+	ctx, end := context.WithTimeout(ctx, reconcileTimeout)
 	defer end()
 	mq = &v1alpha1.MetadataQuorum{}
 	if err := r.APIReader.Get(ctx, req.NamespacedName, mq); err != nil {
@@ -134,7 +134,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 }
 
 // conclude reports what a pass has come to, and says when to look again.
-func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scene, step plan.Step, actErr error) (ctrl.Result, error) {
+func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step plan.Step, actErr error) (ctrl.Result, error) {
 	again, err := r.report(ctx, s, step, actErr)
 	if err := errors.Join(ignoreRefusal(actErr), err, r.reportRecovery(ctx, s, step)); err != nil {
 		return retry(err)
@@ -156,7 +156,7 @@ const cacheLag = 5 * time.Second
 
 // ahead: the cache may not show yet what has just been done, or there is a new
 // spec, for which something will have to be.
-func (r *MetadataQuorumReconciler) ahead(mq *v1alpha1.MetadataQuorum) bool {
+func (r *MetadataQuorumReconciler) cacheMayBeStale(mq *v1alpha1.MetadataQuorum) bool {
 	at, acted := r.acted.Load(client.ObjectKeyFromObject(mq))
 	return mq.Generation != mq.Status.ObservedGeneration || acted && r.now().Sub(at.(time.Time)) < cacheLag
 }
@@ -204,10 +204,10 @@ func (r *MetadataQuorumReconciler) now() time.Time {
 	return time.Now()
 }
 
-// passTimeout bounds one pass: an API server or member that hangs must not hold
+// reconcileTimeout bounds one pass: an API server or member that hangs must not hold
 // a worker for ever. The wait for a turn does not count: behind a long queue
 // every pass would get its turn just before its end, and none would finish.
-const passTimeout = time.Minute
+const reconcileTimeout = time.Minute
 
 // A failed pass is repeated after minBackOff, doubling up to maxBackOff: an API
 // server that comes back after an hour should not be waited for much longer.

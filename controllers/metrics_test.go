@@ -28,7 +28,7 @@ func TestGaugesForgetWhatNobodyKnows(t *testing.T) {
 	}
 	t.Cleanup(func() { forgetMetrics("ns", "q") })
 	for _, known := range []bool{true, false} {
-		s := trouble(func(_ *scene, answers []*status.Member) {
+		s := trouble(func(_ *scope, answers []*status.Member) {
 			if !known {
 				clear(answers)
 			}

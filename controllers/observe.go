@@ -21,9 +21,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// scene is one pass: what was seen, as the planner gets it, and the objects
+// scope is one pass: what was seen, as the planner gets it, and the objects
 // behind it that act needs to carry the plan out.
-type scene struct {
+type scope struct {
 	mq     *v1alpha1.MetadataQuorum
 	obs    plan.Observation
 	cached bool          // it may be out of date, and nothing is done on its word
@@ -47,7 +47,7 @@ type scene struct {
 }
 
 // triedPod notes what became of the Pod of a member.
-func (s *scene) triedPod(nodeID int32, err error) {
+func (s *scope) triedPod(nodeID int32, err error) {
 	if s.refusedByQuota == nil {
 		s.refusedByQuota = map[int32]bool{}
 	}
@@ -55,14 +55,14 @@ func (s *scene) triedPod(nodeID int32, err error) {
 }
 
 // overQuota: a quota refused the member's Pod when it was last tried, in this pass or an earlier one.
-func (s *scene) overQuota(nodeID int32) bool {
+func (s *scope) overQuota(nodeID int32) bool {
 	refused, tried := s.refusedByQuota[nodeID]
 	return refused || !tried && slices.Contains(s.obs.Memory.OverQuota, nodeID)
 }
 
-// lookedAt is when the quorum was asked: of all that was seen the first to grow
+// polledAt is when the quorum was asked: of all that was seen the first to grow
 // old.
-func (s *scene) lookedAt() time.Time {
+func (s *scope) polledAt() time.Time {
 	if s.obs.View == nil {
 		return s.obs.Now
 	}
@@ -70,7 +70,7 @@ func (s *scene) lookedAt() time.Time {
 }
 
 // rendered is a shared object as it should be.
-func (s *scene) rendered(kind plan.Kind, name string) client.Object {
+func (s *scope) rendered(kind plan.Kind, name string) client.Object {
 	for _, o := range s.shared {
 		if resources.SharedKind(o) == kind && o.GetName() == name {
 			return o
@@ -79,7 +79,7 @@ func (s *scene) rendered(kind plan.Kind, name string) client.Object {
 	panic(fmt.Sprintf("%s %s is no shared object of %s", kind, name, s.mq.Name))
 }
 
-func (s *scene) revision(name string) *appsv1.ControllerRevision {
+func (s *scope) revision(name string) *appsv1.ControllerRevision {
 	for i := range s.revisions {
 		if s.revisions[i].Name == name {
 			return &s.revisions[i]
@@ -88,7 +88,7 @@ func (s *scene) revision(name string) *appsv1.ControllerRevision {
 	return nil
 }
 
-func (s *scene) member(nodeID int32) (Target, bool) {
+func (s *scope) member(nodeID int32) (Target, bool) {
 	i := slices.IndexFunc(s.targets, func(t Target) bool { return t.NodeID == nodeID })
 	if i < 0 {
 		return Target{}, false
@@ -99,15 +99,15 @@ func (s *scene) member(nodeID int32) (Target, bool) {
 // observe makes all reads of a pass. Identity, claims, Pods and revisions come
 // from the cache or from the API server. A quorum that doesn't answer is a fact,
 // not an error.
-func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.MetadataQuorum, cached bool) (*scene, error) {
-	s := &scene{mq: mq, volumes: map[string]string{}, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
+func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.MetadataQuorum, cached bool) (*scope, error) {
+	s := &scope{mq: mq, volumes: map[string]string{}, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
 	if cached {
 		s.from = r.Client
 	}
 	s.obs.Now = r.now() // whether a restart is due is asked before the quorum is
 	s.obs.Want = wantOf(mq, r.DefaultImage)
 	s.obs.Memory = memoryOf(mq)
-	for _, read := range []func(context.Context, *scene) error{
+	for _, read := range []func(context.Context, *scope) error{
 		r.observeIdentity, r.observeClaims, r.observeRevisions, r.observePods, r.observeQuorum, r.observeExternal, r.observeRecoveries, r.observeShared,
 	} {
 		if err := read(ctx, s); err != nil {
@@ -191,7 +191,7 @@ func isClaim(obj metav1.Object) bool {
 }
 
 // orphan notes one of our objects if it has lost its owner, or a label.
-func (s *scene) orphan(kind plan.Kind, obj metav1.Object) {
+func (s *scope) orphan(kind plan.Kind, obj metav1.Object) {
 	if kind != plan.KindPod { // observePods has seen to those
 		s.relabel(obj, resources.Labels(s.mq))
 	}
@@ -200,19 +200,19 @@ func (s *scene) orphan(kind plan.Kind, obj metav1.Object) {
 	}
 }
 
-// notOurs notes an object that is in the way.
-func (s *scene) notOurs(kind plan.Kind, obj metav1.Object) {
+// addConflict notes an object that is in the way.
+func (s *scope) addConflict(kind plan.Kind, obj metav1.Object) {
 	s.obs.Conflicts = append(s.obs.Conflicts, plan.Conflict{Kind: kind, Name: obj.GetName(), OldOwner: ownership(s.mq, obj) == oldOwners})
 }
 
-func (s *scene) labelled() []client.ListOption {
+func (s *scope) labelled() []client.ListOption {
 	if s.cached {
 		return []client.ListOption{client.InNamespace(s.mq.Namespace), client.MatchingFields{quorumIndex: s.mq.Name}}
 	}
 	return []client.ListOption{client.InNamespace(s.mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.mq.Name}}
 }
 
-func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scope) error {
 	cm := identityOf(s.mq)
 	err := s.from.Get(ctx, client.ObjectKeyFromObject(cm), cm)
 	if apierrors.IsNotFound(err) && s.cached && s.mq.Status.ClusterID != "" { // the cache holds only what has our label
@@ -224,7 +224,7 @@ func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scene
 	case err != nil:
 		return fmt.Errorf("get the identity record: %w", err)
 	case ownership(s.mq, cm) != ours:
-		s.notOurs(plan.KindConfigMap, cm)
+		s.addConflict(plan.KindConfigMap, cm)
 		return nil
 	}
 	s.orphan(plan.KindConfigMap, cm)
@@ -234,13 +234,13 @@ func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scene
 	return nil
 }
 
-func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) error {
 	var list corev1.PersistentVolumeClaimList
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
 		return fmt.Errorf("list claims: %w", err)
 	}
 	expected := s.expected(func(m v1alpha1.MemberStatus) string { return m.Claim })
-	claims, err := withStrays(ctx, r.APIReader, s.mq.Namespace, list.Items, expected, s.provenClaim)
+	claims, err := withUnlabelled(ctx, r.APIReader, s.mq.Namespace, list.Items, expected, s.provenClaim)
 	if err != nil {
 		return err
 	}
@@ -251,7 +251,7 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scene) 
 		}
 		c, err := resources.ReadClaim(pvc, s.mq.UID)
 		if err != nil || ownership(s.mq, pvc) != ours {
-			s.notOurs(plan.KindClaim, pvc)
+			s.addConflict(plan.KindClaim, pvc)
 			continue
 		}
 		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil
@@ -264,12 +264,12 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scene) 
 	return nil
 }
 
-func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) error {
 	var list corev1.PodList
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
 		return fmt.Errorf("list Pods: %w", err)
 	}
-	pods, err := withStrays(ctx, r.APIReader, s.mq.Namespace, list.Items, s.expectedPods(), controlledBy[*corev1.Pod](s.mq))
+	pods, err := withUnlabelled(ctx, r.APIReader, s.mq.Namespace, list.Items, s.expectedPods(), controlledBy[*corev1.Pod](s.mq))
 	if err != nil {
 		return err
 	}
@@ -283,7 +283,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) er
 		case !ok:
 			// A Pod of a user who borrowed the label; if it has a name that we need, making ours will tell.
 		case ownership(s.mq, pod) != ours || !s.onOurClaim(pod):
-			s.notOurs(plan.KindPod, pod)
+			s.addConflict(plan.KindPod, pod)
 			continue
 		case resources.Recovers(pod):
 			s.obs.RecoverPods = append(s.obs.RecoverPods, formatPodFact(pod, id))
@@ -312,7 +312,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) er
 	if err := r.observeSecurity(ctx, s); err != nil { // it finds more Pods outdated
 		return err
 	}
-	r.observeMachines(ctx, s)
+	r.observePinnedNodes(ctx, s)
 	r.observeWarnings(ctx, s)
 	return nil
 }
@@ -320,7 +320,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scene) er
 // placedAlike: a running member of the pool asks the scheduler for what the
 // wanted revision does. Or all of the pool that run have the wanted one, as in
 // a restart.
-func (s *scene) placedAlike(pool string) bool {
+func (s *scope) placedAlike(pool string) bool {
 	wanted := s.stored(s.obs.Revision.Name)
 	running := slices.DeleteFunc(slices.Clone(s.obs.Pods), func(p plan.Pod) bool { return !p.Running || v1alpha1.Pool(p.NodeID) != pool })
 	if wanted == nil || len(running) == 0 {
@@ -334,7 +334,7 @@ func (s *scene) placedAlike(pool string) bool {
 }
 
 // stored is what a revision holds, nil if it can't be read.
-func (s *scene) stored(name string) *resources.Stored {
+func (s *scope) stored(name string) *resources.Stored {
 	if rev := s.revision(name); rev != nil {
 		if stored, err := resources.ReadRevision(rev); err == nil {
 			return stored
@@ -345,25 +345,25 @@ func (s *scene) stored(name string) *resources.Stored {
 
 // onOurClaim: an orphan may be a leftover of another cluster that had this
 // name. It's ours if its claim is.
-func (s *scene) onOurClaim(pod *corev1.Pod) bool {
+func (s *scope) onOurClaim(pod *corev1.Pod) bool {
 	return metav1.GetControllerOf(pod) != nil ||
 		slices.ContainsFunc(s.obs.Claims, func(c plan.Claim) bool { return c.Name == resources.ClaimOf(pod) })
 }
 
 // observeRevisions finds the wanted revision and those to go back to.
-func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scope) error {
 	var list appsv1.ControllerRevisionList
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
 		return fmt.Errorf("list ControllerRevisions: %w", err)
 	}
 	expected := append(s.expected(func(m v1alpha1.MemberStatus) string { return m.Revision }), s.mq.Status.Revision)
-	revisions, err := withStrays(ctx, r.APIReader, s.mq.Namespace, list.Items, expected, controlledBy[*appsv1.ControllerRevision](s.mq))
+	revisions, err := withUnlabelled(ctx, r.APIReader, s.mq.Namespace, list.Items, expected, controlledBy[*appsv1.ControllerRevision](s.mq))
 	if err != nil {
 		return err
 	}
 	for _, rev := range revisions {
 		if ownership(s.mq, &rev) != ours || !s.ofOurCluster(&rev) {
-			s.notOurs(plan.KindControllerRevision, &rev)
+			s.addConflict(plan.KindControllerRevision, &rev)
 			continue
 		}
 		s.revisions = append(s.revisions, rev)
@@ -376,7 +376,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scen
 	if err := r.List(ctx, &configs, s.labelled()...); err != nil {
 		return fmt.Errorf("list ConfigMaps: %w", err)
 	}
-	configs.Items, err = withStrays(ctx, r.APIReader, s.mq.Namespace, configs.Items, expected, controlledBy[*corev1.ConfigMap](s.mq))
+	configs.Items, err = withUnlabelled(ctx, r.APIReader, s.mq.Namespace, configs.Items, expected, controlledBy[*corev1.ConfigMap](s.mq))
 	if err != nil {
 		return err
 	}
@@ -390,7 +390,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scen
 				s.orphan(plan.KindConfigMap, cm)
 			}
 		case cm.Name != plan.IdentityName(s.mq.Name):
-			s.notOurs(plan.KindConfigMap, cm)
+			s.addConflict(plan.KindConfigMap, cm)
 		}
 	}
 
@@ -428,12 +428,12 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scen
 
 // ofOurCluster: revisions are named by what they ask for, so an orphan of this
 // name may still configure members of another cluster.
-func (s *scene) ofOurCluster(obj client.Object) bool {
+func (s *scope) ofOurCluster(obj client.Object) bool {
 	id := s.clusterID()
 	return metav1.GetControllerOf(obj) != nil || id == "" || resources.Configures(obj, id)
 }
 
-func (s *scene) clusterID() string {
+func (s *scope) clusterID() string {
 	if s.obs.Identity == nil {
 		return ""
 	}
@@ -443,7 +443,7 @@ func (s *scene) clusterID() string {
 // resolveImage decides what members run: what the spec says; else, with
 // upgradePolicy Follow, the operator's own; else what they run already: the
 // newest revision's, before there is one the identity record's.
-func (s *scene) resolveImage() error {
+func (s *scope) resolveImage() error {
 	spec := v1alpha1.Resolve(&s.mq.Spec)
 	s.image = s.obs.Want.Image
 	if spec.Image != nil || *spec.UpgradePolicy == v1alpha1.UpgradeFollow {
@@ -465,7 +465,7 @@ func (s *scene) resolveImage() error {
 // observeShared compares the objects that belong to the quorum as a whole. The
 // cache holds only what carries our label, so what it doesn't hold is asked for
 // at the API server: it may be somebody else's.
-func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) error {
 	s.shared = resources.Shared(s.mq, plan.Budget(s.obs))
 	for _, want := range s.shared {
 		live := want.DeepCopyObject().(resources.Object)
@@ -481,7 +481,7 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scene) 
 		case err != nil:
 			return fmt.Errorf("get %s %s: %w", kind, want.GetName(), err)
 		case ownership(s.mq, live) != ours:
-			s.notOurs(kind, live)
+			s.addConflict(kind, live)
 			continue
 		case live.GetDeletionTimestamp() != nil:
 			fact.State = plan.SharedDeleting
@@ -500,7 +500,7 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scene) 
 // observeQuorum asks every member at once what it thinks of itself and of the
 // quorum. An answer of another cluster, or of another member, comes from a
 // process that has got the address of one of ours, and counts for nothing.
-func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) error {
 	endTurnSoon(ctx)
 	var answers []*status.Member
 	if s.obs.Identity != nil {

@@ -12,7 +12,7 @@ import (
 
 // TestPlacedAlike: revisions b and c send observers to other nodes than a does. That voters run b shows nothing about those nodes.
 func TestPlacedAlike(t *testing.T) {
-	s := &scene{mq: &v1alpha1.MetadataQuorum{}}
+	s := &scope{mq: &v1alpha1.MetadataQuorum{}}
 	for name, nodes := range map[string]string{"a": "small", "b": "large", "c": "large"} {
 		rev := appsv1.ControllerRevision{Data: runtime.RawExtension{Raw: []byte(`{"image":"` + name + `","properties":"p","observer":{"spec":{"nodeSelector":{"size":"` + nodes + `"}}}}`)}}
 		rev.Name = name

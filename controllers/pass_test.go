@@ -24,7 +24,7 @@ import (
 var passTime = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
 // appending is a pass at a quorum of one whose leader's log ends at end.
-func appending(at time.Time, end int64) *scene {
+func appending(at time.Time, end int64) *scope {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Name: "q", Namespace: "ns", UID: "u-q", Generation: 3}}
 	o := plan.Observation{
 		Now: at, Want: wantOf(mq, "image"),
@@ -36,7 +36,7 @@ func appending(at time.Time, end int64) *scene {
 			Voters: []plan.Progress{{NodeID: 0, LogEnd: end, CaughtUpAge: new(time.Duration(0))}},
 		},
 	}
-	return &scene{mq: mq, obs: o}
+	return &scope{mq: mq, obs: o}
 }
 
 // TestOP01OffsetsAloneAreNoWrite: appends move offsets all the time. That's no change worth a write, and no condition's
@@ -53,8 +53,8 @@ func TestOP01OffsetsAloneAreNoWrite(t *testing.T) {
 	if next.Quorum.LogEndOffset != 90_000 {
 		t.Fatalf("log end is %d, want 90000", next.Quorum.LogEndOffset)
 	}
-	if !equality.Semantic.DeepEqual(settledPart(first.mq.Status), settledPart(next)) {
-		t.Errorf("more than offsets differs:\n%+v\n%+v", settledPart(first.mq.Status), settledPart(next))
+	if !equality.Semantic.DeepEqual(withoutOffsets(first.mq.Status), withoutOffsets(next)) {
+		t.Errorf("more than offsets differs:\n%+v\n%+v", withoutOffsets(first.mq.Status), withoutOffsets(next))
 	}
 	if !equality.Semantic.DeepEqual(first.mq.Status.Conditions, next.Conditions) {
 		t.Errorf("conditions differ:\n%v\n%v", first.mq.Status.Conditions, next.Conditions)
@@ -95,11 +95,11 @@ func TestAPassHasAllItsTimeAfterItWaitedForATurn(t *testing.T) {
 		hangs := readsWith{get: func(ctx context.Context, _ client.Object) error { <-ctx.Done(); return ctx.Err() }}
 		r := &MetadataQuorumReconciler{Client: changed, APIReader: hangs, turns: make(chan struct{}, 1)}
 		r.turns <- struct{}{}
-		time.AfterFunc(2*passTimeout, func() { <-r.turns })
+		time.AfterFunc(2*reconcileTimeout, func() { <-r.turns })
 		began := time.Now()
 		_, err := r.Reconcile(t.Context(), reconcile.Request{})
-		if took := time.Since(began); took != 3*passTimeout || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the pass ended after %s with %v, want its deadline after %s", took, err, 3*passTimeout)
+		if took := time.Since(began); took != 3*reconcileTimeout || !errors.Is(err, context.DeadlineExceeded) {
+			t.Errorf("the pass ended after %s with %v, want its deadline after %s", took, err, 3*reconcileTimeout)
 		}
 	})
 }

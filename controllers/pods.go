@@ -35,7 +35,7 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 		p.Restarts = c.RestartCount
 		if c.State.Running != nil && pod.Status.Phase == corev1.PodRunning {
 			p.Running, p.Started = true, c.State.Running.StartedAt.Time
-			p.Detail = cmp.Or(p.Detail, lastEnd(c))
+			p.Detail = cmp.Or(p.Detail, lastExit(c))
 		}
 	}
 	p.Rejected = rejected(pod)
@@ -159,7 +159,7 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 func containerProblem(c *corev1.ContainerStatus) (word, sentence string) {
 	switch {
 	case c.State.Waiting != nil && c.State.Waiting.Reason == "CrashLoopBackOff": // its message counts seconds
-		return c.State.Waiting.Reason, lastEnd(c)
+		return c.State.Waiting.Reason, lastExit(c)
 	case c.State.Waiting != nil && c.State.Waiting.Reason != "ContainerCreating" && c.State.Waiting.Reason != "PodInitializing":
 		return c.State.Waiting.Reason, c.State.Waiting.Message
 	case c.State.Terminated != nil && c.State.Terminated.ExitCode != 0:
@@ -168,8 +168,8 @@ func containerProblem(c *corev1.ContainerStatus) (word, sentence string) {
 	return "", ""
 }
 
-// lastEnd is how a container ended that is to be started again.
-func lastEnd(c *corev1.ContainerStatus) string {
+// lastExit is how a container ended that is to be started again.
+func lastExit(c *corev1.ContainerStatus) string {
 	t := c.LastTerminationState.Terminated
 	switch {
 	case t == nil:

@@ -36,7 +36,7 @@ func survivorsOf(answers []*status.Member) []plan.Survivor {
 // watched: an operator whose cluster lacks the kind must run all the same. So
 // they are listed, while the quorum has no leader, while a recovery is under
 // way, and once more after that.
-func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *scope) error {
 	marked := slices.IndexFunc(s.obs.Claims, func(c plan.Claim) bool { return c.Recovery != nil })
 	served := meta.IsStatusConditionTrue(s.mq.Status.Conditions, v1alpha1.ConditionQuorumAvailable)
 	if s.obs.Identity == nil || marked < 0 && served && plan.LeaderConfirmed(s.obs) {
@@ -77,7 +77,7 @@ func complete(q *v1alpha1.QuorumRecovery) bool {
 }
 
 // reportRecovery tells each open request what it waits for.
-func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scene, step plan.Step) error {
+func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope, step plan.Step) error {
 	for i := range s.recoveries {
 		q := &s.recoveries[i]
 		if complete(q) {
@@ -116,7 +116,7 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scene,
 	return nil
 }
 
-// noteRecovery marks the claim whose log is kept.
-func (r *MetadataQuorumReconciler) noteRecovery(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.NoteRecovery) error {
+// markRecovery marks the claim whose log is kept.
+func (r *MetadataQuorumReconciler) markRecovery(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.MarkRecovery) error {
 	return r.edit(ctx, claimOf(mq, a.Claim), a.UID, func(obj client.Object) { resources.Recovery(mq, obj, a.Recovery) })
 }

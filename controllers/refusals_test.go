@@ -54,7 +54,7 @@ func TestRefusalsOfTheAPIServer(t *testing.T) {
 			if refused == nil {
 				t.Fatal("it is not taken for a refusal")
 			}
-			s := trouble(func(*scene, []*status.Member) {})
+			s := trouble(func(*scope, []*status.Member) {})
 			step := plan.Next(s.obs)
 			for _, after := range []time.Duration{0, time.Minute, s.obs.Want.MemberTimeout + time.Second} {
 				s.obs.Now = passTime.Add(after)
@@ -117,7 +117,7 @@ func TestRefusalsOfSchedulerAndKubelet(t *testing.T) {
 	} {
 		t.Run(c.says, func(t *testing.T) {
 			for age, stalled := range map[time.Duration]bool{time.Second: false, 11 * time.Minute: true} {
-				s := trouble(func(s *scene, answers []*status.Member) {
+				s := trouble(func(s *scope, answers []*status.Member) {
 					pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "q-2", CreationTimestamp: metav1.NewTime(passTime.Add(-age))}, Status: c.status}
 					fact := memberPodFact(&pod, 2)
 					fact.Claim, fact.Revision = s.obs.Pods[2].Claim, s.obs.Pods[2].Revision
@@ -154,7 +154,7 @@ func TestPodsThatTheKubeletRejects(t *testing.T) {
 					ObjectMeta: metav1.ObjectMeta{Name: "q-2", CreationTimestamp: metav1.NewTime(passTime.Add(-age))},
 					Status:     corev1.PodStatus{Phase: corev1.PodFailed, Reason: c.word, Message: c.sentence, ContainerStatuses: c.containers},
 				}
-				s := trouble(func(s *scene, answers []*status.Member) {
+				s := trouble(func(s *scope, answers []*status.Member) {
 					fact := memberPodFact(&pod, 2)
 					fact.Claim, fact.Revision = s.obs.Pods[2].Claim, s.obs.Pods[2].Revision
 					s.obs.Pods[2], answers[2] = fact, nil

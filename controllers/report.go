@@ -23,7 +23,7 @@ const quietPeriod = 30 * time.Second
 // report turns what was seen and done into status: one write a pass, none if
 // nothing changed, and the events of what the write shows to have happened.
 // It returns when to look again because of the status itself, 0 for never.
-func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scene, step plan.Step, actErr error) (time.Duration, error) {
+func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step plan.Step, actErr error) (time.Duration, error) {
 	if s.mq.DeletionTimestamp != nil {
 		return 0, nil // nobody reads it any more, and the object may be gone
 	}
@@ -33,7 +33,7 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scene, step pl
 	if equality.Semantic.DeepEqual(*old, next) {
 		return 0, nil
 	}
-	if left := quietPeriod - s.obs.Now.Sub(lastStatusWrite(s.mq)); left > 0 && equality.Semantic.DeepEqual(settledPart(*old), settledPart(next)) {
+	if left := quietPeriod - s.obs.Now.Sub(lastStatusWrite(s.mq)); left > 0 && equality.Semantic.DeepEqual(withoutOffsets(*old), withoutOffsets(next)) {
 		return left, nil
 	}
 	mq := s.mq.DeepCopy()
@@ -58,8 +58,8 @@ func lastStatusWrite(mq *v1alpha1.MetadataQuorum) time.Time {
 	return last
 }
 
-// settledPart is status without what moves with every append.
-func settledPart(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStatus {
+// withoutOffsets is status without what moves with every append.
+func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStatus {
 	c := s.DeepCopy()
 	if c.Leader != nil {
 		c.Leader.ConfirmedBy = 0 // one answer more or less
@@ -78,15 +78,15 @@ func settledPart(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStatus 
 
 // statusOf is the whole status after a pass. What facts tell is derived anew;
 // what they can't tell is carried over from the old one.
-func statusOf(s *scene, step plan.Step, actErr error) v1alpha1.MetadataQuorumStatus {
+func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumStatus {
 	o := s.obs
 	next := *s.mq.Status.DeepCopy()
 	next.ObservedGeneration = s.mq.Generation
 	next.Effective = v1alpha1.Effective(&s.mq.Spec)
-	if o.Identity != nil && o.Identity.Found == nil {
+	if o.Identity != nil && o.Identity.Baseline == nil {
 		next.Effective.Voters = o.Memory.SpecVoters // until it is noted what it meant
 	}
-	if len(o.Claims) > 0 && (o.Identity == nil || o.Identity.Found == nil) {
+	if len(o.Claims) > 0 && (o.Identity == nil || o.Identity.Baseline == nil) {
 		next.Effective.Storage.Size = "" // the same; and an operator before this one has perhaps not seen the resource
 		if e := s.mq.Status.Effective; e != nil {
 			next.Effective.Storage.Size = e.Storage.Size
@@ -161,7 +161,7 @@ func quorumStatus(o plan.Observation) *v1alpha1.QuorumStatus {
 
 // membershipStatus keeps the last one while no leader tells.
 func membershipStatus(o plan.Observation, last *v1alpha1.MembershipStatus) *v1alpha1.MembershipStatus {
-	if !plan.LeaderConfirmed(o) || o.Identity.Found == nil {
+	if !plan.LeaderConfirmed(o) || o.Identity.Baseline == nil {
 		return last
 	}
 	s := &v1alpha1.MembershipStatus{
@@ -353,7 +353,7 @@ func timePointer(t time.Time) *metav1.Time {
 	return new(metav1.NewTime(t.Truncate(time.Second)))
 }
 
-func rolloutStatus(s *scene, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1.RolloutStatus {
+func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1.RolloutStatus {
 	o := s.obs
 	if o.Identity == nil {
 		return old

@@ -18,7 +18,7 @@ import (
 )
 
 // nextNumber is above all revisions' numbers.
-func (s *scene) nextNumber() int64 {
+func (s *scope) nextNumber() int64 {
 	if n := len(s.revisions); n > 0 {
 		return s.revisions[n-1].Revision + 1
 	}
@@ -28,7 +28,7 @@ func (s *scene) nextNumber() int64 {
 // createRevision renders the user's inputs and stores them, then makes the
 // ConfigMap from what is stored: another operator, with another rendering, may
 // have been first, and then its bytes count.
-func (r *MetadataQuorumReconciler) createRevision(ctx context.Context, s *scene, name string) error {
+func (r *MetadataQuorumReconciler) createRevision(ctx context.Context, s *scope, name string) error {
 	if s.revision(name) == nil {
 		rendered, err := r.render(s.mq, s.clusterID(), s.image)
 		if err != nil {
@@ -58,7 +58,7 @@ func (r *MetadataQuorumReconciler) render(mq *v1alpha1.MetadataQuorum, clusterID
 
 // raiseRevision makes a stored revision the newest, since the user's inputs
 // went back to it.
-func (r *MetadataQuorumReconciler) raiseRevision(ctx context.Context, s *scene, name string) error {
+func (r *MetadataQuorumReconciler) raiseRevision(ctx context.Context, s *scope, name string) error {
 	rev := s.revision(name)
 	if rev == nil {
 		return fmt.Errorf("ControllerRevision %s is gone", name)

@@ -37,7 +37,7 @@ const (
 )
 
 // readSecrets fills in Secrets, passwords and the record.
-func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scene) (err error) {
+func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (err error) {
 	sec, key := s.security, client.ObjectKeyFromObject(s.mq)
 	read := keptSecrets{s.obs.Now, map[string]*corev1.Secret{}}
 	if v, ok := r.secrets.Load(key); ok && s.cached {
@@ -72,7 +72,7 @@ func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scene) (e
 	return nil
 }
 
-func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scene, name string) error {
+func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, name string) error {
 	secret, known := s.security.live[name]
 	if !known {
 		secret = &corev1.Secret{}
@@ -93,13 +93,13 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scene, nam
 }
 
 // secretsDue reports whether there is something to write, or to say why not.
-func (s *scene) secretsDue(step plan.Step) bool {
+func (s *scope) secretsDue(step plan.Step) bool {
 	return s.security != nil && (len(s.security.plan.Writes) > 0 || s.security.problem != nil) &&
 		!s.obs.Want.Paused && !s.obs.Want.Deleting && step.Reason != v1alpha1.ReasonIdentityConflict
 }
 
 // writeSecrets makes the writes of the plan. Each is fenced by the version that was read.
-func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scene) (err error) {
+func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scope) (err error) {
 	sec := s.security
 	if sec.problem != nil {
 		return sec.problem
@@ -133,7 +133,7 @@ func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scene) (
 
 // hurryKubelets changes an annotation of the Pods of those members whose Secrets are written by now. A kubelet then refreshes
 // the Pod's volumes at once. If that fails, it does so within two minutes anyway.
-func (r *MetadataQuorumReconciler) hurryKubelets(ctx context.Context, s *scene, members []int32) {
+func (r *MetadataQuorumReconciler) hurryKubelets(ctx context.Context, s *scope, members []int32) {
 	for _, p := range s.obs.Pods {
 		if slices.Contains(members, p.NodeID) && !s.security.unwritten(p.NodeID) {
 			_ = r.annotate(ctx, podOf(s.mq, p.Name), p.UID, v1alpha1.AnnotationWritten, s.security.facts.Now.UTC().Format(time.RFC3339Nano))
@@ -143,7 +143,7 @@ func (r *MetadataQuorumReconciler) hurryKubelets(ctx context.Context, s *scene, 
 
 // checkClock keeps a wrong clock from making certificates that clients refuse. The API server tells its own time by how it
 // stamps the dry run of a write.
-func (r *MetadataQuorumReconciler) checkClock(ctx context.Context, s *scene, w access.Write) error {
+func (r *MetadataQuorumReconciler) checkClock(ctx context.Context, s *scope, w access.Write) error {
 	tried, err := r.writeSecret(ctx, client.NewDryRunClient(r.Client), s, w)
 	if err != nil {
 		return err
@@ -156,10 +156,10 @@ func (r *MetadataQuorumReconciler) checkClock(ctx context.Context, s *scene, w a
 	return nil
 }
 
-func (r *MetadataQuorumReconciler) writeSecret(ctx context.Context, c client.Client, s *scene, w access.Write) (*corev1.Secret, error) {
+func (r *MetadataQuorumReconciler) writeSecret(ctx context.Context, c client.Client, s *scope, w access.Write) (*corev1.Secret, error) {
 	live := s.security.live[w.Name]
 	if live != nil && ownership(s.mq, live) != ours {
-		return nil, inTheWay(s.mq, "Secret", live)
+		return nil, ownershipConflict(s.mq, "Secret", live)
 	}
 	// A copy of the data: the answer is read into it, and several Secrets share their bytes.
 	secret := resources.Secret(s.mq, live, w, s.security.facts.Now).DeepCopy()

@@ -33,7 +33,7 @@ type security struct {
 }
 
 // observeSecurity reads the Secrets, and says how the members are to be asked.
-func (r *MetadataQuorumReconciler) observeSecurity(ctx context.Context, s *scene) error {
+func (r *MetadataQuorumReconciler) observeSecurity(ctx context.Context, s *scope) error {
 	if s.obs.Identity == nil || s.mq.Spec.Security.ModeOrDefault() == v1alpha1.ModePlain && s.mq.Status.Security == nil && len(s.mounting) == 0 {
 		return nil
 	}
@@ -62,7 +62,7 @@ func (r *MetadataQuorumReconciler) observeSecurity(ctx context.Context, s *scene
 }
 
 // accessFacts are those that are known before Secrets are read and members asked.
-func accessFacts(s *scene) access.Facts {
+func accessFacts(s *scope) access.Facts {
 	mq := s.mq
 	f := access.Facts{
 		Now: s.obs.Now, Quorum: mq.Name, Cluster: s.clusterID(), Retain: !s.obs.Want.DeleteWithQuorum, Lived: plan.Lived(s.obs),
@@ -96,7 +96,7 @@ func accessFacts(s *scene) access.Facts {
 }
 
 // planSecurity decides what the Secrets should hold, once the members have answered.
-func (s *scene) planSecurity() (err error) {
+func (s *scope) planSecurity() (err error) {
 	sec := s.security
 	if sec == nil || sec.problem != nil {
 		return nil //nolint:nilerr // the status tells of it
@@ -179,7 +179,7 @@ func (sec *security) mount(pod *corev1.Pod) error {
 func (sec *security) planned() bool { return sec.plan.Reason != "" }
 
 // reportSecurity sets status.security and the condition Secured.
-func reportSecurity(next *v1alpha1.MetadataQuorumStatus, s *scene) {
+func reportSecurity(next *v1alpha1.MetadataQuorumStatus, s *scope) {
 	sec := s.security
 	if sec == nil {
 		return

@@ -144,7 +144,7 @@ func TestASlowAPIServerIsNotAskedByMoreQuorums(t *testing.T) {
 		for i := range 2 * turns {
 			c.begin(t.Context(), i, callList)
 		}
-		time.Sleep(passTimeout / 2)
+		time.Sleep(reconcileTimeout / 2)
 		synctest.Wait()
 		if got := c.hanging.Load(); got != turns {
 			t.Errorf("%d passes wait for the API server, want %d", got, turns)

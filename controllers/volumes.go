@@ -14,11 +14,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// observeMachines finds out which volumes only one node can mount, and what has
+// observePinnedNodes finds out which volumes only one node can mount, and what has
 // become of that node. It asks for voters that have no node, or are about to
 // lose the one they have. What can't be read stays unknown, and unknown never
 // means lost: an operator may have no right to read Nodes.
-func (r *MetadataQuorumReconciler) observeMachines(ctx context.Context, s *scene) {
+func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *scope) {
 	for i := range s.obs.Claims {
 		c := &s.obs.Claims[i]
 		concerned := slices.ContainsFunc(s.obs.Pods, func(p plan.Pod) bool {
@@ -32,13 +32,13 @@ func (r *MetadataQuorumReconciler) observeMachines(ctx context.Context, s *scene
 
 // pinnedTo is the only node that can mount a volume: a local one, or one that
 // names its host.
-func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) plan.Machine {
+func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) plan.PinnedNode {
 	var volume corev1.PersistentVolume
 	if err := r.APIReader.Get(ctx, client.ObjectKey{Name: name}, &volume); err != nil {
-		return plan.Machine{}
+		return plan.PinnedNode{}
 	}
 	if volume.Spec.NodeAffinity == nil || volume.Spec.NodeAffinity.Required == nil || len(volume.Spec.NodeAffinity.Required.NodeSelectorTerms) != 1 {
-		return plan.Machine{}
+		return plan.PinnedNode{}
 	}
 	where := volume.Spec.NodeAffinity.Required.NodeSelectorTerms[0].MatchExpressions
 	named := slices.IndexFunc(where, namesNode)
@@ -46,34 +46,34 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 		named = slices.IndexFunc(where, func(e corev1.NodeSelectorRequirement) bool { return !keyIs(e, "zone", "region") })
 	}
 	if named < 0 {
-		return plan.Machine{}
+		return plan.PinnedNode{}
 	}
 	selector := labels.NewSelector()
 	for _, e := range where {
 		if e.Operator != corev1.NodeSelectorOpIn {
-			return plan.Machine{}
+			return plan.PinnedNode{}
 		}
 		requirement, err := labels.NewRequirement(e.Key, selection.In, e.Values)
 		if err != nil {
-			return plan.Machine{}
+			return plan.PinnedNode{}
 		}
 		selector = selector.Add(*requirement)
 	}
 	var nodes corev1.NodeList
 	if err := r.APIReader.List(ctx, &nodes, client.MatchingLabelsSelector{Selector: selector}); err != nil {
-		return plan.Machine{}
+		return plan.PinnedNode{}
 	}
 	switch len(nodes.Items) {
 	case 0:
 		// A node that registers anew lacks a driver's label until the driver runs there. Its disk is not lost.
 		host := where[named].Values[0]
 		if err := r.APIReader.List(ctx, &nodes, client.MatchingFields{metav1.ObjectNameField: host}); err == nil && len(nodes.Items) == 0 {
-			return plan.Machine{Name: host, Gone: true}
+			return plan.PinnedNode{Name: host, Gone: true}
 		}
 	case 1:
-		return plan.Machine{Name: nodes.Items[0].Name, Cordoned: nodes.Items[0].Spec.Unschedulable}
+		return plan.PinnedNode{Name: nodes.Items[0].Name, Cordoned: nodes.Items[0].Spec.Unschedulable}
 	}
-	return plan.Machine{}
+	return plan.PinnedNode{}
 }
 
 // namesNode: drivers of local disks have keys of their own, such as

@@ -28,7 +28,7 @@ func TestOnlyTheVolumeOfADeletedNodeIsGone(t *testing.T) {
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: "n1", Labels: map[string]string{corev1.LabelHostname: "drained"}}, Spec: corev1.NodeSpec{Unschedulable: true}}
 	r := &MetadataQuorumReconciler{APIReader: readerOf(node,
 		volume(corev1.LabelHostname, "drained"), volume(corev1.LabelHostname, "deleted"), volume(corev1.LabelTopologyZone, "empty-zone"))}
-	for name, want := range map[string]plan.Machine{
+	for name, want := range map[string]plan.PinnedNode{
 		"drained":    {Name: "n1", Cordoned: true},
 		"deleted":    {Name: "deleted", Gone: true},
 		"empty-zone": {},
@@ -48,12 +48,12 @@ func TestALocalDriverNamesItsNodeByAKeyOfItsOwn(t *testing.T) {
 	const topolvm = "topology.topolvm.io/node"
 	csi := corev1.PersistentVolumeSource{CSI: &corev1.CSIPersistentVolumeSource{}}
 	local := corev1.PersistentVolumeSource{Local: &corev1.LocalVolumeSource{}}
-	gone := plan.Machine{Name: "deleted", Gone: true}
+	gone := plan.PinnedNode{Name: "deleted", Gone: true}
 	for _, row := range []struct {
 		name   string
 		source corev1.PersistentVolumeSource
 		where  term
-		want   plan.Machine
+		want   plan.PinnedNode
 	}{
 		{"TopoLVM", csi, term{in(topolvm, "deleted")}, gone},
 		{"LVMS", csi, term{in("topology.lvms.io/node", "deleted")}, gone},
@@ -61,13 +61,13 @@ func TestALocalDriverNamesItsNodeByAKeyOfItsOwn(t *testing.T) {
 		{"OpenEBS by id", csi, term{in("openebs.io/nodeid", "deleted")}, gone},
 		{"DirectPV", csi, term{in("directpv.min.io/rack", "r"), in("directpv.min.io/node", "deleted"), in("directpv.min.io/zone", "z")}, gone},
 		{"a host before a zone", csi, term{in(corev1.LabelHostname, "deleted"), in(corev1.LabelTopologyZone, "z")}, gone},
-		{"a cordoned node", csi, term{in(topolvm, "drained")}, plan.Machine{Name: "drained", Cordoned: true}},
-		{"a node that the driver has not labelled yet", csi, term{in(topolvm, "new")}, plan.Machine{}},
-		{"two nodes", csi, term{in(topolvm, "deleted", "other")}, plan.Machine{}},
-		{"a pool of nodes", csi, term{in("example.com/nodepool", "deleted")}, plan.Machine{}},
-		{"a driver's zone", csi, term{in("directpv.min.io/zone", "z")}, plan.Machine{}},
+		{"a cordoned node", csi, term{in(topolvm, "drained")}, plan.PinnedNode{Name: "drained", Cordoned: true}},
+		{"a node that the driver has not labelled yet", csi, term{in(topolvm, "new")}, plan.PinnedNode{}},
+		{"two nodes", csi, term{in(topolvm, "deleted", "other")}, plan.PinnedNode{}},
+		{"a pool of nodes", csi, term{in("example.com/nodepool", "deleted")}, plan.PinnedNode{}},
+		{"a driver's zone", csi, term{in("directpv.min.io/zone", "z")}, plan.PinnedNode{}},
 		{"a local volume with any key", local, term{in("disk", "deleted"), in(corev1.LabelTopologyZone, "z")}, gone},
-		{"a local volume with a zone alone", local, term{in(corev1.LabelTopologyZone, "z")}, plan.Machine{}},
+		{"a local volume with a zone alone", local, term{in(corev1.LabelTopologyZone, "z")}, plan.PinnedNode{}},
 	} {
 		volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: "v"}, Spec: corev1.PersistentVolumeSpec{
 			PersistentVolumeSource: row.source,

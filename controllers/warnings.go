@@ -27,18 +27,18 @@ type warning struct {
 	read           time.Time
 }
 
-// keptWarnings are those of one quorum's Pods. A stored one is never changed.
-type keptWarnings map[types.UID]warning
+// cachedWarnings are those of one quorum's Pods. A stored one is never changed.
+type cachedWarnings map[types.UID]warning
 
 // observeWarnings finds out why Pods don't start whose status does not say: a
 // volume that can't be attached or mounted is told of in events alone.
-func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scene) {
+func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope) {
 	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
 	key := client.ObjectKeyFromObject(s.mq)
 	stored, _ := r.warnings.Load(key)
-	kept, _ := stored.(keptWarnings)
-	next := keptWarnings{}
+	kept, _ := stored.(cachedWarnings)
+	next := cachedWarnings{}
 	why := func(pod types.UID, created time.Time) (word, sentence string) {
 		if s.obs.Now.Sub(created) < warningPeriod {
 			return "", ""

@@ -49,7 +49,7 @@ func TestEventsTellWhyAPodDoesNotStart(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := &MetadataQuorumReconciler{APIReader: &c.api}
 			for range 3 {
-				s := trouble(func(s *scene, answers []*status.Member) {
+				s := trouble(func(s *scope, answers []*status.Member) {
 					p := &s.obs.Pods[2]
 					p.Phase, p.Running, p.Ready, p.Created, answers[2] = corev1.PodPending, false, false, passTime.Add(-c.age), nil
 				})

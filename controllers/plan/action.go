@@ -18,16 +18,16 @@ type (
 	CreateIdentity struct {
 		Identity Identity // UID empty; ClaimUIDs and Sealed filled in only when the record is rebuilt from claims
 	}
-	// NoteFound annotates the identity record with what the numbers of the spec meant. Fence: the record's UID.
-	NoteFound struct {
-		UID   types.UID
-		Found Found
+	// RecordBaseline annotates the identity record with what the numbers of the spec meant. Fence: the record's UID.
+	RecordBaseline struct {
+		UID      types.UID
+		Baseline Baseline
 	}
-	// NoteReplacement annotates the identity record with the latch. Fence: the record's UID and resource version.
-	NoteReplacement struct {
+	// RecordReplacement annotates the identity record with the latch. Fence: the record's UID and resource version.
+	RecordReplacement struct {
 		UID             types.UID
 		ResourceVersion string
-		Latch           []Replacement
+		Replacements    []Replacement
 	}
 	// SealIdentity annotates the identity record with the UIDs of the initial claims, all of which exist.
 	// Fence: the record's UID.
@@ -135,8 +135,8 @@ type (
 		UID types.UID
 	}
 
-	// NoteRecovery marks the claim whose log a recovery keeps; without a Recovery it takes the mark off. Fence: UID.
-	NoteRecovery struct {
+	// MarkRecovery marks the claim whose log a recovery keeps; without a Recovery it takes the mark off. Fence: UID.
+	MarkRecovery struct {
 		Claim    string
 		UID      types.UID
 		Recovery *Recovery
@@ -209,36 +209,36 @@ type (
 	}
 )
 
-func (CreateIdentity) action()   {}
-func (SealIdentity) action()     {}
-func (NoteFound) action()        {}
-func (NoteReplacement) action()  {}
-func (CreateShared) action()     {}
-func (ApplyShared) action()      {}
-func (CreateRevision) action()   {}
-func (RaiseRevision) action()    {}
-func (DeleteRevision) action()   {}
-func (CreateClaim) action()      {}
-func (OwnClaim) action()         {}
-func (Adopt) action()            {}
-func (ProtectClaim) action()     {}
-func (AcceptClaim) action()      {}
-func (ParkClaim) action()        {}
-func (UnparkClaim) action()      {}
-func (ResizeClaim) action()      {}
-func (DeleteClaim) action()      {}
-func (CreateFormatPod) action()  {}
-func (RecordFormatted) action()  {}
-func (DeleteFormatPod) action()  {}
-func (CreateMemberPod) action()  {}
-func (NoteRecovery) action()     {}
-func (CreateRecoverPod) action() {}
-func (CheckPod) action()         {}
-func (EvictPod) action()         {}
-func (DeletePod) action()        {}
-func (AddVoter) action()         {}
-func (RemoveVoter) action()      {}
-func (HandOff) action()          {}
+func (CreateIdentity) action()    {}
+func (SealIdentity) action()      {}
+func (RecordBaseline) action()    {}
+func (RecordReplacement) action() {}
+func (CreateShared) action()      {}
+func (ApplyShared) action()       {}
+func (CreateRevision) action()    {}
+func (RaiseRevision) action()     {}
+func (DeleteRevision) action()    {}
+func (CreateClaim) action()       {}
+func (OwnClaim) action()          {}
+func (Adopt) action()             {}
+func (ProtectClaim) action()      {}
+func (AcceptClaim) action()       {}
+func (ParkClaim) action()         {}
+func (UnparkClaim) action()       {}
+func (ResizeClaim) action()       {}
+func (DeleteClaim) action()       {}
+func (CreateFormatPod) action()   {}
+func (RecordFormatted) action()   {}
+func (DeleteFormatPod) action()   {}
+func (CreateMemberPod) action()   {}
+func (MarkRecovery) action()      {}
+func (CreateRecoverPod) action()  {}
+func (CheckPod) action()          {}
+func (EvictPod) action()          {}
+func (DeletePod) action()         {}
+func (AddVoter) action()          {}
+func (RemoveVoter) action()       {}
+func (HandOff) action()           {}
 
 // Disruptive reports whether carrying out a takes a member, its vote or its leadership away, or changes what a majority is.
 // A step has at most one such.
@@ -251,22 +251,22 @@ func Disruptive(a Action) bool {
 	}
 }
 
-// MakesRoom reports whether a removes the Pod of a member that is no more. It may be what a quota waits for, so nothing that
+// FreesQuota reports whether a removes the Pod of a member that is no more. It may be what a quota waits for, so nothing that
 // failed before keeps it.
-func MakesRoom(o Observation, a Action) bool {
+func FreesQuota(o Observation, a Action) bool {
 	d, ok := a.(DeletePod)
 	return ok && !slices.ContainsFunc(members(o), func(m member) bool { return m.id == d.NodeID })
 }
 
-// MakesVoter reports whether a makes the Pod of a member of the voter set. Under a quota such a Pod goes before all others.
-func MakesVoter(o Observation, a Action) bool {
+// CreatesVoterPod reports whether a makes the Pod of a member of the voter set. Under a quota such a Pod goes before all others.
+func CreatesVoterPod(o Observation, a Action) bool {
 	pod, ok := a.(CreateMemberPod)
-	return ok && slices.ContainsFunc(electorate(o), func(m member) bool { return m.id == pod.NodeID })
+	return ok && slices.ContainsFunc(voterSet(o), func(m member) bool { return m.id == pod.NodeID })
 }
 
-// WaitsForRoom reports whether a makes the Pod of a member without a vote that a quota has refused before. The plan passes over
+// WaitsForQuota reports whether a makes the Pod of a member without a vote that a quota has refused before. The plan passes over
 // such a member.
-func WaitsForRoom(o Observation, a Action) bool {
+func WaitsForQuota(o Observation, a Action) bool {
 	pod, ok := a.(CreateMemberPod)
 	return ok && o.overQuota(member{id: pod.NodeID})
 }
@@ -278,8 +278,8 @@ func Minor(o Observation, a Action) bool {
 	case CreateClaim:
 		return o.Identity != nil && o.Identity.Sealed && o.entry(a.NodeID) == nil
 	case CreateMemberPod:
-		return o.View != nil && o.entry(a.NodeID) == nil || WaitsForRoom(o, a)
-	case ResizeClaim, ApplyExternal, DeleteExternal, TellAddresses:
+		return o.View != nil && o.entry(a.NodeID) == nil || WaitsForQuota(o, a)
+	case ResizeClaim, ApplyExternal, DeleteExternal, PublishAddresses:
 		return true
 	default:
 		return false

@@ -18,7 +18,7 @@ const formatRetry = 10 * time.Second
 // anything format. So a claim that is missing after the seal was lost, and is not made again under the same identity.
 func bootstrap(o Observation) (Step, bool) {
 	if o.Identity == nil {
-		return establish(o)
+		return createIdentity(o)
 	}
 	if !o.Identity.Sealed {
 		return initialClaims(o)
@@ -26,8 +26,8 @@ func bootstrap(o Observation) (Step, bool) {
 	return format(o)
 }
 
-// establish writes the record: a new one, or the one that the claims tell of.
-func establish(o Observation) (Step, bool) {
+// createIdentity writes the record: a new one, or the one that the claims tell of.
+func createIdentity(o Observation) (Step, bool) {
 	var claims []Claim
 	for _, c := range o.Claims {
 		if c.Parked {
@@ -44,7 +44,7 @@ func establish(o Observation) (Step, bool) {
 	if o.Want.ClusterID != "" {
 		return stall(v1alpha1.ReasonClaimsMissing, "spec.clusterID asks for cluster %s, and there is no claim of it; restore its claims, or leave spec.clusterID out for a new cluster", o.Want.ClusterID)
 	}
-	id := Identity{ClusterID: deriveUUID(o.Want.UID, "cluster"), Image: o.Want.Image, Found: &Found{Spec: o.Want.Voters, Set: o.Want.Voters}}
+	id := Identity{ClusterID: deriveUUID(o.Want.UID, "cluster"), Image: o.Want.Image, Baseline: &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}}
 	for n := range o.Want.Voters {
 		id.Voters = append(id.Voters, InitialVoter{
 			NodeID:      n,
@@ -58,7 +58,7 @@ func establish(o Observation) (Step, bool) {
 // adopt rebuilds the record from the claims' annotations. They agree: identityConflict was asked before.
 func adopt(claims []Claim) (Step, bool) {
 	id := Identity{ClusterID: claims[0].ClusterID, Image: claims[0].Image, Voters: slices.Clone(claims[0].Initial)}
-	if id.Sealed = lived(id.Voters, claims); id.Sealed {
+	if id.Sealed = mayHaveLog(id.Voters, claims); id.Sealed {
 		id.Voters = sealed(id.Voters, claims)
 	}
 	return do(v1alpha1.ReasonBootstrapping, fmt.Sprintf("adopting the claims of cluster %s", id.ClusterID), CreateIdentity{id})
@@ -66,7 +66,7 @@ func adopt(claims []Claim) (Step, bool) {
 
 // lived: there may be a log. Nothing was ever formatted, and nothing but initial claims exists: then there is none, and
 // what is missing may still be made. Otherwise what is missing was lost.
-func lived(voters []InitialVoter, claims []Claim) bool {
+func mayHaveLog(voters []InitialVoter, claims []Claim) bool {
 	return slices.ContainsFunc(claims, func(c Claim) bool {
 		return c.FormattedFor != "" || !slices.ContainsFunc(voters, func(v InitialVoter) bool { return v.Claim == c.Name })
 	})
@@ -97,7 +97,7 @@ func initialClaims(o Observation) (Step, bool) {
 	for _, v := range o.Identity.Voters {
 		c := o.claim(v.Claim)
 		switch {
-		case c == nil && lived(o.Identity.Voters, o.Claims): // lost
+		case c == nil && mayHaveLog(o.Identity.Voters, o.Claims): // lost
 		case c == nil:
 			acts = append(acts, CreateClaim{v.Claim, v.NodeID, o.Identity.ClusterID, o.Identity.Image, o.Identity.Voters})
 		case c.Deleting:
@@ -129,12 +129,12 @@ func format(o Observation) (Step, bool) {
 		case fp != nil && fp.Revision != o.Revision.Name && replaceable(o): // the spec was corrected
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodFailed:
-			failed = fmt.Sprintf("Pod %s could not format claim %s%s", fp.Name, c.Name, parenthesis(fp.Token, o.said(fp.Problem, fp.Detail, fp.Claim)))
+			failed = fmt.Sprintf("Pod %s could not format claim %s%s", fp.Name, c.Name, parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim)))
 			if o.Now.Sub(fp.Finished) >= formatRetry {
 				acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 			}
 		case fp != nil:
-			why := parenthesis(fp.Token, o.said(fp.Problem, fp.Detail, fp.Claim))
+			why := parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim))
 			waits = append(waits, fp.Name+why)
 			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > problemGrace || age > o.Want.MemberTimeout) {
 				stuck = fmt.Sprintf("Pod %s, which formats claim %s, does not run%s", fp.Name, c.Name, why)
@@ -205,7 +205,7 @@ func conflictOfIdentity(o Observation) string {
 		}
 		if o.Identity != nil && o.Identity.Sealed {
 			for _, v := range o.Identity.Voters {
-				if v.Claim == c.Name && v.ClaimUID != c.UID && !c.vouched() {
+				if v.Claim == c.Name && v.ClaimUID != c.UID && !c.acceptedCopy() {
 					return fmt.Sprintf("claim %s is not the one that the record %s was sealed with: made or restored by somebody else; take the claim's label off, or delete it", c.Name, IdentityName(o.Want.Name))
 				}
 			}
@@ -219,7 +219,7 @@ func conflictOfIdentity(o Observation) string {
 
 // vouched: a person says that it is a good copy of a claim that was formatted. One that never was holds no vote that could
 // have been copied, and whoever vouches for it is mistaken.
-func (c *Claim) vouched() bool { return c.Accepted && c.FormattedFor != "" }
+func (c *Claim) acceptedCopy() bool { return c.Accepted && c.FormattedFor != "" }
 
 // acceptRestored puts restored claims in the place of those that they are copies of, once a person vouches for them: first
 // in the record's seal, then on the claims. No member is started on one before.
@@ -233,7 +233,7 @@ func acceptRestored(o Observation) (Step, bool) {
 		if !c.Accepted || c.Deleting {
 			continue
 		}
-		acts = append(acts, AcceptClaim{c.Name, c.UID, c.vouched()})
+		acts = append(acts, AcceptClaim{c.Name, c.UID, c.acceptedCopy()})
 		for i := range voters {
 			if voters[i].Claim == c.Name && voters[i].ClaimUID != c.UID && o.Identity.Sealed {
 				voters[i].ClaimUID, reseal = c.UID, true

@@ -30,16 +30,16 @@ type (
 	}
 	// DeleteExternal removes one. Fence: UID.
 	DeleteExternal ApplyExternal
-	// TellAddresses annotates a Pod with External.Addresses, which its kubelet hands to the member as a file. Fence: UID.
-	TellAddresses struct {
+	// PublishAddresses annotates a Pod with External.Addresses, which its kubelet hands to the member as a file. Fence: UID.
+	PublishAddresses struct {
 		Pod string
 		UID types.UID
 	}
 )
 
-func (ApplyExternal) action()  {}
-func (DeleteExternal) action() {}
-func (TellAddresses) action()  {}
+func (ApplyExternal) action()    {}
+func (DeleteExternal) action()   {}
+func (PublishAddresses) action() {}
 
 // external keeps the ways in from outside in order.
 func external(o Observation) []Action {
@@ -57,7 +57,7 @@ func external(o Observation) []Action {
 	}
 	for _, p := range o.Pods {
 		if o.External.Wanted && p.Addresses != o.External.Addresses {
-			acts = append(acts, TellAddresses{p.Name, p.UID})
+			acts = append(acts, PublishAddresses{p.Name, p.UID})
 		}
 	}
 	return acts

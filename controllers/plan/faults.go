@@ -62,9 +62,9 @@ func Fault(o Observation, nodeID int32) string {
 	return text
 }
 
-// trouble is why a Pod isn't well: by its process's own word if there is one, else by the kubelet's or the scheduler's.
+// notReadyCause is why a Pod isn't well: by its process's own word if there is one, else by the kubelet's or the scheduler's.
 // The text is empty if nobody has said anything.
-func (o Observation) trouble(p *Pod) (reason, text string) {
+func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 	switch {
 	case p.Ready:
 		return "", ""
@@ -77,11 +77,11 @@ func (o Observation) trouble(p *Pod) (reason, text string) {
 	if p.Token != "" && !p.Running {
 		return v1alpha1.ReasonMemberNotReady, p.Token
 	}
-	return v1alpha1.ReasonMemberNotReady, o.said(p.Problem, p.Detail, p.Claim)
+	return v1alpha1.ReasonMemberNotReady, o.describeProblem(p.Problem, p.Detail, p.Claim)
 }
 
-// said is what kubelet or scheduler say of a Pod, and what they leave out: that a claim waits for a class.
-func (o Observation) said(problem, detail, claim string) string {
+// describeProblem is what kubelet or scheduler say of a Pod, and what they leave out: that a claim waits for a class.
+func (o Observation) describeProblem(problem, detail, claim string) string {
 	text := problem
 	if problem != "" && detail != "" {
 		text += ": " + detail
@@ -98,17 +98,17 @@ func silentNode(node string) string {
 	return fmt.Sprintf("node %s no longer answers. If it comes back, nothing is lost. If it never will: make sure that the machine is off, since a voter on it could still vote, then kubectl taint node %s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute, or kubectl delete node %s", node, node, node)
 }
 
-// ailing names a voter that doesn't count, other than one, and why, if anybody has said so. A lost disk goes first: no
+// unhealthyVoter names a voter that doesn't count, other than one, and why, if anybody has said so. A lost disk goes first: no
 // time mends it.
-func ailing(o Observation, except int32) Refusal {
+func unhealthyVoter(o Observation, except int32) Refusal {
 	if lost := lostDisk(o); lost.Reason != "" {
 		return lost
 	}
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		if m.id == except || m.pod == nil || o.contributes(m) {
 			continue
 		}
-		if reason, why := o.trouble(m.pod); why != "" {
+		if reason, why := o.notReadyCause(m.pod); why != "" {
 			return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s", m.pod.Name, why)}
 		}
 	}
@@ -121,7 +121,7 @@ func majorityLost(o Observation) Refusal {
 	if !o.Identity.Sealed {
 		return Refusal{}
 	}
-	vs, kept, warnings := electorate(o), 0, ""
+	vs, kept, warnings := voterSet(o), 0, ""
 	for _, m := range vs {
 		if !o.diskThere(m) {
 			continue
@@ -157,13 +157,13 @@ func (o Observation) emptied(id int32) bool {
 // NoMajority is why no majority of voters can append, as far as it lies with them and not with an election: disks that are
 // gone, faults that they tell of, or Pods that don't run. The zero value: one can.
 func NoMajority(o Observation) Refusal {
-	vs, able := electorate(o), 0
+	vs, able := voterSet(o), 0
 	reason := ""
 	var faults []string
 	for _, m := range vs {
 		why, text := o.fault(m.pod)
 		if m.pod != nil && m.pod.Silent {
-			why, text = o.trouble(m.pod)
+			why, text = o.notReadyCause(m.pod)
 		}
 		switch {
 		case why != "":

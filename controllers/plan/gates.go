@@ -17,21 +17,21 @@ type Refusal struct {
 
 // Limits of the gates.
 const (
-	MaxViewAge       = 2 * time.Second // what was seen longer ago is no ground to disrupt anything
-	maxLeaderChanges = 3               // in one roll, the handoff included
-	leadershipCalm   = 5 * time.Minute // without a change the count is forgotten
+	MaxViewAge            = 2 * time.Second // what was seen longer ago is no ground to disrupt anything
+	maxLeaderChanges      = 3               // in one roll, the handoff included
+	leadershipStableAfter = 5 * time.Minute // without a change the count is forgotten
 )
 
 // gates must all be open before a contributing voter is removed, or leadership moved away from it. One question each. They
 // look at voters: an observer that ails, or has no place, costs no commit, and holds nobody up but other observers.
 var gates = []func(Observation, member) Refusal{
 	func(o Observation, _ member) Refusal { return gateLeader(o) },
-	func(o Observation, _ member) Refusal { return gateOneAtATime(o, electorate(o)) },
+	func(o Observation, _ member) Refusal { return gateOneAtATime(o, voterSet(o)) },
 	gatePreviousVoters,
 	func(o Observation, _ member) Refusal { return gateCanary(o) },
 	gateClaim,
 	gateQuorum,
-	func(o Observation, _ member) Refusal { return gateCalm(o) },
+	func(o Observation, _ member) Refusal { return gateStableLeader(o) },
 }
 
 // unsafe asks every gate whether m may go; the first that refuses speaks.
@@ -52,7 +52,7 @@ func SafeToRestart(o Observation) Refusal {
 	if r := gateLeader(o); r.Reason != "" {
 		return r
 	}
-	vs := electorate(o)
+	vs := voterSet(o)
 	next, best := vs[0], -1
 	for _, m := range vs {
 		if !o.contributes(m) {
@@ -92,7 +92,7 @@ func gateLeader(o Observation) Refusal {
 
 // gateOneAtATime: none of the members is on its way out, none is missing, and leadership isn't being moved.
 func gateOneAtATime(o Observation, among []member) Refusal {
-	if o.handingOver() {
+	if o.handoffRunning() {
 		return Refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d is handing over to %d", o.Handoff.From, o.Handoff.To)}
 	}
 	for _, m := range among {
@@ -102,7 +102,7 @@ func gateOneAtATime(o Observation, among []member) Refusal {
 		case p == nil:
 			return Refusal{Reason: v1alpha1.ReasonCreatingMembers, Message: fmt.Sprintf("member %d has no Pod yet", m.id)}
 		case o.onLostNode(p):
-			return neverEnds(p)
+			return stuckTerminating(p)
 		case p.Terminating:
 			return Refusal{Reason: v1alpha1.ReasonMemberTerminating, Message: fmt.Sprintf("Pod %s is shutting down", p.Name)}
 		case !p.Running && m.claim != nil && m.claim.Deleting:
@@ -112,7 +112,7 @@ func gateOneAtATime(o Observation, among []member) Refusal {
 	return Refusal{}
 }
 
-func neverEnds(p *Pod) Refusal {
+func stuckTerminating(p *Pod) Refusal {
 	return Refusal{
 		Reason: v1alpha1.ReasonTerminatingOnLostNode, Stalled: true,
 		Message: fmt.Sprintf("Pod %s should have ended long ago: %s", p.Name, silentNode(p.Node)),
@@ -120,7 +120,7 @@ func neverEnds(p *Pod) Refusal {
 }
 
 // handingOver: leadership is being moved, in this epoch.
-func (o Observation) handingOver() bool {
+func (o Observation) handoffRunning() bool {
 	return o.Handoff != nil && o.Handoff.Running && (o.View == nil || o.Handoff.FromEpoch == o.View.Epoch)
 }
 
@@ -139,7 +139,7 @@ func gatePrevious(o Observation, among []member, next member) Refusal {
 
 // gatePreviousVoters names a lost disk before its effect, that the voter is not ready yet.
 func gatePreviousVoters(o Observation, next member) Refusal {
-	r := gatePrevious(o, electorate(o), next)
+	r := gatePrevious(o, voterSet(o), next)
 	if lost := lostDisk(o); r.Reason != "" && !r.Stalled && lost.Reason != "" {
 		return lost
 	}
@@ -148,11 +148,11 @@ func gatePreviousVoters(o Observation, next member) Refusal {
 
 // gateCanary: where there are observers, one of them has to show that a revision runs before the first voter gets it.
 func gateCanary(o Observation) Refusal {
-	if shown(o) {
+	if revisionProven(o) {
 		return Refusal{}
 	}
 	var waits Refusal
-	for _, m := range slices.DeleteFunc(canaries(o), o.placedApart) {
+	for _, m := range slices.DeleteFunc(canaries(o), o.unplacedObserver) {
 		r := gateOneAtATime(o, []member{m})
 		if r.Reason == "" {
 			r = settled(o, m)
@@ -168,8 +168,8 @@ func gateCanary(o Observation) Refusal {
 }
 
 // shown: a voter runs what is wanted already.
-func shown(o Observation) bool {
-	return slices.ContainsFunc(electorate(o), func(m member) bool { return m.pod != nil && m.pod.Running && !o.outdated(m.pod) })
+func revisionProven(o Observation) bool {
+	return slices.ContainsFunc(voterSet(o), func(m member) bool { return m.pod != nil && m.pod.Running && !o.outdated(m.pod) })
 }
 
 // canaries are the observers that show whether the wanted revision runs, or soon will. One that has no place, or whose node
@@ -178,9 +178,9 @@ func canaries(o Observation) []member {
 	return slices.DeleteFunc(observerMembers(o), func(m member) bool {
 		p := m.pod
 		if p == nil {
-			return o.noPlace(m)
+			return o.lacksCapacity(m)
 		}
-		return o.onLostNode(p) || p.Silent || (!p.Terminating && (o.outdated(p) || o.noPlace(m)))
+		return o.onLostNode(p) || p.Silent || (!p.Terminating && (o.outdated(p) || o.lacksCapacity(m)))
 	})
 }
 
@@ -195,7 +195,7 @@ func (o Observation) unready(p *Pod) time.Duration {
 func settled(o Observation, m member) Refusal {
 	p := m.pod
 	unready := o.unready(p)
-	switch reason, why := o.trouble(p); {
+	switch reason, why := o.notReadyCause(p); {
 	case p.Rejected:
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s has failed before it ran%s; it is made again every %s", p.Name, parenthesis(why), rejectedRetry)}
 	case !p.Ready && why != "" && unready > problemGrace:
@@ -231,7 +231,7 @@ func gateClaim(_ Observation, m member) Refusal {
 // gateQuorum: enough of the other voters are caught up to go on without this one, and from five voters on with one to
 // spare. A quorum of one has nobody to ask.
 func gateQuorum(o Observation, m member) Refusal {
-	size := len(electorate(o))
+	size := len(voterSet(o))
 	if size <= 1 {
 		return Refusal{}
 	}
@@ -249,7 +249,7 @@ func gateQuorum(o Observation, m member) Refusal {
 		return Refusal{}
 	}
 	stake := fmt.Sprintf("without voter %d, %d of %d voters would be caught up, %d needed", m.id, good, size, need)
-	if r := ailing(o, m.id); r.Reason != "" { // the cause goes before its effect
+	if r := unhealthyVoter(o, m.id); r.Reason != "" { // the cause goes before its effect
 		r.Message = fmt.Sprintf("%s. Until then no other voter is restarted: %s", r.Message, stake)
 		return r
 	}
@@ -257,12 +257,12 @@ func gateQuorum(o Observation, m member) Refusal {
 }
 
 // gateCalm: leadership that moves again and again by itself means something is wrong that a roll would make worse.
-func gateCalm(o Observation) Refusal {
+func gateStableLeader(o Observation) Refusal {
 	since := o.Now.Sub(o.Memory.LastLeaderChange)
-	if o.Memory.Revision == o.Revision.Name && o.Memory.LeaderChanges > maxLeaderChanges && since < leadershipCalm {
+	if o.Memory.Revision == o.Revision.Name && o.Memory.LeaderChanges > maxLeaderChanges && since < leadershipStableAfter {
 		return Refusal{
-			Reason: v1alpha1.ReasonLeadershipUnstable, Stalled: true, Again: leadershipCalm - since,
-			Message: fmt.Sprintf("leadership changed more than %d times in this roll; going on when it has been stable for %s, or with a new spec", maxLeaderChanges, leadershipCalm),
+			Reason: v1alpha1.ReasonLeadershipUnstable, Stalled: true, Again: leadershipStableAfter - since,
+			Message: fmt.Sprintf("leadership changed more than %d times in this roll; going on when it has been stable for %s, or with a new spec", maxLeaderChanges, leadershipStableAfter),
 		}
 	}
 	return Refusal{}

@@ -49,7 +49,7 @@ func TestMB04EveryQuorum(t *testing.T) {
 					o.View.Voters[i].CaughtUpAge = nil
 				}
 			}
-			for _, m := range electorate(o) {
+			for _, m := range voterSet(o) {
 				others := 0
 				for i, ok := range healthy {
 					if ok && i != int(m.id) {
@@ -184,7 +184,7 @@ func TestSettlingOnANodeWithAnotherClock(t *testing.T) {
 			o := build(3, 0, pods(func(p *Pod) { p.Started, p.ReadySince = started, started.Add(time.Second) }, 2), func(o *Observation) {
 				o.Want.MinReady, o.View.Uptime = 10*time.Second, map[int32]time.Duration{2: uptime}
 			})
-			if got := settled(o, electorate(o)[2]); got.Reason != want {
+			if got := settled(o, voterSet(o)[2]); got.Reason != want {
 				t.Errorf("%s after its start, on a node that is %s ahead: got %+v, want reason %q", uptime, ahead, got, want)
 			}
 		}

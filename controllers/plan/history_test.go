@@ -76,8 +76,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		{"delete before commit", "before the voter set without it is committed", blind(func(o *Observation) { o.View.VotersCommitted = true })},
 		{"no wait for a vote that is on its way", "while its vote is on its way", blind(claims(func(c *Claim) { c.ParkedAt = time.Time{} }, 0, 1, 2, 3, 4, 5, 6))},
 		{"no latch", "a second disk is replaced", blind(func(o *Observation) {
-			for i := range o.Identity.Latch {
-				o.Identity.Latch[i].At = time.Time{}
+			for i := range o.Identity.Replacements {
+				o.Identity.Replacements[i].At = time.Time{}
 			}
 		})},
 		{"whoever runs is caught up", "A1", blind(lagging(0, 0, 1, 2, 3, 4, 5, 6))},
@@ -199,7 +199,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			m.commitTakes = time.Duration(draw(1, 15)) * time.Second
 		case 21: // a second manager has seen the same, and acts after the first one's next pass
 			for _, a := range m.plan(m.observe()).Actions {
-				if isVote(a) || is[ParkClaim](a) || is[NoteReplacement](a) {
+				if isVote(a) || is[ParkClaim](a) || is[RecordReplacement](a) {
 					m.late = append(m.late, lateAction{a, m.now.Add(2 * time.Second)})
 				}
 			}
@@ -221,7 +221,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 				break
 			}
 			if fault == 19 { // the volume comes back empty
-				m.gone[c.dir] = true
+				m.diskGone[c.dir] = true
 				c.dir, c.end = "", 0
 			} else {
 				c.Deleting = true

@@ -23,9 +23,9 @@ type member struct {
 // have an unparked claim.
 func members(o Observation) []member { return append(wanted(o), observerMembers(o)...) }
 
-// electorate are the voters of the voter set. Majorities are counted of them, and of nobody else: not of the voters that
+// voterSet are the voters of the voter set. Majorities are counted of them, and of nobody else: not of the voters that
 // the quorum began with, nor of the Pods below the first observer's id.
-func electorate(o Observation) []member {
+func voterSet(o Observation) []member {
 	if o.Identity == nil {
 		return nil
 	}
@@ -47,7 +47,7 @@ func electorate(o Observation) []member {
 // become one. The voters of the record count until they have begun to be either.
 func wanted(o Observation) []member {
 	ids := make([]int32, 0, 16)
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		if m.id < v1alpha1.FirstObserverID {
 			ids = append(ids, m.id)
 		}
@@ -178,11 +178,11 @@ func (o Observation) outdated(p *Pod) bool {
 	return p.LacksSecret || p.RestartedAt.Before(due) && p.Created.Before(due)
 }
 
-// makeFrom is the revision that a Pod is made from now: the wanted one, or "" while it's being stored. A member that is
+// revisionForNewPod is the revision that a Pod is made from now: the wanted one, or "" while it's being stored. A member that is
 // gone comes back as it was, from an older revision that serves, while the wanted one can't be rendered, and while it has
 // not been shown to run: a drained node must not take a second voter into a spec that may have broken the first. Of
 // several that are gone the first one tries.
-func makeFrom(o Observation, m member, tried bool) string {
+func revisionForNewPod(o Observation, m member, tried bool) string {
 	wanted := o.Revision.Name
 	switch {
 	case o.Revision.Invalid != "":
@@ -200,16 +200,16 @@ func makeFrom(o Observation, m member, tried bool) string {
 	return wanted
 }
 
-// nobody is no node id.
-const nobody int32 = -1
+// noNodeID is no node id.
+const noNodeID int32 = -1
 
 // failing: a member made from the wanted revision doesn't run, not yet or not any more, and the next one might fare no better.
 func failing(o Observation, next member) bool {
 	return slices.ContainsFunc(members(o), func(m member) bool {
-		if m.id == next.id || m.pod == nil || !next.observer && o.placedApart(m) {
+		if m.id == next.id || m.pod == nil || !next.observer && o.unplacedObserver(m) {
 			return false
 		}
-		return m.pod.Revision == o.Revision.Name && !m.pod.Running && !o.crowdedOut(m.pod)
+		return m.pod.Revision == o.Revision.Name && !m.pod.Running && !o.unschedulableAnyway(m.pod)
 	})
 }
 
@@ -219,23 +219,23 @@ func (p *Pod) unplaced() bool {
 }
 
 // placedApart: the member is an observer without a place, and that says nothing about voters, who ask for nothing new.
-func (o Observation) placedApart(m member) bool {
+func (o Observation) unplacedObserver(m member) bool {
 	return m.observer && (o.overQuota(m) || m.pod != nil && m.pod.unplaced()) && o.Revision.VotersPlacedAlike
 }
 
 // overQuota: the member has no vote, and no Pod because a quota refused the last one.
 func (o Observation) overQuota(m member) bool {
 	return m.pod == nil && slices.Contains(o.Memory.OverQuota, m.id) &&
-		!slices.ContainsFunc(electorate(o), func(voter member) bool { return voter.id == m.id })
+		!slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.id == m.id })
 }
 
 // voterMakesRoom: a voter is about to get a new Pod. A quota stops counting the old one when its process has ended, before that
 // Pod is gone and the new one can be made.
-func voterMakesRoom(o Observation) bool {
-	if c := o.recovering(); voterEnds(o) || c != nil && c.changing() {
+func voterFreesQuota(o Observation) bool {
+	if c := o.recovering(); voterTerminating(o) || c != nil && c.changing() {
 		return true
 	}
-	return slices.ContainsFunc(electorate(o), func(m member) bool {
+	return slices.ContainsFunc(voterSet(o), func(m member) bool {
 		diskGoes := m.claim == nil || m.claim.Deleting
 		if m.pod == nil {
 			return diskGoes && gateLeader(o).Reason == "" // without a leader it gets no new one
@@ -245,7 +245,7 @@ func voterMakesRoom(o Observation) bool {
 }
 
 // observerMakesRoom: an observer with a lower id is about to get a new Pod.
-func observerMakesRoom(o Observation, id int32) bool {
+func observerFreesQuota(o Observation, id int32) bool {
 	return slices.ContainsFunc(observerMembers(o), func(m member) bool {
 		return m.id < id && m.pod != nil && (m.pod.Terminating || m.pod.ended() && !m.pod.Rejected) && !o.onLostNode(m.pod)
 	})
@@ -260,15 +260,15 @@ func (o Observation) placedAlike(id int32) bool {
 }
 
 // noPlace: there is no node for the member, or no room in a quota. The wanted revision is not why.
-func (o Observation) noPlace(m member) bool {
+func (o Observation) lacksCapacity(m member) bool {
 	if m.pod == nil {
 		return o.overQuota(m) && o.placedAlike(m.id)
 	}
-	return o.crowdedOut(m.pod)
+	return o.unschedulableAnyway(m.pod)
 }
 
 // crowdedOut: there is no node for the Pod, and its revision is not why.
-func (o Observation) crowdedOut(p *Pod) bool {
+func (o Observation) unschedulableAnyway(p *Pod) bool {
 	if !p.unplaced() {
 		return false
 	}
@@ -285,7 +285,7 @@ func runs(o Observation) bool {
 
 // serves: a voter runs it. Not "is ready": while leadership moves nobody is.
 func serves(o Observation, revision string) bool {
-	return slices.ContainsFunc(electorate(o), func(m member) bool {
+	return slices.ContainsFunc(voterSet(o), func(m member) bool {
 		return m.pod != nil && m.pod.Revision == revision && m.pod.Running && !m.pod.Terminating
 	})
 }
@@ -337,7 +337,7 @@ func (o Observation) current(m member, p Progress) bool {
 		return false
 	}
 	if up, ok := o.View.Uptime[m.id]; ok { // two ages need no common clock
-		return m.id == o.View.Leader || *p.CaughtUpAge+answersApart < up
+		return m.id == o.View.Leader || *p.CaughtUpAge+responseSkew < up
 	}
 	return m.id == o.View.Leader || o.Now.Add(-*p.CaughtUpAge).After(m.pod.Started)
 }
@@ -352,8 +352,8 @@ func (o Observation) uptime(p *Pod) time.Duration {
 	return o.Now.Sub(p.Started)
 }
 
-// answersApart is how much later than its leader a member may have been heard in one look, more or less.
-const answersApart = 500 * time.Millisecond
+// responseSkew is how much later than its leader a member may have been heard in one look, more or less.
+const responseSkew = 500 * time.Millisecond
 
 // contributes: a voter of the voter set, under its directory id, that is caught up. It counts for commits and elections.
 func (o Observation) contributes(m member) bool {
@@ -364,7 +364,7 @@ func (o Observation) contributes(m member) bool {
 // Contributing is the node ids of the voters that count for commits and elections right now, by id.
 func Contributing(o Observation) []int32 {
 	var ids []int32
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		if o.contributes(m) {
 			ids = append(ids, m.id)
 		}
@@ -393,7 +393,7 @@ type Member struct {
 // Members are all that should exist, by node id.
 func Members(o Observation) []Member {
 	var out []Member
-	voters := electorate(o)
+	voters := voterSet(o)
 	for _, m := range members(o) {
 		x := Member{NodeID: m.id, Pod: m.pod, Voter: slices.ContainsFunc(voters, func(v member) bool { return v.id == m.id })}
 		if m.claim != nil {
@@ -409,4 +409,4 @@ func Members(o Observation) []Member {
 }
 
 // majority of the voter set.
-func majority(o Observation) int { return len(electorate(o))/2 + 1 }
+func majority(o Observation) int { return len(voterSet(o))/2 + 1 }

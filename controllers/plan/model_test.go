@@ -61,7 +61,7 @@ type model struct {
 	silent    bool                // no voter answers the operator
 
 	formatted map[string]types.UID // directory id → the claim it was written to: never two
-	gone      map[string]bool      // directory ids whose disk was lost
+	diskGone  map[string]bool      // directory ids whose disk was lost
 }
 
 // lateAction is a call that is still on its way.
@@ -95,7 +95,7 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 	m := &model{
 		fail: fail, now: now, revision: "r1", leader: -1,
 		bad: map[string]bool{}, claims: map[string]*modelClaim{}, pods: map[int32]*modelPod{}, formatPods: map[int32]*FormatPod{},
-		shared: map[string]bool{}, cut: map[int32]time.Time{}, formatted: map[string]types.UID{}, gone: map[string]bool{},
+		shared: map[string]bool{}, cut: map[int32]time.Time{}, formatted: map[string]types.UID{}, diskGone: map[string]bool{},
 	}
 	m.plan = m.twice
 	m.want = build(int(voters), 0).Want
@@ -114,7 +114,7 @@ func (m *model) observe() Observation {
 	o := Observation{Now: m.now, Want: m.want, Memory: m.memory, Handoff: m.handoff}
 	if m.identity != nil {
 		id := *m.identity
-		id.Voters, id.Latch = slices.Clone(id.Voters), slices.Clone(id.Latch)
+		id.Voters, id.Replacements = slices.Clone(id.Voters), slices.Clone(id.Replacements)
 		o.Identity = &id
 	}
 	o.Claims, o.Pods = make([]Claim, 0, len(m.claims)), make([]Pod, 0, len(m.pods))
@@ -296,7 +296,7 @@ func (m *model) kubelet() {
 	}
 	for name, c := range m.claims {
 		if p := m.pods[c.NodeID]; c.Deleting && (p == nil || p.Claim != name) {
-			m.gone[c.dir] = true
+			m.diskGone[c.dir] = true
 			delete(m.claims, name)
 		}
 	}
@@ -320,7 +320,7 @@ func (m *model) formatDisk(id int32, p *FormatPod, c *modelClaim) {
 	if other, ok := m.formatted[planned]; ok && other != c.UID {
 		m.fail("amnesia: directory %s was written to claim UID %s, and now to %s", planned, other, c.UID)
 	}
-	if m.gone[planned] {
+	if m.diskGone[planned] {
 		m.fail("amnesia: directory %s was lost, and is written again", planned)
 	}
 	m.formatted[planned] = c.UID
@@ -406,7 +406,7 @@ func (m *model) arrive(a Action) {
 	switch a := a.(type) {
 	case ResizeClaim:
 		m.claims[a.Name].Asked, m.claims[a.Name].Volume = m.want.Size, m.want.Size
-	case NoteRecovery:
+	case MarkRecovery:
 		m.claims[a.Claim].Recovery = a.Recovery
 		if a.Recovery != nil && a.Recovery.Done {
 			m.request.Complete, m.claims[a.Claim].NodeID = true, a.Recovery.NodeID
@@ -446,17 +446,17 @@ func (m *model) arrive(a Action) {
 			m.fail("claim %s of voter %d is deleted", a.Name, c.NodeID)
 		}
 		c.Deleting = true
-	case NoteFound:
-		m.identity.Found = &a.Found
-	case NoteReplacement:
+	case RecordBaseline:
+		m.identity.Baseline = &a.Baseline
+	case RecordReplacement:
 		if m.identity == nil || a.UID != m.identity.UID || a.ResourceVersion != m.identity.ResourceVersion {
 			return // somebody wrote first
 		}
-		if since := m.now.Sub(m.replacedAt); len(m.identity.Latch) > 0 && since < 10*time.Minute {
+		if since := m.now.Sub(m.replacedAt); len(m.identity.Replacements) > 0 && since < 10*time.Minute {
 			m.fail("a second disk is replaced %s after the first", since)
 		}
-		m.replacedAt = a.Latch[len(a.Latch)-1].At
-		m.identity.Latch = slices.Clone(a.Latch)
+		m.replacedAt = a.Replacements[len(a.Replacements)-1].At
+		m.identity.Replacements = slices.Clone(a.Replacements)
 		m.identity.ResourceVersion = string(m.uid())
 	case AddVoter, RemoveVoter:
 		m.changeVoters(a)

@@ -76,9 +76,9 @@ type Identity struct {
 	Image     string         // the image that the first revision was made with
 	Voters    []InitialVoter // by node id
 	Sealed    bool
-	// Found is what the spec's numbers meant when an operator that can change voters first saw this quorum; nil: none has.
-	Found *Found
-	Latch []Replacement // the last ones, oldest first
+	// Baseline is what the spec's numbers meant when an operator that can change voters first saw this quorum; nil: none has.
+	Baseline     *Baseline
+	Replacements []Replacement // the last ones, oldest first
 	// ResourceVersion fences the latch: of two operators only one writes the next line.
 	ResourceVersion string
 }
@@ -90,9 +90,9 @@ type Replacement struct {
 	At          time.Time
 }
 
-// Found ties numbers in the spec to what there was. As long as the spec says Spec, Set voters are wanted; and as long as it
+// Baseline ties numbers in the spec to what there was. As long as the spec says Spec, Set voters are wanted; and as long as it
 // says Size, no volume grows.
-type Found struct {
+type Baseline struct {
 	Spec int32 // voters.replicas
 	Set  int32 // voters of the voter set
 	Size int64 // storage.size in bytes, 0 once it was edited
@@ -134,14 +134,14 @@ type Claim struct {
 	Recovery *Recovery // its log is the one that a recovery keeps; nil for all others
 	// VolumeLost: the claim's volume is gone, by its phase.
 	VolumeLost bool
-	PinnedTo   Machine // the only node that can mount its volume; the zero value: any may, or nobody knows
-	Owned      bool    // has an owner reference to this custom resource
+	PinnedTo   PinnedNode // the only node that can mount its volume; the zero value: any may, or nobody knows
+	Owned      bool       // has an owner reference to this custom resource
 	Deleting   bool
 	Exposed    bool // lacks what keeps tools from taking it for a leftover of theirs, and deleting it
 }
 
-// Machine is a node, as far as it matters to a volume.
-type Machine struct {
+// PinnedNode is a node, as far as it matters to a volume.
+type PinnedNode struct {
 	Name     string
 	Gone     bool // there is no such Node any more
 	Cordoned bool

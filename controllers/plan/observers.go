@@ -42,7 +42,7 @@ func scaleObservers(o Observation) []Action {
 			have--
 		}
 	}
-	return append(acts, clearAway(o, append(slots, back...))...)
+	return append(acts, cleanUpObservers(o, append(slots, back...))...)
 }
 
 // spareClaims are those of observers that were scaled away, by node id. They are used again if a new claim would be of the
@@ -58,7 +58,7 @@ func spareClaims(o Observation) []*Claim {
 		p := o.pod(c.NodeID) // of the member before: on a dead node it would keep the new one out
 		held := p != nil && (p.Silent || o.onLostNode(p))
 		used := held || slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked }) || o.entry(c.NodeID) != nil
-		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && ours && o.asWanted(c) && !used {
+		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && ours && o.matchesStorageSpec(c) && !used {
 			spare = append(spare, c)
 		}
 	}
@@ -71,8 +71,8 @@ func observersMayExist(o Observation) bool {
 	return o.Identity.Sealed && slices.ContainsFunc(o.Claims, func(c Claim) bool { return c.FormattedFor != "" })
 }
 
-// clearAway removes the Pods of observers that are no more, and their claims if storage.whenScaled says so.
-func clearAway(o Observation, slots []*Claim) []Action {
+// cleanUpObservers removes the Pods of observers that are no more, and their claims if storage.whenScaled says so.
+func cleanUpObservers(o Observation, slots []*Claim) []Action {
 	var acts []Action
 	for _, p := range o.Pods {
 		if p.NodeID < v1alpha1.FirstObserverID || p.Terminating {

@@ -32,13 +32,13 @@ var rules = []func(Observation) (Step, bool){
 	replaceNonContributing,
 	bootstrap,
 	recoverQuorum,
-	makeRoom,
+	replaceDiskFullVoter,
 	noQuorum,
 	finishChange,
 	repair,
 	shrink,
 	invalidTemplate,
-	rolloutOrVote,
+	rolloutOrVoterChange,
 	changeVoters,
 	voterLost,
 	cordonedNode,
@@ -56,7 +56,7 @@ func Next(o Observation) Step {
 		return Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: nothing but status is written", RequeueAfter: pollPaused}
 	}
 	standing := standing(o)
-	step := Step{Reason: v1alpha1.ReasonUpToDate, Message: fmt.Sprintf("%d voters and %d observers run what the spec asks for", len(electorate(o)), len(observerSlots(o))), RequeueAfter: pollQuiet}
+	step := Step{Reason: v1alpha1.ReasonUpToDate, Message: fmt.Sprintf("%d voters and %d observers run what the spec asks for", len(voterSet(o)), len(observerSlots(o))), RequeueAfter: pollQuiet}
 	decided := false
 	for _, rule := range rules {
 		if s, ok := rule(o); ok {
@@ -67,7 +67,7 @@ func Next(o Observation) Step {
 	if !decided && len(standing) > 0 {
 		step = standingStep(standing)
 	}
-	step.Actions = spareParked(standing, step.Actions)
+	step.Actions = keepParkedPods(standing, step.Actions)
 	step.Actions = append(standing, step.Actions...)
 	return oneDisruption(withoutConflicts(o, step))
 }
@@ -83,7 +83,7 @@ func standing(o Observation) []Action {
 	acts = append(acts, revisions(o)...)
 	acts = append(acts, orphans(o)...)
 	acts = append(acts, claimMarks(o)...)
-	acts = append(acts, noteFound(o)...)
+	acts = append(acts, recordBaseline(o)...)
 	acts = append(acts, recordDisks(o)...)
 	acts = append(acts, unparkVoters(o)...)
 	acts = append(acts, growVolumes(o)...)
@@ -128,7 +128,7 @@ func scaled(a Action) int32 {
 	case DeletePod:
 		return a.NodeID
 	default:
-		return nobody
+		return noNodeID
 	}
 }
 
@@ -212,7 +212,7 @@ func missingPods(o Observation) []Action {
 	var first, last []member
 	for _, m := range members(o) {
 		switch {
-		case !m.missing(o), o.overQuota(m) && (voterMakesRoom(o) || observerMakesRoom(o, m.id)):
+		case !m.missing(o), o.overQuota(m) && (voterFreesQuota(o) || observerFreesQuota(o, m.id)):
 		case o.joins(m), m.observer && slices.Contains(o.Memory.WithoutPod, m.id):
 			last = append(last, m)
 		default:
@@ -220,7 +220,7 @@ func missingPods(o Observation) []Action {
 		}
 	}
 	for _, m := range append(first, last...) {
-		if revision := makeFrom(o, m, len(acts) > 0); revision != "" {
+		if revision := revisionForNewPod(o, m, len(acts) > 0); revision != "" {
 			acts = append(acts, CreateMemberPod{m.id, m.claim.Name, revision, o.restartDue()})
 		}
 	}

@@ -222,7 +222,7 @@ func TestRollout(t *testing.T) {
 		},
 		"and the number of voters follows the spec": {
 			o: quiet(upgrade(0, 1, 1000, 1001), cordoned(2), want(func(w *Want) { w.Voters = 5 })), reason: v1alpha1.ReasonScalingVoters,
-			actions: []Action{NoteFound{"u-identity", Found{Spec: 5, Set: 5}}, newClaim(quiet(), 3), newClaim(quiet(), 4)},
+			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 5, Set: 5}}, newClaim(quiet(), 3), newClaim(quiet(), 4)},
 		},
 		"then the node is named": {o: quiet(upgrade(0, 1, 1000, 1001), cordoned(2)), reason: v1alpha1.ReasonNodeCordoned, stalled: true},
 		"a follower that isn't ready goes first: the budget keeps the others": {
@@ -412,7 +412,7 @@ func TestBrokenMembers(t *testing.T) {
 func plan3() []InitialVoter { return withoutClaimUIDs(quiet().Identity.Voters) }
 
 func TestBootstrap(t *testing.T) {
-	fresh3 := Identity{ClusterID: deriveUUID("u-orders", "cluster"), Image: "quorum:1", Found: &Found{Spec: 3, Set: 3}}
+	fresh3 := Identity{ClusterID: deriveUUID("u-orders", "cluster"), Image: "quorum:1", Baseline: &Baseline{Spec: 3, Set: 3}}
 	for n := range int32(3) {
 		fresh3.Voters = append(fresh3.Voters, InitialVoter{NodeID: n, Claim: claimName("orders", "u-orders", n, 0), DirectoryID: deriveUUID("u-orders", "directory/"+fmt.Sprint(n))})
 	}
@@ -621,7 +621,7 @@ func TestObservers(t *testing.T) {
 			reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1002), DeleteClaim{"c1001", "u-c1001", 1001}},
 		},
 		"an observer whose disk went with its machine gets another one": {
-			o:      quiet(waiting("Unschedulable", 1001), pods(func(p *Pod) { p.Node = "" }, 1001), claims(func(c *Claim) { c.PinnedTo = Machine{Name: "n1", Gone: true} }, 1001)),
+			o:      quiet(waiting("Unschedulable", 1001), pods(func(p *Pod) { p.Node = "" }, 1001), claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Gone: true} }, 1001)),
 			reason: v1alpha1.ReasonMemberNotReady, stalled: true, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedReplaced}, claim(1002), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"OP-03 an observer whose claim exists is not made twice": {

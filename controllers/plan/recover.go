@@ -57,7 +57,7 @@ type Verdict struct {
 func Judge(o Observation) Verdict {
 	var v Verdict
 	var silent []string
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		switch answers := slices.ContainsFunc(o.Survivors, func(s Survivor) bool { return s.NodeID == m.id }); {
 		case !o.diskThere(m):
 			v.Lost = append(v.Lost, m.id)
@@ -189,10 +189,10 @@ func recoverQuorum(o Observation) (Step, bool) {
 		if c.Recovery.Done {
 			return afterRecovery(o, c, led)
 		}
-		if s, ok := callOff(o, c, led); ok {
+		if s, ok := cancelRecovery(o, c, led); ok {
 			return s, true
 		}
-		return goOnRecovering(o, c)
+		return continueRecovery(o, c)
 	}
 	lost := majorityLost(o)
 	if led || lost.Reason == "" {
@@ -209,14 +209,14 @@ func recoverQuorum(o Observation) (Step, bool) {
 		return stall(lost.Reason, "%s. %s", lost.Message, o.howToAccept(v))
 	}
 	var away []int32
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		if m.claim != nil && o.unmountable(m.claim, m.pod) {
 			away = append(away, m.id)
 		}
 	}
 	c := o.claim(v.Claim)
 	return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the verdict %s is accepted: member %d is to go on alone", v.ID, v.Kept.NodeID),
-		NoteRecovery{c.Name, c.UID, &Recovery{Request: o.Request.UID, Verdict: v.ID, NodeID: v.NodeID, Away: away}})
+		MarkRecovery{c.Name, c.UID, &Recovery{Request: o.Request.UID, Verdict: v.ID, NodeID: v.NodeID, Away: away}})
 }
 
 // howToRecover is what a person types to get a verdict.
@@ -238,9 +238,9 @@ func (o Observation) howToAccept(v Verdict) string {
 		strings.ToUpper(v.Sentence()[:1])+v.Sentence()[1:], o.Want.Namespace, o.Request.Name, v.ID)
 }
 
-// callOff ends a recovery that has not changed the disk yet, if a disk is back that the verdict took for lost. That disk may hold
+// cancelRecovery ends a recovery that has not changed the disk yet, if a disk is back that the verdict took for lost. That disk may hold
 // more than the kept one, and its voter is about to start.
-func callOff(o Observation, kept *Claim, led bool) (Step, bool) {
+func cancelRecovery(o Observation, kept *Claim, led bool) (Step, bool) {
 	if !led && len(o.RecoverPods) > 0 {
 		return Step{}, false
 	}
@@ -256,24 +256,24 @@ func callOff(o Observation, kept *Claim, led bool) (Step, bool) {
 	}
 	switch {
 	case led:
-		return do(v1alpha1.ReasonRecovering, "the quorum has a leader again: it is not recovered", NoteRecovery{Claim: kept.Name, UID: kept.UID})
+		return do(v1alpha1.ReasonRecovering, "the quorum has a leader again: it is not recovered", MarkRecovery{Claim: kept.Name, UID: kept.UID})
 	case back:
-		return do(v1alpha1.ReasonRecovering, "a lost disk is back: the verdict no longer holds", NoteRecovery{Claim: kept.Name, UID: kept.UID})
+		return do(v1alpha1.ReasonRecovering, "a lost disk is back: the verdict no longer holds", MarkRecovery{Claim: kept.Name, UID: kept.UID})
 	}
 	return Step{}, false
 }
 
-// goOnRecovering first sees to it that no lost voter can start any more, then stops the member, and has its disk changed.
-func goOnRecovering(o Observation, c *Claim) (Step, bool) {
+// continueRecovery first sees to it that no lost voter can start any more, then stops the member, and has its disk changed.
+func continueRecovery(o Observation, c *Claim) (Step, bool) {
 	r := c.Recovery
 	withdrawn := o.Request == nil || o.Request.Accepted != r.Verdict // a person has thought better of it
 	if withdrawn && len(o.RecoverPods) == 0 {
-		return do(v1alpha1.ReasonRecovering, "the verdict is no longer accepted; claims that were set aside stay so", NoteRecovery{Claim: c.Name, UID: c.UID})
+		return do(v1alpha1.ReasonRecovering, "the verdict is no longer accepted; claims that were set aside stay so", MarkRecovery{Claim: c.Name, UID: c.UID})
 	}
 	if c.Deleting && len(o.RecoverPods) == 0 {
-		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("claim %s is being deleted: the verdict no longer holds", c.Name), NoteRecovery{Claim: c.Name, UID: c.UID})
+		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("claim %s is being deleted: the verdict no longer holds", c.Name), MarkRecovery{Claim: c.Name, UID: c.UID})
 	}
-	if s, ok := keepLostOut(o, c); ok {
+	if s, ok := fenceLostVoters(o, c); ok {
 		return s, true
 	}
 	if i := slices.IndexFunc(o.Pods, func(p Pod) bool { return p.Claim == c.Name }); i >= 0 {
@@ -299,13 +299,13 @@ func goOnRecovering(o Observation, c *Claim) (Step, bool) {
 	case p.Phase == corev1.PodSucceeded:
 		done := *r
 		done.Done = true
-		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("voter %d goes on alone", r.NodeID), NoteRecovery{c.Name, c.UID, &done})
+		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("voter %d goes on alone", r.NodeID), MarkRecovery{c.Name, c.UID, &done})
 	case p.Phase == corev1.PodFailed:
-		s, ok := stall(v1alpha1.ReasonRecovering, "Pod %s could not change the disk%s; trying again. kubectl logs shows why. To read the verdict anew, take spec.acceptedVerdict back", p.Name, parenthesis(p.Token, o.said(p.Problem, p.Detail, p.Claim)))
+		s, ok := stall(v1alpha1.ReasonRecovering, "Pod %s could not change the disk%s; trying again. kubectl logs shows why. To read the verdict anew, take spec.acceptedVerdict back", p.Name, parenthesis(p.Token, o.describeProblem(p.Problem, p.Detail, p.Claim)))
 		if o.Now.Sub(p.Finished) >= formatRetry {
 			s.Actions = []Action{DeleteFormatPod{p.Name, p.UID}}
 			if withdrawn {
-				s.Actions = append(s.Actions, NoteRecovery{Claim: c.Name, UID: c.UID})
+				s.Actions = append(s.Actions, MarkRecovery{Claim: c.Name, UID: c.UID})
 			}
 		}
 		s.RequeueAfter = formatRetry
@@ -319,10 +319,10 @@ func goOnRecovering(o Observation, c *Claim) (Step, bool) {
 	}
 }
 
-// keepLostOut parks the claims of lost voters whose machines might come back, and removes the Pods that wait for a lost disk.
-func keepLostOut(o Observation, kept *Claim) (Step, bool) {
+// fenceLostVoters parks the claims of lost voters whose machines might come back, and removes the Pods that wait for a lost disk.
+func fenceLostVoters(o Observation, kept *Claim) (Step, bool) {
 	var park []Action
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		if c := m.claim; c != nil && c.Name != kept.Name && !c.Deleting && o.unmountable(c, m.pod) {
 			park = append(park, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
 		}
@@ -330,7 +330,7 @@ func keepLostOut(o Observation, kept *Claim) (Step, bool) {
 	if len(park) > 0 {
 		return do(v1alpha1.ReasonRecovering, "setting the lost voters' claims aside", park...)
 	}
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		if p := m.pod; p != nil && p.Claim != kept.Name && p.idle() && (m.claim == nil || m.claim.Deleting) {
 			return do(v1alpha1.ReasonRecovering, fmt.Sprintf("Pod %s waits for a lost disk", p.Name), DeletePod{p.Name, p.UID, p.NodeID})
 		}
@@ -354,7 +354,7 @@ func afterRecovery(o Observation, c *Claim, led bool) (Step, bool) {
 	case !led:
 		return wait(v1alpha1.ReasonRecovering, "voter %d is the only one now; waiting until it leads", c.NodeID)
 	case o.Request == nil || o.Request.Complete:
-		return do(v1alpha1.ReasonRecovering, "the quorum is recovered, and grows again", NoteRecovery{Claim: c.Name, UID: c.UID})
+		return do(v1alpha1.ReasonRecovering, "the quorum is recovered, and grows again", MarkRecovery{Claim: c.Name, UID: c.UID})
 	}
 	return wait(v1alpha1.ReasonRecovering, "voter %d leads alone", c.NodeID)
 }

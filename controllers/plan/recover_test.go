@@ -54,7 +54,7 @@ func TestRecovery(t *testing.T) {
 		o.Pods = append([]Pod{lost.Pods[0], lost.Pods[1]}, o.Pods...)
 		waiting("Unschedulable", 0, 1)(o)
 		pods(func(p *Pod) { p.Node = "" }, 0, 1)(o)
-		claims(func(c *Claim) { c.PinnedTo = Machine{Name: "n", Gone: true} }, 0, 1)(o)
+		claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n", Gone: true} }, 0, 1)(o)
 	}
 	setAside := claims(func(c *Claim) { c.Parked, c.ParkedAs = true, ParkedReplaced }, 0, 1)
 	run(t, map[string]row{
@@ -67,7 +67,7 @@ func TestRecovery(t *testing.T) {
 			o: mostLost(requested(accepted), func(o *Observation) { o.Survivors = o.Survivors[1:] }), reason: v1alpha1.ReasonMajorityLost, stalled: true,
 		},
 		"the accepted claim is marked": {
-			o: mostLost(requested(accepted)), reason: v1alpha1.ReasonRecovering, actions: []Action{NoteRecovery{"c2", "u-c2", &mark}},
+			o: mostLost(requested(accepted)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", &mark}},
 		},
 		"disks whose machines are gone are lost, too, and set aside, in case they come back": {
 			o: mostLost(requested(accepted), marked(false), nodeGone), reason: v1alpha1.ReasonRecovering,
@@ -80,7 +80,7 @@ func TestRecovery(t *testing.T) {
 			o: mostLost(requested(accepted), marked(false)), reason: v1alpha1.ReasonRecovering, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
 		"not if its claim is being deleted by now: the log would go with the Pod": {
-			o: mostLost(requested(accepted), marked(false), deletingClaim(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{NoteRecovery{"c2", "u-c2", nil}},
+			o: mostLost(requested(accepted), marked(false), deletingClaim(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},
 		"it isn't made again, but its disk is changed": {
 			o: mostLost(requested(accepted), marked(false), noPod(2)), reason: v1alpha1.ReasonRecovering,
@@ -97,7 +97,7 @@ func TestRecovery(t *testing.T) {
 			reason: v1alpha1.ReasonRecovering, actions: []Action{DeleteFormatPod{"orders-2-recover", "u-r"}},
 		},
 		"and then the mark does": {
-			o: mostLost(requested(""), marked(false), noPod(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{NoteRecovery{"c2", "u-c2", nil}},
+			o: mostLost(requested(""), marked(false), noPod(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},
 		"a Pod that runs is left to finish": {
 			o: mostLost(requested(""), marked(false), noPod(2), recoverPod(corev1.PodRunning)), reason: v1alpha1.ReasonRecovering,
@@ -108,23 +108,23 @@ func TestRecovery(t *testing.T) {
 		},
 		"unless the person takes it back": {
 			o: mostLost(marked(false), noPod(2), recoverPod(corev1.PodFailed)), reason: v1alpha1.ReasonRecovering, stalled: true,
-			actions: []Action{DeleteFormatPod{"orders-2-recover", "u-r"}, NoteRecovery{"c2", "u-c2", nil}},
+			actions: []Action{DeleteFormatPod{"orders-2-recover", "u-r"}, MarkRecovery{"c2", "u-c2", nil}},
 		},
 		"that it is done is written down": {
-			o: mostLost(marked(false), noPod(2), recoverPod(corev1.PodSucceeded)), reason: v1alpha1.ReasonRecovering, actions: []Action{NoteRecovery{"c2", "u-c2", &done}},
+			o: mostLost(marked(false), noPod(2), recoverPod(corev1.PodSucceeded)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", &done}},
 		},
 		"then the member starts again": {
 			o: mostLost(marked(true), noPod(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}},
 		},
 		"the mark stays until the request says that it is complete": {
-			o: mostLost(requested(accepted), marked(true), alone, func(o *Observation) { o.Want.Voters, o.Identity.Found = 1, &Found{Spec: 1, Set: 1} }), reason: v1alpha1.ReasonRecovering,
+			o: mostLost(requested(accepted), marked(true), alone, func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }), reason: v1alpha1.ReasonRecovering,
 		},
 		"and goes after that": {
-			o:      mostLost(marked(true), alone, func(o *Observation) { o.Want.Voters, o.Identity.Found = 1, &Found{Spec: 1, Set: 1} }),
-			reason: v1alpha1.ReasonRecovering, actions: []Action{NoteRecovery{"c2", "u-c2", nil}},
+			o:      mostLost(marked(true), alone, func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }),
+			reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},
 		"if the quorum comes back meanwhile, nothing is recovered": {
-			o: quiet(marked(false)), reason: v1alpha1.ReasonRecovering, actions: []Action{NoteRecovery{"c2", "u-c2", nil}},
+			o: quiet(marked(false)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},
 	})
 }

@@ -30,7 +30,7 @@ func replaceNonContributing(o Observation) (Step, bool) {
 	}
 	// One at a time all the same: a person who watches, and a second operator, see one member replaced after the other.
 	// One that will not end by itself is no reason to wait: it would keep the others from their corrected spec for ever.
-	leaving := voterEnds(o)
+	leaving := voterTerminating(o)
 	for _, m := range members(o) {
 		p := m.pod
 		if p == nil || p.Terminating || (leaving && !m.observer) {
@@ -39,9 +39,9 @@ func replaceNonContributing(o Observation) (Step, bool) {
 		switch {
 		case m.claim != nil && m.claim.Deleting: // the Pod, running or not, is what still holds the data
 		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
-			why := parenthesis(o.said(p.Problem, p.Detail, p.Claim), string(p.Phase))
+			why := parenthesis(o.describeProblem(p.Problem, p.Detail, p.Claim), string(p.Phase))
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has ended%s; making it again", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
-		case !p.Running && p.stuck() && o.outdated(p) && mayTakeOver(o, m):
+		case !p.Running && p.stuck() && o.outdated(p) && mayReplaceBroken(o, m):
 			acts := check(o, m)
 			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s does not run%s and is outdated", p.Name, parenthesis(p.Token, p.Problem)), acts...)
@@ -51,7 +51,7 @@ func replaceNonContributing(o Observation) (Step, bool) {
 }
 
 // voterEnds: the Pod of a voter is shutting down, and will soon be gone.
-func voterEnds(o Observation) bool {
+func voterTerminating(o Observation) bool {
 	return slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.NodeID < v1alpha1.FirstObserverID && p.Terminating && !o.onLostNode(&p) })
 }
 
@@ -61,7 +61,7 @@ func (p *Pod) stuck() bool { return p.Phase == corev1.PodPending || p.Rejected |
 
 // mayTakeOver: the wanted revision is there to replace a broken member with, and has not broken another one already. A
 // corrected spec is a new revision, which has broken nobody.
-func mayTakeOver(o Observation, next member) bool {
+func mayReplaceBroken(o Observation, next member) bool {
 	if !replaceable(o) || failing(o, next) {
 		return false
 	}
@@ -92,7 +92,7 @@ func noQuorum(o Observation) (Step, bool) {
 		return refused(lost)
 	}
 	able := 0
-	vs := electorate(o)
+	vs := voterSet(o)
 	for _, m := range vs {
 		if reason, _ := o.fault(m.pod); m.pod != nil && m.pod.Running && !m.pod.Silent && !m.pod.Terminating && reason == "" {
 			able++
@@ -100,7 +100,7 @@ func noQuorum(o Observation) (Step, bool) {
 	}
 	need := len(vs)/2 + 1
 	if able < need {
-		if reason, why := broken(o); why != "" {
+		if reason, why := firstBrokenVoter(o); why != "" {
 			return stall(reason, "%d of %d voters run and can append, %d needed: %s", able, len(vs), need, why)
 		}
 		if o.Revision.Invalid != "" {
@@ -119,14 +119,14 @@ func noQuorum(o Observation) (Step, bool) {
 	return wait(refusal.Reason, "%s", refusal.Message)
 }
 
-// broken names the first voter that has been kept from running, or from storing, for a while, and by what; one whose turn
+// firstBrokenVoter names the first voter that has been kept from running, or from storing, for a while, and by what; one whose turn
 // to be replaced comes is left out.
-func broken(o Observation) (reason, why string) {
-	for _, m := range electorate(o) {
+func firstBrokenVoter(o Observation) (reason, why string) {
+	for _, m := range voterSet(o) {
 		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && replaceable(o)) {
 			continue
 		}
-		if reason, text := o.trouble(m.pod); text != "" && (m.pod.Rejected || o.Now.Sub(m.pod.Created) > problemGrace) {
+		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.Now.Sub(m.pod.Created) > problemGrace) {
 			return reason, fmt.Sprintf("Pod %s (%s)", m.pod.Name, text)
 		}
 	}

@@ -12,8 +12,8 @@ import (
 // silentAfter is how long a voter may be behind before a roll takes it for one that won't come back by itself.
 const silentAfter = 10 * time.Second
 
-// rolloutOrVote lets changes of the voters pass a roll that waits for a person. Their own gates keep them safe.
-func rolloutOrVote(o Observation) (Step, bool) {
+// rolloutOrVoterChange lets changes of the voters pass a roll that waits for a person. Their own gates keep them safe.
+func rolloutOrVoterChange(o Observation) (Step, bool) {
 	s, ok := rollout(o)
 	if s.Stalled {
 		if vote, _ := changeVoters(o); len(vote.Actions) > 0 {
@@ -82,15 +82,15 @@ func settle(o Observation) (Step, bool) {
 	if r := gateOneAtATime(o, members(o)); r.Reason != "" {
 		return refused(r)
 	}
-	if r := gatePrevious(o, members(o), member{id: nobody}); r.Reason != "" {
+	if r := gatePrevious(o, members(o), member{id: noNodeID}); r.Reason != "" {
 		return refused(r)
 	}
 	return Step{}, false
 }
 
-// restless names an updated member whose process has ended by itself in its Pod. It has to run for longer each time until
+// crashLooping names an updated member whose process has ended by itself in its Pod. It has to run for longer each time until
 // the next member goes: else a memory limit that is too small, say, would be everybody's before it kills the first.
-func restless(o Observation, next member) Refusal {
+func crashLooping(o Observation, next member) Refusal {
 	for _, m := range members(o) {
 		if m.id == next.id || m.pod == nil || o.outdated(m.pod) || (m.observer && !next.observer) {
 			continue
@@ -120,22 +120,22 @@ func gateSteady(o Observation, p *Pod, then string) Refusal {
 
 // canaryDue: the first observer of a roll goes before any voter, so that a bad image hits somebody who has no vote.
 func canaryDue(o Observation, outdated []member) bool {
-	return len(outdated) > 0 && !shown(o) && len(canaries(o)) == 0
+	return len(outdated) > 0 && !revisionProven(o) && len(canaries(o)) == 0
 }
 
 // replaceObserver takes one that isn't ready first: while it's there the budget may keep the others.
 func replaceObserver(o Observation, observers []member) (Step, bool) {
 	m := observers[max(slices.IndexFunc(observers, func(m member) bool { return !m.pod.Ready }), 0)]
 	others := slices.DeleteFunc(members(o), func(m member) bool { // who has neither a vote nor a place holds up nobody
-		return o.joins(m) && m.pod == nil || (m.observer || o.joins(m)) && o.noPlace(m)
+		return o.joins(m) && m.pod == nil || (m.observer || o.joins(m)) && o.lacksCapacity(m)
 	})
-	for _, gate := range []Refusal{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), restless(o, m)} {
+	for _, gate := range []Refusal{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), crashLooping(o, m)} {
 		if gate.Reason != "" {
 			return refused(gate)
 		}
 	}
 	// An observer without a place has used up the observers' budget: no drain takes another one, and an eviction would wait for ever.
-	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.noPlace)
+	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.lacksCapacity)
 	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready && !spent)
 }
 
@@ -155,20 +155,20 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 	if r, closed := unsafe(o, next); closed {
 		return refused(r)
 	}
-	if r := restless(o, next); r.Reason != "" {
+	if r := crashLooping(o, next); r.Reason != "" {
 		return refused(r)
 	}
 	if o.caughtUp(next) {
 		return remove(o, next, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing voter %d, a follower", next.id), true)
 	}
-	if !o.silent(next) {
+	if !o.longBehind(next) {
 		return wait(v1alpha1.ReasonMemberNotCaughtUp, "member %d does not hold yet what the leader has", next.id)
 	}
 	return remove(o, next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %d, which does not follow", next.id), false)
 }
 
 // silent: not caught up for so long, in this life and under this leader, that waiting for it is no use.
-func (o Observation) silent(m member) bool {
+func (o Observation) longBehind(m member) bool {
 	if o.uptime(m.pod) < silentAfter || o.Memory.Epoch != o.View.Epoch || o.Now.Sub(o.Memory.LastLeaderChange) < silentAfter {
 		return false
 	}
@@ -182,17 +182,17 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 	if r, closed := unsafe(o, m); closed {
 		return refused(r)
 	}
-	if r := restless(o, m); r.Reason != "" {
+	if r := crashLooping(o, m); r.Reason != "" {
 		return refused(r)
 	}
 	if len(o.View.Voters) == 1 {
 		return remove(o, m, v1alpha1.ReasonSingleVoterRestart, fmt.Sprintf("replacing voter %d, the only one: appends wait until it's back", m.id), false)
 	}
-	return handOver(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
+	return handOff(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
 }
 
-// handOver moves leadership away from a voter, to one that could lead at once and that fits.
-func handOver(o Observation, m member, fits func(member) bool) (Step, bool) {
+// handOff moves leadership away from a voter, to one that could lead at once and that fits.
+func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	heirs := successors(o, m, fits)
 	if len(heirs) == 0 {
 		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %d has no updated voter to hand over to that is caught up, and that the others find under its name", m.id)
@@ -210,19 +210,19 @@ func handOver(o Observation, m member, fits func(member) bool) (Step, bool) {
 	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %d hands over to %d in epoch %d", m.id, h.Target, h.Epoch), h)
 }
 
-// nameCache is how long others may still find a member's old address under its name: NodeLocal DNSCache, and the resolvers
+// dnsCacheTTL is how long others may still find a member's old address under its name: NodeLocal DNSCache, and the resolvers
 // of many clusters, keep answers for 30 seconds.
-const nameCache = 30 * time.Second
+const dnsCacheTTL = 30 * time.Second
 
 // found: the others find the member where it is. Leaders of earlier releases know it by its name alone, and would resign in
 // favour of one that they can't reach.
-func (o Observation) found(m member) bool { return o.uptime(m.pod) >= nameCache }
+func (o Observation) resolvable(m member) bool { return o.uptime(m.pod) >= dnsCacheTTL }
 
 // successors are the voters that fit and could lead at once, those that are easily found first, then those that hold most.
 func successors(o Observation, leader member, fits func(member) bool) []Progress {
 	var heirs []Progress
-	for _, m := range electorate(o) {
-		if m.id == leader.id || !o.contributes(m) || !m.pod.Ready || !fits(m) || (!o.View.ChangesVoters && !o.found(m)) {
+	for _, m := range voterSet(o) {
+		if m.id == leader.id || !o.contributes(m) || !m.pod.Ready || !fits(m) || (!o.View.ChangesVoters && !o.resolvable(m)) {
 			continue
 		}
 		if Fault(o, m.id) != "" { // its Pod may still be called ready
@@ -232,7 +232,7 @@ func successors(o Observation, leader member, fits func(member) bool) []Progress
 		heirs = append(heirs, p)
 	}
 	fresh := func(p Progress) int {
-		if o.found(member{pod: o.pod(p.NodeID)}) {
+		if o.resolvable(member{pod: o.pod(p.NodeID)}) {
 			return 0
 		}
 		return 1
@@ -260,7 +260,7 @@ func handoffReason(o Observation) string {
 // another one at the same time.
 func remove(o Observation, m member, reason, message string, evict bool) (Step, bool) {
 	acts := check(o, m)
-	if evict && (m.observer || !noneMayGo(o)) {
+	if evict && (m.observer || !budgetAllowsNoEviction(o)) {
 		return do(reason, message, append(acts, EvictPod{m.pod.Name, m.pod.UID, m.id})...)
 	}
 	return do(reason, message, append(acts, DeletePod{m.pod.Name, m.pod.UID, m.id})...)
@@ -268,7 +268,7 @@ func remove(o Observation, m member, reason, message string, evict bool) (Step, 
 
 // noneMayGo: the budget keeps every voter's Pod, as it does while the claim of one is being deleted. Then no drain takes one
 // either, and the eviction of the next member of a roll would be refused for ever.
-func noneMayGo(o Observation) bool {
+func budgetAllowsNoEviction(o Observation) bool {
 	if slices.ContainsFunc(o.Shared, func(s Shared) bool { return s.Kind == KindBudget && s.State != SharedCurrent }) {
 		return false // it says something else yet
 	}
@@ -301,7 +301,7 @@ func Remember(o Observation) Memory {
 		}
 		m.Epoch, m.LastLeaderChange = v.Epoch, o.Now
 	}
-	if m.Revision != o.Revision.Name || !rolling(o) || o.Now.Sub(m.LastLeaderChange) >= leadershipCalm {
+	if m.Revision != o.Revision.Name || !rolling(o) || o.Now.Sub(m.LastLeaderChange) >= leadershipStableAfter {
 		m.Revision, m.LeaderChanges = o.Revision.Name, 0
 	}
 	if h := o.Handoff; h != nil && !h.Running && h.ID != m.LastHandoffID {

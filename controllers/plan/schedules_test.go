@@ -78,7 +78,7 @@ func (m *model) loseDisk(id int32) {
 // loseNode deletes the Node that has the member's local disk. Kubernetes then removes its Pod.
 func (m *model) loseNode(id int32) *modelClaim {
 	c := m.claimOf(id)
-	c.PinnedTo = Machine{Name: "n", Gone: true}
+	c.PinnedTo = PinnedNode{Name: "n", Gone: true}
 	delete(m.pods, id)
 	return c
 }
@@ -239,7 +239,7 @@ func TestNodeReturnsJustAfterItsClaimWasParked(t *testing.T) {
 func TestDrainedVotersClaimDeleted(t *testing.T) {
 	m := formed(t, 3)
 	old := m.claimOf(2)
-	old.PinnedTo = Machine{Name: "n", Cordoned: true}
+	old.PinnedTo = PinnedNode{Name: "n", Cordoned: true}
 	m.drain(1, 2)
 	m.until("a Pod without a node", func(s Step) bool { return s.Stalled })
 	old.Deleting = true

@@ -13,7 +13,7 @@ import (
 // less one if the quorum can spare a voter. A member that is to become a voter and does not get to run is not waited for: its
 // node may have to be drained and renewed first.
 func Budget(o Observation) int {
-	voters, kept := electorate(o), 0
+	voters, kept := voterSet(o), 0
 	for _, m := range voters {
 		if o.hasDisk(m) {
 			kept++
@@ -32,10 +32,10 @@ func Budget(o Observation) int {
 	return max(pods, 0)
 }
 
-// MakesJoiner reports whether a makes the Pod of a member that is to become a voter. The budget has to count such a Pod before
+// CreatesJoinerPod reports whether a makes the Pod of a member that is to become a voter. The budget has to count such a Pod before
 // it is there: once it is ready, it would let a drain take one more voter. While nobody leads, the newest voter set that a voter
 // tells of decides: a candidate needs no vote from outside its own set.
-func MakesJoiner(o Observation, a Action) bool {
+func CreatesJoinerPod(o Observation, a Action) bool {
 	pod, ok := a.(CreateMemberPod)
 	return ok && pod.NodeID < v1alpha1.FirstObserverID && o.joins(member{id: pod.NodeID})
 }
@@ -77,7 +77,7 @@ func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 	if !LeaderConfirmed(o) {
 		return 0, Refusal{Reason: v1alpha1.ReasonNoLeader, Message: "nobody can tell while no majority of the voters confirms a leader"}
 	}
-	voters, need := electorate(o), majority(o)
+	voters, need := voterSet(o), majority(o)
 	var up []member
 	var down []string
 	for _, m := range voters {

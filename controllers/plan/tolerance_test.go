@@ -140,7 +140,7 @@ func TestMakesJoiner(t *testing.T) {
 		"an observer":                     {quiet(), 1000, false},
 		"anybody while no voter is heard": {quiet(noView), 3, false},
 	} {
-		if got := MakesJoiner(c.o, CreateMemberPod{NodeID: c.id}); got != c.want {
+		if got := CreatesJoinerPod(c.o, CreateMemberPod{NodeID: c.id}); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}

@@ -34,7 +34,7 @@ func build(voters, observers int, changes ...change) Observation {
 			FetchTimeout: 2 * time.Second, MinReady: 10 * time.Second, MemberTimeout: 10 * time.Minute,
 			HandoffMaxPause: 250 * time.Millisecond, HandoffCatchUp: 10 * time.Second,
 		},
-		Identity: &Identity{UID: "u-identity", ClusterID: "cluster", Image: "quorum:1", Sealed: true, Found: &Found{Spec: int32(voters), Set: int32(voters)}},
+		Identity: &Identity{UID: "u-identity", ClusterID: "cluster", Image: "quorum:1", Sealed: true, Baseline: &Baseline{Spec: int32(voters), Set: int32(voters)}},
 		Revision: Revision{Name: newRevision, Stored: true, Newest: true, Config: true},
 		View:     &View{Leader: 1, Epoch: 7, ConfirmedBy: int32(voters), At: now, Committed: true, HighWatermark: 100, LogEnd: 100, VotersOffset: -1, VotersCommitted: true, ChangesVoters: true},
 		Memory:   Memory{Revision: newRevision, Epoch: 7, LastLeaderChange: now.Add(-time.Hour)},
@@ -175,7 +175,7 @@ func unformatted(ids ...int32) change { return claims(func(c *Claim) { c.Formatt
 
 // cordoned: only one node can mount the claims, and it takes no new Pods.
 func cordoned(ids ...int32) change {
-	return claims(func(c *Claim) { c.PinnedTo = Machine{Name: "n1", Cordoned: true} }, ids...)
+	return claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Cordoned: true} }, ids...)
 }
 
 func deletingClaim(ids ...int32) change {

@@ -64,14 +64,14 @@ func Identity(mq *v1alpha1.MetadataQuorum, id plan.Identity) *corev1.ConfigMap {
 	if id.Sealed {
 		cm.Annotations = map[string]string{v1alpha1.AnnotationSeal: Seal(id.Voters)}
 	}
-	if id.Found != nil {
-		cm.Annotations = with(cm.Annotations, map[string]string{v1alpha1.AnnotationFound: FoundText(*id.Found)})
+	if id.Baseline != nil {
+		cm.Annotations = with(cm.Annotations, map[string]string{v1alpha1.AnnotationFound: FoundText(*id.Baseline)})
 	}
 	return cm
 }
 
 // FoundText is the value of the annotation that says what the spec's numbers meant.
-func FoundText(f plan.Found) string {
+func FoundText(f plan.Baseline) string {
 	text := fmt.Sprintf("spec=%d set=%d", f.Spec, f.Set)
 	if f.Size > 0 {
 		text += fmt.Sprintf(" size=%d", f.Size)
@@ -98,14 +98,14 @@ func ReadIdentity(cm *corev1.ConfigMap) (*plan.Identity, error) {
 	if id.ClusterID == "" || len(voters) == 0 {
 		return nil, fmt.Errorf("ConfigMap %s: it has no cluster id or no voters", cm.Name)
 	}
-	var found plan.Found
+	var found plan.Baseline
 	if n, _ := fmt.Sscanf(cm.Annotations[v1alpha1.AnnotationFound], "spec=%d set=%d size=%d", &found.Spec, &found.Set, &found.Size); n >= 2 {
-		id.Found = &found // anything else is noted anew
+		id.Baseline = &found // anything else is noted anew
 	}
 	var latch []replacementRecord
 	if json.Unmarshal([]byte(cm.Annotations[v1alpha1.AnnotationReplaced]), &latch) == nil { // what can't be read costs one more copy at most
 		for _, r := range latch {
-			id.Latch = append(id.Latch, plan.Replacement(r))
+			id.Replacements = append(id.Replacements, plan.Replacement(r))
 		}
 	}
 	value, ok := cm.Annotations[v1alpha1.AnnotationSeal]

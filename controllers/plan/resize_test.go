@@ -19,12 +19,12 @@ func sized(size int64) change {
 	}
 }
 
-func found(size int64) change { return func(o *Observation) { o.Identity.Found.Size = size } }
+func found(size int64) change { return func(o *Observation) { o.Identity.Baseline.Size = size } }
 
 // notFound: no operator that could grow volumes has noted what the numbers of the spec meant.
 func notFound(specSize int64) change {
 	return func(o *Observation) {
-		o.Identity.Found, o.Memory.SpecSize = nil, specSize
+		o.Identity.Baseline, o.Memory.SpecSize = nil, specSize
 		o.View = nil
 	}
 }
@@ -115,24 +115,24 @@ func TestGrownByHandThenLost(t *testing.T) {
 
 // TestUpgradeFindsOtherNumbers: what the spec meant to an earlier operator is noted, and forgotten with the first edit.
 func TestUpgradeFindsOtherNumbers(t *testing.T) {
-	o := quiet(sized(2*gi), func(o *Observation) { o.Identity.Found, o.Memory.SpecSize, o.Memory.SpecVoters = nil, 2*gi, 1 })
-	note := func(f Found) []Action { return []Action{NoteFound{"u-identity", f}} }
-	if diff := cmp.Diff(note(Found{Spec: 1, Set: 3, Size: 2 * gi}), noteFound(o)); diff != "" {
+	o := quiet(sized(2*gi), func(o *Observation) { o.Identity.Baseline, o.Memory.SpecSize, o.Memory.SpecVoters = nil, 2*gi, 1 })
+	note := func(f Baseline) []Action { return []Action{RecordBaseline{"u-identity", f}} }
+	if diff := cmp.Diff(note(Baseline{Spec: 1, Set: 3, Size: 2 * gi}), recordBaseline(o)); diff != "" {
 		t.Errorf("first (-want +got):\n%s", diff)
 	}
 	o.Want.Voters = 1
-	for _, found := range []*Found{nil, {Spec: 1, Set: 3, Size: 2 * gi}} { // three voters under replicas: 1, on claims that are too small
-		o.Identity.Found = found
-		if diff := cmp.Diff(noteFound(o), Next(o).Actions); diff != "" {
+	for _, found := range []*Baseline{nil, {Spec: 1, Set: 3, Size: 2 * gi}} { // three voters under replicas: 1, on claims that are too small
+		o.Identity.Baseline = found
+		if diff := cmp.Diff(recordBaseline(o), Next(o).Actions); diff != "" {
 			t.Errorf("with %+v noted, nothing else may be done (-want +got):\n%s", found, diff)
 		}
 	}
-	o.Want.Voters, o.Identity.Found = 3, &Found{Spec: 3, Set: 3, Size: 2 * gi}
-	if diff := cmp.Diff([]Action(nil), noteFound(o)); diff != "" {
+	o.Want.Voters, o.Identity.Baseline = 3, &Baseline{Spec: 3, Set: 3, Size: 2 * gi}
+	if diff := cmp.Diff([]Action(nil), recordBaseline(o)); diff != "" {
 		t.Errorf("then (-want +got):\n%s", diff)
 	}
 	o.Want.Size = 3 * gi
-	if diff := cmp.Diff(note(Found{Spec: 3, Set: 3}), noteFound(o)); diff != "" {
+	if diff := cmp.Diff(note(Baseline{Spec: 3, Set: 3}), recordBaseline(o)); diff != "" {
 		t.Errorf("after an edit (-want +got):\n%s", diff)
 	}
 }

@@ -6,16 +6,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// makeRoom replaces an outdated follower whose disk is below its reserve, while no majority of the voters can store
+// replaceDiskFullVoter replaces an outdated follower whose disk is below its reserve, while no majority of the voters can store
 // anything. Nothing is committed then, and the gates of a roll would stay closed for ever: they wait for a leader that
 // commits, and for members that hold what it has. Yet the new image, or a larger volume, may be what makes room.
 //
 // No append misses such a voter. The others still keep their leader, or elect one: those without room vote.
-func makeRoom(o Observation) (Step, bool) {
-	if o.Revision.Invalid != "" || !replaceable(o) || failing(o, member{id: nobody}) || !agreed(o) || gateOneAtATime(o, electorate(o)).Reason != "" {
+func replaceDiskFullVoter(o Observation) (Step, bool) {
+	if o.Revision.Invalid != "" || !replaceable(o) || failing(o, member{id: noNodeID}) || !agreed(o) || gateOneAtATime(o, voterSet(o)).Reason != "" {
 		return Step{}, false
 	}
-	vs := electorate(o)
+	vs := voterSet(o)
 	var next *member
 	able, running := 0, 0
 	for _, m := range vs {

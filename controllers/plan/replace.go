@@ -16,11 +16,11 @@ import (
 type loss int
 
 const (
-	kept     loss = iota // it's there, or nobody knows
-	anew                 // the member runs already, on a disk without a vote
-	gone                 // the claim is, and nothing runs on it
-	unusable             // the claim is there, and its volume is not; or only a machine that is gone could mount it
-	givenUp              // a person deletes the claim of a voter that doesn't work
+	diskKept     loss = iota // it's there, or nobody knows
+	diskReplaced             // the member runs already, on a disk without a vote
+	diskGone                 // the claim is, and nothing runs on it
+	diskUnusable             // the claim is there, and its volume is not; or only a machine that is gone could mount it
+	diskGivenUp              // a person deletes the claim of a voter that doesn't work
 )
 
 // unplacedGrace is how long a Pod has no node before its volume's node, which is gone, is taken for gone for good.
@@ -28,22 +28,22 @@ const unplacedGrace = 5 * time.Minute
 
 func (o Observation) loss(m member) loss {
 	if _, voter, ok := o.progress(m.id); ok && !voter {
-		return anew
+		return diskReplaced
 	}
 	if e := o.entry(m.id); e == nil || (e.CaughtUpAge != nil && *e.CaughtUpAge <= silentAfter) {
-		return kept // its leader hears of it: evidence of life beats that of loss
+		return diskKept // its leader hears of it: evidence of life beats that of loss
 	}
 	c := m.claim
 	switch {
 	case c == nil && m.pod.idle():
-		return gone
+		return diskGone
 	case c != nil && o.unmountable(c, m.pod):
-		return unusable
+		return diskUnusable
 	}
 	if c != nil && c.Deleting && o.broken(m) {
-		return givenUp
+		return diskGivenUp
 	}
-	return kept
+	return diskKept
 }
 
 // idle: no process of the Pod has anything open, nor will it soon.
@@ -56,30 +56,30 @@ func (o Observation) unmountable(c *Claim, p *Pod) bool {
 
 // The latch keeps replacements apart in time: if one disk after the other is lost, something else is wrong.
 const (
-	latchAny  = 10 * time.Minute // after any replacement
-	latchSame = time.Hour        // after one of the same node id
+	cooldownAny    = 10 * time.Minute // after any replacement
+	cooldownSameID = time.Hour        // after one of the same node id
 )
 
 // latched: the operator has written down that this entry of the voter set is replaced.
-func (o Observation) latched(m member) bool {
+func (o Observation) replacementRecorded(m member) bool {
 	e := o.entry(m.id)
-	return e != nil && slices.ContainsFunc(o.Identity.Latch, func(r Replacement) bool { return r.DirectoryID == e.DirectoryID })
+	return e != nil && slices.ContainsFunc(o.Identity.Replacements, func(r Replacement) bool { return r.DirectoryID == e.DirectoryID })
 }
 
-// latch says until when no further replacement may begin; the zero value: one may.
-func (o Observation) latch(m member) Refusal {
+// cooldown says until when no further replacement may begin; the zero value: one may.
+func (o Observation) cooldown(m member) Refusal {
 	reason, cause := v1alpha1.ReasonVoterLost, fmt.Sprintf("voter %d lost its disk", m.id)
-	if o.loss(m) == kept {
+	if o.loss(m) == diskKept {
 		reason, cause = v1alpha1.ReasonReplacingVoter, fmt.Sprintf("the claim of voter %d is being deleted", m.id)
 	}
-	for _, r := range slices.Backward(o.Identity.Latch) {
-		if until := r.At.Add(latchSame); r.NodeID == m.id && o.Now.Before(until) {
+	for _, r := range slices.Backward(o.Identity.Replacements) {
+		if until := r.At.Add(cooldownSameID); r.NodeID == m.id && o.Now.Before(until) {
 			return Refusal{Reason: v1alpha1.ReasonReplacedTwice, Stalled: true, Message: fmt.Sprintf("%s, and its last disk was replaced at %s: look at its storage. It is replaced from %s on", cause, clock(r.At), clock(until))}
 		}
 	}
-	if n := len(o.Identity.Latch); n > 0 {
-		last := o.Identity.Latch[n-1]
-		if until := last.At.Add(latchAny); o.Now.Before(until) {
+	if n := len(o.Identity.Replacements); n > 0 {
+		last := o.Identity.Replacements[n-1]
+		if until := last.At.Add(cooldownAny); o.Now.Before(until) {
 			return Refusal{Reason: reason, Message: fmt.Sprintf("%s; voter %d was replaced at %s, and the next one is from %s on", cause, last.NodeID, clock(last.At), clock(until))}
 		}
 	}
@@ -90,21 +90,21 @@ func clock(t time.Time) string { return t.UTC().Format("15:04 UTC") }
 
 // gateReplace is open when the vote of a voter's disk may be given up.
 func gateReplace(o Observation, m member) Refusal {
-	if r := gateOut(o, m); r.Reason != "" {
+	if r := gateRemoveVoter(o, m); r.Reason != "" {
 		return r
 	}
-	if o.latched(m) {
+	if o.replacementRecorded(m) {
 		return Refusal{}
 	}
-	return o.latch(m)
+	return o.cooldown(m)
 }
 
-// maxLatch is how many replacements are remembered.
-const maxLatch = 8
+// maxReplacements is how many replacements are remembered.
+const maxReplacements = 8
 
-func noteReplacement(o Observation, m member) Action {
-	lines := append(slices.Clone(o.Identity.Latch), Replacement{NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID, At: o.Now})
-	return NoteReplacement{o.Identity.UID, o.Identity.ResourceVersion, lines[max(len(lines)-maxLatch, 0):]}
+func recordReplacement(o Observation, m member) Action {
+	lines := append(slices.Clone(o.Identity.Replacements), Replacement{NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID, At: o.Now})
+	return RecordReplacement{o.Identity.UID, o.Identity.ResourceVersion, lines[max(len(lines)-maxReplacements, 0):]}
 }
 
 // repair replaces the disk of a voter that lost it. Each step leaves a fact, from which the next pass goes on: a claim, a
@@ -114,28 +114,28 @@ func repair(o Observation) (Step, bool) {
 	if w := o.wantedVoters(); w > 0 && len(o.View.Voters) > w {
 		return Step{}, false // it goes as one that is too many
 	}
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		what := o.loss(m)
-		if what == kept || m.id >= v1alpha1.FirstObserverID || what == gone && m.pod != nil && voterEnds(o) {
+		if what == diskKept || m.id >= v1alpha1.FirstObserverID || what == diskGone && m.pod != nil && voterTerminating(o) {
 			continue
 		}
-		if what == gone { // a new claim takes nothing away
+		if what == diskGone { // a new claim takes nothing away
 			if m.pod != nil {
 				return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d has lost its claim; its Pod waits for it in vain", m.id), DeletePod{m.pod.Name, m.pod.UID, m.id})
 			}
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d has lost its claim; it gets a new one, and copies the log", m.id), newClaim(o, m.id))
 		}
-		if gateReplace(o, m).Reason != "" || (what == anew && settled(o, m).Reason != "") {
+		if gateReplace(o, m).Reason != "" || (what == diskReplaced && settled(o, m).Reason != "") {
 			continue // voterLost says what it waits for
 		}
 		switch {
-		case !o.latched(m):
-			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d lost its disk: writing down that it is replaced", m.id), noteReplacement(o, m))
-		case what == anew:
-			return voteOut(o, m)
-		case what == unusable:
+		case !o.replacementRecorded(m):
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d lost its disk: writing down that it is replaced", m.id), recordReplacement(o, m))
+		case what == diskReplaced:
+			return removeVoter(o, m)
+		case what == diskUnusable:
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d cannot use claim %s any more: setting it aside", m.id, m.claim.Name), ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
-		case m.pod != nil && !m.pod.Terminating && !voterEnds(o):
+		case m.pod != nil && !m.pod.Terminating && !voterTerminating(o):
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d does not work, and claim %s is being deleted: its Pod goes, and the disk with it", m.id, m.claim.Name), DeletePod{m.pod.Name, m.pod.UID, m.id})
 		}
 	}
@@ -155,13 +155,13 @@ func lostDisk(o Observation) Refusal {
 	if o.View == nil || o.View.Leader < 0 {
 		return Refusal{}
 	}
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		what := o.loss(m)
-		if what == kept || m.id >= v1alpha1.FirstObserverID {
+		if what == diskKept || m.id >= v1alpha1.FirstObserverID {
 			continue
 		}
 		if !o.View.ChangesVoters {
-			return o.byHand(m)
+			return o.manualReplacement(m)
 		}
 		if r := gateReplace(o, m); r.Reason != "" {
 			if r.Reason == v1alpha1.ReasonQuorumAtStake {
@@ -174,9 +174,9 @@ func lostDisk(o Observation) Refusal {
 	return Refusal{}
 }
 
-// byHand is for members whose release doesn't change voters for an operator: what a person types. A newer image is no way
+// manualReplacement is for members whose release doesn't change voters for an operator: what a person types. A newer image is no way
 // out: a roll waits for the vote that is missing.
-func (o Observation) byHand(m member) Refusal {
+func (o Observation) manualReplacement(m member) Refusal {
 	now, voter, ok := o.progress(m.id)
 	message := fmt.Sprintf("voter %d lost its disk, and the members run a release that does not let the operator exchange it", m.id)
 	switch {
@@ -197,8 +197,8 @@ func (o Observation) byHand(m member) Refusal {
 
 // leaving are the voters that work and are exchanged.
 func leaving(o Observation) []member {
-	return slices.DeleteFunc(electorate(o), func(m member) bool {
-		return m.claim == nil || !m.claim.Deleting || m.pod == nil || m.pod.Terminating || o.broken(m) || !o.latched(m)
+	return slices.DeleteFunc(voterSet(o), func(m member) bool {
+		return m.claim == nil || !m.claim.Deleting || m.pod == nil || m.pod.Terminating || o.broken(m) || !o.replacementRecorded(m)
 	})
 }
 
@@ -207,21 +207,21 @@ func exchange(o Observation) (Step, bool) {
 	if len(leaving(o)) > 0 {
 		return Step{}, false
 	}
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		if m.claim == nil || !m.claim.Deleting || !o.contributes(m) {
 			continue
 		}
-		r := gateVote(o)
+		r := gateVoterChange(o)
 		if good, size := len(Contributing(o)), len(o.View.Voters); r.Reason == "" && good < size {
 			r = Refusal{Reason: v1alpha1.ReasonReplacingVoter, Message: fmt.Sprintf("claim %s of voter %d is being deleted; it is exchanged once all %d voters have everything, %d do", m.claim.Name, m.id, size, good)}
 		}
 		if r.Reason == "" {
-			r = o.latch(m)
+			r = o.cooldown(m)
 		}
 		if r.Reason != "" {
 			return refused(r)
 		}
-		return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("claim %s of voter %d is being deleted: a new voter joins first, then this one leaves", m.claim.Name, m.id), noteReplacement(o, m))
+		return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("claim %s of voter %d is being deleted: a new voter joins first, then this one leaves", m.claim.Name, m.id), recordReplacement(o, m))
 	}
 	return Step{}, false
 }

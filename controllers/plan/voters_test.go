@@ -10,7 +10,7 @@ import (
 // TestWhoStaysAndLeads: nothing is appended, so a voter without room holds all of the log. Voter 1 leads unless a row says
 // otherwise.
 func TestWhoStaysAndLeads(t *testing.T) {
-	toOne := func(o *Observation) { o.Want.Voters, o.Identity.Found = 1, &Found{Spec: 1, Set: 1} }
+	toOne := func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }
 	leaves := func(id int32) []Action {
 		return []Action{RemoveVoter{Leader: 1, Epoch: 7, VotersOffset: -1, NodeID: id, DirectoryID: dir(id)}}
 	}

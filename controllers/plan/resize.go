@@ -20,7 +20,7 @@ type Resize struct {
 // growVolumes asks for larger volumes where the spec does. It needs no leader and waits for no roll: a full disk may be what
 // holds up both. A smaller size in the spec takes nothing away, but for what the storage driver can't provide anyway.
 func growVolumes(o Observation) []Action {
-	if !o.sizeIsWish() {
+	if !o.resizeRequested() {
 		return nil
 	}
 	var acts []Action
@@ -37,10 +37,10 @@ func growVolumes(o Observation) []Action {
 
 // sizeIsWish: the size in the spec says how large volumes should be. For a quorum that an operator before this one has made
 // it does so from its first edit on: an upgrade resizes nothing.
-func (o Observation) sizeIsWish() bool {
+func (o Observation) resizeRequested() bool {
 	found := o.Memory.SpecSize
-	if o.Identity.Found != nil {
-		found = o.Identity.Found.Size
+	if o.Identity.Baseline != nil {
+		found = o.Identity.Baseline.Size
 	}
 	return o.Want.Size != found
 }

@@ -8,10 +8,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-func latched(ago time.Duration, ids ...int32) change {
+func replacementRecorded(ago time.Duration, ids ...int32) change {
 	return func(o *Observation) {
 		for _, id := range ids {
-			o.Identity.Latch = append(o.Identity.Latch, Replacement{id, dir(id), now.Add(-ago)})
+			o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, dir(id), now.Add(-ago)})
 		}
 	}
 }
@@ -19,7 +19,7 @@ func latched(ago time.Duration, ids ...int32) change {
 // latchedOther is a replacement of a disk that voted under this node id before.
 func latchedOther(ago time.Duration, id int32) change {
 	return func(o *Observation) {
-		o.Identity.Latch = append(o.Identity.Latch, Replacement{id, "earlier", now.Add(-ago)})
+		o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, "earlier", now.Add(-ago)})
 	}
 }
 
@@ -40,7 +40,7 @@ func TestDisksOfOneVoter(t *testing.T) {
 }
 
 func line(id int32) Action {
-	return NoteReplacement{"u-identity", "", []Replacement{{id, dir(id), now}}}
+	return RecordReplacement{"u-identity", "", []Replacement{{id, dir(id), now}}}
 }
 
 func voteOutOf(id int32) Action { return RemoveVoter{1, 7, -1, id, dir(id)} }
@@ -52,7 +52,7 @@ func TestLostDisks(t *testing.T) {
 	old := lagging(time.Minute, 2)
 	ancient := lagging(time.Hour, 2)
 	noVolume := claims(func(c *Claim) { c.VolumeLost = true }, 2)
-	pinned := func(m Machine) change { return claims(func(c *Claim) { c.PinnedTo = m }, 2) }
+	pinned := func(m PinnedNode) change { return claims(func(c *Claim) { c.PinnedTo = m }, 2) }
 	unplaced := func(o *Observation) {
 		waiting("Unschedulable", 2)(o)
 		pods(func(p *Pod) { p.Node = "" }, 2)(o)
@@ -63,7 +63,7 @@ func TestLostDisks(t *testing.T) {
 			o: quiet(newDisk(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
 		},
 		"then the old disk loses its vote": {
-			o: quiet(newDisk(2), latched(time.Second, 2)), reason: v1alpha1.ReasonScalingVoters, actions: []Action{voteOutOf(2)},
+			o: quiet(newDisk(2), replacementRecorded(time.Second, 2)), reason: v1alpha1.ReasonScalingVoters, actions: []Action{voteOutOf(2)},
 		},
 		"not before the new one has the whole log": {
 			o: quiet(newDisk(2), fresh(2), unready(2)), reason: v1alpha1.ReasonReplacingVoter,
@@ -72,7 +72,7 @@ func TestLostDisks(t *testing.T) {
 			o: quiet(newDisk(2), fresh(2), unready(2), upgrade(2, 1000)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"the claim is gone: there is a new one, whatever the latch says": {
-			o: quiet(noClaim(2), noPod(2), old, latched(time.Second, 0)), reason: v1alpha1.ReasonReplacingVoter,
+			o: quiet(noClaim(2), noPod(2), old, replacementRecorded(time.Second, 0)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{newClaim(quiet(noClaim(2)), 2)},
 		},
 		"its Pod, which waits for it, goes first": {
@@ -85,17 +85,17 @@ func TestLostDisks(t *testing.T) {
 			o: quiet(noVolume, unplaced, old), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
 		},
 		"then its claim is set aside": {
-			o: quiet(noVolume, unplaced, old, latched(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{park},
+			o: quiet(noVolume, unplaced, old, replacementRecorded(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{park},
 		},
 		"not while it runs": {o: quiet(noVolume, old), reason: v1alpha1.ReasonMemberNotCaughtUp},
 		"the only machine that could mount it is gone": {
-			o: quiet(pinned(Machine{Name: "n", Gone: true}), unplaced, old, latched(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{park},
+			o: quiet(pinned(PinnedNode{Name: "n", Gone: true}), unplaced, old, replacementRecorded(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{park},
 		},
 		"for a minute only": {
-			o: quiet(pinned(Machine{Name: "n", Gone: true}), unplaced, old, created(now.Add(-time.Minute), 2)), reason: v1alpha1.ReasonMemberNotReady,
+			o: quiet(pinned(PinnedNode{Name: "n", Gone: true}), unplaced, old, created(now.Add(-time.Minute), 2)), reason: v1alpha1.ReasonMemberNotReady,
 		},
 		"it's there, and cordoned": {
-			o: quiet(pinned(Machine{Name: "n", Cordoned: true}), unplaced, old), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
+			o: quiet(pinned(PinnedNode{Name: "n", Cordoned: true}), unplaced, old), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"the data is damaged: it is evidence": {
 			o: quiet(crashed("LOG_CORRUPT", 2), ancient), reason: "LogCorrupt", stalled: true,
@@ -104,7 +104,7 @@ func TestLostDisks(t *testing.T) {
 			o: quiet(crashed("LOG_CORRUPT", 2), ancient, deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
 		},
 		"then the Pod goes, and the disk with it": {
-			o: quiet(crashed("LOG_CORRUPT", 2), ancient, deletingClaim(2), latched(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter,
+			o: quiet(crashed("LOG_CORRUPT", 2), ancient, deletingClaim(2), replacementRecorded(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
 		"another disk was replaced just now": {
@@ -112,7 +112,7 @@ func TestLostDisks(t *testing.T) {
 		},
 		"ten minutes ago": {
 			o: quiet(newDisk(2), latchedOther(10*time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
-			actions: []Action{NoteReplacement{"u-identity", "", []Replacement{{0, "earlier", now.Add(-10 * time.Minute)}, {2, dir(2), now}}}},
+			actions: []Action{RecordReplacement{"u-identity", "", []Replacement{{0, "earlier", now.Add(-10 * time.Minute)}, {2, dir(2), now}}}},
 		},
 		"the same voter again within the hour": {
 			o: quiet(newDisk(2), latchedOther(59*time.Minute, 2)), reason: v1alpha1.ReasonReplacedTwice, stalled: true,
@@ -128,15 +128,15 @@ func TestLostDisks(t *testing.T) {
 		},
 		"of voters too many one whose Pod is made again doesn't leave, but the one whose disk goes": {
 			o: build(5, 0, deletingClaim(2), noPod(4), notFollowing(4), want(func(w *Want) { w.Voters = 3 })), reason: v1alpha1.ReasonQuorumAtStake,
-			actions: []Action{NoteFound{"u-identity", Found{Spec: 3, Set: 3}}, CreateMemberPod{4, "c4", newRevision, time.Time{}}},
+			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}, CreateMemberPod{4, "c4", newRevision, time.Time{}}},
 		},
 		"nor does a disk that stays, unless enough of the others do": {
 			o:      build(5, 0, deletingClaim(2), fresh(0), notFollowing(0), crashed("LOG_CORRUPT", 4), lagging(time.Hour, 4), want(func(w *Want) { w.Voters = 3 })),
-			reason: v1alpha1.ReasonQuorumAtStake, actions: []Action{NoteFound{"u-identity", Found{Spec: 3, Set: 3}}},
+			reason: v1alpha1.ReasonQuorumAtStake, actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}},
 		},
 		"a voter too many isn't replaced": {
 			o: build(5, 0, newDisk(2), want(func(w *Want) { w.Voters = 3 })), reason: v1alpha1.ReasonScalingVoters,
-			actions: []Action{NoteFound{"u-identity", Found{Spec: 3, Set: 3}}, voteOutOf(2)},
+			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}, voteOutOf(2)},
 		},
 	})
 	if s := Next(quiet(newDisk(2), changesNoVoters)); !strings.Contains(s.Message, "/quorum voter remove --node-id 2 --directory-id dir-2") ||
@@ -161,7 +161,7 @@ func TestExchange(t *testing.T) {
 		o.Pods = append(o.Pods, runningPod(3, newRevision))
 	}
 	without := func(o *Observation) { o.View.Voters = o.View.Voters[:2] }
-	second := latched(time.Second, 2)
+	second := replacementRecorded(time.Second, 2)
 	run(t, map[string]row{
 		"it is written down": {o: quiet(deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)}},
 		"not while another voter is away": {
@@ -204,7 +204,7 @@ func TestExchange(t *testing.T) {
 }
 
 func TestAnExchangeNamesItsClaim(t *testing.T) {
-	o := quiet(deletingClaim(2), latched(time.Second, 2))
+	o := quiet(deletingClaim(2), replacementRecorded(time.Second, 2))
 	if got, want := joinersWait(o).Message, "claim c2 of voter 2 is being deleted, and a new voter joins first; making more"; got != want {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -20,7 +20,7 @@ import (
 // wantedVoters is how many voters there should be; 0 while nobody knows. It is what the spec says, but for a quorum that had
 // another number when this operator first saw it: such a one is changed by an edit of the spec, not by an upgrade.
 func (o Observation) wantedVoters() int {
-	f := o.Identity.Found
+	f := o.Identity.Baseline
 	switch {
 	case f == nil:
 		return 0
@@ -62,8 +62,8 @@ func readyJoiners(o Observation) []member {
 	return slices.DeleteFunc(joiners(o), func(m member) bool { return m.pod == nil || m.pod.Terminating || settled(o, m).Reason != "" })
 }
 
-// lack is how many voters the set lacks: one more while a voter that works is exchanged.
-func lack(o Observation) int {
+// missingVoters is how many voters the set lacks: one more while a voter that works is exchanged.
+func missingVoters(o Observation) int {
 	target := o.wantedVoters()
 	if len(leaving(o)) > 0 {
 		target++
@@ -71,34 +71,34 @@ func lack(o Observation) int {
 	return max(target-len(o.View.Voters), 0)
 }
 
-// needed is how many joiners must have settled before one is voted in: two if both are to come, so that the size is even
+// joinersNeeded is how many joiners must have settled before one is voted in: two if both are to come, so that the size is even
 // for one pass only.
-func needed(o Observation) int {
-	if l := lack(o); l >= 2 && len(o.View.Voters)%2 == 1 {
+func joinersNeeded(o Observation) int {
+	if l := missingVoters(o); l >= 2 && len(o.View.Voters)%2 == 1 {
 		return 2
 	}
-	return min(lack(o), 1)
+	return min(missingVoters(o), 1)
 }
 
-// nextVote is the one next change of the voter set: who comes in, or who leaves. Neither: there is none, or not yet.
-func nextVote(o Observation) (in, out *member) {
+// nextVoterChange is the one next change of the voter set: who comes in, or who leaves. Neither: there is none, or not yet.
+func nextVoterChange(o Observation) (in, out *member) {
 	if o.wantedVoters() == 0 {
 		return nil, nil
 	}
 	if len(o.View.Voters) > o.wantedVoters() {
-		m := worst(o, electorate(o))
+		m := voterToRemove(o, voterSet(o))
 		return nil, &m
 	}
-	if ready := readyJoiners(o); lack(o) > 0 && len(ready) >= needed(o) {
+	if ready := readyJoiners(o); missingVoters(o) > 0 && len(ready) >= joinersNeeded(o) {
 		return &ready[0], nil
 	}
 	return nil, nil
 }
 
-// worst is the voter that leaves: one that lost its disk, then one that doesn't contribute for long, then one whose claim is
+// voterToRemove is the voter that leaves: one that lost its disk, then one that doesn't contribute for long, then one whose claim is
 // being deleted, then one without room, then one of the fullest node, then of the fullest zone, then the one with the
 // highest id.
-func worst(o Observation, all []member) member {
+func voterToRemove(o Observation, all []member) member {
 	crowd := func(of func(member) string) func(member) int {
 		return func(m member) int {
 			n := 0
@@ -113,7 +113,7 @@ func worst(o Observation, all []member) member {
 	rank := func(m member) []int {
 		useless, leaves, full := 0, 0, 0
 		switch {
-		case o.loss(m) != kept:
+		case o.loss(m) != diskKept:
 			useless = 2
 		case o.broken(m):
 			useless = 1
@@ -158,8 +158,8 @@ func (o Observation) broken(m member) bool {
 
 // Gates of votes.
 
-// gateVote must be open for every change of the voter set.
-func gateVote(o Observation) Refusal {
+// gateVoterChange must be open for every change of the voter set.
+func gateVoterChange(o Observation) Refusal {
 	if r := gateLeader(o); r.Reason != "" {
 		return r
 	}
@@ -171,16 +171,16 @@ func gateVote(o Observation) Refusal {
 		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("the newest voter set, of %d voters, is not committed yet", len(v.Voters))}
 	case !v.ChangesVoters:
 		return Refusal{Reason: v1alpha1.ReasonMembersTooOld, Stalled: true, Message: fmt.Sprintf("leader %d runs a release that does not change voters for an operator; set spec.image to the operator's own image, or a later one", v.Leader)}
-	case o.handingOver():
+	case o.handoffRunning():
 		return Refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d is handing over to %d", o.Handoff.From, o.Handoff.To)}
 	}
-	return gateCalm(o)
+	return gateStableLeader(o)
 }
 
 // gateIn: without the newcomer a majority of the larger set has everything. From one voter to two that cannot be had.
 // An even set needs one more for a majority than the odd one before it, so it is not begun with joiners that keep ending.
-func gateIn(o Observation) Refusal {
-	if r := gateVote(o); r.Reason != "" {
+func gateAddVoter(o Observation) Refusal {
+	if r := gateVoterChange(o); r.Reason != "" {
 		return r
 	}
 	size := len(o.View.Voters) + 1
@@ -197,8 +197,8 @@ func gateIn(o Observation) Refusal {
 
 // gateOut: the others go on. If the one that leaves contributes, all others have to, for it could wait. If its disk stays,
 // those whose disks go with their Pods don't count: a majority of the disks that are left has to stay, too.
-func gateOut(o Observation, m member) Refusal {
-	if r := gateVote(o); r.Reason != "" {
+func gateRemoveVoter(o Observation, m member) Refusal {
+	if r := gateVoterChange(o); r.Reason != "" {
 		return r
 	}
 	size := len(o.View.Voters) - 1
@@ -207,7 +207,7 @@ func gateOut(o Observation, m member) Refusal {
 		need = size
 	}
 	good, staying := 0, 0
-	for _, other := range electorate(o) {
+	for _, other := range voterSet(o) {
 		if other.id != m.id && o.contributes(other) {
 			good++
 			if o.hasDisk(other) {
@@ -231,12 +231,12 @@ func gateOut(o Observation, m member) Refusal {
 func finishChange(o Observation) (Step, bool) {
 	v := o.View
 	if !v.VotersCommitted || (v.Change != nil && v.Change.Changes()) {
-		return refused(gateVote(o))
+		return refused(gateVoterChange(o))
 	}
 	if len(v.Voters)%2 == 1 {
 		return Step{}, false
 	}
-	return takeVote(o)
+	return applyVoterChange(o)
 }
 
 // shrink votes a voter out that is one too many, before it would be restarted for a new spec.
@@ -244,41 +244,41 @@ func shrink(o Observation) (Step, bool) {
 	if o.wantedVoters() == 0 || len(o.View.Voters) <= o.wantedVoters() {
 		return Step{}, false
 	}
-	return takeVote(o)
+	return applyVoterChange(o)
 }
 
-// takeVote makes the next change of the voters if it may be made now.
-func takeVote(o Observation) (Step, bool) {
-	in, out := nextVote(o)
+// applyVoterChange makes the next change of the voters if it may be made now.
+func applyVoterChange(o Observation) (Step, bool) {
+	in, out := nextVoterChange(o)
 	switch {
-	case in != nil && gateIn(o).Reason == "":
+	case in != nil && gateAddVoter(o).Reason == "":
 		p, _, _ := o.progress(in.id)
 		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("voter %d joins: there will be %d", in.id, len(o.View.Voters)+1),
 			AddVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: in.id, DirectoryID: p.DirectoryID})
-	case out != nil && gateOut(o, *out).Reason == "":
-		return voteOut(o, *out)
+	case out != nil && gateRemoveVoter(o, *out).Reason == "":
+		return removeVoter(o, *out)
 	}
 	return Step{}, false
 }
 
-// voteOut removes a voter from the set; a leader hands over first, and the next pass finds it a follower.
-func voteOut(o Observation, m member) (Step, bool) {
+// removeVoter removes a voter from the set; a leader hands over first, and the next pass finds it a follower.
+func removeVoter(o Observation, m member) (Step, bool) {
 	if m.id != o.View.Leader {
 		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("voter %d leaves: there will be %d", m.id, len(o.View.Voters)-1),
 			RemoveVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID})
 	}
 	if stays := staying(o, m); len(successors(o, m, stays)) > 0 {
-		return handOver(o, m, stays) // any other would have to hand over again
+		return handOff(o, m, stays) // any other would have to hand over again
 	}
-	return handOver(o, m, func(member) bool { return true })
+	return handOff(o, m, func(member) bool { return true })
 }
 
 // staying tells the voters that are left when this one has gone, and all others that are too many.
 func staying(o Observation, first member) func(member) bool {
 	like := func(a member) func(member) bool { return func(b member) bool { return a.id == b.id } }
-	left := slices.DeleteFunc(slices.Clone(electorate(o)), like(first))
+	left := slices.DeleteFunc(slices.Clone(voterSet(o)), like(first))
 	for len(left) > max(o.wantedVoters(), 1) {
-		left = slices.DeleteFunc(left, like(worst(o, left)))
+		left = slices.DeleteFunc(left, like(voterToRemove(o, left)))
 	}
 	return func(m member) bool { return slices.ContainsFunc(left, like(m)) }
 }
@@ -288,23 +288,23 @@ func changeVoters(o Observation) (Step, bool) {
 	if o.wantedVoters() == 0 {
 		return Step{}, false
 	}
-	if len(o.View.Voters) == o.wantedVoters() && lack(o) == 0 {
+	if len(o.View.Voters) == o.wantedVoters() && missingVoters(o) == 0 {
 		if s, ok := exchange(o); ok {
 			return s, true
 		}
 		return leaversGo(o)
 	}
-	if s, ok := takeVote(o); ok {
+	if s, ok := applyVoterChange(o); ok {
 		return s, true
 	}
-	in, out := nextVote(o)
+	in, out := nextVoterChange(o)
 	switch {
 	case in != nil:
-		return refused(gateIn(o))
+		return refused(gateAddVoter(o))
 	case out != nil:
-		return refused(gateOut(o, *out))
+		return refused(gateRemoveVoter(o, *out))
 	}
-	if r := gateVote(o); r.Reason != "" {
+	if r := gateVoterChange(o); r.Reason != "" {
 		return refused(r)
 	}
 	return refused(joinersWait(o))
@@ -315,7 +315,7 @@ func leaversGo(o Observation) (Step, bool) {
 	for _, p := range o.Pods {
 		if p.NodeID < v1alpha1.FirstObserverID && !slices.ContainsFunc(wanted(o), func(m member) bool { return m.id == p.NodeID }) {
 			if o.onLostNode(&p) {
-				return refused(neverEnds(&p))
+				return refused(stuckTerminating(&p))
 			}
 			return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; its Pod goes next", p.NodeID)
 		}
@@ -347,13 +347,13 @@ func joinersWait(o Observation) Refusal {
 
 // Standing duties of votes.
 
-// noteFound keeps what the numbers of the spec meant when this operator first saw the quorum.
-func noteFound(o Observation) []Action {
-	f := o.Identity.Found
+// recordBaseline keeps what the numbers of the spec meant when this operator first saw the quorum.
+func recordBaseline(o Observation) []Action {
+	f := o.Identity.Baseline
 	switch {
 	case f == nil && gateLeader(o).Reason == "" && o.View.VotersCommitted:
 		set := int32(len(o.View.Voters))
-		return []Action{NoteFound{o.Identity.UID, Found{Spec: o.Memory.SpecVoters, Set: set + 1 - set%2, Size: o.Memory.SpecSize}}}
+		return []Action{RecordBaseline{o.Identity.UID, Baseline{Spec: o.Memory.SpecVoters, Set: set + 1 - set%2, Size: o.Memory.SpecSize}}}
 	case f == nil:
 		return nil
 	}
@@ -367,7 +367,7 @@ func noteFound(o Observation) []Action {
 	if now == *f {
 		return nil
 	}
-	return []Action{NoteFound{o.Identity.UID, now}}
+	return []Action{RecordBaseline{o.Identity.UID, now}}
 }
 
 // recordDisks writes down which claims hold the disks of later voters, as format does for the first ones. A claim that is
@@ -386,12 +386,12 @@ func recordDisks(o Observation) []Action {
 	return acts
 }
 
-// leaveTime is how long a parked claim keeps its Pod: a vote that was asked for before may still be on its way.
-const leaveTime = 10 * time.Second
+// leaverGrace is how long a parked claim keeps its Pod: a vote that was asked for before may still be on its way.
+const leaverGrace = 10 * time.Second
 
-// spareParked takes back the restart of a joiner whose claim the same pass parks. Its Pod would not be made again, so it has
+// keepParkedPods takes back the restart of a joiner whose claim the same pass parks. Its Pod would not be made again, so it has
 // to stay for leaveTime.
-func spareParked(standing, acts []Action) []Action {
+func keepParkedPods(standing, acts []Action) []Action {
 	for _, a := range standing {
 		park, ok := a.(ParkClaim)
 		if !ok || park.NodeID >= v1alpha1.FirstObserverID {
@@ -408,33 +408,33 @@ func spareParked(standing, acts []Action) []Action {
 
 // scaleVoters makes the claims of members that are to become voters, and clears away those that are not.
 func scaleVoters(o Observation) []Action {
-	if o.wantedVoters() == 0 || gateVote(o).Reason != "" {
+	if o.wantedVoters() == 0 || gateVoterChange(o).Reason != "" {
 		return nil
 	}
 	var acts []Action
 	coming := joiners(o)
-	for _, id := range freeVoterIDs(o, needed(o)-len(coming)) {
+	for _, id := range freeVoterIDs(o, joinersNeeded(o)-len(coming)) {
 		acts = append(acts, newClaim(o, id))
 	}
 	for _, m := range coming {
-		if o.unmountable(m.claim, m.pod) || o.misfit(m) { // it has no vote to lose, so it needs no latch
+		if o.unmountable(m.claim, m.pod) || o.unboundAndOutdated(m) { // it has no vote to lose, so it needs no latch
 			acts = append(acts, ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		}
 	}
 	for _, m := range surplus(o, coming) {
 		acts = append(acts, ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedScaled})
 	}
-	return append(acts, clearLeavers(o)...)
+	return append(acts, cleanUpLeavers(o)...)
 }
 
 // misfit: the claim has not got a volume, and the spec asks for another kind by now.
-func (o Observation) misfit(m member) bool {
+func (o Observation) unboundAndOutdated(m member) bool {
 	c, p := m.claim, m.pod
-	return c.Volume == 0 && !o.asWanted(c) && p != nil && p.Node == "" && o.unready(p) > problemGrace
+	return c.Volume == 0 && !o.matchesStorageSpec(c) && p != nil && p.Node == "" && o.unready(p) > problemGrace
 }
 
 // asWanted: a new claim would be of the same kind.
-func (o Observation) asWanted(c *Claim) bool {
+func (o Observation) matchesStorageSpec(c *Claim) bool {
 	return c.Mode == o.Want.Mode && (o.Want.Class == "" || c.Class == o.Want.Class)
 }
 
@@ -442,9 +442,9 @@ func (o Observation) asWanted(c *Claim) bool {
 // or its node came back at the last moment. What a person has set aside stays so.
 func unparkVoters(o Observation) []Action {
 	var acts []Action
-	for _, m := range electorate(o) {
+	for _, m := range voterSet(o) {
 		c := o.mounted(m.id)
-		if m.claim == nil && c != nil && c.Parked && m.id < v1alpha1.FirstObserverID && (c.ParkedAs == ParkedScaled && o.entry(m.id) != nil || o.latched(m) && o.contributes(m)) {
+		if m.claim == nil && c != nil && c.Parked && m.id < v1alpha1.FirstObserverID && (c.ParkedAs == ParkedScaled && o.entry(m.id) != nil || o.replacementRecorded(m) && o.contributes(m)) {
 			acts = append(acts, UnparkClaim{c.Name, c.UID, m.id})
 		}
 	}
@@ -453,7 +453,7 @@ func unparkVoters(o Observation) []Action {
 
 // surplus are the joiners that the set doesn't lack: first those that have not settled, then the highest ids.
 func surplus(o Observation, coming []member) []member {
-	extra := len(coming) - lack(o)
+	extra := len(coming) - missingVoters(o)
 	if extra <= 0 {
 		return nil
 	}
@@ -473,8 +473,8 @@ func surplus(o Observation, coming []member) []member {
 	return coming[:extra]
 }
 
-// clearLeavers removes the Pods of those that left, and their claims if storage.whenScaled says so.
-func clearLeavers(o Observation) []Action {
+// cleanUpLeavers removes the Pods of those that left, and their claims if storage.whenScaled says so.
+func cleanUpLeavers(o Observation) []Action {
 	var acts []Action
 	for _, p := range o.Pods {
 		if p.NodeID >= v1alpha1.FirstObserverID || p.Terminating || o.entry(p.NodeID) != nil {
@@ -485,7 +485,7 @@ func clearLeavers(o Observation) []Action {
 		case c != nil && !c.Parked && !c.Deleting:
 		case c != nil && !c.Parked:
 			acts = append(acts, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
-		case c == nil || o.Now.Sub(c.ParkedAt) >= leaveTime:
+		case c == nil || o.Now.Sub(c.ParkedAt) >= leaverGrace:
 			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
 		}
 	}
