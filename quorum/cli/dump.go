@@ -493,10 +493,10 @@ func (d *dumper) control(c batches.Control) error {
 			words = "of a log up to " + formatTimestamp(c.LastContainedLogTimestamp)
 		}
 	}
-	notes := c.Notes
-	if c.Book != nil {
-		notes, line.End = c.Book.Notes, &c.Book.RecordEnd
-		words += fmt.Sprintf(", whose records end at %d", c.Book.RecordEnd)
+	notes := c.GroupRecords
+	if c.Groups != nil {
+		notes, line.End = c.Groups.Records, &c.Groups.RecordEnd
+		words += fmt.Sprintf(", whose records end at %d", c.Groups.RecordEnd)
 	}
 	for _, n := range notes {
 		line.Notes = append(line.Notes, dumpNote{string(n.Key), text(n.Value)})

@@ -54,7 +54,7 @@ type Coordinator struct {
 // Output is what came of a Step.
 type Output struct {
 	Answers []Answer
-	Records []record.Note // to be written to the log
+	Records []record.GroupRecord // to be written to the log
 }
 
 // Answer answers the request with that id.
@@ -102,7 +102,7 @@ type member struct {
 }
 
 // New makes the coordinator of a new leader from the notes of those before. Every member has a whole session from now on.
-func New(o Options, now raft.Instant, wall time.Time, notes []record.Note) *Coordinator {
+func New(o Options, now raft.Instant, wall time.Time, notes []record.GroupRecord) *Coordinator {
 	c := &Coordinator{o: o, groups: map[string]*state{}, sizes: map[string]int{}, next: raft.Never, now: now, wall: wall.UnixMilli()}
 	for _, n := range notes {
 		c.load(n)
@@ -123,7 +123,7 @@ func (c *Coordinator) renewSessions(g *state) {
 
 // Revert takes back what was decided for the groups of these notes, which are not in the log and never will be. The groups go on
 // from their notes that are: value is what the log says. Whoever waits for other members of them asks again. No other group notices.
-func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.Note, value func(key string) []byte) Output {
+func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.GroupRecord, value func(key string) []byte) Output {
 	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
 	for _, n := range refused {
 		name := Of(n)
@@ -141,7 +141,7 @@ func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.
 		for _, key := range []string{groupKey(name), offsetKey(name)} {
 			c.trackSize(key, nil)
 			if v := value(key); v != nil {
-				c.load(record.Note{Key: []byte(key), Value: v})
+				c.load(record.GroupRecord{Key: []byte(key), Value: v})
 			}
 		}
 		if g := c.groups[name]; g != nil {

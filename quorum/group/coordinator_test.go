@@ -41,9 +41,9 @@ func (b *board) lead() {
 
 // anew makes another coordinator in the same epoch.
 func (b *board) anew() {
-	var notes []record.Note
+	var notes []record.GroupRecord
 	for key, value := range b.notes {
-		notes = append(notes, record.Note{Key: []byte(key), Value: value})
+		notes = append(notes, record.GroupRecord{Key: []byte(key), Value: value})
 	}
 	b.c = New(Options{Epoch: b.epoch, Rand: b.rand, Topic: "topic", Retention: 7 * 24 * time.Hour, FirstJoinDelay: b.delay}, b.now, b.wall(), notes)
 }

@@ -69,7 +69,7 @@ func FuzzCoordinator(f *testing.F) {
 				clear(asked)
 				b.lead()
 			case 12:
-				b.take(b.c.Revert(b.now, b.wall(), []record.Note{{Key: []byte(groupKey("g"))}}, func(key string) []byte { return b.notes[key] }))
+				b.take(b.c.Revert(b.now, b.wall(), []record.GroupRecord{{Key: []byte(groupKey("g"))}}, func(key string) []byte { return b.notes[key] }))
 			}
 			for i := range clients {
 				c := &clients[i]

@@ -18,7 +18,7 @@ const (
 )
 
 // Of is the name of the group that a note is of.
-func Of(n record.Note) string {
+func Of(n record.GroupRecord) string {
 	_, name, _ := strings.Cut(string(n.Key), "/")
 	return name
 }
@@ -94,7 +94,7 @@ func (c *Coordinator) deleteRecord(key string) {
 }
 
 func (c *Coordinator) write(key string, value []byte) {
-	c.out.Records = append(c.out.Records, record.Note{Key: []byte(key), Value: value})
+	c.out.Records = append(c.out.Records, record.GroupRecord{Key: []byte(key), Value: value})
 	c.trackSize(key, value)
 }
 
@@ -109,7 +109,7 @@ func (c *Coordinator) trackSize(key string, value []byte) {
 }
 
 // load takes in what a leader before has noted. What cannot be read is passed over: a later version may write other notes.
-func (c *Coordinator) load(n record.Note) {
+func (c *Coordinator) load(n record.GroupRecord) {
 	key := string(n.Key)
 	if name, ok := strings.CutPrefix(key, offsetPrefix); ok {
 		var o offsetValue

@@ -48,8 +48,8 @@ type Control struct {
 	Sum    uint32
 	Summed bool
 
-	Notes []Note    // of a LeaderChange that brings some
-	Book  *NoteBook // of a SnapshotHeader; nil: it says nothing of notes
+	GroupRecords []GroupRecord  // of a LeaderChange that brings some
+	Groups       *GroupSnapshot // of a SnapshotHeader; nil: it says nothing of notes
 }
 
 // sumTag numbers the tagged field of a SnapshotFooter that holds Sum.
@@ -180,7 +180,7 @@ func decodeControl(r Record) (Control, error) {
 	}
 	switch c.Type {
 	case TypeLeaderChange, TypeSnapshotHeader:
-		f.own(&c)
+		f.groupsTag(&c)
 	case TypeSnapshotFooter:
 	default:
 		f.tags()
@@ -229,7 +229,7 @@ func appendControl(p []byte, c Control) []byte {
 			return appendTagged(p, sumTag, be.AppendUint32(nil, c.Sum))
 		}
 	}
-	return appendOwn(p, c)
+	return appendGroupsTag(p, c)
 }
 
 // appendLen writes the length of a compact array or string.

@@ -33,8 +33,8 @@ type Rejection struct { //nolint:errname // it reads as what it is
 	Reason  string
 }
 
-// maxBlamed bounds the records that a Rejection names.
-const maxBlamed = 1000
+// maxRecordErrors bounds the records that a Rejection names.
+const maxRecordErrors = 1000
 
 func (r *Rejection) Error() string {
 	switch len(r.Records) {
@@ -82,7 +82,7 @@ func CheckProduce(p []byte, mode Mode) (Batch, error) {
 			return Batch{}, reject(raft.CorruptMessage, "%v", err)
 		case r.Offset-b.BaseOffset != int64(n):
 			return Batch{}, &Rejection{Code: raft.InvalidRecord, Records: []int{n}, Reason: fmt.Sprintf("offset delta %d", r.Offset-b.BaseOffset)}
-		case mode == Keyed && r.Key == nil && len(withoutKey) < maxBlamed:
+		case mode == Keyed && r.Key == nil && len(withoutKey) < maxRecordErrors:
 			withoutKey = append(withoutKey, n)
 		}
 		n++

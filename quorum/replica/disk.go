@@ -126,11 +126,11 @@ func (r *Replica) beforeAppend() {
 func (r *Replica) checkSpace() {
 	r.nextSpace = r.now.Add(spaceEvery)
 	before := r.reserve
-	if before == r.lookAtSpace() {
+	if before == r.measureSpace() {
 		return
 	}
 	r.untold, r.snapshots.clean = true, r.now // a reader need not keep what it kept above the reserve
-	if err := r.rollWithoutRoom(); err != nil {
+	if err := r.rollIfLowOnSpace(); err != nil {
 		r.fail(fatalOf("begin a segment", err))
 	}
 	if before.Full {
@@ -140,11 +140,11 @@ func (r *Replica) checkSpace() {
 	}
 }
 
-// lookAtSpace notes how much room there is. If that cannot be told, the write itself will tell.
-func (r *Replica) lookAtSpace() raft.Reserve {
+// measureSpace notes how much room there is. If that cannot be told, the write itself will tell.
+func (r *Replica) measureSpace() raft.Reserve {
 	had := r.dir.HasBallast()
-	if !had && r.now >= r.regain {
-		r.regain = r.now.Add(spaceEvery)
+	if !had && r.now >= r.nextBallast {
+		r.nextBallast = r.now.Add(spaceEvery)
 		if err := r.dir.ProvideBallast(); err != nil {
 			r.fail(fatalOf("make room for when the disk is full", err))
 		}
@@ -153,7 +153,7 @@ func (r *Replica) lookAtSpace() raft.Reserve {
 	switch space, err := r.dir.Free(); {
 	case err == nil:
 		r.free = space.Free
-		r.moreRoom(space.Free, r.reserve.Below && !space.Below)
+		r.spaceGrew(space.Free, r.reserve.Below && !space.Below)
 		r.reserve = raft.Reserve{Below: space.Below, Full: space.Full}
 	case !r.dir.HasBallast():
 		r.reserve = raft.Reserve{Below: true, Full: true}
@@ -163,9 +163,9 @@ func (r *Replica) lookAtSpace() raft.Reserve {
 	return r.reserve
 }
 
-// rollWithoutRoom ends the segment that is being written if the disk is below its reserve: the next snapshot covers it then,
+// rollIfLowOnSpace ends the segment that is being written if the disk is below its reserve: the next snapshot covers it then,
 // and it can go.
-func (r *Replica) rollWithoutRoom() error {
+func (r *Replica) rollIfLowOnSpace() error {
 	if !r.reserve.Below {
 		return nil
 	}
@@ -175,9 +175,9 @@ func (r *Replica) rollWithoutRoom() error {
 	return nil
 }
 
-// insist writes what must be written. If the disk is full, the ballast makes room for it, and the core hears of it with the
+// writeWithBallast writes what must be written. If the disk is full, the ballast makes room for it, and the core hears of it with the
 // next event. A snapshot that is being made would take that room before.
-func (r *Replica) insist(write func() error) error {
+func (r *Replica) writeWithBallast(write func() error) error {
 	err := write()
 	if !errors.Is(err, storage.ErrDiskFull) {
 		return err
@@ -189,7 +189,7 @@ func (r *Replica) insist(write func() error) error {
 	if !released {
 		return cmp.Or(unreleased, err)
 	}
-	r.regain, r.untold = r.now.Add(spaceEvery), true
+	r.nextBallast, r.untold = r.now.Add(spaceEvery), true
 	r.reserve = raft.Reserve{Below: true, Full: true} // until the next look
 	return write()
 }
@@ -199,28 +199,28 @@ const spaceEvery = time.Second
 
 // keepCommitted tells the directory how far the log is committed, so that recovery knows what cannot be a torn tail.
 func (r *Replica) keepCommitted() {
-	if r.shown <= r.committed || r.now < r.nextCommitted {
+	if r.highWatermark <= r.committed || r.now < r.nextCommitted {
 		return
 	}
 	r.nextCommitted = r.now.Add(committedEvery)
-	r.out.WriteCommitted = r.dir.MarkCommitted(r.now, r.shown)
-	r.committed = min(r.shown, r.log.FlushedEnd()) // no more than that is noted
+	r.out.WriteCommitted = r.dir.MarkCommitted(r.now, r.highWatermark)
+	r.committed = min(r.highWatermark, r.log.FlushedEnd()) // no more than that is noted
 }
 
-// restDue is never beside a flush: to cut a file waits for its sync, and a member on a slow disk must go on answering.
-func (r *Replica) restDue() raft.Instant {
+// trimDue is never beside a flush: to cut a file waits for its sync, and a member on a slow disk must go on answering.
+func (r *Replica) trimDue() raft.Instant {
 	if r.flush != nil {
 		return raft.Never
 	}
-	return r.log.RestDue()
+	return r.log.TrimDue()
 }
 
-// rest tells the log when appends have paused.
-func (r *Replica) rest() {
-	if r.out.Fatal != nil || r.now < r.restDue() {
+// trim tells the log when appends have paused.
+func (r *Replica) trim() {
+	if r.out.Fatal != nil || r.now < r.trimDue() {
 		return
 	}
-	if err := r.log.Rest(); err != nil {
+	if err := r.log.Trim(); err != nil {
 		r.fail(fatalOf("cut the zeros off the log", err))
 	}
 }

@@ -71,9 +71,9 @@ type (
 		Request group.Request
 	}
 
-	// RepeatNotes lets a leader write all notes once more, so that members learn them whose snapshots do not know them. One
+	// RewriteGroups lets a leader write all notes once more, so that members learn them whose snapshots do not know them. One
 	// that does not know them all itself declares with it that there are no others.
-	RepeatNotes struct{}
+	RewriteGroups struct{}
 
 	// Flushed reports what became of a Flush.
 	Flushed struct {
@@ -103,17 +103,17 @@ const (
 	MaxTimestamp int64 = -3
 )
 
-func (Tick) event()         {}
-func (Core) event()         {}
-func (Fetched) event()      {}
-func (Produce) event()      {}
-func (InitProducer) event() {}
-func (Read) event()         {}
-func (ListOffsets) event()  {}
-func (EpochEnd) event()     {}
-func (Group) event()        {}
-func (RepeatNotes) event()  {}
-func (Flushed) event()      {}
+func (Tick) event()          {}
+func (Core) event()          {}
+func (Fetched) event()       {}
+func (Produce) event()       {}
+func (InitProducer) event()  {}
+func (Read) event()          {}
+func (ListOffsets) event()   {}
+func (EpochEnd) event()      {}
+func (Group) event()         {}
+func (RewriteGroups) event() {}
+func (Flushed) event()       {}
 
 func (FetchedSnapshot) event() {}
 func (Done) event()            {}

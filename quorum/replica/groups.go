@@ -21,13 +21,13 @@ type groups struct {
 	open        map[raft.RequestID]group.Request
 	fetches     map[raft.RequestID]group.Fetch // that wait for the proof that nobody else leads
 
-	gathered []record.Note  // for the next batch
-	settled  []group.Answer // that wait for it
-	writing  bool           // a batch is on its way
-	noted    []record.Note  // what it says that is new
-	written  []group.Answer // that wait for it
+	gathered []record.GroupRecord // for the next batch
+	settled  []group.Answer       // that wait for it
+	writing  bool                 // a batch is on its way
+	inFlight []record.GroupRecord // what it says that is new
+	written  []group.Answer       // that wait for it
 	outcome  *raft.ErrorCode
-	repeat   bool // all notes, with the next batch
+	rewrite  bool // all notes, with the next batch
 }
 
 func newGroups() groups {
@@ -59,7 +59,7 @@ func (r *Replica) fetchGroup(id raft.RequestID, asked group.Fetch, b raft.Barrie
 		r.answer(id, group.Refuse(asked, group.NotCoordinator))
 		return
 	}
-	r.answer(id, g.coordinator.Fetched(asked, r.notes.Value))
+	r.answer(id, g.coordinator.Fetched(asked, r.groupState.Value))
 }
 
 // decided takes over what came of a step of the coordinator.
@@ -97,34 +97,36 @@ func (r *Replica) keepGroups() {
 	for r.out.Fatal == nil {
 		r.keepCoordinator()
 		if g.outcome != nil {
-			r.notesWritten(*g.outcome)
+			r.groupRecordsWritten(*g.outcome)
 			continue
 		}
 		if g.coordinator != nil && g.coordinator.Deadline() <= r.now {
 			r.decided(g.coordinator.Tick(r.now, r.cfg.Wall()))
 		}
-		g.repeat = g.repeat && r.mayNote()
-		if g.writing || len(g.gathered) == 0 && !g.repeat {
+		g.rewrite = g.rewrite && r.canWriteGroups()
+		if g.writing || len(g.gathered) == 0 && !g.rewrite {
 			return
 		}
 		notes := g.gathered
-		if g.repeat {
+		if g.rewrite {
 			// Nothing is on its way, and this epoch is committed: what is known are the newest notes of all.
-			notes = slices.Concat([]record.Note{{Key: []byte(state.AllFollow), Value: []byte{}}}, r.notes.All(), notes)
-			g.repeat = false
+			notes = slices.Concat([]record.GroupRecord{{Key: []byte(state.ResetKey), Value: []byte{}}}, r.groupState.All(), notes)
+			g.rewrite = false
 		}
-		g.writing, g.noted, g.written = true, g.gathered, g.settled
+		g.writing, g.inFlight, g.written = true, g.gathered, g.settled
 		g.gathered, g.settled = nil, nil
-		r.writeNotes(newest(notes), func(code raft.ErrorCode) { g.outcome = &code })
+		r.writeGroupRecords(newest(notes), func(code raft.ErrorCode) { g.outcome = &code })
 	}
 }
 
-// mayNote reports whether this member leads, and knows what is committed, where there are groups.
-func (r *Replica) mayNote() bool { return r.leads && r.epochCommitted && r.cfg.Groups.Retention > 0 }
+// canWriteGroups reports whether this member leads, and knows what is committed, where there are groups.
+func (r *Replica) canWriteGroups() bool {
+	return r.leads && r.epochCommitted && r.cfg.Groups.Retention > 0
+}
 
 // Groups tells how things stand with consumer groups.
 func (r *Replica) Groups() GroupStatus {
-	s := GroupStatus{NotesComplete: r.notes.Complete(), NoteBytes: r.notes.Bytes()}
+	s := GroupStatus{Complete: r.groupState.Complete(), Bytes: r.groupState.Bytes()}
 	if c := r.groups.coordinator; c != nil {
 		s.Coordinates, s.Groups = true, c.Len()
 	}
@@ -133,16 +135,16 @@ func (r *Replica) Groups() GroupStatus {
 
 // GroupStatus is how things stand with consumer groups.
 type GroupStatus struct {
-	Coordinates   bool // this member is their coordinator; else it counts none
-	Groups        int
-	NotesComplete bool // no committed offset can be missing here
-	NoteBytes     int
+	Coordinates bool // this member is their coordinator; else it counts none
+	Groups      int
+	Complete    bool // no committed offset can be missing here
+	Bytes       int
 }
 
 // keepCoordinator sees to it that there is a coordinator if, and only if, this member leads and knows what was before.
 func (r *Replica) keepCoordinator() {
 	g := &r.groups
-	leads := r.mayNote() && r.notes.Complete()
+	leads := r.canWriteGroups() && r.groupState.Complete()
 	if g.coordinator != nil && (!leads || g.epoch != r.epoch) {
 		r.dropCoordinator()
 	}
@@ -150,7 +152,7 @@ func (r *Replica) keepCoordinator() {
 		g.epoch = r.epoch
 		options := r.cfg.Groups
 		options.Epoch = r.epoch
-		g.coordinator = group.New(options, r.now, r.cfg.Wall(), r.notes.All())
+		g.coordinator = group.New(options, r.now, r.cfg.Wall(), r.groupState.All())
 	}
 }
 
@@ -166,11 +168,11 @@ func (r *Replica) dropCoordinator() {
 	}
 }
 
-// notesWritten completes what waited for a batch of notes.
-func (r *Replica) notesWritten(code raft.ErrorCode) {
+// groupRecordsWritten completes what waited for a batch of notes.
+func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	g := &r.groups
-	answers, notes := g.written, g.noted
-	g.outcome, g.writing, g.noted, g.written = nil, false, nil, nil
+	answers, notes := g.written, g.inFlight
+	g.outcome, g.writing, g.inFlight, g.written = nil, false, nil, nil
 	if code == raft.NoError {
 		for _, a := range answers {
 			r.answerGroup(a)
@@ -192,12 +194,12 @@ func (r *Replica) notesWritten(code raft.ErrorCode) {
 		notes = slices.Concat(notes, g.gathered) // those that came since may rest on the others
 		r.refuseGroups(g.settled)
 		g.gathered, g.settled = nil, nil
-		r.decided(g.coordinator.Revert(r.now, r.cfg.Wall(), notes, r.notes.Value))
+		r.decided(g.coordinator.Revert(r.now, r.cfg.Wall(), notes, r.groupState.Value))
 	}
 }
 
 // ofOneGroup reports whether all these notes are of one group. Else it is not known which one is too large, and whoever asks again
 // has a batch of its own soon.
-func ofOneGroup(notes []record.Note) bool {
-	return !slices.ContainsFunc(notes, func(n record.Note) bool { return group.Of(n) != group.Of(notes[0]) })
+func ofOneGroup(notes []record.GroupRecord) bool {
+	return !slices.ContainsFunc(notes, func(n record.GroupRecord) bool { return group.Of(n) != group.Of(notes[0]) })
 }

@@ -38,7 +38,7 @@ func TestRefusedNoteConcernsOneGroup(t *testing.T) {
 		t.Fatalf("a commit is told %d", code)
 	}
 	other := answer[group.Joined](d, d.ask(joinOf("small", "", 1)))
-	large := answer[group.Joined](d, d.ask(joinOf("large", "", maxNotes)))
+	large := answer[group.Joined](d, d.ask(joinOf("large", "", maxGroupBytes)))
 	sync := group.Sync{Group: "large", Member: large.Member, Generation: large.Generation}
 	if got := answer[group.Synced](d, d.ask(sync)); got.Error != raft.UnknownServerError {
 		t.Errorf("a member whose note is too large is told %+v", got)
@@ -77,7 +77,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 			t.Fatalf("consumer %d of %d is told error %d", i+1, len(joins), got.Error)
 		}
 	}
-	if size, one := d.r.dir.Log.Size(), int64(d.r.notes.Bytes()); size > 2*one {
+	if size, one := d.r.dir.Log.Size(), int64(d.r.groupState.Bytes()); size > 2*one {
 		t.Errorf("the log has %d bytes, for a note of %d", size, one)
 	}
 }

@@ -28,8 +28,8 @@ func (r *Replica) read(e Read) {
 
 // releaseReads completes every parked read that has enough by now, or has waited long enough.
 func (r *Replica) releaseReads(grown bool) {
-	if r.now >= r.crowd.due() {
-		grown, r.crowd.waits = true, false
+	if r.now >= r.throttle.due() {
+		grown, r.throttle.waits = true, false
 	}
 	end, served := r.TopicEnd(), 0
 	r.reads = slices.DeleteFunc(r.reads, func(p parkedRead) bool {
@@ -40,22 +40,22 @@ func (r *Replica) releaseReads(grown bool) {
 		}
 		return done
 	})
-	r.crowd.answered(served, end, r.now, &r.cfg.Raft)
+	r.throttle.answered(served, end, r.now, &r.cfg.Raft)
 }
 
 // tryRead answers if there is something to say: an error, enough records or, if last, whatever is there.
 func (r *Replica) tryRead(e Read, last bool) bool {
 	end := r.TopicEnd()
-	result := ReadResult{HighWatermark: max(end, min(e.Offset, r.shown)), LogStart: r.topicStart(), Records: []byte{}}
+	result := ReadResult{HighWatermark: max(end, min(e.Offset, r.highWatermark)), LogStart: r.topicStart(), Records: []byte{}}
 	if result.Error = r.checkRead(e); result.Error != raft.NoError {
 		result.Header = r.header(result.Error)
 		r.answer(e.ID, result)
 		return true
 	}
-	if e.Offset < end && !last && r.crowd.holds(e.Offset, r.now) {
+	if e.Offset < end && !last && r.throttle.holds(e.Offset, r.now) {
 		return false
 	}
-	if e.Offset < end && r.cfg.Beside && e.MinBytes <= 1 {
+	if e.Offset < end && r.cfg.AsyncReads && e.MinBytes <= 1 {
 		result.Range = r.rangeOf(e)
 		r.answer(e.ID, result)
 		return true
@@ -90,7 +90,7 @@ func (r *Replica) checkRead(e Read) raft.ErrorCode {
 	switch {
 	case e.Offset < r.topicStart():
 		return raft.OffsetOutOfRange
-	case e.Offset <= r.shown:
+	case e.Offset <= r.highWatermark:
 		return raft.NoError
 	case r.leads && r.epochCommitted && e.Offset > r.log.End():
 		return raft.OffsetOutOfRange
@@ -113,7 +113,7 @@ func (r *Replica) checkEpoch(believed raft.Epoch) raft.ErrorCode {
 
 // nextRead is when the first parked read has waited long enough.
 func (r *Replica) nextRead() raft.Instant {
-	next := r.crowd.due()
+	next := r.throttle.due()
 	for _, p := range r.reads {
 		next = min(next, p.until)
 	}
@@ -177,11 +177,11 @@ func (r *Replica) epochEnd(e EpochEnd) {
 
 // offsetByTime finds the first record that is at least as young as asked.
 func (r *Replica) offsetByTime(e ListOffsets) {
-	search := &Search{topic: r.dir, timestamp: e.Timestamp, end: r.shown}
+	search := &Search{topic: r.dir, timestamp: e.Timestamp, end: r.highWatermark}
 	if r.cfg.Snapshots.Opaque {
 		search.topic = r.log
 	}
-	if r.cfg.Beside {
+	if r.cfg.AsyncReads {
 		r.answer(e.ID, ListOffsetsResult{Header: r.header(raft.NoError), Search: search})
 		return
 	}

@@ -22,9 +22,9 @@ type Config struct {
 	MaxParkedReads int // more are answered at once with what is there
 	// Groups are the options of consumer groups, without an epoch. Retention 0: there are none.
 	Groups group.Options
-	// Beside hands reads of clients to the driver as Range and Search, to be done on other goroutines, rather than doing
+	// AsyncReads hands reads of clients to the driver as Range and Search, to be done on other goroutines, rather than doing
 	// them within Step, and many records as a Section of their file.
-	Beside bool
+	AsyncReads bool
 	// Wall is the calendar: time of control batches, nothing else. A simulation hands in its own.
 	Wall func() time.Time
 }
@@ -34,13 +34,13 @@ const committedEvery = time.Second
 
 // Replica is one member: core, directory and producer state.
 type Replica struct {
-	cfg       Config
-	dir       *storage.Dir
-	log       *storage.Log // of dir
-	node      *raft.Node
-	producers *state.Producers
-	notes     *state.Notes
-	groups    groups
+	cfg        Config
+	dir        *storage.Dir
+	log        *storage.Log // of dir
+	node       *raft.Node
+	producers  *state.Producers
+	groupState *state.Groups
+	groups     groups
 
 	now raft.Instant // of the Step under way
 	out Output       // of the Step under way
@@ -51,32 +51,32 @@ type Replica struct {
 	epoch          raft.Epoch
 	epochCommitted bool // leads, and the epoch's first record is below the high watermark
 
-	shown      int64 // high watermark as clients see it: never falls while the process lives
-	generation uint64
-	flush      *Flush // outstanding
+	highWatermark int64 // high watermark as clients see it: never falls while the process lives
+	generation    uint64
+	flush         *Flush // outstanding
 
 	fetched   map[raft.Correlation][]byte // validated bytes whose summaries the core is deciding on
 	proposals map[raft.RequestID]*proposal
 	// nextTimeout is no later than the first proposal to time out.
 	nextTimeout raft.Instant
 	reads       []parkedRead
-	crowd       crowd
+	throttle    readThrottle
 	barriers    map[raft.RequestID]struct{}
 
-	noteBatches uint64 // that this process has written
+	groupBatches uint64 // that this process has written
 
 	snapshots snapshots
 
 	committed     int64 // what the directory was told is committed
 	nextCommitted raft.Instant
 
-	reserve   raft.Reserve // how much room the disk has
-	free      int64        // … in bytes, at the last look; -1: not known
-	untold    bool         // the core hears of it with the next event
-	persisted bool         // quorum-state was written in this Step, or in the last
-	telling   bool         // the core hears of that with the next event
-	nextSpace raft.Instant // when to look again at the latest, below the reserve
-	regain    raft.Instant // no attempt before to have the ballast back
+	reserve     raft.Reserve // how much room the disk has
+	free        int64        // … in bytes, at the last look; -1: not known
+	untold      bool         // the core hears of it with the next event
+	persisted   bool         // quorum-state was written in this Step, or in the last
+	telling     bool         // the core hears of that with the next event
+	nextSpace   raft.Instant // when to look again at the latest, below the reserve
+	nextBallast raft.Instant // no attempt before to have the ballast back
 }
 
 // Open opens the directory and starts a replica on it. Reading the log, which the producer state is rebuilt from, may
@@ -88,7 +88,7 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		leader:      raft.None,
 		nextTimeout: raft.Never,
 		producers:   state.New(cfg.Producers, 0),
-		notes:       state.NewNotes(),
+		groupState:  state.NewGroups(),
 		groups:      newGroups(),
 		fetched:     map[raft.Correlation][]byte{},
 		proposals:   map[raft.RequestID]*proposal{},
@@ -107,26 +107,26 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 	r.cfg.Snapshots = cfg.Snapshots.fit(dir.VolumeSize())
 	if infos := dir.Checkpoints(); len(infos) > 0 {
 		newest := infos[len(infos)-1]
-		r.notes.Begin(newest.ID.Offset, newest.Book)
+		r.groupState.Begin(newest.ID.Offset, newest.Groups)
 	}
 	// What was below the high watermark once is for ever: clients may read up to there before a leader is known.
-	r.shown = r.log.Committed()
+	r.highWatermark = r.log.Committed()
 	if newest := dir.LogState().Snapshot; newest != nil {
-		r.shown = max(r.shown, newest.Offset)
+		r.highWatermark = max(r.highWatermark, newest.Offset)
 	}
-	r.committed = r.shown
-	r.producers.Committed(r.shown)
-	r.notes.Committed(r.shown)
+	r.committed = r.highWatermark
+	r.producers.Committed(r.highWatermark)
+	r.groupState.Committed(r.highWatermark)
 
 	meta := dir.Meta()
 	r.cfg.Raft.ClusterID = meta.ClusterID
 	r.cfg.Raft.Self = raft.ReplicaKey{ID: meta.NodeID, DirectoryID: meta.DirectoryID}
 	r.cfg.Raft.State = dir.ElectionState()
 	r.cfg.Raft.Log = dir.LogState()
-	r.cfg.Raft.Log.Committed = r.shown
-	r.regain = now.Add(spaceEvery) // the directory has just tried
-	r.cfg.Raft.Reserve = r.lookAtSpace()
-	if err := r.rollWithoutRoom(); err != nil {
+	r.cfg.Raft.Log.Committed = r.highWatermark
+	r.nextBallast = now.Add(spaceEvery) // the directory has just tried
+	r.cfg.Raft.Reserve = r.measureSpace()
+	if err := r.rollIfLowOnSpace(); err != nil {
 		dir.Abandon()
 		return nil, err
 	}
@@ -148,8 +148,8 @@ func (r *Replica) Deadline() raft.Instant {
 	if r.persisted || r.untold {
 		return r.now // the core wants to know how long it took, and that the disk has refused a write
 	}
-	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.restDue())
-	if r.shown > r.committed {
+	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.trimDue())
+	if r.highWatermark > r.committed {
 		next = min(next, r.nextCommitted)
 	}
 	if r.reserve.Below {
@@ -193,8 +193,8 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 		r.epochEnd(e)
 	case Group:
 		r.askGroup(e)
-	case RepeatNotes:
-		r.groups.repeat = true
+	case RewriteGroups:
+		r.groups.rewrite = true
 	case Flushed:
 		r.flushed(e)
 	case FetchedSnapshot:
@@ -213,7 +213,7 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 	r.releaseReads(false)
 	r.keepSnapshots()
 	r.keepCommitted()
-	r.rest()
+	r.trim()
 	out := r.out
 	r.out = Output{}
 	return out
@@ -236,8 +236,8 @@ func (r *Replica) feed(event raft.Event) {
 		rd := r.node.Ready()
 		r.perform(rd)
 		r.node.Advance()
-		if s := &r.snapshots; s.lost {
-			s.lost = false
+		if s := &r.snapshots; s.chunkFailed {
+			s.chunkFailed = false
 			r.discard()
 			r.node.Step(r.now, raft.SnapshotVerified{Snapshot: rd.Chunk.Snapshot, Failed: true})
 		}
@@ -269,7 +269,7 @@ func (r *Replica) perform(rd raft.Ready) {
 func (r *Replica) write(rd raft.Ready) error {
 	if rd.Persist != nil {
 		s := r.node.Status()
-		if err := r.insist(func() error { return r.dir.WriteElectionState(*rd.Persist, s.KRaftVersion, s.Voters) }); err != nil {
+		if err := r.writeWithBallast(func() error { return r.dir.WriteElectionState(*rd.Persist, s.KRaftVersion, s.Voters) }); err != nil {
 			return fmt.Errorf("write quorum-state: %w", err)
 		}
 		r.persisted = true
@@ -307,7 +307,7 @@ func (r *Replica) append(appends []raft.Append) error {
 	for i, a := range appends {
 		raws[i] = r.bytesOf(a)
 	}
-	if err := r.insist(func() error {
+	if err := r.writeWithBallast(func() error {
 		written := 0 // by the first attempt, before the disk was full
 		for appends[written].Last < r.log.End() {
 			written++
@@ -346,7 +346,7 @@ func (r *Replica) bytesOf(a raft.Append) []byte {
 // follow lets what is remembered beside the log follow it: this batch stands there now.
 func (r *Replica) follow(b record.Batch) {
 	remember(r.producers, r.now, b.Header)
-	r.notes.Append(b)
+	r.groupState.Append(b)
 }
 
 // remember lets the producer state follow what was appended.
@@ -387,7 +387,7 @@ func (r *Replica) truncate(t raft.Truncate) error {
 	if err := r.log.Truncate(t.Offset); err != nil {
 		return err
 	}
-	r.notes.Truncate(t.Offset)
+	r.groupState.Truncate(t.Offset)
 	if r.producers.Truncate(t.Offset) {
 		return nil
 	}
@@ -401,7 +401,7 @@ func (r *Replica) rebuildProducers() error {
 		remember(r.producers, r.now, b.Header)
 		return nil
 	})
-	r.producers.Committed(r.shown)
+	r.producers.Committed(r.highWatermark)
 	return err
 }
 
@@ -409,17 +409,17 @@ func (r *Replica) rebuildProducers() error {
 func (r *Replica) observe(rd raft.Ready) {
 	v := r.node.Status()
 	if !r.leads && v.Role == raft.Leader {
-		r.producers.TookOffice(r.now)
+		r.producers.BecameLeader(r.now)
 	}
 	r.leads = v.Role == raft.Leader
 	moved := r.epoch != v.Election.Epoch
 	r.leader, r.epoch = v.Leader, v.Election.Epoch
 	r.epochCommitted = r.leads && v.HighWatermark > v.EpochStart
-	grown := rd.HighWatermark > r.shown
+	grown := rd.HighWatermark > r.highWatermark
 	if grown {
-		r.shown = rd.HighWatermark
-		r.producers.Committed(r.shown)
-		r.notes.Committed(r.shown)
+		r.highWatermark = rd.HighWatermark
+		r.producers.Committed(r.highWatermark)
+		r.groupState.Committed(r.highWatermark)
 	}
 	if grown || moved {
 		r.releaseReads(true)
@@ -448,7 +448,7 @@ func (r *Replica) answerFetch(id raft.RequestID, f raft.FetchResponse) {
 	if f.End > f.Offset {
 		var found storage.Records
 		var err error
-		if r.cfg.Beside {
+		if r.cfg.AsyncReads {
 			found, err = r.log.Find(f.Offset, f.MaxBytes, f.End)
 		} else {
 			found.Bytes, err = r.log.Read(nil, f.Offset, f.MaxBytes, f.End)
@@ -472,15 +472,15 @@ func (r *Replica) Leads() (bool, raft.Epoch) { return r.leads, r.epoch }
 func (r *Replica) Leader() raft.NodeID { return r.leader }
 
 // HighWatermark is the end of what is committed: unlike the core's it is known from before, and never falls.
-func (r *Replica) HighWatermark() int64 { return r.shown }
+func (r *Replica) HighWatermark() int64 { return r.highWatermark }
 
 // TopicEnd is the high watermark as clients see it: the end of the last record below it. Control records may follow, which
 // clients do not see. The leader may write notes all the time, so a reader that waited for their end would wait for ever.
 func (r *Replica) TopicEnd() int64 {
 	if r.cfg.Snapshots.Opaque {
-		return r.shown
+		return r.highWatermark
 	}
-	return r.notes.RecordEnd()
+	return r.groupState.RecordEnd()
 }
 
 // Dir is the replica's directory, for what may be asked beside the loop (see package storage).
@@ -506,7 +506,7 @@ type Counts struct {
 func (r *Replica) Close() error {
 	r.discard()
 	_, err := r.log.Flush()
-	r.dir.MarkCommitted(r.now, r.shown)
+	r.dir.MarkCommitted(r.now, r.highWatermark)
 	return errors.Join(err, r.dir.Close())
 }
 

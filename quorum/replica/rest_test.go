@@ -9,17 +9,17 @@ import (
 
 func TestZerosAreCutOffAtRestButNotBesideAFlush(t *testing.T) {
 	d := newDriver(t, 1)
-	d.storage.FillAhead = 4096
+	d.storage.Preallocate = 4096
 	d.reopen()
 	d.pass(5 * time.Second)
 	for i := range 20 {
 		d.hold = i == 19
 		d.produce(d.batch(-1, 0, 1), 0)
 	}
-	if d.pass(time.Second); d.r.log.RestDue() == raft.Never {
+	if d.pass(time.Second); d.r.log.TrimDue() == raft.Never {
 		t.Fatal("there are no zeros, although the flush still runs")
 	}
-	if d.release(); d.r.log.RestDue() != raft.Never {
+	if d.release(); d.r.log.TrimDue() != raft.Never {
 		t.Error("the zeros are still there after the flush")
 	}
 }

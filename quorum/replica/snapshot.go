@@ -38,34 +38,34 @@ func (o Snapshots) fit(volume int64) Snapshots {
 }
 
 const (
-	cleanEvery    = time.Minute
-	checkEvery    = time.Minute     // at most, of what is served
-	snapshotRetry = time.Minute     // after one could not be made, for want of room or of anything new
-	snapshotPause = 5 * time.Second // … at least, however much room there is again
-	readPatience  = 4               // as many may be made while one is downloaded
+	cleanEvery           = time.Minute
+	checkEvery           = time.Minute     // at most, of what is served
+	snapshotRetry        = time.Minute     // after one could not be made, for want of room or of anything new
+	snapshotPause        = 5 * time.Second // … at least, however much room there is again
+	snapshotsPerDownload = 4               // as many may be made while one is downloaded
 )
 
 // snapshots is how things stand.
 type snapshots struct {
-	newest   storage.CheckpointInfo // ID.Offset 0: there is none
-	count    int
-	at       raft.Instant  // when this process learnt of the newest
-	age      time.Duration // how old that was then
-	since    int64         // bytes of the log behind it, or somewhat more
-	notUntil raft.Instant  // no attempt before
-	worth    int64         // free bytes that are worth an earlier one, since the last found no room; 0: none are
-	clean    raft.Instant  // when to look for what can go
+	newest      storage.CheckpointInfo // ID.Offset 0: there is none
+	count       int
+	at          raft.Instant  // when this process learnt of the newest
+	age         time.Duration // how old that was then
+	since       int64         // bytes of the log behind it, or somewhat more
+	notBefore   raft.Instant  // no attempt before
+	retryAtFree int64         // free bytes that are worth an earlier one, since the last found no room; 0: none are
+	clean       raft.Instant  // when to look for what can go
 
 	making *Job // outstanding
 
 	served    bool         // one that is served is being checked
 	checkNext raft.Instant // no such check before
 
-	download *storage.Download
-	checking *Job // outstanding: the download's, or that of one that was given up
-	given    bool // up, while it is checked
-	lost     bool // the chunk of this Ready could not be stored
-	heard    *state.Producers
+	download            *storage.Download
+	checking            *Job // outstanding: the download's, or that of one that was given up
+	abandoned           bool // up, while it is checked
+	chunkFailed         bool // the chunk of this Ready could not be stored
+	downloadedProducers *state.Producers
 }
 
 // Job is work that takes a disk's time. It may be run once, on any goroutine, beside everything else; the driver reports
@@ -111,7 +111,7 @@ func (r *Replica) keepSnapshots() {
 	if r.now < r.snapshotDue() {
 		return
 	}
-	r.snapshots.notUntil = r.now.Add(snapshotRetry)
+	r.snapshots.notBefore = r.now.Add(snapshotRetry)
 	if r.cfg.Snapshots.Opaque {
 		r.feed(raft.LearnSnapshot{})
 		return
@@ -130,9 +130,9 @@ func (r *Replica) snapshotDue() raft.Instant {
 	}
 	switch due := s.at.Add(o.Interval); {
 	case o.Bytes > 0 && (s.since >= o.growth(s.newest.Size) || r.reserve.Below || r.tight() && s.since >= s.newest.Size/8):
-		return s.notUntil // with a snapshot, a full disk can be cleaned
+		return s.notBefore // with a snapshot, a full disk can be cleaned
 	case o.Interval > 0:
-		return max(due, s.notUntil)
+		return max(due, s.notBefore)
 	}
 	return raft.Never
 }
@@ -163,7 +163,7 @@ func (r *Replica) makeSnapshot() {
 		Now:             r.cfg.Wall().UnixMilli(),
 		DeleteRetention: r.cfg.Snapshots.DeleteRetention,
 		LiveProducer:    func(id int64) bool { return live[id] },
-		Book:            r.notes.Book(),
+		Groups:          r.groupState.Snapshot(),
 	})
 	switch {
 	case errors.Is(err, storage.ErrNothingNew):
@@ -181,12 +181,12 @@ func (r *Replica) makeSnapshot() {
 	job.done = func(err error) {
 		r.snapshots.making = nil
 		if err != nil {
-			if r.unmade("make a snapshot", err); r.snapshots.newest.ID != before {
-				r.snapshots.notUntil = r.now // the leader's snapshot came first, and the next one covers other records
+			if r.snapshotFailed("make a snapshot", err); r.snapshots.newest.ID != before {
+				r.snapshots.notBefore = r.now // the leader's snapshot came first, and the next one covers other records
 			}
 			return
 		}
-		r.snapshots.notUntil = r.now
+		r.snapshots.notBefore = r.now
 		r.feed(raft.SnapshotCreated{Snapshot: made.ID})
 		r.snapshotsChanged()
 		if r.snapshots.newest.ID == made.ID {
@@ -197,13 +197,13 @@ func (r *Replica) makeSnapshot() {
 	r.out.Jobs = append(r.out.Jobs, job)
 }
 
-// unmade judges why a snapshot did not come to be. Want of room is no reason to end: there may be some later.
-func (r *Replica) unmade(doing string, err error) {
+// snapshotFailed judges why a snapshot did not come to be. Want of room is no reason to end: there may be some later.
+func (r *Replica) snapshotFailed(doing string, err error) {
 	s := &r.snapshots
-	s.notUntil = r.now.Add(snapshotRetry)
+	s.notBefore = r.now.Add(snapshotRetry)
 	gaveWay := errors.Is(err, storage.ErrCanceled) && r.reserve.Below // to a write that found no room
 	if space, unknown := r.dir.Free(); (gaveWay || errors.Is(err, storage.ErrDiskFull)) && unknown == nil {
-		s.worth = space.Free + space.Free/4 + 1
+		s.retryAtFree = space.Free + space.Free/4 + 1
 	}
 	for _, harmless := range []error{storage.ErrCanceled, storage.ErrNothingNew, storage.ErrDiskFull} {
 		if errors.Is(err, harmless) {
@@ -213,14 +213,14 @@ func (r *Replica) unmade(doing string, err error) {
 	r.fail(fatalOf(doing, err))
 }
 
-// moreRoom brings the next attempt forward if the last found no room and there is clearly more now.
-func (r *Replica) moreRoom(free int64, aboveReserve bool) {
+// spaceGrew brings the next attempt forward if the last found no room and there is clearly more now.
+func (r *Replica) spaceGrew(free int64, aboveReserve bool) {
 	s := &r.snapshots
-	if s.worth == 0 || free < s.worth && !aboveReserve {
+	if s.retryAtFree == 0 || free < s.retryAtFree && !aboveReserve {
 		return
 	}
-	s.worth = 0
-	s.notUntil = s.notUntil.Add(snapshotPause - snapshotRetry)
+	s.retryAtFree = 0
+	s.notBefore = s.notBefore.Add(snapshotPause - snapshotRetry)
 }
 
 // snapshotsChanged follows a new snapshot: what it makes superfluous can go.
@@ -239,7 +239,7 @@ func (r *Replica) clean() {
 	s, o := &r.snapshots, &r.cfg.Snapshots
 	options := storage.CleanOptions{
 		Now: r.now, HighWatermark: r.node.Settled(), MaxBytes: o.RetentionBytes, MaxAge: o.Retention,
-		ReadBytes: s.newest.Size + readPatience*o.growth(s.newest.Size),
+		ReadBytes: s.newest.Size + snapshotsPerDownload*o.growth(s.newest.Size),
 	}
 	// Whole segments stay for a reader, and more is appended before the next cleaning. So none stay when the free space comes
 	// near the reserve.
@@ -282,7 +282,7 @@ func (r *Replica) downloading(rd raft.Ready) error {
 			return err
 		}
 	}
-	if rd.Verify && !r.snapshots.lost {
+	if rd.Verify && !r.snapshots.chunkFailed {
 		r.verify(rd.Chunk.Snapshot)
 	}
 	if rd.Install != nil {
@@ -295,7 +295,7 @@ func (r *Replica) downloading(rd raft.Ready) error {
 func (r *Replica) discard() {
 	s := &r.snapshots
 	if s.checking != nil {
-		s.given = true
+		s.abandoned = true
 	} else if s.download != nil {
 		s.download.Discard()
 	}
@@ -307,7 +307,7 @@ func (r *Replica) store(c *raft.Chunk) (err error) {
 	s := &r.snapshots
 	if c.Position == 0 {
 		if s.checking != nil { // one that was given up has not come to rest yet
-			s.lost = true
+			s.chunkFailed = true
 			return nil
 		}
 		s.download, err = r.dir.BeginDownload(c.Snapshot)
@@ -316,7 +316,7 @@ func (r *Replica) store(c *raft.Chunk) (err error) {
 		err = s.download.Append(r.fetched[c.Fetched])
 	}
 	if errors.Is(err, storage.ErrDiskFull) {
-		s.lost = true
+		s.chunkFailed = true
 		return nil
 	}
 	return err
@@ -334,8 +334,8 @@ func (r *Replica) verify(id raft.OffsetAndEpoch) {
 		return err
 	}
 	job.done = func(err error) {
-		given := s.given
-		s.checking, s.given = nil, false
+		given := s.abandoned
+		s.checking, s.abandoned = nil, false
 		if given {
 			w.Discard()
 			return
@@ -350,9 +350,9 @@ func (r *Replica) verify(id raft.OffsetAndEpoch) {
 			r.fail(fatalOf("check a snapshot", err))
 			return
 		}
-		s.heard = producers
+		s.downloadedProducers = producers
 		r.feed(raft.SnapshotVerified{Snapshot: id, Failed: err != nil, Control: control})
-		s.heard = nil
+		s.downloadedProducers = nil
 	}
 	s.checking = job
 	r.out.Jobs = append(r.out.Jobs, job)
@@ -364,17 +364,17 @@ func (r *Replica) install(i *raft.Install) error {
 	if m := s.making; m != nil {
 		m.Cancel() // the log that it reads is about to go, or it would make what is there already
 	}
-	w, book := s.download, s.download.Book()
+	w, book := s.download, s.download.Groups()
 	s.download = nil
 	if err := r.dir.Install(w, i.Replaces); err != nil {
 		return fmt.Errorf("install the snapshot of offset %d: %w", i.Snapshot.Offset, err)
 	}
 	if i.Replaces {
 		r.generation = i.Generation
-		r.producers = s.heard
+		r.producers = s.downloadedProducers
 		r.producers.Committed(i.Snapshot.Offset)
-		r.notes = state.NewNotes()
-		r.notes.Begin(i.Snapshot.Offset, book)
+		r.groupState = state.NewGroups()
+		r.groupState.Begin(i.Snapshot.Offset, book)
 	}
 	r.snapshotsChanged()
 	return nil
@@ -388,7 +388,7 @@ func (r *Replica) answerSnapshot(id raft.RequestID, f raft.FetchSnapshotResponse
 		return
 	}
 	var err error
-	if r.cfg.Beside {
+	if r.cfg.AsyncReads {
 		if result.Section, result.Size, err = r.dir.FindCheckpoint(f.Snapshot, f.Position, f.Bytes); err == nil {
 			result.Bytes = int(result.Section.Size())
 		}

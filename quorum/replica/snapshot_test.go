@@ -426,7 +426,7 @@ func TestPiecesOfASnapshotAreServed(t *testing.T) {
 	}
 	end := int64(len(content))
 	for _, beside := range []bool{false, true} {
-		d.r.cfg.Beside = beside
+		d.r.cfg.AsyncReads = beside
 		for _, test := range []struct {
 			id       raft.OffsetAndEpoch
 			position int64

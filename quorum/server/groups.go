@@ -101,7 +101,7 @@ func (s *server) refuseGroup(r *request, asked group.Request) {
 
 // groupRecordsState is what this member says of its notes when it fetches.
 func (l *Loop) groupRecordsState() wire.GroupRecords {
-	if l.replica.Groups().NotesComplete {
+	if l.replica.Groups().Complete {
 		return wire.GroupRecordsComplete
 	}
 	return wire.GroupRecordsIncomplete
@@ -143,11 +143,11 @@ func (l *Loop) repairGroupRecords() {
 		said, alike = said+1, alike+1
 	}
 	waited := said == len(voters) || l.now() >= l.ledSince.Add(forgetAfter)
-	complete := l.replica.Groups().NotesComplete
+	complete := l.replica.Groups().Complete
 	switch {
 	case complete && missing, !complete && successor == raft.NoReplica && alike >= voters.Majority() && waited:
 		l.nextGroupRepair = l.now().Add(repeatEvery)
-		l.step(replica.RepeatNotes{})
+		l.step(replica.RewriteGroups{})
 	case !complete && successor != raft.NoReplica:
 		l.nextGroupRepair = l.now().Add(repeatEvery)
 		l.Log.Info("Handing over to a voter that knows the consumer groups", "voter", successor.String())

@@ -177,8 +177,8 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	if v.groups.Coordinates {
 		e.gauge("quorum_groups", "Consumer groups; on the leader only.", float64(v.groups.Groups))
 	}
-	e.gauge("quorum_notes_bytes", "Size of what is kept of consumer groups: members and committed offsets.", float64(v.groups.NoteBytes))
-	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has repeated them.", flag(v.groups.NotesComplete))
+	e.gauge("quorum_notes_bytes", "Size of what is kept of consumer groups: members and committed offsets.", float64(v.groups.Bytes))
+	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has repeated them.", flag(v.groups.Complete))
 	e.gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.host.Queued()))
 	d := s.disk(v)
 	e.gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))

@@ -38,7 +38,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 		},
 		MaxParkedReads: clientInFlight * s.cfg.MaxConnections,
 		Groups:         group.Options{Rand: s.Rand, Topic: s.cfg.TopicName, Retention: s.groupRetention(), FirstJoinDelay: group.FirstJoinDelay},
-		Beside:         true,
+		AsyncReads:     true,
 		Wall:           s.Wall,
 	}
 	so := storage.Options{
@@ -48,7 +48,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 		TopicID:      s.cfg.TopicID,
 		SegmentBytes: s.cfg.SegmentBytes,
 		SegmentAge:   s.cfg.SegmentAge,
-		FillAhead:    s.cfg.FillAheadBytes,
+		Preallocate:  s.cfg.FillAheadBytes,
 		LockGrace:    s.cfg.LockTimeout,
 		Sleep:        sleep,
 		Reserve:      s.cfg.ReserveBytes,

@@ -34,7 +34,7 @@ func newProcess(o Options) *process {
 		idle:    make(chan *ownedLoop, 1),
 		wanted:  make(chan struct{}, 1),
 	}
-	o.FS = vfs.Patient(o.FS, fileRetryTimeout, p.waitForFiles)
+	o.FS = vfs.WithRetry(o.FS, fileRetryTimeout, p.waitForFiles)
 	p.server = newServer(o, p)
 	p.done = ended.Done()
 	return p
@@ -131,7 +131,7 @@ func (p *process) listen(ctx context.Context, address string) (net.Listener, err
 	for told := false; ; told = true {
 		l, err := p.Listen(ctx, "tcp", address)
 		_, name := errors.AsType[*net.DNSError](err)
-		if err == nil || !name && !errors.Is(err, syscall.EADDRNOTAVAIL) && !vfs.Passes(err) || ctx.Err() != nil || time.Now().After(until) {
+		if err == nil || !name && !errors.Is(err, syscall.EADDRNOTAVAIL) && !vfs.IsTransient(err) || ctx.Err() != nil || time.Now().After(until) {
 			return l, err
 		}
 		if !told {

@@ -201,7 +201,7 @@ func (m *member) start() {
 	m.peers = map[raft.NodeID]*caller{}
 	m.self = &raft.Peer{Key: m.key, Address: raft.Endpoint{Name: listener, Host: m.address(), Port: port}}
 	options := storage.Options{
-		ClusterID: clusterID, NodeID: m.id, SegmentBytes: m.w.plan.segmentBytes, FillAhead: m.w.plan.fillAhead,
+		ClusterID: clusterID, NodeID: m.id, SegmentBytes: m.w.plan.segmentBytes, Preallocate: m.w.plan.fillAhead,
 		Reserve: diskReserve, Ballast: m.w.plan.ballast,
 	}
 	m.disk.untold = m.w.plan.untold

@@ -46,13 +46,13 @@ func NewID(r *rand.Rand) int64 { return 1<<62 | r.Int64N(1<<62) }
 
 // Producers is the memory of one replica.
 type Producers struct {
-	options Options
-	byID    map[int64]*list.Element // of producer
-	byAge   *list.List              // oldest append first
-	pending map[int64][]proposal    // proposed, not yet appended, in order
-	refused refusals
-	wary    raft.Instant // until then a producer that is not known has to repeat a batch that is not its first
-	undo    []undo       // one for each appended batch at or above exactFrom
+	options     Options
+	byID        map[int64]*list.Element // of producer
+	byAge       *list.List              // oldest append first
+	pending     map[int64][]proposal    // proposed, not yet appended, in order
+	refused     refusals
+	strictUntil raft.Instant // until then a producer that is not known has to repeat a batch that is not its first
+	undo        []undo       // one for each appended batch at or above exactFrom
 	// exactFrom is the lowest offset Truncate can restore to.
 	exactFrom int64
 }
@@ -164,7 +164,7 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 		return refuse(raft.NotEnoughReplicas, "producer %d sent sequence %d, and has to repeat %d first", b.ProducerID, b.BaseSequence, first)
 	}
 	switch {
-	case !ok && now < p.wary && b.BaseSequence != 0 && p.refused.once(p.wary.Add(-waryFor), now, b, p.options.MaxProducers):
+	case !ok && now < p.strictUntil && b.BaseSequence != 0 && p.refused.once(p.strictUntil.Add(-strictPeriod), now, b, p.options.MaxProducers):
 		return refuse(raft.NotEnoughReplicas, "producer %d is not known, and begins with sequence %d: it has to repeat that, or what came before", b.ProducerID, b.BaseSequence)
 	case !ok:
 		return Decision{Verdict: Accept}
@@ -179,13 +179,13 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 	}
 }
 
-// waryFor is longer than clients wait for an answer.
-const waryFor = time.Minute
+// strictPeriod is longer than clients wait for an answer.
+const strictPeriod = time.Minute
 
-// TookOffice tells that this replica has become the leader. The first batches of a new producer may still be on their way to
+// BecameLeader tells that this replica has become the leader. The first batches of a new producer may still be on their way to
 // another member then, while the next come here. Taken at once, those would make the first ones out of order for ever. So for
 // a while they are refused once: a client repeats its batches in order.
-func (p *Producers) TookOffice(now raft.Instant) { p.wary = now.Add(waryFor) }
+func (p *Producers) BecameLeader(now raft.Instant) { p.strictUntil = now.Add(strictPeriod) }
 
 // tail is the newest batch of a producer, in flight or appended.
 func (p *Producers) tail(known *producer, inFlight []proposal) (epoch int16, last int32, ok bool) {
@@ -212,7 +212,7 @@ func (p *Producers) Propose(request raft.RequestID, b Batch) {
 func (p *Producers) Refused(now raft.Instant, request raft.RequestID, producerID int64) {
 	for _, o := range p.pending[producerID] {
 		if o.request == request {
-			p.refused.note(now, o.batch, p.options.MaxProducers)
+			p.refused.add(now, o.batch, p.options.MaxProducers)
 		}
 	}
 	p.Drop(request, producerID)
@@ -258,13 +258,13 @@ func (p *Producers) Append(now raft.Instant, b Batch) {
 	// A fresh slice: undo keeps the old one.
 	s.recent = append(slices.Clip(slices.Clone(recent)), sequences{b.BaseSequence, b.lastSequence(), b.BaseOffset, b.LastOffset})
 	s.epoch, s.lastAppend = b.ProducerEpoch, now
-	p.note(u)
+	p.pushUndo(u)
 	for p.options.MaxProducers > 0 && p.byAge.Len() > p.options.MaxProducers {
 		p.forget(p.byAge.Front())
 	}
 }
 
-func (p *Producers) note(u undo) {
+func (p *Producers) pushUndo(u undo) {
 	if len(p.undo) >= p.options.MaxUndo {
 		half := len(p.undo) / 2
 		p.exactFrom = p.undo[half-1].lastOffset + 1

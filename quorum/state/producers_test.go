@@ -119,11 +119,11 @@ func TestRefusedBatchComesFirst(t *testing.T) {
 			p.Refused(now, 11, 7)
 			p.Refused(now, 12, 7)
 			again := Decision{Verdict: Refuse, Error: raft.NotEnoughReplicas}
-			for range onTheirWay {
+			for range maxInFlightAfter {
 				send(now.Add(time.Minute), two, again) // the leader was frozen
 			}
-			send(now.Add(refusedFirst-1), two, again)
-			send(now.Add(refusedFirst), two, test.late)
+			send(now.Add(holdMin-1), two, again)
+			send(now.Add(holdMin), two, test.late)
 
 			send(now, one, Decision{})
 			p.Propose(13, one)
@@ -139,7 +139,7 @@ func TestRefusalsAreForgotten(t *testing.T) {
 	p := New(Options{MaxProducers: 100}, 0)
 	for i := range int64(1000) {
 		p.Propose(raft.RequestID(i), batch(i, 0, 0, 1))
-		p.Refused(raft.Instant(i)*raft.Instant(refusedMax/10), raft.RequestID(i), i)
+		p.Refused(raft.Instant(i)*raft.Instant(holdMax/10), raft.RequestID(i), i)
 	}
 	if len(p.refused.first) > 11 {
 		t.Errorf("%d refusals are known; those of the last ten would do", len(p.refused.first))
@@ -269,7 +269,7 @@ func TestANewLeaderWaitsForAProducersFirstBatch(t *testing.T) {
 		p := New(Options{}, 0)
 		p.Propose(99, Batch{ProducerID: 9, BaseSequence: 2, Records: 1})
 		p.Refused(0, 99, 9) // as a follower, which does not count
-		p.TookOffice(1)
+		p.BecameLeader(1)
 		var taken []int32
 		for i, sequence := range c.sequences {
 			b := Batch{ProducerID: 9, BaseSequence: sequence, Records: 1}

@@ -59,7 +59,7 @@ func (d *Dir) provideBallast() error {
 		return nil
 	}
 	err := d.allocateBallast()
-	if noRoom(err) {
+	if isNoSpace(err) {
 		d.refused = unknown != nil || free >= 2*d.o.Ballast
 		if err := d.fs.Remove(d.file(ballastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err

@@ -18,7 +18,7 @@ type Check struct {
 // BeginCheck holds the checkpoint; who gets no error calls Run. Any goroutine may call it. ErrNoCheckpoint if there is none
 // with that id, or no more.
 func (d *Dir) BeginCheck(id raft.OffsetAndEpoch) (*Check, error) {
-	of, _, err := d.askFor(id, 0, 0)
+	of, _, err := d.acquireCheckpoint(id, 0, 0)
 	if err != nil {
 		return nil, err
 	}

@@ -57,8 +57,8 @@ type CheckpointInfo struct {
 	Size      int64 // bytes of the file
 	Records   int64 // of the topic that it holds, tombstones too; -1: an older one, not read by this process
 	Timestamp int64 // of the last record of the log that it covers, milliseconds since 1970; -1 with Records
-	// Book is what it says of the notes; nil if nothing, or if it is not the newest.
-	Book *record.NoteBook
+	// Groups is what it says of the notes; nil if nothing, or if it is not the newest.
+	Groups *record.GroupSnapshot
 }
 
 // Errors of reading and making checkpoints. Test with errors.Is.
@@ -116,7 +116,7 @@ type inspection struct {
 	epoch   raft.Epoch // of the last data batch
 	sum     uint32     // CRC-32C of all before the next batch
 	footer  bool
-	heard   func(record.Batch) // of data batches, or nil
+	onBatch func(record.Batch) // of data batches, or nil
 }
 
 func inspect(id raft.OffsetAndEpoch) *inspection {
@@ -160,8 +160,8 @@ func (i *inspection) add(b record.Batch) error {
 	if b.Count > 0 {
 		i.maxTimestamp = max(i.maxTimestamp, b.MaxTimestamp)
 	}
-	if i.heard != nil {
-		i.heard(b)
+	if i.onBatch != nil {
+		i.onBatch(b)
 	}
 	return nil
 }
@@ -183,7 +183,7 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 	case first:
 		i.after = b.NextOffset()
 		i.Timestamp = controls[0].LastContainedLogTimestamp
-		i.Book = controls[0].Book
+		i.Groups = controls[0].Groups
 		i.from, i.size = i.Size, i.Size
 	}
 	for _, c := range controls {
@@ -283,7 +283,7 @@ func (c *checkpoints) add(fresh *checkpoint) bool {
 		}
 	}
 	if n := len(c.list); n > 0 {
-		c.list[n-1].Book = nil
+		c.list[n-1].Groups = nil
 	}
 	c.list = append(slices.Clip(c.list), fresh)
 	return true
@@ -305,7 +305,7 @@ func (d *Dir) Checkpoints() []CheckpointInfo {
 // or no more; ErrPosition if position is below 0, or not below size. Who goes on reading keeps the checkpoint (see
 // BeginClean). Any goroutine may call it.
 func (d *Dir) ReadCheckpoint(buf []byte, id raft.OffsetAndEpoch, position int64, maxBytes int) (data []byte, size int64, err error) {
-	found, n, err := d.askFor(id, position, maxBytes)
+	found, n, err := d.acquireCheckpoint(id, position, maxBytes)
 	if err != nil {
 		return nil, found.Size, err
 	}
@@ -316,16 +316,16 @@ func (d *Dir) ReadCheckpoint(buf []byte, id raft.OffsetAndEpoch, position int64,
 
 // FindCheckpoint is ReadCheckpoint for who sends the bytes on, to be checked by who gets them. It reads nothing.
 func (d *Dir) FindCheckpoint(id raft.OffsetAndEpoch, position int64, maxBytes int) (s *Section, size int64, err error) {
-	found, n, err := d.askFor(id, position, maxBytes)
+	found, n, err := d.acquireCheckpoint(id, position, maxBytes)
 	if err != nil {
 		return nil, found.Size, err
 	}
 	return &Section{io.NewSectionReader(found.file.File, position, int64(n)), found.file}, found.Size, nil
 }
 
-// askFor returns a checkpoint, whose file the caller lets go of, and how many of its bytes are to be read. With an error
+// acquireCheckpoint returns a checkpoint, whose file the caller lets go of, and how many of its bytes are to be read. With an error
 // there is nothing to let go of, and no more to know than the size.
-func (d *Dir) askFor(id raft.OffsetAndEpoch, position int64, maxBytes int) (found checkpoint, n int, err error) {
+func (d *Dir) acquireCheckpoint(id raft.OffsetAndEpoch, position int64, maxBytes int) (found checkpoint, n int, err error) {
 	c := &d.checkpoints
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -103,7 +103,7 @@ func (l *Log) raiseStart(offset int64) bool {
 
 // takeOut takes the first n segments out of the log. The caller holds mu.
 func (l *Log) takeOut(n int) {
-	l.doomed = append(l.doomed, l.segments[:n]...)
+	l.obsolete = append(l.obsolete, l.segments[:n]...)
 	l.segments = slices.Clone(l.segments[n:])
 	// The epochs before the new start melt into one.
 	start := l.segments[0].base
@@ -136,22 +136,22 @@ func (c *Cleaning) Run() error {
 			return l.fail(&vfs.SyncError{Path: l.dir, Err: err})
 		}
 	}
-	return l.fail(l.removeDoomed())
+	return l.fail(l.removeObsolete())
 }
 
-// removeDoomed removes the files of segments that are no more in the log.
-func (l *Log) removeDoomed() error {
+// removeObsolete removes the files of segments that are no more in the log.
+func (l *Log) removeObsolete() error {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()
 	for {
 		l.mu.Lock()
-		if len(l.doomed) == 0 {
-			l.doomed = nil
+		if len(l.obsolete) == 0 {
+			l.obsolete = nil
 			l.mu.Unlock()
 			return nil
 		}
-		oldest := l.doomed[0]
-		l.doomed = l.doomed[1:]
+		oldest := l.obsolete[0]
+		l.obsolete = l.obsolete[1:]
 		l.mu.Unlock()
 		if err := l.remove([]*segment{oldest}); err != nil {
 			return err

@@ -16,12 +16,12 @@ import (
 
 // CompactOptions say what a compaction takes in.
 type CompactOptions struct {
-	UpTo            int64               // the high watermark: no batch beyond it is taken
-	Now             int64               // milliseconds since 1970: what delete horizons are made of and compared with
-	DeleteRetention time.Duration       // how long a tombstone stays after the first checkpoint that holds it (delete.retention.ms)
-	LiveProducer    func(id int64) bool // called from Run; false: its empty batches may go. nil: all are live
-	Book            *record.NoteBook    // notes to be kept, as of UpTo or later; nil: they are not known
-	KeyMemory       int                 // bytes for the keys of the log behind; 0: 6 MiB
+	UpTo            int64                 // the high watermark: no batch beyond it is taken
+	Now             int64                 // milliseconds since 1970: what delete horizons are made of and compared with
+	DeleteRetention time.Duration         // how long a tombstone stays after the first checkpoint that holds it (delete.retention.ms)
+	LiveProducer    func(id int64) bool   // called from Run; false: its empty batches may go. nil: all are live
+	Groups          *record.GroupSnapshot // notes to be kept, as of UpTo or later; nil: they are not known
+	KeyMemory       int                   // bytes for the keys of the log behind; 0: 6 MiB
 }
 
 // Compaction makes a checkpoint out of the newest one and the log behind it, as Kafka's log cleaner makes a segment: of each
@@ -105,7 +105,7 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	}
 	// The log must be known to be committed so far before it is compacted so far: else damage below the checkpoint's end could
 	// pass for a torn tail, and the log for one that the checkpoint replaces.
-	if err := c.d.Log.noteCommitted(c.id.Offset); err != nil {
+	if err := c.d.Log.persistCommitted(c.id.Offset); err != nil {
 		return CheckpointInfo{}, err
 	}
 	if err := p.finish(&w.seen.checkpoint); err != nil {
@@ -181,7 +181,7 @@ func (c *Compaction) learn(b record.Batch) error {
 		}
 		return nil
 	}
-	if !c.keys.room(int(b.Count)) {
+	if !c.keys.fits(int(b.Count)) {
 		if c.id.Offset > 0 {
 			return errFull
 		}
@@ -228,10 +228,10 @@ func (c *Compaction) lastOf(h record.Header) {
 
 // write makes the checkpoint's content.
 func (c *Compaction) write(w *compactWriter) error {
-	if b := c.o.Book; b != nil {
+	if b := c.o.Groups; b != nil {
 		b.RecordEnd = min(b.RecordEnd, c.id.Offset)
 	}
-	head := []record.Control{{Type: record.TypeSnapshotHeader, LastContainedLogTimestamp: c.timestamp, Book: c.o.Book}}
+	head := []record.Control{{Type: record.TypeSnapshotHeader, LastContainedLogTimestamp: c.timestamp, Groups: c.o.Groups}}
 	if c.kraftVersion != nil && c.kraftVersion.Version >= 1 {
 		head = append(head, record.Control{Type: record.TypeKRaftVersion, Record: *c.kraftVersion})
 		if c.voters != nil {
@@ -389,8 +389,8 @@ func newOffsets(keys int64, memory int) offsets {
 	return offsets{slots: make([]slot, n)}
 }
 
-// room reports whether that many more keys fit. An eighth stays free, so that searches are short.
-func (o *offsets) room(keys int) bool { return o.used+keys <= len(o.slots)-len(o.slots)/8 }
+// fits reports whether that many more keys fit. An eighth stays free, so that searches are short.
+func (o *offsets) fits(keys int) bool { return o.used+keys <= len(o.slots)-len(o.slots)/8 }
 
 // grow makes room in an empty table.
 func (o *offsets) grow(keys int) {

@@ -217,7 +217,7 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 	rng := rand.New(rand.NewPCG(seed, 13))
 	disk := formatted(t)
 	o := opts
-	o.SegmentBytes, o.FillAhead = 600+fillAhead/2, fillAhead
+	o.SegmentBytes, o.Preallocate = 600+fillAhead/2, fillAhead
 	if seed%3 == 0 {
 		o.SegmentBytes = 1 << 20
 	}
@@ -262,9 +262,9 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 		if fillAhead > 0 {
 			pause /= 15
 		}
-		if now += pause; now >= d.Log.RestDue() {
+		if now += pause; now >= d.Log.TrimDue() {
 			doing, kind = "rest", "rest"
-			if err := d.Log.Rest(); err != nil {
+			if err := d.Log.Trim(); err != nil {
 				fail(doing, err)
 			}
 		}

@@ -165,7 +165,7 @@ const writeBackEvery = 2 << 20
 // Bytes that are no such checkpoint are record.ErrCorrupt, record.ErrShort or record.ErrUnknown.
 func (w *Download) Verify(onBatch func(record.Batch)) ([]raft.ControlAt, error) {
 	i := inspect(w.p.id)
-	i.heard = onBatch
+	i.onBatch = onBatch
 	if err := i.all(w.p.file); err != nil {
 		if !damaged(err) && !errors.Is(err, record.ErrUnknown) {
 			err = w.p.d.Log.fail(err)
@@ -179,8 +179,8 @@ func (w *Download) Verify(onBatch func(record.Batch)) ([]raft.ControlAt, error) 
 	return i.placed(), nil
 }
 
-// Book is what a verified download says of the notes; nil if nothing.
-func (w *Download) Book() *record.NoteBook { return w.checked.Book }
+// Groups is what a verified download says of the notes; nil if nothing.
+func (w *Download) Groups() *record.GroupSnapshot { return w.checked.Groups }
 
 // Discard removes the partial file. After Install it does nothing.
 func (w *Download) Discard() { w.p.discard() }
@@ -215,13 +215,13 @@ func (l *Log) startAt(offset int64) error {
 	defer l.flushMu.Unlock()
 	fresh := &segment{base: offset, next: offset, name: path.Join(l.dir, segmentName(offset)), maxTimestamp: -1}
 	l.mu.Lock()
-	gone := slices.Concat(l.doomed, l.segments)
-	l.doomed, l.segments = nil, []*segment{fresh} // readers first, and an old one may have its name
+	gone := slices.Concat(l.obsolete, l.segments)
+	l.obsolete, l.segments = nil, []*segment{fresh} // readers first, and an old one may have its name
 	l.epochs, l.epochsStale = nil, true
 	l.flushed, l.unsynced, l.dirty, l.newFile = offset, 0, offset, false
 	l.generation++
 	l.mu.Unlock()
-	l.ahead = ahead{}
+	l.prealloc = prealloc{}
 	if err := l.remove(gone); err != nil {
 		return err
 	}

@@ -75,8 +75,10 @@ func ioFault(err error) error {
 	return fault(DiskIOError, "%v", err)
 }
 
-// noRoom reports whether a write found no space, or the fsync after it. Where nothing was in a file yet, that is no fault.
-func noRoom(err error) bool { return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) }
+// isNoSpace reports whether a write found no space, or the fsync after it. Where nothing was in a file yet, that is no fault.
+func isNoSpace(err error) bool {
+	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
 
 // IsToken reports whether err is, or wraps, a Fault with that token.
 func IsToken(err error, t Token) bool {

@@ -20,9 +20,9 @@ type Log struct {
 	dir string // <dir>/<topic>-0
 	o   Options
 
-	buf     []byte          // the owner's: gathers the batches of one write
-	headers []record.Header // … and what they say
-	ahead   ahead           // the owner's, too
+	buf      []byte          // the owner's: gathers the batches of one write
+	headers  []record.Header // … and what they say
+	prealloc prealloc        // the owner's, too
 
 	// cleanMu makes those who remove segments from the log's beginning exclude one another. Taken before flushMu.
 	cleanMu sync.Mutex
@@ -34,7 +34,7 @@ type Log struct {
 	// mu guards what follows, and the fields of segments that say so. It is held for moments, never over I/O.
 	mu         sync.RWMutex
 	segments   []*segment // at least one, ascending, each beginning where the one before ends
-	doomed     []*segment // before the log's start: their files are yet to be removed, the oldest first
+	obsolete   []*segment // before the log's start: their files are yet to be removed, the oldest first
 	epochs     []raft.OffsetAndEpoch
 	flushed    int64 // all before this offset is on disk
 	unsynced   int64 // bytes appended after it
@@ -221,7 +221,7 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 	l.unsynced += int64(size)
 	unsynced := l.unsynced
 	l.mu.Unlock()
-	return l.fillAhead(now, int64(size), unsynced)
+	return l.preallocate(now, int64(size), unsynced)
 }
 
 // continues checks that data is whole batches that continue the log and returns their headers.
@@ -249,7 +249,7 @@ func (l *Log) continues(data []byte, end int64, epoch raft.Epoch) ([]record.Head
 
 // cutBack undoes a write that failed, however far it came. If that fails too, the log's end is unknown: fatal.
 func (l *Log) cutBack(s *segment, cause error) error {
-	l.ahead.end = 0
+	l.prealloc.end = 0
 	if err := s.file.Truncate(s.size); err != nil {
 		return l.fail(fault(DiskIOError, "write %s at %d: %v; cutting it back: %v", s.name, s.size, cause, err))
 	}
@@ -285,7 +285,7 @@ func (l *Log) roll() error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.segments = append(l.segments, fresh)
-	l.ahead = ahead{none: true}
+	l.prealloc = prealloc{none: true}
 	l.newFile = true // its entry is synced by the next Flush, as its bytes are
 	return nil
 }
@@ -399,7 +399,7 @@ func (l *Log) Truncate(offset int64) error {
 	l.flushed = min(l.flushed, offset)
 	l.generation++
 	l.mu.Unlock()
-	l.ahead = ahead{}
+	l.prealloc = prealloc{}
 	if err := l.cut(s, gone); err != nil {
 		return l.fail(err)
 	}
@@ -493,10 +493,10 @@ func (l *Log) close(clean bool) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	for _, s := range l.doomed {
+	for _, s := range l.obsolete {
 		s.file.release()
 	}
-	l.doomed = nil
+	l.obsolete = nil
 	if l.failed == nil {
 		l.failed = errClosed
 	}

@@ -27,7 +27,7 @@ type Options struct {
 
 	SegmentBytes int64         // a segment that would grow beyond this, or an eighth of the volume, is rolled (metadata.log.segment.bytes); 0: 1 GiB
 	SegmentAge   time.Duration // … or whose first append is this long ago (metadata.log.segment.ms); 0: 7 days
-	FillAhead    int64         // bytes of zeros ahead of small appends; 0: none. See ahead.go
+	Preallocate  int64         // bytes of zeros ahead of small appends; 0: none. See ahead.go
 
 	LockGrace time.Duration       // how long to wait for .lock before DIR_LOCKED
 	Sleep     func(time.Duration) // nil: time.Sleep

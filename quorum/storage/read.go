@@ -50,7 +50,7 @@ func (v view) read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, 
 	}
 	maxBytes = min(maxBytes, record.MaxSize)
 	position := v.position(offset)
-	size := min(v.room(maxBytes), v.size-position)
+	size := min(v.readSize(maxBytes), v.size-position)
 	for {
 		data, err := readAt(v, buf, position, int(size))
 		if err != nil {

@@ -55,7 +55,7 @@ var scratch = sync.Pool{New: func() any { return new([]byte) }}
 func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
-	*buf = slices.Grow(*buf, int(min(v.room(maxBytes), v.size-v.position(offset)))) // here, so that it is kept
+	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-v.position(offset)))) // here, so that it is kept
 	data, position, err := v.read(*buf, offset, maxBytes, upTo)
 	switch {
 	case err != nil:
@@ -66,8 +66,8 @@ func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	return Records{Section: &Section{io.NewSectionReader(v.file.File, position, int64(len(data))), v.file.hold()}}, nil
 }
 
-// room is how many bytes a read of that many looks at, unless its first batch is larger.
-func (v view) room(maxBytes int) int64 {
+// readSize is how many bytes a read of that many looks at, unless its first batch is larger.
+func (v view) readSize(maxBytes int) int64 {
 	// The first batch begins at most a step (and a batch) after its index entry: read some more for it.
 	return int64(max(min(maxBytes, record.MaxSize), record.HeaderSize)) + min(v.step, readAhead)
 }

@@ -51,7 +51,7 @@ func (d *Dir) provideSpare() error {
 	if err == nil {
 		return d.syncLogDir()
 	}
-	if noRoom(err) {
+	if isNoSpace(err) {
 		if err = d.fs.Remove(d.file(spareFile)); errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}

@@ -78,7 +78,7 @@ func (d *Dir) shorten() error {
 		return nil
 	}
 	fresh, err := l.copyEnd(v, start, from)
-	if noRoom(err) {
+	if isNoSpace(err) {
 		return nil // a neighbour was faster
 	}
 	if err != nil {

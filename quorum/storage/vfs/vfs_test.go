@@ -35,7 +35,7 @@ func systems(t *testing.T) map[string]struct {
 	}{
 		"os":      {vfs.OS, path.Join(tmp, "os")},
 		"mem":     {mem, "/tmp/mem"},
-		"patient": {vfs.Patient(mem, time.Second, func(error, time.Duration) {}), "/tmp/patient"},
+		"patient": {vfs.WithRetry(mem, time.Second, func(error, time.Duration) {}), "/tmp/patient"},
 		"mount":   {vfs.Mount(vfs.OS, map[string]string{"/var/lib/x": path.Join(tmp, "mount")}), "/var/lib/x"},
 		"sub":     {vfs.Sub(mem, "/tmp"), "/sub"},
 		"faulty":  {vfs.WithFaults(mem, none), "/tmp/faulty"},

@@ -21,7 +21,7 @@ func (d *driver) note(key, value string) {
 func (d *driver) tryNote(key, value string) raft.ErrorCode {
 	d.r.now, d.r.out = d.now, Output{}
 	written := raft.ErrorCode(-2)
-	d.r.writeNotes([]record.Note{{Key: []byte(key), Value: []byte(value)}}, func(code raft.ErrorCode) { written = code })
+	d.r.writeGroupRecords([]record.GroupRecord{{Key: []byte(key), Value: []byte(value)}}, func(code raft.ErrorCode) { written = code })
 	out := d.r.out
 	d.r.out = Output{}
 	d.take(out)
@@ -118,7 +118,7 @@ func TestClientsWaitBehindTheLastRecord(t *testing.T) {
 	d.reopen()
 	d.pass(10 * time.Second)
 	check("after a start from a snapshot")
-	if got := string(d.r.notes.Value("a")); got != "3" {
+	if got := string(d.r.groupState.Value("a")); got != "3" {
 		t.Errorf("the note is %q, want 3", got)
 	}
 }
@@ -128,7 +128,7 @@ func TestAllNotesFitIntoASnapshot(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Interval: time.Hour})
 	d.pass(10 * time.Second)
-	large := strings.Repeat("x", maxNotes*3/4)
+	large := strings.Repeat("x", maxGroupBytes*3/4)
 	d.note("a", large)
 	if code := d.tryNote("b", large); code != raft.RecordBatchTooLarge {
 		t.Errorf("a note that is too much was answered error %d, want %d", code, raft.RecordBatchTooLarge)
@@ -139,7 +139,7 @@ func TestAllNotesFitIntoASnapshot(t *testing.T) {
 		t.Fatal("no snapshot was made")
 	}
 	d.reopen()
-	if got := len(d.r.notes.Value("a")); got != len(large) || d.r.notes.Value("b") != nil {
+	if got := len(d.r.groupState.Value("a")); got != len(large) || d.r.groupState.Value("b") != nil {
 		t.Errorf("after a start from the snapshot the note has %d bytes, want %d", got, len(large))
 	}
 }

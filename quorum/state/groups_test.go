@@ -11,7 +11,7 @@ import (
 
 // notebook follows a log that a test writes.
 type notebook struct {
-	*Notes
+	*Groups
 	t    *testing.T
 	next int64
 }
@@ -31,15 +31,15 @@ func (n *notebook) records(count int64) {
 
 func (n *notebook) note(pairs ...string) {
 	n.t.Helper()
-	var notes []record.Note
+	var notes []record.GroupRecord
 	for i := 0; i < len(pairs); i += 2 {
-		note := record.Note{Key: []byte(pairs[i])}
+		note := record.GroupRecord{Key: []byte(pairs[i])}
 		if pairs[i+1] != "" {
 			note.Value = []byte(pairs[i+1])
 		}
 		notes = append(notes, note)
 	}
-	raw := record.EncodeNotes(raft.LeaderChange{}, 0, notes)
+	raw := record.EncodeGroupRecords(raft.LeaderChange{}, 0, notes)
 	record.Stamp(raw, n.next, 1)
 	n.append(raw)
 }
@@ -73,7 +73,7 @@ func (n *notebook) want(recordEnd int64, pairs ...string) {
 
 // Notes and the end of the records count once they are below the high watermark; what is truncated never did.
 func TestNotesFollowTheLog(t *testing.T) {
-	n := &notebook{Notes: NewNotes(), t: t}
+	n := &notebook{Groups: NewGroups(), t: t}
 	n.records(3)
 	n.note("a", "1", "b", "1")
 	n.want(0)
@@ -95,25 +95,25 @@ func TestNotesFollowTheLog(t *testing.T) {
 
 // A checkpoint brings its notes. One whose maker did not know them leaves the member incomplete, until all are repeated.
 func TestNotesBeginWithACheckpoint(t *testing.T) {
-	n := &notebook{Notes: NewNotes(), t: t, next: 10}
+	n := &notebook{Groups: NewGroups(), t: t, next: 10}
 	n.note("a", "2")
-	n.Begin(10, &record.NoteBook{RecordEnd: 8, Notes: []record.Note{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("b"), Value: []byte("1")}}})
+	n.Begin(10, &record.GroupSnapshot{RecordEnd: 8, Records: []record.GroupRecord{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("b"), Value: []byte("1")}}})
 	n.want(8, "a", "1", "b", "1")
 	n.Committed(11)
 	n.want(8, "a", "2", "b", "1")
-	if diff := cmp.Diff(&record.NoteBook{RecordEnd: 8, Notes: n.All()}, n.Book()); diff != "" || !n.Complete() {
+	if diff := cmp.Diff(&record.GroupSnapshot{RecordEnd: 8, Records: n.All()}, n.Snapshot()); diff != "" || !n.Complete() {
 		t.Errorf("for the next checkpoint (-want +got)\n%s", diff)
 	}
 
-	n = &notebook{Notes: NewNotes(), t: t, next: 10}
+	n = &notebook{Groups: NewGroups(), t: t, next: 10}
 	n.Begin(10, nil)
 	n.note("a", "2")
 	n.Committed(11)
 	n.want(10, "a", "2")
-	if n.Complete() || n.Book() != nil {
+	if n.Complete() || n.Snapshot() != nil {
 		t.Error("complete, though a checkpoint came without notes")
 	}
-	n.note(AllFollow, "1", "b", "3")
+	n.note(ResetKey, "1", "b", "3")
 	n.Committed(12)
 	n.want(10, "b", "3")
 	if !n.Complete() {

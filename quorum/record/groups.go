@@ -7,76 +7,76 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Note is a key and a value that the leader keeps in the log, and that no client reads. Of each key the newest counts.
+// GroupRecord is a key and a value that the leader keeps in the log, and that no client reads. Of each key the newest counts.
 //
 // Notes ride in a tagged field of a LeaderChange, beside what opens an epoch, because every reader knows that record, passes
 // over tagged fields that it does not know, and makes nothing of a second LeaderChange in an epoch. A control record of a kind
 // of its own would end every member that is too old to know it.
-type Note struct {
+type GroupRecord struct {
 	Key   []byte
 	Value []byte // nil: there is none any more
 }
 
-// NoteBook is what a checkpoint says of the notes, in a tagged field of its SnapshotHeader.
-type NoteBook struct {
-	RecordEnd int64  // offset behind the last record that clients see
-	Notes     []Note // all that were in force
+// GroupSnapshot is what a checkpoint says of the notes, in a tagged field of its SnapshotHeader.
+type GroupSnapshot struct {
+	RecordEnd int64         // offset behind the last record that clients see
+	Records   []GroupRecord // all that were in force
 }
 
-// notesTag numbers the tagged field.
+// groupsTag numbers the tagged field.
 //
 //	LeaderChange    notes [] {key bytes, value nullable bytes}
 //	SnapshotHeader  record end int64, notes []
 //
 // Arrays and bytes are compact as in Kafka's flexible versions.
-const notesTag = 4097
+const groupsTag = 4097
 
-// EncodeNotes makes a batch of notes for the log. Its offset and epoch are written by Stamp. The change repeats the one that
+// EncodeGroupRecords makes a batch of notes for the log. Its offset and epoch are written by Stamp. The change repeats the one that
 // opened the epoch.
-func EncodeNotes(change raft.LeaderChange, timestamp int64, notes []Note) []byte {
-	return EncodeControls(0, 0, timestamp, Control{Type: TypeLeaderChange, Record: change, Notes: notes})
+func EncodeGroupRecords(change raft.LeaderChange, timestamp int64, notes []GroupRecord) []byte {
+	return EncodeControls(0, 0, timestamp, Control{Type: TypeLeaderChange, Record: change, GroupRecords: notes})
 }
 
-// Notes returns the notes in a batch of the log.
-func Notes(b Batch) ([]Note, error) {
+// GroupRecords returns the notes in a batch of the log.
+func GroupRecords(b Batch) ([]GroupRecord, error) {
 	if !b.IsControl() {
 		return nil, nil
 	}
 	controls, err := DecodeControls(b)
-	var notes []Note
+	var notes []GroupRecord
 	for _, c := range controls {
-		notes = append(notes, c.Notes...)
+		notes = append(notes, c.GroupRecords...)
 	}
 	return notes, err
 }
 
-// appendOwn writes the tagged fields of a LeaderChange or a SnapshotHeader: ours, or none.
-func appendOwn(p []byte, c Control) []byte {
+// appendGroupsTag writes the tagged fields of a LeaderChange or a SnapshotHeader: ours, or none.
+func appendGroupsTag(p []byte, c Control) []byte {
 	switch {
-	case c.Book != nil:
-		return appendTagged(p, notesTag, appendNotes(binary.BigEndian.AppendUint64(nil, uint64(c.Book.RecordEnd)), c.Book.Notes))
-	case len(c.Notes) > 0:
-		return appendTagged(p, notesTag, appendNotes(nil, c.Notes))
+	case c.Groups != nil:
+		return appendTagged(p, groupsTag, appendGroupRecords(binary.BigEndian.AppendUint64(nil, uint64(c.Groups.RecordEnd)), c.Groups.Records))
+	case len(c.GroupRecords) > 0:
+		return appendTagged(p, groupsTag, appendGroupRecords(nil, c.GroupRecords))
 	}
 	return append(p, 0)
 }
 
-// own reads what appendOwn writes. Notes are copied.
-func (f *fields) own(c *Control) {
-	value := f.tagged(notesTag)
+// groupsTag reads what appendOwn writes. Notes are copied.
+func (f *fields) groupsTag(c *Control) {
+	value := f.tagged(groupsTag)
 	if f.bad || value == nil {
 		return
 	}
 	in := fields{p: value}
 	if c.Type == TypeSnapshotHeader {
-		c.Book = &NoteBook{RecordEnd: in.int64(), Notes: in.notes()}
+		c.Groups = &GroupSnapshot{RecordEnd: in.int64(), Records: in.groupRecords()}
 	} else {
-		c.Notes = in.notes()
+		c.GroupRecords = in.groupRecords()
 	}
 	f.bad = in.bad || len(in.p) > 0
 }
 
-func appendNotes(p []byte, notes []Note) []byte {
+func appendGroupRecords(p []byte, notes []GroupRecord) []byte {
 	p = appendLen(p, len(notes))
 	for _, n := range notes {
 		p = append(appendLen(p, len(n.Key)), n.Key...)
@@ -89,10 +89,10 @@ func appendNotes(p []byte, notes []Note) []byte {
 	return p
 }
 
-func (f *fields) notes() []Note {
-	var notes []Note
+func (f *fields) groupRecords() []GroupRecord {
+	var notes []GroupRecord
 	for range f.array(2) {
-		notes = append(notes, Note{Key: slices.Clone(f.take(f.array(1))), Value: f.nullable()})
+		notes = append(notes, GroupRecord{Key: slices.Clone(f.take(f.array(1))), Value: f.nullable()})
 	}
 	return notes
 }

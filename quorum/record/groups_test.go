@@ -13,8 +13,8 @@ import (
 // The bytes of notes never change: every later version must read them, and every earlier one must pass over them.
 func TestNotesAreATagOfLeaderChange(t *testing.T) {
 	change := raft.LeaderChange{Leader: 1, Voters: []raft.NodeID{1, 2}}
-	notes := []record.Note{{Key: []byte("k"), Value: []byte("v")}, {Key: []byte("gone")}, {Key: []byte{}, Value: []byte{}}}
-	raw := record.EncodeNotes(change, 1000, notes)
+	notes := []record.GroupRecord{{Key: []byte("k"), Value: []byte("v")}, {Key: []byte("gone")}, {Key: []byte{}, Value: []byte{}}}
+	raw := record.EncodeGroupRecords(change, 1000, notes)
 	record.Stamp(raw, 7, 3)
 	const want = "0000000000000007" + "0000005f" + "00000003" + "02" + "467af896" + "0020" + "00000000" + "00000000000003e8" + "00000000000003e8" +
 		"ffffffffffffffff" + "ffff" + "ffffffff" + "00000001" + // header
@@ -25,7 +25,7 @@ func TestNotesAreATagOfLeaderChange(t *testing.T) {
 		t.Errorf("a batch of notes is\n%s, want\n%s", got, want)
 	}
 	b := parse(t, raw)
-	if got, err := record.Notes(b); err != nil || cmp.Diff(notes, got) != "" {
+	if got, err := record.GroupRecords(b); err != nil || cmp.Diff(notes, got) != "" {
 		t.Errorf("read back: %v %s", err, cmp.Diff(notes, got))
 	}
 	// To who knows nothing of notes it is what each leader writes.
@@ -33,12 +33,12 @@ func TestNotesAreATagOfLeaderChange(t *testing.T) {
 		t.Errorf("as control records: %v %s", err, cmp.Diff([]raft.ControlRecord{change}, got))
 	}
 
-	book := &record.NoteBook{RecordEnd: 5, Notes: notes[:1]}
-	for _, want := range []*record.NoteBook{book, {RecordEnd: 9}, nil} {
-		b := parse(t, record.EncodeControls(0, 3, 1000, record.Control{Type: record.TypeSnapshotHeader, LastContainedLogTimestamp: 900, Book: want}))
+	book := &record.GroupSnapshot{RecordEnd: 5, Records: notes[:1]}
+	for _, want := range []*record.GroupSnapshot{book, {RecordEnd: 9}, nil} {
+		b := parse(t, record.EncodeControls(0, 3, 1000, record.Control{Type: record.TypeSnapshotHeader, LastContainedLogTimestamp: 900, Groups: want}))
 		controls, err := record.DecodeControls(b)
-		if err != nil || cmp.Diff(want, controls[0].Book) != "" || controls[0].LastContainedLogTimestamp != 900 {
-			t.Errorf("in a checkpoint: %v %+v %s", err, controls, cmp.Diff(want, controls[0].Book))
+		if err != nil || cmp.Diff(want, controls[0].Groups) != "" || controls[0].LastContainedLogTimestamp != 900 {
+			t.Errorf("in a checkpoint: %v %+v %s", err, controls, cmp.Diff(want, controls[0].Groups))
 		}
 	}
 }

@@ -19,25 +19,25 @@ import (
 // Only the last segment has zeros, and only while it is busy: tools that read a log at rest find none. After a crash they are a torn
 // tail like any other, also to earlier releases. For that, zeros and unsynced batches together never exceed MaxGroup.
 
-// ahead is what the log's owner knows of the zeros in the last segment.
-type ahead struct {
+// prealloc is what the log's owner knows of the zeros in the last segment.
+type prealloc struct {
 	end  int64        // position; there are none unless it is beyond the segment's size
 	none bool         // this process has made the segment, and written no zeros to it
 	run  int64        // bytes of the small appends that have followed one another
 	last raft.Instant // of the last append
 }
 
-// restAfter is the time without an append after which the log is at rest.
-const restAfter = 200 * time.Millisecond
+// idleAfter is the time without an append after which the log is at rest.
+const idleAfter = 200 * time.Millisecond
 
 // zeros is written in pieces of this size. A larger write gets larger pages in the cache, and each later sync would go through all
 // of such a page.
 var zeros [16 << 10]byte
 
-// fillAhead is called after an append of size bytes.
-func (l *Log) fillAhead(now raft.Instant, size, unsynced int64) error {
-	a, s, step := &l.ahead, l.active(), l.o.FillAhead
-	if a.run += size; size > step/8 || now >= a.last.Add(restAfter) {
+// preallocate is called after an append of size bytes.
+func (l *Log) preallocate(now raft.Instant, size, unsynced int64) error {
+	a, s, step := &l.prealloc, l.active(), l.o.Preallocate
+	if a.run += size; size > step/8 || now >= a.last.Add(idleAfter) {
 		a.run = 0 // zeros for large appends would cost more than they save
 	}
 	a.last = now
@@ -48,8 +48,8 @@ func (l *Log) fillAhead(now raft.Instant, size, unsynced int64) error {
 	for at, end := s.size, min(s.size+step, l.o.SegmentBytes); at < end; at = a.end {
 		piece := zeros[at%int64(len(zeros)):]
 		a.end = min(end, at+int64(len(piece)))
-		if _, err := s.file.WriteAt(piece[:a.end-at], at); noRoom(err) {
-			return l.Rest()
+		if _, err := s.file.WriteAt(piece[:a.end-at], at); isNoSpace(err) {
+			return l.Trim()
 		} else if err != nil {
 			return l.fail(err)
 		}
@@ -57,18 +57,18 @@ func (l *Log) fillAhead(now raft.Instant, size, unsynced int64) error {
 	return nil
 }
 
-// RestDue is when the owner is to call Rest.
-func (l *Log) RestDue() raft.Instant {
-	if l.ahead.end <= l.active().size {
+// TrimDue is when the owner is to call Rest.
+func (l *Log) TrimDue() raft.Instant {
+	if l.prealloc.end <= l.active().size {
 		return raft.Never
 	}
-	return l.ahead.last.Add(restAfter)
+	return l.prealloc.last.Add(idleAfter)
 }
 
-// Rest cuts off the zeros behind the log's end.
-func (l *Log) Rest() error {
-	s, end := l.active(), l.ahead.end
-	l.ahead.end, l.ahead.run = 0, 0
+// Trim cuts off the zeros behind the log's end.
+func (l *Log) Trim() error {
+	s, end := l.active(), l.prealloc.end
+	l.prealloc.end, l.prealloc.run = 0, 0
 	if end <= s.size {
 		return nil
 	}
@@ -81,7 +81,7 @@ func (l *Log) Rest() error {
 // seal makes sure that no crash brings back zeros to the last segment, also those that an earlier process has cut off. In the middle
 // of the log, earlier releases and Kafka would take them for damage.
 func (l *Log) seal() error {
-	if l.ahead.end == 0 && (l.o.FillAhead == 0 || l.ahead.none) {
+	if l.prealloc.end == 0 && (l.o.Preallocate == 0 || l.prealloc.none) {
 		return nil
 	}
 	l.flushMu.Lock() // the kernel reports a lost page to one sync only
@@ -89,7 +89,7 @@ func (l *Log) seal() error {
 	if err := l.failure(); err != nil {
 		return err
 	}
-	if err := l.Rest(); err != nil {
+	if err := l.Trim(); err != nil {
 		return err
 	}
 	s := l.active()
@@ -106,8 +106,8 @@ func (l *Log) cutAgain() error {
 	if s.aged {
 		return nil
 	}
-	l.ahead.end = s.size + 1
-	if err := s.file.Truncate(l.ahead.end); err != nil && !noRoom(err) {
+	l.prealloc.end = s.size + 1
+	if err := s.file.Truncate(l.prealloc.end); err != nil && !isNoSpace(err) {
 		return l.fail(err)
 	}
 	return nil

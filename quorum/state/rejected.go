@@ -11,9 +11,9 @@ import (
 // begins again with the refused one. But it may also give that one up, so they are not held off for ever. Time alone does not
 // show that they have all come: the leader may have been frozen meanwhile, or the network.
 const (
-	refusedFirst = 5 * time.Second // they are held off for so long
-	onTheirWay   = 4               // … and until so many have come
-	refusedMax   = 5 * time.Minute // … but no longer than this
+	holdMin          = 5 * time.Second // they are held off for so long
+	maxInFlightAfter = 4               // … and until so many have come
+	holdMax          = 5 * time.Minute // … but no longer than this
 )
 
 // refusals are the batches that were refused a moment ago for a reason that passes.
@@ -33,23 +33,23 @@ type refusal struct {
 	heldOff  int
 }
 
-func (f refusal) over(now raft.Instant) bool {
-	return now >= f.at.Add(refusedMax) || now >= f.at.Add(refusedFirst) && f.heldOff >= onTheirWay
+func (f refusal) expired(now raft.Instant) bool {
+	return now >= f.at.Add(holdMax) || now >= f.at.Add(holdMin) && f.heldOff >= maxInFlightAfter
 }
 
-// note remembers a batch, unless an earlier one is missing already; of at most so many producers.
-func (r *refusals) note(now raft.Instant, b Batch, most int) {
+// add remembers a batch, unless an earlier one is missing already; of at most so many producers.
+func (r *refusals) add(now raft.Instant, b Batch, most int) {
 	if now >= r.sweep {
 		r.sweep = now.Add(time.Second)
 		full := most > 0 && len(r.first) >= most
-		maps.DeleteFunc(r.first, func(_ int64, f refusal) bool { return f.over(now) || full && now >= f.at.Add(refusedFirst) })
+		maps.DeleteFunc(r.first, func(_ int64, f refusal) bool { return f.expired(now) || full && now >= f.at.Add(holdMin) })
 	}
 	if r.first == nil {
 		r.first = map[int64]refusal{}
 	}
 	f, known := r.first[b.ProducerID]
 	switch {
-	case known && !f.over(now) && f.epoch == b.ProducerEpoch && behind(b.BaseSequence, f.sequence):
+	case known && !f.expired(now) && f.epoch == b.ProducerEpoch && sequenceAfter(b.BaseSequence, f.sequence):
 		return
 	case !known && most > 0 && len(r.first) >= most:
 		return
@@ -67,14 +67,14 @@ func (r *refusals) once(since, now raft.Instant, b Batch, most int) bool {
 	if noted() {
 		return false
 	}
-	r.note(now, b, most)
+	r.add(now, b, most)
 	return noted()
 }
 
 // missing reports whether an earlier batch of the same producer has to come first, and its sequence.
 func (r *refusals) missing(now raft.Instant, b Batch) (sequence int32, yes bool) {
 	f, known := r.first[b.ProducerID]
-	if !known || f.over(now) || f.epoch != b.ProducerEpoch || !behind(b.BaseSequence, f.sequence) {
+	if !known || f.expired(now) || f.epoch != b.ProducerEpoch || !sequenceAfter(b.BaseSequence, f.sequence) {
 		return 0, false
 	}
 	f.heldOff++
@@ -82,8 +82,8 @@ func (r *refusals) missing(now raft.Instant, b Batch) (sequence int32, yes bool)
 	return f.sequence, true
 }
 
-// behind reports whether sequence a comes after b. Sequences go round, so the shorter way counts.
-func behind(a, b int32) bool {
+// sequenceAfter reports whether sequence a comes after b. Sequences go round, so the shorter way counts.
+func sequenceAfter(a, b int32) bool {
 	d := (a - b) & (1<<31 - 1)
 	return d > 0 && d < 1<<30
 }

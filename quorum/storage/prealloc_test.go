@@ -20,7 +20,7 @@ const (
 func busy(t *testing.T, fsys vfs.FS, valueBytes int, pause raft.Instant) *storage.Dir {
 	t.Helper()
 	o := opts
-	o.FillAhead = zerosAhead
+	o.Preallocate = zerosAhead
 	d := open(t, fsys, o)
 	for i := range int64(100) {
 		if err := d.Log.Append(raft.Instant(i)*pause, batchOf(i, 1, 1, valueBytes)); err != nil {
@@ -44,8 +44,8 @@ func TestOnlyFrequentSmallAppendsGetZerosAhead(t *testing.T) {
 	}{{10, 1e6, true}, {10, 1e9, false}, {zerosAhead / 4, 1e6, false}} {
 		disk := formatted(t)
 		d := busy(t, disk, c.valueBytes, c.pause)
-		if got := zerosOf(t, disk, d); got > 0 != c.want || got > zerosAhead || d.Log.RestDue() != raft.Never != c.want {
-			t.Errorf("%+v: %d zeros, to be cut off at %d", c, got, d.Log.RestDue())
+		if got := zerosOf(t, disk, d); got > 0 != c.want || got > zerosAhead || d.Log.TrimDue() != raft.Never != c.want {
+			t.Errorf("%+v: %d zeros, to be cut off at %d", c, got, d.Log.TrimDue())
 		}
 	}
 }
@@ -53,7 +53,7 @@ func TestOnlyFrequentSmallAppendsGetZerosAhead(t *testing.T) {
 func TestZerosGoAway(t *testing.T) {
 	crashed := func(disk *vfs.Mem) *vfs.Mem { return disk.CrashClone(rand.New(rand.NewPCG(1, 1)), 0) }
 	for name, end := range map[string]func(*vfs.Mem, *storage.Dir) (*vfs.Mem, error){
-		"at rest":              func(disk *vfs.Mem, d *storage.Dir) (*vfs.Mem, error) { return disk, d.Log.Rest() },
+		"at rest":              func(disk *vfs.Mem, d *storage.Dir) (*vfs.Mem, error) { return disk, d.Log.Trim() },
 		"durably at a roll":    func(disk *vfs.Mem, d *storage.Dir) (*vfs.Mem, error) { err := d.Log.Roll(); return crashed(disk), err },
 		"durably at the close": func(disk *vfs.Mem, d *storage.Dir) (*vfs.Mem, error) { err := d.Close(); return crashed(disk), err },
 		"at the next start": func(disk *vfs.Mem, _ *storage.Dir) (*vfs.Mem, error) {
@@ -78,7 +78,7 @@ func TestZerosOfAnEarlierProcessStayAway(t *testing.T) {
 	disk := formatted(t)
 	d := busy(t, disk, 10, 0)
 	d.MarkCommitted(0, 100)
-	if err := errors.Join(d.WriteCommitted(), d.Log.Rest()); err != nil {
+	if err := errors.Join(d.WriteCommitted(), d.Log.Trim()); err != nil {
 		t.Fatal(err)
 	}
 	d.Abandon()

@@ -46,7 +46,7 @@ func TestPatience(t *testing.T) {
 						t.Fatal(err)
 					}
 					on, asked, waited := false, 0, time.Duration(0)
-					fsys := vfs.Patient(vfs.WithFaults(mem, func(c vfs.Call) error {
+					fsys := vfs.WithRetry(vfs.WithFaults(mem, func(c vfs.Call) error {
 						if !on || c.Op != op {
 							return nil
 						}

@@ -6,32 +6,32 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
-// writeNotes appends notes to the log, as a client's batch is appended. Done hears what became of them, perhaps before
+// writeGroupRecords appends notes to the log, as a client's batch is appended. Done hears what became of them, perhaps before
 // writeNotes returns, and must not let anything else happen to the replica.
-func (r *Replica) writeNotes(notes []record.Note, done func(raft.ErrorCode)) {
-	if r.notesAfter(notes) > maxNotes {
+func (r *Replica) writeGroupRecords(notes []record.GroupRecord, done func(raft.ErrorCode)) {
+	if r.groupBytesAfter(notes) > maxGroupBytes {
 		done(raft.RecordBatchTooLarge)
 		return
 	}
 	r.beforeAppend()
-	r.noteBatches++
-	id := noteBatch | raft.RequestID(r.noteBatches)
+	r.groupBatches++
+	id := groupBatchID | raft.RequestID(r.groupBatches)
 	change := raft.LeaderChange{Leader: r.leader}
 	for _, v := range r.node.Status().Voters {
 		change.Voters = append(change.Voters, v.Key.ID)
 	}
-	raw := record.EncodeNotes(change, r.cfg.Wall().UnixMilli(), notes)
+	raw := record.EncodeGroupRecords(change, r.cfg.Wall().UnixMilli(), notes)
 	r.proposals[id] = &proposal{bytes: raw, producerID: state.NoProducer, done: done}
 	r.feed(raft.Propose{ID: id, Records: 1, Bytes: len(raw)})
 }
 
 // newest leaves out the notes that later ones replace: a group that many join at once changes its note with each.
-func newest(notes []record.Note) []record.Note {
+func newest(notes []record.GroupRecord) []record.GroupRecord {
 	last := map[string]int{}
 	for i, n := range notes {
 		last[string(n.Key)] = i
 	}
-	kept := make([]record.Note, 0, len(last))
+	kept := make([]record.GroupRecord, 0, len(last))
 	for i, n := range notes {
 		if last[string(n.Key)] == i {
 			kept = append(kept, n)
@@ -40,14 +40,14 @@ func newest(notes []record.Note) []record.Note {
 	return kept
 }
 
-// maxNotes bounds the bytes of all notes together, since a snapshot holds them in one batch.
-const maxNotes = record.MaxSize / 2
+// maxGroupBytes bounds the bytes of all notes together, since a snapshot holds them in one batch.
+const maxGroupBytes = record.MaxSize / 2
 
-// notesAfter is how many bytes all notes may have once these are committed; 0 if none of them takes more than it did.
-func (r *Replica) notesAfter(notes []record.Note) int {
+// groupBytesAfter is how many bytes all notes may have once these are committed; 0 if none of them takes more than it did.
+func (r *Replica) groupBytesAfter(notes []record.GroupRecord) int {
 	more := 0
 	for _, n := range notes {
-		before := r.notes.Value(string(n.Key))
+		before := r.groupState.Value(string(n.Key))
 		if more += max(0, len(n.Value)-len(before)); before == nil && n.Value != nil {
 			more += len(n.Key)
 		}
@@ -55,8 +55,8 @@ func (r *Replica) notesAfter(notes []record.Note) int {
 	if more == 0 {
 		return 0
 	}
-	return r.notes.Bytes() + more
+	return r.groupState.Bytes() + more
 }
 
-// noteBatch marks the ids of batches of notes: the driver counts its own from 1.
-const noteBatch raft.RequestID = 1 << 63
+// groupBatchID marks the ids of batches of notes: the driver counts its own from 1.
+const groupBatchID raft.RequestID = 1 << 63

@@ -1,0 +1,140 @@
+package vfs
+
+import (
+	"errors"
+	"io"
+	"syscall"
+	"time"
+)
+
+// IsTransient reports whether an error says that something has run out which others give back: open files, of the process or the
+// machine, or memory. It says nothing of the disk.
+func IsTransient(err error) bool {
+	for _, passing := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EAGAIN, syscall.EINTR} {
+		if errors.Is(err, passing) {
+			return true
+		}
+	}
+	return false
+}
+
+// WithRetry returns fsys with patience for errors that pass: a call is made again, after longer and longer pauses, until their
+// sum is that long. Pause is told of each error, and for how long to wait. An fsync is never repeated: once it has failed,
+// the next success proves nothing.
+func WithRetry(fsys FS, patience time.Duration, pause func(why error, d time.Duration)) FS {
+	return &retrying{fsys, patience, pause}
+}
+
+type retrying struct {
+	FS
+	timeout time.Duration
+	pause   func(why error, d time.Duration)
+}
+
+// longestPause is how long a call waits at most before it is made again.
+const longestPause = 200 * time.Millisecond
+
+func retry[T any](p *retrying, passes func(error) bool, call func() (T, error)) (result T, err error) {
+	pause := time.Millisecond
+	for left := p.timeout; ; left -= pause {
+		if result, err = call(); err == nil || left <= 0 || !passes(err) {
+			return result, err
+		}
+		pause = min(2*pause, longestPause, left)
+		p.pause(err, pause)
+	}
+}
+
+func (p *retrying) do(call func() error) error {
+	_, err := retry(p, IsTransient, func() (struct{}, error) { return struct{}{}, call() })
+	return err
+}
+
+func (p *retrying) open(name string, open func(string) (File, error)) (File, error) {
+	f, err := retry(p, IsTransient, func() (File, error) { return open(name) })
+	if err != nil {
+		return nil, err
+	}
+	if c, ok := f.(syscall.Conn); ok { // the kernel can send from it
+		return struct {
+			retryingFile
+			syscall.Conn
+		}{retryingFile{f, p}, c}, nil
+	}
+	return retryingFile{f, p}, nil
+}
+
+func (p *retrying) Open(name string) (File, error)          { return p.open(name, p.FS.Open) }
+func (p *retrying) OpenReadWrite(name string) (File, error) { return p.open(name, p.FS.OpenReadWrite) }
+func (p *retrying) Create(name string) (File, error)        { return p.open(name, p.FS.Create) }
+
+func (p *retrying) Rename(from, to string) error {
+	return p.do(func() error { return p.FS.Rename(from, to) })
+}
+
+func (p *retrying) Exchange(a, b string) error {
+	return p.do(func() error { return p.FS.Exchange(a, b) })
+}
+
+func (p *retrying) Remove(name string) error { return p.do(func() error { return p.FS.Remove(name) }) }
+
+func (p *retrying) MkdirAll(dir string) error {
+	return p.do(func() error { return p.FS.MkdirAll(dir) })
+}
+
+func (p *retrying) List(dir string) ([]string, error) {
+	return retry(p, IsTransient, func() ([]string, error) { return p.FS.List(dir) })
+}
+
+func (p *retrying) Stat(name string) (Info, error) {
+	return retry(p, IsTransient, func() (Info, error) { return p.FS.Stat(name) })
+}
+
+// SyncDir is repeated only if the directory could not be opened.
+func (p *retrying) SyncDir(dir string) error {
+	unopened := func(err error) bool { return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) }
+	_, err := retry(p, unopened, func() (struct{}, error) { return struct{}{}, p.FS.SyncDir(dir) })
+	return err
+}
+
+func (p *retrying) Lock(name string) (io.Closer, error) {
+	return retry(p, IsTransient, func() (io.Closer, error) { return p.FS.Lock(name) })
+}
+
+func (p *retrying) Locked(name string) (bool, error) {
+	return retry(p, IsTransient, func() (bool, error) { return p.FS.Locked(name) })
+}
+
+func (p *retrying) FreeSpace(dir string) (int64, error) {
+	return retry(p, IsTransient, func() (int64, error) { return p.FS.FreeSpace(dir) })
+}
+
+// retryingFile writes and reads at given places, so that doing it again does no harm.
+type retryingFile struct {
+	File
+	p *retrying
+}
+
+func (f retryingFile) ReadAt(b []byte, offset int64) (int, error) {
+	n, err := f.File.ReadAt(b, offset)
+	if err == nil || !IsTransient(err) {
+		return n, err
+	}
+	return retry(f.p, IsTransient, func() (int, error) { return f.File.ReadAt(b, offset) })
+}
+
+func (f retryingFile) WriteAt(b []byte, offset int64) (int, error) {
+	n, err := f.File.WriteAt(b, offset)
+	if err == nil || !IsTransient(err) {
+		return n, err
+	}
+	return retry(f.p, IsTransient, func() (int, error) { return f.File.WriteAt(b, offset) })
+}
+
+func (f retryingFile) Truncate(size int64) error {
+	return f.p.do(func() error { return f.File.Truncate(size) })
+}
+
+func (f retryingFile) Allocate(size int64) error {
+	return f.p.do(func() error { return f.File.Allocate(size) })
+}
