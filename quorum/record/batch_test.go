@@ -237,9 +237,9 @@ func TestDecompressionBombs(t *testing.T) {
 	}
 }
 
-// TestB29DecompressionRetainsNothing: what batches unpacked to is garbage once they are checked, and so are the buffers that
+// TestDecompressionRetainsNothing: what batches unpacked to is garbage once they are checked, and so are the buffers that
 // it took.
-func TestB29DecompressionRetainsNothing(t *testing.T) {
+func TestDecompressionRetainsNothing(t *testing.T) {
 	const most = 2 << 20
 	noise, rng := make([]byte, record.MaxDecoded/2), rand.New(rand.NewPCG(29, 29))
 	for i := range noise {

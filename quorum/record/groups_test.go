@@ -11,7 +11,7 @@ import (
 )
 
 // The bytes of notes never change: every later version must read them, and every earlier one must pass over them.
-func TestNotesAreATagOfLeaderChange(t *testing.T) {
+func TestGroupRecordsAreATagOfLeaderChange(t *testing.T) {
 	change := raft.LeaderChange{Leader: 1, Voters: []raft.NodeID{1, 2}}
 	notes := []record.GroupRecord{{Key: []byte("k"), Value: []byte("v")}, {Key: []byte("gone")}, {Key: []byte{}, Value: []byte{}}}
 	raw := record.EncodeGroupRecords(change, 1000, notes)

@@ -46,10 +46,10 @@ func (d *driver) records() (n int, err error) {
 	return n, err
 }
 
-// TestST01AQuotaThatNobodyTells is met by an append that is decided already. It is stored in the ballast's room, and what
+// TestQuotaThatStatfsDoesNotShow is met by an append that is decided already. It is stored in the ballast's room, and what
 // comes after it is refused, for as long as it takes; a start in between is no matter. With room again appends are taken,
 // and the ballast is back. Nothing that was acknowledged is lost, and at no time does the process end.
-func TestST01AQuotaThatNobodyTells(t *testing.T) {
+func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 	for _, told := range []bool{false, true} { // log.reserve.bytes=0 is no better
 		d := newDriver(t, 1)
 		if d.storage.Ballast, d.storage.SegmentBytes = ballast, 3000; !told {
@@ -101,9 +101,9 @@ func TestST01AQuotaThatNobodyTells(t *testing.T) {
 	}
 }
 
-// TestST01AFollowerMeetsAQuota: it stores what it has decided to, drops what comes then, and says in its Fetch that it is below
+// TestAFollowerMeetsAQuota: it stores what it has decided to, drops what comes then, and says in its Fetch that it is below
 // its reserve.
-func TestST01AFollowerMeetsAQuota(t *testing.T) {
+func TestAFollowerMeetsAQuota(t *testing.T) {
 	d := newDriver(t, 3)
 	d.through, d.storage.Ballast = untold{d.fs}, ballast
 	d.reopen()
@@ -133,8 +133,8 @@ func TestST01AFollowerMeetsAQuota(t *testing.T) {
 	}
 }
 
-// TestST01VoteFindsTheBallast where quorum-state cannot be written in place, as on btrfs.
-func TestST01VoteFindsTheBallast(t *testing.T) {
+// TestVoteFindsTheBallast where quorum-state cannot be written in place, as on btrfs.
+func TestVoteFindsTheBallast(t *testing.T) {
 	d := newDriver(t, 3)
 	d.storage.Ballast = ballast
 	d.reopen()
@@ -160,8 +160,8 @@ func TestST01VoteFindsTheBallast(t *testing.T) {
 	}
 }
 
-// TestST01SecondTryThatFails ends the process as before: somebody else has taken the ballast's room, or there was none.
-func TestST01SecondTryThatFails(t *testing.T) {
+// TestSecondTryThatFails ends the process as before: somebody else has taken the ballast's room, or there was none.
+func TestSecondTryThatFails(t *testing.T) {
 	for _, size := range []int64{0, ballast} {
 		d := newDriver(t, 1)
 		d.storage.Ballast = size

@@ -8,7 +8,7 @@ import (
 )
 
 // PR-37: the wall clock only dates records. However it jumps, no timer moves, nobody campaigns or resigns, and appends go on.
-func TestPR37WallClockJumps(t *testing.T) {
+func TestWallClockJumps(t *testing.T) {
 	jumps := []time.Duration{time.Hour, -2 * time.Hour, 10 * 365 * 24 * time.Hour, 0}
 	leader := newDriver(t, 1)
 	leader.pass(10 * time.Second)

@@ -124,7 +124,7 @@ func TestClientsWaitBehindTheLastRecord(t *testing.T) {
 }
 
 // A snapshot holds all notes in its first batch, so they must fit into one: what would make them larger is refused.
-func TestAllNotesFitIntoASnapshot(t *testing.T) {
+func TestAllGroupRecordsFitIntoASnapshot(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Interval: time.Hour})
 	d.pass(10 * time.Second)

@@ -26,7 +26,7 @@ func joinOf(name, member string, metadata int) group.Join {
 
 // A group whose note finds no room goes back to what the log says of it. The others notice nothing, though they are in the midst of
 // something that is not noted yet.
-func TestRefusedNoteConcernsOneGroup(t *testing.T) {
+func TestRejectedGroupRecordAffectsOneGroup(t *testing.T) {
 	d := newDriver(t, 1)
 	d.groups = group.Options{Rand: rand.New(rand.NewPCG(1, 1)), Topic: "topic", Retention: time.Hour}
 	d.reopen()

@@ -376,7 +376,7 @@ func TestReadErrors(t *testing.T) {
 }
 
 // What was once shown as committed is served after a restart, before anybody leads; beyond it clients wait.
-func TestPR02HighWatermarkForClientsNeverFalls(t *testing.T) {
+func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 	d := newDriver(t, 3)
 	d.respond(d.follow(6), 6, join(logged(t, 0, 5, 6, 6, 6)...), 3)
 	d.respond(d.fetch(), 6, nil, 3)
@@ -399,7 +399,7 @@ func TestPR02HighWatermarkForClientsNeverFalls(t *testing.T) {
 }
 
 // What was committed before a restart is known from the file committed alone: it counts all the same.
-func TestPR03TruncationBelowHighWatermarkIsRefusedAfterARestart(t *testing.T) {
+func TestTruncationBelowHighWatermarkIsRefusedAfterARestart(t *testing.T) {
 	d := newDriver(t, 3)
 	d.respond(d.follow(6), 6, join(logged(t, 0, 5, 6, 6, 6)...), 3)
 	d.respond(d.fetch(), 6, nil, 3)
@@ -518,7 +518,7 @@ func TestFastFollowerStopsAtItsReserve(t *testing.T) {
 }
 
 // The leader may have been truncating while it sent: what comes is believed up to the first bad or newer batch (B-25).
-func TestPR18FetchedBytesAreBelievedUpToTheFirstBadBatch(t *testing.T) {
+func TestFetchedBytesAreBelievedUpToTheFirstBadBatch(t *testing.T) {
 	flip := func(b []byte) []byte {
 		b = append([]byte{}, b...)
 		b[len(b)-1] ^= 1
@@ -565,7 +565,7 @@ func TestPR18FetchedBytesAreBelievedUpToTheFirstBadBatch(t *testing.T) {
 }
 
 // A Fetch acknowledges what is before it: it waits for the disk (PR-13).
-func TestPR13FollowerFetchesOnFromWhatIsOnDisk(t *testing.T) {
+func TestFollowerFetchesOnFromWhatIsOnDisk(t *testing.T) {
 	d := newDriver(t, 3)
 	first := d.follow(6)
 	d.hold = true
@@ -582,7 +582,7 @@ func TestPR13FollowerFetchesOnFromWhatIsOnDisk(t *testing.T) {
 }
 
 // Beside a long flush it asks for what it has, to stay in touch, and takes what comes again for no fault of anybody (ST-14).
-func TestST14RecordsBesideAFlushAreHereAlready(t *testing.T) {
+func TestRecordsBesideAFlushAreHereAlready(t *testing.T) {
 	d := newDriver(t, 3)
 	first := d.follow(6)
 	d.hold = true
@@ -630,7 +630,7 @@ func TestProducersFollowTheTruncatedLog(t *testing.T) {
 	}
 }
 
-func TestST26UnknownControlRecordIsFatal(t *testing.T) {
+func TestUnknownControlRecordIsFatal(t *testing.T) {
 	d := newDriver(t, 3)
 	to := d.follow(6)
 	unknown := record.EncodeControls(0, 6, 0, record.Control{Type: 99})

@@ -83,7 +83,7 @@ func TestSnapshotsAreMadeBySizeAndTheLogIsCleaned(t *testing.T) {
 	}
 }
 
-func TestST15SnapshotsAreMadeByAgeIfThereIsAnythingNew(t *testing.T) {
+func TestSnapshotsAreMadeByAgeIfThereIsAnythingNew(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Interval: time.Hour})
 	d.pass(10 * time.Second)

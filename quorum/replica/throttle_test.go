@@ -58,7 +58,7 @@ func TestManyReadersAreAnsweredTogether(t *testing.T) {
 	}
 }
 
-func TestWhoDoesNotWaitForACrowd(t *testing.T) {
+func TestReadsThatAreNotThrottled(t *testing.T) {
 	d := followedBy(t, 100, crowdLinger)
 	from := d.r.TopicEnd()
 	hurried := d.read(from, 1, time.Millisecond)

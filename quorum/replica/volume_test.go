@@ -135,9 +135,9 @@ func TestLiveDataFillsAVolume(t *testing.T) {
 	}
 }
 
-// TestST01AFullMemberMakesRoomAlone: its disk is full of one segment, which a process with larger ones has left, and nobody
+// TestAFullMemberMakesRoomAlone: its disk is full of one segment, which a process with larger ones has left, and nobody
 // tells it that anything is committed. What the newest snapshot covers goes all the same; the rest stays.
-func TestST01AFullMemberMakesRoomAlone(t *testing.T) {
+func TestAFullMemberMakesRoomAlone(t *testing.T) {
 	for _, behind := range []int64{0, 3} { // batches behind the snapshot
 		d := newDriver(t, 3)
 		d.reopenWith(1<<30, Snapshots{Bytes: 1000})

@@ -72,7 +72,7 @@ func (n *notebook) want(recordEnd int64, pairs ...string) {
 }
 
 // Notes and the end of the records count once they are below the high watermark; what is truncated never did.
-func TestNotesFollowTheLog(t *testing.T) {
+func TestGroupsFollowTheLog(t *testing.T) {
 	n := &notebook{Groups: NewGroups(), t: t}
 	n.records(3)
 	n.note("a", "1", "b", "1")
@@ -94,7 +94,7 @@ func TestNotesFollowTheLog(t *testing.T) {
 }
 
 // A checkpoint brings its notes. One whose maker did not know them leaves the member incomplete, until all are repeated.
-func TestNotesBeginWithACheckpoint(t *testing.T) {
+func TestGroupsBeginWithACheckpoint(t *testing.T) {
 	n := &notebook{Groups: NewGroups(), t: t, next: 10}
 	n.note("a", "2")
 	n.Begin(10, &record.GroupSnapshot{RecordEnd: 8, Records: []record.GroupRecord{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("b"), Value: []byte("1")}}})

@@ -88,9 +88,9 @@ func TestBallastOverStarts(t *testing.T) {
 	}
 }
 
-// TestST01BallastMakesRoomForAnAppend that meets a limit which statfs does not show. Until it has room again the directory is
+// TestBallastMakesRoomForAnAppend that meets a limit which statfs does not show. Until it has room again the directory is
 // below its reserve, and full.
-func TestST01BallastMakesRoomForAnAppend(t *testing.T) {
+func TestBallastMakesRoomForAnAppend(t *testing.T) {
 	disk := formatted(t)
 	d := open(t, untold{disk}, ballasted)
 	defer d.Abandon()
@@ -134,9 +134,9 @@ func TestST01BallastMakesRoomForAnAppend(t *testing.T) {
 	}
 }
 
-// TestST01PowerCutAtEveryCallOfTheBallast: whatever is left of it, all that was flushed is there, a start makes up for it if there
+// TestPowerCutAtEveryCallOfTheBallast: whatever is left of it, all that was flushed is there, a start makes up for it if there
 // is room, and does without it if there is none.
-func TestST01PowerCutAtEveryCallOfTheBallast(t *testing.T) {
+func TestPowerCutAtEveryCallOfTheBallast(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 3))
 	disk := formatted(t)
 	flushed, points := int64(0), 0

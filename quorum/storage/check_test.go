@@ -9,8 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// TestST08CheckFindsRot: in a checkpoint that lies there and is served. The next start does without it.
-func TestST08CheckFindsRot(t *testing.T) {
+// TestCheckFindsRot: in a checkpoint that lies there and is served. The next start does without it.
+func TestCheckFindsRot(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 40)
 	older := compactTo(t, d, 60)

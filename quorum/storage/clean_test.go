@@ -11,9 +11,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestST07NothingIsCleanedWithoutACheckpoint, however old and large the log is, and a log that starts above its newest one
+// TestNothingIsCleanedWithoutACheckpoint, however old and large the log is, and a log that starts above its newest one
 // is refused.
-func TestST07NothingIsCleanedWithoutACheckpoint(t *testing.T) {
+func TestNothingIsCleanedWithoutACheckpoint(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 40)
 	if c := d.BeginClean(storage.CleanOptions{Now: raft.Instant(1000 * time.Hour), HighWatermark: d.Log.End(), MaxBytes: 1, MaxAge: 1}); c != nil || d.Log.Start() != 0 {
@@ -36,9 +36,9 @@ func TestST07NothingIsCleanedWithoutACheckpoint(t *testing.T) {
 	}
 }
 
-// TestST09CheckpointIsCleanedWhileRead: who reads one now and then keeps it, and the log behind it; those in between go. If
+// TestCheckpointIsCleanedWhileRead: who reads one now and then keeps it, and the log behind it; those in between go. If
 // it stops, all go, and it hears so.
-func TestST09CheckpointIsCleanedWhileRead(t *testing.T) {
+func TestCheckpointIsCleanedWhileRead(t *testing.T) {
 	d := filled(t, formatted(t), 30)
 	defer d.Abandon()
 	slow := compactTo(t, d, 21)
@@ -108,9 +108,9 @@ func aged(t *testing.T) (d *storage.Dir, fsys *vfs.Mem, grow func()) {
 	return d, fsys, grow
 }
 
-// TestST09ThreeReadersShareTwoCheckpoints: each has begun with another checkpoint, and needs several in which the next ones are
+// TestThreeReadersShareTwoCheckpoints: each has begun with another checkpoint, and needs several in which the next ones are
 // made. No more than the newest and one older are kept, and yet each reader gets to an end, again and again.
-func TestST09ThreeReadersShareTwoCheckpoints(t *testing.T) {
+func TestThreeReadersShareTwoCheckpoints(t *testing.T) {
 	d, _, grow := aged(t)
 	defer d.Abandon()
 	readers := []*slowReader{{piece: 250}, {piece: 250}, {piece: 250}}
@@ -147,10 +147,10 @@ func TestST09ThreeReadersShareTwoCheckpoints(t *testing.T) {
 	}
 }
 
-// TestST16ReaderWithoutEnd reads a byte now and then, for ever, while checkpoints are made and cleaned. The directory holds two
+// TestReaderWithoutEnd reads a byte now and then, for ever, while checkpoints are made and cleaned. The directory holds two
 // checkpoints, the log that may be kept for a reader, and what must stay; without room for that (ReadBytes 0, as below the
 // reserve) just what must stay.
-func TestST16ReaderWithoutEnd(t *testing.T) {
+func TestReaderWithoutEnd(t *testing.T) {
 	for _, readBytes := range []int64{0, 3000, 12_000} {
 		d, fsys, grow := aged(t)
 		reader := &slowReader{piece: 1}
@@ -181,8 +181,8 @@ func TestST16ReaderWithoutEnd(t *testing.T) {
 	}
 }
 
-// TestST15TheDirectoryStaysSmall however long it goes on: log and checkpoints stay within the limit and what must stay.
-func TestST15TheDirectoryStaysSmall(t *testing.T) {
+// TestTheDirectoryStaysSmall however long it goes on: log and checkpoints stay within the limit and what must stay.
+func TestTheDirectoryStaysSmall(t *testing.T) {
 	fsys := formatted(t)
 	o := opts
 	o.SegmentBytes = 4000

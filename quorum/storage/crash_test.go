@@ -18,7 +18,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-var seeds = flag.Uint64("seeds", 25, "how many random lives TestPR13PowerCutAtEveryCall runs")
+var seeds = flag.Uint64("seeds", 25, "how many random lives TestPowerCutAtEveryCall runs")
 
 // model is what a directory has promised so far. The disk after a crash is checked against it.
 type model struct {
@@ -160,10 +160,10 @@ func walk(d *storage.Dir) ([][]byte, error) {
 	return found, err
 }
 
-// TestPR13PowerCutAtEveryCall (ST-12) runs random lives of a directory and cuts the power before every call that reaches
+// TestPowerCutAtEveryCall (ST-12) runs random lives of a directory and cuts the power before every call that reaches
 // the disk: format, appends, rolls, flushes, truncations, votes, epochs, compactions, downloads, replaced logs, cleaning,
 // clean stops, kills. No flushed record and no vote is lost. Its last line is how often, by operation.
-func TestPR13PowerCutAtEveryCall(t *testing.T) {
+func TestPowerCutAtEveryCall(t *testing.T) {
 	n, total := *seeds, crashes{}
 	if testing.Short() {
 		n = min(n, 3)

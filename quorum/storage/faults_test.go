@@ -17,8 +17,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestST05DamagedStateFile: what cannot be read is refused and left alone; what only looks odd starts.
-func TestST05DamagedStateFile(t *testing.T) {
+// TestDamagedStateFile: what cannot be read is refused and left alone; what only looks odd starts.
+func TestDamagedStateFile(t *testing.T) {
 	good := `{"leaderId":-1,"leaderEpoch":7,"votedId":2,"votedDirectoryId":"AQIDBAUGBwgJCgsMDQ4PEA","data_version":1}`
 	v0 := `{"clusterId":"","leaderId":1,"leaderEpoch":7,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`
 	voted2 := raft.ElectionState{Epoch: 7, Leader: raft.None, Voted: raft.ReplicaKey{ID: 2, DirectoryID: mustUUID("AQIDBAUGBwgJCgsMDQ4PEA")}}
@@ -64,8 +64,8 @@ func TestST05DamagedStateFile(t *testing.T) {
 	}
 }
 
-// TestST06MissingStateFile: it may be missing only where nothing ever ran, else the member may vote twice.
-func TestST06MissingStateFile(t *testing.T) {
+// TestMissingStateFile: it may be missing only where nothing ever ran, else the member may vote twice.
+func TestMissingStateFile(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
 		remove []string
@@ -115,9 +115,9 @@ func tail(t *testing.T) (fsys *vfs.Mem, segment string, from, size int64) {
 	return fsys, logDir + "/00000000000000000000.log", from, size
 }
 
-// TestST03TornTail: whatever the end looks like, also cut at each byte of the last batch, the log starts up to the last
+// TestTornTail: whatever the end looks like, also cut at each byte of the last batch, the log starts up to the last
 // whole one.
-func TestST03TornTail(t *testing.T) {
+func TestTornTail(t *testing.T) {
 	_, _, from, size := tail(t)
 	rng := rand.New(rand.NewPCG(3, 3))
 	noise := make([]byte, 5000)
@@ -189,9 +189,9 @@ func TestST03TornTail(t *testing.T) {
 	}
 }
 
-// TestST04DamageBelowCommittedIsFatal: every bit below the committed offset, and damage that more follows than one write
+// TestDamageBelowCommittedIsFatal: every bit below the committed offset, and damage that more follows than one write
 // leaves unsynced. The error names segment, position and offset; nothing is cut.
-func TestST04DamageBelowCommittedIsFatal(t *testing.T) {
+func TestDamageBelowCommittedIsFatal(t *testing.T) {
 	fsys, segment, from, _ := tail(t)
 	whole := readFile(t, fsys, segment)
 	starts := batchStarts(storage.KindSegment, whole)
@@ -288,9 +288,9 @@ func TestDamagedCommittedFileIsRefused(t *testing.T) {
 	}
 }
 
-// TestST07LogStartsAboveZeroWithoutSnapshot: of no checkpoint, and of one that ends before the log begins, the error tells
+// TestLogStartsAboveZeroWithoutSnapshot: of no checkpoint, and of one that ends before the log begins, the error tells
 // both offsets.
-func TestST07LogStartsAboveZeroWithoutSnapshot(t *testing.T) {
+func TestLogStartsAboveZeroWithoutSnapshot(t *testing.T) {
 	fsys := kafka(t, "observer-after-snapshot")
 	for _, name := range []string{"00000000000000000709-0000000005.checkpoint", "00000000000000000734-0000000005.checkpoint"} {
 		if err := fsys.Remove(path.Join(logDir, name)); err != nil {
@@ -326,8 +326,8 @@ func TestST07LogStartsAboveZeroWithoutSnapshot(t *testing.T) {
 	}
 }
 
-// TestST08PartialSnapshots: the newest whole one counts.
-func TestST08PartialSnapshots(t *testing.T) {
+// TestPartialSnapshots: the newest whole one counts.
+func TestPartialSnapshots(t *testing.T) {
 	fsys := kafka(t, "observer-after-snapshot")
 	writeFile(t, fsys, logDir+"/00000000000000000734-0000000005.checkpoint", "")
 	writeFile(t, fsys, logDir+"/00000000000000000740-0000000005.checkpoint.part", "x")
@@ -355,8 +355,8 @@ func TestSnapshotAheadOfTheLog(t *testing.T) {
 	mustClose(t, d)
 }
 
-// TestST13FsyncErrorIsFatal: no second fsync on anything, and no call that pretends.
-func TestST13FsyncErrorIsFatal(t *testing.T) {
+// TestFsyncErrorIsFatal: no second fsync on anything, and no call that pretends.
+func TestFsyncErrorIsFatal(t *testing.T) {
 	for _, tt := range []struct {
 		name string
 		call vfs.Op
@@ -416,9 +416,9 @@ func TestST13FsyncErrorIsFatal(t *testing.T) {
 	}
 }
 
-// TestST01FullDisk: a write that finds no space is undone, also if it went half through, and the log goes on once there
+// TestFullDisk: a write that finds no space is undone, also if it went half through, and the log goes on once there
 // is space again.
-func TestST01FullDisk(t *testing.T) {
+func TestFullDisk(t *testing.T) {
 	for _, short := range []int{0, 1, 100, 400} {
 		full := false
 		mem := formatted(t)
@@ -451,8 +451,8 @@ func TestST01FullDisk(t *testing.T) {
 	}
 }
 
-// TestST27EmptySegmentAfterARoll: a roll whose write found no space leaves an empty segment, which is no damage.
-func TestST27EmptySegmentAfterARoll(t *testing.T) {
+// TestEmptySegmentAfterARoll: a roll whose write found no space leaves an empty segment, which is no damage.
+func TestEmptySegmentAfterARoll(t *testing.T) {
 	full := false
 	mem := formatted(t)
 	fsys := vfs.WithFaults(mem, func(c vfs.Call) error {
@@ -526,8 +526,8 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// TestST21TwoProcesses: the second waits for its grace and then says who has it.
-func TestST21TwoProcesses(t *testing.T) {
+// TestTwoProcesses: the second waits for its grace and then says who has it.
+func TestTwoProcesses(t *testing.T) {
 	fsys := formatted(t)
 	first := open(t, fsys, opts)
 	var slept time.Duration
@@ -567,7 +567,7 @@ func TestNoMoreThanOneGroupIsUnsynced(t *testing.T) {
 	}
 }
 
-func TestST26UnknownControlRecordStopsTheStart(t *testing.T) {
+func TestUnknownControlRecordStopsTheStart(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
 	mustAppend(t, d, batch(0, 1, 3))

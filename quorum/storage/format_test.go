@@ -156,8 +156,8 @@ func TestUnformattedDirectoryNamesTheCommand(t *testing.T) {
 	}
 }
 
-// TestST18ST19ForeignVolumes: another cluster's or node's directory is refused with both ids, and nothing is written.
-func TestST18ST19ForeignVolumes(t *testing.T) {
+// TestForeignVolumes: another cluster's or node's directory is refused with both ids, and nothing is written.
+func TestForeignVolumes(t *testing.T) {
 	for _, tt := range []struct {
 		o     storage.Options
 		token storage.Token
@@ -205,7 +205,7 @@ func TestTopicNameMismatch(t *testing.T) {
 	mustClose(t, open(t, fsys, opts)) // it is as it was
 }
 
-func TestST20ReadOnlyVolumeIsNotWritable(t *testing.T) {
+func TestReadOnlyVolumeIsNotWritable(t *testing.T) {
 	fsys := vfs.WithFaults(formatted(t), vfs.ReadOnly)
 	_, err := storage.Open(fsys, dataDir, opts)
 	user := fmt.Sprintf("as user id %d", os.Getuid())

@@ -17,9 +17,9 @@ func ballot(epoch raft.Epoch) raft.ElectionState {
 	return raft.ElectionState{Epoch: epoch, Leader: raft.None, Voted: raft.ReplicaKey{ID: 2, DirectoryID: dir1}}
 }
 
-// TestST02VotesOnADiskWithoutAByte: others of the volume take every byte before each call, those that the member has just
+// TestVotesOnADiskWithoutAByte: others of the volume take every byte before each call, those that the member has just
 // freed too. It votes again and again, and starts, and each vote is there after a power cut at any call.
-func TestST02VotesOnADiskWithoutAByte(t *testing.T) {
+func TestVotesOnADiskWithoutAByte(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 2))
 	disk := formatted(t)
 	d := open(t, disk, opts)
@@ -73,9 +73,9 @@ func TestST02VotesOnADiskWithoutAByte(t *testing.T) {
 	}
 }
 
-// TestST02VoteWithoutASpare: a spare could not be made, or its room was taken where names cannot be exchanged. Then a vote
+// TestVoteWithoutASpare: a spare could not be made, or its room was taken where names cannot be exchanged. Then a vote
 // that finds no room is not given, what was voted before stands, and with the room the spare is back.
-func TestST02VoteWithoutASpare(t *testing.T) {
+func TestVoteWithoutASpare(t *testing.T) {
 	disk := formatted(t)
 	greedy := false
 	fsys := vfs.WithFaults(disk, func(c vfs.Call) error {
@@ -121,9 +121,9 @@ func TestST02VoteWithoutASpare(t *testing.T) {
 	d.Abandon()
 }
 
-// TestST01FullDiskAtEveryWrite lets the disk be full at every write of a life with a compaction, a download and a cleaning,
+// TestFullDiskAtEveryWrite lets the disk be full at every write of a life with a compaction, a download and a cleaning,
 // for a while. Whatever fails may be tried again, and nothing is lost.
-func TestST01FullDiskAtEveryWrite(t *testing.T) {
+func TestFullDiskAtEveryWrite(t *testing.T) {
 	source := filled(t, formatted(t), 20)
 	defer source.Abandon()
 	info := compactTo(t, source, 60)
@@ -251,8 +251,8 @@ func TestCheckpointsLeaveRoomForAVote(t *testing.T) {
 	}
 }
 
-// TestST01GroupOfTwoEpochsIsTriedAgain: what found no room leaves no trace, also not of the epochs that it would have begun.
-func TestST01GroupOfTwoEpochsIsTriedAgain(t *testing.T) {
+// TestGroupOfTwoEpochsIsTriedAgain: what found no room leaves no trace, also not of the epochs that it would have begun.
+func TestGroupOfTwoEpochsIsTriedAgain(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
 	defer d.Abandon()

@@ -149,8 +149,8 @@ func TestTruncate(t *testing.T) {
 	}
 }
 
-// TestPR03TruncationBelowCommittedIsFatal: a restarted core knows no high watermark; the directory does.
-func TestPR03TruncationBelowCommittedIsFatal(t *testing.T) {
+// TestTruncationBelowCommittedIsFatal: a restarted core knows no high watermark; the directory does.
+func TestTruncationBelowCommittedIsFatal(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
 	mustAppend(t, d, batch(0, 1, 5), batch(5, 1, 5))
@@ -216,8 +216,8 @@ func TestOffsetForTimestamp(t *testing.T) {
 	}
 }
 
-// TestB43SegmentsRollByAge: the age goes by the append clock and starts anew with the process.
-func TestB43SegmentsRollByAge(t *testing.T) {
+// TestSegmentsRollByAge: the age goes by the append clock and starts anew with the process.
+func TestSegmentsRollByAge(t *testing.T) {
 	fsys := formatted(t)
 	o := opts
 	o.SegmentAge = time.Hour

@@ -43,9 +43,9 @@ func TestQuorumStateRoundTrips(t *testing.T) {
 	}
 }
 
-// TestB50StartReadsNoDataRecords: a start finds the control records by the batches' headers. The records of a data batch may
+// TestStartReadsNoDataRecords: a start finds the control records by the batches' headers. The records of a data batch may
 // be anything whose checksum is right.
-func TestB50StartReadsNoDataRecords(t *testing.T) {
+func TestStartReadsNoDataRecords(t *testing.T) {
 	fsys := formatted(t)
 	mustClose(t, open(t, fsys, opts))
 	noise := batch(0, 1, 3)

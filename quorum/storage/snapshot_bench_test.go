@@ -53,9 +53,9 @@ func allocated() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// TestST17SnapshotsAreStreamed: what making and taking a checkpoint allocates, all together, does not grow with it. So
+// TestSnapshotsAreStreamed: what making and taking a checkpoint allocates, all together, does not grow with it. So
 // memory cannot either, whatever the garbage collector does.
-func TestST17SnapshotsAreStreamed(t *testing.T) {
+func TestSnapshotsAreStreamed(t *testing.T) {
 	const limit = 24 << 20
 	size := int64(192 << 20)
 	if testing.Short() {

@@ -105,9 +105,9 @@ func used(t testing.TB, fsys vfs.FS) (size int64) {
 	return size
 }
 
-// TestST08DamagedCheckpoint: with any byte of the newest damaged, an older one serves as long as the log covers the rest;
+// TestDamagedCheckpoint: with any byte of the newest damaged, an older one serves as long as the log covers the rest;
 // else nothing is believed and nothing removed.
-func TestST08DamagedCheckpoint(t *testing.T) {
+func TestDamagedCheckpoint(t *testing.T) {
 	rng := rand.New(rand.NewPCG(8, 8))
 	for _, tt := range []struct {
 		name    string
@@ -167,9 +167,9 @@ func TestST08DamagedCheckpoint(t *testing.T) {
 	}
 }
 
-// TestST04DamageBelowACheckpointIsFatal: it must not pass for a torn tail just because nobody has written the file committed
+// TestDamageBelowACheckpointIsFatal: it must not pass for a torn tail just because nobody has written the file committed
 // since, or the log be replaced by a checkpoint that ends before what was acknowledged.
-func TestST04DamageBelowACheckpointIsFatal(t *testing.T) {
+func TestDamageBelowACheckpointIsFatal(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
 	for range 30 {
@@ -191,8 +191,8 @@ func TestST04DamageBelowACheckpointIsFatal(t *testing.T) {
 	}
 }
 
-// TestST02PartialFilesGoFirst: they may be what fills the disk.
-func TestST02PartialFilesGoFirst(t *testing.T) {
+// TestPartialFilesGoFirst: they may be what fills the disk.
+func TestPartialFilesGoFirst(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 30)
 	compactTo(t, d, 42)
@@ -249,8 +249,8 @@ func (r *slowReader) read(t *testing.T, d *storage.Dir) {
 	}
 }
 
-// TestST10OddPieces: whatever the sizes, the bytes are the file's; positions outside are refused, and 2^31 is no border.
-func TestST10OddPieces(t *testing.T) {
+// TestOddPieces: whatever the sizes, the bytes are the file's; positions outside are refused, and 2^31 is no border.
+func TestOddPieces(t *testing.T) {
 	d := filled(t, formatted(t), 30)
 	defer d.Abandon()
 	info := compactTo(t, d, 90)
@@ -293,7 +293,7 @@ func TestST10OddPieces(t *testing.T) {
 	}
 }
 
-func TestST10PositionsBeyond31Bits(t *testing.T) {
+func TestPositionsBeyond31Bits(t *testing.T) {
 	d, dir := benchDir(t)
 	for range 3 {
 		mustAppend(t, d, overwriting(d.Log.End(), 1, 3, 50))
@@ -324,9 +324,9 @@ func TestST10PositionsBeyond31Bits(t *testing.T) {
 	}
 }
 
-// TestST11CheckpointsEndAtBatches: whatever offset is asked for, the checkpoint ends at a batch's end at or below it, and it
+// TestCheckpointsEndAtBatches: whatever offset is asked for, the checkpoint ends at a batch's end at or below it, and it
 // and the log behind it are as good as the log.
-func TestST11CheckpointsEndAtBatches(t *testing.T) {
+func TestCheckpointsEndAtBatches(t *testing.T) {
 	source := filled(t, formatted(t), 12)
 	defer source.Abandon()
 	all := content(t, source, source.Log.End())
@@ -371,8 +371,8 @@ func replay(t *testing.T, d *storage.Dir, info storage.CheckpointInfo, want map[
 	}
 }
 
-// TestC201CheckpointHasTheVotersOfItsOffset, not those of the log's end.
-func TestC201CheckpointHasTheVotersOfItsOffset(t *testing.T) {
+// TestCheckpointHasTheVotersOfItsOffset, not those of the log's end.
+func TestCheckpointHasTheVotersOfItsOffset(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
 	set := func(host string) raft.VoterSet {
@@ -411,8 +411,8 @@ func TestC201CheckpointHasTheVotersOfItsOffset(t *testing.T) {
 	}
 }
 
-// TestC181DownloadsAreCheckedWhole: nothing that is not a whole checkpoint of that name is believed, and nothing of it stays.
-func TestC181DownloadsAreCheckedWhole(t *testing.T) {
+// TestDownloadsAreCheckedWhole: nothing that is not a whole checkpoint of that name is believed, and nothing of it stays.
+func TestDownloadsAreCheckedWhole(t *testing.T) {
 	d := filled(t, formatted(t), 12)
 	defer d.Abandon()
 	id := compactTo(t, d, 36).ID
@@ -521,8 +521,8 @@ func TestKafkasCheckpointsAreTaken(t *testing.T) {
 	}
 }
 
-// TestST13FsyncErrorOfACheckpointIsFatal: no second fsync of that file or any other, and no call that pretends.
-func TestST13FsyncErrorOfACheckpointIsFatal(t *testing.T) {
+// TestFsyncErrorOfACheckpointIsFatal: no second fsync of that file or any other, and no call that pretends.
+func TestFsyncErrorOfACheckpointIsFatal(t *testing.T) {
 	source := filled(t, formatted(t), 12)
 	defer source.Abandon()
 	info := compactTo(t, source, 36)

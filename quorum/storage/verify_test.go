@@ -395,8 +395,8 @@ func TestVerifyNamesWhatIsWrong(t *testing.T) {
 	}
 }
 
-// TestPR32VotersThatChangeByMoreThanOne is a warning: a member starts on it, whoever wrote it.
-func TestPR32VotersThatChangeByMoreThanOne(t *testing.T) {
+// TestVotersThatChangeByMoreThanOne is a warning: a member starts on it, whoever wrote it.
+func TestVotersThatChangeByMoreThanOne(t *testing.T) {
 	three := voters()
 	for id := raft.NodeID(2); id < 4; id++ {
 		three = append(three, raft.Voter{Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{1, byte(id)}}})

@@ -78,10 +78,10 @@ func full(t *testing.T, rolled bool) (fsys *vfs.Mem, o storage.Options, start in
 	return fsys, o, start
 }
 
-// TestST01FullOfOneSegmentMakesRoom: a member finds its disk below the reserve, and nearly all of the log in the segment that
+// TestFullOfOneSegmentMakesRoom: a member finds its disk below the reserve, and nearly all of the log in the segment that
 // is being written, which is never cleaned. It keeps what the newest checkpoint does not cover, whether it is committed or
 // not, and gives up the rest. A power cut at any call loses nothing, and the next start goes on.
-func TestST01FullOfOneSegmentMakesRoom(t *testing.T) {
+func TestFullOfOneSegmentMakesRoom(t *testing.T) {
 	for name, rolled := range map[string]bool{"all in one segment": false, "a small one follows": true} {
 		t.Run(name, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(3, 3))

@@ -11,7 +11,7 @@ import (
 )
 
 // Each call of a file system, with each kind of error. What passes is waited for, but never an fsync.
-func TestPatience(t *testing.T) {
+func TestTransientErrorsAreRetried(t *testing.T) {
 	const dir, name = "/d", "/d/f"
 	calls := map[vfs.Op]func(vfs.FS, vfs.File) error{
 		vfs.OpOpen:      func(f vfs.FS, _ vfs.File) error { _, err := f.Open(name); return err },
