@@ -1,0 +1,188 @@
+package memnet
+
+import (
+	"bytes"
+	"errors"
+	"io"
+	"net"
+	"net/netip"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// bufferBytes is how much unread data a connection holds before Write blocks: the largest default send buffer of Linux.
+const bufferBytes = 4 << 20
+
+// conn is one end of a connection.
+type conn struct {
+	network       *Network
+	in, out       *stream
+	local, remote netip.AddrPort
+	once          sync.Once
+}
+
+func (c *conn) Read(b []byte) (int, error) {
+	n, err := c.in.read(b)
+	return n, c.wrap("read", err)
+}
+
+func (c *conn) Write(b []byte) (int, error) {
+	n, err := c.out.write(b)
+	return n, c.wrap("write", err)
+}
+
+// wrap gives an error the form that package net gives it.
+func (c *conn) wrap(op string, err error) error {
+	if err == nil || errors.Is(err, io.EOF) {
+		return err
+	}
+	return &net.OpError{Op: op, Net: "tcp", Source: c.LocalAddr(), Addr: c.RemoteAddr(), Err: err}
+}
+
+func (c *conn) Close() error {
+	c.once.Do(func() {
+		_ = c.SetDeadline(time.Time{}) // stops the timers
+		c.out.update(func() {
+			c.out.writerClosed = true
+			c.out.send(nil)
+		})
+		c.in.update(func() { c.in.readerClosed, c.in.packets = true, nil })
+		c.network.mu.Lock()
+		defer c.network.mu.Unlock()
+		delete(c.network.streams, c.in)
+	})
+	return nil
+}
+
+func (c *conn) LocalAddr() net.Addr  { return net.TCPAddrFromAddrPort(c.local) }
+func (c *conn) RemoteAddr() net.Addr { return net.TCPAddrFromAddrPort(c.remote) }
+
+func (c *conn) SetDeadline(t time.Time) error {
+	return errors.Join(c.SetReadDeadline(t), c.SetWriteDeadline(t))
+}
+
+func (c *conn) SetReadDeadline(t time.Time) error {
+	c.in.mu.Lock()
+	defer c.in.mu.Unlock()
+	c.in.readDeadline.set(t, c.in.changed)
+	return nil
+}
+
+func (c *conn) SetWriteDeadline(t time.Time) error {
+	c.out.mu.Lock()
+	defer c.out.mu.Unlock()
+	c.out.writeDeadline.set(t, c.out.changed)
+	return nil
+}
+
+// stream is one direction of a connection.
+type stream struct {
+	route   route
+	latency time.Duration
+
+	mu                          sync.Mutex
+	changed                     *sync.Cond
+	packets                     []packet
+	buffered                    int  // bytes in packets
+	held                        bool // the route is cut
+	reset                       bool
+	readerClosed, writerClosed  bool
+	readDeadline, writeDeadline deadline
+}
+
+type packet struct {
+	arrives time.Time
+	data    []byte // empty: the end of the stream
+}
+
+// update changes the stream and wakes its reader and writer.
+func (s *stream) update(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	change()
+	s.changed.Broadcast()
+}
+
+func (s *stream) read(b []byte) (int, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for {
+		switch {
+		case s.readerClosed:
+			return 0, net.ErrClosed
+		case s.reset:
+			return 0, syscall.ECONNRESET
+		case s.readDeadline.passed():
+			return 0, os.ErrDeadlineExceeded
+		case len(s.packets) == 0 || s.held || time.Now().Before(s.packets[0].arrives):
+			s.changed.Wait()
+		case len(s.packets[0].data) == 0:
+			return 0, io.EOF
+		default:
+			p := &s.packets[0]
+			n := copy(b, p.data)
+			if p.data = p.data[n:]; len(p.data) == 0 {
+				s.packets = s.packets[1:]
+			}
+			s.buffered -= n
+			s.changed.Broadcast()
+			return n, nil
+		}
+	}
+}
+
+func (s *stream) write(b []byte) (written int, err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for written < len(b) {
+		switch {
+		case s.writerClosed:
+			return written, net.ErrClosed
+		case s.reset || s.readerClosed:
+			return written, syscall.EPIPE
+		case s.writeDeadline.passed():
+			return written, os.ErrDeadlineExceeded
+		case s.buffered == bufferBytes:
+			s.changed.Wait()
+		default:
+			n := min(len(b)-written, bufferBytes-s.buffered)
+			s.send(bytes.Clone(b[written : written+n]))
+			written += n
+		}
+	}
+	return written, nil
+}
+
+// send queues a packet. The caller holds mu.
+func (s *stream) send(data []byte) {
+	s.packets = append(s.packets, packet{time.Now().Add(s.latency), data})
+	s.buffered += len(data)
+	wakeAfter(s.latency, s.changed)
+}
+
+// deadline wakes the goroutines that wait on a condition when its time has come. The condition's mutex guards it.
+type deadline struct {
+	at    time.Time
+	timer *time.Timer
+}
+
+func (d *deadline) set(t time.Time, c *sync.Cond) {
+	if d.timer != nil {
+		d.timer.Stop()
+	}
+	if *d = (deadline{at: t}); !t.IsZero() {
+		d.timer = wakeAfter(time.Until(t), c)
+	}
+}
+
+func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
+
+func wakeAfter(d time.Duration, c *sync.Cond) *time.Timer {
+	return time.AfterFunc(d, func() {
+		c.L.Lock() // a goroutine between its check and its Wait must not miss this
+		defer c.L.Unlock()
+		c.Broadcast()
+	})
+}

@@ -1,0 +1,8 @@
+// Package memnet is a TCP-like network in memory, for tests that run in a testing/synctest bubble. A goroutine that blocks on
+// one of its connections lets the bubble's clock advance; one that blocks on a real socket does not.
+//
+// Listen and Dial have the signatures of net.ListenConfig.Listen and net.Dialer.DialContext. Connections have a fixed latency,
+// a bounded send buffer, and deadlines. A test can add host names, redirect addresses and partition hosts.
+//
+// Others may not rely on this package: it may change with any release.
+package memnet

@@ -1,0 +1,266 @@
+package memnet
+
+import (
+	"context"
+	"net"
+	"net/http"
+	"net/netip"
+	"os"
+	"sync"
+	"syscall"
+	"time"
+)
+
+// Loopback is the address of the name localhost, and the source address of Dial.
+var Loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
+
+// Ports are assigned from these ranges. Listeners get ports that Linux does not assign, so that a test which dials a real socket
+// by mistake is refused.
+const (
+	firstListenPort = 61_001
+	firstSourcePort = 30_000
+	sourcePorts     = 30_000
+)
+
+// Network is a set of hosts that can connect to each other. Create it in the bubble that uses it.
+type Network struct {
+	latency time.Duration
+
+	mu        sync.Mutex
+	names     map[string]netip.Addr
+	redirects map[string]netip.AddrPort
+	cuts      map[route]bool
+	listeners map[netip.AddrPort]*listener
+	streams   map[*stream]bool
+	lastHost  netip.Addr
+	nextPort  uint16
+	dials     int
+}
+
+// route is one direction between two hosts.
+type route struct{ from, to netip.Addr }
+
+// New returns a network on which each dial and each write takes the given time to arrive.
+func New(latency time.Duration) *Network {
+	return &Network{
+		latency:   latency,
+		names:     map[string]netip.Addr{"localhost": Loopback},
+		redirects: map[string]netip.AddrPort{},
+		cuts:      map[route]bool{},
+		listeners: map[netip.AddrPort]*listener{},
+		streams:   map[*stream]bool{},
+		lastHost:  netip.AddrFrom4([4]byte{192, 0, 2, 0}),
+		nextPort:  firstListenPort,
+	}
+}
+
+// SetName makes a host name resolve to an IP address.
+func (n *Network) SetName(name string, ip netip.Addr) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.names[name] = ip
+}
+
+// AddHost gives a host name an IP address of its own, and returns it.
+func (n *Network) AddHost(name string) netip.Addr {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.lastHost = n.lastHost.Next()
+	n.names[name] = n.lastHost
+	return n.lastHost
+}
+
+// Redirect sends new connections for a HOST:PORT elsewhere. The zero AddrPort removes the redirect.
+func (n *Network) Redirect(address string, to netip.AddrPort) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if delete(n.redirects, address); to.IsValid() {
+		n.redirects[address] = to
+	}
+}
+
+// Cut holds back all data from one host to another until Heal. Dials between the two hang. With reset, open connections fail.
+func (n *Network) Cut(from, to netip.Addr, reset bool) { n.setCut(route{from, to}, true, reset) }
+
+// Heal undoes Cut. Data that was held back arrives late, as with TCP.
+func (n *Network) Heal(from, to netip.Addr) { n.setCut(route{from, to}, false, false) }
+
+func (n *Network) setCut(r route, cut, reset bool) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.cuts[r] = cut
+	for s := range n.streams {
+		if s.route == r {
+			s.update(func() { s.held, s.reset = cut, s.reset || reset })
+		}
+	}
+}
+
+// Reaches reports whether data from one host arrives at the other.
+func (n *Network) Reaches(from, to netip.Addr) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return !n.cuts[route{from, to}]
+}
+
+// Listen listens on an address. Port 0 picks a port that was never used before. An empty host, like 0.0.0.0, accepts
+// connections to that port of any host.
+func (n *Network) Listen(_ context.Context, network, address string) (net.Listener, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	at, err := n.resolve(address)
+	if err == nil && n.listeners[at] != nil {
+		err = os.NewSyscallError("bind", syscall.EADDRINUSE)
+	}
+	if err != nil {
+		return nil, &net.OpError{Op: "listen", Net: network, Err: err}
+	}
+	if at.Port() == 0 {
+		at = netip.AddrPortFrom(at.Addr(), n.nextPort)
+		n.nextPort++
+	}
+	l := &listener{network: n, at: at, changed: sync.NewCond(&n.mu)}
+	n.listeners[at] = l
+	return l, nil
+}
+
+// Dial connects from Loopback.
+func (n *Network) Dial(ctx context.Context, network, address string) (net.Conn, error) {
+	return n.DialFrom(Loopback)(ctx, network, address)
+}
+
+// DialFrom returns the dial function of the host with that IP address.
+func (n *Network) DialFrom(from netip.Addr) func(ctx context.Context, network, address string) (net.Conn, error) {
+	return func(ctx context.Context, network, address string) (net.Conn, error) {
+		c, err := n.dial(ctx, from, address)
+		if err != nil {
+			return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+		}
+		return c, nil
+	}
+}
+
+// HTTPClient returns a client on this network. It keeps no idle connections, which would outlive the test.
+func (n *Network) HTTPClient() *http.Client {
+	return &http.Client{Transport: &http.Transport{DialContext: n.Dial, DisableKeepAlives: true}}
+}
+
+func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (net.Conn, error) {
+	to, err := n.destination(address)
+	if err != nil {
+		return nil, err
+	}
+	if !n.Reaches(from, to.Addr()) || !n.Reaches(to.Addr(), from) {
+		<-ctx.Done()
+		return nil, ctx.Err()
+	}
+	select {
+	case <-time.After(n.latency):
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	l := n.listeners[to]
+	if l == nil {
+		l = n.listeners[netip.AddrPortFrom(netip.IPv4Unspecified(), to.Port())]
+	}
+	if l == nil {
+		return nil, os.NewSyscallError("connect", syscall.ECONNREFUSED)
+	}
+	n.dials++
+	source := netip.AddrPortFrom(from, uint16(firstSourcePort+n.dials%sourcePorts))
+	out, in := n.newStream(route{from, to.Addr()}), n.newStream(route{to.Addr(), from})
+	l.backlog = append(l.backlog, &conn{network: n, in: out, out: in, local: to, remote: source})
+	l.changed.Broadcast()
+	return &conn{network: n, in: in, out: out, local: source, remote: to}, nil
+}
+
+func (n *Network) destination(address string) (netip.AddrPort, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if to, ok := n.redirects[address]; ok {
+		return to, nil
+	}
+	return n.resolve(address)
+}
+
+// resolve looks up a HOST:PORT. The caller holds mu.
+func (n *Network) resolve(address string) (netip.AddrPort, error) {
+	if at, err := netip.ParseAddrPort(address); err == nil {
+		return at, nil
+	}
+	host, port, err := net.SplitHostPort(address)
+	if err != nil {
+		return netip.AddrPort{}, err
+	}
+	ip, ok := n.names[host]
+	if host == "" {
+		ip, ok = netip.IPv4Unspecified(), true
+	}
+	if !ok {
+		return netip.AddrPort{}, &net.DNSError{Err: "no such host", Name: host, IsNotFound: true}
+	}
+	return netip.ParseAddrPort(net.JoinHostPort(ip.String(), port))
+}
+
+// newStream creates one direction of a connection. The caller holds mu.
+func (n *Network) newStream(r route) *stream {
+	s := &stream{route: r, latency: n.latency, held: n.cuts[r]}
+	s.changed = sync.NewCond(&s.mu)
+	n.streams[s] = true
+	return s
+}
+
+// listener is guarded by the network's mutex.
+type listener struct {
+	network  *Network
+	at       netip.AddrPort
+	changed  *sync.Cond
+	backlog  []net.Conn
+	deadline deadline
+	closed   bool
+}
+
+func (l *listener) Accept() (net.Conn, error) {
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
+	for {
+		switch {
+		case l.closed:
+			return nil, net.ErrClosed
+		case l.deadline.passed():
+			return nil, os.ErrDeadlineExceeded
+		case len(l.backlog) > 0:
+			c := l.backlog[0]
+			l.backlog = l.backlog[1:]
+			return c, nil
+		}
+		l.changed.Wait()
+	}
+}
+
+func (l *listener) Close() error {
+	l.network.mu.Lock()
+	backlog := l.backlog
+	if !l.closed {
+		delete(l.network.listeners, l.at)
+	}
+	l.closed, l.backlog = true, nil
+	l.changed.Broadcast()
+	l.network.mu.Unlock()
+	for _, c := range backlog {
+		_ = c.Close()
+	}
+	return nil
+}
+
+// SetDeadline is that of net.TCPListener.
+func (l *listener) SetDeadline(t time.Time) error {
+	l.network.mu.Lock()
+	defer l.network.mu.Unlock()
+	l.deadline.set(t, l.changed)
+	return nil
+}
+
+func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }

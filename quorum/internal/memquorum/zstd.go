@@ -1,0 +1,19 @@
+package memquorum
+
+import "github.com/kraft-operator/kraft-operator/quorum/record"
+
+// Package record creates its zstd encoder and decoder on first use, and both contain channels. A channel that was created in one
+// bubble is fatal to use in the next, so they are created here, outside all bubbles.
+func init() {
+	raw, err := record.NewBuilder(0, record.Zstd).Append(0, nil, make([]byte, 1000)).Build(0, 0)
+	if err != nil {
+		panic(err)
+	}
+	for batch := range record.All(raw) {
+		for _, err := range batch.Records() {
+			if err != nil {
+				panic(err)
+			}
+		}
+	}
+}
