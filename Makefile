@@ -90,6 +90,7 @@ SIM = GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
 .PHONY: sim
 sim: ## Simulate SEEDS=n quorums under faults, fresh ones (and worlds of whole members) or FROM=n on, or one with a trace: SEED=n
 	$(SIM) -run 'TestSimulation$$' $(if $(SEED),-seed=$(SEED),-seeds=$(SEEDS) $(if $(FROM),-from=$(FROM)))
+	$(if $(SEED),,$(SIM) -run 'TestEverythingHappens$$|TestLogsThatElectNobody$$|TestGroupsUnderFaults$$' -long)
 	$(if $(SEED)$(FROM),,go test ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
 
 HOURS ?= 8
@@ -99,7 +100,7 @@ sim-nightly: ## Simulate fresh seeds for HOURS=n, or until one fails
 
 .PHONY: sim-bugs
 sim-bugs: ## Plant bugs, one after the other, and see how many seeds it takes to find each
-	$(SIM) -run 'TestPlantedBugsAreFound$$|TestBugsOfWholeMembersAreFound$$' -whole
+	$(SIM) -run 'TestPlantedBugsAreFound$$|TestPlantedGroupBugs$$|TestBugsOfWholeMembersAreFound$$' -bugs
 
 .PHONY: sim-handoff
 sim-handoff: ## Hand over in 10,000 quorums each of 3, 5 and 7 voters, and show how long it takes

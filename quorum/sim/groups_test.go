@@ -2,7 +2,6 @@ package sim
 
 import (
 	"bytes"
-	"cmp"
 	"testing"
 	"time"
 
@@ -13,9 +12,12 @@ import (
 // TestGroupsUnderFaults runs drawn worlds with a consumer group in each. Whatever happens to the quorum, a generation has one member
 // that reads, none begins before an offset whose commit was acknowledged, and no two are named alike.
 func TestGroupsUnderFaults(t *testing.T) {
-	seeds := cmp.Or(*flagSeeds, 40)
-	if testing.Short() {
-		seeds = 16
+	seeds := 16
+	if *flagLong {
+		seeds = 40
+	}
+	if !*flagLong && *flagSeeds > 0 {
+		seeds = *flagSeeds
 	}
 	first := firstSeed()
 	if *flagSeed != 0 {
@@ -75,6 +77,7 @@ func playTeam(p plan, bug *plant, trace *trace) (*team, *violation) {
 
 // TestPlantedGroupBugs: what TestGroupsUnderFaults looks for is found if it is there.
 func TestPlantedGroupBugs(t *testing.T) {
+	needs(t, flagBugs, "make sim-bugs")
 	for what, test := range map[string]struct {
 		invariant string
 		answer    func(group.Request) group.Response // in the coordinator's place; nil: its own

@@ -72,6 +72,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		}
 		return
 	}
+	needs(t, flagBugs, "make sim-bugs")
 	var found []finding
 	var lock sync.Mutex
 	take := func(t *testing.T, b planted, f finding) {
@@ -90,14 +91,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		for _, b := range borderBugs {
 			t.Run(strings.ReplaceAll(b.name, " ", "_"), func(t *testing.T) {
 				t.Parallel()
-				if testing.Short() && b.within > 200 {
-					t.Skip("takes many seeds")
-				}
 				take(t, b, b.find())
 			})
-		}
-		if testing.Short() {
-			return // the rest needs a build of its own
 		}
 		binary := buildWith(t, plantAll(t, coreBugs), ".")
 		for _, b := range coreBugs {
@@ -119,6 +114,13 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	}
 	_ = w.Flush()
 	t.Logf("%d bugs\n%s", len(found), &table)
+}
+
+// TestPlantedPatchesStillApply checks that each planted bug's patch matches exactly one place in the sources. It looks for
+// no bug: make sim-bugs does that.
+func TestPlantedPatchesStillApply(t *testing.T) {
+	plantAll(t, coreBugs)
+	plantAll(t, wholeBugs)
 }
 
 // No bug in one place brings a leader to load a snapshot: who leads has all that is committed, and members that make their

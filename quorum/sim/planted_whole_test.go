@@ -1,7 +1,6 @@
 package sim
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"os/exec"
@@ -9,8 +8,6 @@ import (
 	"strings"
 	"testing"
 )
-
-var flagWhole = flag.Bool("whole", false, "plant bugs in whole members too, for TestWorlds of quorum/server to find")
 
 // noMarks lets members connect without showing what they have committed.
 var noMarks = edit{"server/open.go", "s.committedMark, s.foreign\n", "s.committedMark, s.foreign\n	if BUG {\n		c.Fingerprint = nil\n	}\n"}
@@ -58,14 +55,11 @@ var wholeBugs = []planted{
 	},
 }
 
-// TestBugsOfWholeMembersAreFound takes minutes, and goroutines make its figures vary. So without -whole it only checks that the
-// bugs still fit the code.
+// TestBugsOfWholeMembersAreFound plants bugs in the server and expects TestWorlds of quorum/server to find each. The number
+// of seeds varies between runs, because those members use goroutines.
 func TestBugsOfWholeMembersAreFound(t *testing.T) {
-	overlay := plantAll(t, wholeBugs)
-	if !*flagWhole {
-		return
-	}
-	binary := buildWith(t, overlay, "../server")
+	needs(t, flagBugs, "make sim-bugs")
+	binary := buildWith(t, plantAll(t, wholeBugs), "../server")
 	for _, b := range wholeBugs {
 		t.Run(b.name, func(t *testing.T) {
 			complaint := regexp.MustCompile("WRONG: .*(" + strings.Join(b.finds, "|") + ").*")

@@ -19,7 +19,17 @@ var (
 	flagFrom  = flag.Uint64("from", 0, "the first of those seeds; 0: a random one")
 	flagPlans = flag.Int("generation", generation, "draw plans as that generation did, without the faults that came later")
 	flagHours = flag.Float64("hours", 0, "run fresh seeds for so long instead, or until one fails")
+	flagLong  = flag.Bool("long", false, "also run the tests that need many seeds")
+	flagBugs  = flag.Bool("bugs", false, "plant bugs and check that the simulation finds them")
 )
+
+// needs skips a slow test unless its flag is set.
+func needs(t *testing.T, enabled *bool, target string) {
+	t.Helper()
+	if !*enabled {
+		t.Skipf("slow: run it with %s", target)
+	}
+}
 
 // firstSeed is random only where somebody asks for a search: a plain go test says the same each time.
 func firstSeed() uint64 {
@@ -31,8 +41,7 @@ func firstSeed() uint64 {
 
 // TestSimulation runs many seeds, or one.
 //
-// Scenarios: PR-01..PR-14, PR-20, PR-22, PR-23, PR-31, PR-34, PR-37, MB-02, MB-08, MB-16, ST-22 with random timing, RL-08;
-// oracles O1 to O6.
+// Scenarios: PR-01..PR-14, PR-20, PR-22, PR-23, PR-31, PR-34, PR-37, MB-02, MB-08, MB-16, ST-22 with random timing.
 func TestSimulation(t *testing.T) {
 	if *flagSeed != 0 {
 		var trace bytes.Buffer
@@ -51,10 +60,7 @@ func TestSimulation(t *testing.T) {
 		runAll(t, func(i int) (plan, bool) { return draw(first + uint64(i)), time.Now().Before(end) && !t.Failed() })
 		return
 	}
-	n := cmp.Or(*flagSeeds, 200)
-	if testing.Short() {
-		n = min(n, 30)
-	}
+	n := cmp.Or(*flagSeeds, 30)
 	t.Logf("%d seeds from %d", n, first)
 	runAll(t, drawn(first, n))
 }
@@ -94,9 +100,7 @@ func TestSeedsThatFailed(t *testing.T) {
 
 // TestEverythingHappens insists that seeds come across all faults and all odd situations, not only the first hundred.
 func TestEverythingHappens(t *testing.T) {
-	if testing.Short() {
-		t.Skip("needs many seeds")
-	}
+	needs(t, flagLong, "make sim")
 	seed := uint64(20_000)
 	total := runAll(t, func(i int) (plan, bool) {
 		for i >= 200 && draw(seed).every[upgrade] == 0 { // few plans raise kraft.version, and few of those take it back
@@ -120,6 +124,7 @@ func TestEverythingHappens(t *testing.T) {
 // TestLogsThatElectNobody: a disk is lost with records that only an observer has, while a follower has a newer set in which
 // that observer votes. No demand is made of such a quorum; but one that can elect somebody is no such quorum.
 func TestLogsThatElectNobody(t *testing.T) {
+	needs(t, flagLong, "make sim")
 	// It takes a rare order of events, which any change of the core may shift. So the plan is tried with other delays, too.
 	var w *world
 	for i := 0; w == nil || w.counts.marks[nobodyElectable] == 0; i++ {
