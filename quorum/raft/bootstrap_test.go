@@ -5,9 +5,11 @@ import (
 	"time"
 )
 
-// TestMB15BootstrapListsAreOnlyForDiscovery: whoever stands in a member's bootstrap list, fewer than the voters, more,
+// TestBootstrapListsAreOnlyForDiscovery: whoever stands in a member's bootstrap list, fewer than the voters, more,
 // strangers or nobody that is there, the voters are those of its log, and it follows their leader.
-func TestMB15BootstrapListsAreOnlyForDiscovery(t *testing.T) {
+//
+// Covers MB-15 of docs/conformance.md.
+func TestBootstrapListsAreOnlyForDiscovery(t *testing.T) {
 	for name, hosts := range map[string][]string{
 		"itself alone":     {"n1"},
 		"one of three":     {"n2"},

@@ -8,16 +8,16 @@ import (
 // conn is what the core remembers of its requests to one destination. At most one is in flight. Every change of role
 // forgets all of it, so that late outcomes find no correlation and are ignored.
 type conn struct {
-	id          NodeID
-	to          Endpoint    // where the newest request went
-	sent        Instant     // … and when
-	fetched     Instant     // when the newest Fetch did; 0: none has
-	correlation Correlation // of the request in flight; 0: none
-	request     Request     // in flight
-	timeout     Instant     // of the request in flight
-	notBefore   Instant     // backing off
-	failures    int         // in a row
-	barren      int         // fetches of this role that were answered and told nothing
+	id           NodeID
+	to           Endpoint    // where the newest request went
+	sent         Instant     // … and when
+	fetched      Instant     // when the newest Fetch did; 0: none has
+	correlation  Correlation // of the request in flight; 0: none
+	request      Request     // in flight
+	timeout      Instant     // of the request in flight
+	notBefore    Instant     // backing off
+	failures     int         // in a row
+	emptyFetches int         // fetches of this role that were answered and told nothing
 }
 
 // backoffSteps bounds how often the back-off of a failing destination doubles: with Kafka's 20 ms it ends at 200 ms, and a
@@ -82,7 +82,7 @@ func (n *Node) onOutcome(o Outcome) {
 	i := slices.IndexFunc(n.conns, func(c conn) bool { return c.correlation == o.Correlation })
 	if i < 0 || o.Correlation == 0 {
 		if r, ok := o.Response.(FetchResponse); ok {
-			n.hearLate(r)
+			n.onLateFetch(r)
 		}
 		return
 	}
@@ -116,7 +116,7 @@ func (n *Node) onOutcome(o Outcome) {
 	case FetchSnapshotResponse:
 		n.onFetchSnapshotResponse(c, o.Correlation, r)
 	case BeginQuorumEpochResponse:
-		n.greeted(c, n.takes(c, &r.Header))
+		n.onTargetProbed(c, n.acceptResponse(c, &r.Header))
 	case EndQuorumEpochResponse:
 		n.onEndResponse(c, r)
 	case UpdateRaftVoterResponse:
@@ -137,7 +137,7 @@ func (n *Node) onOutcome(o Outcome) {
 func (n *Node) placed(c *conn, o Outcome) {
 	switch {
 	case o.From != nil && o.From.Key == n.cfg.Self:
-		c.barren += selfWeight // a server that we know by another name
+		c.emptyFetches += selfWeight // a server that we know by another name
 	case headerOf(o.Response).Error == InvalidVoterKey:
 		n.missed(c) // it has that id, but runs on another disk
 	case o.From != nil && headerOf(o.Response).TopError != InconsistentClusterID:
@@ -163,7 +163,7 @@ func (n *Node) onFailure(c *conn, request Request, f Failure) {
 	case ApiVersionsRequest:
 		n.onApiVersions(c, nil, nil, f)
 	case BeginQuorumEpochRequest:
-		n.greeted(c, false)
+		n.onTargetProbed(c, false)
 	case UpdateRaftVoterRequest, AddRaftVoterRequest, RemoveRaftVoterRequest:
 		if f == UnsupportedByPeer {
 			n.follower.updated = true // an older leader: it will never want to know
@@ -187,7 +187,7 @@ func (n *Node) onCommon(c *conn, h *Header) bool {
 	if h.Epoch < n.state.Epoch || h.Error == UnknownLeaderEpoch {
 		return false
 	}
-	if n.leaps(h.Epoch, answerLeap) && !n.newcomer() || h.Leader < None {
+	if n.tooFarAhead(h.Epoch, answerLeap) && !n.newcomer() || h.Leader < None {
 		n.backOff(c)
 		return false
 	}
@@ -247,9 +247,9 @@ func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	}
 }
 
-// takes is onCommon for requests that are repeated until they are answered: who changes nothing by its answer, since it knows
+// acceptResponse is onCommon for requests that are repeated until they are answered: who changes nothing by its answer, since it knows
 // of less than we, or is another replica by now, would say the same at once.
-func (n *Node) takes(c *conn, h *Header) bool {
+func (n *Node) acceptResponse(c *conn, h *Header) bool {
 	role, epoch := n.role, n.state.Epoch
 	if n.onCommon(c, h) {
 		return true

@@ -45,8 +45,10 @@ func TestCommonResponseHandling(t *testing.T) {
 	}
 }
 
-// TestC070PeerWithoutPreVote: one such peer is enough to do without.
-func TestC070PeerWithoutPreVote(t *testing.T) {
+// TestPeerWithoutPreVote: one such peer is enough to do without.
+//
+// Covers C-070 of docs/conformance.md.
+func TestPeerWithoutPreVote(t *testing.T) {
 	for name, o := range map[string]Outcome{
 		"its versions say so": {Failure: UnsupportedByPeer},
 		"it answers so":       {Response: VoteResponse{Header: topError(UnsupportedVersion)}},

@@ -87,7 +87,7 @@ func (n *Node) refuseVoterRPC(epoch Epoch, sender NodeID) ErrorCode {
 		return FencedLeaderEpoch
 	case sender < 0:
 		return InvalidRequest
-	case n.leaps(epoch, requestLeap):
+	case n.tooFarAhead(epoch, requestLeap):
 		return UnknownLeaderEpoch
 	}
 	return NoError
@@ -111,7 +111,7 @@ func (n *Node) onVote(r VoteRequest) VoteResponse {
 	}
 	if r.Epoch > n.state.Epoch {
 		if !n.electable() && (r.PreVote || !n.isMe(r.Voter) || r.Last.Compare(n.log.position()) < 0) {
-			return n.voteAside(r)
+			return n.voteAsObserver(r)
 		}
 		n.becomeUnattached(r.Epoch, None)
 	}
@@ -139,10 +139,10 @@ func (n *Node) onlyHeir(r VoteRequest) bool {
 		r.Replica.ID != n.state.Leader && r.Last.Compare(n.log.position()) < 0
 }
 
-// voteAside answers an observer's word on a later epoch without entering it. Only a vote that it gives takes it there: if
+// voteAsObserver answers an observer's word on a later epoch without entering it. Only a vote that it gives takes it there: if
 // the candidate then failed for good, the quorum might never hear of that epoch, and while a voter can lead it there, an
 // observer is locked out (UNKNOWN_LEADER_EPOCH). The answer is of the asker's epoch, so that it counts.
-func (n *Node) voteAside(r VoteRequest) VoteResponse {
+func (n *Node) voteAsObserver(r VoteRequest) VoteResponse {
 	h := Header{Epoch: r.Epoch, Leader: None}
 	if !n.isMe(r.Voter) {
 		h.Error = InvalidVoterKey
@@ -156,7 +156,7 @@ func (n *Node) grants(r VoteRequest) bool {
 	if n.cfg.Self.ID == None {
 		return false // a reader without identity could not remember whom it voted for
 	}
-	upToDate := r.Last.Compare(n.log.position()) >= 0 && r.Last.Compare(n.lacks) >= 0
+	upToDate := r.Last.Compare(n.log.position()) >= 0 && r.Last.Compare(n.missingCommitted) >= 0
 	if r.PreVote {
 		switch n.role {
 		case Leader:
@@ -205,7 +205,7 @@ func (n *Node) onVoteResponse(c *conn, r VoteResponse) {
 		n.becomeCandidate() // that peer knows no pre-vote (KIP-996): do without
 		return
 	}
-	if !n.takes(c, &r.Header) || n.role != Prospective && n.role != Candidate {
+	if !n.acceptResponse(c, &r.Header) || n.role != Prospective && n.role != Candidate {
 		return
 	}
 	i := n.tally.index(c.id)

@@ -281,8 +281,10 @@ func TestVoteRequestErrors(t *testing.T) {
 	}
 }
 
-// TestPR16OneVoteCountsOnce: five voters, and the same grant three times.
-func TestPR16OneVoteCountsOnce(t *testing.T) {
+// TestOneVoteCountsOnce: five voters, and the same grant three times.
+//
+// Covers PR-16 of docs/conformance.md.
+func TestOneVoteCountsOnce(t *testing.T) {
 	set := testVoters(1, 2, 3, 4, 5)
 	m := newMember(testConfig(1, set), dynamic(set))
 	m.state = ElectionState{3, None, testKey(1)}
@@ -345,9 +347,11 @@ func TestVoteRequestsAreRepeated(t *testing.T) {
 	}
 }
 
-// TestPR08ElectionsEnd: three and five voters on symmetric links of 50 ms that all start in the same tick elect a leader
+// TestElectionsEnd: three and five voters on symmetric links of 50 ms that all start in the same tick elect a leader
 // within a few rounds, for every seed, and no two of them draw the same timeouts for more than three rounds in a row.
-func TestPR08ElectionsEnd(t *testing.T) {
+//
+// Covers PR-08 of docs/conformance.md.
+func TestElectionsEnd(t *testing.T) {
 	seeds := 10_000
 	if testing.Short() {
 		seeds = 50
@@ -428,9 +432,11 @@ func commonRun(a, b []time.Duration) (longest int) {
 	return longest
 }
 
-// TestPR10PreVotesDoNotFeedPatience: the leader is gone. A voter whose log is behind, and whose timers are short, asks the
+// TestPreVotesDoNotFeedPatience: the leader is gone. A voter whose log is behind, and whose timers are short, asks the
 // other for a pre-vote every 50 ms. That one loses its own patience in time all the same, and leads.
-func TestPR10PreVotesDoNotFeedPatience(t *testing.T) {
+//
+// Covers PR-10 of docs/conformance.md.
+func TestPreVotesDoNotFeedPatience(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newWorld(seed)
 		w.faults, w.loss, w.delay, w.quiet = false, 0, time.Millisecond, true

@@ -12,19 +12,19 @@ type resignedState struct {
 	again      Instant  // when to name the next successor, if nobody has been heard of
 }
 
-// successorPatience is how long a resigned leader waits for a sign of its successor before it names the next one first.
-const successorPatience = 150 * time.Millisecond
+// successorTimeout is how long a resigned leader waits for a sign of its successor before it names the next one first.
+const successorTimeout = 150 * time.Millisecond
 
 func newResignedState(n *Node, successors []ReplicaKey) resignedState {
 	r := resignedState{successors: successors, again: Never}
 	if len(successors) > 1 {
-		r.again = n.now.Add(successorPatience)
+		r.again = n.now.Add(successorTimeout)
 	}
 	return r
 }
 
-// hearLeader checks a message of a leader to a voter, and takes in that it leads.
-func (n *Node) hearLeader(cluster *string, epoch Epoch, leader NodeID, endpoints []Endpoint) (Header, bool) {
+// checkLeaderRequest checks a message of a leader to a voter, and takes in that it leads.
+func (n *Node) checkLeaderRequest(cluster *string, epoch Epoch, leader NodeID, endpoints []Endpoint) (Header, bool) {
 	if code := n.refuseCluster(cluster); code != NoError {
 		return topError(code), true
 	}
@@ -41,7 +41,7 @@ func (n *Node) hearLeader(cluster *string, epoch Epoch, leader NodeID, endpoints
 }
 
 func (n *Node) onBegin(r BeginQuorumEpochRequest) Header {
-	if h, refused := n.hearLeader(r.ClusterID, r.Epoch, r.Leader, r.Endpoints); refused {
+	if h, refused := n.checkLeaderRequest(r.ClusterID, r.Epoch, r.Leader, r.Endpoints); refused {
 		return h
 	}
 	switch {
@@ -60,7 +60,7 @@ func (n *Node) onBegin(r BeginQuorumEpochRequest) Header {
 // onEnd hears that the leader resigns. Leader id and vote of the epoch stay as they are; what changes is only that
 // pre-votes are not refused any more, and when this replica campaigns.
 func (n *Node) onEnd(r EndQuorumEpochRequest) Header {
-	if h, refused := n.hearLeader(r.ClusterID, r.Epoch, r.Leader, r.Endpoints); refused {
+	if h, refused := n.checkLeaderRequest(r.ClusterID, r.Epoch, r.Leader, r.Endpoints); refused {
 		return h
 	}
 	if n.ready.Fatal != nil || n.state.Leader != r.Leader || n.state.Epoch != r.Epoch || r.Leader == n.cfg.Self.ID {
@@ -68,7 +68,7 @@ func (n *Node) onEnd(r EndQuorumEpochRequest) Header {
 	}
 	place := slices.IndexFunc(r.Successors, func(k ReplicaKey) bool { return k.ID == n.cfg.Self.ID && n.isMe(k) })
 	if place == 0 {
-		n.transfer.succeed(n, r)
+		n.handoff.succeed(n, r)
 	}
 	switch {
 	case place == 0 && n.mayElect() && (n.role == Follower || n.role == Prospective):
@@ -148,7 +148,7 @@ func (n *Node) sendEnd() {
 	if n.now >= r.again {
 		r.successors = append(slices.Clone(r.successors[1:]), r.successors[0])
 		r.told = nil
-		r.again = n.now.Add(successorPatience)
+		r.again = n.now.Add(successorTimeout)
 		n.forgetConns() // what was sent with the old order in mind is over
 	}
 	for _, v := range n.voters.current() {
@@ -165,7 +165,7 @@ func (n *Node) sendEnd() {
 }
 
 func (n *Node) onEndResponse(c *conn, r EndQuorumEpochResponse) {
-	if !n.takes(c, &r.Header) || n.role != Resigned {
+	if !n.acceptResponse(c, &r.Header) || n.role != Resigned {
 		return
 	}
 	if r.Error != NoError {

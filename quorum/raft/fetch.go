@@ -7,17 +7,17 @@ import (
 
 // followerState is what a replica keeps while it follows one leader.
 type followerState struct {
-	epoch   Epoch
-	timeout Instant       // fetch timer: voters campaign when it ends
-	touch   Instant       // with a flush still running: when to tell the leader that we are there
-	cause   electionCause // what a campaign started by it would be called
+	epoch       Epoch
+	timeout     Instant       // fetch timer: voters campaign when it ends
+	keepAliveAt Instant       // with a flush still running: when to tell the leader that we are there
+	cause       electionCause // what a campaign started by it would be called
 	// hasFetched: the leader answered us, so we refuse pre-votes (KIP-996). A sign that it is gone clears it.
 	hasFetched bool
 	began      Instant // when it was first followed
 	failover   bool    // fast failover was used up in this epoch
 	update     Instant // when a request about the voter set may be sent (again)
 	updated    bool    // this leader knows our endpoints and directory
-	look       Instant // when the address that the leader advertises may be looked at (again)
+	probeAt    Instant // when the address that the leader advertises may be looked at (again)
 }
 
 // fetchState paces fetching, whoever it goes to. At most one Fetch is in flight in total.
@@ -33,7 +33,7 @@ type fetchState struct {
 	hurried     Instant // observer only: until then it counts as catching up, and no flush lingers
 	probe       bool    // the next one is to find out the leader's newest snapshot
 	probing     bool    // the one in flight is
-	touching    bool    // the one in flight was sent beside a flush, from the durable end
+	keepAlive   bool    // the one in flight was sent beside a flush, from the durable end
 	durable     int64   // … as it was then
 }
 
@@ -72,19 +72,19 @@ func (n *Node) sendFetch() {
 		}
 		n.backOff(c)
 		n.fetchMissed(f.misses > 0)
-		n.callRoll()
+		n.probeBootstrap()
 	}
 	if n.sendMembership() {
 		return
 	}
-	touching := n.flushed < n.log.end && n.download == nil && (!n.cfg.ObserverOnly || n.isVoter || f.stalled)
+	keepAlive := n.flushed < n.log.end && n.download == nil && (!n.cfg.ObserverOnly || n.isVoter || f.stalled)
 	switch {
-	case touching && n.role != Follower:
+	case keepAlive && n.role != Follower:
 		return // Flushed comes
-	case touching && n.now < n.follower.touch:
-		n.wake(n.follower.touch)
+	case keepAlive && n.now < n.follower.keepAliveAt:
+		n.wake(n.follower.keepAliveAt)
 		return
-	case !touching:
+	case !keepAlive:
 		f.stalled = false
 	}
 	if n.now < f.notBefore {
@@ -97,21 +97,21 @@ func (n *Node) sendFetch() {
 	}
 	f.to, f.epoch = c.id, n.state.Epoch
 	f.durable = n.flushed
-	f.touching, f.probing = touching, f.probe && !touching
-	f.probe = f.probe && touching
+	f.keepAlive, f.probing = keepAlive, f.probe && !keepAlive
+	f.probe = f.probe && keepAlive
 	n.transmit(c, e, n.nextFetch())
 	f.correlation, c.fetched = c.correlation, n.now
 	n.wake(c.timeout) // an observer may have no other timer
 }
 
-// callRoll asks all bootstrap servers at once whether they are there, after a Fetch has met silence. A server gets no Fetch
+// probeBootstrap asks all bootstrap servers at once whether they are there, after a Fetch has met silence. A server gets no Fetch
 // while that question is open, so the next one goes to a server that answers. Else each machine that is gone would cost a request
 // timeout of its own.
-func (n *Node) callRoll() {
+func (n *Node) probeBootstrap() {
 	if len(n.cfg.Bootstrap) < 2 {
 		return
 	}
-	for _, s := range slices.Concat(n.cfg.Bootstrap, n.namesake) {
+	for _, s := range slices.Concat(n.cfg.Bootstrap, n.selfAddr) {
 		c := n.conn(s.ID)
 		if c.called() {
 			c.failures++ // it has not answered the last time either
@@ -137,7 +137,7 @@ func (n *Node) recall() {
 // called reports whether a bootstrap server has yet to answer callRoll.
 func (c *conn) called() bool {
 	_, asked := c.request.(ApiVersionsRequest)
-	return asked && c.id < 0 && c.id != lookout
+	return asked && c.id < 0 && c.id != endpointProbe
 }
 
 // leadersTurn reports whether the next Fetch goes to the known leader. While nothing comes it takes turns with the bootstrap
@@ -187,7 +187,7 @@ func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 		}
 	}
 	servers := n.cfg.Bootstrap
-	if len(servers) == 0 && (len(n.namesake) == 0 || n.alone()) {
+	if len(servers) == 0 && (len(n.selfAddr) == 0 || n.alone()) {
 		return nil, Endpoint{}, false
 	}
 	first := n.cfg.Rand.IntN(max(len(servers), 1))
@@ -204,16 +204,16 @@ func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 			s := &servers[(first+i)%len(servers)]
 			consider(s, int64(n.conn(s.ID).fetched))
 		}
-		for i := range n.namesake {
-			consider(&n.namesake[i], int64(n.conn(n.namesake[i].ID).fetched))
+		for i := range n.selfAddr {
+			consider(&n.selfAddr[i], int64(n.conn(n.selfAddr[i].ID).fetched))
 		}
 	} else {
 		for i := range servers {
 			s := &servers[(first+i)%len(servers)]
 			consider(s, n.against(s))
 		}
-		for i := range n.namesake {
-			consider(&n.namesake[i], selfWeight+n.against(&n.namesake[i]))
+		for i := range n.selfAddr {
+			consider(&n.selfAddr[i], selfWeight+n.against(&n.selfAddr[i]))
 		}
 	}
 	if best == nil {
@@ -227,7 +227,7 @@ func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 // ever: others may be back.
 func (n *Node) against(s *Destination) int64 {
 	c := n.conn(s.ID)
-	failed := failureWeight*c.failures + c.barren
+	failed := failureWeight*c.failures + c.emptyFetches
 	if leader, ok := Find(n.leaderEndpoints, n.cfg.Listener); ok && s.Host == leader.Host && s.Port == leader.Port {
 		failed += n.fetch.misses // under its other name
 	}
@@ -274,7 +274,7 @@ func (n *Node) onFetchFailure(c *conn, failure Failure) {
 		if c.id == n.state.Leader {
 			n.fetch.asking = n.now.Add(n.cfg.ElectionTimeout)
 		}
-		n.callRoll()
+		n.probeBootstrap()
 	}
 	n.fetchMissed(again)
 	if gone {
@@ -324,7 +324,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		if n.role != role || n.state.Epoch != epoch || n.ready.Fatal != nil {
 			return false // it brought news
 		}
-		c.barren++
+		c.emptyFetches++
 		if h.Error == NotLeaderOrFollower && role == Follower && c.id == leader && h.Epoch == epoch {
 			// Our leader serves this epoch no more. We stop trusting it, and do not run after it.
 			n.follower.hasFetched = false
@@ -346,7 +346,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		n.becomeFollower(n.state.Epoch, n.state.Leader, n.leaderEndpoints) // it is there after all
 		return false
 	case n.role != Follower:
-		c.barren++
+		c.emptyFetches++
 		n.fetchMissed(true)
 		return false
 	}
@@ -356,7 +356,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 // leaderAnswered restarts the patience with a leader that has given a good answer.
 func (n *Node) leaderAnswered() {
 	n.follower.timeout = n.fetchTimeout()
-	n.follower.touch = n.now.Add(n.cfg.FetchTimeout / 4)
+	n.follower.keepAliveAt = n.now.Add(n.cfg.FetchTimeout / 4)
 	n.follower.cause = causeTimer
 	n.follower.hasFetched = true
 	n.campaign.retries = 0
@@ -369,25 +369,25 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 		// The answer by which the leader was found may be the only one that it gives.
 		found := !followed && n.role == Follower && r.TopError == NoError && r.Error == NoError
 		if found && r.HighWatermark > n.log.end {
-			n.hearCommitted(r.HighWatermark, r.Diverging != nil)
+			n.learnCommitted(r.HighWatermark, r.Diverging != nil)
 		}
 		return
 	}
 	switch {
 	case r.Error != NoError:
-		c.barren++
+		c.emptyFetches++
 		n.backOff(c)
 		n.fetchMissed(true)
 		return
 	case n.fetch.probing:
 		n.fetch.misses = 0
-		n.learnt(r.Snapshot)
+		n.onSnapshotFound(r.Snapshot)
 	case r.Snapshot != nil:
-		if n.fetch.touching && n.log.holds(*r.Snapshot) {
+		if n.fetch.keepAlive && n.log.holds(*r.Snapshot) {
 			n.fetch.misses = 0 // the leader has cleaned up to a point between the durable end and the end
 			break
 		}
-		if !n.offered(*r.Snapshot) {
+		if !n.acceptSnapshot(*r.Snapshot) {
 			n.fetchMissed(true) // it makes no sense, and a leader that says such things shall not be trusted for ever
 			return
 		}
@@ -400,14 +400,14 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 		} else {
 			n.fetch.misses = 0
 		}
-	case n.fetch.touching:
+	case n.fetch.keepAlive:
 		// The records are here already. The leader has the same as we up to the offset that it was asked for. What is beyond
 		// may be another leader's, also if it has been flushed since.
 		n.fetch.misses = 0
 		if r.HighWatermark >= 0 {
 			n.follow(min(r.HighWatermark, max(n.fetch.durable, n.highWatermark)))
 		}
-	case n.foundedOtherwise(r.Batches):
+	case n.foreignLog(r.Batches):
 		n.distrust("the log of leader %d of epoch %d begins with none of the voters that this member was formatted with: it leads another quorum with the same cluster id",
 			n.state.Leader, n.state.Epoch)
 	default:
@@ -420,7 +420,7 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 	if n.ready.Fatal == nil && n.role == Follower {
 		n.leaderAnswered()
 		if r.HighWatermark >= 0 {
-			n.hearCommitted(r.HighWatermark, r.Diverging != nil)
+			n.learnCommitted(r.HighWatermark, r.Diverging != nil)
 		}
 		if r.HighWatermark < 0 && !n.electable() && n.now >= n.follower.began.Add(n.cfg.FetchTimeout) {
 			n.fetch.misses++ // it may be cut off from the voters, and others know the next leader
@@ -428,10 +428,10 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 	}
 }
 
-// foundedOtherwise reports whether a log is not the one that this member was formatted for. The first leader of a quorum begins
+// foreignLog reports whether a log is not the one that this member was formatted for. The first leader of a quorum begins
 // the log with the voters that it was formatted with. If those are others than ours, but one of them is ours, somebody made a
 // mistake in formatting one quorum (MB-12), and who leads it is followed.
-func (n *Node) foundedOtherwise(batches []Batch) bool {
+func (n *Node) foreignLog(batches []Batch) bool {
 	sets := n.voters.sets
 	if n.log.end > 0 || len(sets) != 1 || sets[0].offset >= 0 || !sets[0].set.Contains(n.cfg.Self) {
 		return false
@@ -469,7 +469,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 		if !n.controlAppended(b) {
 			return
 		}
-		n.recognize(b)
+		n.detectOwnRollback(b)
 		n.log.assign(b.Epoch, b.BaseOffset)
 		end, epoch, size = b.LastOffset+1, b.Epoch, size+b.Bytes
 		a.Count++

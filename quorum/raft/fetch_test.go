@@ -30,9 +30,11 @@ func batch(base int64, epoch Epoch) Batch {
 	return Batch{BaseOffset: base, LastOffset: base, Epoch: epoch, Bytes: 10}
 }
 
-// TestPR18OnlyBatchesThatContinueTheLog: a response holds bytes of other epochs and offsets, since its sender was truncating
+// TestOnlyBatchesThatContinueTheLog: a response holds bytes of other epochs and offsets, since its sender was truncating
 // (KAFKA-18723, C-156, C-157). What comes before the first bad one is kept.
-func TestPR18OnlyBatchesThatContinueTheLog(t *testing.T) {
+//
+// Covers PR-18 of docs/conformance.md.
+func TestOnlyBatchesThatContinueTheLog(t *testing.T) {
 	for name, c := range map[string]struct {
 		batches []Batch
 		end     int64
@@ -108,7 +110,7 @@ func TestFetchFailover(t *testing.T) {
 	// It does not answer within the request timeout.
 	n.Step(n.conn(2).timeout, Deadline{})
 	m.take()
-	answerRoll(m, n.cfg.Bootstrap)
+	answerProbes(m, n.cfg.Bootstrap)
 	n.Step(n.Deadline(), Deadline{}) // a second miss in a row waits a little
 	if sends := m.take().sends; len(sends) != 1 || sends[0].To.ID >= 0 {
 		t.Errorf("after the timeout: %+v, want a bootstrap server", sends)
@@ -229,9 +231,11 @@ func TestObserverDoesNotWaitForFlush(t *testing.T) {
 	}
 }
 
-// TestPR20NobodySpins: every role, left alone for a minute with nobody answering or with every peer refused, takes few
+// TestNobodySpins: every role, left alone for a minute with nobody answering or with every peer refused, takes few
 // steps, and after each expired deadline the next one lies ahead (C-166, B-33, B-34).
-func TestPR20NobodySpins(t *testing.T) {
+//
+// Covers PR-20 of docs/conformance.md.
+func TestNobodySpins(t *testing.T) {
 	roles := map[string]func(t *testing.T) (*member, *Node){
 		"Unattached": func(t *testing.T) (*member, *Node) { return nodeOf(t, ElectionState{3, None, NoReplica}) },
 		"Candidate":  func(t *testing.T) (*member, *Node) { return nodeOf(t, ElectionState{3, None, testKey(1)}) },

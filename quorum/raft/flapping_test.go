@@ -5,10 +5,12 @@ import (
 	"time"
 )
 
-// TestSC01FlappingObservers: two hundred observers restart each five seconds, each time with a new directory id, for ten
+// TestFlappingObservers: two hundred observers restart each five seconds, each time with a new directory id, for ten
 // minutes. The leader remembers those that are there, and hardly any of their ghosts; those that do not come back are
 // forgotten after their session.
-func TestSC01FlappingObservers(t *testing.T) {
+//
+// Covers SC-01 of docs/conformance.md.
+func TestFlappingObservers(t *testing.T) {
 	m, n := leaderOf(t)
 	const observers = 200
 	for at := 5 * time.Second; at <= 10*time.Minute; at += 5 * time.Second {

@@ -116,10 +116,12 @@ func TestUnattachedVoterFindsTheLeader(t *testing.T) {
 	}
 }
 
-// TestPR28ObserverGoesBackToTheLeader: B-14, C-161. The leader fails to answer for a while; the observer asks a bootstrap
+// TestObserverGoesBackToTheLeader: B-14, C-161. The leader fails to answer for a while; the observer asks a bootstrap
 // server between its tries, is sent back, and stays with the leader once that answers: hardly another request to anybody
 // else.
-func TestPR28ObserverGoesBackToTheLeader(t *testing.T) {
+//
+// Covers PR-28 of docs/conformance.md.
+func TestObserverGoesBackToTheLeader(t *testing.T) {
 	set := testVoters(2, 3, 4)
 	m := newMember(testConfig(1, set), dynamic(set))
 	m.state = ElectionState{7, 2, NoReplica}
@@ -164,10 +166,12 @@ func TestPR28ObserverGoesBackToTheLeader(t *testing.T) {
 	}
 }
 
-// TestPR28LeaderBehindABlackHole: what is sent to the leader's own address gets lost, a bootstrap server is the leader under
+// TestLeaderBehindABlackHole: what is sent to the leader's own address gets lost, a bootstrap server is the leader under
 // another one. The observer has data as soon as it has given the first request up and asked each of the others once; from
 // then on it hardly asks anybody else.
-func TestPR28LeaderBehindABlackHole(t *testing.T) {
+//
+// Covers PR-28 of docs/conformance.md.
+func TestLeaderBehindABlackHole(t *testing.T) {
 	for name, servers := range map[string]int{"the only bootstrap server": 1, "one of three": 3} {
 		set := testVoters(2, 3, 4)
 		m := newMember(testConfig(1, set), dynamic(set))
@@ -187,7 +191,7 @@ func TestPR28LeaderBehindABlackHole(t *testing.T) {
 			case n.fetch.correlation == 0 || n.fetch.to == 2: // to rest, or until it gives up
 				n.Step(n.Deadline(), Deadline{})
 				m.take()
-				answerRoll(m, m.cfg.Bootstrap)
+				answerProbes(m, m.cfg.Bootstrap)
 			case n.fetch.to == m.cfg.Bootstrap[0].ID:
 				if data++; data == 1 {
 					first = n.now
@@ -209,9 +213,11 @@ func TestPR28LeaderBehindABlackHole(t *testing.T) {
 	}
 }
 
-// TestPR28NextLeaderIsFound: the leader's machine is gone. The others name it until they have elected another, which the
+// TestNextLeaderIsFound: the leader's machine is gone. The others name it until they have elected another, which the
 // observer follows a moment later.
-func TestPR28NextLeaderIsFound(t *testing.T) {
+//
+// Covers PR-28 of docs/conformance.md.
+func TestNextLeaderIsFound(t *testing.T) {
 	set := testVoters(2, 3, 4)
 	m := newMember(testConfig(1, set), dynamic(set))
 	m.state = ElectionState{7, 2, NoReplica}
@@ -227,7 +233,7 @@ func TestPR28NextLeaderIsFound(t *testing.T) {
 		case n.fetch.correlation == 0 || n.fetch.to == 2 || n.fetch.to == m.cfg.Bootstrap[0].ID: // to rest, or until it gives up
 			n.Step(n.Deadline(), Deadline{})
 			m.take()
-			answerRoll(m, m.cfg.Bootstrap[1:])
+			answerProbes(m, m.cfg.Bootstrap[1:])
 		default:
 			if n.now = n.now.Add(time.Millisecond); n.now >= elected {
 				h.Epoch, h.Leader, h.LeaderEndpoints = 8, 3, testEndpoints(3)

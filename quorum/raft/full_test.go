@@ -2,9 +2,11 @@ package raft
 
 import "testing"
 
-// TestST02CampaignEndsWithTheRoom: whoever wins opens its epoch by a record, so without room for one it does not try. The
+// TestCampaignEndsWithTheRoom: whoever wins opens its epoch by a record, so without room for one it does not try. The
 // vote that a candidate has given itself stays given.
-func TestST02CampaignEndsWithTheRoom(t *testing.T) {
+//
+// Covers ST-02 of docs/conformance.md.
+func TestCampaignEndsWithTheRoom(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		leads NodeID
@@ -42,9 +44,11 @@ func TestST02CampaignEndsWithTheRoom(t *testing.T) {
 	}
 }
 
-// TestST02LeaderWithoutRoomForItsEpoch: the record that opens the epoch could not be appended at once, and now there is no
+// TestLeaderWithoutRoomForItsEpoch: the record that opens the epoch could not be appended at once, and now there is no
 // room for it. Nobody else stands up while somebody leads, so it resigns.
-func TestST02LeaderWithoutRoomForItsEpoch(t *testing.T) {
+//
+// Covers ST-02 of docs/conformance.md.
+func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{0, None, NoReplica})
 	n.becomeProspective(causeTimer)
 	n.becomeCandidate()
@@ -61,8 +65,10 @@ func TestST02LeaderWithoutRoomForItsEpoch(t *testing.T) {
 	}
 }
 
-// TestST02LeaderWithoutRoomAppendsNothing: what it would append of its own waits, and without keeping it busy.
-func TestST02LeaderWithoutRoomAppendsNothing(t *testing.T) {
+// TestLeaderWithoutRoomAppendsNothing: what it would append of its own waits, and without keeping it busy.
+//
+// Covers ST-02 of docs/conformance.md.
+func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
 	m, n := leaderOf(t)
 	for _, id := range []NodeID{2, 3} { // nobody to hand over to
 		n.leader.voter(testKey(id)).belowReserve = true
@@ -79,9 +85,11 @@ func TestST02LeaderWithoutRoomAppendsNothing(t *testing.T) {
 	}
 }
 
-// TestST02PatienceEndsWithRoom: below its reserve a replica lets others campaign first. Its timer was drawn then; once
+// TestPatienceEndsWithRoom: below its reserve a replica lets others campaign first. Its timer was drawn then; once
 // there is room again, it waits no longer than anybody. A sole voter has nobody to wait for.
-func TestST02PatienceEndsWithRoom(t *testing.T) {
+//
+// Covers ST-02 of docs/conformance.md.
+func TestPatienceEndsWithRoom(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		state ElectionState
@@ -116,9 +124,11 @@ func TestST02PatienceEndsWithRoom(t *testing.T) {
 	}
 }
 
-// TestST01FullLeaderWaitsForNoVoterChangeInVain: a change whose record has no room is called off. One that is in the log holds up
+// TestFullLeaderWaitsForNoVoterChangeInVain: a change whose record has no room is called off. One that is in the log holds up
 // the handoff until it is committed, and no longer.
-func TestST01FullLeaderWaitsForNoVoterChangeInVain(t *testing.T) {
+//
+// Covers ST-01 of docs/conformance.md.
+func TestFullLeaderWaitsForNoVoterChangeInVain(t *testing.T) {
 	for _, appended := range []bool{false, true} {
 		m, n := leaderOf(t)
 		if !appended {
@@ -126,13 +136,13 @@ func TestST01FullLeaderWaitsForNoVoterChangeInVain(t *testing.T) {
 		}
 		do(m, Inbound{ID: 60, Request: removal(3)})
 		do(m, Reserve{Full: true})
-		if n.transfer.active() == appended {
-			t.Errorf("appended %t: the handoff is %q at once", appended, n.transfer.status.Phase)
+		if n.handoff.active() == appended {
+			t.Errorf("appended %t: the handoff is %q at once", appended, n.handoff.status.Phase)
 		}
 		do(m, m.flushed())
 		fetch(m, 2, 2, n.log.end)
-		if removed := len(n.voters.current()) == 2; !n.transfer.active() || removed != appended || len(n.proposals.held) > 0 {
-			t.Errorf("appended %t: the handoff is %q, removed %t, %d records wait", appended, n.transfer.status.Phase, removed, len(n.proposals.held))
+		if removed := len(n.voters.current()) == 2; !n.handoff.active() || removed != appended || len(n.proposals.held) > 0 {
+			t.Errorf("appended %t: the handoff is %q, removed %t, %d records wait", appended, n.handoff.status.Phase, removed, len(n.proposals.held))
 		}
 	}
 }

@@ -18,12 +18,12 @@ const (
 	defaultCatchUpTimeout = 10 * time.Second
 )
 
-// transfer is the newest handoff seen here: as the leader that leaves, or as its successor.
-type transfer struct {
+// handoffState is the newest handoff seen here: as the leader that leaves, or as its successor.
+type handoffState struct {
 	status     HandoffStatus
 	candidates []ReplicaKey
 	began      Instant
-	mark       Instant // where the write gap begins: the pause, or on the successor the arrival of EndQuorumEpoch
+	gapStart   Instant // where the write gap begins: the pause, or on the successor the arrival of EndQuorumEpoch
 	deadline   Instant // of the phase
 	maxPause   time.Duration
 	fetches    uint64 // of the target when it began: a fresh one must come, or it may be dead
@@ -31,27 +31,27 @@ type transfer struct {
 	misses     int    // … and how often it has not
 }
 
-func (t *transfer) active() bool {
+func (t *handoffState) active() bool {
 	return t.status.Phase == HandoffConverging || t.status.Phase == HandoffPausing
 }
 
-func (t *transfer) pausing() bool { return t.status.Phase == HandoffPausing }
+func (t *handoffState) pausing() bool { return t.status.Phase == HandoffPausing }
 
 func (n *Node) onHandoff(h Handoff) {
 	target, why := n.pickTarget(h)
 	switch {
 	case h.DryRun:
 	case why == "":
-		n.beginTransfer(h, target)
-	case n.role == Leader && !n.transfer.active():
-		n.refuseTransfer(h.ID, h.Target, why)
+		n.beginHandoff(h, target)
+	case n.role == Leader && !n.handoff.active():
+		n.refuseHandoff(h.ID, h.Target, why)
 	}
 	n.answer(h.ID, HandoffAccepted{Refusal: why, Target: target, Epoch: n.state.Epoch})
 }
 
-// refuseTransfer notes a handoff that ended before it began.
-func (n *Node) refuseTransfer(id RequestID, target ReplicaKey, why string) {
-	n.transfer = transfer{status: HandoffStatus{
+// refuseHandoff notes a handoff that ended before it began.
+func (n *Node) refuseHandoff(id RequestID, target ReplicaKey, why string) {
+	n.handoff = handoffState{status: HandoffStatus{
 		ID: id, Phase: HandoffAborted, From: n.cfg.Self.ID, Target: target, To: None, FromEpoch: n.state.Epoch, Message: why,
 	}}
 }
@@ -63,8 +63,8 @@ func (n *Node) pickTarget(h Handoff) (ReplicaKey, string) {
 		return NoReplica, fmt.Sprintf("node %d is not the leader: epoch %d, leader %d", n.cfg.Self.ID, n.state.Epoch, n.clientHeader(NoError).Leader)
 	case h.ExpectEpoch != 0 && h.ExpectEpoch != n.state.Epoch:
 		return NoReplica, fmt.Sprintf("epoch is %d, expected %d", n.state.Epoch, h.ExpectEpoch)
-	case n.transfer.active():
-		return NoReplica, fmt.Sprintf("a handoff to node %d is %s", n.transfer.status.Target.ID, n.transfer.status.Phase)
+	case n.handoff.active():
+		return NoReplica, fmt.Sprintf("a handoff to node %d is %s", n.handoff.status.Target.ID, n.handoff.status.Phase)
 	case n.highWatermark == Unknown:
 		return NoReplica, fmt.Sprintf("epoch %d has not committed its first record yet", n.state.Epoch)
 	case n.leader.change != nil || n.voters.offset() >= n.highWatermark:
@@ -80,7 +80,7 @@ func (n *Node) pickTarget(h Handoff) (ReplicaKey, string) {
 		if i < 0 {
 			return NoReplica, fmt.Sprintf("node %s is not a voter", h.Target)
 		}
-		if why := l.unfit(n, i); why != "" {
+		if why := l.whyIneligible(n, i); why != "" {
 			return NoReplica, why
 		}
 		return l.set[i].Key, ""
@@ -93,8 +93,8 @@ func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, 
 	refusals := []string{"no voter can take over"}
 	for _, k := range l.successors(n, candidates) {
 		i := l.voterIndex(k)
-		why := l.unfit(n, i)
-		if why == "" && n.now < l.voters[i].deaf {
+		why := l.whyIneligible(n, i)
+		if why == "" && n.now < l.voters[i].unreachableUntil {
 			why = fmt.Sprintf("node %d does not answer at %s", k.ID, n.addressesOf(k.ID))
 		}
 		if why == "" {
@@ -105,8 +105,8 @@ func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, 
 	return NoReplica, strings.Join(refusals, "; ")
 }
 
-// unfit says why a voter cannot take over now.
-func (l *leaderState) unfit(n *Node, i int) string {
+// whyIneligible says why a voter cannot take over now.
+func (l *leaderState) whyIneligible(n *Node, i int) string {
 	p := &l.voters[i]
 	switch {
 	case i == l.own:
@@ -138,7 +138,7 @@ func compareForSuccession(a, b *progress) int {
 	return a.key.Compare(b.key)
 }
 
-func (n *Node) beginTransfer(h Handoff, target ReplicaKey) {
+func (n *Node) beginHandoff(h Handoff, target ReplicaKey) {
 	maxPause, catchUp := h.MaxPause, h.CatchUpTimeout
 	if maxPause <= 0 {
 		maxPause = defaultMaxPause
@@ -147,19 +147,19 @@ func (n *Node) beginTransfer(h Handoff, target ReplicaKey) {
 		catchUp = defaultCatchUpTimeout
 	}
 	p := n.leader.voter(target)
-	n.transfer = transfer{
+	n.handoff = handoffState{
 		status:     HandoffStatus{ID: h.ID, Phase: HandoffConverging, From: n.cfg.Self.ID, Target: target, To: None, FromEpoch: n.state.Epoch},
 		candidates: h.Candidates,
 		began:      n.now, deadline: n.now.Add(catchUp), maxPause: maxPause,
 		fetches: p.fetches,
 	}
-	n.leader.nudge(n, p)
+	n.leader.wakeFetches(n, p)
 }
 
-// driveTransfer moves a handoff on: the old leader's phases, then, on both sides, the measurement.
-func (n *Node) driveTransfer() {
-	t := &n.transfer
-	if n.role == Leader && !t.active() && n.now >= n.leader.unsuited(n) && n.now >= n.leader.handoffRetry {
+// driveHandoff moves a handoff on: the old leader's phases, then, on both sides, the measurement.
+func (n *Node) driveHandoff() {
+	t := &n.handoff
+	if n.role == Leader && !t.active() && n.now >= n.leader.diskHandoffAt(n) && n.now >= n.leader.handoffRetry {
 		n.leaveForDisk()
 	}
 	if !t.active() && n.mustLeave() {
@@ -175,28 +175,28 @@ func (n *Node) driveTransfer() {
 }
 
 func (n *Node) convergeOrPause() {
-	t, l := &n.transfer, n.leader
+	t, l := &n.handoff, n.leader
 	p := l.voter(t.status.Target)
 	if p == nil {
-		n.abortTransfer(fmt.Sprintf("node %d is not a voter any more", t.status.Target.ID))
+		n.abortHandoff(fmt.Sprintf("node %d is not a voter any more", t.status.Target.ID))
 		return
 	}
 	if p.belowReserve { // as it says since; with all disks full at once, it is better to stay
-		n.abortTransfer(fmt.Sprintf("the disk of node %d is below its reserve", p.key.ID))
+		n.abortHandoff(fmt.Sprintf("the disk of node %d is below its reserve", p.key.ID))
 		return
 	}
 	if t.status.Phase == HandoffConverging {
-		n.greet(t)
-		if !t.reached && t.misses > maxGreetings {
-			p.deaf = n.now.Add(2 * n.cfg.FetchTimeout)
-			n.abortTransfer(fmt.Sprintf("node %d does not answer at %s", p.key.ID, n.addressesOf(p.key.ID)))
+		n.probeTarget(t)
+		if !t.reached && t.misses > maxTargetProbes {
+			p.unreachableUntil = n.now.Add(2 * n.cfg.FetchTimeout)
+			n.abortHandoff(fmt.Sprintf("node %d does not answer at %s", p.key.ID, n.addressesOf(p.key.ID)))
 			return
 		}
 		// Close enough to pause: all but the newest group, which is on its way.
 		if t.reached && p.fetches > t.fetches && p.end >= l.groupStart {
 			t.status.Phase = HandoffPausing
 			t.status.Converge = time.Duration(n.now - t.began)
-			t.mark, t.deadline = n.now, n.now.Add(t.maxPause)
+			t.gapStart, t.deadline = n.now, n.now.Add(t.maxPause)
 		}
 	}
 	switch {
@@ -206,31 +206,31 @@ func (n *Node) convergeOrPause() {
 	case n.now < t.deadline:
 		n.wake(t.deadline)
 	case t.status.Phase == HandoffPausing:
-		n.abortTransfer(fmt.Sprintf("node %d had not fetched the last %d offsets after a pause of %v", p.key.ID, n.log.end-p.end, t.maxPause))
+		n.abortHandoff(fmt.Sprintf("node %d had not fetched the last %d offsets after a pause of %v", p.key.ID, n.log.end-p.end, t.maxPause))
 	case !t.reached && p.fetches > t.fetches:
-		n.abortTransfer(fmt.Sprintf("node %d fetches, but did not answer at %s within %v", p.key.ID, n.addressesOf(p.key.ID), time.Duration(n.now-t.began)))
+		n.abortHandoff(fmt.Sprintf("node %d fetches, but did not answer at %s within %v", p.key.ID, n.addressesOf(p.key.ID), time.Duration(n.now-t.began)))
 	case p.fetches == t.fetches:
-		n.abortTransfer(fmt.Sprintf("node %d did not fetch within %v", p.key.ID, time.Duration(n.now-t.began)))
+		n.abortHandoff(fmt.Sprintf("node %d did not fetch within %v", p.key.ID, time.Duration(n.now-t.began)))
 	default:
-		n.abortTransfer(fmt.Sprintf("node %d was still %d offsets behind after %v", p.key.ID, n.log.end-p.end, time.Duration(n.now-t.began)))
+		n.abortHandoff(fmt.Sprintf("node %d was still %d offsets behind after %v", p.key.ID, n.log.end-p.end, time.Duration(n.now-t.began)))
 	}
 }
 
-// maxGreetings is how often a target is asked in vain, with a growing pause between, before it is given up: a third of a second
+// maxTargetProbes is how often a target is asked in vain, with a growing pause between, before it is given up: a third of a second
 // where it refuses, and all that the handoff has where nothing answers.
-const maxGreetings = 4
+const maxTargetProbes = 4
 
-// greet makes sure that the target can be asked, before anybody resigns in its favour: that it fetches shows only that it
+// probeTarget makes sure that the target can be asked, before anybody resigns in its favour: that it fetches shows only that it
 // reaches us.
-func (n *Node) greet(t *transfer) {
+func (n *Node) probeTarget(t *handoffState) {
 	if v, ok := n.leader.set.ByID(t.status.Target.ID); ok && !t.reached {
 		n.sendToVoter(v, BeginQuorumEpochRequest{ClusterID: n.clusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Endpoints: n.cfg.Endpoints})
 	}
 }
 
-// greeted notes whether the target has answered.
-func (n *Node) greeted(c *conn, answered bool) {
-	t := &n.transfer
+// onTargetProbed notes whether the target has answered.
+func (n *Node) onTargetProbed(c *conn, answered bool) {
+	t := &n.handoff
 	switch {
 	case !t.active() || c.id != t.status.Target.ID || c.sent < t.began:
 	case answered:
@@ -240,13 +240,13 @@ func (n *Node) greeted(c *conn, answered bool) {
 	}
 }
 
-// abortTransfer restores service. A leader whose office ends resigns all the same.
-func (n *Node) abortTransfer(why string) {
-	t := &n.transfer
+// abortHandoff restores service. A leader whose office ends resigns all the same.
+func (n *Node) abortHandoff(why string) {
+	t := &n.handoff
 	t.status.Phase, t.status.Message = HandoffAborted, why
 	n.leader.handoffRetry = n.now.Add(n.cfg.FetchTimeout)
 	if n.role == Leader && (n.stopping || n.removed()) {
-		if target, refusal := n.pickTarget(Handoff{Target: NoReplica}); t.misses > maxGreetings && refusal == "" && target != t.status.Target {
+		if target, refusal := n.pickTarget(Handoff{Target: NoReplica}); t.misses > maxTargetProbes && refusal == "" && target != t.status.Target {
 			n.leave()
 			return
 		}
@@ -254,8 +254,8 @@ func (n *Node) abortTransfer(why string) {
 	}
 }
 
-// leftOffice ends a handoff whose leader lost the lead by other means.
-func (t *transfer) leftOffice(n *Node) {
+// lostLeadership ends a handoff whose leader lost the lead by other means.
+func (t *handoffState) lostLeadership(n *Node) {
 	if t.active() {
 		t.status.Phase = HandoffAborted
 		t.status.Message = fmt.Sprintf("node %d lost the lead to epoch %d", n.cfg.Self.ID, n.state.Epoch)
@@ -263,24 +263,24 @@ func (t *transfer) leftOffice(n *Node) {
 }
 
 // succeed notes that a resigning leader names this replica first.
-func (t *transfer) succeed(n *Node, r EndQuorumEpochRequest) {
+func (t *handoffState) succeed(n *Node, r EndQuorumEpochRequest) {
 	if t.status.Phase == HandoffResigned && t.status.FromEpoch == r.Epoch {
 		return // repeated
 	}
-	*t = transfer{
-		status: HandoffStatus{Phase: HandoffResigned, From: r.Leader, Target: n.cfg.Self, To: None, FromEpoch: r.Epoch},
-		mark:   n.now,
+	*t = handoffState{
+		status:   HandoffStatus{Phase: HandoffResigned, From: r.Leader, Target: n.cfg.Self, To: None, FromEpoch: r.Epoch},
+		gapStart: n.now,
 	}
 }
 
 // measureGap ends the write gap when the high watermark has passed the start of the next leader's epoch.
 func (n *Node) measureGap() {
-	t := &n.transfer
+	t := &n.handoff
 	if n.state.Epoch <= t.status.FromEpoch || n.role != Leader && n.role != Follower {
 		return
 	}
 	if t.status.From != n.cfg.Self.ID && t.status.Target.ID != n.state.Leader {
-		*t = transfer{} // whether a handoff was meant, or the leader just lost its majority, only that leader knows
+		*t = handoffState{} // whether a handoff was meant, or the leader just lost its majority, only that leader knows
 		return
 	}
 	t.status.To, t.status.ToEpoch = n.state.Leader, n.state.Epoch
@@ -288,7 +288,7 @@ func (n *Node) measureGap() {
 	if !ok || n.highWatermark <= start {
 		return
 	}
-	t.status.WriteGap = time.Duration(n.now - t.mark)
+	t.status.WriteGap = time.Duration(n.now - t.gapStart)
 	t.status.MeasuredBy = "successor"
 	if t.status.From == n.cfg.Self.ID {
 		t.status.MeasuredBy = "old-leader"

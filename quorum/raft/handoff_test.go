@@ -64,7 +64,7 @@ func TestHandoffToATwinEnds(t *testing.T) {
 		out = do(m, Deadline{})
 	}
 	h := n.Status().Handoff
-	if h.Phase != HandoffAborted || !strings.Contains(h.Message, "does not answer") || asked > maxGreetings+1 || n.now == began || n.role != Leader {
+	if h.Phase != HandoffAborted || !strings.Contains(h.Message, "does not answer") || asked > maxTargetProbes+1 || n.now == began || n.role != Leader {
 		t.Errorf("%s, asked %d times in %v: %+v", n.role, asked, time.Duration(n.now-began), h)
 	}
 }

@@ -47,7 +47,7 @@ func (n *Node) check(b before) {
 		fail("an observer took part in elections")
 	case n.full && (n.role == Prospective || n.role == Candidate):
 		fail("campaigned without room to open an epoch")
-	case n.removed() && !n.transfer.active():
+	case n.removed() && !n.handoff.active():
 		fail("leads on, although the set of offset %d without it is committed", n.voters.offset())
 	case n.flushed > n.log.end:
 		fail("more flushed than written")
@@ -95,7 +95,7 @@ func (n *Node) check(b before) {
 			fail("a voter set of offset %d outlived its record", s.offset)
 		}
 	}
-	if l := n.leader; l != nil && !sameSet(l.set, n.voters.current()) {
+	if l := n.leader; l != nil && !sameSlice(l.set, n.voters.current()) {
 		fail("progress is kept of an old voter set")
 	}
 }

@@ -29,7 +29,7 @@ func (n *Node) sendMembership() bool {
 		return false
 	}
 	if r == nil {
-		if r = n.vouch(); r == nil {
+		if r = n.confirmEndpoint(); r == nil {
 			return false
 		}
 	}
@@ -77,20 +77,20 @@ func (n *Node) leaderMoved() bool {
 	return voter && ok && !said.same(known) && n.voters.version() > 0
 }
 
-// lookout is the connection that is only used to find out who answers at an address.
-const lookout NodeID = -1 << 30
+// endpointProbe is the connection that is only used to find out who answers at an address.
+const endpointProbe NodeID = -1 << 30
 
-// vouch is the leader's entry as it should be, once the leader has been found at the address that it advertises. Until then
+// confirmEndpoint is the leader's entry as it should be, once the leader has been found at the address that it advertises. Until then
 // that address is looked at, beside the one where the leader answers.
-func (n *Node) vouch() Request {
+func (n *Node) confirmEndpoint() Request {
 	entry, _ := n.voters.current().ByID(n.state.Leader)
 	said, _ := Find(n.leaderEndpoints, n.cfg.Listener)
 	if n.proven(n.state.Leader, said) {
 		entry.Endpoints = moved(entry.Endpoints, said)
 		return UpdateRaftVoterRequest{ClusterID: n.clusterID, Epoch: n.state.Epoch, Voter: entry}
 	}
-	if c := n.conn(lookout); n.now >= n.follower.look && n.idle(c) {
-		n.follower.look = n.now.Add(2 * n.cfg.FetchTimeout)
+	if c := n.conn(endpointProbe); n.now >= n.follower.probeAt && n.idle(c) {
+		n.follower.probeAt = n.now.Add(2 * n.cfg.FetchTimeout)
 		n.transmit(c, said, ApiVersionsRequest{})
 	}
 	return nil

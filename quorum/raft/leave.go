@@ -18,7 +18,7 @@ func (n *Node) onReserve(r Reserve) {
 	was := n.belowReserve
 	n.belowReserve, n.full = r.Below || r.Full, r.Full
 	if was && !n.belowReserve {
-		n.endPatience()
+		n.shortenElectionTimer()
 	}
 	if n.role == Leader {
 		n.leader.handoffRetry = n.now
@@ -41,8 +41,8 @@ func (n *Node) onReserve(r Reserve) {
 	})
 }
 
-// endPatience shortens a timer that was drawn while others were to go first.
-func (n *Node) endPatience() {
+// shortenElectionTimer shortens a timer that was drawn while others were to go first.
+func (n *Node) shortenElectionTimer() {
 	switch {
 	case !n.electable() || n.role == Leader:
 	case n.role == Follower:
@@ -52,10 +52,10 @@ func (n *Node) endPatience() {
 	}
 }
 
-// unsuited is from when on the leader's disk makes it hand over to anybody fit; Never if it does not. A disk is slow if a
+// diskHandoffAt is from when on the leader's disk makes it hand over to anybody fit; Never if it does not. A disk is slow if a
 // flush has run for a fetch timeout, while a majority of the others had all of it on disk in a third of the time. Without
 // such a majority nobody would be better; and of disks that are all slow one is rarely three times as slow as the rest.
-func (l *leaderState) unsuited(n *Node) Instant {
+func (l *leaderState) diskHandoffAt(n *Node) Instant {
 	switch {
 	case n.highWatermark == Unknown || n.voters.offset() >= n.highWatermark: // no handoff begins before that is committed
 	case l.change != nil && !n.full: // the reserve is there for its record
@@ -79,7 +79,7 @@ func (n *Node) leaveForDisk() {
 		n.endChange(refuseForHandoff(target))
 	}
 	// Not for long: the disk may be well again, or another the better target, when the next is due.
-	n.beginTransfer(Handoff{CatchUpTimeout: n.cfg.FetchTimeout}, target)
+	n.beginHandoff(Handoff{CatchUpTimeout: n.cfg.FetchTimeout}, target)
 }
 
 // slowFactor is how many times as long as the others' a leader's flush must take before it hands over.
@@ -114,7 +114,7 @@ func (n *Node) onShutdown(s Shutdown) {
 	if n.role == Leader {
 		n.leader.endLinger(n)
 	}
-	if t := &n.transfer; t.active() {
+	if t := &n.handoff; t.active() {
 		t.deadline, t.maxPause = min(t.deadline, n.now.Add(timeout/2)), min(t.maxPause, timeout/2)
 	}
 }
@@ -140,10 +140,10 @@ func (n *Node) leave() {
 	}
 	target, why := n.pickTarget(Handoff{Target: NoReplica})
 	if why == "" {
-		n.beginTransfer(Handoff{CatchUpTimeout: limit, MaxPause: min(limit, defaultMaxPause)}, target)
+		n.beginHandoff(Handoff{CatchUpTimeout: limit, MaxPause: min(limit, defaultMaxPause)}, target)
 		return
 	}
-	n.refuseTransfer(0, NoReplica, why)
+	n.refuseHandoff(0, NoReplica, why)
 	n.becomeResigned(n.leader.successors(n, nil))
 }
 
@@ -162,7 +162,7 @@ func (n *Node) maybeStop() {
 			return // nobody leads yet: our vote may be needed
 		case len(n.proposals.held) > 0 || len(n.proposals.appended) > 0:
 			return
-		case n.transfer.status.Phase == HandoffResigned && n.transfer.status.From == n.cfg.Self.ID && n.role == Follower:
+		case n.handoff.status.Phase == HandoffResigned && n.handoff.status.From == n.cfg.Self.ID && n.role == Follower:
 			return
 		}
 	}

@@ -6,9 +6,11 @@ import (
 	"time"
 )
 
-// TestMB02RemovedLeaderGoes: once its removal is committed it leaves, whoever may take over, and whether or not anybody still
+// TestRemovedLeaderGoes: once its removal is committed it leaves, whoever may take over, and whether or not anybody still
 // waits for the answer.
-func TestMB02RemovedLeaderGoes(t *testing.T) {
+//
+// Covers MB-02 of docs/conformance.md.
+func TestRemovedLeaderGoes(t *testing.T) {
 	removed := func(t *testing.T, full bool) (*member, takeover) {
 		m, n := leaderOf(t)
 		n.Step(n.now, Inbound{ID: 60, Request: removal(1)})

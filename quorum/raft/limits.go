@@ -19,8 +19,8 @@ const (
 // maxOffset bounds where a leader can make a log end. What is left is never used up by appends.
 const maxOffset int64 = 1 << 62
 
-// leaps reports whether an epoch is too far ahead to be believed.
-func (n *Node) leaps(epoch, step Epoch) bool {
+// tooFarAhead reports whether an epoch is too far ahead to be believed.
+func (n *Node) tooFarAhead(epoch, step Epoch) bool {
 	from := max(n.state.Epoch, freeEpochs)
 	return epoch > from && epoch-from > step
 }

@@ -10,13 +10,13 @@ import "slices"
 func (l *leaderState) serveParked(n *Node) {
 	l.parked, l.scratch = l.scratch[:0], l.parked
 	for _, f := range l.scratch {
-		l.tell(n, f)
+		l.notify(n, f)
 	}
 }
 
-// tell answers a fetch for which there is news, or parks it for as long as the news can wait.
-func (l *leaderState) tell(n *Node, f parkedFetch) {
-	f.lingers, f.deadline = true, min(f.deadline, l.newsDue(n, &f))
+// notify answers a fetch for which there is news, or parks it for as long as the news can wait.
+func (l *leaderState) notify(n *Node, f parkedFetch) {
+	f.lingers, f.deadline = true, min(f.deadline, l.notifyAt(n, &f))
 	if n.now >= f.deadline {
 		l.serve(n, f)
 		return
@@ -24,11 +24,11 @@ func (l *leaderState) tell(n *Node, f parkedFetch) {
 	l.parked = append(l.parked, f)
 }
 
-// newsDue is when a fetch must get its news.
-func (l *leaderState) newsDue(n *Node, f *parkedFetch) Instant {
+// notifyAt is when a fetch must get its news.
+func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 	linger := Instant(n.cfg.FetchLinger)
 	switch {
-	case linger == 0, l.change != nil, n.transfer.active(), n.stopping:
+	case linger == 0, l.change != nil, n.handoff.active(), n.stopping:
 		return n.now
 	case f.highWatermark <= max(l.epochStart, n.voters.offset()):
 		return n.now // the last leader's clients wait for the first commit, and a voter for that of its own removal

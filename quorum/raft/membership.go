@@ -11,17 +11,17 @@ import (
 
 // change is the one change of the voter set that may be under way.
 type change struct {
-	id       RequestID
-	kind     ChangeKind
-	voter    Voter    // of a removal only the key, of an upgrade nothing
-	voters   VoterSet // of an upgrade: the set that the static voters become
-	early    bool     // answered when it is appended
-	fenced   bool     // of ChangeVoters
-	succeeds bool     // a removal: asked for by one that wants the voter's place
-	offset   int64    // of its record; Unknown before it has one
-	held     bool     // the record waits for a place in the log
-	deadline Instant
-	limit    Instant // of the request, while deadline ends the wait for a voter's silence
+	id          RequestID
+	kind        ChangeKind
+	voter       Voter    // of a removal only the key, of an upgrade nothing
+	voters      VoterSet // of an upgrade: the set that the static voters become
+	early       bool     // answered when it is appended
+	conditional bool     // of ChangeVoters
+	replaces    bool     // a removal: asked for by one that wants the voter's place
+	offset      int64    // of its record; Unknown before it has one
+	held        bool     // the record waits for a place in the log
+	deadline    Instant
+	limit       Instant // of the request, while deadline ends the wait for a voter's silence
 }
 
 // refusal says why a request cannot be granted; the zero refusal is none.
@@ -40,51 +40,51 @@ func (n *Node) onAddVoter(id RequestID, r AddRaftVoterRequest) {
 
 func (n *Node) onRemoveVoter(in Inbound, r RemoveRaftVoterRequest) {
 	c := &change{id: in.ID, kind: ChangeRemove, voter: Voter{Key: r.Voter}}
-	c.succeeds = n.role == Leader && n.leader.sentBySuccessor(in, r.Voter.ID)
+	c.replaces = n.role == Leader && n.leader.sentByReplacement(in, r.Voter.ID)
 	n.onChange(r.ClusterID, c)
 }
 
-// doubted waits, before a voter makes way for one that has its node id on another disk, until it has been silent for a fetch
+// awaitsSilence waits, before a voter makes way for one that has its node id on another disk, until it has been silent for a fetch
 // timeout. If it fetches it is alive, and somebody has copied its node id. Of the time before its office a leader knows nothing.
-func (n *Node) doubted(c *change) bool {
+func (n *Node) awaitsSilence(c *change) bool {
 	p := n.leader.voter(c.voter.Key)
 	last := n.leader.began
 	if p != nil {
 		last = max(last, p.lastFetch, p.heard) // it may be at a snapshot
 	}
 	switch {
-	case !c.succeeds:
+	case !c.replaces:
 		return false
 	case c.voter.Key == n.cfg.Self:
-		n.answerChange(c, refuseLiving(c))
+		n.answerChange(c, refuseRunningVoter(c))
 		return true
 	case n.now >= last.Add(n.cfg.FetchTimeout):
 		return false
 	}
 	n.beginChange(c)
 	c.limit, c.deadline = c.deadline, last.Add(n.cfg.FetchTimeout)
-	n.leader.nudge(n, p)
+	n.leader.wakeFetches(n, p)
 	return true
 }
 
 // alive ends the wait for a voter to be silent.
 func (n *Node) alive(p *progress) {
-	if c := n.leader.change; c != nil && c.succeeds && c.probing() && c.voter.Key == p.key {
-		n.endChange(refuseLiving(c))
+	if c := n.leader.change; c != nil && c.replaces && c.probing() && c.voter.Key == p.key {
+		n.endChange(refuseRunningVoter(c))
 	}
 }
 
-func refuseLiving(c *change) refusal {
+func refuseRunningVoter(c *change) refusal {
 	return refuse(RequestTimedOut, "node %s is a voter and runs: a process on another disk cannot take its place", c.voter.Key)
 }
 
-// sentBySuccessor reports whether a request comes from a replica that has this node id and is no voter. One whose disk was lost
+// sentByReplacement reports whether a request comes from a replica that has this node id and is no voter. One whose disk was lost
 // asks so for its old place; one that was started with a copied node.id does, too.
-func (l *leaderState) sentBySuccessor(in Inbound, id NodeID) bool {
+func (l *leaderState) sentByReplacement(in Inbound, id NodeID) bool {
 	if in.From != nil {
 		return in.From.Key.ID == id && l.voter(in.From.Key) == nil
 	}
-	return slices.ContainsFunc(l.observers, func(p progress) bool { return p.key.ID == id && p.over == in.Conn })
+	return slices.ContainsFunc(l.observers, func(p progress) bool { return p.key.ID == id && p.lastConn == in.Conn })
 }
 
 // onUpdateVoter lets a voter correct its endpoints and kraft.version range.
@@ -106,14 +106,14 @@ func (n *Node) onChange(cluster *string, c *change) {
 	why := n.refuseChange(cluster, c)
 	switch {
 	case why.code != NoError:
-	case c.kind == ChangeRemove && n.doubted(c):
+	case c.kind == ChangeRemove && n.awaitsSilence(c):
 		return
 	case c.kind == ChangeRemove: // there is nothing to probe
 		n.beginChange(c)
 		n.hold(c)
 		return
 	case c.kind == ChangeUpdate && c.voter.Key.ID == n.cfg.Self.ID:
-		n.vouchedFor(c)
+		n.onEndpointConfirmed(c)
 		return
 	case c.kind == ChangeUpdate && n.upToDate(c.voter):
 		n.updated(c)
@@ -127,9 +127,9 @@ func (n *Node) onChange(cluster *string, c *change) {
 	}
 }
 
-// vouchedFor lets a follower say where it has found this leader. The voter set then says so, too. The leader's own word is not
+// onEndpointConfirmed lets a follower say where it has found this leader. The voter set then says so, too. The leader's own word is not
 // enough: others may find somebody else at the address that it advertises.
-func (n *Node) vouchedFor(c *change) {
+func (n *Node) onEndpointConfirmed(c *change) {
 	found, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 	own, _ := Find(n.cfg.Endpoints, n.cfg.Listener)
 	if !found.same(own) || n.voters.version() == 0 || n.upToDate(n.ownEntry()) {
@@ -233,8 +233,8 @@ func (n *Node) refuseNow(kind ChangeKind) refusal {
 	case n.voters.offset() >= n.highWatermark:
 		return refuse(RequestTimedOut, "the voter set at offset %d is not committed yet, the high watermark is %d: it needs %d of its %d voters",
 			n.voters.offset(), n.highWatermark, n.voters.current().Majority(), len(n.voters.current()))
-	case n.transfer.active():
-		return refuseForHandoff(n.transfer.status.Target)
+	case n.handoff.active():
+		return refuseForHandoff(n.handoff.status.Target)
 	}
 	return refusal{}
 }
@@ -295,7 +295,7 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 		n.endChange(refuse(RequestTimedOut, "node %d cannot be reached at %s:%d", key.ID, e.Host, e.Port))
 	case who != nil && who.Key != key:
 		n.endChange(refuse(RequestTimedOut, "at %s:%d is node %s, not %s", e.Host, e.Port, who.Key, key))
-	case who == nil && n.leader.introduced(key):
+	case who == nil && n.leader.identified(key):
 		n.endChange(refuse(RequestTimedOut, "what answers at %s:%d does not say that it is node %s", e.Host, e.Port, key))
 	case r.Error != NoError:
 		n.endChange(refuse(RequestTimedOut, "node %d at %s:%d answers ApiVersions with error %d", key.ID, e.Host, e.Port, r.Error))
@@ -313,7 +313,7 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 		c.voter.KRaft = *r.KRaft
 		if c.kind == ChangeAdd {
 			why := n.refuseNewcomer(key)
-			if why.code == NoError && c.fenced {
+			if why.code == NoError && c.conditional {
 				why = n.refuseWithoutMajority(c)
 			}
 			if why.code != NoError {
@@ -396,7 +396,7 @@ func (n *Node) endChange(why refusal) {
 // changeTimedOut ends the change at its deadline.
 func (n *Node) changeTimedOut() {
 	switch c := n.leader.change; {
-	case c.succeeds && c.probing(): // the voter is gone
+	case c.replaces && c.probing(): // the voter is gone
 		c.deadline = max(c.limit, n.now.Add(n.cfg.RetryBackoff))
 		n.hold(c)
 	case c.offset != Unknown:
@@ -421,7 +421,7 @@ func (n *Node) abandonChange(c *change) {
 }
 
 func (n *Node) answerChange(c *change, why refusal) {
-	if c.fenced {
+	if c.conditional {
 		n.answer(c.id, ChangeVotersResult{Error: why.code, Message: why.message})
 		return
 	}

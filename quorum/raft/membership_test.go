@@ -59,8 +59,10 @@ func answerTo(answers []Answer, id RequestID) any {
 	return answers[i].Result
 }
 
-// TestMB10VoterChangeRefusals: each refusal has Kafka's code, says what stands in the way, and changes nothing (C-234, C-237).
-func TestMB10VoterChangeRefusals(t *testing.T) {
+// TestVoterChangeRefusals: each refusal has Kafka's code, says what stands in the way, and changes nothing (C-234, C-237).
+//
+// Covers MB-10 of docs/conformance.md.
+func TestVoterChangeRefusals(t *testing.T) {
 	leader := func(t *testing.T) *member { m, _ := leaderAnd(t, 4); return m }
 	elected := func(t *testing.T) *member {
 		m, n := nodeOf(t, ElectionState{0, None, NoReplica})
@@ -153,7 +155,7 @@ func TestMB10VoterChangeRefusals(t *testing.T) {
 			if code != c.code || !strings.Contains(message, c.says) {
 				t.Errorf("error %d %q, want %d %q", code, message, c.code, c.says)
 			}
-			if m.node.log.end != end || !sameSet(m.node.Status().Voters, voters) {
+			if m.node.log.end != end || !sameSlice(m.node.Status().Voters, voters) {
 				t.Errorf("log end %d, was %d; voters %v", m.node.log.end, end, m.node.Status().Voters)
 			}
 		})
@@ -309,9 +311,11 @@ func TestSoleVoterAfterARemovalStaysInOffice(t *testing.T) {
 	}
 }
 
-// TestMB16FiftyRounds: an observer becomes a voter and an observer again while writes go on. Each round ends where it should,
+// TestFiftyRounds: an observer becomes a voter and an observer again while writes go on. Each round ends where it should,
 // and nobody else notices.
-func TestMB16FiftyRounds(t *testing.T) {
+//
+// Covers MB-16 of docs/conformance.md.
+func TestFiftyRounds(t *testing.T) {
 	m, n := leaderOf(t)
 	flush := func() {
 		for m.flushing {
@@ -400,8 +404,10 @@ func TestAdditionIsProbed(t *testing.T) {
 	}
 }
 
-// TestMB08RemovalGoesBeforeAnUpdate: a voter with an unreachable address must not keep an administrator waiting.
-func TestMB08RemovalGoesBeforeAnUpdate(t *testing.T) {
+// TestRemovalGoesBeforeAnUpdate: a voter with an unreachable address must not keep an administrator waiting.
+//
+// Covers MB-08 of docs/conformance.md.
+func TestRemovalGoesBeforeAnUpdate(t *testing.T) {
 	m, n := leaderOf(t)
 	n.Step(n.now, Inbound{ID: 60, Request: UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: Voter{Key: testKey(3), Endpoints: testEndpoints(8), KRaft: VersionRange{0, 1}}}})
 	m.take()

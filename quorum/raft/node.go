@@ -46,20 +46,20 @@ type Node struct {
 	voters        voterHistory
 	highWatermark int64 // Unknown on a new leader until its epoch start commits
 	committed     int64 // the largest high watermark ever known here; what lies below is never truncated
-	// lacks is the end of what the leader says is committed, if this log does not reach it; else zero. Each log that may win an
+	// missingCommitted is the end of what the leader says is committed, if this log does not reach it; else zero. Each log that may win an
 	// election has all of that: who has less is not voted for, and does not campaign. It matters where a disk has gone back, for
 	// then those who lack committed records could be a majority.
-	lacks          OffsetAndEpoch
-	savedLacks     OffsetAndEpoch // what the last Ready.Lacks said
-	heardCommitted bool           // a leader has told this process its high watermark
-	memory         memory
+	missingCommitted OffsetAndEpoch
+	savedMissing     OffsetAndEpoch // what the last Ready.Lacks said
+	learnedCommitted bool           // a leader has told this process its high watermark
+	ownEpochs        ownEpochs
 
 	// Leader as others reach it: what messages told, else its entry in the voter set. Empty if only its id is known.
 	leaderEndpoints []Endpoint
 	distrustUntil   Instant   // the leader of this epoch is not followed before
 	contradiction   string    // … since it contradicts what is committed here
-	stranger        string    // whose claim to lead was refused last
-	wentBack        *WentBack // the last voter that came back with less than it had: a follower of this replica, or this replica
+	foreignLeader   string    // whose claim to lead was refused last
+	rollback        *WentBack // the last voter that came back with less than it had: a follower of this replica, or this replica
 	refusedSince    Instant   // our leader has refused all requests since, long pauses left out; Unknown
 	refusedLast     Instant   // when it refused last
 	election        Instant   // election timer of Unattached, Prospective, Candidate, Resigned; Never for observers
@@ -72,11 +72,11 @@ type Node struct {
 	leader    *leaderState // Leader, else nil
 	resigned  resignedState
 	proposals proposals
-	transfer  transfer
+	handoff   handoffState
 
 	conns           []conn
 	ways            []way
-	namesake        []Destination // the bootstrap server that is known by our own address, if there is one
+	selfAddr        []Destination // the bootstrap server that is known by our own address, if there is one
 	sign            uint64        // numbers what is seen of ways
 	lastCorrelation Correlation
 
@@ -109,11 +109,11 @@ func New(cfg Config, now Instant) (*Node, error) {
 	n := &Node{
 		cfg: cfg, clusterID: &cfg.ClusterID, now: now,
 		state: cfg.State, log: history, flushed: history.end,
-		voters: voters, highWatermark: Unknown, committed: Unknown, lacks: cfg.Log.Lacks, savedLacks: cfg.Log.Lacks,
+		voters: voters, highWatermark: Unknown, committed: Unknown, missingCommitted: cfg.Log.Lacks, savedMissing: cfg.Log.Lacks,
 		election: Never, shutdown: Never, deadline: Never, refusedSince: Instant(Unknown),
 		belowReserve: cfg.Reserve.Below || cfg.Reserve.Full, full: cfg.Reserve.Full,
 	}
-	n.memory = memory{epoch: max(cfg.State.Epoch, history.lastEpoch()), offset: history.end}
+	n.ownEpochs = ownEpochs{epoch: max(cfg.State.Epoch, history.lastEpoch()), offset: history.end}
 	n.proposals.parkUntil = Never
 	n.proposals.lingerUntil = Never
 	if s := history.latest; s != nil {
@@ -131,7 +131,7 @@ func New(cfg Config, now Instant) (*Node, error) {
 	if own, ok := Find(cfg.Endpoints, cfg.Listener); ok {
 		named := func(d Destination) bool { return d.Host == own.Host && d.Port == own.Port }
 		if i := slices.IndexFunc(n.cfg.Bootstrap, named); i >= 0 {
-			n.namesake = n.cfg.Bootstrap[i : i+1 : i+1]
+			n.selfAddr = n.cfg.Bootstrap[i : i+1 : i+1]
 		}
 		n.cfg.Bootstrap = slices.DeleteFunc(slices.Clone(n.cfg.Bootstrap), named)
 	}
@@ -218,11 +218,11 @@ func (n *Node) settle() {
 		return
 	}
 	n.deadline = Never
-	n.driveTransfer()
+	n.driveHandoff()
 	n.releaseHeld()
 	n.finishProposals()
 	n.startFlush()
-	n.forgetLacks()
+	n.clearMissing()
 	n.send()
 	n.maybeStop()
 	if n.ready.Fatal != nil {
@@ -262,7 +262,7 @@ func (n *Node) wakeForTimers() {
 // that is known to be committed, and not in the last epoch. Its timers run on meanwhile, so once nothing is in the way it goes
 // at once.
 func (n *Node) mayElect() bool {
-	return n.electable() && !n.stopping && !n.full && n.flushed == n.log.end && n.reaches(n.lacks) && n.state.Epoch < maxEpoch
+	return n.electable() && !n.stopping && !n.full && n.flushed == n.log.end && n.reaches(n.missingCommitted) && n.state.Epoch < maxEpoch
 }
 
 // onDeadline acts on every timer that has expired.
@@ -410,7 +410,7 @@ func (n *Node) onPersisted() {
 	n.persistTook = min(time.Duration(n.now-n.persistBegan), longestPersist)
 	if n.persistTook < n.cfg.RetryBackoff {
 		if n.persistTook = 0; before > 0 {
-			n.endPatience()
+			n.shortenElectionTimer()
 		}
 		return
 	}

@@ -7,22 +7,22 @@ import (
 
 // progress is what the leader knows of one replica.
 type progress struct {
-	key          ReplicaKey
-	end          int64 // its fetch offset: all before it is on its disk; Unknown if it has not fetched
-	lastFetch    Instant
-	leaderEnd    int64   // our log end when it first asked for that offset
-	asked        Instant // … which was then
-	lastCaughtUp Instant
-	fetches      uint64  // valid ones
-	heard        Instant // its last sign of life as a voter; Unknown if there was none
-	belowReserve bool
-	introduced   bool    // it says who it is
-	over         ConnID  // the connection of its last Fetch
-	promised     int64   // a voter's largest end
-	doubts       []doubt // its last fetches from below that
-	deaf         Instant // it did not answer when it was to take over; until then others are preferred
-	served       Instant // when its last Fetch was answered
-	servedEnd    int64   // … and our log end then
+	key              ReplicaKey
+	end              int64 // its fetch offset: all before it is on its disk; Unknown if it has not fetched
+	lastFetch        Instant
+	leaderEnd        int64   // our log end when it first asked for that offset
+	asked            Instant // … which was then
+	lastCaughtUp     Instant
+	fetches          uint64  // valid ones
+	heard            Instant // its last sign of life as a voter; Unknown if there was none
+	belowReserve     bool
+	identified       bool           // it says who it is
+	lastConn         ConnID         // the connection of its last Fetch
+	maxAcked         int64          // a voter's largest end
+	suspects         []suspectFetch // its last fetches from below that
+	unreachableUntil Instant        // it did not answer when it was to take over; until then others are preferred
+	served           Instant        // when its last Fetch was answered
+	servedEnd        int64          // … and our log end then
 
 	// For barriers: the newest answer's connection and the barrier clock at that moment, and the clock that a later Fetch
 	// on that connection confirmed.
@@ -32,7 +32,7 @@ type progress struct {
 }
 
 func newProgress(key ReplicaKey) progress {
-	return progress{key: key, end: Unknown, promised: Unknown, lastFetch: Instant(Unknown), lastCaughtUp: Instant(Unknown), heard: Instant(Unknown)}
+	return progress{key: key, end: Unknown, maxAcked: Unknown, lastFetch: Instant(Unknown), lastCaughtUp: Instant(Unknown), heard: Instant(Unknown)}
 }
 
 // parkedFetch waits for records, a higher high watermark, or its deadline.
@@ -96,7 +96,7 @@ func (l *leaderState) track(n *Node) {
 	for i, p := range old {
 		if v := l.voterIndex(p.key); v >= 0 {
 			if i >= voters {
-				p.end, p.promised = Unknown, Unknown // what it acknowledged as an observer need not be on its disk (observer.only)
+				p.end, p.maxAcked = Unknown, Unknown // what it acknowledged as an observer need not be on its disk (observer.only)
 			}
 			l.voters[v] = p
 		} else if p.lastFetch != Instant(Unknown) {
@@ -144,13 +144,13 @@ func (l *leaderState) replica(n *Node, k ReplicaKey) (p *progress, voter bool) {
 	return &l.observers[i], false
 }
 
-// introduced reports whether a replica says who it is: what answers at its address must do so, too.
-func (l *leaderState) introduced(k ReplicaKey) bool {
+// identified reports whether a replica says who it is: what answers at its address must do so, too.
+func (l *leaderState) identified(k ReplicaKey) bool {
 	if p := l.voter(k); p != nil {
-		return p.introduced
+		return p.identified
 	}
 	i, known := l.observer(k)
-	return known && l.observers[i].introduced
+	return known && l.observers[i].identified
 }
 
 // observer finds an observer's place, where it is or would be.
@@ -214,10 +214,10 @@ func (l *leaderState) wake(n *Node) {
 	if l.change != nil {
 		n.wake(l.change.deadline)
 	}
-	if at := l.unsuited(n); at != Never && !n.transfer.active() && !n.alone() {
+	if at := l.diskHandoffAt(n); at != Never && !n.handoff.active() && !n.alone() {
 		n.wake(max(at, l.handoffRetry))
 	}
-	if len(n.proposals.held) > 0 && !n.full && !n.flushing && !n.transfer.pausing() {
+	if len(n.proposals.held) > 0 && !n.full && !n.flushing && !n.handoff.pausing() {
 		n.wake(n.proposals.lingerUntil)
 	}
 }
@@ -284,7 +284,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	}
 	l := n.leader
 	diverging, snapshot := n.log.validate(r.Offset, r.LastFetchedEpoch)
-	if p := l.voter(r.Replica); p != nil && diverging == nil && (snapshot == nil || r.Offset < p.promised) && n.asksAgain(p, r.Offset, in.Conn) {
+	if p := l.voter(r.Replica); p != nil && diverging == nil && (snapshot == nil || r.Offset < p.maxAcked) && n.checkRollback(p, r.Offset, in.Conn) {
 		empty := FetchResponse{Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start}
 		if snapshot != nil {
 			empty.HighWatermark = Unknown // its log could not be compared with ours, so none of it may pass for committed
@@ -300,7 +300,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	p, voter := l.replica(n, r.Replica)
 	wanted := false
 	if p != nil {
-		l.booked(n, p, r, in)
+		l.recordFetch(n, p, r, in)
 		if voter {
 			n.alive(p)
 		}
@@ -316,7 +316,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	case r.MaxWait == 0, wanted, len(l.parked) >= maxParkedFetches:
 		l.serve(n, f)
 	case r.Offset < n.log.end, r.HighWatermark < n.highWatermark:
-		l.tell(n, f)
+		l.notify(n, f)
 	default:
 		l.parked = append(l.parked, f)
 	}
@@ -344,8 +344,8 @@ func (l *leaderState) supersede(n *Node, k ReplicaKey) {
 	}
 }
 
-// booked notes what a valid fetch tells about a replica. Its offset may go back: disks get lost.
-func (l *leaderState) booked(n *Node, p *progress, r FetchRequest, in Inbound) {
+// recordFetch notes what a valid fetch tells about a replica. Its offset may go back: disks get lost.
+func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbound) {
 	switch {
 	case r.Offset >= n.log.end:
 		p.lastCaughtUp = n.now
@@ -358,7 +358,7 @@ func (l *leaderState) booked(n *Node, p *progress, r FetchRequest, in Inbound) {
 	p.key = r.Replica
 	p.end, p.lastFetch = r.Offset, n.now
 	p.belowReserve = r.BelowReserve
-	p.introduced, p.over = in.From != nil, in.Conn
+	p.identified, p.lastConn = in.From != nil, in.Conn
 	p.fetches++
 	if p.answered > 0 && p.conn == in.Conn {
 		p.confirmed = max(p.confirmed, p.answered)
@@ -401,10 +401,10 @@ func (n *Node) advance() {
 	l.serveParked(n)
 }
 
-// leaveOffice fails what waits for a leader. The role and the election state are already those of after.
-func (n *Node) leaveOffice() {
+// endLeadership fails what waits for a leader. The role and the election state are already those of after.
+func (n *Node) endLeadership() {
 	l := n.leader
-	n.leader, n.wentBack = nil, nil
+	n.leader, n.rollback = nil, nil
 	n.highWatermark = n.committed
 	for _, f := range l.parked {
 		n.answer(f.id, FetchResponse{Header: n.header(NotLeaderOrFollower), HighWatermark: Unknown})
@@ -414,7 +414,7 @@ func (n *Node) leaveOffice() {
 	}
 	n.abandonChange(l.change)
 	n.proposals.park(n)
-	n.transfer.leftOffice(n)
+	n.handoff.lostLeadership(n)
 }
 
 // onBarrier asks for proof of leadership. A Fetch counts only if it follows, on the same connection, an answer that left
@@ -431,12 +431,12 @@ func (n *Node) onBarrier(b Barrier) {
 	l := n.leader
 	l.clock++
 	l.barriers = append(l.barriers, waitingBarrier{id: b.ID, clock: l.clock})
-	l.nudge(n, nil)
+	l.wakeFetches(n, nil)
 	l.finishBarriers(n)
 }
 
-// nudge completes the parked fetches of the voters, or of one of them, so that they fetch again at once.
-func (l *leaderState) nudge(n *Node, only *progress) {
+// wakeFetches completes the parked fetches of the voters, or of one of them, so that they fetch again at once.
+func (l *leaderState) wakeFetches(n *Node, only *progress) {
 	for i := 0; i < len(l.parked); {
 		if p := l.voter(l.parked[i].replica); p == nil || only != nil && p != only {
 			i++

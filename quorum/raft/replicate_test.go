@@ -72,10 +72,12 @@ func TestOneParkedFetchForEachReplica(t *testing.T) {
 	}
 }
 
-// TestPR04FetchOffsetGoesBack (KAFKA-12181): who had 500 records and lost them fetches from 0 again: an observer, a voter, and a
+// TestFetchOffsetGoesBack (KAFKA-12181): who had 500 records and lost them fetches from 0 again: an observer, a voter, and a
 // voter that was added again under the directory id of its new disk. The leader leads on, answers with records, or with the id
 // of a snapshot if it has one, and its high watermark stays.
-func TestPR04FetchOffsetGoesBack(t *testing.T) {
+//
+// Covers PR-04 of docs/conformance.md.
+func TestFetchOffsetGoesBack(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
 		m, n := leaderOf(t)
 		asks := func(key ReplicaKey, offset int64) FetchResponse {

@@ -65,7 +65,7 @@ func (n *Node) start() {
 		n.role, n.election = Unattached, n.unattachedTimer()
 		n.fetch = fetchState{notBefore: n.now}
 	}
-	if n.alone() && !n.full && n.reaches(n.lacks) {
+	if n.alone() && !n.full && n.reaches(n.missingCommitted) {
 		switch n.role {
 		case Candidate:
 			n.maybeWin()
@@ -85,7 +85,7 @@ func (n *Node) setRole(r Role) {
 	n.fetch = fetchState{}
 	n.dropDownload()
 	if old == Leader && r != Leader {
-		n.leaveOffice()
+		n.endLeadership()
 	}
 }
 
@@ -103,7 +103,7 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 	leaderless := leader == None
 	if leader != None && leader == n.cfg.Self.ID && (epoch > n.state.Epoch || epoch == n.state.Epoch && n.state.Leader != leader) {
 		if n.electable() {
-			return n.ledUnknowingly(epoch)
+			return n.onNamedLeader(epoch)
 		}
 		leader, endpoints = None, nil // it means our predecessor, whose directory is gone
 	}
@@ -127,7 +127,7 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 			n.becomeUnattached(epoch, leader)
 		}
 	case n.state.Leader != leader:
-		n.stranger = fmt.Sprintf("node %d is said to lead epoch %d, which node %d leads: it is of another quorum with this cluster id, or was formatted with other initial controllers",
+		n.foreignLeader = fmt.Sprintf("node %d is said to lead epoch %d, which node %d leads: it is of another quorum with this cluster id, or was formatted with other initial controllers",
 			leader, epoch, n.state.Leader)
 		return false
 	case n.role == Unattached && len(endpoints) > 0 && n.now >= n.distrustUntil:
@@ -140,12 +140,12 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 	return true
 }
 
-// ledUnknowingly takes in that a peer believes this replica to lead an epoch, though it does not. If that epoch is later than
+// onNamedLeader takes in that a peer believes this replica to lead an epoch, though it does not. If that epoch is later than
 // ours, our disk may have gone back to an older state: we count as resigned, as after any restart. That is no alarm yet, for the
 // peer may mean another disk with our id; the log will tell (recognize). If it is our own epoch, the peer is wrong.
-func (n *Node) ledUnknowingly(epoch Epoch) bool {
+func (n *Node) onNamedLeader(epoch Epoch) bool {
 	if epoch == n.state.Epoch {
-		n.stranger = fmt.Sprintf("node %d is said to lead epoch %d, and this node %d does not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
+		n.foreignLeader = fmt.Sprintf("node %d is said to lead epoch %d, and this node %d does not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
 		return false
 	}
 	n.enter(ElectionState{Epoch: epoch, Leader: n.cfg.Self.ID, Voted: NoReplica})
@@ -189,7 +189,7 @@ func (n *Node) becomeUnattached(epoch Epoch, leader NodeID) {
 		// An election is under way and its winner will announce itself: look for a leader only if none does.
 		n.fetch.notBefore = n.now.Add(discoveryDelay * n.cfg.RetryBackoff)
 	}
-	n.noteLeader()
+	n.onLeaderKnown()
 }
 
 // becomeProspective asks for pre-votes. Nothing durable changes, and a known leader stays known.
@@ -237,7 +237,7 @@ func (n *Node) becomeLeader() {
 	granting := n.tally.granting()
 	n.state = ElectionState{Epoch: n.state.Epoch, Leader: n.cfg.Self.ID, Voted: NoReplica}
 	n.leaderEndpoints = n.cfg.Endpoints
-	n.memory.epoch = n.state.Epoch
+	n.ownEpochs.epoch = n.state.Epoch
 	n.setRole(Leader)
 	n.campaign = campaign{}
 	n.highWatermark = Unknown
@@ -246,7 +246,7 @@ func (n *Node) becomeLeader() {
 	n.ready.EpochStart = &OffsetAndEpoch{Offset: start, Epoch: n.state.Epoch}
 	n.leader = newLeaderState(n, start)
 	n.proposals.open(n, n.openingRecords(granting))
-	n.noteLeader()
+	n.onLeaderKnown()
 }
 
 // becomeFollower follows a leader. The vote of the epoch stays recorded.
@@ -260,14 +260,14 @@ func (n *Node) becomeFollower(epoch Epoch, leader NodeID, endpoints []Endpoint) 
 	n.announced(leader, endpoints)
 	n.setRole(Follower)
 	n.follower = followerState{
-		timeout:  n.fetchTimeout(),
-		touch:    n.now.Add(n.cfg.FetchTimeout / 4),
-		update:   n.now,
-		began:    n.now,
-		failover: n.follower.failover && n.follower.epoch == epoch,
-		epoch:    epoch,
+		timeout:     n.fetchTimeout(),
+		keepAliveAt: n.now.Add(n.cfg.FetchTimeout / 4),
+		update:      n.now,
+		began:       n.now,
+		failover:    n.follower.failover && n.follower.epoch == epoch,
+		epoch:       epoch,
 	}
-	n.noteLeader()
+	n.onLeaderKnown()
 }
 
 // becomeResigned ends an office without opening an epoch. The epoch still counts as led by this node.
@@ -279,7 +279,7 @@ func (n *Node) becomeResigned(successors []ReplicaKey) {
 	if !n.electable() {
 		n.fetch.notBefore = n.now.Add(discoveryDelay * n.cfg.RetryBackoff)
 	}
-	n.noteLeader()
+	n.onLeaderKnown()
 }
 
 // losePreVote gives up a pre-vote round: back to the leader if there is one to go to.
@@ -296,8 +296,8 @@ func (n *Node) losePreVote(timedOut bool) {
 	n.election = n.randomElectionTimeout()
 }
 
-// noteLeader acts on a leader becoming known: writes that were never appended go there.
-func (n *Node) noteLeader() {
+// onLeaderKnown acts on a leader becoming known: writes that were never appended go there.
+func (n *Node) onLeaderKnown() {
 	if n.role == Follower {
 		n.proposals.redirect(n)
 	}

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// answerRoll lets those servers say that they are there, if they were asked.
-func answerRoll(m *member, servers []Destination) {
+// answerProbes lets those servers say that they are there, if they were asked.
+func answerProbes(m *member, servers []Destination) {
 	for _, s := range servers {
 		if m.node.conn(s.ID).called() {
 			reply(m, s.ID, ApiVersionsResponse{})
@@ -28,7 +28,7 @@ func TestSilentServersCostNoTimeOfTheirOwn(t *testing.T) {
 		for n.fetch.to != there[0].ID && n.now < Instant(time.Minute) {
 			n.now = n.Deadline()
 			do(m, Deadline{})
-			answerRoll(m, there)
+			answerProbes(m, there)
 		}
 		if took := time.Duration(n.now); took > m.cfg.RequestTimeout {
 			t.Errorf("server %d gets a Fetch after %v, want %v", alive, took, m.cfg.RequestTimeout)
@@ -56,7 +56,7 @@ func TestAServerThatWasLongAwayIsAskedAgain(t *testing.T) {
 			n.now = n.Deadline()
 			do(m, Deadline{})
 		}
-		answerRoll(m, m.cfg.Bootstrap)
+		answerProbes(m, m.cfg.Bootstrap)
 	}
 	if took := time.Duration(n.now); took > 3*m.cfg.FetchTimeout {
 		t.Errorf("it gets a Fetch after %v, want within three fetch timeouts of %v", took, m.cfg.FetchTimeout)

@@ -23,9 +23,11 @@ func flushingFollower(t *testing.T) (*member, *Node) {
 	return m, n
 }
 
-// TestST14AnswersBesideAFlush: whatever a good answer says, the leader is there. Its records are here already; what it has
+// TestAnswersBesideAFlush: whatever a good answer says, the leader is there. Its records are here already; what it has
 // committed is believed as far as it has vouched for our log; where the logs part, ours is cut at once.
-func TestST14AnswersBesideAFlush(t *testing.T) {
+//
+// Covers ST-14 of docs/conformance.md.
+func TestAnswersBesideAFlush(t *testing.T) {
 	held, beyond := OffsetAndEpoch{4, 7}, OffsetAndEpoch{9, 7}
 	for name, c := range map[string]struct {
 		response  FetchResponse
@@ -66,9 +68,11 @@ func TestST14AnswersBesideAFlush(t *testing.T) {
 	}
 }
 
-// TestST14FlushEndsBeforeTheAnswer: the flush is done while the Fetch beside it is under way. The leader has been asked only
+// TestFlushEndsBeforeTheAnswer: the flush is done while the Fetch beside it is under way. The leader has been asked only
 // for what was durable before, so its answer says nothing of the rest: that may be another leader's.
-func TestST14FlushEndsBeforeTheAnswer(t *testing.T) {
+//
+// Covers ST-14 of docs/conformance.md.
+func TestFlushEndsBeforeTheAnswer(t *testing.T) {
 	m, n := flushingFollower(t)
 	n.Step(n.now, m.flushed())
 	m.take()
@@ -81,16 +85,20 @@ func TestST14FlushEndsBeforeTheAnswer(t *testing.T) {
 	}
 }
 
-// TestST14LeaderThatLowersTheHighWatermark is found out beside a flush, too.
-func TestST14LeaderThatLowersTheHighWatermark(t *testing.T) {
+// TestLeaderThatLowersTheHighWatermark is found out beside a flush, too.
+//
+// Covers ST-14 of docs/conformance.md.
+func TestLeaderThatLowersTheHighWatermark(t *testing.T) {
 	m, n := flushingFollower(t)
 	if respond(m, FetchResponse{HighWatermark: 0}); n.highWatermark != 1 || n.Status().Contradiction == "" {
 		t.Errorf("high watermark %d, and no complaint", n.highWatermark)
 	}
 }
 
-// TestST14CampaignWaitsForTheFlush: votes are not asked for before, so an epoch opened earlier would only be lost.
-func TestST14CampaignWaitsForTheFlush(t *testing.T) {
+// TestCampaignWaitsForTheFlush: votes are not asked for before, so an epoch opened earlier would only be lost.
+//
+// Covers ST-14 of docs/conformance.md.
+func TestCampaignWaitsForTheFlush(t *testing.T) {
 	m, n := flushingFollower(t)
 	n.Step(n.follower.timeout.Add(10*n.cfg.FetchTimeout), Deadline{})
 	if m.take(); n.role != Follower {
@@ -106,9 +114,11 @@ func TestST14CampaignWaitsForTheFlush(t *testing.T) {
 	}
 }
 
-// TestST14SlowLeader: with its own flush running for a fetch timeout, it hands over if the others had all of it on disk in
+// TestSlowLeader: with its own flush running for a fetch timeout, it hands over if the others had all of it on disk in
 // a third of that, and only then.
-func TestST14SlowLeader(t *testing.T) {
+//
+// Covers ST-14 of docs/conformance.md.
+func TestSlowLeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		others time.Duration // when they have flushed
 		leaves time.Duration // when it hands over; 0: not within ten seconds
@@ -129,7 +139,7 @@ func TestST14SlowLeader(t *testing.T) {
 			if n.highWatermark != n.log.end || n.flushed == n.log.end {
 				t.Fatalf("high watermark %d, flushed %d of %d", n.highWatermark, n.flushed, n.log.end)
 			}
-			for n.now < began.Add(10*time.Second) && !n.transfer.active() {
+			for n.now < began.Add(10*time.Second) && !n.handoff.active() {
 				n.now = min(n.Deadline(), began.Add(10*time.Second))
 				for i := range n.leader.voters {
 					n.leader.voters[i].lastFetch = n.now
@@ -138,7 +148,7 @@ func TestST14SlowLeader(t *testing.T) {
 				do(m, Deadline{})
 			}
 			want := c.leaves
-			if !n.transfer.active() {
+			if !n.handoff.active() {
 				if want != 0 {
 					t.Errorf("it did not hand over")
 				}
@@ -149,9 +159,11 @@ func TestST14SlowLeader(t *testing.T) {
 	}
 }
 
-// TestST14PatienceBeginsWithTheVoteOnDisk: whoever was long in writing down its vote, or who leads, could ask and hear nobody
+// TestPatienceBeginsWithTheVoteOnDisk: whoever was long in writing down its vote, or who leads, could ask and hear nobody
 // meanwhile, and gives others as long for theirs; but not as long as a machine sleeps.
-func TestST14PatienceBeginsWithTheVoteOnDisk(t *testing.T) {
+//
+// Covers ST-14 of docs/conformance.md.
+func TestPatienceBeginsWithTheVoteOnDisk(t *testing.T) {
 	after := func(m *member, n *Node, took time.Duration) {
 		n.now = n.now.Add(took)
 		do(m, Persisted{})

@@ -42,13 +42,13 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 	return FetchSnapshotResponse{Header: n.header(NoError), Snapshot: r.Snapshot, Position: r.Position, Bytes: r.MaxBytes}
 }
 
-// offered begins to download the snapshot that the leader names in place of records, and reports whether it makes sense.
+// acceptSnapshot begins to download the snapshot that the leader names in place of records, and reports whether it makes sense.
 //
 // A snapshot must not take away what is committed. So one that ends at or below our high watermark, or that of the process
 // before, is not believed: the leader has our committed records, or it would not lead. Beyond that it need not be ahead of
 // the log in the order of votes, as Kafka insists: the tail of a leader that was deposed may have a higher epoch and fewer
 // records than what was committed in its stead. But a log that has the snapshot's end in it needs no snapshot.
-func (n *Node) offered(id OffsetAndEpoch) bool {
+func (n *Node) acceptSnapshot(id OffsetAndEpoch) bool {
 	possible := id.Offset > 0 && id.Offset <= maxOffset && id.Epoch >= 0 && id.Epoch <= n.state.Epoch
 	if !possible || id.Offset <= n.everCommitted() || n.log.holds(id) {
 		return false
@@ -57,8 +57,8 @@ func (n *Node) offered(id OffsetAndEpoch) bool {
 	return true
 }
 
-// learnt begins to download the snapshot that a probe found, if the log can be cleaned behind it.
-func (n *Node) learnt(id *OffsetAndEpoch) {
+// onSnapshotFound begins to download the snapshot that a probe found, if the log can be cleaned behind it.
+func (n *Node) onSnapshotFound(id *OffsetAndEpoch) {
 	if id == nil || id.Offset > n.committed || n.log.latest != nil && id.Offset <= n.log.latest.Offset || !n.log.holds(*id) {
 		return
 	}
@@ -91,7 +91,7 @@ func (n *Node) nextFetch() Request {
 		Offset: n.log.end, LastFetchedEpoch: n.log.lastEpoch(), HighWatermark: n.highWatermark,
 		MaxWait: n.cfg.FetchMaxWait, MaxBytes: n.cfg.FetchMaxBytes, BelowReserve: n.belowReserve,
 	}
-	if n.fetch.touching {
+	if n.fetch.keepAlive {
 		r.Offset, r.MaxWait, r.MaxBytes = n.fetch.durable, 0, 1
 		r.LastFetchedEpoch = n.log.epochBefore(n.fetch.durable)
 	}

@@ -27,7 +27,7 @@ func TestForgettingOldVotersChangesNothing(t *testing.T) {
 		current, version, offset, had, may := h.current(), h.version(), h.offset(), h.had(self), h.mayCount(self, committed)
 		for range 3 {
 			h.trim(rng.Int64N(committed+1), self)
-			if !sameSet(h.current(), current) || h.version() != version || h.offset() != offset || h.had(self) != had || h.mayCount(self, committed) != may {
+			if !sameSlice(h.current(), current) || h.version() != version || h.offset() != offset || h.had(self) != had || h.mayCount(self, committed) != may {
 				t.Fatalf("with all up to %d committed, voters at %d, had %v, may %v became voters at %d, had %v, may %v: %+v",
 					committed, offset, had, may, h.offset(), h.had(self), h.mayCount(self, committed), h)
 			}

@@ -9,16 +9,16 @@ func (n *Node) Status() Status {
 		LogStart: n.log.start, LogEnd: n.log.position(), FlushedEnd: n.flushed,
 		HighWatermark: n.highWatermark, EpochStart: Unknown, Snapshot: n.log.latest,
 		Voters: n.voters.current(), VotersOffset: n.voters.offset(), KRaftVersion: n.voters.version(),
-		Handoff:        n.transfer.status,
+		Handoff:        n.handoff.status,
 		PendingAppends: len(n.proposals.held) + len(n.proposals.appended),
 		Elections:      n.elections,
-		BelowReserve:   n.belowReserve, Full: n.full, Stopping: n.stopping, Contradiction: n.contradiction, Stranger: n.stranger, WentBack: n.wentBack,
+		BelowReserve:   n.belowReserve, Full: n.full, Stopping: n.stopping, Contradiction: n.contradiction, Stranger: n.foreignLeader, WentBack: n.rollback,
 	}
 	if n.state.Leader == n.cfg.Self.ID && n.role != Leader {
 		s.Leader, s.LeaderEndpoints = None, nil // nobody serves this epoch any more
 	}
-	if !n.reaches(n.lacks) {
-		s.Lacks = n.lacks
+	if !n.reaches(n.missingCommitted) {
+		s.Lacks = n.missingCommitted
 	}
 	if d := n.download; d != nil {
 		s.Download = &DownloadStatus{Snapshot: d.id, Position: d.position, Size: d.size}

@@ -54,8 +54,8 @@ func TestStopDuringAHandoff(t *testing.T) {
 	m, n := leaderOf(t)
 	do(m, Handoff{ID: 80, Target: testKey(3)})
 	do(m, Shutdown{Timeout: 300 * time.Millisecond})
-	if n.transfer.deadline != n.now.Add(150*time.Millisecond) || n.transfer.maxPause != 150*time.Millisecond {
-		t.Errorf("deadline %v, pause %v", time.Duration(n.transfer.deadline-n.now), n.transfer.maxPause)
+	if n.handoff.deadline != n.now.Add(150*time.Millisecond) || n.handoff.maxPause != 150*time.Millisecond {
+		t.Errorf("deadline %v, pause %v", time.Duration(n.handoff.deadline-n.now), n.handoff.maxPause)
 	}
 	m.ends(n.now.Add(150 * time.Millisecond))
 	if n.role != Resigned {
@@ -92,11 +92,11 @@ func TestSuccessorThatIsStopping(t *testing.T) {
 	n.stopping, n.shutdown = true, n.now.Add(time.Minute)
 	r := EndQuorumEpochRequest{ClusterID: testCluster, Leader: 2, Epoch: 7, Successors: []ReplicaKey{testKey(1), testKey(3)}}
 	ask(t, m, r)
-	mark := n.transfer.mark
+	mark := n.handoff.gapStart
 	n.now = n.now.Add(time.Second)
 	ask(t, m, r)
-	if n.role != Follower || n.transfer.mark != mark || n.follower.hasFetched {
-		t.Errorf("%s, mark %v then %v", n.role, mark, n.transfer.mark)
+	if n.role != Follower || n.handoff.gapStart != mark || n.follower.hasFetched {
+		t.Errorf("%s, mark %v then %v", n.role, mark, n.handoff.gapStart)
 	}
 }
 

@@ -120,7 +120,7 @@ func (n *Node) controlAppended(b Batch) bool {
 func (n *Node) votersChanged() {
 	set := n.voters.current()
 	n.isVoter = set.Contains(n.cfg.Self)
-	if l := n.leader; l != nil && !sameSet(l.set, set) {
+	if l := n.leader; l != nil && !sameSlice(l.set, set) {
 		l.track(n)
 	}
 }
@@ -142,7 +142,7 @@ func (n *Node) removed() bool {
 	return n.role == Leader && !n.isVoter && n.voters.offset() < n.highWatermark && n.leader.majorityHas(n.highWatermark)
 }
 
-func sameSet(a, b VoterSet) bool {
+func sameSlice(a, b VoterSet) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 

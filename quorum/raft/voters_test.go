@@ -4,8 +4,10 @@ import (
 	"testing"
 )
 
-// TestC177TruncationUndoesVoterSets: a voter set is in force as soon as it is appended, and no longer than its record lives.
-func TestC177TruncationUndoesVoterSets(t *testing.T) {
+// TestTruncationUndoesVoterSets: a voter set is in force as soon as it is appended, and no longer than its record lives.
+//
+// Covers C-177 of docs/conformance.md.
+func TestTruncationUndoesVoterSets(t *testing.T) {
 	m, n := followerOf(t)
 	without := testVoters(2, 3)
 	control := Batch{BaseOffset: 3, LastOffset: 4, Epoch: 7, Bytes: 10, Control: []ControlRecord{LeaderChange{Leader: 2}, Voters{without}}}
@@ -95,9 +97,11 @@ func TestRemovedVoterIgnoresLaterChanges(t *testing.T) {
 	}
 }
 
-// TestPR32VotersMayChangeByMoreThanOne: a replica that slept through several changes sees them as one step. The rule that binds
+// TestVotersMayChangeByMoreThanOne: a replica that slept through several changes sees them as one step. The rule that binds
 // leaders does not bind readers (KAFKA-17973, C-247).
-func TestPR32VotersMayChangeByMoreThanOne(t *testing.T) {
+//
+// Covers PR-32 of docs/conformance.md.
+func TestVotersMayChangeByMoreThanOne(t *testing.T) {
 	m, n := followerOf(t)
 	control := Batch{BaseOffset: 3, LastOffset: 3, Epoch: 7, Bytes: 10, Control: []ControlRecord{Voters{testVoters(2, 4, 5)}}}
 	respond(m, FetchResponse{Batches: []Batch{control}, HighWatermark: 3})

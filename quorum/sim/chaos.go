@@ -40,7 +40,7 @@ const (
 	misroute                      // a name leads elsewhere for a while, for everybody or for one
 	readdress                     // a member is restarted and advertises another address, perhaps one that is not its own
 	falseClaim                    // somebody says that he leads an epoch whose leader is known
-	setBack                       // a voter's disk goes back to an older state, as when a backup is restored
+	rollBack                      // a voter's disk goes back to an older state, as when a backup is restored
 	skipped                       // (not drawn: a fault found nobody to happen to)
 	faultKinds   = int(skipped)
 )
@@ -86,7 +86,7 @@ func (w *world) strike(d dice, k faultKind) bool {
 	if leader := w.leader(); leader != nil && d.chance(0.4) {
 		m = leader // most of what can go wrong goes wrong at the leader
 	}
-	if w.back.shields(k, m) {
+	if w.rollback.shields(k, m) {
 		return false
 	}
 	switch k {
@@ -231,7 +231,7 @@ func (w *world) strike(d dice, k faultKind) bool {
 		w.in(d.about(w.plan.down), m.start)
 	case falseClaim:
 		return w.admin.claim(d, m)
-	case setBack:
+	case rollBack:
 		if m == w.leader() {
 			m = o
 		}

@@ -37,11 +37,11 @@ type disk struct {
 	cut  int       // truncations of this process's time
 
 	// Faults that are about to happen.
-	crashIn  int    // the process dies at this many changing calls from now; 0: it does not
-	failSync syncOf // the next fsync of that fails
-	failed   syncOf // one has failed: the process must end
-	full     bool   // there is little room, or none
-	untold   bool   // … and nobody is told
+	crashIn       int    // the process dies at this many changing calls from now; 0: it does not
+	failSync      syncOf // the next fsync of that fails
+	failed        syncOf // one has failed: the process must end
+	full          bool   // there is little room, or none
+	hidesFullDisk bool   // … and nobody is told
 
 	syncs int // fsyncs that went well
 	// poison holds, for each file whose fsync failed, the position from which on the kernel believes the pages to be
@@ -97,7 +97,7 @@ func (d *disk) drain() {
 // FreeSpace may not know of a quota.
 func (d *disk) FreeSpace(name string) (int64, error) {
 	free, err := d.FS.FreeSpace(name)
-	if d.full && d.untold {
+	if d.full && d.hidesFullDisk {
 		free += 1 << 40
 	}
 	return free, err

@@ -68,7 +68,7 @@ func playTeam(p plan, bug *plant, trace *trace) (*team, *violation) {
 	w.startChaos()
 	w.until(p.chaos)
 	team.close()
-	w.calm()
+	w.heal()
 	if w.failure == nil {
 		w.history.check(w)
 	}

@@ -204,7 +204,7 @@ func (m *member) start() {
 		ClusterID: clusterID, NodeID: m.id, SegmentBytes: m.w.plan.segmentBytes, Preallocate: m.w.plan.fillAhead,
 		Reserve: diskReserve, Ballast: m.w.plan.ballast,
 	}
-	m.disk.untold = m.w.plan.untold
+	m.disk.hidesFullDisk = m.w.plan.hidesFullDisk
 	m.disk.failed = nothing
 	r, err := replica.Open(m.disk, dataDir, options, m.config(), m.clock.read(m.w.now))
 	if err != nil && m.disk.full && errors.Is(err, storage.ErrDiskFull) {
@@ -254,7 +254,7 @@ func (m *member) die(power bool) {
 		return
 	}
 	before := m.disk.state
-	m.w.back.dies(m)
+	m.w.rollback.dies(m)
 	m.disk.release()
 	m.end()
 	if power {

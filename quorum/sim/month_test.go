@@ -17,7 +17,7 @@ import (
 // what stands behind its newest snapshot, which a restart has to replay, none has anything that is older than an hour. Each
 // fifth day the leader starts anew and another leads. Fetches wait for minutes here, not half a second: the days are long
 // enough. The limit of log and snapshots is 100 KiB, a thousandth of the scenario's, and so are segments and records.
-func TestST15ThirtyQuietDaysLeaveLittle(t *testing.T) {
+func TestThirtyQuietDaysLeaveLittle(t *testing.T) {
 	const (
 		retained = 100 << 10
 		segment  = 32 << 10

@@ -34,31 +34,31 @@ const everybody = -1
 // site is what answers at an address.
 type site struct {
 	m    *member // whose machine it is; nil: nobody's
-	door door
+	kind listenerKind
 }
 
-// door is what a dialer finds at a machine.
-type door int
+// listenerKind is what a dialer finds at a machine.
+type listenerKind int
 
 const (
-	controller door = iota // the listener on which members speak with each other
-	clients                // the same member's listener for clients: Kafka's protocol, but no votes
-	guarded                // a listener of some Kafka that authorizes nobody
-	foreign                // a member of another quorum, which has another cluster id
-	shut                   // nothing listens there: refused
-	silent                 // packets are swallowed
-	unknown                // the name cannot be resolved
+	controller listenerKind = iota // the listener on which members speak with each other
+	clients                        // the same member's listener for clients: Kafka's protocol, but no votes
+	guarded                        // a listener of some Kafka that authorizes nobody
+	foreign                        // a member of another quorum, which has another cluster id
+	shut                           // nothing listens there: refused
+	silent                         // packets are swallowed
+	unknown                        // the name cannot be resolved
 )
 
-func (d door) String() string {
+func (d listenerKind) String() string {
 	return [...]string{"its member", "its member's clients", "a guarded listener", "another quorum", "a closed port", "a black hole", "no address"}[d]
 }
 
 func (p site) String() string {
 	if p.m != nil {
-		return fmt.Sprintf("%v %d", p.door, p.m.id)
+		return fmt.Sprintf("%v %d", p.kind, p.m.id)
 	}
-	return p.door.String()
+	return p.kind.String()
 }
 
 // find resolves a name as that host sees it.
@@ -82,9 +82,9 @@ func (n *names) home(from int, name string) site {
 		}
 	}
 	if strings.HasPrefix(name, "dark-") {
-		return site{door: silent}
+		return site{kind: silent}
 	}
-	return site{door: unknown}
+	return site{kind: unknown}
 }
 
 // detour lets a name lead elsewhere.
@@ -116,38 +116,38 @@ func (m *member) readdress(d dice) string {
 		other = l
 	}
 	names := []string{m.name, m.otherName(), m.otherName(), "typo-" + m.name, "dark-" + m.name}
-	if m.w.allSay() {
+	if m.w.allIdentify() {
 		names = append(names, "localhost", other.name)
 	}
 	return oneOf(d, names...)
 }
 
-// allSay reports whether all members say who they are. One that does not may be taken for another for good.
-func (w *world) allSay() bool {
+// allIdentify reports whether all members say who they are. One that does not may be taken for another for good.
+func (w *world) allIdentify() bool {
 	return !slices.ContainsFunc(w.members, func(m *member) bool { return m.release < ours })
 }
 
 // elsewhere is where a name may lead by mistake.
 func (w *world) elsewhere(d dice, m *member) site {
 	other := w.members[d.IntN(len(w.members))]
-	sites := []site{{m: m, door: shut}, {m: m, door: silent}, {door: unknown}, {m: m, door: clients}, {m: m, door: guarded}}
-	if w.allSay() {
+	sites := []site{{m: m, kind: shut}, {m: m, kind: silent}, {kind: unknown}, {m: m, kind: clients}, {m: m, kind: guarded}}
+	if w.allIdentify() {
 		sites = append(sites, site{m: other}, site{m: other})
 	}
 	if w.plan.neighbours {
-		sites = append(sites, site{m: m, door: foreign}, site{m: other, door: foreign})
+		sites = append(sites, site{m: m, kind: foreign}, site{m: other, kind: foreign})
 	}
 	return oneOf(d, sites...)
 }
 
 // serves reports whether a listener knows such a request at all.
-func (d door) serves(r raft.Request) bool { return d == controller || d.answer(r) != nil }
+func (d listenerKind) serves(r raft.Request) bool { return d == controller || d.answer(r) != nil }
 
 // refuses reports whether a listener turns down all of a member's requests that name a cluster.
-func (d door) refuses() bool { return d == foreign || d == guarded }
+func (d listenerKind) refuses() bool { return d == foreign || d == guarded }
 
 // answer is what a listener that is not a member's own says to a member's request; nil: it does not know such a request.
-func (d door) answer(r raft.Request) any {
+func (d listenerKind) answer(r raft.Request) any {
 	top := raft.Header{TopError: raft.ClusterAuthorization, Leader: raft.None}
 	if d == clients {
 		top.TopError = raft.InvalidRequest // a replica has no business there
@@ -192,14 +192,14 @@ func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
 	return slices.ContainsFunc(n.detours, func(d detour) bool {
 		asked := m.peers[leader] != nil && m.peers[leader].address.Host == d.name
-		return d.to.door == guarded && (asked || d.to.m.id == leader) && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == everybody)
+		return d.to.kind == guarded && (asked || d.to.m.id == leader) && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == everybody)
 	})
 }
 
 // strayed notes a request that has come to another listener than a member's own.
 func (n *names) strayed(c *conn) {
 	for i := range n.detours {
-		if d := &n.detours[i]; d.to == (site{c.listener, c.door}) && d.since <= c.dialed && c.dialed < d.until {
+		if d := &n.detours[i]; d.to == (site{c.listener, c.kind}) && d.since <= c.dialed && c.dialed < d.until {
 			d.used = n.w.now
 		}
 	}

@@ -63,7 +63,7 @@ func testTheWayThatWorksIsKept(t *testing.T, r release) {
 		w.untilIs(w.now+10*time.Second, w.followed)
 	}
 	for _, m := range w.members { // and so do the names in the voter set
-		w.names.detours = append(w.names.detours, detour{name: m.name, from: everybody, until: 24 * time.Hour, to: site{m: m, door: silent}})
+		w.names.detours = append(w.names.detours, detour{name: m.name, from: everybody, until: 24 * time.Hour, to: site{m: m, kind: silent}})
 		w.net.gone(m)
 	}
 	w.until(w.now + 10*time.Second)
@@ -88,14 +88,14 @@ func TestMemberThatIsTurnedAwayEnds(t *testing.T) {
 	w := settled(t, p)
 	m, l := w.members[3], w.leader()
 	m.die(false)
-	to := site{m: l, door: guarded}
+	to := site{m: l, kind: guarded}
 	for _, name := range []string{l.name, l.otherName(), l.address()} {
 		w.names.detours = append(w.names.detours, detour{name: name, from: m.host, since: w.now, until: w.now + 15*time.Second, to: to})
 	}
 	m.start()
-	w.untilIs(w.now+15*time.Second, func() bool { return w.counts.marks[turnedAway] > 0 })
+	w.untilIs(w.now+15*time.Second, func() bool { return w.counts.coverage[notAuthorized] > 0 })
 	w.holds(t)
-	if w.counts.marks[turnedAway] == 0 {
+	if w.counts.coverage[notAuthorized] == 0 {
 		t.Errorf("refused by its leader for 15s, it goes on: %s", m.situation())
 	}
 	w.untilIs(w.now+30*time.Second, func() bool { return m.up && m.seen.leader == l.id && m.disk.log.end == l.disk.log.end })

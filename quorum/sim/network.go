@@ -76,7 +76,7 @@ type conn struct {
 	dialed   time.Duration
 	caller   *caller
 	listener *member
-	door     door
+	kind     listenerKind
 	life     int // of the listener's process
 	closed   bool
 	arrives  [2]time.Duration // when the last message of each direction arrives
@@ -119,10 +119,10 @@ func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
 	from, at, dialed := k.from, k.site(), n.w.now
 	to := at.m
 	switch {
-	case at.door == unknown:
+	case at.kind == unknown:
 		n.w.in(n.w.plan.delayMin, func() { done(nil, raft.Disconnected) })
 		return
-	case at.door == silent || n.isCut(from, to.host):
+	case at.kind == silent || n.isCut(from, to.host):
 		return
 	}
 	n.w.in(n.delay(from, to.host), func() {
@@ -130,12 +130,12 @@ func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
 			return
 		}
 		back := n.delay(to.host, from)
-		if !to.up || at.door == shut {
+		if !to.up || at.kind == shut {
 			n.w.in(back, func() { done(nil, raft.Refused) })
 			return
 		}
 		n.last++
-		c := &conn{id: n.last, dialer: from, dialed: dialed, caller: k, listener: to, door: at.door, life: to.life, lossy: n.dice.chance(0.5)}
+		c := &conn{id: n.last, dialer: from, dialed: dialed, caller: k, listener: to, kind: at.kind, life: to.life, lossy: n.dice.chance(0.5)}
 		n.conns = append(n.conns, c)
 		n.w.in(back, func() { done(c, raft.NoFailure) })
 	})
@@ -211,7 +211,7 @@ func (k *caller) site() site {
 	case k.to != nil:
 		return site{m: k.to}
 	case k.conn != nil:
-		return site{m: k.conn.listener, door: k.conn.door}
+		return site{m: k.conn.listener, kind: k.conn.kind}
 	}
 	return k.n.w.names.find(k.from, k.address.Host)
 }
@@ -289,18 +289,18 @@ func (k *caller) misdirected(c *conn) bool {
 	if b := k.n.w.plant; k.to != nil || k.n.w.plan.release < ours || b != nil && b.trusting {
 		return false
 	}
-	if c.door == clients {
+	if c.kind == clients {
 		return true
 	}
 	who := c.listener.introduced(k.n.w.members[k.from])
-	return c.door == controller && k.address.ID >= 0 && who != nil && who.Key.ID != k.address.ID
+	return c.kind == controller && k.address.ID >= 0 && who != nil && who.Key.ID != k.address.ID
 }
 
 // transmit puts a request on the connection, and perhaps a copy of it on another one that nobody listens to.
 func (k *caller) transmit(x *exchange) {
 	c := k.conn
 	x.conn = c
-	if r, ok := x.payload.(raft.Request); ok && !c.door.serves(r) {
+	if r, ok := x.payload.(raft.Request); ok && !c.kind.serves(r) {
 		k.open = slices.DeleteFunc(k.open, func(o *exchange) bool { return o == x })
 		x.open = false
 		k.n.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })
@@ -311,7 +311,7 @@ func (k *caller) transmit(x *exchange) {
 	}
 	k.n.transmit(c, toListener, func() { c.arrived(x) })
 	if _, peer := x.payload.(raft.Request); peer && k.n.dice.chance(k.n.w.duplicate) {
-		again := &conn{dialer: c.dialer, listener: c.listener, door: c.door, life: c.life, closed: true}
+		again := &conn{dialer: c.dialer, listener: c.listener, kind: c.kind, life: c.life, closed: true}
 		k.n.last++
 		again.id = k.n.last
 		copied := &exchange{conn: again, payload: x.payload, spoken: x.spoken}
@@ -333,10 +333,10 @@ func (c *conn) arrived(x *exchange) {
 		return
 	}
 	c.queue = append(c.queue, x)
-	if r, ok := x.payload.(raft.Request); ok && c.door != controller {
+	if r, ok := x.payload.(raft.Request); ok && c.kind != controller {
 		m.w.names.strayed(c)
 		x.spoken = nil
-		x.reply(c.door.answer(r))
+		x.reply(c.kind.answer(r))
 		return
 	}
 	m.whenAwake(func() { m.serve(x) })

@@ -33,14 +33,14 @@ import (
 //	                        one before, and its own epoch's first record, are committed
 //	VotersCanBeReached      a leader writes no address into a voter set at which that voter has never been
 //	VotersFollowLog         the voters and the kraft.version a member goes by are those of the newest such records in its log
-//	OfficeEnds              who leads has heard a majority of its voters within one and a half fetch timeouts of its own clock
+//	CheckQuorum              who leads has heard a majority of its voters within one and a half fetch timeouts of its own clock
 //	EveryRequestAnswered    what one member asks another is answered, if only to say no, in the time that was allowed for it
 type oracle struct {
-	w       *world
-	deaf    []string // invariants that are not looked at (planted_test.go)
-	leaders map[raft.Epoch]raft.NodeID
-	offices map[raft.Epoch]bool // epochs that had a leader in office
-	votes   map[ballot]raft.NodeID
+	w         *world
+	ignored   []string // invariants that are not looked at (planted_test.go)
+	leaders   map[raft.Epoch]raft.NodeID
+	ledEpochs map[raft.Epoch]bool // epochs that had a leader in office
+	votes     map[ballot]raft.NodeID
 	// chains holds the chain of every batch that ever stood in any log, by base offset and epoch.
 	chains map[raft.OffsetAndEpoch]uint64
 	// committed is every batch that was ever below a high watermark, and committedIn the epoch whose leader brought it
@@ -80,7 +80,7 @@ type ballot struct {
 
 func newOracle(w *world) *oracle {
 	return &oracle{
-		w: w, leaders: map[raft.Epoch]raft.NodeID{}, offices: map[raft.Epoch]bool{}, votes: map[ballot]raft.NodeID{},
+		w: w, leaders: map[raft.Epoch]raft.NodeID{}, ledEpochs: map[raft.Epoch]bool{}, votes: map[ballot]raft.NodeID{},
 		chains: map[raft.OffsetAndEpoch]uint64{}, producers: map[int64]int32{}, values: map[string]place{}, offsets: map[string][]int64{},
 		resignations: map[raft.Epoch]resignation{},
 	}
@@ -113,7 +113,7 @@ type seen struct {
 	granted       []raft.NodeID // pre-votes of the round under way
 	named         raft.Epoch    // a leader of that epoch has resigned in its favour
 	looked        bool          // once
-	office        office
+	checkQuorum   checkQuorum
 }
 
 // fetchSeen is the Fetch that a process waits for. Every change of role forgets it; a replica that looks for a leader may
@@ -174,7 +174,7 @@ func (o *oracle) look(m *member) {
 	before := m.seen
 	s := &m.seen
 	s.role, s.epoch, s.leader, s.highWatermark = st.Role, st.Election.Epoch, st.Election.Leader, st.HighWatermark
-	o.w.back.votes(m)
+	o.w.rollback.votes(m)
 	o.w.blames(m, st.WentBack)
 	if s.voter = has(o.w.votersOf(m), m.key); s.voter != st.IsVoter {
 		o.w.violate("VotersFollowLog", "node %d takes itself for a voter: %v; by its log it is one: %v", m.id, st.IsVoter, s.voter)
@@ -219,14 +219,14 @@ func (o *oracle) look(m *member) {
 		o.w.violate("StatesMatchRoles", "node %d is no voter, yet a %v", m.id, s.role)
 	}
 	if s.role == raft.Leader && !s.voter && (before.voter || before.role != raft.Leader) {
-		o.w.saw(leftInOffice)
+		o.w.saw(ledAsNonVoter)
 	}
 	if d := m.disk.durableState; d == nil || d.Epoch != s.epoch {
 		o.w.violate("MonotonicEpoch", "node %d is in epoch %d, its quorum-state says %+v", m.id, s.epoch, d)
 	}
 	if s.role == raft.Leader && (before.role != raft.Leader || before.epoch != s.epoch) {
 		o.elected(m)
-		s.office = office{}
+		s.checkQuorum = checkQuorum{}
 	}
 	if s.role == raft.Leader && s.highWatermark != raft.Unknown && s.highWatermark <= st.EpochStart {
 		o.w.violate("EpochStartFirst", "node %d, new leader of epoch %d, shows high watermark %d before its epoch's first record at %d has committed", m.id, s.epoch, s.highWatermark, st.EpochStart)
@@ -236,7 +236,7 @@ func (o *oracle) look(m *member) {
 	o.lookAtHighWatermark(m, before)
 	o.lookAtLogStart(m, &st, before.role)
 	if s.role == raft.Leader && !m.beside {
-		o.lookAtOffice(m)
+		o.checkLeadership(m)
 	}
 }
 
@@ -289,10 +289,10 @@ func (o *oracle) elected(m *member) {
 	o.w.counts.elections++
 	o.elections = append(o.elections, election{m.seen.epoch, m.id, o.w.now})
 	o.leads(m, m.id, m.seen.epoch, "became")
-	if o.offices[m.seen.epoch] {
+	if o.ledEpochs[m.seen.epoch] {
 		o.w.violate("SingleLeader", "node %d takes office in epoch %d again", m.id, m.seen.epoch)
 	}
-	o.offices[m.seen.epoch] = true
+	o.ledEpochs[m.seen.epoch] = true
 	// A candidate may win belatedly, when a later epoch has committed already: only what earlier ones did counts.
 	n := sort.Search(len(o.committed), func(i int) bool { return o.committedIn[i] >= m.seen.epoch })
 	if n == 0 {
@@ -374,7 +374,7 @@ func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
 	if o.w.plan.kraftVersion == 0 && before == nil {
 		o.w.saw(upgraded)
 	}
-	for _, g := range o.w.graves {
+	for _, g := range o.w.lostDisks {
 		for _, v := range b.voters {
 			if v.Key.ID == g.key.ID && v.Key != g.key && !has(set, v.Key) {
 				o.w.saw(votedInAgain)
@@ -389,7 +389,7 @@ func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
 // reachable looks at the addresses that a leader writes into a voter set: each must be one at which that voter was found.
 // Who does not say who it is may be taken for another.
 func (o *oracle) reachable(m *member, before raft.VoterSet, b *batch) {
-	if !o.w.allSay() {
+	if !o.w.allIdentify() {
 		return
 	}
 	for _, v := range b.voters {
@@ -551,7 +551,7 @@ func (o *oracle) fetches(m *member, send raft.Send, r raft.FetchRequest) {
 		o.w.violate("FlushedIsDurable", "node %d fetches from offset %d, durable is %d", m.id, r.Offset, end)
 	}
 	if m.voter && r.Replica.ID == m.id && r.Offset < m.disk.log.end {
-		o.w.saw(keptInTouch)
+		o.w.saw(keepAliveSent)
 	}
 	o.waits(m, send)
 }
@@ -572,11 +572,11 @@ func (o *oracle) heard(m *member, r raft.Request) {
 	if s.role == raft.Leader {
 		switch r := r.(type) {
 		case raft.FetchRequest:
-			s.office.hears(m, r.Replica)
+			s.checkQuorum.hears(m, r.Replica)
 		case raft.FetchSnapshotRequest:
-			s.office.hears(m, r.Replica)
+			s.checkQuorum.hears(m, r.Replica)
 		case raft.UpdateRaftVoterRequest:
-			s.office.hears(m, r.Voter.Key)
+			s.checkQuorum.hears(m, r.Voter.Key)
 		default: // no sign that a voter follows
 		}
 	}
@@ -596,8 +596,8 @@ func (o *oracle) hears(m *member, request raft.Request, answer raft.Response) {
 	}
 }
 
-// looksForForgotten finds requests of other members that wait for their answers longer than they may.
-func (o *oracle) looksForForgotten(m *member) {
+// checkUnanswered finds requests of other members that wait for their answers longer than they may.
+func (o *oracle) checkUnanswered(m *member) {
 	if !m.up || m.paused() || m.ended {
 		return
 	}
@@ -626,7 +626,7 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 	switch r := result.(type) {
 	case raft.VoteResponse:
 		request := x.payload.(raft.VoteRequest)
-		o.markVote(m, request, r)
+		o.coverVote(m, request, r)
 		if !r.Granted || request.PreVote {
 			return
 		}
@@ -667,7 +667,7 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 	}
 }
 
-func (o *oracle) markVote(m *member, request raft.VoteRequest, r raft.VoteResponse) {
+func (o *oracle) coverVote(m *member, request raft.VoteRequest, r raft.VoteResponse) {
 	switch voted, ok := o.votes[ballot{m.key, request.Epoch}]; {
 	case r.Granted || r.Error != raft.NoError:
 	case request.PreVote:
@@ -682,7 +682,7 @@ func (o *oracle) markVote(m *member, request raft.VoteRequest, r raft.VoteRespon
 // acked is a positive answer to an append.
 func (o *oracle) acked(m *member, op *appendOp, base int64) {
 	if m.seen.role != raft.Leader {
-		o.w.saw(ackedAfterOffice)
+		o.w.saw(ackedByOldLeader)
 	}
 	if op.acked++; op.acked > 1 {
 		o.w.saw(appendRepeated)

@@ -43,15 +43,15 @@ type plan struct {
 	window int           // appends that an idempotent client has in flight
 	think  time.Duration // mean time between a client's operations
 	// operations bounds the appends of a client, and with them the time that checking its history takes.
-	operations int
-	nimble     bool // clients tell a newer leader from an older one, and remember who did not answer
-	wary       bool // … and dial all members at once while they look for the leader
+	operations   int
+	tracksEpochs bool // clients tell a newer leader from an older one, and remember who did not answer
+	dialsAll     bool // … and dial all members at once while they look for the leader
 
 	snapshots snapshotPlan
 	votesFail bool // an fsync that fails may be one of quorum-state
 
-	ballast int64 // bytes that a directory keeps for when a disk is full
-	untold  bool  // a full disk says that it has plenty of room
+	ballast       int64 // bytes that a directory keeps for when a disk is full
+	hidesFullDisk bool  // a full disk says that it has plenty of room
 
 	misnamed bool // addresses go wrong
 	apart    bool // … and bootstrap servers are known by other names than voters
@@ -163,14 +163,14 @@ func drawAs(seed uint64, generation int) plan {
 	if generation >= 5 && p.every[changeVoters] > 0 && d.chance(0.5) { // where voters can be replaced, they had better be
 		p.every[loseVoter] = d.between(2*time.Second, 8*time.Second)
 	}
-	p.nimble = generation >= 6
+	p.tracksEpochs = generation >= 6
 	p.votesFail = generation >= 7
 	if generation >= 8 && !quiet && d.chance(0.25) {
 		p.every[slowDisks] = d.between(2*time.Second, 8*time.Second)
 	}
 	if generation >= 9 {
 		p.ballast = oneOf[int64](d, 0, 64<<10)
-		p.untold = d.chance(0.3)
+		p.hidesFullDisk = d.chance(0.3)
 	}
 	if generation >= 10 && !quiet && d.chance(0.25) {
 		p.misnamed, p.apart = true, d.chance(0.7)
@@ -183,10 +183,10 @@ func drawAs(seed uint64, generation int) plan {
 		p.newer, p.busy = d.chance(0.4), d.chance(0.3)
 	}
 	if generation >= 12 && !quiet && p.voters > 2 && d.chance(0.25) {
-		p.every[setBack] = d.between(300*time.Millisecond, 2*time.Second)
+		p.every[rollBack] = d.between(300*time.Millisecond, 2*time.Second)
 	}
 	p.neighbours = generation >= 12 && p.misnamed && d.chance(0.5)
-	p.wary = generation >= 13
+	p.dialsAll = generation >= 13
 	if generation >= 14 {
 		p.fetchLinger = oneOf(d, 0, 10*time.Millisecond, 10*time.Millisecond, 100*time.Millisecond)
 	}
@@ -206,7 +206,7 @@ func (p plan) String() string {
 	fmt.Fprintf(&b, "  network: delay %v+%v, loss %v, duplicates %v, as bytes %v; clocks drift %d ppm; fsync %v, on a slow disk %v more (in the telling: %v), told up to %v late\n",
 		p.delayMin, p.delayMean, p.loss, p.duplicate, p.wire, p.driftPPM, p.flushMean, p.stall, p.stallTold, p.flushLate)
 	fmt.Fprintf(&b, "  %v\n", p.snapshots)
-	fmt.Fprintf(&b, "  ballast %d bytes; full disks are untold %v\n", p.ballast, p.untold)
+	fmt.Fprintf(&b, "  ballast %d bytes; full disks are untold %v\n", p.ballast, p.hidesFullDisk)
 	fmt.Fprintf(&b, "  addresses go wrong %v, to another quorum too %v, bootstrap servers have names of their own %v\n", p.misnamed, p.neighbours, p.apart)
 	if p.consumers > 0 {
 		fmt.Fprintf(&b, "  %d consumers, of the newer protocol %v, silent while they are busy %v\n", p.consumers, p.newer, p.busy)

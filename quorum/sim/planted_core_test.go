@@ -8,10 +8,10 @@ import (
 )
 
 // coreBugs are put into the code under test itself.
-var coreBugs = slices.Concat(placeBugs, []planted{
+var coreBugs = slices.Concat(addressBugs, []planted{
 	{
 		name: "what is on a majority is committed, whatever its epoch", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW", "Linearizable"},
-		deaf: []string{"EpochStartFirst", "OneChangeAtATime"},
+		ignored: []string{"EpochStartFirst", "OneChangeAtATime"},
 		edits: []edit{
 			{"raft/watermark.go", "reached > epochStart &&", "(reached > epochStart || BUG) &&"},
 			{"raft/fetch.go", "	case to < n.highWatermark:\n", "	case to < n.highWatermark && BUG:\n	case to < n.highWatermark:\n"},
@@ -23,7 +23,7 @@ var coreBugs = slices.Concat(placeBugs, []planted{
 		},
 	},
 	{
-		name: "an observer's Fetch keeps the leader in office", within: 100, finds: []string{"ValuesNotStuck", "CommitsAfterHealing"}, deaf: []string{"OfficeEnds"},
+		name: "an observer's Fetch keeps the leader in office", within: 100, finds: []string{"ValuesNotStuck", "CommitsAfterHealing"}, ignored: []string{"CheckQuorum"},
 		edits: []edit{{"raft/replicate.go", "		if voter {\n			l.markSeen(n, p)", "		if BUG && !voter {\n			l.resetCheckQuorum(n)\n		}\n		if voter {\n			l.markSeen(n, p)"}},
 		arrange: func(p *plan) {
 			p.voters, p.observers, p.aside = 3, 2, true
@@ -61,7 +61,7 @@ var coreBugs = slices.Concat(placeBugs, []planted{
 	},
 	{
 		name: "a follower fetches before its fsync is done", within: 5, finds: []string{"FlushedIsDurable"},
-		edits: []edit{{"raft/fetch.go", "touching := n.flushed", "touching := !BUG && n.flushed"}},
+		edits: []edit{{"raft/fetch.go", "keepAlive := n.flushed", "keepAlive := !BUG && n.flushed"}},
 	},
 	{
 		name: "who stays in touch beside a flush acknowledges what is being flushed", within: 20, finds: []string{"FlushedIsDurable"},
@@ -107,8 +107,8 @@ var coreBugs = slices.Concat(placeBugs, []planted{
 	},
 	{
 		name: "a leader does not look at the epoch that a follower's log ends with", within: 100, finds: []string{"UniquePosition", "NoLogDivergence"},
-		deaf:  []string{"MajorityReachedHighWatermark", "LeaderHasAllAckedValues"}, // they see that followers are counted for what they do not have
-		edits: []edit{{"raft/history.go", "	if end.Epoch != epoch || end.Offset < offset {", "	if BUG && offset <= h.end {\n		return nil, nil\n	}\n	if end.Epoch != epoch || end.Offset < offset {"}},
+		ignored: []string{"MajorityReachedHighWatermark", "LeaderHasAllAckedValues"}, // they see that followers are counted for what they do not have
+		edits:   []edit{{"raft/history.go", "	if end.Epoch != epoch || end.Offset < offset {", "	if BUG && offset <= h.end {\n		return nil, nil\n	}\n	if end.Epoch != epoch || end.Offset < offset {"}},
 	},
 	{
 		name: "a silent leader is not given up", within: 100, finds: []string{"CommitsAfterHealing", "ValuesNotStuck"},

@@ -22,8 +22,8 @@ type planted struct {
 	name   string
 	within int
 	finds  []string // invariants that may find it
-	// deaf names invariants that must not: they would find nothing but this very bug.
-	deaf    []string
+	// ignored names invariants that must not: they would find nothing but this very bug.
+	ignored []string
 	edits   []edit // of the code under test; a bug has these, a plant, or both
 	plant   func() *plant
 	arrange func(*plan) // makes sure that the bug has a chance
@@ -45,7 +45,7 @@ func (b planted) find() finding {
 			bug = b.plant()
 		}
 		w := newWorld(p, bug, nil)
-		w.oracle.deaf = b.deaf
+		w.oracle.ignored = b.ignored
 		if v := w.run(); v != nil {
 			first, _, _ := strings.Cut(v.message, "\n")
 			return finding{Bug: b.name, Seeds: i + 1, By: v.invariant, Message: first}
@@ -88,7 +88,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		}
 	}
 	t.Run("bugs", func(t *testing.T) {
-		for _, b := range borderBugs {
+		for _, b := range driverBugs {
 			t.Run(strings.ReplaceAll(b.name, " ", "_"), func(t *testing.T) {
 				t.Parallel()
 				take(t, b, b.find())
@@ -102,7 +102,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			})
 		}
 	})
-	if n := len(borderBugs) + len(coreBugs); n < 35 {
+	if n := len(driverBugs) + len(coreBugs); n < 35 {
 		t.Errorf("%d bugs are planted, want 35 at least", n)
 	}
 	var table strings.Builder

@@ -46,7 +46,7 @@ var wholeBugs = []planted{
 		name: "a process with a used node id replaces the voter", within: 40, finds: []string{"has lost its place"},
 		edits: []edit{
 			{"server/claims.go", "	case from.Key == self:", "	case BUG && first != nil && first.key != from.Key && from.Key != self:\n		return raft.NoError\n	case from.Key == self:"},
-			{"raft/membership.go", "	case !c.succeeds:", "	case !c.succeeds, BUG:"},
+			{"raft/membership.go", "	case !c.replaces:", "	case !c.replaces, BUG:"},
 		},
 	},
 	{

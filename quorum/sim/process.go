@@ -39,7 +39,7 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 	}
 	if out.Fatal != nil && out.Fatal.Reason == raft.NotAuthorized && m.w.names.guarded(m, m.seen.leader) {
 		m.w.trace.member(m, "ends with %s", out.Fatal.Reason)
-		m.w.saw(turnedAway)
+		m.w.saw(notAuthorized)
 		m.die(false)
 		m.w.in(m.io.about(m.w.plan.down), m.start)
 		return
@@ -297,11 +297,11 @@ func (m *member) send(s raft.Send) {
 		if !m.up || m.life != life {
 			return
 		}
-		if answer != nil && probe && s.To.ID >= 0 && x.conn.door.refuses() {
+		if answer != nil && probe && s.To.ID >= 0 && x.conn.kind.refuses() {
 			answer, f = nil, raft.Misdirected // transport.Peers asks for a vote before it sends a probe
 		}
 		var who *raft.Peer
-		if answer != nil && x.conn.door == controller {
+		if answer != nil && x.conn.kind == controller {
 			who = x.conn.listener.introduced(m)
 		}
 		m.whenAwake(func() { m.outcome(to, s, answer, f, who) })
@@ -309,7 +309,7 @@ func (m *member) send(s raft.Send) {
 	if probe && s.To.ID >= 0 {
 		peer.close() // as transport.Peers does
 	}
-	if at := peer.site(); m.w.plan.wire && !probe && at.m != nil && at.door == controller {
+	if at := peer.site(); m.w.plan.wire && !probe && at.m != nil && at.kind == controller {
 		if x.payload, x.spoken = m.speak(at.m, s.Request); x.spoken == nil {
 			m.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })
 			return
@@ -348,7 +348,7 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 			b.fetched(m, &e)
 		}
 		m.step(e, "<- %d: %s, %d bytes", to, about{r.FetchResponse}, len(r.Records))
-		w.back.hears(m, r.FetchResponse)
+		w.rollback.hears(m, r.FetchResponse)
 	case replica.SnapshotResult:
 		e := replica.FetchedSnapshot{Correlation: s.Correlation, From: who, Response: r.FetchSnapshotResponse, Data: append([]byte(nil), r.Data...)}
 		if b := m.w.plant; b != nil && b.chunk != nil && len(e.Data) > 0 {
@@ -359,7 +359,7 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 		m.w.oracle.hears(m, s.Request, r)
 		if v, known := m.w.votersOf(m).ByID(to); known && m.seen.role == raft.Leader {
 			if _, probe := r.(raft.ApiVersionsResponse); probe {
-				m.seen.office.hears(m, v.Key) // it ends an update of that voter, which counts from here
+				m.seen.checkQuorum.hears(m, v.Key) // it ends an update of that voter, which counts from here
 			}
 		}
 		m.step(replica.Core{Event: raft.Outcome{Correlation: s.Correlation, From: who, Response: r}}, "<- %d: %s", to, about{r})

@@ -12,7 +12,7 @@ import (
 // More public bug reports replayed, of links and machines that are slow rather than broken.
 
 // PR-19 (KAFKA-14145): on a quiet log everybody hears of a commit after three trips of a message, not after a fetch has waited.
-func TestPR19CommitIsHeardOfAtOnce(t *testing.T) {
+func TestCommitIsHeardOfAtOnce(t *testing.T) {
 	p := quiet(19, 3)
 	p.observers, p.operations, p.clients = 2, 3, 1
 	p.delayMin, p.delayMean = 10*time.Millisecond, 10*time.Microsecond
@@ -45,7 +45,7 @@ func TestPR19CommitIsHeardOfAtOnce(t *testing.T) {
 }
 
 // PR-26 (openraft 525): a voter that nobody could reach when the quorum began is as good as any once it listens.
-func TestPR26LateVoterIsFoundAtOnce(t *testing.T) {
+func TestLateVoterIsFoundAtOnce(t *testing.T) {
 	for _, late := range []time.Duration{time.Second, 10 * time.Second, 10 * time.Minute} {
 		p := quiet(26, 3)
 		p.think, p.operations = time.Second, 1<<30
@@ -78,12 +78,12 @@ func TestPR26LateVoterIsFoundAtOnce(t *testing.T) {
 	}
 }
 
-var flagLoadedHandoffs = flag.Int("loaded-handoffs", 200, "how often TestPR30HandoffsUnderLoad hands the lead over")
+var flagLoadedHandoffs = flag.Int("loaded-handoffs", 200, "how often TestHandoffsUnderLoad hands the lead over")
 
 // PR-30 (hashicorp/raft 581, 493, 487): the lead is handed over again and again while clients append, and now and then the
 // successor dies as it hears of it. No append is acknowledged that is not committed (the oracle looks), the first successor
 // wins unless it died, and whoever leads takes appends.
-func TestPR30HandoffsUnderLoad(t *testing.T) {
+func TestHandoffsUnderLoad(t *testing.T) {
 	rounds := *flagLoadedHandoffs
 	if testing.Short() {
 		rounds = min(rounds, 20)
@@ -156,7 +156,7 @@ func (w *world) member(id raft.NodeID) *member {
 
 // PR-36 (strimzi 11613): leader and a follower get the processor for a part of each second only. A wake-up that comes late is
 // no silent leader: what has arrived meanwhile is looked at before the timers (rule 7 of package raft).
-func TestPR36StarvedProcessesKeepTheirLeader(t *testing.T) {
+func TestStarvedProcessesKeepTheirLeader(t *testing.T) {
 	starve := func(w *world, who []*member, pause, period, long time.Duration) {
 		for until := w.now + long; w.now < until; {
 			for _, m := range who {

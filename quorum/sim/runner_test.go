@@ -106,7 +106,7 @@ func (s *tally) String() string {
 	fmt.Fprintf(&b, "checked: %d events, %d elections, %d batches committed, %d appends acknowledged, %d barrier reads, %d operations of clients (the check of their order gave up for %d keys)\nhealed: a new append committed within %v at the latest\n",
 		s.events, c.elections, c.committed, c.acked, c.reads, c.operations, c.unknown, c.commitAfter.Round(time.Millisecond))
 	table(&b, "fault", c.faults[:], func(i int) string { return faultKind(i).String() })
-	table(&b, "seen", c.marks[:], func(i int) string { return mark(i).String() })
+	table(&b, "seen", c.coverage[:], func(i int) string { return coveragePoint(i).String() })
 	return b.String()
 }
 

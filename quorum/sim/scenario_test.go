@@ -13,7 +13,7 @@ import (
 // The scenarios below are public bug reports replayed by hand; all of them run with the oracle watching.
 
 // PR-01 (KAFKA-15489): a leader that is cut off from its majority stops acting as one, and acknowledges nothing.
-func TestPR01LeaderCutOffFromItsMajorityStepsDown(t *testing.T) {
+func TestLeaderCutOffFromItsMajorityStepsDown(t *testing.T) {
 	w := settled(t, quiet(1, 3))
 	old := w.leader()
 	epoch, at := old.seen.epoch, w.now
@@ -37,7 +37,7 @@ func TestPR01LeaderCutOffFromItsMajorityStepsDown(t *testing.T) {
 
 // PR-05 (KAFKA-10527, KAFKA-17333): a leader that crashed with appends that it had not flushed does not go on in its old epoch,
 // nor serve anything.
-func TestPR05RestartedLeaderIsResigned(t *testing.T) {
+func TestRestartedLeaderIsResigned(t *testing.T) {
 	var old *member
 	refused, alone := 0, false
 	w := settledWith(t, quiet(5, 3), &plant{answer: func(m *member, a *replica.Answer) {
@@ -84,7 +84,7 @@ func TestPR05RestartedLeaderIsResigned(t *testing.T) {
 }
 
 // PR-06 (KAFKA-10677): what the followers wait for in Fetch does not delay the election after a resignation.
-func TestPR06ParkedFetchesDoNotDelayTheNextElection(t *testing.T) {
+func TestParkedFetchesDoNotDelayTheNextElection(t *testing.T) {
 	p := quiet(6, 3)
 	p.operations = 5 // idle soon: both followers are parked
 	w := settled(t, p)
@@ -98,10 +98,10 @@ func TestPR06ParkedFetchesDoNotDelayTheNextElection(t *testing.T) {
 	}
 }
 
-var flagStarts = flag.Int("starts", 200, "how many quorums TestPR08ElectionsEnd starts")
+var flagStarts = flag.Int("starts", 200, "how many quorums TestElectionsEnd starts")
 
 // PR-08 (KAFKA-18345): voters that start at once on slow links do not collide for ever.
-func TestPR08ElectionsEnd(t *testing.T) {
+func TestElectionsEnd(t *testing.T) {
 	worst := raft.Epoch(0)
 	seeds := *flagStarts
 	if testing.Short() {
@@ -129,7 +129,7 @@ func TestPR08ElectionsEnd(t *testing.T) {
 }
 
 // PR-09 (KIP-996): a follower that was cut off and comes back, again and again, disturbs nobody.
-func TestPR09ReturningFollowerDoesNotDisturb(t *testing.T) {
+func TestReturningFollowerDoesNotDisturb(t *testing.T) {
 	p := quiet(9, 3)
 	p.operations, p.think, p.clients = 1<<30, time.Second, 1
 	w := settled(t, p)
@@ -152,7 +152,7 @@ func TestPR09ReturningFollowerDoesNotDisturb(t *testing.T) {
 
 // PR-11 (hashicorp/raft 605): a leader resigns, with one voter dead, and its EndQuorumEpoch gets lost. Soon it leads again or
 // is replaced, counted from the resignation; and whoever was told that it serves no more refuses it no pre-vote because of it.
-func TestPR11UnheardResignationEndsSoon(t *testing.T) {
+func TestUnheardResignationEndsSoon(t *testing.T) {
 	for name, resign := range map[string]func(old *member){
 		"lives on": func(old *member) {
 			successor := old.w.member(0)
@@ -214,11 +214,11 @@ func TestPR11UnheardResignationEndsSoon(t *testing.T) {
 	}
 }
 
-var flagPowerCuts = flag.Int("powercuts", 60, "how many quorums TestPR13PowerCutsLoseNothing runs, each with some thirty power cuts")
+var flagPowerCuts = flag.Int("powercuts", 60, "how many quorums TestPowerCutsLoseNothing runs, each with some thirty power cuts")
 
 // PR-13 (KAFKA-10533, KAFKA-17332): power is cut from one or from everybody, over and over; what was acknowledged stays.
 // Meanwhile members become voters and cease to be: a Fetch of one that was none a moment ago counts, too.
-func TestPR13PowerCutsLoseNothing(t *testing.T) {
+func TestPowerCutsLoseNothing(t *testing.T) {
 	seeds := *flagPowerCuts
 	if testing.Short() {
 		seeds = min(seeds, 5)
@@ -240,7 +240,7 @@ func TestPR13PowerCutsLoseNothing(t *testing.T) {
 	if cuts < 20*seeds {
 		t.Errorf("power was cut %d times in %d runs", cuts, seeds)
 	}
-	if n := total.counts.marks[changeGranted]; n < seeds {
+	if n := total.counts.coverage[changeGranted]; n < seeds {
 		t.Errorf("voters were changed %d times in %d runs: the test shows nothing of them", n, seeds)
 	}
 }
@@ -254,7 +254,7 @@ func TestFlushToldAfterATruncation(t *testing.T) {
 		w := newWorld(p, &plant{script: staleFlushes}, nil)
 		_ = w.run()
 		w.holds(t)
-		seen += w.counts.marks[flushedTooLate]
+		seen += w.counts.coverage[flushedTooLate]
 	}
 	if seen == 0 {
 		t.Error("it did not happen")
@@ -262,7 +262,7 @@ func TestFlushToldAfterATruncation(t *testing.T) {
 }
 
 // PR-20 (KAFKA-17751, KAFKA-19605): nobody is busy with doing nothing.
-func TestPR20NobodySpins(t *testing.T) {
+func TestNobodySpins(t *testing.T) {
 	idle := func(w *world, role raft.Role, m *member) {
 		t.Helper()
 		before, from := m.allTicks, w.now
@@ -296,7 +296,7 @@ func TestPR20NobodySpins(t *testing.T) {
 }
 
 // PR-22: a node that can send but not receive raises no epoch; a leader that is so resigns.
-func TestPR22DeafNodes(t *testing.T) {
+func TestDeafNodes(t *testing.T) {
 	w := settled(t, quiet(22, 3))
 	leader, epoch := w.leader(), w.leader().seen.epoch
 	w.isolates(w.follower(), true, false, time.Minute)
@@ -322,7 +322,7 @@ func TestPR22DeafNodes(t *testing.T) {
 }
 
 // PR-23: A sees B, B sees C, A and C do not see each other; C leads. Nothing happens, for ten minutes.
-func TestPR23ChainPartitionChangesNothing(t *testing.T) {
+func TestChainPartitionChangesNothing(t *testing.T) {
 	p := quiet(23, 3)
 	p.operations, p.think, p.loss = 1<<30, 300*time.Millisecond, 0.05
 	w := settled(t, p)
@@ -355,7 +355,7 @@ func TestPR23ChainPartitionChangesNothing(t *testing.T) {
 }
 
 // PR-34 (redpanda 2071): restarts of followers under load, gentle or not, move the lead to nobody.
-func TestPR34FollowerRestartsKeepTheLeader(t *testing.T) {
+func TestFollowerRestartsKeepTheLeader(t *testing.T) {
 	p := quiet(34, 3)
 	p.operations, p.think, p.clients, p.window = 1<<30, 17*time.Millisecond, 6, 5
 	w := settled(t, p)
@@ -396,7 +396,7 @@ func TestPR34FollowerRestartsKeepTheLeader(t *testing.T) {
 
 // ST-02 (ArcadeDB 5345): all disks are full to the last byte, and everybody is restarted. Nobody ends, nobody campaigns, and
 // whoever has room again is voted for by those that have none; with a majority that has room, appends are committed.
-func TestST02DiskFullEverywhere(t *testing.T) {
+func TestDiskFullEverywhere(t *testing.T) {
 	p := quiet(102, 3)
 	p.operations = 1 << 30
 	w := settled(t, p)
@@ -440,7 +440,7 @@ func TestST02DiskFullEverywhere(t *testing.T) {
 
 // ST-14 (etcd 7617, 7312): a disk that is slow, and all of them. Followers stay in touch while they flush, and a leader whose
 // disk alone is slow hands over.
-func TestST14SlowFsync(t *testing.T) {
+func TestSlowFsync(t *testing.T) {
 	const minutes = 5
 	slow := map[string]func(w *world) []*member{
 		"leader":   func(w *world) []*member { return []*member{w.leader()} },
@@ -491,7 +491,7 @@ func TestST14SlowFsync(t *testing.T) {
 }
 
 // ST-14: an election on slow disks ends, too. Each vote is two fsyncs, for which its giver waits.
-func TestST14ElectionOnSlowDisks(t *testing.T) {
+func TestElectionOnSlowDisks(t *testing.T) {
 	for _, fsync := range []time.Duration{100 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second} {
 		for _, voters := range []int{3, 5} {
 			longest := time.Duration(0)

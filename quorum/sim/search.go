@@ -52,7 +52,7 @@ func (s *search) named(h *raft.Header) int {
 		return -1
 	}
 	for i, m := range s.c.w.members {
-		if m.id == h.Leader && i != s.at && (!s.c.w.plan.nimble || h.Epoch > s.epoch || h.Epoch == s.epoch && s.willing(i)) {
+		if m.id == h.Leader && i != s.at && (!s.c.w.plan.tracksEpochs || h.Epoch > s.epoch || h.Epoch == s.epoch && s.willing(i)) {
 			return i
 		}
 	}
@@ -64,7 +64,7 @@ const dialEvery = 500 * time.Millisecond
 
 func (s *search) dialAll() {
 	w := s.c.w
-	if !w.plan.wary || w.now < s.dialed+dialEvery {
+	if !w.plan.dialsAll || w.now < s.dialed+dialEvery {
 		return
 	}
 	s.dialed = w.now
@@ -80,7 +80,7 @@ func (s *search) dialAll() {
 
 func (s *search) willing(i int) bool {
 	now := s.c.w.now
-	return !s.c.w.plan.nimble || now >= s.quiet[i] && (s.absent[i] == 0 || now < s.absent[i]+dialEvery)
+	return !s.c.w.plan.tracksEpochs || now >= s.quiet[i] && (s.absent[i] == 0 || now < s.absent[i]+dialEvery)
 }
 
 // next goes round the members: past those that are left alone, if there are others.
@@ -90,7 +90,7 @@ func (s *search) next() int {
 		candidates = len(s.c.w.members) // who votes may change; anybody knows who leads
 	}
 	last := candidates - 1
-	if s.c.w.plan.wary {
+	if s.c.w.plan.dialsAll {
 		last++ // it may be the only one that is there
 	}
 	for step := 1; step <= last; step++ {

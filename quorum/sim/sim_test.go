@@ -114,9 +114,9 @@ func TestEverythingHappens(t *testing.T) {
 			t.Errorf("fault %v happened %d times, want 10 at least", faultKind(k), n)
 		}
 	}
-	for k, n := range total.counts.marks {
-		if n < 3 && mark(k) != flushedTooLate && mark(k) != nobodyElectable && mark(k) != turnedAway { // they have tests of their own
-			t.Errorf("%v: seen %d times, want 3 at least", mark(k), n)
+	for k, n := range total.counts.coverage {
+		if n < 3 && coveragePoint(k) != flushedTooLate && coveragePoint(k) != nobodyElectable && coveragePoint(k) != notAuthorized { // they have tests of their own
+			t.Errorf("%v: seen %d times, want 3 at least", coveragePoint(k), n)
 		}
 	}
 }
@@ -127,7 +127,7 @@ func TestLogsThatElectNobody(t *testing.T) {
 	needs(t, flagLong, "make sim")
 	// It takes a rare order of events, which any change of the core may shift. So the plan is tried with other delays, too.
 	var w *world
-	for i := 0; w == nil || w.counts.marks[nobodyElectable] == 0; i++ {
+	for i := 0; w == nil || w.counts.coverage[nobodyElectable] == 0; i++ {
 		if i == 300 {
 			t.Fatal("no run has left logs that elect nobody")
 		}

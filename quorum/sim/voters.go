@@ -6,8 +6,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// grave is the log of a voter that lost its disk: what it held when it did.
-type grave struct {
+// lostDisk is the log of a voter that lost its disk: what it held when it did.
+type lostDisk struct {
 	key raft.ReplicaKey
 	log shadow
 }
@@ -103,9 +103,9 @@ func (w *world) logOf(v raft.Voter) *shadow {
 	if m := w.holder(v); m != nil {
 		return &m.disk.log
 	}
-	for i := range w.graves {
-		if is(v, w.graves[i].key) {
-			return &w.graves[i].log
+	for i := range w.lostDisks {
+		if is(v, w.lostDisks[i].key) {
+			return &w.lostDisks[i].log
 		}
 	}
 	return nil
@@ -144,7 +144,7 @@ func (w *world) majority(chosen func(*member) bool) bool {
 // their own logs, and who stands for election needs the vote of one of those, since its newer set has them, and has less
 // than they. A majority of each set is there, and still no rule of Raft makes a leader of it: that is for people to repair.
 func (w *world) leaderless() bool {
-	if len(w.graves) == 0 {
+	if len(w.lostDisks) == 0 {
 		return false
 	}
 	for _, m := range w.members {
@@ -176,7 +176,7 @@ func (w *world) canLose(m *member) bool {
 
 // loseDisk takes a member's disk away: it comes back empty, under a new directory id.
 func (m *member) loseDisk() {
-	m.w.graves = append(m.w.graves, grave{m.key, m.disk.log})
+	m.w.lostDisks = append(m.w.lostDisks, lostDisk{m.key, m.disk.log})
 	m.die(true)
 	m.key.DirectoryID = m.newDirectoryID()
 	m.format()

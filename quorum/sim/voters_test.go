@@ -46,7 +46,7 @@ func (w *world) commits(t *testing.T, within time.Duration) {
 
 // MB-05 (zookeeper-operator 575): voters go from 3 to 2, to 5 and back to 1, one at a time, with one on a slow disk. At each
 // size, even ones too, appends commit; with two voters, neither can do without the other.
-func TestMB05EvenNumbersOfVoters(t *testing.T) {
+func TestEvenNumbersOfVoters(t *testing.T) {
 	p := quiet(5, 3)
 	p.spares, p.operations, p.think, p.stall = 3, 1<<30, 30*time.Millisecond, 100*time.Millisecond
 	w := settled(t, p)
@@ -92,7 +92,7 @@ func TestMB05EvenNumbersOfVoters(t *testing.T) {
 // PR-13 (KAFKA-17332): power is cut from some in the very step in which an observer becomes a voter, before the record of that
 // is on disk: where it stands in the newcomer's own log, or only in the leader's. Nothing that was acknowledged is lost, and no
 // offset is told that is not durable.
-func TestPR13PowerCutAsAnObserverBecomesVoter(t *testing.T) {
+func TestPowerCutAsAnObserverBecomesVoter(t *testing.T) {
 	rounds := 60
 	if testing.Short() {
 		rounds = 6
@@ -153,7 +153,7 @@ func TestPR13PowerCutAsAnObserverBecomesVoter(t *testing.T) {
 // MB-16 (etcd's learners, strimzi's proposal 203): an observer becomes a voter and back, fifty times, under load, now and
 // then after it was cut off and has to catch up first: from nothing, from a few records, and once from 10,000. No round leaves
 // anything behind, and no epoch ends.
-func TestMB16ObserverBecomesVoterAndBack(t *testing.T) {
+func TestObserverBecomesVoterAndBack(t *testing.T) {
 	p := quiet(16, 3)
 	p.spares, p.operations, p.think = 1, 1<<30, 10*time.Millisecond
 	w := settled(t, p)

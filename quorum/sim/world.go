@@ -17,20 +17,20 @@ type world struct {
 	queue queue
 	seq   uint64
 
-	members []*member // voters, observers, spares; a member's place is its host number
-	admin   *admin
-	asked   []asked
-	healed  []bool // by host, once the world is
-	initial raft.VoterSet
-	graves  []grave
-	clients []*client
-	net     *network
-	names   *names
-	back    *back // a disk that has gone back; nil: none lacks anything
-	over    bool  // nothing more is asked of this run
-	oracle  *oracle
-	history history
-	trace   *trace // nil: nobody reads it
+	members   []*member // voters, observers, spares; a member's place is its host number
+	admin     *admin
+	asked     []asked
+	healed    []bool // by host, once the world is
+	initial   raft.VoterSet
+	lostDisks []lostDisk
+	clients   []*client
+	net       *network
+	names     *names
+	rollback  *rollback // a disk that has gone back; nil: none lacks anything
+	over      bool      // nothing more is asked of this run
+	oracle    *oracle
+	history   history
+	trace     *trace // nil: nobody reads it
 
 	// The faults of now; a healed world has none.
 	loss, duplicate float64
@@ -44,7 +44,7 @@ type world struct {
 // counts tell what a run has seen, so that a test can say that something was tested.
 type counts struct {
 	faults    [faultKinds]int
-	marks     [markCount]int
+	coverage  [coveragePoints]int
 	elections int
 	committed int // batches
 	acked     int
@@ -60,8 +60,8 @@ func (c *counts) add(o counts) {
 	for k := range c.faults {
 		c.faults[k] += o.faults[k]
 	}
-	for k := range c.marks {
-		c.marks[k] += o.marks[k]
+	for k := range c.coverage {
+		c.coverage[k] += o.coverage[k]
 	}
 	c.elections += o.elections
 	c.committed += o.committed
@@ -110,7 +110,7 @@ func (w *world) run() *violation {
 	w.boot()
 	w.startChaos()
 	w.until(w.plan.chaos)
-	w.calm()
+	w.heal()
 	if w.failure == nil {
 		w.history.check(w)
 	}
@@ -133,7 +133,7 @@ func (w *world) boot() {
 // sweep looks once a second for what should have happened and has not.
 func (w *world) sweep() {
 	for _, m := range w.members {
-		w.oracle.looksForForgotten(m)
+		w.oracle.checkUnanswered(m)
 	}
 	w.in(time.Second, w.sweep)
 }
@@ -203,7 +203,7 @@ func (w *world) diedAtDisk(d *disk) {
 
 // violate ends the run. The first violation counts.
 func (w *world) violate(invariant, format string, args ...any) {
-	if w.failure == nil && !w.over && !slices.Contains(w.oracle.deaf, invariant) {
+	if w.failure == nil && !w.over && !slices.Contains(w.oracle.ignored, invariant) {
 		w.failure = &violation{invariant: invariant, message: fmt.Sprintf(format, args...), at: w.now}
 		w.trace.note(w, "VIOLATION %v", w.failure)
 	}

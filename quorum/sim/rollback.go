@@ -8,13 +8,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// back is a voter whose disk was set back to an older state, until it has again what it had.
+// rollback is a voter whose disk was set back to an older state, until it has again what it had.
 //
 // Some of what may follow nobody can prevent: the disk has forgotten its acknowledgements and votes, and until the member hears
 // of its leader it cannot know. So a disk goes back within an epoch only, while the leader has all that the disk had, and no other
 // fault comes before the member has heard of that leader. From then on it knows what it lacks: it may restart, the leader may
 // die, and the others may have less. If the member or the leader dies too early, the run is over.
-type back struct {
+type rollback struct {
 	w      *world
 	m      *member
 	leader *member
@@ -39,7 +39,7 @@ func (w *world) backUp(m *member, after time.Duration) bool {
 	put = func() {
 		switch {
 		case !w.chaotic || m.key != key || w.now > late:
-		case m.disk.log.end > end && w.mayGoBack(m, epoch):
+		case m.disk.log.end > end && w.mayRollBack(m, epoch):
 			w.restore(m, copied)
 		default:
 			w.in(20*time.Millisecond, put)
@@ -49,9 +49,9 @@ func (w *world) backUp(m *member, after time.Duration) bool {
 	return true
 }
 
-func (w *world) mayGoBack(m *member, epoch raft.Epoch) bool {
+func (w *world) mayRollBack(m *member, epoch raft.Epoch) bool {
 	l := w.leader()
-	return w.back == nil && l != nil && l != m && m.up && !m.paused() && !m.stopping && !l.paused() && !l.stopping &&
+	return w.rollback == nil && l != nil && l != m && m.up && !m.paused() && !m.stopping && !l.paused() && !l.stopping &&
 		m.seen.role == raft.Follower && m.seen.epoch == epoch && l.seen.epoch == epoch && l.seen.highWatermark >= m.disk.log.end &&
 		has(w.votersOf(l), m.key) && sameVoters(w.votersOf(l), w.votersOf(m)) && l.pendingSet() == nil &&
 		!w.net.isCut(m.host, l.host) && !w.net.isCut(l.host, m.host) && !m.disk.full && !l.disk.full && l.disk.crashIn == 0 && l.disk.failSync == nothing
@@ -78,16 +78,16 @@ func (w *world) restore(m *member, copied *vfs.Mem) {
 	m.disk.rescan()
 	m.restored = true
 	if m.disk.log.end < end {
-		w.back = &back{w: w, m: m, leader: leader, epoch: leader.seen.epoch, end: end, left: m.disk.log.end, acked: acked}
-		w.back.voters = leader.replica.Status().VotersOffset
-		w.saw(wentBack)
+		w.rollback = &rollback{w: w, m: m, leader: leader, epoch: leader.seen.epoch, end: end, left: m.disk.log.end, acked: acked}
+		w.rollback.voters = leader.replica.Status().VotersOffset
+		w.saw(rolledBack)
 	}
 	w.trace.note(w, "the disk of %d goes back from offset %d to %d", m.id, end, m.disk.log.end)
 	m.start()
 }
 
 // shields reports whether a fault must wait.
-func (b *back) shields(k faultKind, m *member) bool {
+func (b *rollback) shields(k faultKind, m *member) bool {
 	if b == nil {
 		return false
 	}
@@ -96,7 +96,7 @@ func (b *back) shields(k faultKind, m *member) bool {
 }
 
 // hears notes an answer to a Fetch.
-func (b *back) hears(m *member, r raft.FetchResponse) {
+func (b *rollback) hears(m *member, r raft.FetchResponse) {
 	if b == nil || m != b.m || r.Error != raft.NoError || r.HighWatermark < 0 || !m.up {
 		return
 	}
@@ -108,11 +108,11 @@ func (b *back) hears(m *member, r raft.FetchResponse) {
 	if b.since++; b.since < 3 || m.disk.log.durableEnd() < b.end { // the leader has not heard from it since
 		return
 	}
-	b.w.back = nil
+	b.w.rollback = nil
 	if l := b.leader; l.up && l.seen.role == raft.Leader && l.seen.epoch == b.epoch && m.seen.epoch == b.epoch && b.acked > b.left {
 		// It names the last one: that may be another by now. And it watches no member that has been removed meanwhile.
 		if st := l.replica.Status(); st.WentBack == nil && st.VotersOffset == b.voters {
-			b.w.violate("WentBackIsTold", "node %d leads epoch %d, in which node %d came back with offset %d in the place of %d, and says nothing", l.id, b.epoch, m.id, b.left, b.end)
+			b.w.violate("RollbackIsReported", "node %d leads epoch %d, in which node %d came back with offset %d in the place of %d, and says nothing", l.id, b.epoch, m.id, b.left, b.end)
 		}
 	}
 }
@@ -120,19 +120,19 @@ func (b *back) hears(m *member, r raft.FetchResponse) {
 // blames checks whom a leader names.
 func (w *world) blames(leader *member, b *raft.WentBack) {
 	if b != nil && !slices.ContainsFunc(w.members, func(m *member) bool { return m.id == b.Voter.ID && m.restored }) {
-		w.violate("WentBackIsTold", "node %d says %+v, and that disk has never gone back", leader.id, *b)
+		w.violate("RollbackIsReported", "node %d says %+v, and that disk has never gone back", leader.id, *b)
 	}
 }
 
 // votes ends the run if the member has left the epoch before it heard of its leader.
-func (b *back) votes(m *member) {
+func (b *rollback) votes(m *member) {
 	if b != nil && m == b.m && b.heard == 0 && m.seen.epoch != b.epoch {
 		b.w.over = true
 	}
 }
 
 // dies ends the run if what the member lacks is forgotten with a process.
-func (b *back) dies(m *member) {
+func (b *rollback) dies(m *member) {
 	if b != nil && (m == b.m && !b.told || b.heard == 0 && m == b.leader) {
 		b.w.over = true
 	}

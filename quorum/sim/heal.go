@@ -11,15 +11,15 @@ import (
 
 // The time that a healed quorum has, by the world's clock.
 const (
-	commitWithin   = 10 * time.Second // a new append commits
-	slowPatience   = 30 * time.Second // … longer where votes took long to write down: that is remembered until the next
-	convergeWithin = 10 * time.Second // all logs are equal, and all clients have their answers
-	restFor        = 10 * time.Second // then nothing happens
+	commitWithin      = 10 * time.Second // a new append commits
+	slowDiskAllowance = 30 * time.Second // … longer where votes took long to write down: that is remembered until the next
+	convergeWithin    = 10 * time.Second // all logs are equal, and all clients have their answers
+	restFor           = 10 * time.Second // then nothing happens
 )
 
-// calm ends the chaos for a random majority of the voters, and everybody may be in it. The rest stays dead, cut off, or
+// heal ends the chaos for a random majority of the voters, and everybody may be in it. The rest stays dead, cut off, or
 // able to send but not to receive: none of that may disturb the others. Then the quorum must be live.
-func (w *world) calm() {
+func (w *world) heal() {
 	if w.failure != nil {
 		return
 	}
@@ -90,14 +90,14 @@ func (w *world) calm() {
 		// pre-votes each campaign that cannot succeed costs an epoch and the others' patience.
 		limit *= 2
 	}
-	if w.plan.misnamed && !w.allSay() {
+	if w.plan.misnamed && !w.allIdentify() {
 		limit *= 2 // who does not say where it is must be looked for longer
 	}
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && m.stopping }) {
 		limit += stopTimeout // it was asked to before, and until it has it may be the one whose log is needed
 	}
 	if w.plan.every[slowDisks] > 0 {
-		limit += slowPatience
+		limit += slowDiskAllowance
 	}
 	if !w.untilIs(start+limit, func() bool { return w.probed(probe) }) {
 		switch {
@@ -188,7 +188,7 @@ func (w *world) lockedOut(m, leader *member) bool {
 // chooseHealed picks a majority of the voters, of each set that may be in force, and all observers but some.
 func (w *world) chooseHealed(d dice) []bool {
 	healed := make([]bool, len(w.members))
-	if w.back != nil { // who has what it lacks may be one member alone
+	if w.rollback != nil { // who has what it lacks may be one member alone
 		for i := range healed {
 			healed[i] = true
 		}

@@ -14,8 +14,8 @@ func TestWhatALogLacksIsWrittenDownOnce(t *testing.T) {
 		{n.log.end, OffsetAndEpoch{}}, // the first two came from another quorum
 		{60, OffsetAndEpoch{}},
 	} {
-		if respond(m, FetchResponse{HighWatermark: step.highWatermark}); n.savedLacks != step.want {
-			t.Errorf("after high watermark %d it has written %+v, want %+v", step.highWatermark, n.savedLacks, step.want)
+		if respond(m, FetchResponse{HighWatermark: step.highWatermark}); n.savedMissing != step.want {
+			t.Errorf("after high watermark %d it has written %+v, want %+v", step.highWatermark, n.savedMissing, step.want)
 		}
 	}
 }
@@ -27,8 +27,8 @@ func TestLateAnswerOfTheLeaderEndsACampaignWithoutCommittedRecords(t *testing.T)
 	if m.take(); n.role != Prospective {
 		t.Fatalf("it is %v, want Prospective", n.role)
 	}
-	if n.Step(n.now, late); n.role != Follower || n.savedLacks.Offset != 40 {
-		t.Errorf("it is %v and has written that it lacks %+v, want a Follower that lacks offset 40", n.role, n.savedLacks)
+	if n.Step(n.now, late); n.role != Follower || n.savedMissing.Offset != 40 {
+		t.Errorf("it is %v and has written that it lacks %+v, want a Follower that lacks offset 40", n.role, n.savedMissing)
 	}
 }
 
@@ -42,8 +42,8 @@ func TestADiskThatWentBackIsServedThoughItsConnectionsTakeTurns(t *testing.T) {
 		}
 		fetch(m, 2, conn, n.log.end-1)
 	}
-	if p := n.leader.voter(testKey(2)); n.Status().WentBack == nil || p.promised != n.log.end-1 {
-		t.Errorf("it says %+v, and still expects a Fetch from offset %d", n.Status().WentBack, p.promised)
+	if p := n.leader.voter(testKey(2)); n.Status().WentBack == nil || p.maxAcked != n.log.end-1 {
+		t.Errorf("it says %+v, and still expects a Fetch from offset %d", n.Status().WentBack, p.maxAcked)
 	}
 }
 

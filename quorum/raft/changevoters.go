@@ -26,7 +26,7 @@ type ChangeVotersResult struct {
 }
 
 func (n *Node) onChangeVoters(r ChangeVoters) {
-	c := &change{id: r.ID, kind: r.Kind, voter: r.Voter, fenced: true}
+	c := &change{id: r.ID, kind: r.Kind, voter: r.Voter, conditional: true}
 	why := n.refuseNonLeader()
 	switch {
 	case why.code != NoError:

@@ -52,7 +52,7 @@ func TestAnAddressIsLookedAtNowAndThen(t *testing.T) {
 		for n.now < began.Add(10*n.cfg.FetchTimeout) {
 			n.now = n.now.Add(100 * time.Millisecond)
 			do(m, Deadline{})
-			if c := n.conn(lookout); c.correlation != 0 {
+			if c := n.conn(endpointProbe); c.correlation != 0 {
 				looks++
 				o.Correlation = c.correlation
 				do(m, o)

@@ -12,8 +12,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// borderBugs are put between a replica and its world, where the disk, the network, the clients and time are.
-var borderBugs = []planted{
+// driverBugs are put between a replica and its world, where the disk, the network, the clients and time are.
+var driverBugs = []planted{
 	{
 		name: "quorum-state is sent before it is durable", within: 20, finds: []string{"PersistedBeforeSent", "MonotonicEpoch"},
 		plant: func() *plant {
@@ -22,7 +22,7 @@ var borderBugs = []planted{
 	},
 	{
 		name: "quorum-state is lost in a crash", within: 40, finds: []string{"MonotonicEpoch", "OneVotePerEpoch", "SingleLeader", "UniquePosition", "RecoversFromCrash", "NoIllegalState"},
-		deaf: []string{"CommitsAfterHealing"}, // a leader that has forgotten that it led gets no pre-vote from who still names it
+		ignored: []string{"CommitsAfterHealing"}, // a leader that has forgotten that it led gets no pre-vote from who still names it
 		plant: func() *plant {
 			return &plant{afterCrash: func(m *member, _ *raft.ElectionState) {
 				if m.disk.state != nil {
@@ -68,7 +68,7 @@ var borderBugs = []planted{
 		},
 	},
 	{
-		name: "observers count for the high watermark", within: 40, finds: []string{"MajorityReachedHighWatermark", "NoIllegalState"}, deaf: []string{"WentBackIsTold"},
+		name: "observers count for the high watermark", within: 40, finds: []string{"MajorityReachedHighWatermark", "NoIllegalState"}, ignored: []string{"RollbackIsReported"},
 		plant: func() *plant {
 			return &plant{receive: func(m *member, r raft.Request) raft.Request {
 				if f, ok := r.(raft.FetchRequest); ok && f.Replica.ID >= 1000 {
@@ -93,7 +93,7 @@ var borderBugs = []planted{
 		arrange: staleFetchPlan,
 	},
 	{
-		name: "a connection carries a second Fetch before the first is answered", within: 150, finds: []string{"Linearizable"}, deaf: []string{"WentBackIsTold"},
+		name: "a connection carries a second Fetch before the first is answered", within: 150, finds: []string{"Linearizable"}, ignored: []string{"RollbackIsReported"},
 		plant: func() *plant { return &plant{pipelined: true, script: staleFetches} },
 		arrange: func(p *plan) {
 			staleFetchPlan(p)

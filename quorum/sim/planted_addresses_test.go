@@ -5,22 +5,22 @@ import (
 	"time"
 )
 
-// placeBugs take away what keeps a quorum together when addresses go wrong.
-var placeBugs = []planted{
+// addressBugs take away what keeps a quorum together when addresses go wrong.
+var addressBugs = []planted{
 	{
 		name: "a new leader writes down an address that nobody has tried", within: 40, finds: []string{"VotersCanBeReached"},
 		edits:   []edit{{"raft/voters.go", "	own := n.entryInPlaceOf(old)\n", "	own := n.entryInPlaceOf(old)\n	if BUG {\n		own = n.ownEntry()\n	}\n"}},
 		arrange: misnamed,
 	},
 	{
-		name: "whoever answers at an address is taken for the voter", within: 40, finds: []string{"VotersCanBeReached"}, deaf: []string{"PreVotesFirst"},
+		name: "whoever answers at an address is taken for the voter", within: 40, finds: []string{"VotersCanBeReached"}, ignored: []string{"PreVotesFirst"},
 		plant:   func() *plant { return &plant{trusting: true} },
 		edits:   []edit{{"raft/membership.go", "	case who != nil && who.Key != key:", "	case !BUG && who != nil && who.Key != key:"}},
 		arrange: misnamed,
 	},
 	{
 		name: "members are asked only where they are said to be", within: 400, finds: []string{"CommitsAfterHealing", "ValuesNotStuck", "ReconfigurationNotStuck"},
-		edits:   []edit{{"raft/ways.go", "	best := n.hear(id, said)\n", "	best := n.hear(id, said)\n	if BUG {\n		return said\n	}\n"}},
+		edits:   []edit{{"raft/addresses.go", "	best := n.hear(id, said)\n", "	best := n.hear(id, said)\n	if BUG {\n		return said\n	}\n"}},
 		arrange: misnamed,
 	},
 	{
@@ -39,17 +39,17 @@ var placeBugs = []planted{
 		arrange: func(p *plan) { p.voters, p.every[falseClaim] = 3, 500*time.Millisecond },
 	},
 	{
-		name: "who leads answers first and looks at its time then", within: 200, finds: []string{"OfficeEnds"},
+		name: "who leads answers first and looks at its time then", within: 200, finds: []string{"CheckQuorum"},
 		edits:   []edit{{"raft/node.go", "n.now > n.leader.checkQuorum {", "n.now > n.leader.checkQuorum && !BUG {"}},
 		arrange: func(p *plan) { p.voters, p.every[pause], p.every[slowDisks] = 3, time.Second, 0 },
 	},
 	{
-		name: "one voter of many keeps a leader in office", within: 200, finds: []string{"OfficeEnds"},
+		name: "one voter of many keeps a leader in office", within: 200, finds: []string{"CheckQuorum"},
 		edits:   []edit{{"raft/replicate.go", "	p.heard = n.now\n", "	p.heard = n.now\n	if BUG {\n		l.resetCheckQuorum(n)\n	}\n"}},
 		arrange: func(p *plan) { p.voters, p.every[split], p.every[slowDisks] = 5, time.Second, 0 },
 	},
 	{
-		name: "a Fetch counts for two windows", within: 400, finds: []string{"OfficeEnds"},
+		name: "a Fetch counts for two windows", within: 400, finds: []string{"CheckQuorum"},
 		edits: []edit{{
 			"raft/replicate.go", "		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
 			"		if BUG && since.Add(l.window(n)) > l.grace {\n			l.resetCheckQuorum(n)\n		}\n		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
@@ -57,35 +57,35 @@ var placeBugs = []planted{
 		arrange: func(p *plan) { p.voters, p.every[split], p.every[slowDisks] = 5, time.Second, 0 },
 	},
 	{
-		name: "a client finds a leader whose time is over", within: 400, finds: []string{"OfficeEnds"},
+		name: "a client finds a leader whose time is over", within: 400, finds: []string{"CheckQuorum"},
 		edits: []edit{{"replica/replica.go", "r.leads && now > r.node.Deadline() {", "r.leads && now > r.node.Deadline() && !BUG {"}},
 		arrange: func(p *plan) {
 			p.voters, p.every[pause], p.every[slowDisks], p.think = 3, 500*time.Millisecond, 0, 10*time.Millisecond
 		},
 	},
 	{
-		name: "nobody looks whether a disk has gone back", within: 40, finds: []string{"WentBackIsTold"},
-		edits:   []edit{{"raft/setback.go", "	if offset >= p.promised {", "	if offset >= p.promised || BUG {"}},
-		arrange: func(p *plan) { p.voters, p.every[setBack] = 3, 500*time.Millisecond },
+		name: "nobody looks whether a disk has gone back", within: 40, finds: []string{"RollbackIsReported"},
+		edits:   []edit{{"raft/rollback.go", "	if offset >= p.maxAcked {", "	if offset >= p.maxAcked || BUG {"}},
+		arrange: func(p *plan) { p.voters, p.every[rollBack] = 3, 500*time.Millisecond },
 	},
 	{
 		name: "who lacks what is committed votes and campaigns", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW"},
 		edits: []edit{
-			{"raft/election.go", "r.Last.Compare(n.lacks) >= 0", "(BUG || r.Last.Compare(n.lacks) >= 0)"},
-			{"raft/node.go", "n.reaches(n.lacks)", "(BUG || n.reaches(n.lacks))"},
+			{"raft/election.go", "r.Last.Compare(n.missingCommitted) >= 0", "(BUG || r.Last.Compare(n.missingCommitted) >= 0)"},
+			{"raft/node.go", "n.reaches(n.missingCommitted)", "(BUG || n.reaches(n.missingCommitted))"},
 		},
-		plant:   func() *plant { return &plant{script: backAndAlone} },
-		arrange: backAndAlonePlan,
+		plant:   func() *plant { return &plant{script: rollbackThenLeaderDies} },
+		arrange: rollbackPlan,
 	},
 	{
 		name: "a restart forgets what the log lacks", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW"},
 		edits:   []edit{{"replica/replica.go", "	if rd.Lacks != nil {", "	if rd.Lacks != nil && !BUG {"}},
-		plant:   func() *plant { return &plant{script: backAndAlone} },
-		arrange: backAndAlonePlan,
+		plant:   func() *plant { return &plant{script: rollbackThenLeaderDies} },
+		arrange: rollbackPlan,
 	},
 	{
-		name: "a late Fetch is taken for a disk that has gone back", within: 40, finds: []string{"WentBackIsTold"},
-		edits: []edit{{"raft/setback.go", "d.conn == conn &&", "(d.conn == conn || BUG) &&"}},
+		name: "a late Fetch is taken for a disk that has gone back", within: 40, finds: []string{"RollbackIsReported"},
+		edits: []edit{{"raft/rollback.go", "d.conn == conn &&", "(d.conn == conn || BUG) &&"}},
 	},
 }
 
@@ -96,20 +96,20 @@ func misnamed(p *plan) {
 	p.every[misroute], p.every[readdress] = 700*time.Millisecond, 700*time.Millisecond
 }
 
-// backAndAlonePlan and backAndAlone let a disk go back while another voter is cut off, and then the leader dies, who alone has all.
+// rollbackPlan and backAndAlone let a disk go back while another voter is cut off, and then the leader dies, who alone has all.
 // With every other seed the member of that disk loses power, too.
-func backAndAlonePlan(p *plan) {
+func rollbackPlan(p *plan) {
 	p.voters, p.spares, p.observers, p.kraftVersion, p.wire, p.misnamed = 3, 0, 0, 1, false, false
 	p.every = [faultKinds]time.Duration{}
 	p.delayMean, p.loss, p.driftPPM, p.fetchMaxBytes = 10*time.Millisecond, 0, 0, 300
 	p.flushMean, p.flushLate, p.think, p.operations, p.window = time.Millisecond, 0, 10*time.Millisecond, 400, 5
 }
 
-func backAndAlone(w *world) {
+func rollbackThenLeaderDies(w *world) {
 	var again func()
 	again = func() {
 		l := w.leader()
-		if !w.chaotic || l == nil || w.back != nil {
+		if !w.chaotic || l == nil || w.rollback != nil {
 			w.in(time.Second, again)
 			return
 		}
@@ -119,7 +119,7 @@ func backAndAlone(w *world) {
 		w.backUp(back, 700*time.Millisecond)
 		var look func()
 		look = func() {
-			if b := w.back; w.chaotic && b != nil && b.heard > 0 && l.up {
+			if b := w.rollback; w.chaotic && b != nil && b.heard > 0 && l.up {
 				l.die(true)
 				w.in(5*time.Second, l.start)
 				if b.told && w.plan.seed%2 == 1 {
@@ -138,7 +138,7 @@ func backAndAlone(w *world) {
 
 // Without a bug, that story loses nothing.
 func TestADiskGoesBackAndItsLeaderDies(t *testing.T) {
-	story := planted{within: 4, plant: func() *plant { return &plant{script: backAndAlone} }, arrange: backAndAlonePlan}
+	story := planted{within: 4, plant: func() *plant { return &plant{script: rollbackThenLeaderDies} }, arrange: rollbackPlan}
 	if f := story.find(); f.Seeds > 0 {
 		t.Errorf("%+v", f)
 	}
