@@ -17,12 +17,12 @@ import (
 const (
 	Controller = "CONTROLLER" // default name; Kafka's protocol between members, for the operator and Kafka's quorum tools
 	Client     = "CLIENT"     // Kafka's protocol for ordinary clients
-	External   = "EXTERNAL"   // the same for clients in another network, who are told other addresses
+	External   = "EXTERNAL"   // like CLIENT, for clients in another network, which get other addresses
 	Admin      = "ADMIN"      // HTTP: /v1/handoff
 	Health     = "HEALTH"     // HTTP: /livez /readyz /metrics /v1/status
 )
 
-// TopicMode says what a record has to look like.
+// TopicMode sets the requirements for records.
 type TopicMode string
 
 // The topic modes.
@@ -41,21 +41,23 @@ const (
 	ReadLeader    ReadReplicas = "leader"
 )
 
-// Config is a member's checked configuration. The comment of a field names its key; Keys tells the rest.
+// Config is a member's validated configuration. Each field's comment names its key, which Keys
+// documents.
 type Config struct {
-	File string            // where it was read from
-	Set  map[string]string // what it says, by key, without the defaults
+	File string            // the file's name
+	Set  map[string]string // the values in the file, by key, without defaults
 
 	// Identity.
 	NodeID            raft.NodeID // node.id
-	ClusterID         string      // cluster.id; empty: only meta.properties has it
+	ClusterID         string      // cluster.id; if empty, it is taken from meta.properties
 	ClusterIDOptional bool        // cluster.id.optional
 	ObserverOnly      bool        // observer.only
 	Rack              string      // broker.rack
 	Revision          string      // config.revision
 
-	// Network. Listeners are what to bind: an empty host is every address, port 0 any free one. Advertised has one
-	// entry for each listener, in the same order, never a wildcard; port 0 stands for the port that was bound.
+	// Network. Listeners are the addresses to bind: an empty host means all addresses, and port 0 any free
+	// port. Advertised has one entry for each listener, in the same order, and never a wildcard; its port
+	// 0 means the port that was bound.
 	Listeners          []raft.Endpoint
 	Advertised         []raft.Endpoint
 	ExternalAddresses  string             // external.addresses.file
@@ -73,7 +75,7 @@ type Config struct {
 	BallastBytes   int64         // log.ballast.bytes; 0: none
 
 	SnapshotBytes    int64         // metadata.log.max.record.bytes.between.snapshots
-	SnapshotInterval time.Duration // metadata.log.max.snapshot.interval.ms; 0: never for that
+	SnapshotInterval time.Duration // metadata.log.max.snapshot.interval.ms; 0 disables it
 	RetentionBytes   int64         // metadata.max.retention.bytes; 0: no limit
 	Retention        time.Duration // metadata.max.retention.ms; 0: no limit
 
@@ -91,7 +93,7 @@ type Config struct {
 	AppendLinger       time.Duration // controller.quorum.append.linger.ms
 	FetchLinger        time.Duration // controller.quorum.fetch.linger.ms
 
-	// Leaving and handing over.
+	// Shutdown and handoff.
 	ShutdownTimeout       time.Duration // shutdown.timeout.ms
 	HandoffMaxPause       time.Duration // handoff.max.pause.ms
 	HandoffCatchUpTimeout time.Duration // handoff.catch.up.timeout.ms
@@ -106,7 +108,7 @@ type Config struct {
 	OffsetsRetention  time.Duration // offsets.retention.minutes
 	MaxPendingAppends int           // append.max.pending
 
-	// Bounds.
+	// Limits.
 	MaxBatchBytes      int           // message.max.bytes
 	MaxRequestBytes    int           // socket.request.max.bytes
 	MaxQueuedBytes     int64         // queued.max.request.bytes
@@ -121,13 +123,13 @@ type Config struct {
 	LogFormat string // log.format
 }
 
-// Listener returns what to bind for the listener of that name.
+// Listener returns the address to bind for the named listener.
 func (c *Config) Listener(name string) (raft.Endpoint, bool) { return raft.Find(c.Listeners, name) }
 
-// Host is what Parse has to be told of the machine.
+// Host is what Parse needs to know about the machine.
 type Host struct {
-	LookupEnv func(name string) (string, bool) // for ${env:NAME}; nil: nothing is set
-	// Hostname is advertised for a listener that binds every address and has no entry in advertised.listeners.
-	// Empty: such a listener is an error.
+	LookupEnv func(name string) (string, bool) // resolves ${env:NAME}; if nil, no variable is set
+	// Hostname is advertised for a listener that binds all addresses and has no entry in
+	// advertised.listeners. If it is empty, such a listener is an error.
 	Hostname string
 }

@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// ServesExternal reports whether the member listens for clients in another network. The controller listener may have that name.
+// ServesExternal reports whether the member listens for clients in another network. A controller
+// listener that happens to be named EXTERNAL does not count.
 func (c *Config) ServesExternal() bool {
 	_, listens := c.Listener(External)
 	return listens && c.ControllerListener != External
@@ -26,7 +27,7 @@ func ParseExternalAddresses(file []byte) (map[raft.NodeID]raft.Endpoint, error) 
 	for _, key := range slices.Sorted(maps.Keys(lines)) {
 		id, err := strconv.ParseUint(key, 10, 31)
 		if err != nil {
-			return nil, fmt.Errorf("%q is no node id: want lines such as 0=q0.example.com:9094", key)
+			return nil, fmt.Errorf("%q is not a valid node id: want lines such as 0=q0.example.com:9094", key)
 		}
 		host, port, err := ParseHostPort(strings.TrimSpace(lines[key]))
 		if err != nil {
@@ -40,5 +41,5 @@ func ParseExternalAddresses(file []byte) (map[raft.NodeID]raft.Endpoint, error) 
 	return addresses, nil
 }
 
-// maxHostBytes is the longest name in DNS.
+// maxHostBytes is the maximum length of a DNS name.
 const maxHostBytes = 253

@@ -14,8 +14,8 @@ import (
 // Key describes one key of the file.
 type Key struct {
 	Name     string
-	Type     string // what is allowed, as Parse says it in an error
-	Default  string // as written in a file; empty: none
+	Type     string // the allowed values, as Parse describes them in errors
+	Default  string // in the file's syntax; empty if there is none
 	Required bool
 	Kafka    bool // the name and meaning are Kafka's
 	Doc      string
@@ -34,34 +34,34 @@ const maxMs = math.MaxInt32
 
 var keys = []Key{
 	kafka(integer("node.id", "", 0, math.MaxInt32, func(c *Config, v int64) { c.NodeID = raft.NodeID(v) },
-		"Id of the member, unique in its quorum. It must agree with meta.properties.")).required(),
+		"ID of the member, unique in its quorum. It must match meta.properties.")).required(),
 	text("cluster.id", "", "1 to 128 printable characters without spaces", clusterID, func(c *Config, v string) { c.ClusterID = v },
-		"The quorum's id. If set, an empty directory is formatted at start as by `quorum format --no-initial-controllers`, and a directory of another cluster is refused. A voter of `controller.quorum.voters` first waits for an answer from all other voters, and ends with NOT_FORMATTED if they know it. To start it without them, run `quorum format`. If unset, the directory must be formatted."),
+		"ID of the quorum. If set, an empty directory is formatted at startup as by `quorum format --no-initial-controllers`, and a directory of another cluster is refused. A voter listed in `controller.quorum.voters` first waits for a response from all other voters, and exits with NOT_FORMATTED if they already know it. To start it without them, run `quorum format`. If unset, the directory must already be formatted."),
 	boolean("cluster.id.optional", "false", func(c *Config, v bool) { c.ClusterIDOptional = v },
-		"Accept peers' requests that carry no cluster id. Only for peers that cannot send one."),
+		"Accept requests from peers that carry no cluster ID. Use it only for peers that cannot send one."),
 	boolean("observer.only", "false", func(c *Config, v bool) { c.ObserverOnly = v },
-		"This member copies the log and serves reads, and can never become a voter. One that is a voter already stays one until `quorum voter remove`. Since no commit waits for it, it need not sync its disk before it fetches on."),
+		"The member replicates the log and serves reads, but can never become a voter. A member that is already a voter stays one until `quorum voter remove`. Because no commit waits for it, it does not sync its disk before each fetch."),
 	kafka(enum("process.roles", "controller", []string{"controller"}, func(*Config, string) {},
-		"Only there because Kafka's tools want it in the file. Every member is what Kafka calls a controller.")),
+		"Accepted because Kafka's tools require it. Every member is what Kafka calls a controller.")),
 	kafka(text("broker.rack", "", "at most 249 characters", func(s string) bool { return len(s) <= 249 }, func(c *Config, v string) { c.Rack = v },
-		"Where the member runs. Consumers that send client.rack are pointed to a member of the same rack.")),
+		"The member's rack or zone. Consumers that set client.rack are redirected to a member in the same rack.")),
 	text("config.revision", "", "at most 249 characters", func(s string) bool { return len(s) <= 249 }, func(c *Config, v string) { c.Revision = v },
-		"A text that /v1/status shows. The operator sees by it which revision of the configuration a member runs."),
+		"Free text that /v1/status reports. The operator uses it to see which revision of the configuration a member runs."),
 
 	kafka(custom("listeners", "", "NAME://HOST:PORT,… with names among the controller listener's, CLIENT, EXTERNAL, ADMIN and HEALTH", func(c *Config, v string) (err error) {
 		c.Listeners, err = parseListeners(v)
 		return err
-	}, "Where the member listens. Only the controller listener is required. EXTERNAL is a second CLIENT, for clients in another network: they are told the members' EXTERNAL addresses. An empty host stands for every address, port 0 for any free port.")).required(),
+	}, "The addresses to listen on. Only the controller listener is required. EXTERNAL is a second CLIENT listener for clients in another network, which get the members' EXTERNAL addresses. An empty host means all addresses, and port 0 any free port.")).required(),
 	kafka(custom("advertised.listeners", "", "NAME://HOST:PORT,… without wildcard hosts", func(c *Config, v string) (err error) {
 		c.Advertised, err = parseListeners(v)
 		return err
-	}, "How others reach the listeners. A listener that is missing here is advertised at the address where it listens. If that is every address, the host is taken from this member's entry in controller.quorum.voters or, without such an entry, from the machine's host name.")),
+	}, "The addresses at which peers and clients reach the listeners. A listener that is missing here is advertised at its bind address. If that is a wildcard, the host comes from this member's entry in controller.quorum.voters or, without such an entry, from the machine's host name.")),
 	text("external.addresses.file", "", "one absolute path", oneDir, func(c *Config, v string) { c.ExternalAddresses = v },
-		"A file with one line NODEID=HOST:PORT for each member. Clients on EXTERNAL are told these addresses, and not the advertised ones. The member reads it every second, so an address can change without a restart."),
+		"A file with one line NODEID=HOST:PORT for each member. Clients on EXTERNAL get these addresses instead of the advertised ones. The member rereads the file every second, so an address can change without a restart."),
 	kafka(text("controller.listener.names", Controller, "one upper-case name", listenerName, func(c *Config, v string) { c.ControllerListener = v },
-		"Name of the listener for peers, the same on every member: it is stored in the voter set.")),
+		"Name of the listener for peers. It must be the same on every member, because it is stored in the voter set.")),
 	kafka(custom("listener.security.protocol.map", "", "NAME:PLAINTEXT,…", parseProtocolMap,
-		"Security protocol of each listener. Only PLAINTEXT is supported so far.")),
+		"Security protocol of each listener. Only PLAINTEXT is accepted here; TLS is configured in the access file (see [Security](security.md)).")),
 	kafka(custom("controller.quorum.bootstrap.servers", "", "HOST:PORT,…", func(c *Config, v string) (err error) {
 		c.Bootstrap, err = parseServers(v)
 		return err
@@ -69,105 +69,105 @@ var keys = []Key{
 	kafka(custom("controller.quorum.voters", "", "ID@HOST:PORT,…", func(c *Config, v string) (err error) {
 		c.StaticVoters, err = parseVoters(v)
 		return err
-	}, "The voters of a quorum with kraft.version 0. The key is ignored once the log has a voter set. Make new quorums with `quorum format --initial-controllers` instead.")),
+	}, "The voters of a quorum with kraft.version 0. Ignored once the log contains a voter set. Create new quorums with `quorum format --initial-controllers` instead.")),
 	kafka(boolean("controller.quorum.auto.join.enable", "false", func(c *Config, v bool) { c.AutoJoin = v },
-		"An observer makes itself a voter once it is caught up. If the voter set has its node id with another directory, it takes that place. The default is false, so that a lost disk is noticed; `quorum voter add` does the same by hand. Set it to false before you start a voter again that was removed.")),
+		"An observer adds itself as a voter once it has caught up. If the voter set has its node ID with another directory ID, it replaces that voter. The default is false, so that a lost disk does not go unnoticed; `quorum voter add` does the same manually. Set it to false before you restart a voter that was removed.")),
 
 	kafka(text("log.dirs", "", "one absolute path", oneDir, func(c *Config, v string) { c.LogDir = v },
-		"The member's directory. Required unless metadata.log.dir is set.")),
+		"The member's data directory. Required unless metadata.log.dir is set.")),
 	kafka(text("metadata.log.dir", "", "one absolute path", oneDir, func(c *Config, v string) { c.LogDir = v },
-		"The member's directory. It overrides log.dirs.")),
+		"The member's data directory. Overrides log.dirs.")),
 	kafka(integer("metadata.log.segment.bytes", "1073741824", 1<<20, math.MaxInt32, func(c *Config, v int64) { c.SegmentBytes = v },
-		"The log is a row of files, called segments. A new one begins at this size, at an eighth of the volume, or at metadata.max.retention.bytes (8 MiB at least), whichever is smallest. Only closed segments can be removed.")),
+		"The log is a sequence of files, called segments. A new segment starts at this size, at an eighth of the volume, or at metadata.max.retention.bytes (at least 8 MiB), whichever is smallest. Only closed segments can be deleted.")),
 	kafka(millis("metadata.log.segment.ms", "604800000", 1, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.SegmentAge = v },
-		"A new segment begins when the last one is this old.")),
+		"A new segment starts when the last one reaches this age.")),
 	kafka(integer("metadata.log.max.record.bytes.between.snapshots", "20971520", 1, math.MaxInt64, func(c *Config, v int64) { c.SnapshotBytes = v },
-		"A snapshot is made when the log has grown by this many bytes since the last one, or by half the size of that one if that is more. The second rule keeps a large snapshot from being rewritten for every small change. A sixteenth of the volume at most.")),
+		"A snapshot is created when the log has grown by this many bytes since the last snapshot, or by half of that snapshot's size if that is more. The second rule keeps a large snapshot from being rewritten after every small change. Capped at a sixteenth of the volume.")),
 	kafka(millis("metadata.log.max.snapshot.interval.ms", "3600000", 0, maxMs, func(c *Config, v time.Duration) { c.SnapshotInterval = v },
-		"A snapshot is made when the last one is this old, if anything has been appended since. 0: age does not matter.")),
+		"A snapshot is created when the last one reaches this age, if anything has been appended since. 0 disables this.")),
 	kafka(integer("metadata.max.retention.bytes", "104857600", -1, math.MaxInt64, func(c *Config, v int64) { c.RetentionBytes = max(v, 0) },
-		"While log and snapshots are larger than this together, the oldest snapshot and the log before the next one are removed. The newest snapshot and the newest segment always stay. A snapshot that another member is downloading stays, too, as long as the log that is kept for it is no larger than this snapshot plus the growth that leads to four more, and the disk has room above log.reserve.bytes for two more snapshots and the log between them. An eighth of the volume at most. 0 or less: no limit.")),
+		"While the log and the snapshots together exceed this size, the oldest snapshot and the log before the next snapshot are deleted. The newest snapshot and the newest segment are always kept. A snapshot that another member is downloading is kept too, on two conditions: the log retained for it is no larger than the snapshot plus the growth that triggers four more, and the free space above log.reserve.bytes fits two more snapshots and the log between them. Capped at an eighth of the volume. 0 or less means no limit.")),
 	kafka(millis("metadata.max.retention.ms", "604800000", -1, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.Retention = max(v, 0) },
-		"Snapshots that are older than this are removed in the same way. 0 or less: no limit.")),
+		"Snapshots older than this are deleted in the same way. 0 or less means no limit.")),
 	integer("log.reserve.bytes", "67108864", 0, math.MaxInt64, func(c *Config, v int64) { c.ReserveBytes = v },
-		"Free space to keep on the disk. Below it a member refuses appends with KAFKA_STORAGE_ERROR, and a leader hands over. A quarter of the volume at most. Records that newer ones replace are removed long before that, so a member that stays below its reserve has too small a volume, or others fill it."),
+		"Free disk space to keep. Below it, a member refuses appends with KAFKA_STORAGE_ERROR, and a leader hands off leadership. Capped at a quarter of the volume. Compaction removes superseded records long before that, so if a member stays below its reserve, its volume is too small or other files are filling it."),
 	integer("log.ballast.bytes", "8454144", 0, math.MaxInt64, func(c *Config, v int64) { c.BallastBytes = v },
-		"Size of a file that only keeps space. If a write finds the disk full although free space was reported (because of a quota, or because another process took it), the member deletes this file and writes again. It counts as below its reserve until the file can be created again. If the file is smaller than the largest batch, the member may end with DISK_FULL. A quarter of the volume at most. 0: no such file."),
+		"Size of a file that only reserves disk space. If a write fails with a full disk although free space was reported (because of a quota, or another process), the member deletes this file and retries. The member counts as below its reserve until it can recreate the file. If the file is smaller than the largest batch, the member may exit with DISK_FULL. Capped at a quarter of the volume. 0 disables it."),
 	integer("log.fill.ahead.bytes", "262144", 0, 4<<20, func(c *Config, v int64) { c.FillAheadBytes = v },
-		"Once small appends of an eighth of this have followed one another, so many zeros are written ahead of them, which makes their syncs faster. The member cuts the zeros off 200 ms after the last append. 0: none, for a file system that never writes in place (ZFS, btrfs), or if Kafka's tools are to read the files of a busy member."),
+		"Bytes of zeros to preallocate at the end of the log, which makes syncs faster. Preallocation starts once consecutive small appends add up to an eighth of this size, and the zeros are truncated 200 ms after the last append. Set 0 on a copy-on-write file system (ZFS, btrfs), or if Kafka's tools must read the files of a busy member."),
 	millis("lock.timeout.ms", "30000", 0, maxMs, func(c *Config, v time.Duration) { c.LockTimeout = v },
-		"How long `quorum run` waits for another process to leave the directory."),
+		"How long `quorum run` waits for another process to release the directory's lock."),
 
 	kafka(millis("controller.quorum.election.timeout.ms", "1000", 1, maxMs, func(c *Config, v time.Duration) { c.ElectionTimeout = v },
-		"Each election timer is a random time between this and twice this.")),
+		"Each election timeout is a random time between this value and twice this value.")),
 	kafka(millis("controller.quorum.election.backoff.max.ms", "1000", 0, maxMs, func(c *Config, v time.Duration) { c.ElectionBackoffMax = v },
-		"A leader that resigns names its successors in order. The last of them waits for up to this long before it stands for election.")),
+		"A resigning leader lists its preferred successors in order. The last of them waits up to this long before it starts an election.")),
 	kafka(millis("controller.quorum.fetch.timeout.ms", "2000", 1, maxMs, func(c *Config, v time.Duration) { c.FetchTimeout = v },
-		"A follower that cannot fetch from the leader for this long stands for election. A leader resigns if a majority has not fetched from it for one and a half times as long.")),
+		"A follower that cannot fetch from the leader for this long starts an election. A leader resigns if a majority has not fetched from it for 1.5 times this long.")),
 	kafka(integer("controller.quorum.fetch.max.bytes", "1048576", 1, math.MaxInt32/2, func(c *Config, v int64) { c.FetchMaxBytes = int(v) },
-		"Most bytes of records a member asks for in one Fetch. One batch is always sent, however large.")),
+		"Maximum bytes of records that a member requests in one Fetch. At least one batch is always returned, however large.")),
 	kafka(integer("controller.quorum.fetch.snapshot.max.bytes", "1048576", 1, math.MaxInt32/2, func(c *Config, v int64) { c.SnapshotMaxBytes = int(v) },
-		"Most bytes of a snapshot a member asks for in one FetchSnapshot.")),
+		"Maximum bytes of a snapshot that a member requests in one FetchSnapshot.")),
 	millis("controller.quorum.fetch.max.wait.ms", "500", 0, maxMs, func(c *Config, v time.Duration) { c.FetchMaxWait = v },
-		"How long the leader may hold a member's Fetch while there is nothing new. (500 in Kafka, where it is fixed.)"),
+		"How long the leader may hold a member's Fetch while there is no new data. (Fixed at 500 in Kafka.)"),
 	millis("controller.quorum.fetch.linger.ms", "10", 0, 100, func(c *Config, v time.Duration) { c.FetchLinger = v },
-		"How long the leader gathers news that no commit waits for: records for observers, and the high watermark for all. Readers at other members see a record up to twice this much later. The wait grows by this much for every twenty observers, up to ten times as long. A voter gathers records in the same way for ten or more readers that follow the log. A member with observer.only syncs its log once in twenty times this time. 0: everybody is told at once, as in Kafka."),
+		"How long the leader batches updates that no commit waits for: records for observers, and the high watermark for all members. Readers at other members see a record up to twice this much later. The delay grows by this value for every twenty observers, up to ten times the value. A voter batches records in the same way when ten or more readers follow the log. A member with observer.only syncs its log once per twenty times this value. 0 sends every update immediately, as in Kafka."),
 	kafka(millis("controller.quorum.request.timeout.ms", "2000", 1, maxMs, func(c *Config, v time.Duration) { c.RequestTimeout = v },
-		"A request to a peer that is not answered for this long has failed.")),
+		"Timeout of a request to a peer.")),
 	kafka(millis("controller.quorum.retry.backoff.ms", "20", 0, maxMs, func(c *Config, v time.Duration) { c.RetryBackoff = v },
-		"Wait before a failed request to a peer is sent again.")),
+		"Delay before a failed request to a peer is retried.")),
 	kafka(millis("controller.quorum.append.linger.ms", "0", 0, maxMs, func(c *Config, v time.Duration) { c.AppendLinger = v },
-		"How long an append waits for others to share its write. (25 in Kafka. Here appends that arrive during a write share the next one anyway, so waiting gains little.)")),
+		"How long an append waits for others to share its write. (25 in Kafka. Here, appends that arrive during a write share the next one anyway, so waiting gains little.)")),
 
 	millis("shutdown.timeout.ms", "5000", 0, maxMs, func(c *Config, v time.Duration) { c.ShutdownTimeout = v },
-		"How long a graceful stop may take, the handoff of leadership included."),
+		"Time limit for a graceful shutdown, including the leadership handoff."),
 	millis("handoff.max.pause.ms", "250", 1, maxMs, func(c *Config, v time.Duration) { c.HandoffMaxPause = v },
-		"A handoff is given up if the leader cannot resign within this time after it began to hold back appends."),
+		"A handoff is aborted if the leader cannot resign within this time after it has paused appends."),
 	millis("handoff.catch.up.timeout.ms", "10000", 1, maxMs, func(c *Config, v time.Duration) { c.HandoffCatchUpTimeout = v },
-		"A handoff is given up if the successor has not nearly all of the log after this time."),
+		"A handoff is aborted if the successor has not nearly caught up within this time."),
 
 	enum("topic.mode", "keyed", []string{"keyed", "opaque"}, func(c *Config, v string) { c.TopicMode = TopicMode(v) },
-		"keyed: every record has a key, and a null value deletes it. opaque: records are kept as they are and never compacted, as Kafka's controllers need it. The same on every member."),
+		"keyed: every record has a key, and a null value (a tombstone) deletes it. opaque: records are stored unchanged and never compacted, as Kafka's controllers require. Must be the same on every member."),
 	text("topic.name", "__cluster_metadata", "1 to 249 characters of a-z A-Z 0-9 . _ -", topicName, func(c *Config, v string) { c.TopicName = v },
-		"Name of the one topic, on the wire and on disk. The same on every member."),
+		"Name of the only topic, in the protocol and on disk. Must be the same on every member."),
 	custom("topic.id", "AAAAAAAAAAAAAAAAAAAAAQ", "22 characters of base64url, not all zero", func(c *Config, v string) (err error) {
 		if c.TopicID, err = raft.ParseUUID(v); err == nil && c.TopicID.IsZero() {
 			err = errNotAllowed
 		}
 		return err
-	}, "Id of the one topic. The same on every member. Never change it: clients remember it."),
+	}, "ID of the only topic. Must be the same on every member. Never change it, because clients cache it."),
 	enum("client.read.replicas", "rack", []string{"rack", "observers", "leader"}, func(c *Config, v string) { c.ReadReplicas = ReadReplicas(v) },
-		"Where consumers are sent to read: rack (a member in the client's rack, else the leader), observers (spread over them), leader."),
+		"Where consumers are redirected to read: rack (a member in the client's rack, otherwise the leader), observers (spread across the observers) or leader."),
 	kafka(millis("producer.id.expiration.ms", "86400000", 1, maxMs, func(c *Config, v time.Duration) { c.ProducerIDExpiry = v },
-		"An idempotent producer that has not appended for this long is forgotten. It may go on, but a batch that it repeats counts as a new one. If there are more than 100000 producers, those that have been idle the longest are forgotten first.")),
+		"The state of an idempotent producer expires after this long without an append. The producer can continue, but a batch that it retries counts as a new one. With more than 100000 producers, those idle the longest expire first.")),
 	kafka(millis("delete.retention.ms", "86400000", 0, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.DeleteRetention = v },
-		"How long readers can still see a deletion, from the first snapshot that holds it. The time is measured by the wall clock of the member that makes the snapshot. If that clock jumps forward, deletions leave its snapshots earlier; if it jumps back, later.")),
+		"How long readers can still see a tombstone, counted from the first snapshot that contains it. The time is measured by the wall clock of the member that creates the snapshot. If that clock jumps forward, tombstones are removed earlier; if it jumps back, later.")),
 	kafka(integer("offsets.retention.minutes", "10080", 1, math.MaxInt32, func(c *Config, v int64) { c.OffsetsRetention = time.Duration(v) * time.Minute },
 		"How long the committed offsets of a consumer group are kept after its last member has left.")),
 	integer("append.max.pending", "10000", 1, 1000000, func(c *Config, v int64) { c.MaxPendingAppends = int(v) },
-		"Appends that may wait to be committed. More are refused with NOT_ENOUGH_REPLICAS. Clients have at most five on a connection, so five times max.connections refuses none."),
+		"Maximum number of appends that wait to be committed. Further ones are refused with NOT_ENOUGH_REPLICAS. Clients have at most five in flight per connection, so a value of five times max.connections never refuses one."),
 
 	kafka(integer("message.max.bytes", "8388608", 1024, 8388608, func(c *Config, v int64) { c.MaxBatchBytes = int(v) },
-		"Largest batch of records a client may append.")),
+		"Maximum size of a record batch that a client appends.")),
 	kafka(integer("socket.request.max.bytes", "104857600", 65536, math.MaxInt32/2, func(c *Config, v int64) { c.MaxRequestBytes = int(v) },
-		"Largest request. A connection that announces a larger one is closed. Of an append that exceeds only message.max.bytes the member keeps the beginning, and answers MESSAGE_TOO_LARGE.")),
+		"Maximum size of a request. A connection that announces a larger one is closed. For an append that exceeds only message.max.bytes, the member discards all but the beginning and responds with MESSAGE_TOO_LARGE.")),
 	kafka(integer("queued.max.request.bytes", "67108864", 1<<20, math.MaxInt64, func(c *Config, v int64) { c.MaxQueuedBytes = v },
-		"Bytes of requests that one listener holds in memory. At this limit it reads no more until some are answered. As much again is held of answers: at that limit the client has to connect again that has read nothing for longest.")),
+		"Maximum bytes of requests that one listener holds in memory. At this limit it stops reading until some requests are complete. Responses have a buffer of the same size. When that is full, the member closes the connection that has not read for the longest time.")),
 	kafka(integer("max.connections", "1000", 1, 1000000, func(c *Config, v int64) { c.MaxConnections = int(v) },
-		"Connections on one listener. One more closes another: of the address with the most connections, the one that has been idle the longest. If none is idle, it closes one whose request has arrived only in part.")),
+		"Maximum connections per listener. A further connection evicts the longest-idle connection of the address that has the most. If none is idle, it evicts one with a partly received request.")),
 	kafka(integer("max.connections.per.ip", "2147483647", 1, math.MaxInt32, func(c *Config, v int64) { c.MaxConnectionsIP = int(v) },
-		"Connections from one address on one listener. One more closes the one of that address that has been idle the longest.")),
+		"Maximum connections from one address per listener. A further connection evicts that address's longest-idle one.")),
 	kafka(integer("max.connection.creation.rate", "200", 1, 1000000, func(c *Config, v int64) { c.MaxConnectionRate = int(v) },
-		"New connections a second on one listener; more have to wait.")),
+		"Maximum new connections per second per listener. Further ones wait.")),
 	kafka(millis("connections.max.idle.ms", "600000", 1000, maxMs, func(c *Config, v time.Duration) { c.MaxConnectionsIdle = v },
 		"A connection without a request for this long is closed.")),
 	integer("quorum.max.observers", "128", 0, 100000, func(c *Config, v int64) { c.MaxObservers = int(v) },
-		"Observers that may follow a leader. More are refused."),
+		"Maximum number of observers that follow a leader. Further ones are refused."),
 
 	enum("log.level", "info", []string{"debug", "info", "warn", "error"}, func(c *Config, v string) { c.LogLevel = v },
-		"Least severe messages to write to standard error."),
+		"Minimum level of the messages written to standard error."),
 	enum("log.format", "text", []string{"text", "json"}, func(c *Config, v string) { c.LogFormat = v },
-		"Form of the messages on standard error."),
+		"Format of the messages on standard error."),
 }
 
 func (k Key) required() Key { k.Required = true; return k }

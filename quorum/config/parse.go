@@ -15,10 +15,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// errNotAllowed stands for "not what Key.Type says", which Parse then quotes.
+// errNotAllowed means that a value does not match Key.Type, which Parse then quotes.
 var errNotAllowed = errors.New("not allowed")
 
-// Error holds everything that is wrong with a file. It prints as one line.
+// Error lists all problems of a file. It prints as one line.
 type Error struct {
 	File     string
 	Problems []string
@@ -28,7 +28,7 @@ func (e *Error) Error() string {
 	return oneLine.Replace(e.File + ": " + strings.Join(e.Problems, "; "))
 }
 
-// maxProblems is how many are listed of a file that is something else altogether.
+// maxProblems limits the list, for a file that is not a configuration at all.
 const maxProblems = 20
 
 var oneLine = strings.NewReplacer("\n", `\n`, "\r", `\r`)
@@ -101,7 +101,7 @@ func Parse(name string, data []byte, host Host) (*Config, error) {
 	return c, nil
 }
 
-// finish checks what concerns several keys, and fills what follows from others.
+// finish checks rules that involve several keys, and fills in derived values.
 func (c *Config) finish(host Host, complain func(string, ...any)) {
 	if c.LogDir == "" {
 		complain("log.dirs is missing: want one absolute path")
@@ -126,7 +126,7 @@ func (c *Config) finish(host Host, complain func(string, ...any)) {
 	if c.FetchMaxWait >= c.RequestTimeout {
 		complain("controller.quorum.fetch.max.wait.ms=%d: want less than controller.quorum.request.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.RequestTimeout.Milliseconds())
 	}
-	if c.FetchMaxWait >= c.FetchTimeout { // else it would give up a leader that has nothing new
+	if c.FetchMaxWait >= c.FetchTimeout { // or a follower would time out on an idle leader
 		complain("controller.quorum.fetch.max.wait.ms=%d: want less than controller.quorum.fetch.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.FetchTimeout.Milliseconds())
 	}
 	derive := len(c.Bootstrap) == 0
@@ -152,7 +152,7 @@ func (c *Config) checkListeners(complain func(string, ...any)) {
 		complain("listeners has no %s://HOST:PORT: want one for controller.listener.names", c.ControllerListener)
 	}
 	if _, inside := c.Listener(Client); c.ServesExternal() && !inside {
-		complain("listeners has %s and no %s: want both, since members pass clients' questions on by %[2]s", External, Client)
+		complain("listeners has %s and no %s: want both, because members forward client requests over %[2]s", External, Client)
 	}
 	for _, a := range c.Advertised {
 		if _, ok := c.Listener(a.Name); !ok {
@@ -161,8 +161,9 @@ func (c *Config) checkListeners(complain func(string, ...any)) {
 	}
 }
 
-// advertise settles the address others use for each listener: advertised.listeners, else the address bound, else the
-// own entry in controller.quorum.voters, else the host's name; never a wildcard (KAFKA-18281, KAFKA-20380).
+// advertise determines each listener's advertised address. In order of preference:
+// advertised.listeners, the bound address, this member's entry in controller.quorum.voters, the host
+// name. It is never a wildcard (KAFKA-18281, KAFKA-20380).
 func (c *Config) advertise(host Host, complain func(string, ...any)) {
 	named := c.Advertised
 	c.Advertised = nil
@@ -197,7 +198,7 @@ func wildcard(host string) bool {
 
 var reference = regexp.MustCompile(`\$\{([^}]*)\}`)
 
-// expand replaces ${env:NAME}. What it puts in is not looked at again.
+// expand replaces ${env:NAME}. The inserted text is not expanded again.
 func expand(value string, lookup func(string) (string, bool)) (string, error) {
 	var err error
 	out := reference.ReplaceAllStringFunc(value, func(m string) string {
@@ -220,7 +221,7 @@ func expand(value string, lookup func(string) (string, bool)) (string, error) {
 	return out, nil
 }
 
-// quotes says what is wrong with a value that somebody put in quotes, as a shell or YAML wants it.
+// quotes returns a hint for a value that is quoted as in a shell or in YAML.
 func quotes(value string) string {
 	if first, last := value[0], value[len(value)-1]; len(value) > 1 && first == last && (first == '"' || first == '\'') {
 		return ", without quotes"
@@ -249,7 +250,7 @@ func suggest(name string) string {
 	return ": want " + best + "?"
 }
 
-// distance is Levenshtein's.
+// distance returns the Levenshtein distance.
 func distance(a, b string) int {
 	row := make([]int, len(b)+1)
 	for j := range row {
@@ -270,7 +271,7 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// clusterID, listenerName, topicName and oneDir tell whether a value has the form of its name.
+// clusterID, listenerName, topicName and oneDir validate the values that they are named after.
 func clusterID(s string) bool {
 	for _, r := range s {
 		if r <= ' ' || r > '~' {
@@ -309,7 +310,7 @@ func parseListeners(value string) ([]raft.Endpoint, error) {
 	for _, p := range parts {
 		name, address, ok := strings.Cut(p, "://")
 		if !ok || !listenerName(name) {
-			return nil, fmt.Errorf("%q is no NAME://HOST:PORT", p)
+			return nil, fmt.Errorf("%q is not a valid NAME://HOST:PORT", p)
 		}
 		host, port, err := ParseHostPort(address)
 		if err != nil {
@@ -357,7 +358,7 @@ func parseVoters(value string) (raft.VoterSet, error) {
 		id, address, ok := strings.Cut(p, "@")
 		n, err := strconv.ParseInt(id, 10, 32)
 		if !ok || err != nil || n < 0 {
-			return nil, fmt.Errorf("%q is no ID@HOST:PORT", p)
+			return nil, fmt.Errorf("%q is not a valid ID@HOST:PORT", p)
 		}
 		host, port, err := ParseHostPort(address)
 		if err != nil {
@@ -388,18 +389,18 @@ func parseProtocolMap(_ *Config, value string) error {
 	return nil
 }
 
-// ParseHostPort splits HOST:PORT; IPv6 addresses stand in brackets, an empty host is allowed.
+// ParseHostPort splits HOST:PORT. IPv6 addresses are in brackets, and the host may be empty.
 func ParseHostPort(s string) (host string, port uint16, err error) {
 	host, p, err := net.SplitHostPort(s)
 	if err != nil {
-		return "", 0, fmt.Errorf("%q is no HOST:PORT", s)
+		return "", 0, fmt.Errorf("%q is not a valid HOST:PORT", s)
 	}
 	n, err := strconv.ParseUint(p, 10, 16)
 	if err != nil {
 		return "", 0, fmt.Errorf("%q: port %q is not from 0 to 65535", s, p)
 	}
 	if strings.ContainsAny(host, " /@,") {
-		return "", 0, fmt.Errorf("%q: %q is no host", s, host)
+		return "", 0, fmt.Errorf("%q: %q is not a valid host", s, host)
 	}
 	return host, uint16(n), nil
 }

@@ -49,15 +49,15 @@ func readProperties(data string) ([]property, error) {
 	return out, nil
 }
 
-// ReadProperties reads a file in Java's syntax whose keys are not a member's. As in Java, the last of several lines with one key
-// counts.
+// ReadProperties reads any file in Java's properties syntax, without checking its keys. As in Java,
+// the last value of a repeated key wins.
 func ReadProperties(data []byte) (map[string]string, error) {
 	text, err := decodeText(data)
 	if err != nil {
 		return nil, err
 	}
 	properties, err := readProperties(text)
-	if err != nil { // its text quotes the line, which may hold a password
+	if err != nil { // the error quotes the line, which may contain a password
 		line, _, _ := strings.Cut(err.Error(), ":")
 		return nil, fmt.Errorf("%s: %w", line, errors.Unwrap(err))
 	}
@@ -132,7 +132,7 @@ func unescape(s string) (string, error) {
 	return b.String(), nil
 }
 
-// escape writes a key or value so that unescape gives it back.
+// escape is the inverse of unescape.
 func escape(s string, key bool) string {
 	var b strings.Builder
 	for i, r := range s {

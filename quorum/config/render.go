@@ -6,8 +6,9 @@ import (
 	"strings"
 )
 
-// Render writes a properties file: the same bytes for the same values, in the order of Keys. Values may hold
-// ${env:NAME}; so only the names of keys are checked here, and Parse checks the rest.
+// Render writes a properties file in the order of Keys, so the same values always give the same bytes.
+// Because values may contain ${env:NAME}, only the key names are checked here; Parse checks the
+// values.
 func Render(values map[string]string) ([]byte, error) {
 	var unknown []string
 	for name := range values {
@@ -28,7 +29,7 @@ func Render(values map[string]string) ([]byte, error) {
 	return []byte(b.String()), nil
 }
 
-// Reference is how a value names an environment variable, which Parse replaces.
+// Reference returns the syntax that refers to an environment variable in a value. Parse expands it.
 func Reference(env string) string { return "${env:" + env + "}" }
 
 // Markdown is the content of docs/configuration.md.
@@ -36,18 +37,18 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Configuration of a member
 
-On Kubernetes the operator writes this file, from the fields of [MetadataQuorum](reference.md). This page is for whoever runs
-` + "`quorum run`" + ` alone. [A quorum without Kubernetes](../quorum/README.md#a-quorum-without-kubernetes) has a whole file to begin with.
+On Kubernetes the operator writes this file, from the fields of [MetadataQuorum](reference.md). This page is for running
+` + "`quorum run`" + ` on its own. [A quorum without Kubernetes](../quorum/README.md#a-quorum-without-kubernetes) has a complete example.
 
 A member reads one file in the syntax of Java's properties: ` + "`key=value`" + `, comments with ` + "`#`" + `, a line continued by ` + "`\\`" + `, a
-backslash written as ` + "`\\\\`" + `. It may have 1 MiB, in UTF-8, or in UTF-16 with a byte order mark. ` + "`${env:NAME}`" + ` in a value is replaced
+backslash written as ` + "`\\\\`" + `. It can be up to 1 MiB, in UTF-8 or in UTF-16 with a byte order mark. ` + "`${env:NAME}`" + ` in a value is replaced
 by that environment variable. An empty value counts as not set. If a key is unknown or missing, or a value is wrong, the member
 does not start, and one line names the key, its value and what is allowed.
 
-A member that is to encrypt and to ask who its callers are reads more files: the environment variable ` + "`QUORUM_ACCESS_FILE`" + `
-names them. See [Security](security.md).
+TLS and authentication are configured in a separate file, which the environment variable ` + "`QUORUM_ACCESS_FILE`" + `
+names. See [Security](security.md).
 
-Keys marked K have the name and the meaning that they have in Kafka. This page is generated from the code.
+Keys marked K have the same name and meaning in Kafka. This page is generated from the code.
 
 | key | | allowed | default | meaning |
 |---|---|---|---|---|

@@ -12,8 +12,8 @@ import (
 // MaxBytes is the size of the largest properties file that Parse reads.
 const MaxBytes = 1 << 20
 
-// decodeText returns a file's text, from UTF-8 or UTF-16, without the marks that an editor or a web page adds and nobody
-// sees. An escape such as \u200b stands for a mark that is meant.
+// decodeText decodes UTF-8 or UTF-16, and drops the invisible characters that editors and web pages
+// add. To keep such a character, write an escape such as \u200b.
 func decodeText(data []byte) (string, error) {
 	if len(data) > MaxBytes {
 		return "", fmt.Errorf("it is larger than %d bytes: is it a properties file?", MaxBytes)
@@ -27,9 +27,9 @@ func decodeText(data []byte) (string, error) {
 	default:
 		text = string(data)
 	}
-	// Not strings.Map: it would turn bytes that are no UTF-8 into replacement characters, and nobody would be told.
+	// strings.Map would silently turn invalid UTF-8 into replacement characters.
 	var out []byte
-	kept := 0 // text before it is in out
+	kept := 0 // text[:kept] has been processed
 	for i, r := range text {
 		if r == 0 {
 			return "", errors.New("it holds zero bytes: want a text file in UTF-8")
@@ -50,8 +50,9 @@ func decodeUTF16(data []byte, order binary.ByteOrder) string {
 	return string(utf16.Decode(units))
 }
 
-// invisible reports whether a character shows nowhere and changes no text: marks of direction, of byte order, and of places
-// where a line may be broken. The two joiners are none of them: Persian and emoji need them.
+// invisible reports whether a character is not displayed and does not affect the text: direction
+// marks, byte order marks and line-break hints. The two joiners are excluded, because Persian and
+// emoji need them.
 func invisible(r rune) bool {
 	switch {
 	case r == '\u00ad', r == '\u200b', r == '\u200e', r == '\u200f', r == '\ufeff':

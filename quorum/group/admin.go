@@ -22,7 +22,7 @@ func (c *Coordinator) list(id raft.RequestID, r List) {
 	c.answer(id, l)
 }
 
-// typeName is Kafka's name for the protocol. A group without members counts as a classic one.
+// typeName returns Kafka's name for the group's protocol. A group without members counts as classic.
 func (g *state) typeName() string {
 	if g.kind == consumers {
 		return "Consumer"
@@ -30,7 +30,7 @@ func (g *state) typeName() string {
 	return "Classic"
 }
 
-// stateName is Kafka's name for what a group is busy with.
+// stateName returns Kafka's name for the group's state.
 func (g *state) stateName() string {
 	switch {
 	case len(g.members) == 0:
@@ -45,7 +45,8 @@ func (g *state) stateName() string {
 	return "Stable"
 }
 
-// describe tells of groups of the one kind or the other: tools ask for both, and take what they get.
+// describe reports on either classic or consumer groups, as the request asks. Tools send both requests
+// and merge the results.
 func (c *Coordinator) describe(id raft.RequestID, r Describe) {
 	d := Described{}
 	for _, name := range r.Groups {
@@ -75,7 +76,8 @@ func (g *state) info() Info {
 	return i
 }
 
-// delete forgets groups without members, or the offset of one that does not read.
+// delete removes groups that have no members, or only the offset of a group that is not subscribed to
+// the topic.
 func (c *Coordinator) delete(id raft.RequestID, r Delete) {
 	d := Deleted{}
 	for _, name := range r.Groups {

@@ -15,12 +15,12 @@ import (
 //	                   └──────── somebody comes, goes, or wants something else ────────────────┘
 type classic struct {
 	phase        phase
-	until        raft.Instant // when joining or syncing ends for those that are late
-	notBefore    raft.Instant // when the first generation may begin
+	until        raft.Instant // deadline of the joining or syncing phase; members that miss it are removed
+	notBefore    raft.Instant // earliest start of the first generation
 	protocolType string
-	protocol     string                  // of the generation
-	leader       string                  // the member that assigns
-	pendingIDs   map[string]raft.Instant // ids that were handed out and not joined with, and until when they hold
+	protocol     string                  // chosen for the current generation
+	leader       string                  // the group leader: the member that computes the assignment
+	pendingIDs   map[string]raft.Instant // member ids that were issued but not yet used to join, with their expiry
 }
 
 type phase uint8
@@ -32,17 +32,17 @@ const (
 	stable
 )
 
-// classicMember is what such a group knows of a member.
+// classicMember is the state of one member of a classic group.
 type classicMember struct {
 	protocols  []Protocol
 	assignment []byte
-	join       raft.RequestID // 0: it does not wait for the generation to begin
-	sync       raft.RequestID // 0: it does not wait for its share
+	join       raft.RequestID // the parked Join request, or 0
+	sync       raft.RequestID // the parked Sync request, or 0
 }
 
 func (m *member) waits() bool { return m.join != 0 || m.sync != 0 }
 
-// metadata is what a member says for a protocol.
+// metadata returns the member's metadata for a protocol.
 func (m *member) metadata(protocol string) []byte {
 	for _, p := range m.protocols {
 		if p.Name == protocol {
@@ -125,15 +125,16 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 	c.rebalance(g)
 }
 
-// newMemberID makes an id for a member. Nobody has had it before, whatever was forgotten since: a coordinator may be made anew within an
-// epoch, and a log that is lost begins with epoch 1 again, while its clients still have their ids. Later ids sort behind earlier
-// ones, also those of later leaders. So assignors that go by the order of ids leave a partition with who has had it longest.
+// newMemberID returns a member id that was never issued before. The random part is needed because a
+// coordinator may be recreated within an epoch, and a lost log restarts at epoch 1 while clients still
+// hold their old ids. Later ids sort after earlier ones, even across leaders, so assignors that order
+// by id leave the partition with the member that has had it longest.
 func (c *Coordinator) newMemberID() string {
 	c.lastID++
 	return fmt.Sprintf("%08x-%08x-%016x", uint32(c.o.Epoch), c.lastID, c.o.Rand.Uint64())
 }
 
-// supports reports whether somebody may be a member beside those that are.
+// supports reports whether the joining client has a protocol in common with all current members.
 func (g *state) supports(r Join) bool {
 	if len(g.members) == 0 {
 		return true
@@ -147,7 +148,7 @@ func (m *member) supportsProtocol(protocol string) bool {
 	return slices.ContainsFunc(m.protocols, func(p Protocol) bool { return p.Name == protocol })
 }
 
-// updateFromJoin takes over what a member says of itself when it joins.
+// updateFromJoin stores the settings that the member sent in its Join.
 func (m *member) updateFromJoin(r Join) {
 	m.client, m.protocols, m.session, m.rebalanceTimeout = r.Client, r.Protocols, r.SessionTimeout, r.RebalanceTimeout
 }
@@ -156,7 +157,8 @@ func sameProtocols(a, b []Protocol) bool {
 	return slices.EqualFunc(a, b, func(a, b Protocol) bool { return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata) })
 }
 
-// parkJoin parks a Join until the generation begins. An older one of the same member is of a connection that it has given up.
+// parkJoin holds a Join until the generation begins. An earlier Join of the same member came over a
+// connection that the client has abandoned, and gets an error.
 func (c *Coordinator) parkJoin(m *member, id raft.RequestID) {
 	if m.join != 0 {
 		c.answer(m.join, Joined{Error: RebalanceInProgress, Member: m.id, Generation: -1})
@@ -164,21 +166,21 @@ func (c *Coordinator) parkJoin(m *member, id raft.RequestID) {
 	m.join = id
 }
 
-// rejoin takes in the Join of a member.
+// rejoin handles the Join of an existing member.
 func (c *Coordinator) rejoin(g *state, m *member, id raft.RequestID, r Join) {
 	same := sameProtocols(m.protocols, r.Protocols)
 	m.updateFromJoin(r)
 	c.renewSession(m)
 	if same && (g.phase == syncing || g.phase == stable && g.leader != m.id) {
-		c.answer(id, g.joined(m)) // it has missed the answer
+		c.answer(id, g.joined(m)) // the member missed the earlier response
 		return
 	}
-	c.parkJoin(m, id) // a leader that joins again wants to assign anew
+	c.parkJoin(m, id) // a group leader rejoins to trigger a new assignment
 	c.rebalance(g)
 }
 
-// replace gives a static member's place to the process that comes after it. While the others have what they had, it goes on
-// with the same share, and nobody else notices.
+// replace hands a static member's place to its restarted process. In a stable group the new process
+// keeps the assignment, and no rebalance happens.
 func (c *Coordinator) replace(g *state, m *member, id raft.RequestID, r Join) {
 	if m.join != 0 {
 		c.answer(m.join, Joined{Error: FencedInstanceID, Member: m.id, Generation: -1})
@@ -197,7 +199,7 @@ func (c *Coordinator) replace(g *state, m *member, id raft.RequestID, r Join) {
 	if g.phase == stable && m.supportsProtocol(g.protocol) {
 		c.saveGroup(g)
 		joined := g.joined(m)
-		joined.Leader, joined.Members = leader, nil // under its old name: else it would assign anew
+		joined.Leader, joined.Members = leader, nil // report the leader's old id, or the new process would compute a new assignment
 		c.answerAfterCommit(id, joined)
 		return
 	}
@@ -205,7 +207,7 @@ func (c *Coordinator) replace(g *state, m *member, id raft.RequestID, r Join) {
 	c.rebalance(g)
 }
 
-// joined tells a member of the generation.
+// joined builds the member's response to Join.
 func (g *state) joined(m *member) Joined {
 	j := Joined{Member: m.id, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader}
 	if m.id == g.leader {
@@ -216,7 +218,7 @@ func (g *state) joined(m *member) Joined {
 	return j
 }
 
-// rebalance begins a new generation: all members must join for it.
+// rebalance starts a rebalance, and begins the next generation once all members have rejoined.
 func (c *Coordinator) rebalance(g *state) {
 	if g.phase != joining {
 		for _, m := range g.members {
@@ -238,7 +240,8 @@ func (c *Coordinator) rebalance(g *state) {
 	}
 }
 
-// enter changes the phase, which lasts no longer than the most patient member waits.
+// enter changes the phase. Joining and syncing time out after the longest rebalance timeout of any
+// member.
 func (c *Coordinator) enter(g *state, p phase) {
 	g.phase, g.until = p, raft.Never
 	if p == joining || p == syncing {
@@ -250,7 +253,7 @@ func (c *Coordinator) enter(g *state, p phase) {
 	}
 }
 
-// beginGeneration begins a generation with those that have joined.
+// beginGeneration starts a generation with the members that have joined, and removes the others.
 func (c *Coordinator) beginGeneration(g *state) {
 	g.members = slices.DeleteFunc(g.members, func(m *member) bool { return m.join == 0 })
 	if len(g.members) == 0 {
@@ -270,7 +273,7 @@ func (c *Coordinator) beginGeneration(g *state) {
 	}
 }
 
-// chooseProtocol returns the protocol that most members like best, of those that all speak.
+// chooseProtocol returns the protocol that most members prefer, among those that all members support.
 func (g *state) chooseProtocol() string {
 	votes := map[string]int{}
 	best := ""
@@ -288,7 +291,7 @@ func (g *state) chooseProtocol() string {
 	return best
 }
 
-// emptied is what a group comes to when its last member is gone.
+// emptied resets a group whose last member has gone.
 func (c *Coordinator) emptied(g *state) {
 	c.enter(g, empty)
 	g.kind, g.leader, g.protocol, g.emptySince = none, "", "", c.wall
@@ -314,7 +317,7 @@ func (c *Coordinator) sync(id raft.RequestID, r Sync) {
 		c.answerAfterCommit(id, g.synced(m))
 		return
 	}
-	if m.sync != 0 { // of a connection that it has given up
+	if m.sync != 0 { // an earlier Sync, from a connection that the client has abandoned
 		c.answer(m.sync, Synced{Error: RebalanceInProgress})
 	}
 	m.sync = id
@@ -341,7 +344,7 @@ func (g *state) synced(m *member) Synced {
 	return Synced{ProtocolType: g.protocolType, Protocol: g.protocol, Assignment: m.assignment}
 }
 
-// member finds a member of a classic group in its generation.
+// member looks up a member of a classic group and checks its generation.
 func (c *Coordinator) member(group, id, instance string, generation int32) (*member, *state, raft.ErrorCode) {
 	g := c.groups[group]
 	if g == nil || g.kind != classics {
@@ -365,7 +368,7 @@ func (c *Coordinator) heartbeat(id raft.RequestID, r Heartbeat) {
 	c.answer(id, Beat{code})
 }
 
-// leave takes members out, or gives back the ids of those that never joined.
+// leave removes members, or releases ids that were issued but never used to join.
 func (c *Coordinator) leave(id raft.RequestID, r Leave) {
 	left := Left{}
 	g := c.groups[r.Group]
@@ -392,7 +395,8 @@ func (c *Coordinator) leave(id raft.RequestID, r Leave) {
 	}
 }
 
-// leaver finds who is to leave. An administrator does not know the member's id, only its instance id.
+// leaver looks up the member that is to leave. An administrator gives only the instance id, not the
+// member id.
 func (g *state) leaver(l Leaver) (*member, raft.ErrorCode) {
 	if s := g.static(l.Instance); s != nil && l.Member == "" {
 		return s, raft.NoError
@@ -410,7 +414,7 @@ func (c *Coordinator) remove(g *state, m *member) {
 	g.members = slices.DeleteFunc(g.members, func(each *member) bool { return each == m })
 }
 
-// membersRemoved is what follows when members are gone.
+// membersRemoved updates the group after members have left or expired.
 func (c *Coordinator) membersRemoved(g *state) {
 	switch {
 	case len(g.members) == 0:
@@ -422,7 +426,8 @@ func (c *Coordinator) membersRemoved(g *state) {
 	}
 }
 
-// expireMembers gives up the members that are silent, and ends what took too long.
+// expireMembers removes members whose session or rebalance timeout has passed, and ends a joining
+// phase that has timed out.
 func (c *Coordinator) expireMembers(g *state) {
 	for id, until := range g.pendingIDs {
 		if until <= c.now {

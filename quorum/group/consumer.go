@@ -9,23 +9,25 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// consumer is what is known of a member of the newer protocol (KIP-848): group.protocol=consumer.
+// consumer is the state of a member that uses the consumer protocol (KIP-848,
+// group.protocol=consumer).
 //
-// There is one partition, so sharing out is small: the one who has had it longest keeps it while it subscribes. Then the
-// oldest member that subscribes gets it, once nobody else has it any more.
+// There is only one partition, so assignment is simple: the current owner keeps it while it stays
+// subscribed. After that the oldest subscribed member gets it, once the previous owner has released
+// it.
 type consumer struct {
-	epoch      int32 // of the last answer that changed something; a commit must come with it
+	epoch      int32 // member epoch of the last response that changed something; commits must carry it
 	topics     []string
 	regex      string
-	subscribed bool         // it subscribes to the topic that there is: by name, or by the expression
-	has        bool         // it was told to have the partition, and has not given it back
-	away       bool         // a static member whose place is kept
-	revokeBy   raft.Instant // when it must have given the partition back; 0: it need not
+	subscribed bool         // subscribed to the quorum's topic, by name or by regex
+	has        bool         // the partition was assigned to the member, which has not released it
+	away       bool         // a static member that left temporarily and keeps its place
+	revokeBy   raft.Instant // deadline for releasing the partition; 0 if it is not being revoked
 }
 
 const (
-	heartbeatEvery  = 3 * time.Second  // as classic clients do
-	consumerSession = 45 * time.Second // as classic clients have it, and Kafka (group.consumer.session.timeout.ms)
+	heartbeatEvery  = 3 * time.Second  // the default of classic clients
+	consumerSession = 45 * time.Second // the default of classic clients, and of Kafka's group.consumer.session.timeout.ms
 )
 
 func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) {
@@ -65,7 +67,7 @@ func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) 
 		c.membersRemoved(g)
 		c.answerAfterCommit(id, ConsumerBeat{Member: m.id, Epoch: LeaveEpoch})
 	case r.Epoch == AwayEpoch:
-		m.away = true // it keeps what it has until it is given up
+		m.away = true // it keeps its assignment until its session expires
 		c.renewSession(m)
 		c.saveGroup(g)
 		c.answerAfterCommit(id, ConsumerBeat{Member: m.id, Epoch: AwayEpoch})
@@ -74,7 +76,7 @@ func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) 
 	}
 }
 
-// consumerOf finds the member that sent a heartbeat, or makes it if it joins.
+// consumerOf returns the member that sent a heartbeat, and creates it if the heartbeat is a join.
 func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code raft.ErrorCode, why string) {
 	if g != nil {
 		m = g.find(r.Member)
@@ -86,10 +88,10 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 		case !s.away:
 			return nil, UnreleasedInstanceID, fmt.Sprintf("Instance %s is in use by member %s, which has not left.", r.Instance, s.id)
 		default:
-			if s.id = r.Member; s.id == "" || m != nil { // version 0 leaves the name to us, and no two members share one
+			if s.id = r.Member; s.id == "" || m != nil { // version 0 joins without an id, and an id that is in use cannot be shared
 				s.id = c.newMemberID()
 			}
-			m = s // its place was kept for this
+			m = s // the static member returns to its place
 		}
 	}
 	switch {
@@ -111,7 +113,7 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 	return m, raft.NoError, ""
 }
 
-// beat takes in what a member says of itself, and tells it what has changed for it.
+// beat applies a member's heartbeat, and responds with any change to its assignment.
 func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHeartbeat) {
 	changed := false
 	if r.Epoch == JoinEpoch {
@@ -161,7 +163,8 @@ func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHea
 	c.answer(id, answer)
 }
 
-// owner is who shall have the partition; nil if nobody subscribes. Members stand in the order in which they came.
+// owner returns the member that should have the partition, or nil if no member is subscribed. Members
+// are in order of joining.
 func (g *state) owner() *member {
 	var oldest *member
 	for _, m := range g.members {
@@ -178,7 +181,8 @@ func (g *state) owner() *member {
 	return oldest
 }
 
-// subscribe takes over what a member subscribes to. An expression is compiled here alone: most heartbeats bring none.
+// subscribe stores a member's subscription. The regex is compiled only here, because most heartbeats
+// do not change it.
 func (m *member) subscribe(topics []string, regex, topic string) {
 	m.topics, m.regex, m.subscribed = topics, regex, slices.Contains(topics, topic)
 	if regex != "" && !m.subscribed {
@@ -187,7 +191,8 @@ func (m *member) subscribe(topics []string, regex, topic string) {
 	}
 }
 
-// bumpGroupEpoch is what follows when members of the newer protocol are gone. The next owner hears of it with its next heartbeat.
+// bumpGroupEpoch records that members have left a consumer group. The next owner gets the partition
+// with its next heartbeat.
 func (c *Coordinator) bumpGroupEpoch(g *state) {
 	g.generation++
 	c.saveGroup(g)

@@ -7,7 +7,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// newer is a member of the newer protocol, as Java's client is one: it repeats nothing that has not changed.
+// newer is a client of the consumer protocol. Like the Java client, it omits fields that have not
+// changed.
 type newer struct {
 	b        *board
 	id       string
@@ -22,7 +23,7 @@ func (n *newer) join(topics ...string) ConsumerBeat {
 	return n.beat(ConsumerHeartbeat{RebalanceTimeout: time.Minute, Topics: topics, Has: new(false)})
 }
 
-// stay is a heartbeat without news.
+// stay sends a heartbeat without changes.
 func (n *newer) stay() ConsumerBeat { n.b.t.Helper(); return n.beat(ConsumerHeartbeat{}) }
 
 func (n *newer) beat(r ConsumerHeartbeat) ConsumerBeat {
@@ -76,7 +77,8 @@ func TestConsumerPartitionMovesToTheNextMember(t *testing.T) {
 	}
 }
 
-// Who no longer subscribes gives the partition back before another has it, and is out if it does not.
+// A member that unsubscribes must release the partition before another gets it, and is removed if it
+// does not.
 func TestConsumerGivesBackBeforeAnotherGets(t *testing.T) {
 	for name, givesBack := range map[string]bool{"it does": true, "it does not": false} {
 		t.Run(name, func(t *testing.T) {
@@ -125,7 +127,7 @@ func TestConsumerSubscribesByRegularExpression(t *testing.T) {
 	}
 }
 
-// The place of a static member that leaves for a while is kept, and is its next process's alone.
+// A static member that leaves temporarily keeps its place, which only its next process can take.
 func TestConsumerStaticMemberComesBack(t *testing.T) {
 	b := newBoard(t)
 	one, two := &newer{b: b, id: "a", instance: "i"}, &newer{b: b, id: "b"}
@@ -157,8 +159,8 @@ func TestConsumerStaticMemberComesBack(t *testing.T) {
 	}
 }
 
-// Version 0 of the heartbeat joins without a name. Who comes back that way gets one, so that the next one who does is
-// somebody else.
+// Version 0 of the heartbeat joins without a member id. A static member that returns this way gets a
+// new id, so that it can be told from the next one.
 func TestConsumerStaticMemberComesBackWithoutAName(t *testing.T) {
 	b := newBoard(t)
 	one := &newer{b: b, id: "a", instance: "i"}
@@ -174,7 +176,7 @@ func TestConsumerStaticMemberComesBackWithoutAName(t *testing.T) {
 	}
 }
 
-// Commits and fetches of offsets are a member's in its epoch, and the next leader knows all of it.
+// Offset commits and fetches need the member's current epoch, also after a change of leader.
 func TestConsumerEpochs(t *testing.T) {
 	b := newBoard(t)
 	one := &newer{b: b, id: "a"}

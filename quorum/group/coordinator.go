@@ -10,58 +10,60 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// Options are what a Coordinator is told at birth.
+// Options configure a Coordinator.
 type Options struct {
-	Epoch     raft.Epoch    // in which its member leads
-	Rand      *rand.Rand    // for the ids of members: nobody else has ever had the same
-	Topic     string        // the one that there is
+	Epoch     raft.Epoch    // the leader's epoch
+	Rand      *rand.Rand    // makes member ids unique
+	Topic     string        // the quorum's only topic
 	Retention time.Duration // how long a group without members keeps its offset (offsets.retention.minutes)
 	// FirstJoinDelay is how long the first member of an empty classic group waits for its generation to begin.
 	FirstJoinDelay time.Duration
 }
 
-// FirstJoinDelay is what a member sets Options.FirstJoinDelay to. Kafka waits 3 s (group.initial.rebalance.delay.ms).
+// FirstJoinDelay is the server's value for Options.FirstJoinDelay. Kafka waits 3 s
+// (group.initial.rebalance.delay.ms).
 //
-// kafka-python 3.0 relies on a wait. Without one it assigns before it has the topic's metadata, gets nothing, and joins again. If a
-// poll ends during that second join, it never takes up the result, and reads nothing.
+// kafka-python 3.0 relies on a delay. Without one it computes the assignment before it has the topic's
+// metadata, gets nothing, and joins again. If a poll returns during that second join, the client never
+// applies the result and reads nothing.
 const FirstJoinDelay = time.Second
 
-// Limits. What is beyond them is refused.
+// Limits. Requests that exceed them are refused.
 const (
 	maxGroups      = 1000
-	maxMembers     = 250     // of one group
-	maxRecordBytes = 1 << 20 // bytes of all notes, which every checkpoint and every full repeat holds
-	maxMetadata    = 4 << 10 // bytes that a client may commit beside an offset (offset.metadata.max.bytes)
+	maxMembers     = 250     // per group
+	maxRecordBytes = 1 << 20 // total size of all group records; every checkpoint and every full rewrite in the log holds them all
+	maxMetadata    = 4 << 10 // bytes of metadata that a client may commit with an offset (offset.metadata.max.bytes)
 
 	minSession = 6 * time.Second // as in Kafka (group.min.session.timeout.ms, group.max.session.timeout.ms)
 	maxSession = 30 * time.Minute
 )
 
-// Coordinator decides for all groups while its member leads.
+// Coordinator manages all groups. It exists only on the quorum's leader.
 type Coordinator struct {
 	o      Options
 	groups map[string]*state
-	sizes  map[string]int // of each note
-	size   int            // of all
-	lastID uint32         // of the members that it has named
-	next   raft.Instant   // no later than the first thing that happens by itself
+	sizes  map[string]int // size of each group record, by key
+	size   int            // sum of sizes
+	lastID uint32         // counter for member ids
+	next   raft.Instant   // no timeout expires before this
 
-	now  raft.Instant // of the Step under way
-	wall int64        // milliseconds since 1970, of the Step under way
+	now  raft.Instant // time of the current Step
+	wall int64        // wall-clock time of the current Step, in Unix milliseconds
 	out  Output
 }
 
-// Output is what came of a Step.
+// Output is the result of a Step.
 type Output struct {
 	Answers []Answer
-	Records []record.GroupRecord // to be written to the log
+	Records []record.GroupRecord // to be appended to the log
 }
 
-// Answer answers the request with that id.
+// Answer is the response to the request with that ID.
 type Answer struct {
 	ID       raft.RequestID
 	Response Response
-	// Settled: it may leave only once all notes are committed that were written up to this Step.
+	// AfterCommit delays the response until all group records written up to this Step are committed.
 	AfterCommit bool
 }
 
@@ -69,17 +71,18 @@ type Answer struct {
 type state struct {
 	name       string
 	kind       kind
-	generation int32 // of classic members; the epoch of the others' group
+	generation int32 // generation of a classic group, or group epoch of a consumer group
 	members    []*member
-	emptySince int64 // by the calendar, while it has no members
+	emptySince int64 // Unix milliseconds at which the last member left
 
 	position  Position
-	committed int64 // when, by the calendar
+	committed int64 // Unix milliseconds of the last offset commit
 
 	classic
 }
 
-// kind is the protocol that a group's members speak. Without members it has none, and a new one may bring another.
+// kind is the protocol that a group's members use. An empty group has none, and the next member to
+// join chooses it.
 type kind string
 
 const (
@@ -88,20 +91,21 @@ const (
 	consumers kind = "consumer" // see consumer.go
 )
 
-// member is one of a group's.
+// member is a member of a group.
 type member struct {
 	id               string
-	instance         string // of a static member; else empty
+	instance         string // instance id of a static member, otherwise empty
 	client           Client
 	session          time.Duration
-	rebalanceTimeout time.Duration // how long it may take to join again, or to give the partition back
-	expires          raft.Instant  // when it is given up, unless it is heard of before
+	rebalanceTimeout time.Duration // time allowed to rejoin, or to release the partition
+	expires          raft.Instant  // end of the session, unless a request renews it
 
 	classicMember
 	consumer
 }
 
-// New makes the coordinator of a new leader from the notes of those before. Every member has a whole session from now on.
+// New creates a new leader's coordinator from the group records of earlier leaders. Every member
+// starts with a full session.
 func New(o Options, now raft.Instant, wall time.Time, notes []record.GroupRecord) *Coordinator {
 	c := &Coordinator{o: o, groups: map[string]*state{}, sizes: map[string]int{}, next: raft.Never, now: now, wall: wall.UnixMilli()}
 	for _, n := range notes {
@@ -114,15 +118,16 @@ func New(o Options, now raft.Instant, wall time.Time, notes []record.GroupRecord
 	return c
 }
 
-// renewSessions gives all members of a group that was loaded a whole session.
+// renewSessions gives each member of a newly loaded group a full session.
 func (c *Coordinator) renewSessions(g *state) {
 	for _, m := range g.members {
 		c.renewSession(m)
 	}
 }
 
-// Revert takes back what was decided for the groups of these notes, which are not in the log and never will be. The groups go on
-// from their notes that are: value is what the log says. Whoever waits for other members of them asks again. No other group notices.
+// Revert undoes the changes to the groups whose records could not be appended to the log. Each of
+// those groups is reloaded from its records in the log, which value returns by key. Their parked
+// requests get an error that makes the client retry. Other groups are not affected.
 func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.GroupRecord, value func(key string) []byte) Output {
 	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
 	for _, n := range refused {
@@ -151,7 +156,7 @@ func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.
 	return c.out
 }
 
-// Step lets a client ask something. What it is answered may come with the Output of a later Step.
+// Step handles a client's request. The response may be in the Output of a later Step.
 func (c *Coordinator) Step(now raft.Instant, wall time.Time, id raft.RequestID, r Request) Output {
 	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
 	switch r := r.(type) {
@@ -179,26 +184,26 @@ func (c *Coordinator) Step(now raft.Instant, wall time.Time, id raft.RequestID, 
 	return c.out
 }
 
-// Len is how many groups there are.
+// Len returns the number of groups.
 func (c *Coordinator) Len() int { return len(c.groups) }
 
-// Deadline is when Tick has something to do.
+// Deadline returns when Tick must be called next.
 func (c *Coordinator) Deadline() raft.Instant { return c.next }
 
-// scheduleTick sees to a Tick no later than that.
+// scheduleTick makes sure that Tick is called no later than t.
 func (c *Coordinator) scheduleTick(t raft.Instant) { c.next = min(c.next, t) }
 
-// idleEvery is how often groups without members are looked at.
+// idleEvery is how often empty groups are checked for expiry.
 const idleEvery = 10 * time.Minute
 
-// Tick lets the time pass: members are given up, joins end, idle groups are forgotten.
+// Tick handles timeouts: it expires members, ends joining phases and deletes idle groups.
 func (c *Coordinator) Tick(now raft.Instant, wall time.Time) Output {
 	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
 	if now < c.next {
 		return c.out
 	}
 	c.next = now.Add(idleEvery)
-	for _, name := range slices.Sorted(maps.Keys(c.groups)) { // sorted: the same happens each time
+	for _, name := range slices.Sorted(maps.Keys(c.groups)) { // sorted, to be deterministic
 		g := c.groups[name]
 		c.expireMembers(g)
 		if len(g.members) == 0 {
@@ -208,7 +213,7 @@ func (c *Coordinator) Tick(now raft.Instant, wall time.Time) Output {
 	return c.out
 }
 
-// group finds a group, or makes it. Nil: there are too many.
+// group returns a group, creating it if needed. It returns nil if the limits allow no more groups.
 func (c *Coordinator) group(name string) *state {
 	g := c.groups[name]
 	if g == nil && len(c.groups) < maxGroups && c.size < maxRecordBytes {
@@ -218,7 +223,8 @@ func (c *Coordinator) group(name string) *state {
 	return g
 }
 
-// expireGroup forgets a group without members that has done nothing for so long, or has never done anything.
+// expireGroup deletes an empty group that has been idle for the retention time, or that has nothing
+// stored.
 func (c *Coordinator) expireGroup(g *state) {
 	if len(g.pendingIDs) > 0 {
 		return
@@ -236,7 +242,7 @@ func (c *Coordinator) deleteGroup(g *state) {
 	c.deleteRecord(offsetKey(g.name))
 }
 
-// renewSession gives a member another session.
+// renewSession restarts a member's session timeout.
 func (c *Coordinator) renewSession(m *member) {
 	m.expires = c.now.Add(m.session)
 	c.scheduleTick(m.expires)
@@ -251,7 +257,7 @@ func (g *state) find(id string) *member {
 	return nil
 }
 
-// static finds the member with an instance id; nil if it is empty.
+// static returns the member with the instance id, or nil if there is none or the id is empty.
 func (g *state) static(instance string) *member {
 	for _, m := range g.members {
 		if instance != "" && m.instance == instance {
@@ -261,11 +267,11 @@ func (g *state) static(instance string) *member {
 	return nil
 }
 
-// lookupMember finds who a request says it is from.
+// lookupMember returns the member that a request identifies by member id and instance id.
 func (g *state) lookupMember(id, instance string) (*member, raft.ErrorCode) {
 	if instance != "" {
 		if s := g.static(instance); s != nil && s.id != id {
-			return nil, FencedInstanceID // another process has its place
+			return nil, FencedInstanceID // another process has taken over the instance id
 		}
 	}
 	m := g.find(id)
@@ -279,7 +285,7 @@ func (c *Coordinator) answer(id raft.RequestID, r Response) {
 	c.out.Answers = append(c.out.Answers, Answer{ID: id, Response: r})
 }
 
-// answerAfterCommit answers once everything that was decided up to now cannot be taken back any more.
+// answerAfterCommit responds once all changes made so far are committed.
 func (c *Coordinator) answerAfterCommit(id raft.RequestID, r Response) {
 	c.out.Answers = append(c.out.Answers, Answer{ID: id, Response: r, AfterCommit: true})
 }

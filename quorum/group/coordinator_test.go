@@ -14,7 +14,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// board plays a coordinator's member: it keeps the answers, and the notes as a log would.
+// board stands in for the quorum's leader: it collects the responses, and stores the group records as
+// the log would.
 type board struct {
 	t       testing.TB
 	c       *Coordinator
@@ -33,13 +34,13 @@ func newBoard(t testing.TB) *board {
 	return b
 }
 
-// lead lets the next leader begin with the notes.
+// lead starts the next leader's coordinator from the stored records.
 func (b *board) lead() {
 	b.epoch++
 	b.anew()
 }
 
-// anew makes another coordinator in the same epoch.
+// anew creates another coordinator in the same epoch.
 func (b *board) anew() {
 	var notes []record.GroupRecord
 	for key, value := range b.notes {
@@ -75,7 +76,7 @@ func (b *board) ask(r Request) raft.RequestID {
 	return b.lastID
 }
 
-// pass lets the time go by, with all its ticks.
+// pass advances the time and calls Tick at each deadline.
 func (b *board) pass(d time.Duration) {
 	b.t.Helper()
 	for until := b.now.Add(d); ; {
@@ -93,7 +94,7 @@ func (b *board) pass(d time.Duration) {
 	}
 }
 
-// got is an answer, which must be there by now.
+// got returns a response that must have been sent by now.
 func got[T Response](b *board, id raft.RequestID) T {
 	b.t.Helper()
 	r, ok := b.answers[id].Response.(T)
@@ -112,7 +113,8 @@ func join(member string) Join {
 	}
 }
 
-// enter lets a new member join, as clients do from version 4 on. The others rejoin when they hear of it.
+// enter joins a new member, as clients do from version 4 on. The other members rejoin when a heartbeat
+// tells them to.
 func (b *board) enter(others ...string) (id string) {
 	b.t.Helper()
 	first := join("")
@@ -134,7 +136,8 @@ func (b *board) enter(others ...string) (id string) {
 
 func (b *board) generation() int32 { return b.c.groups["g"].generation }
 
-// share lets all members sync, whose leader gives everything to the first by id, as clients' range assignor does.
+// share syncs all members. The group leader assigns the partition to the lowest id, as the range
+// assignor does.
 func (b *board) share(joined ...raft.RequestID) {
 	b.t.Helper()
 	var leader Sync
@@ -165,7 +168,7 @@ func (b *board) share(joined ...raft.RequestID) {
 	}
 }
 
-// owner is who has the partition.
+// owner returns the member that has the partition.
 func (b *board) owner() string {
 	b.t.Helper()
 	owner := ""
@@ -226,7 +229,7 @@ func TestClassicPartitionMovesToTheNextMember(t *testing.T) {
 	}
 }
 
-// Who does not join again in time is out, and does not hold up the others for longer.
+// A member that does not rejoin in time is removed, and no longer blocks the others.
 func TestClassicRebalanceDoesNotWaitForEver(t *testing.T) {
 	b := newBoard(t)
 	one := b.enter()
@@ -247,7 +250,7 @@ func TestClassicRebalanceDoesNotWaitForEver(t *testing.T) {
 	}
 }
 
-// A leader among the members that joins and then says nothing more holds nobody up for ever either.
+// A group leader that joins and never syncs does not block the group forever either.
 func TestClassicSyncDoesNotWaitForEver(t *testing.T) {
 	b := newBoard(t)
 	silent := got[Joined](b, b.ask(join("")))
@@ -268,7 +271,7 @@ func TestClassicSyncDoesNotWaitForEver(t *testing.T) {
 	}
 }
 
-// Each request of somebody who is not, or no longer, what he says he is has Kafka's error.
+// A request with an unknown or outdated member id, instance id or generation gets Kafka's error.
 func TestClassicFencing(t *testing.T) {
 	b := newBoard(t)
 	one := b.enter()
@@ -329,7 +332,7 @@ func errorOf(r Response) raft.ErrorCode {
 	}
 }
 
-// A static member that comes back has the share that it had, and nobody else hears of it. The process before it is fenced.
+// A returning static member keeps its assignment without a rebalance. Its previous process is fenced.
 func TestStaticMemberComesBack(t *testing.T) {
 	b := newBoard(t)
 	static := join("")
@@ -364,7 +367,8 @@ func TestStaticMemberComesBack(t *testing.T) {
 	}
 }
 
-// The next leader knows the members, the generation and the offset. Who heartbeats and commits notices nothing.
+// The next leader knows the members, the generation and the offset, so heartbeats and commits continue
+// to work.
 func TestNextLeaderGoesOn(t *testing.T) {
 	b := newBoard(t)
 	one := b.enter()
@@ -377,7 +381,7 @@ func TestNextLeaderGoesOn(t *testing.T) {
 	if got := b.position("g"); got != commit.Position {
 		t.Errorf("the position is %+v", got)
 	}
-	b.pass(9 * time.Second) // less than a session, from the lead on
+	b.pass(9 * time.Second) // less than a session since the change of leader
 	if x, y := b.beat(one), b.beat(two); x != raft.NoError || y != raft.NoError || b.owner() != one {
 		t.Errorf("the members are told %d and %d, and %s has the partition", x, y, b.owner())
 	}
@@ -392,7 +396,8 @@ func TestNextLeaderGoesOn(t *testing.T) {
 	}
 }
 
-// A coordinator that begins with nothing, in an epoch that there has been, names nobody like somebody who may still be there.
+// A coordinator that starts empty in an epoch that was used before does not issue ids that clients may
+// still hold.
 func TestNoTwoMembersHaveOneID(t *testing.T) {
 	b := newBoard(t)
 	named := join("")
@@ -417,7 +422,7 @@ func (b *board) position(group string) Position {
 	return f.Groups[0].Position
 }
 
-// Whoever reads with assign() commits under a group's name without being a member, while there are none.
+// A client that reads with assign() may commit under a group's name while the group has no members.
 func TestCommitsWithoutMembers(t *testing.T) {
 	b := newBoard(t)
 	if got := b.position("g"); got != NoPosition {
@@ -444,7 +449,7 @@ func TestCommitsWithoutMembers(t *testing.T) {
 	}
 }
 
-// Groups without members are forgotten after a week, and what never became one at once.
+// An empty group is deleted after a week, or at once if it never stored anything.
 func TestIdleGroupsAreForgotten(t *testing.T) {
 	b := newBoard(t)
 	one := b.enter()
@@ -471,7 +476,7 @@ func TestIdleGroupsAreForgotten(t *testing.T) {
 	}
 }
 
-// What tools ask for.
+// The administrative requests.
 func TestGroupsAreListedAndDescribed(t *testing.T) {
 	b := newBoard(t)
 	one := b.enter()
@@ -496,7 +501,8 @@ func TestGroupsAreListedAndDescribed(t *testing.T) {
 	}
 }
 
-// Groups, members and notes are bounded, and the refusal is one that clients understand.
+// The numbers of groups and members and the size of the records are limited, with errors that clients
+// understand.
 func TestGroupsAreBounded(t *testing.T) {
 	b := newBoard(t)
 	b.ask(Join{Group: "without protocols", SessionTimeout: 10 * time.Second})

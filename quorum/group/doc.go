@@ -1,28 +1,28 @@
-// Package group coordinates consumer groups: which of a group's members reads the topic, and how far the group has read.
+// Package group coordinates consumer groups: which member of a group reads the topic, and how far the group has read.
 //
-// There is one topic with one partition. So of all members of a group one reads, and the others stand by: the next goes on
-// where that one stopped.
+// There is one topic with one partition. So one member of each group reads, and the others stand by to continue where it
+// stops.
 //
 // # Contract
 //
-// The leader of the quorum is the only coordinator. [New] makes one from the notes of the leaders before (see record.Note),
-// once everything before this epoch is committed. Its owner then calls Step for each request, and Tick when the instant of
-// Deadline has come. It carries out the Output: notes go into the log, answers to the clients. An answer that is Settled rests
-// on notes: it leaves once they are committed. So no leader that was deposed without knowing can give the partition away.
+// The quorum's leader is the only coordinator. Once everything before its epoch is committed, it calls [New] with the group
+// records of earlier leaders. It then calls Step for each request and Tick at each Deadline, and carries out the Output:
+// records go into the log and responses to the clients. A response marked AfterCommit is held until the records are
+// committed. So a leader that was deposed without knowing it cannot assign the partition.
 //
-// A Coordinator goes ahead of the log. If notes cannot be written, their groups go back to what is committed: see Revert. If the
-// lead is lost, its owner drops it, and the next one begins with what is committed. It has no goroutines, reads no clock and does
-// no I/O.
+// The Coordinator's state is ahead of the log. If records cannot be appended, Revert takes their groups back to the committed
+// state. When the member loses leadership it discards the Coordinator, and the next leader starts from the committed records.
+// The package has no goroutines, reads no clock and does no I/O.
 //
-// # What it remembers
+// # Stored state
 //
-// Two notes a group: who its members are, after each change, and how far it has read, after each commit that says something
-// new. So members notice nothing of a new leader. They have a whole session from its beginning.
+// Each group has two records: its membership, written after each change, and its offset, written after each commit that
+// changes it. Group members therefore do not notice a change of leader. Each gets a full session from the new leader.
 //
 // # Reading order
 //
-// request.go (what is asked and answered), coordinator.go, classic.go (members that share out partitions themselves: all
-// clients), consumer.go (members that are told: group.protocol=consumer of Java 4), offsets.go, admin.go, notes.go.
+// request.go (requests and responses), coordinator.go, classic.go (the classic protocol, which all clients support),
+// consumer.go (KIP-848, group.protocol=consumer in Java 4), offsets.go, admin.go, records.go.
 //
 // Do not rely on this package: it may change with any release.
 package group

@@ -2,7 +2,7 @@ package group
 
 import "github.com/kraft-operator/kraft-operator/quorum/raft"
 
-// Kafka's error codes of groups.
+// Kafka's error codes for group requests.
 const (
 	OffsetMetadataTooLarge    raft.ErrorCode = 12
 	NotCoordinator            raft.ErrorCode = 16

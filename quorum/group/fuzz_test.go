@@ -9,8 +9,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// FuzzCoordinator: whatever clients do, and whatever leaders and notes are lost, no two members have the partition in one
-// generation, every request is answered once and in time, and no timer is forgotten.
+// FuzzCoordinator checks that, whatever clients send and whichever leaders and records are lost, no
+// two members have the partition in one generation, every request gets one response in time, and no
+// timeout is missed.
 func FuzzCoordinator(f *testing.F) {
 	f.Add([]byte("\x00\x01\x02\x03\x10\x11\x12\x13\x20\x21\x22"))
 	f.Add([]byte("\x40\x41\x42\x50\x51\x60\x61\x70\x71\x80\x05\x15\x25\x35\x45\x55\x65\x75\x85\x95\xa5"))
@@ -64,7 +65,7 @@ func FuzzCoordinator(f *testing.F) {
 				b.pass(time.Duration(step) * time.Second)
 			case 11:
 				for i := range clients {
-					clients[i].open = nil // their requests are answered by whoever drives the coordinator
+					clients[i].open = nil // the coordinator's owner responds to these
 				}
 				clear(asked)
 				b.lead()
@@ -79,7 +80,7 @@ func FuzzCoordinator(f *testing.F) {
 						c.id, c.generation = r.Member, r.Generation
 					case ConsumerBeat:
 						c.generation = r.Epoch
-					default: // tells nothing that it must repeat
+					default: // carries nothing that the client must send back
 					}
 					delete(asked, c.open[0])
 					c.open = c.open[1:]
@@ -97,7 +98,7 @@ func FuzzCoordinator(f *testing.F) {
 				t.Fatalf("%d members have the partition", owners)
 			}
 		}
-		b.pass(5 * time.Minute) // longer than any patience
+		b.pass(5 * time.Minute) // longer than any rebalance timeout
 		for id := range asked {
 			if b.waits(id) {
 				t.Errorf("request %d of %v was never answered", id, asked[id])

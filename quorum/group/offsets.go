@@ -6,7 +6,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// commit remembers how far a group has read. The answer leaves once that is committed itself.
+// commit stores a group's offset. The response is sent once the record is committed.
 func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 	refuse := func(code raft.ErrorCode) { c.answer(id, Committed{code}) }
 	if len(r.Position.Metadata) > maxMetadata {
@@ -32,8 +32,9 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 		refuse(code)
 		return
 	}
-	// One that says nothing new is not written: a client may commit every few seconds for ever. Now and then it is, if nothing
-	// else shows that the group is in use.
+	// An unchanged offset is not written, because a client may commit it every few seconds forever. For a
+	// group without members it is rewritten occasionally, since nothing else shows that the group is in
+	// use.
 	stale := len(g.members) == 0 && c.wall-g.committed >= refreshEvery.Milliseconds()
 	if r.Position != g.position || stale {
 		if c.size >= maxRecordBytes && c.sizes[offsetKey(g.name)] == 0 {
@@ -46,10 +47,11 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 	c.answerAfterCommit(id, Committed{})
 }
 
-// refreshEvery is how often the time of a commit is renewed that says nothing new, of a group without members.
+// refreshEvery is how often an unchanged commit renews the commit time of a group without members.
 const refreshEvery = time.Hour
 
-// mayCommit decides who may commit for a group: its members in their generation, or anybody while it has none.
+// mayCommit checks who commits: a member of the current generation, or any client if the group has no
+// members.
 func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 	switch {
 	case len(g.members) == 0 && r.Generation < 0:
@@ -64,7 +66,7 @@ func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 	case g.kind == consumers && r.OldVersion:
 		return raft.UnsupportedVersion
 	case g.kind == consumers && r.Generation != m.epoch:
-		return StaleMemberEpoch // the client commits again, with the epoch of its next heartbeat
+		return StaleMemberEpoch // the client retries with the epoch from its next heartbeat
 	case g.kind == classics && r.Generation != g.generation:
 		return IllegalGeneration
 	case g.phase == syncing:
@@ -74,8 +76,8 @@ func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 	return raft.NoError
 }
 
-// Fetched answers a Fetch. The value of a note is what the log says of it below the high watermark, and the caller has made
-// sure, after the Fetch came, that nobody else leads.
+// Fetched responds to a Fetch. The function value returns a record's committed value. The caller must
+// have confirmed, after the Fetch arrived, that this member is still the leader.
 func (c *Coordinator) Fetched(r Fetch, value func(key string) []byte) Fetched {
 	var f Fetched
 	for _, asked := range r.Groups {
@@ -88,7 +90,7 @@ func (c *Coordinator) Fetched(r Fetch, value func(key string) []byte) Fetched {
 	return f
 }
 
-// mayFetch asks members of the newer protocol for the epoch that they have. Others may always fetch.
+// mayFetch checks the epoch of members that use the consumer protocol. Other clients may always fetch.
 func (c *Coordinator) mayFetch(r FetchGroup) raft.ErrorCode {
 	g := c.groups[r.Group]
 	if g == nil || g.kind != consumers || r.Member == "" && r.Epoch < 0 {

@@ -10,14 +10,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// What the next leader must know stands in the log as notes, in JSON: fields may be added, and who does not know them passes
-// over them. A group has two, since offsets are committed much more often than members come and go.
+// The state that the next leader needs is stored in the log as group records. Values are JSON, so that
+// fields can be added and older versions ignore them. A group has two records, because offsets change
+// much more often than membership.
 const (
 	groupPrefix  = "group/"
 	offsetPrefix = "offset/"
 )
 
-// Of is the name of the group that a note is of.
+// Of returns the name of the group that a record belongs to.
 func Of(n record.GroupRecord) string {
 	_, name, _ := strings.Cut(string(n.Key), "/")
 	return name
@@ -43,7 +44,7 @@ type memberValue struct {
 	Host               string `json:"host,omitempty"`
 	SessionMs          int64  `json:"sessionMs"`
 	RebalanceTimeoutMs int64  `json:"patienceMs"`
-	Metadata           []byte `json:"metadata,omitempty"` // for the protocol in force
+	Metadata           []byte `json:"metadata,omitempty"` // for the chosen protocol
 	Assignment         []byte `json:"assignment,omitempty"`
 
 	Epoch  int32    `json:"epoch,omitempty"`
@@ -57,10 +58,10 @@ type offsetValue struct {
 	Offset    int64      `json:"offset"`
 	Epoch     raft.Epoch `json:"epoch"`
 	Metadata  string     `json:"metadata,omitempty"`
-	Committed int64      `json:"committed"` // milliseconds since 1970
+	Committed int64      `json:"committed"` // Unix milliseconds
 }
 
-// saveGroup notes who is in a group, and what for.
+// saveGroup writes the group's membership and assignment.
 func (c *Coordinator) saveGroup(g *state) {
 	n := groupValue{Kind: g.kind, Generation: g.generation, ProtocolType: g.protocolType, Protocol: g.protocol, Leader: g.leader, EmptySince: g.emptySince}
 	for _, m := range g.members {
@@ -74,7 +75,7 @@ func (c *Coordinator) saveGroup(g *state) {
 	c.putRecord(groupKey(g.name), n)
 }
 
-// saveOffset notes how far a group has read.
+// saveOffset writes the group's committed offset.
 func (c *Coordinator) saveOffset(g *state) {
 	c.putRecord(offsetKey(g.name), offsetValue{Offset: g.position.Offset, Epoch: g.position.Epoch, Metadata: g.position.Metadata, Committed: g.committed})
 }
@@ -82,7 +83,7 @@ func (c *Coordinator) saveOffset(g *state) {
 func (c *Coordinator) putRecord(key string, value any) {
 	raw, err := json.Marshal(value)
 	if err != nil {
-		panic(fmt.Sprintf("group: note %s: %v", key, err))
+		panic(fmt.Sprintf("group: record %s: %v", key, err))
 	}
 	c.write(key, raw)
 }
@@ -98,7 +99,7 @@ func (c *Coordinator) write(key string, value []byte) {
 	c.trackSize(key, value)
 }
 
-// trackSize keeps the sizes up to date.
+// trackSize updates the size accounting for a record that is written or deleted.
 func (c *Coordinator) trackSize(key string, value []byte) {
 	c.size -= c.sizes[key]
 	delete(c.sizes, key)
@@ -108,7 +109,8 @@ func (c *Coordinator) trackSize(key string, value []byte) {
 	}
 }
 
-// load takes in what a leader before has noted. What cannot be read is passed over: a later version may write other notes.
+// load applies a record that an earlier leader wrote. Records that cannot be decoded are skipped,
+// because a later version may write other kinds.
 func (c *Coordinator) load(n record.GroupRecord) {
 	key := string(n.Key)
 	if name, ok := strings.CutPrefix(key, offsetPrefix); ok {
@@ -154,7 +156,8 @@ func (c *Coordinator) loadedGroup(name string) *state {
 	return g
 }
 
-// PositionOf reads the position of a group from the value of its note, which OffsetNote names; nil: it has committed none.
+// PositionOf decodes a group's position from the value of its offset record. A nil value means that no
+// offset is committed.
 func PositionOf(value []byte) Position {
 	var o offsetValue
 	if value == nil || json.Unmarshal(value, &o) != nil {

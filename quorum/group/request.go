@@ -6,44 +6,45 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Request is what a client asks of its group's coordinator. Each has its own kind of [Response].
+// Request is a client's request to the coordinator. Each type has its own type of [Response].
 //
 //sumtype:decl
 type Request interface{ request() }
 
-// Response answers a Request.
+// Response is the coordinator's response to a Request.
 //
 //sumtype:decl
 type Response interface{ response() }
 
-// Client is who sent a request, for people.
+// Client identifies the sender of a request, for display only.
 type Client struct {
 	ID   string
 	Host string
 }
 
-// Protocol is one way to share out partitions that a member knows, and what it tells the others for it: its subscription.
+// Protocol is an assignment strategy that a member supports, with the member's subscription for it.
 type Protocol struct {
 	Name     string
 	Metadata []byte
 }
 
-// Members of the classic protocol share out the partitions themselves: each joins, one is made their leader and assigns, and
-// all get what it says when they sync.
+// In the classic protocol the members assign the partitions: all join, one becomes the group leader
+// and computes the assignment, and all receive it when they sync.
 type (
-	// Join asks to be a member of the next generation. The answer, Joined, comes when all members have joined.
+	// Join asks for membership in the next generation. The response, Joined, is sent when all members have
+	// joined.
 	Join struct {
 		Group             string
-		Member            string // empty: a new one
-		Instance          string // of a static member; else empty
+		Member            string // empty for a new member
+		Instance          string // instance id of a static member, otherwise empty
 		Client            Client
 		SessionTimeout    time.Duration
 		RebalanceTimeout  time.Duration
 		ProtocolType      string
-		Protocols         []Protocol // the best first
-		WantsMemberIDOnly bool       // a new member: it is given an id, and joins with that
+		Protocols         []Protocol // in order of preference
+		WantsMemberIDOnly bool       // a new member first gets an id, and then joins again with it
 	}
-	// Joined tells a member its generation, and the leader who else is in it.
+	// Joined tells a member its generation. The group leader also gets the list of members.
 	Joined struct {
 		Error        raft.ErrorCode
 		Member       string
@@ -51,31 +52,32 @@ type (
 		ProtocolType string
 		Protocol     string
 		Leader       string
-		Members      []JoinedMember // for the leader
+		Members      []JoinedMember // only for the group leader
 	}
-	// JoinedMember is one member as the leader sees it.
+	// JoinedMember is one member as the group leader sees it.
 	JoinedMember struct {
 		Member   string
 		Instance string
 		Metadata []byte
 	}
 
-	// Sync asks for the member's share. The leader brings those of all.
+	// Sync asks for the member's assignment. The group leader's Sync carries the assignments of all
+	// members.
 	Sync struct {
 		Group        string
 		Member       string
 		Instance     string
 		Generation   int32
-		ProtocolType string // empty: not said
-		Protocol     string // likewise
+		ProtocolType string // empty if not sent
+		Protocol     string // empty if not sent
 		Assignments  []Assignment
 	}
-	// Assignment is a member's share, as the leader wrote it.
+	// Assignment is one member's assignment, as the group leader encoded it.
 	Assignment struct {
 		Member     string
 		Assignment []byte
 	}
-	// Synced brings it.
+	// Synced is the response to Sync.
 	Synced struct {
 		Error        raft.ErrorCode
 		ProtocolType string
@@ -83,97 +85,101 @@ type (
 		Assignment   []byte
 	}
 
-	// Heartbeat says that a member is there.
+	// Heartbeat keeps a member's session alive.
 	Heartbeat struct {
 		Group      string
 		Member     string
 		Instance   string
 		Generation int32
 	}
-	// Beat tells it whether it must join again.
+	// Beat is the response to Heartbeat. Its error tells the member when to rejoin.
 	Beat struct{ Error raft.ErrorCode }
 
-	// Leave takes members out. An administrator names static members by Instance alone.
+	// Leave removes members. An administrator identifies static members by Instance alone.
 	Leave struct {
 		Group   string
 		Members []Leaver
 	}
-	// Leaver is one that leaves, and what came of it.
+	// Leaver is a leaving member and, in the response, its result.
 	Leaver struct {
 		Member   string
 		Instance string
-		Error    raft.ErrorCode // in the answer
+		Error    raft.ErrorCode // set in the response
 	}
-	// Left says what came of it.
+	// Left is the response to Leave.
 	Left struct {
 		Error   raft.ErrorCode
 		Members []Leaver
 	}
 )
 
-// Members of the newer protocol (KIP-848) do nothing but say that they are there, and are told whether the partition is theirs.
+// In the consumer protocol (KIP-848) members only send heartbeats, and the coordinator tells them
+// whether they have the partition.
 type (
-	// ConsumerHeartbeat joins, stays and leaves. What has not changed since the last one is left out.
+	// ConsumerHeartbeat joins a group, keeps the session alive, or leaves. Fields that have not changed
+	// are omitted.
 	ConsumerHeartbeat struct {
 		Group            string
-		Member           string // empty: the coordinator gives it an id
-		Epoch            int32  // JoinEpoch, LeaveEpoch, AwayEpoch, or that of the last answer
-		Instance         string // of a static member; else empty
+		Member           string // if empty, the coordinator assigns an id
+		Epoch            int32  // JoinEpoch, LeaveEpoch, AwayEpoch, or the epoch of the last response
+		Instance         string // instance id of a static member, otherwise empty
 		Client           Client
-		RebalanceTimeout time.Duration // 0: left out
-		Topics           []string      // that it subscribes to; nil: left out
-		Regex            *string       // names of topics that it subscribes to; nil: left out
-		Assignor         string        // empty: any
-		Has              *bool         // whether it has the partition; nil: left out
+		RebalanceTimeout time.Duration // 0 if omitted
+		Topics           []string      // subscribed topics; nil if omitted
+		Regex            *string       // pattern of subscribed topics; nil if omitted
+		Assignor         string        // empty means any
+		Has              *bool         // whether the member has the partition; nil if omitted
 	}
-	// ConsumerBeat answers it.
+	// ConsumerBeat is the response to ConsumerHeartbeat.
 	ConsumerBeat struct {
 		Error    raft.ErrorCode
 		Message  string
 		Member   string
 		Epoch    int32
 		Interval time.Duration // until the next heartbeat
-		Has      *bool         // whether it shall have the partition; nil: as before
+		Has      *bool         // whether the partition is assigned to the member; nil if unchanged
 	}
 )
 
-// The epochs of a ConsumerHeartbeat that are none.
+// Special values of ConsumerHeartbeat.Epoch.
 const (
 	JoinEpoch  int32 = 0
 	LeaveEpoch int32 = -1
-	AwayEpoch  int32 = -2 // a static member leaves, and wants its place kept
+	AwayEpoch  int32 = -2 // a static member leaves temporarily and keeps its place
 )
 
 // Position is how far a group has read the topic.
 type Position struct {
-	Offset   int64 // of the next record; -1: nothing is committed
+	Offset   int64 // offset of the next record to read; -1 if nothing is committed
 	Epoch    raft.Epoch
 	Metadata string
 }
 
-// Offsets, for members of both protocols and for those who are in no group but commit under its name.
+// Offset requests come from members of both protocols, and from clients that commit under a group's
+// name without joining it.
 type (
-	// Commit remembers how far a group has read.
+	// Commit stores a group's position.
 	Commit struct {
 		Group      string
 		Member     string
 		Instance   string
-		Generation int32 // or member epoch; negative: the client is no member
+		Generation int32 // generation or member epoch; negative if the client is not a member
 		Position   Position
-		OldVersion bool // the client does not know GROUP_ID_NOT_FOUND here, nor STALE_MEMBER_EPOCH
+		OldVersion bool // the request's version predates GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
 	}
-	// Committed answers Commit.
+	// Committed is the response to Commit.
 	Committed struct{ Error raft.ErrorCode }
 
-	// Fetch asks how far groups have read.
+	// Fetch asks for the positions of groups.
 	Fetch struct{ Groups []FetchGroup }
-	// FetchGroup is one group of a Fetch, and perhaps who asks.
+	// FetchGroup is one group of a Fetch and, optionally, the member that asks.
 	FetchGroup struct {
 		Group  string
-		Member string // of a group of the new protocol; else empty
+		Member string // set only with the consumer protocol
 		Epoch  int32
 	}
-	// Fetched answers Fetch, in its order. Error is for all.
+	// Fetched is the response to Fetch, with the groups in the request's order. Error applies to all of
+	// them.
 	Fetched struct {
 		Error  raft.ErrorCode
 		Groups []FetchedGroup
@@ -185,18 +191,18 @@ type (
 	}
 )
 
-// What people and tools ask of groups. None of it changes who reads.
+// Administrative requests. None of them changes an assignment.
 type (
-	// List asks for the groups in these states and of these types; empty: all.
+	// List asks for the groups with these states and types. An empty filter matches all groups.
 	List struct{ States, Types []string }
-	// Listed answers it.
+	// Listed is the response to List.
 	Listed struct {
 		Error  raft.ErrorCode
 		Groups []Info
 	}
-	// Info is what is known of a group.
+	// Info describes a group.
 	Info struct {
-		Error        raft.ErrorCode // GroupIDNotFound, say
+		Error        raft.ErrorCode // for example GroupIDNotFound
 		Message      string
 		Group        string
 		State        string // as Kafka names it
@@ -206,37 +212,37 @@ type (
 		Epoch        int32
 		Members      []MemberInfo
 	}
-	// MemberInfo is what is known of a member.
+	// MemberInfo describes a member.
 	MemberInfo struct {
 		Member     string
 		Instance   string
 		Client     Client
-		Metadata   []byte // of a classic member
-		Assignment []byte // of a classic member
+		Metadata   []byte // classic protocol only
+		Assignment []byte // classic protocol only
 		Epoch      int32
 		Topics     []string
 		Regex      string
-		Has        bool // has the partition
-		Target     bool // shall have it
+		Has        bool // the member has the partition now
+		Target     bool // the member has the partition in the target assignment
 	}
 
-	// Describe asks for groups of the classic protocol, or of the newer one.
+	// Describe asks for the details of classic groups or, if Consumer is set, of consumer groups.
 	Describe struct {
 		Groups   []string
 		Consumer bool
 	}
-	// Described answers it, in its order.
+	// Described is the response to Describe, with the groups in the request's order.
 	Described struct {
 		Error  raft.ErrorCode
 		Groups []Info
 	}
 
-	// Delete forgets groups, or their offsets alone.
+	// Delete removes groups, or only their offsets.
 	Delete struct {
 		Groups      []string
 		OffsetsOnly bool
 	}
-	// Deleted answers it, in its order.
+	// Deleted is the response to Delete, with one error for each group in the request's order.
 	Deleted struct {
 		Errors []raft.ErrorCode
 	}
@@ -264,7 +270,7 @@ func (Listed) response()       {}
 func (Described) response()    {}
 func (Deleted) response()      {}
 
-// Refuse answers a request with one error for all of it.
+// Refuse returns a response that fails the whole request with one error.
 func Refuse(r Request, code raft.ErrorCode) Response {
 	switch r := r.(type) {
 	case Join:
@@ -300,11 +306,11 @@ func Refuse(r Request, code raft.ErrorCode) Response {
 		}
 		return d
 	}
-	panic("group: a request without an answer")
+	panic("group: no response type for this request")
 }
 
-// ErrorOf is the error that a response carries, as a whole or for the first of those that it is about. What only tells a client how
-// the protocol goes on is none.
+// ErrorOf returns the response's top-level error, or else the first error of its parts. Codes that are
+// normal steps of the protocol do not count as errors.
 func ErrorOf(r Response) raft.ErrorCode {
 	codes := []raft.ErrorCode{}
 	switch r := r.(type) {
@@ -330,7 +336,7 @@ func ErrorOf(r Response) raft.ErrorCode {
 		}
 	case Listed:
 		codes = append(codes, r.Error)
-	case Described: // a group that is not of the kind is none: tools ask for both kinds
+	case Described: // a group of the other protocol is not an error, because tools ask for both
 		codes = append(codes, r.Error)
 	case Deleted:
 		codes = append(codes, r.Errors...)
@@ -343,8 +349,9 @@ func ErrorOf(r Response) raft.ErrorCode {
 	return raft.NoError
 }
 
-// RefuseTooLarge answers a request of which the notes find no room in the log. Asking again does not help, so it is an error that
-// clients give up with, and Kafka's where its log refuses a group for its size.
+// RefuseTooLarge responds to a request whose group records are too large for the log. A retry would
+// not help, so the error is one that clients do not retry: the one that Kafka returns in the same
+// case.
 func RefuseTooLarge(r Request) Response {
 	if _, commits := r.(Commit); commits {
 		return Refuse(r, InvalidCommitOffsetSize)
@@ -352,5 +359,5 @@ func RefuseTooLarge(r Request) Response {
 	return Refuse(r, raft.UnknownServerError)
 }
 
-// NoPosition is the position of a group that has committed none.
+// NoPosition is the position of a group that has not committed an offset.
 var NoPosition = Position{Offset: -1, Epoch: -1}

@@ -1,12 +1,13 @@
 package group
 
-// maxMemberBytes bounds what a member says of itself, and what it is assigned. With one topic, clients need about 100 bytes.
+// maxMemberBytes limits the size of a member's metadata and of its assignment. With one topic, clients
+// need about 100 bytes.
 const maxMemberBytes = 4 << 10
 
-// Oversized reports whether a request would make the coordinator keep more than maxMemberBytes for a member. Ask before Step, or
-// a few members can take the room of all groups.
+// Oversized reports whether a request would make the coordinator keep more than maxMemberBytes for a
+// member. Call it before Step, or a few members could use up the space of all groups.
 func Oversized(r Request) bool {
-	const entry = 32 // of a list: an empty one takes memory, too
+	const entry = 32 // overhead of a list entry, since even an empty one takes memory
 	size := 0
 	switch r := r.(type) {
 	case Join:
@@ -27,7 +28,7 @@ func Oversized(r Request) bool {
 			size += len(*r.Regex)
 		}
 	case Commit:
-		size = len(r.Group) // its metadata has a bound and an error of its own
+		size = len(r.Group) // the metadata has its own limit and error code
 	default:
 	}
 	return size > maxMemberBytes
