@@ -1,145 +1,158 @@
 package v1alpha1
 
-// Condition types. Ready, Reconciling and Stalled follow kstatus: Ready is normal-true; Reconciling and Stalled are
-// abnormal-true and absent when false.
+// Condition types. Ready, Reconciling and Stalled follow kstatus. Reconciling and Stalled are absent
+// when they are false.
 const (
-	// ConditionReady: the quorum serves, all wanted members are in it and run what the spec asks for.
+	// ConditionReady means that the quorum is available and the whole spec is in effect.
 	ConditionReady = "Ready"
-	// ConditionReconciling: the spec isn't yet in effect, and the operator or time will bring it about.
+	// ConditionReconciling means that the spec is not in effect yet, and no manual action is needed.
 	ConditionReconciling = "Reconciling"
-	// ConditionStalled: it waits for a person or a new spec.
+	// ConditionStalled means that the operator cannot continue without manual action or a new spec.
 	ConditionStalled = "Stalled"
-	// ConditionBootstrapped: the quorum's log exists; once true, it stays.
+	// ConditionBootstrapped means that the quorum's log exists. Once true, it stays true.
 	ConditionBootstrapped = "Bootstrapped"
-	// ConditionQuorumAvailable: a majority of voters agrees on a leader that commits.
+	// ConditionQuorumAvailable means that a majority of the voters follows a leader that commits records.
 	ConditionQuorumAvailable = "QuorumAvailable"
-	// ConditionSafeToRestart: all gates hold for the member that would be replaced next.
+	// ConditionSafeToRestart means that all safety checks pass for the member that would be restarted
+	// next.
 	ConditionSafeToRestart = "SafeToRestart"
-	// ConditionFaultTolerant: any one voter, node or zone may fail, and appends go on. Ready does not depend on it.
+	// ConditionFaultTolerant means that appends continue if any one voter, node or zone fails. Ready does
+	// not depend on it.
 	ConditionFaultTolerant = "FaultTolerant"
-	// ConditionSecured: nothing is plain but probes and metrics, and the members have their newest files. It is absent in a
-	// quorum that was never anything but plain. Ready does not wait for it.
+	// ConditionSecured means that all listeners except probes and metrics require TLS, and that the
+	// members have loaded the current certificates and users. It is absent if the quorum has only ever
+	// been in mode Plain.
 	ConditionSecured = "Secured"
-	// ConditionPaused: spec.paused is set; absent when not.
+	// ConditionPaused means that spec.paused is set. It is absent otherwise.
 	ConditionPaused = "Paused"
 )
 
-// Reasons of what the operator does, or has done. The planner chooses one a pass; Reconciling, Stalled and Ready carry
-// it.
+// Reasons that say what the operator is doing. The planner chooses one in each reconcile, and
+// Reconciling, Stalled and Ready report it.
 const (
-	// ReasonUpToDate: nothing to do.
+	// ReasonUpToDate: there is nothing to do.
 	ReasonUpToDate = "UpToDate"
-	// ReasonDeleting: the resource is being deleted; the garbage collector takes its objects, claims stay unless
-	// storage.whenDeleted says Delete.
+	// ReasonDeleting: the resource is being deleted. The garbage collector removes its objects. PVCs
+	// remain unless storage.whenDeleted is Delete.
 	ReasonDeleting = "Deleting"
 	// ReasonPaused: spec.paused is set.
 	ReasonPaused = "Paused"
-	// ReasonBootstrapping: identity, claims, formatting, first Pods.
+	// ReasonBootstrapping: the operator is creating the identity ConfigMap, the PVCs or the first Pods.
 	ReasonBootstrapping = "Bootstrapping"
-	// ReasonApplying: shared objects or a revision are being written.
+	// ReasonApplying: the operator is writing shared objects or a revision.
 	ReasonApplying = "Applying"
-	// ReasonCreatingMembers: Pods of wanted members are missing and being made.
+	// ReasonCreatingMembers: the operator is creating missing member Pods.
 	ReasonCreatingMembers = "CreatingMembers"
-	// ReasonScalingObservers: observers are being added or taken away.
+	// ReasonScalingObservers: the operator is adding or removing observers.
 	ReasonScalingObservers = "ScalingObservers"
-	// ReasonScalingVoters: voters are being added or removed, or the message says what this waits for.
+	// ReasonScalingVoters: the operator is adding or removing voters, or waiting to do so.
 	ReasonScalingVoters = "ScalingVoters"
-	// ReasonExternalPending: a load balancer or a Gateway does not let clients outside the cluster in yet.
+	// ReasonExternalPending: a load balancer or a Gateway is not ready for external clients yet.
 	ReasonExternalPending = "ExternalPending"
-	// ReasonResizingStorage: volumes are being made larger.
+	// ReasonResizingStorage: volumes are being expanded.
 	ReasonResizingStorage = "ResizingStorage"
-	// ReasonReplacingBroken: a member that contributes nothing is being replaced.
+	// ReasonReplacingBroken: the operator is replacing the Pod of a member that is not working.
 	ReasonReplacingBroken = "ReplacingBroken"
-	// ReasonReplacing: a member is being replaced in the course of a roll.
+	// ReasonReplacing: the operator is replacing a member's Pod as part of a rolling update.
 	ReasonReplacing = "Replacing"
-	// ReasonSingleVoterRestart: a quorum's only voter is being replaced; it is down meanwhile.
+	// ReasonSingleVoterRestart: the only voter is being restarted, so the quorum is unavailable.
 	ReasonSingleVoterRestart = "SingleVoterRestart"
-	// ReasonHandingOff: the leader has been asked to hand over to an updated voter.
+	// ReasonHandingOff: the operator has asked the leader to hand off leadership to an updated voter.
 	ReasonHandingOff = "HandingOff"
-	// ReasonReplacingVoter: a lost disk is being replaced, or a voter whose claim is being deleted is being exchanged.
+	// ReasonReplacingVoter: the operator is replacing a voter whose disk is lost or whose PVC is being
+	// deleted.
 	ReasonReplacingVoter = "ReplacingVoter"
-	// ReasonVoterLost: a voter lost its disk, and the message says what its replacement waits for.
+	// ReasonVoterLost: a voter lost its disk. The message says what the replacement is waiting for.
 	ReasonVoterLost = "VoterLost"
-	// ReasonVoterReplaced: a voter lost its disk and follows on a new one, and its image does not let the operator give it
-	// its vote back.
+	// ReasonVoterReplaced: a voter lost its disk and replicates the log on a new one, but its image is too
+	// old for the operator to make it a voter again.
 	ReasonVoterReplaced = "VoterReplaced"
 )
 
-// Reasons of waiting: the gates of package plan, as reasons of SafeToRestart=False too.
+// Reasons why the operator waits. Each is a safety check (gate) of package plan, and also a reason of
+// SafeToRestart=False.
 const (
-	// ReasonSafe: SafeToRestart=True, all gates hold.
+	// ReasonSafe: all safety checks pass (SafeToRestart=True).
 	ReasonSafe = "Safe"
-	// ReasonNoLeader: no voter answers, or none of them knows a leader.
+	// ReasonNoLeader: no voter responds, or none of them knows a leader.
 	ReasonNoLeader = "NoLeader"
-	// ReasonViewStale: the quorum's view is older than two seconds.
+	// ReasonViewStale: the members' status is more than two seconds old.
 	ReasonViewStale = "ViewStale"
-	// ReasonLeaderNotConfirmed: fewer than a majority of voters name the same leader in the same epoch.
+	// ReasonLeaderNotConfirmed: less than a majority of the voters reports the same leader in the same
+	// epoch.
 	ReasonLeaderNotConfirmed = "LeaderNotConfirmed"
 	// ReasonLeaderNotCommitting: the leader has not yet committed anything in its epoch.
 	ReasonLeaderNotCommitting = "LeaderNotCommitting"
 	// ReasonMemberTerminating: a member is still shutting down.
 	ReasonMemberTerminating = "MemberTerminating"
-	// ReasonMemberNotReady: a replaced member is not yet, or never gets, ready. Stalled when it's known to be broken, or
-	// longer than rollout.memberTimeout.
+	// ReasonMemberNotReady: a restarted member is not ready. The quorum is Stalled if the member is known
+	// to be broken, or after rollout.memberTimeout.
 	ReasonMemberNotReady = "MemberNotReady"
-	// ReasonNodeNotReady: a member's node no longer answers, so nobody knows whether the member runs.
+	// ReasonNodeNotReady: a member's node does not respond, so the operator cannot tell whether the member
+	// is running.
 	ReasonNodeNotReady = "NodeNotReady"
-	// ReasonNodeCordoned: a member is outdated, and its disk is on a node that takes no new Pods.
+	// ReasonNodeCordoned: a member is outdated, and its volume is on a cordoned node.
 	ReasonNodeCordoned = "NodeCordoned"
-	// ReasonMemberNotCaughtUp: a replaced member does not yet hold what the leader has.
+	// ReasonMemberNotCaughtUp: a restarted member has not caught up with the leader.
 	ReasonMemberNotCaughtUp = "MemberNotCaughtUp"
-	// ReasonSettling: a replaced member is ready and caught up, for less than rollout.minReadySeconds.
+	// ReasonSettling: a restarted member has been ready and caught up for less than
+	// rollout.minReadySeconds.
 	ReasonSettling = "Settling"
-	// ReasonQuorumAtStake: without this member too few voters would be left that are caught up.
+	// ReasonQuorumAtStake: restarting this member would leave less than a majority of the voters in sync.
 	ReasonQuorumAtStake = "QuorumAtStake"
-	// ReasonNoCaughtUpSuccessor: no updated voter is caught up, so the leader has nobody to hand over to.
+	// ReasonNoCaughtUpSuccessor: no updated voter is caught up, so the leader cannot hand off leadership.
 	ReasonNoCaughtUpSuccessor = "NoCaughtUpSuccessor"
-	// ReasonHandoffBackoff: the last handoff failed; the next attempt waits a while.
+	// ReasonHandoffBackoff: the last handoff failed, and the operator waits before it retries.
 	ReasonHandoffBackoff = "HandoffBackoff"
-	// ReasonLeadershipUnstable: the leader changed more than three times in this roll.
+	// ReasonLeadershipUnstable: the leader changed more than three times during this rolling update.
 	ReasonLeadershipUnstable = "LeadershipUnstable"
-	// ReasonDisruptionBudget: the Eviction API refused (429): a PodDisruptionBudget has no room.
+	// ReasonDisruptionBudget: a PodDisruptionBudget blocks the eviction (HTTP 429).
 	ReasonDisruptionBudget = "DisruptionBudget"
-	// ReasonRefusedForNow: the API server refuses an object for a reason that lies with the namespace, such as a quota.
+	// ReasonRefusedForNow: the API server rejects an object because of the namespace's state, such as a
+	// quota.
 	ReasonRefusedForNow = "RefusedForNow"
-	// ReasonClaimDeleting: a claim is being deleted. Removing its Pod would let the data go.
+	// ReasonClaimDeleting: a PVC is being deleted. Deleting its Pod would release the volume and lose its
+	// data.
 	ReasonClaimDeleting = "ClaimDeleting"
-	// ReasonOldOwner: an object of a deleted MetadataQuorum of the same name is not yet collected.
+	// ReasonOldOwner: an object of a deleted MetadataQuorum with the same name has not been
+	// garbage-collected yet.
 	ReasonOldOwner = "OldOwner"
-	// ReasonNotBootstrapped: there is no quorum yet.
+	// ReasonNotBootstrapped: the quorum does not exist yet.
 	ReasonNotBootstrapped = "NotBootstrapped"
 )
 
-// Reasons of Stalled: a person decides.
+// Reasons of Stalled. Each needs manual action.
 const (
-	// ReasonNameConflict: an object that is not this quorum's has a name that the quorum needs.
+	// ReasonNameConflict: the quorum needs a name that an unrelated object already has.
 	ReasonNameConflict = "NameConflict"
-	// ReasonIdentityConflict: claims disagree with each other, with the record, or with spec.clusterID; or one was
-	// restored or cloned.
+	// ReasonIdentityConflict: PVCs disagree with each other, with the identity ConfigMap or with
+	// spec.clusterID, or a PVC was restored or cloned.
 	ReasonIdentityConflict = "IdentityConflict"
-	// ReasonClaimsMissing: spec.clusterID names a cluster of which there are no claims.
+	// ReasonClaimsMissing: no PVCs exist for the cluster that spec.clusterID names.
 	ReasonClaimsMissing = "ClaimsMissing"
-	// ReasonMajorityLost: a majority of voters has lost its disks. Also of QuorumAvailable=False.
+	// ReasonMajorityLost: a majority of the voters lost their disks. It is also a reason of
+	// QuorumAvailable=False.
 	ReasonMajorityLost = "MajorityLost"
-	// ReasonDiskFull: a member's disk has less free space than its reserve, or its process ended with DISK_FULL. Also of
-	// QuorumAvailable=False, when it is the leader's or costs the majority.
+	// ReasonDiskFull: a member's disk has less free space than its reserve, or the member exited with
+	// DISK_FULL. It is also a reason of QuorumAvailable=False if this affects the leader or a majority.
 	ReasonDiskFull = "DiskFull"
-	// ReasonInvalidTemplate: spec.podTemplate, or that of the observers, breaks a field that the operator sets, or the API server refuses the Pod.
+	// ReasonInvalidTemplate: a podTemplate conflicts with a field that the operator sets, or the API
+	// server rejects the Pod.
 	ReasonInvalidTemplate = "InvalidTemplate"
-	// ReasonRefused: the API server refuses something other than a Pod: by an admission webhook or policy, or since a right is
-	// missing.
+	// ReasonRefused: the API server rejects an object other than a Pod, because of an admission webhook, a
+	// policy or a missing RBAC permission.
 	ReasonRefused = "Refused"
 	// ReasonReplacedTwice: a voter lost its disk again within an hour after it was replaced.
 	ReasonReplacedTwice = "ReplacedTwice"
-	// ReasonJoinerNotReady: a member that is to become a voter does not come up.
+	// ReasonJoinerNotReady: a member that should become a voter does not become ready.
 	ReasonJoinerNotReady = "JoinerNotReady"
-	// ReasonMembersTooOld: the members run an image that does not change voters for an operator.
+	// ReasonMembersTooOld: the members' image is too old for the operator to change the voter set.
 	ReasonMembersTooOld = "MembersTooOld"
-	// ReasonVolumeNotGrown: a volume can't be made larger. Nothing else waits for it.
+	// ReasonVolumeNotGrown: a volume cannot be expanded. Other changes continue.
 	ReasonVolumeNotGrown = "VolumeNotGrown"
-	// ReasonFormatFailed: a claim could not be formatted.
+	// ReasonFormatFailed: a PVC could not be formatted.
 	ReasonFormatFailed = "FormatFailed"
-	// ReasonTerminatingOnLostNode: a Pod has been shutting down for more than twice its grace period.
+	// ReasonTerminatingOnLostNode: a Pod has been terminating for more than twice its grace period.
 	ReasonTerminatingOnLostNode = "TerminatingOnLostNode"
 )
 
@@ -147,23 +160,26 @@ const (
 const (
 	// ReasonSecured: Secured=True.
 	ReasonSecured = "Secured"
-	// ReasonForbidden: the operator may not read Secrets. Also of Stalled.
+	// ReasonForbidden: the operator lacks the RBAC permission to read Secrets. It is also a reason of
+	// Stalled.
 	ReasonForbidden = "Forbidden"
-	// ReasonClockWrong: the clocks of the operator and of the API server differ, so no Secret is written. Also of Stalled.
+	// ReasonClockWrong: the clocks of the operator and the API server differ, so the operator writes no
+	// Secrets. It is also a reason of Stalled.
 	ReasonClockWrong = "ClockWrong"
-	// ReasonInvalidSecret: a passwordSecretName leads to no password, or the authority's Secret was edited.
+	// ReasonInvalidSecret: a Secret that the spec names is missing or invalid, or the CA's Secret was
+	// edited.
 	ReasonInvalidSecret = "InvalidSecret"
-	// ReasonImageTooOld: a member's image does not know TLS.
+	// ReasonImageTooOld: a member's image does not support TLS, or another security setting of the spec.
 	ReasonImageTooOld = "ImageTooOld"
-	// ReasonCertificateExpired: a member shows a certificate that has ended.
+	// ReasonCertificateExpired: a member presents an expired certificate.
 	ReasonCertificateExpired = "CertificateExpired"
-	// ReasonMoving: a step, a new authority or other new files are on their way to the members.
+	// ReasonMoving: the members have not yet loaded a new TLS step, CA, certificate or user list.
 	ReasonMoving = "Moving"
-	// ReasonNewAuthority: the authority's key was lost, and clients need the new ca.crt.
+	// ReasonNewAuthority: the CA's key was lost, and clients need the new ca.crt.
 	ReasonNewAuthority = "NewAuthority"
 	// ReasonPlainAllowed: the mode is Mixed.
 	ReasonPlainAllowed = "PlainAllowed"
-	// ReasonPlain: the mode is Plain again.
+	// ReasonPlain: the mode was set back to Plain.
 	ReasonPlain = "Plain"
 )
 
@@ -171,9 +187,9 @@ const (
 const (
 	// ReasonFaultTolerant: FaultTolerant=True.
 	ReasonFaultTolerant = "FaultTolerant"
-	// ReasonSingleVoter: there is one voter only.
+	// ReasonSingleVoter: there is only one voter.
 	ReasonSingleVoter = "SingleVoter"
-	// ReasonVoterNotContributing: a voter is away or behind, and no other one may fail now.
+	// ReasonVoterNotContributing: a voter is down or lagging, so the quorum cannot lose another one.
 	ReasonVoterNotContributing = "VoterNotContributing"
 	// ReasonEvenSize: there are two voters, and both are needed.
 	ReasonEvenSize = "EvenSize"
@@ -183,77 +199,87 @@ const (
 	ReasonZoneHoldsMajority = "ZoneHoldsMajority"
 )
 
-// Reasons of Ready, Bootstrapped and QuorumAvailable that the report finds.
+// Reasons of Ready, Bootstrapped and QuorumAvailable that do not come from the planner.
 const (
 	// ReasonAvailable: QuorumAvailable=True.
 	ReasonAvailable = "Available"
-	// ReasonNoMajorityReady: fewer than a majority of voters run and can append, and no fault that they tell of is why.
+	// ReasonNoMajorityReady: less than a majority of the voters is running and can append, and they report
+	// no error that explains it.
 	ReasonNoMajorityReady = "NoMajorityReady"
 	// ReasonBootstrapped: Bootstrapped=True.
 	ReasonBootstrapped = "Bootstrapped"
-	// ReasonMembersNotReady: the spec is in effect, and a member is not ready or not caught up.
+	// ReasonMembersNotReady: the spec is in effect, but a member is not ready or not caught up.
 	ReasonMembersNotReady = "MembersNotReady"
-	// ReasonActionFailed: the last pass could not carry out its step; it is tried again.
+	// ReasonActionFailed: an action of the last reconcile failed, and the operator retries it.
 	ReasonActionFailed = "ActionFailed"
 )
 
-// The longest messages a condition takes are far longer than ours. The token that a member writes to its termination log
-// when it ends on a fault (CLUSTER_ID_MISMATCH, LOG_CORRUPT, DISK_IO_ERROR, …) appears in messages as it is, and as a reason
-// in camel case (ClusterIDMismatch, LogCorrupt, DiskIOError, …): of Stalled and SafeToRestart=False while a member is down
-// with it, and of QuorumAvailable=False when it costs the majority.
+// A member that exits with a fatal error writes an error code to its termination log, such as
+// CLUSTER_ID_MISMATCH or LOG_CORRUPT. Messages quote the code. In camel case (ClusterIDMismatch,
+// LogCorrupt) it is the reason of Stalled and SafeToRestart=False while the member is down, and of
+// QuorumAvailable=False if the majority is lost.
 
-// Labels and annotations. Selectors use labels; identity is in annotations, since base64url is no label value.
+// Labels and annotations. Selectors use labels. IDs are in annotations, because base64url is not
+// always a valid label value.
 const (
-	// LabelQuorum is on every object: the name of the MetadataQuorum.
+	// LabelQuorum is the name of the MetadataQuorum. It is on every object.
 	LabelQuorum = "kraft-operator.io/quorum"
-	// LabelNodeID is on Pods and claims: the member's node id.
+	// LabelNodeID is the member's node ID. It is on Pods and PVCs.
 	LabelNodeID = "kraft-operator.io/node-id"
-	// LabelPool is on Pods and claims: voters or observers, fixed by the node id. On format Pods, too, since they choose
-	// the node of their member's volume.
+	// LabelPool is voters or observers, depending on the node ID. It is on Pods and PVCs, including format
+	// Pods, because they determine the node of the member's volume.
 	LabelPool = "kraft-operator.io/pool"
-	// LabelFormat is on one-shot Pods that format a claim, or change it for a recovery.
+	// LabelFormat marks one-shot Pods that format a PVC or modify it for a recovery.
 	LabelFormat = "kraft-operator.io/format"
 
-	// AnnotationRevision is on Pods: the ControllerRevision it was made from.
+	// AnnotationRevision on a Pod names the ControllerRevision that it was created from.
 	AnnotationRevision = "kraft-operator.io/revision"
-	// AnnotationVotersRevision is on ControllerRevisions that have a template of their own for observers: what the revision
-	// would be called without it. Of two with the same, voters may run either.
+	// AnnotationVotersRevision is on ControllerRevisions with settings that apply only to observers. It is
+	// the name that the revision would have without them. Revisions with the same value are equivalent for
+	// voters.
 	AnnotationVotersRevision = "kraft-operator.io/voters-revision"
-	// AnnotationExternalAddresses is on Pods: where clients outside the cluster reach each member. The member reads it as a file.
+	// AnnotationExternalAddresses on a Pod lists the external address of each member. The member reads it
+	// as a file.
 	AnnotationExternalAddresses = "kraft-operator.io/external-addresses"
-	// AnnotationExternalSpec is on Services and routes: a hash of the spec.external that they were made from.
+	// AnnotationExternalSpec on a Service or route is a hash of the spec.external that it was created
+	// from.
 	AnnotationExternalSpec = "kraft-operator.io/external-spec"
-	// AnnotationRestartedAt is on Pods: the spec.rollout.restartedAt that was in force when it was made.
+	// AnnotationRestartedAt on a Pod is the value of spec.rollout.restartedAt when the Pod was created.
 	AnnotationRestartedAt = "kraft-operator.io/restarted-at"
-	// AnnotationClusterID is on claims and on the identity record.
+	// AnnotationClusterID is the cluster ID. It is on PVCs and on the identity ConfigMap.
 	AnnotationClusterID = "kraft-operator.io/cluster-id"
-	// AnnotationDirectoryID is on initial claims: the directory id that format writes.
+	// AnnotationDirectoryID on an initial voter's PVC is the directory ID that the format Pod writes.
 	AnnotationDirectoryID = "kraft-operator.io/directory-id"
-	// AnnotationInitialVoters is on every claim: the whole planned voter set, as JSON.
+	// AnnotationInitialVoters on every PVC is the initial voter set, as JSON.
 	AnnotationInitialVoters = "kraft-operator.io/initial-voters"
-	// AnnotationImage is on claims: the pinned image of the identity record.
+	// AnnotationImage on a PVC is the image that the identity ConfigMap pins.
 	AnnotationImage = "kraft-operator.io/image"
-	// AnnotationFormatted is on claims that hold a voter's disk: the claim's own UID. A copy of the claim has another one.
+	// AnnotationFormatted on a voter's PVC is the PVC's own UID. A copy of the PVC has a different UID,
+	// which reveals it.
 	AnnotationFormatted = "kraft-operator.io/formatted"
-	// AnnotationAcceptRestored is put by a person on claims that were restored from a backup or cloned: their data is the
-	// newest there is, and no other copy of it runs. The operator takes it off again.
+	// AnnotationAcceptRestored is set by an administrator on PVCs that were restored from a backup or
+	// cloned. It confirms that they hold the newest data and that no other copy is running. The operator
+	// removes it again.
 	AnnotationAcceptRestored = "kraft-operator.io/accept-restored"
-	// AnnotationParked is on claims that are set aside: why, and since when. "scaled" may be deleted by storage.whenScaled,
-	// and an observer's is used again when there are more of them; "replaced" only a person deletes. Earlier operators wrote "true" on claims of observers that were
-	// scaled away.
+	// AnnotationParked on a retained PVC says why and when it was retained. A "scaled" PVC is subject to
+	// storage.whenScaled, and an observer's is reused on scale-up. The operator never deletes a "replaced"
+	// PVC. Version 0.1.0 wrote "true" on the PVCs of removed observers.
 	AnnotationParked = "kraft-operator.io/parked"
-	// AnnotationSeal is on the identity record: the UIDs of the initial claims, as JSON, once all of them existed.
+	// AnnotationSeal on the identity ConfigMap lists the UIDs of the initial PVCs, as JSON. It is set once
+	// all of them exist.
 	AnnotationSeal = "kraft-operator.io/seal"
-	// AnnotationFound is on the identity record: what the spec's numbers meant when an operator that can change voters first
-	// saw the quorum.
+	// AnnotationFound on the identity ConfigMap records the specified and the actual number of voters when
+	// an operator of version 0.2.0 or later first saw the quorum.
 	AnnotationFound = "kraft-operator.io/found"
-	// AnnotationReplaced is on the identity record: the last disks whose votes were given up, as JSON.
+	// AnnotationReplaced on the identity ConfigMap lists the most recently replaced voter disks, as JSON.
 	AnnotationReplaced = "kraft-operator.io/replaced"
-	// AnnotationWritten is on Secrets, and on Pods whose Secret has changed: when the operator wrote the Secret last.
+	// AnnotationWritten is the time when the operator last wrote a Secret. It is on the Secret and on the
+	// Pod that mounts it.
 	AnnotationWritten = "kraft-operator.io/written"
-	// AnnotationRecovery is on the claim whose log a QuorumRecovery keeps, while that is under way: the request, as JSON.
+	// AnnotationRecovery is on the PVC whose log a running QuorumRecovery keeps. It holds the request, as
+	// JSON.
 	AnnotationRecovery = "kraft-operator.io/recovery"
-	// AnnotationClaimUID is on format Pods: the UID of the claim at the time the Pod was made.
+	// AnnotationClaimUID on a format Pod is the UID of the PVC when the Pod was created.
 	AnnotationClaimUID = "kraft-operator.io/claim-uid"
 )
 
@@ -261,11 +287,11 @@ const (
 const (
 	PoolVoters    = "voters"
 	PoolObservers = "observers"
-	// FirstObserverID is the first node id of observers; all below are voters'.
+	// FirstObserverID is the lowest node ID of an observer. All lower IDs belong to voters.
 	FirstObserverID int32 = 1000
 )
 
-// Pool is the pool that a node id belongs to.
+// Pool returns the pool that a node ID belongs to.
 func Pool(nodeID int32) string {
 	if nodeID >= FirstObserverID {
 		return PoolObservers

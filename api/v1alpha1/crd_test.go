@@ -26,7 +26,7 @@ import (
 
 const crdFile = "../../config/crd/bases/kraft-operator.io_metadataquorums.yaml"
 
-// crd is the generated definition, checked and used as an API server would, without one.
+// crd validates resources against the generated CRD as an API server would.
 type crd struct {
 	schema    *structuralschema.Structural
 	validator validation.SchemaValidator
@@ -70,7 +70,7 @@ func newCRD(t *testing.T) *crd {
 	return &crd{schema, validator, schemacel.NewValidator(schema, true, celconfig.PerCallLimit)}
 }
 
-// admit plays the API server for one write: prune, default, validate. old is nil for a create.
+// admit prunes, defaults and validates a resource as the API server does. old is nil for a create.
 func (c *crd) admit(t *testing.T, text string, old map[string]any) (map[string]any, field.ErrorList) {
 	t.Helper()
 	data, err := yaml.YAMLToJSON([]byte(text))
@@ -98,7 +98,7 @@ func (c *crd) admit(t *testing.T, text string, old map[string]any) (map[string]a
 	return obj, append(errs, celErrs...)
 }
 
-// TestDefinition is what an API server checks when the definition is applied, the cost of each rule included.
+// TestDefinition runs the API server's checks of a CRD, including the cost of each rule.
 func TestDefinition(t *testing.T) {
 	v1, internal := readCRD(t)
 	internal.Status.StoredVersions = []string{"v1alpha1"} // as the API server fills in
@@ -109,14 +109,13 @@ func TestDefinition(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// UP-03: client-side apply keeps the whole object in an annotation of at most 256 KiB.
+	// Client-side apply stores the whole object in an annotation of at most 256 KiB.
 	if len(data) > 100<<10 {
 		t.Errorf("the definition has %d bytes, want at most %d", len(data), 100<<10)
 	}
 }
 
-// TestCV08NamesClashWithNobody keeps to words that no common kind uses.
-func TestCV08NamesClashWithNobody(t *testing.T) {
+func TestNamesDoNotClashWithCommonKinds(t *testing.T) {
 	v1, _ := readCRD(t)
 	names := v1.Spec.Names
 	got := append([]string{names.Plural, names.Singular}, names.ShortNames...)
@@ -152,11 +151,11 @@ func TestCreate(t *testing.T) {
   paused: true`, ""},
 		"a size may be a plain number":                {name + "spec: {storage: {size: 1073741824}, log: {segmentBytes: 8388608}}", ""},
 		"an empty image is as none":                   {name + `spec: {image: ""}`, ""},
-		"CV-01 a name of 40 characters":               {"metadata: {name: " + strings.Repeat("a", 40) + "}\nspec: {}", ""},
-		"CV-01 a name of 41 characters":               {"metadata: {name: " + strings.Repeat("a", 41) + "}\nspec: {}", "at most 40 characters"},
-		"CV-01 a name of one character":               {"metadata: {name: q}\nspec: {}", ""},
-		"CV-01 a name with a dot":                     {"metadata: {name: my.orders}\nspec: {}", "at most 40 characters"},
-		"CV-01 a name that begins with a digit":       {"metadata: {name: 1orders}\nspec: {}", "begin with a letter"},
+		"a name of 40 characters":                     {"metadata: {name: " + strings.Repeat("a", 40) + "}\nspec: {}", ""},
+		"a name of 41 characters":                     {"metadata: {name: " + strings.Repeat("a", 41) + "}\nspec: {}", "at most 40 characters"},
+		"a name of one character":                     {"metadata: {name: q}\nspec: {}", ""},
+		"a name with a dot":                           {"metadata: {name: my.orders}\nspec: {}", "at most 40 characters"},
+		"a name that begins with a digit":             {"metadata: {name: 1orders}\nspec: {}", "begin with a letter"},
 		"a load balancer that is open to all":         {name + "spec: {external: {type: LoadBalancer}, security: {mode: Mixed}}", "to the internet"},
 		"a load balancer for some":                    {name + "spec: {external: {type: LoadBalancer, sourceRanges: [10.0.0.0/8]}}", ""},
 		"a load balancer for users":                   {name + "spec: {external: {type: LoadBalancer}, security: {mode: TLS}}", ""},
@@ -177,11 +176,11 @@ func TestCreate(t *testing.T) {
 		"a cluster id that is none":                   {name + "spec: {clusterID: orders}", "spec.clusterID"},
 		"an image with a blank":                       {name + "spec: {image: 'a b'}", "spec.image"},
 		"an unknown strategy":                         {name + "spec: {rollout: {strategy: Surge}}", "supported values: \"InPlace\""},
-		"CV-04 a timeout without a unit":              {name + "spec: {raft: {fetchTimeout: '2000'}}", "spec.raft.fetchTimeout"},
-		"CV-04 a negative timeout":                    {name + "spec: {raft: {fetchTimeout: -1s}}", "spec.raft.fetchTimeout"},
-		"CV-04 a fetch timeout of a millisecond":      {name + "spec: {raft: {fetchTimeout: 1ms, electionBackoffMax: 10ms}}", "between 100ms and 1m"},
-		"CV-04 a back-off above the fetch timeout":    {name + "spec: {raft: {fetchTimeout: 500ms}}", "electionBackoffMax"},
-		"CV-04 a linger of an hour":                   {name + "spec: {raft: {appendLinger: 1h}}", "at most 1s"},
+		"a timeout without a unit":                    {name + "spec: {raft: {fetchTimeout: '2000'}}", "spec.raft.fetchTimeout"},
+		"a negative timeout":                          {name + "spec: {raft: {fetchTimeout: -1s}}", "spec.raft.fetchTimeout"},
+		"a fetch timeout of a millisecond":            {name + "spec: {raft: {fetchTimeout: 1ms, electionBackoffMax: 10ms}}", "between 100ms and 1m"},
+		"a back-off above the fetch timeout":          {name + "spec: {raft: {fetchTimeout: 500ms}}", "electionBackoffMax"},
+		"a linger of an hour":                         {name + "spec: {raft: {appendLinger: 1h}}", "at most 1s"},
 		"a segment smaller than a batch":              {name + "spec: {log: {segmentBytes: 1Mi}}", "at least 8Mi"},
 		"a segment of two gigabytes":                  {name + "spec: {log: {segmentBytes: 2Gi}}", "below 2Gi"},
 		"a pause of a minute":                         {name + "spec: {rollout: {handoff: {maxPause: 1m}}}", "between 10ms and 2s"},
@@ -206,7 +205,7 @@ func TestSampleIsAccepted(t *testing.T) {
 	}
 }
 
-// TestSamplesOverAPlainQuorum: who applies the sample again must not cut the clients of an older quorum off.
+// Applying the sample to an existing plaintext quorum must not lock out its clients.
 func TestSamplesOverAPlainQuorum(t *testing.T) {
 	sample, err := os.ReadFile("../../config/samples/metadataquorum.yaml")
 	if err != nil {
@@ -223,7 +222,6 @@ func TestSamplesOverAPlainQuorum(t *testing.T) {
 	}
 }
 
-// TestEffectiveShowsEveryDefault: what a person sees in status for an empty spec.
 func TestEffectiveShowsEveryDefault(t *testing.T) {
 	got, err := json.Marshal(v1alpha1.Effective(&v1alpha1.MetadataQuorumSpec{}))
 	if err != nil {
@@ -239,7 +237,7 @@ func TestEffectiveShowsEveryDefault(t *testing.T) {
 	}
 }
 
-// TestSegmentsFollowTheVolume: nobody has to think of both.
+// The default segment size is derived from the volume size.
 func TestSegmentsFollowTheVolume(t *testing.T) {
 	for size, want := range map[string]string{"32Mi": "8Mi", "256Mi": "32Mi", "1Gi": "128Mi", "10Gi": "1Gi", "1Ti": "1Gi"} {
 		spec := &v1alpha1.MetadataQuorumSpec{Storage: &v1alpha1.StorageSpec{Size: new(resource.MustParse(size))}}
@@ -253,8 +251,8 @@ func TestSegmentsFollowTheVolume(t *testing.T) {
 	}
 }
 
-// TestGO01DefaultsAreFew: what the schema fills in, and nothing else, now and in later versions.
-func TestGO01DefaultsAreFew(t *testing.T) {
+// The schema must not gain defaults: they would show up as drift in GitOps tools.
+func TestDefaultsAreFew(t *testing.T) {
 	obj, errs := newCRD(t).admit(t, name+"spec: {}", nil)
 	check(t, errs, "")
 	got, err := json.Marshal(map[string]any{"spec": obj["spec"], "status": obj["status"]})
@@ -274,7 +272,7 @@ func TestGO01DefaultsAreFew(t *testing.T) {
 	}
 }
 
-func TestCV02Update(t *testing.T) {
+func TestUpdateValidation(t *testing.T) {
 	c := newCRD(t)
 	const id, other = "5L6g3nShT-eMCtK--X86sw", "AAAAAAAAAAAAAAAAAAAAAQ"
 	for sentence, test := range map[string]struct {

@@ -7,7 +7,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// Defaults of the fields that the schema leaves open.
+// Defaults of the fields that have no default in the schema.
 const (
 	DefaultVoters          int32 = 3
 	DefaultMinReadySeconds int32 = 10
@@ -24,17 +24,19 @@ const (
 
 var defaultStorageSize = resource.MustParse("1Gi")
 
-// segmentBytes is an eighth of a volume, within what the schema allows: of the file that is being written nothing can be
-// removed, so a large one would fill the volume. Members see to the same by themselves, whatever is configured.
+// segmentBytes is one eighth of the volume, within the schema's limits. The active segment cannot be
+// cleaned, so a larger one could fill the volume. Members enforce the same limit regardless of their
+// configuration.
 func segmentBytes(volume *resource.Quantity) resource.Quantity {
 	return *resource.NewQuantity(min(max(volume.Value()/8, 8<<20), 1<<30), resource.BinarySI)
 }
 
-// Resolve returns spec with every default filled in, but for those that are decided by more than the spec: ClusterID,
-// Image, StorageClassName, PodTemplate and RestartedAt stay absent. The result is for reading, it's never written back.
+// Resolve returns a copy of spec with all defaults filled in. ClusterID, Image, StorageClassName,
+// PodTemplate and RestartedAt stay unset, because they depend on more than the spec. The operator
+// never writes the result back.
 func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 	s := spec.DeepCopy()
-	if s.Image != nil && *s.Image == "" { // as templates leave it
+	if s.Image != nil && *s.Image == "" { // templating tools render an unset value as ""
 		s.Image = nil
 	}
 	fill(&s.UpgradePolicy, UpgradeManual)
@@ -66,7 +68,7 @@ func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 	return s
 }
 
-// Effective is what status shows of a spec: every value, given or default.
+// Effective returns the value of status.effective: the spec with all defaults filled in.
 func Effective(spec *MetadataQuorumSpec) *EffectiveStatus {
 	s := Resolve(spec)
 	e := &EffectiveStatus{

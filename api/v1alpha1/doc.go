@@ -1,9 +1,9 @@
 // Package v1alpha1 is version v1alpha1 of the API group kraft-operator.io.
 //
-// Every optional field is a pointer, and the schema has a default only where a value can never come to mean something
-// else; everything else is resolved in memory by Resolve and shown in status. The operator never writes a spec.
+// Optional fields are pointers. The schema has defaults only for values that will never change. Resolve fills in the
+// other defaults in memory, and the status shows them. The operator never writes a spec.
 //
-// Others may rely on this package: what it exports goes on to work with later releases.
+// Others may rely on this package: later releases stay compatible with what it exports.
 //
 // +kubebuilder:object:generate=true
 // +groupName=kraft-operator.io

@@ -8,7 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// A program that creates quorums sets what it wants to differ from the defaults. Resolve shows what the operator makes of
+// A program that creates quorums sets only the fields that differ from the defaults. Resolve fills in
 // the rest.
 func ExampleMetadataQuorum() {
 	orders := &v1alpha1.MetadataQuorum{

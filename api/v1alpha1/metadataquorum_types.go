@@ -6,35 +6,35 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 )
 
-// MetadataQuorum is a replicated metadata log: voters that agree on it, observers that follow it and serve reads.
-//
+// MetadataQuorum is a replicated metadata log. Voters elect a leader and commit records. Observers
+// replicate the log and serve reads.
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:subresource:scale:specpath=.spec.observers.replicas,statuspath=.status.observers.replicas,selectorpath=.status.observers.selector
 // +kubebuilder:resource:path=metadataquorums,singular=metadataquorum,shortName=mq,categories=kraft
-// +kubebuilder:printcolumn:name="Leader",type=integer,JSONPath=`.status.leader.nodeID`,description="Node id of the leader"
+// +kubebuilder:printcolumn:name="Leader",type=integer,JSONPath=`.status.leader.nodeID`,description="Node ID of the leader"
 // +kubebuilder:printcolumn:name="Epoch",type=integer,JSONPath=`.status.leader.epoch`,description="Epoch of the leader"
-// +kubebuilder:printcolumn:name="Voters",type=string,JSONPath=`.status.summary.voters`,description="Voters that are caught up, of those in the voter set"
-// +kubebuilder:printcolumn:name="Observers",type=string,JSONPath=`.status.summary.observers`,description="Observers that are ready, of those asked for"
-// +kubebuilder:printcolumn:name="Updated",type=string,JSONPath=`.status.summary.updated`,description="Members that run what the spec asks for, of all"
+// +kubebuilder:printcolumn:name="Voters",type=string,JSONPath=`.status.summary.voters`,description="Caught-up voters / voters in the voter set"
+// +kubebuilder:printcolumn:name="Observers",type=string,JSONPath=`.status.summary.observers`,description="Ready observers / desired observers"
+// +kubebuilder:printcolumn:name="Updated",type=string,JSONPath=`.status.summary.updated`,description="Up-to-date members / all members"
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
-// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Why it is ready or not; kubectl describe has the sentence"
+// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Reason of the Ready condition; kubectl describe shows its message"
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="HW",type=integer,priority=1,JSONPath=`.status.quorum.highWatermark`,description="High watermark: every offset below it is committed"
-// +kubebuilder:printcolumn:name="Lag",type=integer,priority=1,JSONPath=`.status.quorum.maxLag`,description="Offsets that the last voter is behind the leader"
+// +kubebuilder:printcolumn:name="Lag",type=integer,priority=1,JSONPath=`.status.quorum.maxLag`,description="Lag of the slowest voter, in offsets"
 // +kubebuilder:printcolumn:name="Image",type=string,priority=1,JSONPath=`.status.image`
-// +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",message="metadata.name must be at most 40 characters of a-z, 0-9 and '-', begin with a letter and not end with '-': names of Pods, host names and labels are derived from it; choose another name"
-// +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.clusterID) || (has(self.spec.clusterID) && self.spec.clusterID == oldSelf.spec.clusterID)",message="spec.clusterID is immutable: put the old value back, or create another MetadataQuorum for the other cluster"
-// +kubebuilder:validation:XValidation:rule="has(oldSelf.spec.clusterID) || !has(self.spec.clusterID) || (has(self.status) && has(self.status.clusterID) && self.status.clusterID == self.spec.clusterID)",message="spec.clusterID can only be set later to the quorum's own id: copy status.clusterID, or leave it out"
+// +kubebuilder:validation:XValidation:rule="self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",message="metadata.name must be at most 40 characters of a-z, 0-9 and '-', begin with a letter and not end with '-': Pod names, host names and labels are derived from it"
+// +kubebuilder:validation:XValidation:rule="!has(oldSelf.spec.clusterID) || (has(self.spec.clusterID) && self.spec.clusterID == oldSelf.spec.clusterID)",message="spec.clusterID is immutable: restore the old value, or create a new MetadataQuorum"
+// +kubebuilder:validation:XValidation:rule="has(oldSelf.spec.clusterID) || !has(self.spec.clusterID) || (has(self.status) && has(self.status.clusterID) && self.status.clusterID == self.spec.clusterID)",message="spec.clusterID of an existing quorum must be its current ID: copy status.clusterID, or remove the field"
 type MetadataQuorum struct {
 	metav1.TypeMeta `json:",inline"`
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// Spec is what is asked for. `spec: {}` is a quorum of three voters.
+	// Spec is the desired state. `spec: {}` creates a quorum of three voters.
 	// +required
 	Spec MetadataQuorumSpec `json:"spec"`
-	// Status is what the operator saw. Only the operator writes it.
+	// Status is the observed state. Only the operator writes it.
 	// +kubebuilder:default={"observedGeneration":-1}
 	// +optional
 	Status MetadataQuorumStatus `json:"status,omitempty"`
@@ -49,111 +49,118 @@ type MetadataQuorumList struct {
 	Items           []MetadataQuorum `json:"items"`
 }
 
-// MetadataQuorumSpec is what is asked for. Behind each field: its default, and what a change does.
-//
-// +kubebuilder:validation:XValidation:rule="!has(self.security) || !has(self.security.mode) || self.security.mode != 'TLS' || (has(oldSelf.security) && has(oldSelf.security.mode) && oldSelf.security.mode != 'Plain')",message="security.mode cannot go from Plain (or absent) to TLS: set Mixed first, and TLS when status.security shows no plain callers"
-// +kubebuilder:validation:XValidation:rule="!has(self.external) || self.external.type != 'LoadBalancer' || (has(self.external.sourceRanges) && size(self.external.sourceRanges) > 0) || (has(self.security) && has(self.security.mode) && self.security.mode == 'TLS')",message="external.type LoadBalancer may open the log to the internet: set security.mode to TLS, or say in external.sourceRanges who may come"
+// MetadataQuorumSpec is the desired state of a quorum. Each field documents its default and the effect
+// of a change.
+// +kubebuilder:validation:XValidation:rule="!has(self.security) || !has(self.security.mode) || self.security.mode != 'TLS' || (has(oldSelf.security) && has(oldSelf.security.mode) && oldSelf.security.mode != 'Plain')",message="security.mode cannot change from Plain (or unset) to TLS: set Mixed first, then TLS once status.security.plainCallers is 0"
+// +kubebuilder:validation:XValidation:rule="!has(self.external) || self.external.type != 'LoadBalancer' || (has(self.external.sourceRanges) && size(self.external.sourceRanges) > 0) || (has(self.security) && has(self.security.mode) && self.security.mode == 'TLS')",message="external.type LoadBalancer may expose the log to the internet: set security.mode to TLS, or list the allowed client networks in external.sourceRanges"
 type MetadataQuorumSpec struct {
-	// ClusterID adopts exactly this cluster's claims, and waits for them if there are none: a quorum is never
-	// bootstrapped under a given id. Absent: claims that are there are adopted, else a new id is made and shown in
-	// status. Kafka's form, 22 characters of base64url. Immutable.
+	// ClusterID makes the quorum adopt the existing PVCs of this cluster ID, and wait if there are none. A
+	// new quorum is never created with a given ID. If unset, the quorum adopts any PVCs that it finds, or
+	// else generates an ID and shows it in the status. The format is Kafka's: 22 characters of base64url.
+	// Immutable.
 	// +optional
 	// +kubebuilder:validation:MaxLength=22
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_-]{21}[AQgw]$`
 	ClusterID *string `json:"clusterID,omitempty"`
 
-	// Image runs the members. Absent: with upgradePolicy Manual the image that they run already (a new quorum: the
-	// operator's own), with Follow the operator's own. Empty is as absent. A change rolls the members.
+	// Image is the members' container image. If unset or empty, upgradePolicy selects the image. A change
+	// triggers a rolling update.
 	// +optional
 	// +kubebuilder:validation:MaxLength=512
 	// +kubebuilder:validation:Pattern=`^\S*$`
 	Image *string `json:"image,omitempty"`
 
-	// UpgradePolicy says whether a new operator may change the image of members when Image is absent.
-	// Default: Manual. A change to Follow may roll the members.
+	// UpgradePolicy selects the members' image if spec.image is unset. With Manual, members keep their
+	// current image, and a new quorum uses the operator's. With Follow, members always use the operator's
+	// image, so an operator upgrade triggers a rolling update. Default: Manual.
 	// +optional
 	UpgradePolicy *UpgradePolicy `json:"upgradePolicy,omitempty"`
 
-	// Voters agree on the log.
+	// Voters elect the leader and commit records.
 	// +optional
 	Voters *VotersSpec `json:"voters,omitempty"`
 
-	// Observers follow the log and serve reads; commits never wait for them. The scale subresource sets their number.
+	// Observers replicate the log and serve reads. Commits never wait for them. The scale subresource sets
+	// their number.
 	// +optional
 	// +kubebuilder:default={}
 	Observers ObserversSpec `json:"observers,omitempty"`
 
-	// Storage is the volume of each member, voters and observers alike.
+	// Storage configures the PVC of each voter and observer.
 	// +optional
 	Storage *StorageSpec `json:"storage,omitempty"`
 
-	// External lets clients outside the cluster in. To add or remove it rolls the members. A change within it applies at once.
+	// External exposes the quorum to clients outside the Kubernetes cluster. Adding or removing it
+	// triggers a rolling update. Other changes apply without a restart.
 	// +optional
 	External *ExternalSpec `json:"external,omitempty"`
 
-	// Security says who reaches the quorum, and how. Absent: everything is plain, and open to whoever reaches a member.
+	// Security configures TLS and users. If unset, all connections are plaintext and unauthenticated.
 	// +optional
 	Security *SecuritySpec `json:"security,omitempty"`
 
-	// Raft holds timeouts of the protocol. A change rolls the members.
+	// Raft configures the timeouts of the consensus protocol. A change triggers a rolling update.
 	// +optional
 	Raft *RaftSpec `json:"raft,omitempty"`
 
-	// Log holds settings of the log's files. A change rolls the members.
+	// Log configures the log's files. A change triggers a rolling update.
 	// +optional
 	Log *LogSpec `json:"log,omitempty"`
 
-	// Rollout says how members are replaced. A change applies at once and restarts nobody, but for restartedAt.
+	// Rollout configures rolling updates. Only a change of restartedAt restarts members.
 	// +optional
 	Rollout *RolloutSpec `json:"rollout,omitempty"`
 
-	// PodTemplate is a fragment of a Pod template (metadata.labels, metadata.annotations, spec) for every member, but
-	// for observers that have one of their own. What
-	// the operator sets (identity, command, volumes, security floor) is laid over it; a conflict is
-	// Stalled/InvalidTemplate. A change rolls the members.
+	// PodTemplate is a partial Pod template (metadata.labels, metadata.annotations and spec) for all
+	// members. The member's container is named quorum. For example, to set CPU and memory: `{spec:
+	// {containers: [{name: quorum, resources: {requests: {cpu: 500m, memory: 1Gi}, limits: {memory:
+	// 1Gi}}}]}}`. Default: requests of 100m CPU and 256Mi, and a limit of 512Mi. The operator sets the
+	// Pod's identity, command, probes, volumes and a minimum security context. Overriding them, or
+	// misspelling a field, sets Stalled with reason InvalidTemplate. A change triggers a rolling update.
 	// +optional
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
 	// +kubebuilder:pruning:PreserveUnknownFields
 	PodTemplate *runtime.RawExtension `json:"podTemplate,omitempty"`
 
-	// Paused stops every write but that of status, until it is taken back. Default: false.
+	// Paused stops the operator from changing anything except the status. Members keep running. Default:
+	// false.
 	// +optional
 	Paused *bool `json:"paused,omitempty"`
 }
 
-// UpgradePolicy says who decides on a new image.
-//
+// UpgradePolicy selects the members' image if the spec names none.
 // +kubebuilder:validation:Enum=Manual;Follow
 type UpgradePolicy string
 
-// The policies.
+// The values of UpgradePolicy.
 const (
-	// UpgradeManual: members keep their image until spec.image changes.
+	// UpgradeManual keeps the members' image until spec.image changes.
 	UpgradeManual UpgradePolicy = "Manual"
-	// UpgradeFollow: members follow the operator's own image.
+	// UpgradeFollow makes the members use the operator's image.
 	UpgradeFollow UpgradePolicy = "Follow"
 )
 
-// VotersSpec sizes the voter set.
+// VotersSpec configures the voters.
 type VotersSpec struct {
-	// Replicas is the number of voters: 1, 3, 5 or 7. Default: 3. A change adds or removes voters, one at a time. kubectl
-	// scale sets the number of observers, not this one.
+	// Replicas is the number of voters: 1, 3, 5 or 7. A change adds or removes voters one at a time.
+	// kubectl scale changes the observers, not the voters. Default: 3.
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="self in [1, 3, 5, 7]",message="voters.replicas must be 1, 3, 5 or 7: an even number costs a voter and survives no further loss"
+	// +kubebuilder:validation:XValidation:rule="self in [1, 3, 5, 7]",message="voters.replicas must be 1, 3, 5 or 7: an even number tolerates no more failures than one voter less"
 	Replicas *int32 `json:"replicas,omitempty"`
 }
 
-// ObserversSpec sizes the observers.
+// ObserversSpec configures the observers.
 type ObserversSpec struct {
-	// Replicas is the number of observers, 0 to 128. Set by kubectl scale, by an autoscaler, or here. Applied at once.
+	// Replicas is the number of observers, from 0 to 128. kubectl scale and autoscalers set this field.
+	// Default: 0.
 	// +optional
 	// +kubebuilder:default=0
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=128
 	Replicas *int32 `json:"replicas,omitempty"`
-	// PodTemplate of observers, in place of spec.podTemplate: for larger or cheaper nodes, say. Default: spec.podTemplate. A
-	// change rolls the observers, and no voter.
+	// PodTemplate replaces spec.podTemplate for observers, for example to run them on other nodes. A
+	// change restarts only the observers. Default: spec.podTemplate.
 	// +optional
 	// +kubebuilder:validation:Schemaless
 	// +kubebuilder:validation:Type=object
@@ -161,54 +168,52 @@ type ObserversSpec struct {
 	PodTemplate *runtime.RawExtension `json:"podTemplate,omitempty"`
 }
 
-// StorageSpec is the volume of each member.
+// StorageSpec configures the PVC of each member.
 type StorageSpec struct {
-	// Size of each claim. Default: 1Gi. A larger value grows the volumes in place, if their StorageClass can; a smaller one
-	// changes nothing.
+	// Size is the size of each PVC. An increase expands the volumes in place, if their StorageClass allows
+	// it. Volumes are never shrunk. Default: 1Gi.
 	// +optional
 	Size *resource.Quantity `json:"size,omitempty"`
-	// StorageClassName of new claims. Default: the cluster's default class. Members keep the volumes that they have.
+	// StorageClassName is the StorageClass of new PVCs. Existing PVCs keep their class. Default: the
+	// cluster's default class.
 	// +optional
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	StorageClassName *string `json:"storageClassName,omitempty"`
-	// AccessMode of new claims. Default: ReadWriteOnce. Members keep the volumes that they have.
+	// AccessMode is the access mode of new PVCs. Existing PVCs keep their mode. Default: ReadWriteOnce.
 	// +optional
 	AccessMode *AccessMode `json:"accessMode,omitempty"`
-	// WhenDeleted says what becomes of the claims when the MetadataQuorum is deleted. Default: Retain: the same
-	// resource applied again has its data back. A change applies at once.
+	// WhenDeleted selects what happens to the PVCs when the MetadataQuorum is deleted. Retain keeps them,
+	// so that recreating the resource restores its data. Delete deletes them. Default: Retain.
 	// +optional
 	WhenDeleted *RetentionPolicy `json:"whenDeleted,omitempty"`
-	// WhenScaled says what becomes of the claim of a member that is scaled away. Default: Retain: it is set
-	// aside. That of an observer is used again when there are more of them, that of a voter is yours to delete. A change
-	// applies at once, to claims that were set aside before as well.
+	// WhenScaled selects what happens to a member's PVC after a scale-down. Retain keeps it: an observer's
+	// PVC is reused on scale-up, and you must delete a voter's PVC yourself. Delete deletes it, and also
+	// the PVCs that earlier scale-downs retained. Default: Retain.
 	// +optional
 	WhenScaled *RetentionPolicy `json:"whenScaled,omitempty"`
 }
 
-// AccessMode is how a volume may be mounted.
-//
+// AccessMode is the access mode of a PVC.
 // +kubebuilder:validation:Enum=ReadWriteOnce;ReadWriteOncePod
 type AccessMode string
 
-// RetentionPolicy says whether claims outlive what used them.
-//
+// RetentionPolicy selects whether PVCs are kept or deleted when they are no longer used.
 // +kubebuilder:validation:Enum=Retain;Delete
 type RetentionPolicy string
 
-// The retention policies.
+// The values of RetentionPolicy.
 const (
 	Retain RetentionPolicy = "Retain"
 	Delete RetentionPolicy = "Delete"
 )
 
-// Duration is a length of time in Go's form, such as 250ms, 1.5s or 10m.
+// Duration is a duration in Go's format, such as 250ms, 1.5s or 10m.
 type Duration = metav1.Duration
 
-// RaftSpec holds timeouts of the protocol, with Kafka's meaning. They must be longer than the longest pause of network
-// and disk that should not cost an election.
-//
-// +kubebuilder:validation:XValidation:rule="duration(has(self.electionBackoffMax) ? self.electionBackoffMax : '1s') <= duration(has(self.fetchTimeout) ? self.fetchTimeout : '2s')",message="raft.electionBackoffMax (absent means 1s) must not be above raft.fetchTimeout (absent means 2s): lower the one or raise the other"
+// RaftSpec configures the timeouts of the consensus protocol. They have the same meaning as in Kafka.
+// A network or disk stall that is longer than these timeouts can cause an election.
+// +kubebuilder:validation:XValidation:rule="duration(has(self.electionBackoffMax) ? self.electionBackoffMax : '1s') <= duration(has(self.fetchTimeout) ? self.fetchTimeout : '2s')",message="raft.electionBackoffMax (default 1s) must not exceed raft.fetchTimeout (default 2s)"
 type RaftSpec struct {
 	// ElectionTimeout is how long a candidate waits for votes. Default: 1s.
 	// +optional
@@ -217,28 +222,28 @@ type RaftSpec struct {
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('50ms') && duration(self) <= duration('1m')",message="raft.electionTimeout must be between 50ms and 1m"
 	ElectionTimeout *Duration `json:"electionTimeout,omitempty"`
-	// FetchTimeout is how long a follower goes without its leader before it asks for an election. Default: 2s.
+	// FetchTimeout is how long a follower waits for the leader before it starts an election. Default: 2s.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('100ms') && duration(self) <= duration('1m')",message="raft.fetchTimeout must be between 100ms and 1m"
 	FetchTimeout *Duration `json:"fetchTimeout,omitempty"`
-	// ElectionBackoffMax bounds the random delay after a lost election. Default: 1s.
+	// ElectionBackoffMax is the maximum random delay after a failed election. Default: 1s.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('10ms') && duration(self) <= duration('1m')",message="raft.electionBackoffMax must be between 10ms and 1m"
 	ElectionBackoffMax *Duration `json:"electionBackoffMax,omitempty"`
-	// RequestTimeout is how long a member waits for the answer of another. Default: 2s.
+	// RequestTimeout is how long a member waits for another member's response. Default: 2s.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('100ms') && duration(self) <= duration('5m')",message="raft.requestTimeout must be between 100ms and 5m"
 	RequestTimeout *Duration `json:"requestTimeout,omitempty"`
-	// AppendLinger is how long a leader may hold back an append to group it with others. Default: 0s.
+	// AppendLinger is how long the leader may delay an append to batch it with others. Default: 0s.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16
@@ -247,73 +252,75 @@ type RaftSpec struct {
 	AppendLinger *Duration `json:"appendLinger,omitempty"`
 }
 
-// LogSpec holds settings of the log's files.
+// LogSpec configures the log's files.
 type LogSpec struct {
-	// SegmentBytes is the size at which a new file of the log begins. Default: an eighth of storage.size, 1Gi at most. A
-	// member uses no more than an eighth of its volume.
+	// SegmentBytes is the size at which a member starts a new log segment. Members limit it to one eighth
+	// of their volume. Default: one eighth of storage.size, at most 1Gi.
 	// +optional
 	// +kubebuilder:validation:XValidation:rule="quantity(string(self)).compareTo(quantity('8Mi')) >= 0 && quantity(string(self)).compareTo(quantity('2Gi')) < 0",message="log.segmentBytes must be at least 8Mi (one batch) and below 2Gi"
 	SegmentBytes *resource.Quantity `json:"segmentBytes,omitempty"`
 }
 
-// RolloutSpec says how members are replaced.
+// RolloutSpec configures rolling updates.
 type RolloutSpec struct {
-	// Strategy is how. InPlace: a member keeps its identity and disk, one at a time, the leader last. Default: InPlace.
+	// Strategy selects how members are updated. InPlace restarts one member at a time on its existing
+	// volume, the leader last. Default: InPlace.
 	// +optional
 	Strategy *RolloutStrategy `json:"strategy,omitempty"`
-	// Handoff bounds the transfer of leadership before the old leader's Pod goes.
+	// Handoff sets time limits for the leadership handoff that precedes the leader's restart.
 	// +optional
 	Handoff *HandoffSpec `json:"handoff,omitempty"`
-	// MinReadySeconds is how long a replaced member must be ready and caught up before the next one goes. Default: 10.
+	// MinReadySeconds is how long a restarted member must be ready and caught up before the next one is
+	// restarted. Default: 10.
 	// +optional
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=3600
 	MinReadySeconds *int32 `json:"minReadySeconds,omitempty"`
-	// MemberTimeout is how long a replaced member may take to be ready and caught up before the quorum is called
-	// Stalled. Nothing else is touched meanwhile, and a new spec is taken at once. Default: 10m.
+	// MemberTimeout is how long a restarted member may take to become ready and catch up. After that the
+	// quorum is Stalled. No other member is restarted in the meantime, and a new spec still applies
+	// immediately. Default: 10m.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('1m')",message="rollout.memberTimeout must be at least 1m"
 	MemberTimeout *Duration `json:"memberTimeout,omitempty"`
-	// OnMemberFailure is what happens when a replaced member stays broken. Pause: the roll stops, says why, and waits
-	// for a new spec. Default: Pause.
+	// OnMemberFailure selects what happens if a restarted member keeps failing. Pause stops the rolling
+	// update, reports the cause and waits for a new spec. Default: Pause.
 	// +optional
 	OnMemberFailure *OnMemberFailure `json:"onMemberFailure,omitempty"`
-	// RestartedAt asks for one roll: every member whose Pod is older is replaced. A time in the future is waited for.
+	// RestartedAt triggers a rolling restart of all Pods that were created before this time. If the time
+	// is in the future, the restart begins then.
 	// +optional
 	RestartedAt *metav1.Time `json:"restartedAt,omitempty"`
 }
 
-// RolloutStrategy is how members are replaced.
-//
+// RolloutStrategy selects how members are updated.
 // +kubebuilder:validation:Enum=InPlace
 type RolloutStrategy string
 
-// RolloutInPlace restarts members on their own disks.
+// RolloutInPlace restarts members on their existing volumes.
 const RolloutInPlace RolloutStrategy = "InPlace"
 
-// OnMemberFailure is what happens when a replaced member stays broken.
-//
+// OnMemberFailure selects what happens if a restarted member keeps failing.
 // +kubebuilder:validation:Enum=Pause
 type OnMemberFailure string
 
-// PauseOnFailure stops the roll.
+// PauseOnFailure stops the rolling update.
 const PauseOnFailure OnMemberFailure = "Pause"
 
-// HandoffSpec bounds the transfer of leadership.
+// HandoffSpec sets time limits for a leadership handoff.
 type HandoffSpec struct {
-	// MaxPause is how long appends may be held back; beyond it the transfer is given up and nothing has happened.
-	// Default: 250ms.
+	// MaxPause is how long the leader may pause appends. After that it cancels the handoff and remains the
+	// leader. Default: 250ms.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16
 	// +kubebuilder:validation:Pattern=`^([0-9]+(\.[0-9]+)?(ms|s|m|h))+$`
 	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('10ms') && duration(self) <= duration('2s')",message="rollout.handoff.maxPause must be between 10ms and 2s"
 	MaxPause *Duration `json:"maxPause,omitempty"`
-	// CatchUpTimeout is how long the successor may take to hold all that the leader has, before the pause begins.
-	// Default: 10s.
+	// CatchUpTimeout is how long the successor may take to catch up with the leader before appends are
+	// paused. Default: 10s.
 	// +optional
 	// +kubebuilder:validation:Type=string
 	// +kubebuilder:validation:MaxLength=16

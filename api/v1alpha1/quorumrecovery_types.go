@@ -4,26 +4,26 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 )
 
-// QuorumRecovery asks for the way back when the disks of most voters are gone for good. The operator answers with a verdict:
-// whose log would be kept, and what is lost. It does nothing before a person has accepted that verdict.
-//
+// QuorumRecovery recovers a quorum after a majority of its voters has permanently lost their disks.
+// The operator first reports a verdict: which member's log it would keep, and what would be lost. It
+// changes nothing until you accept that verdict.
 // +kubebuilder:object:root=true
 // +kubebuilder:subresource:status
 // +kubebuilder:resource:path=quorumrecoveries,singular=quorumrecovery,shortName=mqr,categories=kraft
 // +kubebuilder:printcolumn:name="Quorum",type=string,JSONPath=`.spec.quorumName`
 // +kubebuilder:printcolumn:name="Complete",type=string,JSONPath=`.status.conditions[?(@.type=="Complete")].status`
-// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Complete")].reason`,description="What it waits for; kubectl describe has the sentence"
-// +kubebuilder:printcolumn:name="Verdict",type=string,JSONPath=`.status.verdict.id`,description="Id of the verdict, for spec.acceptedVerdict"
+// +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Complete")].reason`,description="Reason of the Complete condition; kubectl describe shows its message"
+// +kubebuilder:printcolumn:name="Verdict",type=string,JSONPath=`.status.verdict.id`,description="ID of the verdict, for spec.acceptedVerdict"
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 type QuorumRecovery struct {
 	metav1.TypeMeta `json:",inline"`
 	// +optional
 	metav1.ObjectMeta `json:"metadata,omitempty"`
 
-	// Spec is which quorum is meant, and what a person accepts.
+	// Spec names the quorum and the accepted verdict.
 	// +required
 	Spec QuorumRecoverySpec `json:"spec"`
-	// Status is the verdict, and how far the recovery is. Only the operator writes it.
+	// Status holds the verdict and the progress of the recovery. Only the operator writes it.
 	// +optional
 	Status QuorumRecoveryStatus `json:"status,omitempty"`
 }
@@ -37,65 +37,68 @@ type QuorumRecoveryList struct {
 	Items           []QuorumRecovery `json:"items"`
 }
 
-// QuorumRecoverySpec is which quorum is meant, and what a person accepts.
+// QuorumRecoverySpec names the quorum and the accepted verdict.
 type QuorumRecoverySpec struct {
-	// QuorumName is the MetadataQuorum in this namespace that has lost most of its disks. Immutable.
+	// QuorumName is the name of the MetadataQuorum to recover, in the same namespace. Immutable.
 	// +required
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=40
 	// +kubebuilder:validation:XValidation:rule="self == oldSelf",message="spec.quorumName is immutable: create another QuorumRecovery for the other quorum"
 	QuorumName string `json:"quorumName"`
-	// AcceptedVerdict is status.verdict.id, copied by a person who has read the verdict and made sure that the lost voters
-	// stay off. Absent, or another id: nothing is done. A change has no effect once the recovery has begun.
+	// AcceptedVerdict starts the recovery if it equals status.verdict.id. Set it after you have read the
+	// verdict and made sure that the lost voters cannot start again. A change has no effect once the
+	// recovery has started.
 	// +optional
 	// +kubebuilder:validation:MaxLength=80
 	AcceptedVerdict *string `json:"acceptedVerdict,omitempty"`
 }
 
-// QuorumRecoveryStatus is the verdict, and how far the recovery is.
+// QuorumRecoveryStatus holds the verdict and the progress of the recovery.
 type QuorumRecoveryStatus struct {
-	// Conditions: Complete is True once the quorum goes on. Before that its reason says what is waited for.
+	// Conditions holds the condition Complete. It is True when the quorum is running again. Until then its
+	// reason says what the recovery is waiting for.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
-	// Verdict is what a recovery would keep and lose now. Absent while it cannot be told.
+	// Verdict says what a recovery would keep and lose now. It is absent while that is unknown.
 	// +optional
 	Verdict *Verdict `json:"verdict,omitempty"`
 }
 
-// Verdict is what a recovery would keep and lose.
+// Verdict says what a recovery would keep and lose.
 type Verdict struct {
-	// ID names the log that is kept, and where it ends: DIRECTORY-ID:EPOCH:OFFSET. Copy it to spec.acceptedVerdict.
+	// ID identifies the log that is kept and its end, as DIRECTORY-ID:EPOCH:OFFSET. Copy it to
+	// spec.acceptedVerdict.
 	ID string `json:"id"`
-	// NodeID of the member whose log is kept.
+	// NodeID is the member whose log is kept.
 	NodeID int32 `json:"nodeID"`
-	// Claim that holds it.
+	// Claim is the PVC that holds that log.
 	Claim string `json:"claim"`
-	// Epoch of its last record.
+	// Epoch is the epoch of that log's last record.
 	Epoch int32 `json:"epoch"`
-	// LogEndOffset is where it ends: all records before this offset are kept.
+	// LogEndOffset is the end of that log. All records before this offset are kept.
 	LogEndOffset int64 `json:"logEndOffset"`
-	// LostVoters are the voters whose disks are gone. What they alone had is lost.
+	// LostVoters lists the voters whose disks are lost. Records that only they stored are lost.
 	LostVoters []int32 `json:"lostVoters"`
-	// LostAtLeast is how many offsets are lost for certain: they were committed. 0: nobody can tell, so the newest records
-	// may be lost.
+	// LostAtLeast is the number of committed offsets that are known to be lost. Even if it is 0, the
+	// newest records may be lost.
 	LostAtLeast int64 `json:"lostAtLeast"`
 }
 
-// ConditionComplete of a QuorumRecovery: the quorum goes on from the log that was kept.
+// ConditionComplete of a QuorumRecovery means that the quorum is running on the log that was kept.
 const ConditionComplete = "Complete"
 
 // Reasons of ConditionComplete.
 const (
-	// ReasonRecovered: the quorum goes on.
+	// ReasonRecovered: the quorum is running again.
 	ReasonRecovered = "Recovered"
-	// ReasonRecovering: what a person accepted is being done. Also of the MetadataQuorum.
+	// ReasonRecovering: the accepted recovery is in progress. The MetadataQuorum reports this reason too.
 	ReasonRecovering = "Recovering"
-	// ReasonNotAccepted: the verdict waits for a person.
+	// ReasonNotAccepted: the verdict has not been accepted yet.
 	ReasonNotAccepted = "NotAccepted"
-	// ReasonNoVerdict: there is no verdict, and the message says why.
+	// ReasonNoVerdict: there is no verdict. The message says why.
 	ReasonNoVerdict = "NoVerdict"
-	// ReasonNotNeeded: a majority of the voters has its disks.
+	// ReasonNotNeeded: a majority of the voters still have their disks.
 	ReasonNotNeeded = "NotNeeded"
 )

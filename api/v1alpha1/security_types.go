@@ -2,46 +2,49 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// SecuritySpec says who reaches the quorum, and how. In a quorum that was never anything but Plain, only the mode counts.
+// SecuritySpec configures TLS and users. The other fields have no effect until the mode is first set
+// to Mixed or TLS.
 type SecuritySpec struct {
-	// Mode is Plain: every listener is plain and open to all; Mixed: members speak TLS with each other, and clients may come
-	// in plain as well; or TLS: nothing is plain but probes and metrics. Default: Plain. A running quorum goes from Plain to
-	// TLS by way of Mixed. The first change to Mixed rolls the members, and no other change does.
+	// Mode selects which connections use TLS. With Plain, all connections are plaintext and
+	// unauthenticated. With Mixed, members use TLS with each other, and clients may use TLS or plaintext.
+	// With TLS, all listeners except probes and metrics require TLS. To move a running quorum from Plain
+	// to TLS, set Mixed first. Only the first change to Mixed triggers a rolling update. Default: Plain.
 	// +optional
 	Mode *SecurityMode `json:"mode,omitempty"`
-	// DNSNames are further names under which clients reach the quorum, such as a load balancer's. A change gives the
-	// members new certificates.
+	// DNSNames lists additional host names for the members' certificates, such as a load balancer's. A
+	// change reissues the certificates without a restart.
 	// +optional
 	// +listType=set
 	// +kubebuilder:validation:MaxItems=32
 	// +kubebuilder:validation:items:MaxLength=253
 	// +kubebuilder:validation:items:Pattern=`^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
 	DNSNames []string `json:"dnsNames,omitempty"`
-	// Users may log in. Each has a Secret <name>-user-<user> with all that a client needs. The user app always exists, and
-	// may append unless it is listed with another role.
+	// Users lists the users that can authenticate. Each gets a Secret <name>-user-<user> with its
+	// credentials and client configuration. The user app always exists, with role Append unless it is
+	// listed with another role.
 	// +optional
 	// +listType=map
 	// +listMapKey=name
 	// +kubebuilder:validation:MaxItems=64
 	Users []UserSpec `json:"users,omitempty"`
-	// Authority says when the quorum's certificate authority is replaced. Default: when a third of its ten years is left.
+	// Authority triggers a rotation of the quorum's CA. By default the CA is valid for ten years, and is
+	// rotated when a third of that time remains.
 	// +optional
 	Authority *AuthoritySpec `json:"authority,omitempty"`
 }
 
-// SecurityMode says whether anybody may come in plain.
-//
+// SecurityMode selects which connections use TLS.
 // +kubebuilder:validation:Enum=Plain;Mixed;TLS
 type SecurityMode string
 
-// The modes.
+// The values of SecurityMode.
 const (
 	ModePlain SecurityMode = "Plain"
 	ModeMixed SecurityMode = "Mixed"
 	ModeTLS   SecurityMode = "TLS"
 )
 
-// ModeOrDefault is the mode that is asked for, also by a spec that says nothing of security.
+// ModeOrDefault returns the specified mode, or Plain if there is none. s may be nil.
 func (s *SecuritySpec) ModeOrDefault() SecurityMode {
 	if s == nil || s.Mode == nil {
 		return ModePlain
@@ -49,31 +52,32 @@ func (s *SecuritySpec) ModeOrDefault() SecurityMode {
 	return *s.Mode
 }
 
-// DefaultUser exists in every quorum with certificates.
+// DefaultUser exists in every quorum that uses TLS.
 const DefaultUser = "app"
 
-// UserSpec is somebody who may log in.
+// UserSpec is a user that can authenticate.
 type UserSpec struct {
-	// Name to log in with.
+	// Name is the user name.
 	// +kubebuilder:validation:MaxLength=63
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`
 	Name string `json:"name"`
-	// Role is None, Read, Append or Admin. Each may do what the one before may. None ends the user's password and deletes
-	// its Secret.
+	// Role is the user's permission. Read allows reading records and using consumer groups. Append also
+	// allows appending. Admin also allows administration, such as handoffs and voter changes. None revokes
+	// the user's password and deletes its Secret.
 	Role UserRole `json:"role"`
-	// PasswordSecretName is a Secret of yours with the key password. Default: the operator makes a password.
+	// PasswordSecretName names your own Secret, whose key "password" holds the user's password. Default:
+	// the operator generates a password.
 	// +optional
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	PasswordSecretName *string `json:"passwordSecretName,omitempty"`
 }
 
-// UserRole is what a user may do.
-//
+// UserRole is a user's permission.
 // +kubebuilder:validation:Enum=None;Read;Append;Admin
 type UserRole string
 
-// The roles of users.
+// The values of UserRole.
 const (
 	UserNone   UserRole = "None"
 	UserRead   UserRole = "Read"
@@ -81,37 +85,43 @@ const (
 	UserAdmin  UserRole = "Admin"
 )
 
-// AuthoritySpec asks for a new certificate authority. A time in the future is waited for. Nobody restarts.
+// AuthoritySpec triggers a rotation of the CA, without restarting members. If a time is in the future,
+// the rotation begins then.
 type AuthoritySpec struct {
-	// RotateBefore replaces an authority that was made before this time. Clients go on with the ca.crt that they have.
+	// RotateBefore replaces a CA that was created before this time. Clients can keep using their current
+	// ca.crt.
 	// +optional
 	RotateBefore *metav1.Time `json:"rotateBefore,omitempty"`
-	// DistrustBefore does the same after a key was stolen: it waits for no member longer than ten minutes, and clients need
-	// the new ca.crt.
+	// DistrustBefore replaces and distrusts a CA that was created before this time. Use it after a key was
+	// stolen. The operator waits at most ten minutes for members to load the new CA, and clients need the
+	// new ca.crt.
 	// +optional
 	DistrustBefore *metav1.Time `json:"distrustBefore,omitempty"`
 }
 
-// SecurityStatus tells of a quorum with certificates.
+// SecurityStatus is the state of TLS in a quorum.
 type SecurityStatus struct {
-	// Step is how members speak with each other: plain, both (on the way) or tls.
+	// Step is the protocol between members: plain, both (during a migration) or tls.
 	Step string `json:"step"`
-	// UpToDate says that the members have their newest certificates, users and step.
+	// UpToDate is true if the members have loaded the current certificates, users and step.
 	UpToDate bool `json:"upToDate"`
-	// AuthorityEnds is when the newest authority ends. It is replaced long before.
+	// AuthorityEnds is the expiry time of the newest CA. The CA is rotated years earlier.
 	// +optional
 	AuthorityEnds *metav1.Time `json:"authorityEnds,omitempty"`
-	// CertificateEnds is when the first certificate ends that a member shows. It is renewed four months before.
+	// CertificateEnds is the earliest expiry time of any member's certificate. Certificates are renewed
+	// four months earlier.
 	// +optional
 	CertificateEnds *metav1.Time `json:"certificateEnds,omitempty"`
-	// Passwords holds, for each user with a passwordSecretName, the resourceVersion of that Secret which the members know.
+	// Passwords maps each user with a passwordSecretName to the resourceVersion of that Secret which the
+	// members have loaded.
 	// +optional
 	Passwords map[string]string `json:"passwords,omitempty"`
-	// PlainCallers is how many addresses were let in without TLS within a day. It is absent before the step tls. A member
-	// counts up to 256, and forgets them when it restarts.
+	// PlainCallers is the number of client addresses that connected without TLS in the last 24 hours. It
+	// is absent until step is tls. Each member counts up to 256 addresses, and resets its count when it
+	// restarts.
 	// +optional
 	PlainCallers *int32 `json:"plainCallers,omitempty"`
-	// PlainAddresses are ten of them at most.
+	// PlainAddresses lists up to ten of those addresses.
 	// +optional
 	// +listType=atomic
 	PlainAddresses []string `json:"plainAddresses,omitempty"`

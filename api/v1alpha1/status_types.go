@@ -2,187 +2,204 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// MetadataQuorumStatus is what the operator saw. Offsets are refreshed along with other changes, or 30 seconds after the
-// last write; nothing in it steers the operator but the counters in rollout, and it may be deleted at any time.
+// MetadataQuorumStatus is the observed state of a quorum. Offsets are refreshed with any other change,
+// or 30 seconds after the last update. The status can be deleted safely: the operator only reads back
+// counters and hints from it.
 type MetadataQuorumStatus struct {
-	// ObservedGeneration is the generation of the spec that the rest of the status speaks of.
+	// ObservedGeneration is the generation of the spec that this status describes.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
-	// Summary holds counts for people.
+	// Summary holds the counts that kubectl get shows.
 	// +optional
 	Summary *SummaryStatus `json:"summary,omitempty"`
-	// ClusterID is the quorum's identity, from the record in ConfigMap <name>-identity.
+	// ClusterID is the quorum's ID, from the ConfigMap <name>-identity.
 	// +optional
 	ClusterID string `json:"clusterID,omitempty"`
-	// Effective is the spec as the operator reads it, defaults filled in.
+	// Effective is the spec with all defaults filled in.
 	// +optional
 	Effective *EffectiveStatus `json:"effective,omitempty"`
-	// Image is what members are made with.
+	// Image is the image for new member Pods.
 	// +optional
 	Image string `json:"image,omitempty"`
-	// Revision is the ControllerRevision that members are made from.
+	// Revision is the ControllerRevision for new member Pods.
 	// +optional
 	Revision string `json:"revision,omitempty"`
-	// Leader is absent while none is known.
+	// Leader is the current leader. It is absent while no leader is known.
 	// +optional
 	Leader *LeaderStatus `json:"leader,omitempty"`
-	// Quorum holds the numbers of the log, as the leader tells them.
+	// Quorum holds the voter counts and log offsets that the leader reports.
 	// +optional
 	Quorum *QuorumStatus `json:"quorum,omitempty"`
-	// Membership tells how the voters change.
+	// Membership describes changes of the voter set.
 	// +optional
 	Membership *MembershipStatus `json:"membership,omitempty"`
-	// External tells where clients outside the cluster reach the quorum.
+	// External holds the addresses for clients outside the Kubernetes cluster.
 	// +optional
 	External *ExternalStatus `json:"external,omitempty"`
-	// Observers feeds the scale subresource.
+	// Observers holds the observer counts for the scale subresource.
 	// +optional
 	Observers *ObserversStatus `json:"observers,omitempty"`
-	// ParkedClaims are the claims that are set aside: of observers, and of voters that were scaled away. That of an observer that was
-	// scaled away is used again when there are more observers, if a new claim would be of the same class and access mode. A new
-	// voter always gets a new claim.
+	// ParkedClaims lists the retained PVCs of removed observers and voters. An observer's PVC is reused on
+	// scale-up if its StorageClass and access mode match the spec. A new voter always gets a new PVC.
 	// +optional
 	// +listType=atomic
 	ParkedClaims []string `json:"parkedClaims,omitempty"`
-	// Members has one entry for each member that exists or should, by node id: all voters, and as many observers as
-	// spec.observers.replicas takes (128). observers counts all of them.
+	// Members lists the existing and desired members by node ID: all voters, and up to 128 observers.
 	// +optional
 	// +listType=map
 	// +listMapKey=nodeID
 	Members []MemberStatus `json:"members,omitempty"`
-	// Rollout tells of the current roll, or the last one.
+	// Rollout describes the current or most recent rolling update.
 	// +optional
 	Rollout *RolloutStatus `json:"rollout,omitempty"`
-	// Security is absent in a quorum that was never anything but plain.
+	// Security is the state of TLS. It is absent if the quorum has only ever been in mode Plain.
 	// +optional
 	Security *SecurityStatus `json:"security,omitempty"`
-	// FailingSince is when the API server or the quorum began to refuse a step of the operator; absent while they don't.
-	// After rollout.memberTimeout the quorum is called Stalled.
+	// FailingSince is the time since which the API server or the quorum has been rejecting an action of
+	// the operator. After rollout.memberTimeout the quorum is Stalled.
 	// +optional
 	FailingSince *metav1.Time `json:"failingSince,omitempty"`
-	// Conditions: Ready, Reconciling, Stalled, Bootstrapped, QuorumAvailable, SafeToRestart, FaultTolerant, Secured, Paused.
+	// Conditions holds Ready, Reconciling, Stalled, Bootstrapped, QuorumAvailable, SafeToRestart,
+	// FaultTolerant, Secured and Paused.
 	// +optional
 	// +listType=map
 	// +listMapKey=type
 	Conditions []metav1.Condition `json:"conditions,omitempty"`
 }
 
-// EffectiveStatus is the spec as the operator reads it: what was left out has its default. The image, which depends on
-// more than the spec, stands beside it.
+// EffectiveStatus is the spec with all defaults filled in. The image depends on more than the spec,
+// and is in status.image.
 type EffectiveStatus struct {
-	// UpgradePolicy in force.
+	// UpgradePolicy is the effective spec.upgradePolicy.
 	UpgradePolicy UpgradePolicy `json:"upgradePolicy"`
-	// Voters asked for.
+	// Voters is the effective spec.voters.replicas.
 	Voters int32 `json:"voters"`
-	// Observers asked for.
+	// Observers is the effective spec.observers.replicas.
 	Observers int32 `json:"observers"`
-	// Storage of each member.
+	// Storage is the effective spec.storage.
 	Storage EffectiveStorage `json:"storage"`
-	// Raft timeouts.
+	// Raft is the effective spec.raft.
 	Raft EffectiveRaft `json:"raft"`
-	// SegmentBytes of the log.
+	// SegmentBytes is the effective spec.log.segmentBytes.
 	SegmentBytes string `json:"segmentBytes"`
-	// Rollout settings.
+	// Rollout is the effective spec.rollout.
 	Rollout EffectiveRollout `json:"rollout"`
 }
 
 // EffectiveStorage is spec.storage with defaults.
 type EffectiveStorage struct {
+	// Size is the size of each PVC.
 	Size string `json:"size"`
-	// StorageClassName is empty for the cluster's default class.
+	// StorageClassName is the StorageClass of new PVCs. It is empty for the cluster's default class.
 	// +optional
-	StorageClassName string          `json:"storageClassName,omitempty"`
-	AccessMode       AccessMode      `json:"accessMode"`
-	WhenDeleted      RetentionPolicy `json:"whenDeleted"`
-	WhenScaled       RetentionPolicy `json:"whenScaled"`
+	StorageClassName string `json:"storageClassName,omitempty"`
+	// AccessMode is the access mode of new PVCs.
+	AccessMode AccessMode `json:"accessMode"`
+	// WhenDeleted is what happens to the PVCs when the MetadataQuorum is deleted.
+	WhenDeleted RetentionPolicy `json:"whenDeleted"`
+	// WhenScaled is what happens to a PVC after a scale-down.
+	WhenScaled RetentionPolicy `json:"whenScaled"`
 }
 
 // EffectiveRaft is spec.raft with defaults.
 type EffectiveRaft struct {
-	ElectionTimeout    metav1.Duration `json:"electionTimeout"`
-	FetchTimeout       metav1.Duration `json:"fetchTimeout"`
+	// ElectionTimeout is how long a candidate waits for votes.
+	ElectionTimeout metav1.Duration `json:"electionTimeout"`
+	// FetchTimeout is how long a follower waits for the leader before it starts an election.
+	FetchTimeout metav1.Duration `json:"fetchTimeout"`
+	// ElectionBackoffMax is the maximum random delay after a failed election.
 	ElectionBackoffMax metav1.Duration `json:"electionBackoffMax"`
-	RequestTimeout     metav1.Duration `json:"requestTimeout"`
-	AppendLinger       metav1.Duration `json:"appendLinger"`
+	// RequestTimeout is how long a member waits for another member's response.
+	RequestTimeout metav1.Duration `json:"requestTimeout"`
+	// AppendLinger is how long the leader may delay an append to batch it with others.
+	AppendLinger metav1.Duration `json:"appendLinger"`
 }
 
 // EffectiveRollout is spec.rollout with defaults.
 type EffectiveRollout struct {
-	Strategy        RolloutStrategy `json:"strategy"`
-	MaxPause        metav1.Duration `json:"maxPause"`
-	CatchUpTimeout  metav1.Duration `json:"catchUpTimeout"`
-	MinReadySeconds int32           `json:"minReadySeconds"`
-	MemberTimeout   metav1.Duration `json:"memberTimeout"`
+	// Strategy is how members are updated.
+	Strategy RolloutStrategy `json:"strategy"`
+	// MaxPause is how long a handoff may pause appends.
+	MaxPause metav1.Duration `json:"maxPause"`
+	// CatchUpTimeout is how long the successor of a handoff may take to catch up.
+	CatchUpTimeout metav1.Duration `json:"catchUpTimeout"`
+	// MinReadySeconds is how long a restarted member must be ready before the next one is restarted.
+	MinReadySeconds int32 `json:"minReadySeconds"`
+	// MemberTimeout is how long a restarted member may take to become ready.
+	MemberTimeout metav1.Duration `json:"memberTimeout"`
+	// OnMemberFailure is what happens if a restarted member keeps failing.
 	OnMemberFailure OnMemberFailure `json:"onMemberFailure"`
 }
 
-// SummaryStatus holds counts as people read them, such as 3/3.
+// SummaryStatus holds counts for display, such as 3/3.
 type SummaryStatus struct {
-	// Voters that are caught up, of those in the voter set.
+	// Voters is the number of caught-up voters and the size of the voter set.
 	Voters string `json:"voters"`
-	// Observers that are ready, of those asked for.
+	// Observers is the number of ready observers and the desired number.
 	Observers string `json:"observers"`
-	// Updated is the number of members that run what the spec asks for, of all.
+	// Updated is the number of up-to-date members and the total number.
 	Updated string `json:"updated"`
 }
 
-// LeaderStatus is who leads.
+// LeaderStatus identifies the leader.
 type LeaderStatus struct {
-	// NodeID of the leader.
+	// NodeID is the leader's node ID.
 	NodeID int32 `json:"nodeID"`
-	// Epoch it leads in.
+	// Epoch is the leader's epoch.
 	Epoch int32 `json:"epoch"`
-	// Pod that runs it; empty if none of the quorum's Pods does.
+	// Pod is the leader's Pod. It is empty if none of the quorum's Pods runs the leader.
 	// +optional
 	Pod string `json:"pod,omitempty"`
-	// ConfirmedBy is the number of voters that named this leader in this epoch.
+	// ConfirmedBy is the number of voters that report this leader in this epoch.
 	ConfirmedBy int32 `json:"confirmedBy"`
 }
 
-// QuorumStatus holds the numbers of the log.
+// QuorumStatus holds voter counts and log offsets.
 type QuorumStatus struct {
 	// Size is the number of voters in the voter set.
 	Size int32 `json:"size"`
-	// Majority is how many of them commit.
+	// Majority is the number of voters that is needed to commit a record.
 	Majority int32 `json:"majority"`
-	// Contributing voters are caught up in the leader's epoch.
+	// Contributing is the number of voters that are caught up in the leader's epoch.
 	Contributing int32 `json:"contributing"`
-	// Tolerates is how many voters may fail now while appends go on. See also the condition FaultTolerant.
+	// Tolerates is the number of voters that can fail now without stopping appends. See also the condition
+	// FaultTolerant.
 	// +optional
 	Tolerates int32 `json:"tolerates"`
-	// HighWatermark: every offset below it is committed. -1: unknown.
+	// HighWatermark is the offset below which all records are committed, or -1 if unknown.
 	HighWatermark int64 `json:"highWatermark"`
-	// LogEndOffset of the leader. -1: unknown.
+	// LogEndOffset is the end of the leader's log, or -1 if unknown.
 	LogEndOffset int64 `json:"logEndOffset"`
-	// MaxLag is how many offsets the last voter is behind. -1: unknown.
+	// MaxLag is the lag of the slowest voter in offsets, or -1 if unknown.
 	MaxLag int64 `json:"maxLag"`
 }
 
-// MembershipStatus tells how the voters change.
+// MembershipStatus describes changes of the voter set.
 type MembershipStatus struct {
-	// Wanted is how many voters there should be. It differs from spec.voters.replicas in a quorum that had another number
-	// when an operator that can change voters first saw it: an edit of the spec ends that.
+	// Wanted is the target number of voters. After an upgrade from operator 0.1.0 it keeps the running
+	// size, even if that differs from spec.voters.replicas, until that field is next edited.
 	Wanted int32 `json:"wanted"`
-	// Size is how many there are.
+	// Size is the current number of voters.
 	Size int32 `json:"size"`
-	// Change that the leader carries out now.
+	// Change is the change of the voter set that is in progress.
 	// +optional
 	Change *VoterChangeStatus `json:"change,omitempty"`
-	// Committed is up to where the log was committed when a leader was seen last. A recovery compares it with what is left.
+	// Committed is the last committed position that the operator saw. A recovery compares it with the
+	// surviving logs.
 	// +optional
 	Committed *CommittedStatus `json:"committed,omitempty"`
-	// Replaced are the claims of voters that got another disk: what they hold may be the last copy of something. Delete
-	// them when nobody needs them any more.
+	// Replaced lists the former PVCs of voters whose disks were replaced. They may hold the last copy of
+	// some records. Delete them when you no longer need them.
 	// +optional
 	// +listType=atomic
 	Replaced []string `json:"replaced,omitempty"`
 }
 
-// CommittedStatus is a position of the log.
+// CommittedStatus is a position in the log.
 type CommittedStatus struct {
-	// Epoch of the leader.
+	// Epoch is the leader's epoch at that time.
 	Epoch int32 `json:"epoch"`
-	// Offset below which all was committed.
+	// Offset is the offset below which all records were committed.
 	Offset int64 `json:"offset"`
 }
 
@@ -190,140 +207,143 @@ type CommittedStatus struct {
 type VoterChangeStatus struct {
 	// Kind is Add or Remove.
 	Kind string `json:"kind"`
-	// NodeID of the voter that comes or goes.
+	// NodeID is the voter that is added or removed.
 	NodeID int32 `json:"nodeID"`
-	// DirectoryID of its disk.
+	// DirectoryID identifies that voter's disk.
 	// +optional
 	DirectoryID string `json:"directoryID,omitempty"`
 }
 
-// ObserversStatus feeds the scale subresource.
+// ObserversStatus holds the observer counts for the scale subresource.
 type ObserversStatus struct {
 	// Replicas is the number of observer Pods.
 	Replicas int32 `json:"replicas"`
-	// Ready is how many of them are ready.
+	// Ready is the number of ready observer Pods.
 	Ready int32 `json:"ready"`
-	// Selector selects them.
+	// Selector is the label selector of the observer Pods.
 	Selector string `json:"selector"`
 }
 
-// MemberRole is what a member is to the quorum.
-//
+// MemberRole says whether a member is in the voter set.
 // +kubebuilder:validation:Enum=Voter;Observer
 type MemberRole string
 
-// The roles. A voter that lost its disk is an observer until it is voted in under its new directory id.
+// The values of MemberRole. A voter that lost its disk is an observer until it rejoins the voter set
+// with its new directory ID.
 const (
 	RoleVoter    MemberRole = "Voter"
 	RoleObserver MemberRole = "Observer"
 )
 
-// MemberStatus is one member.
+// MemberStatus describes one member.
 type MemberStatus struct {
-	// NodeID of the member: voters from 0, observers from 1000.
+	// NodeID is the member's ID. Voters start at 0, and observers at 1000.
 	NodeID int32 `json:"nodeID"`
-	// Role in the voter set, by node id and directory id.
+	// Role is Voter if the voter set contains this node ID and directory ID, and Observer otherwise.
 	Role MemberRole `json:"role"`
-	// DirectoryID of its disk, as far as known.
+	// DirectoryID identifies the member's disk, if known.
 	// +optional
 	DirectoryID string `json:"directoryID,omitempty"`
-	// Pod that runs it; empty while there is none.
+	// Pod is the member's Pod, if it has one.
 	// +optional
 	Pod string `json:"pod,omitempty"`
-	// Claim that holds its disk.
+	// Claim is the member's PVC.
 	// +optional
 	Claim string `json:"claim,omitempty"`
-	// Node that the Pod is on.
+	// Node is the Kubernetes node that runs the Pod.
 	// +optional
 	Node string `json:"node,omitempty"`
-	// Zone that it runs in, as far as the member knows.
+	// Zone is the zone of that node, if known.
 	// +optional
 	Zone string `json:"zone,omitempty"`
-	// Revision that the Pod was made from.
+	// Revision is the ControllerRevision that the Pod was created from.
 	// +optional
 	Revision string `json:"revision,omitempty"`
-	// Ready is the Pod's own condition.
+	// Ready is the Pod's Ready condition.
 	Ready bool `json:"ready"`
-	// CaughtUp: it holds what the leader has, by offset, within the fetch timeout.
+	// CaughtUp is true if the member reached the end of the leader's log within the last fetch timeout.
 	CaughtUp bool `json:"caughtUp"`
-	// LogEndOffset as the leader knows it. -1: unknown.
+	// LogEndOffset is the end of the member's log as reported by the leader, or -1 if unknown.
 	LogEndOffset int64 `json:"logEndOffset"`
-	// Lag is how many offsets it is behind. -1: unknown.
+	// Lag is the number of offsets that the member is behind the leader, or -1 if unknown.
 	Lag int64 `json:"lag"`
-	// Message is what keeps it from running, or from storing.
+	// Message says why the member is not running or cannot store records.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
 
-// RolloutStatus tells of the current roll, or the last one.
+// RolloutStatus describes the current or most recent rolling update.
 type RolloutStatus struct {
-	// Revision that this roll leads to.
+	// Revision is the target revision of the rolling update.
 	// +optional
 	Revision string `json:"revision,omitempty"`
-	// RestartedAt that this roll leads to.
+	// RestartedAt is the spec.rollout.restartedAt that the rolling update applies.
 	// +optional
 	RestartedAt *metav1.Time `json:"restartedAt,omitempty"`
-	// StartedAt is when the first outdated member was seen.
+	// StartedAt is the time when the operator first saw an outdated member.
 	// +optional
 	StartedAt *metav1.Time `json:"startedAt,omitempty"`
-	// CompletedAt is when the last one was replaced and had settled; absent while the roll is on.
+	// CompletedAt is the time when the last member was updated and stable. It is absent while the rolling
+	// update is in progress.
 	// +optional
 	CompletedAt *metav1.Time `json:"completedAt,omitempty"`
-	// LeaderChanges seen during this roll, the handoff included.
+	// LeaderChanges is the number of leader changes during the rolling update, including the handoff.
 	// +optional
 	LeaderChanges int32 `json:"leaderChanges,omitempty"`
-	// Epoch is the last one that was looked at for LeaderChanges.
+	// Epoch is the last epoch that was counted in leaderChanges.
 	// +optional
 	Epoch int32 `json:"epoch,omitempty"`
-	// LastLeaderChange is when the last of them was seen.
+	// LastLeaderChange is the time of the most recent leader change.
 	// +optional
 	LastLeaderChange *metav1.Time `json:"lastLeaderChange,omitempty"`
-	// HandoffFailures since the last success; they space out further attempts.
+	// HandoffFailures is the number of failed handoffs since the last successful one. The operator backs
+	// off accordingly.
 	// +optional
 	HandoffFailures int32 `json:"handoffFailures,omitempty"`
-	// LastHandoff is the last transfer of leadership that ended, asked for by the operator or not.
+	// LastHandoff is the most recently finished handoff, whether or not the operator requested it.
 	// +optional
 	LastHandoff *HandoffStatus `json:"lastHandoff,omitempty"`
 }
 
-// HandoffOutcome is how a transfer ended.
-//
+// HandoffOutcome is the result of a handoff.
 // +kubebuilder:validation:Enum=Succeeded;Failed
 type HandoffOutcome string
 
-// The outcomes. Failed: it was given up before the leader resigned, and nothing happened; or another voter than the named one won.
+// The values of HandoffOutcome. Failed means that the leader canceled the handoff before resigning, or
+// that a voter other than the chosen successor was elected.
 const (
 	HandoffSucceeded HandoffOutcome = "Succeeded"
 	HandoffFailed    HandoffOutcome = "Failed"
 )
 
-// HandoffStatus is one transfer of leadership.
+// HandoffStatus describes one leadership handoff.
 type HandoffStatus struct {
-	// ID that the quorum gave it.
+	// ID is the ID that the leader assigned to the handoff.
 	// +optional
 	ID string `json:"id,omitempty"`
-	// From is the node id of the old leader.
+	// From is the node ID of the old leader.
 	From int32 `json:"from"`
-	// To is the node id of the new one.
+	// To is the node ID of the new leader.
 	To int32 `json:"to"`
 	// FromEpoch is the old leader's epoch.
 	FromEpoch int32 `json:"fromEpoch"`
-	// ToEpoch is the new leader's epoch; absent if the transfer failed.
+	// ToEpoch is the new leader's epoch. It is absent if the handoff failed.
 	// +optional
 	ToEpoch int32 `json:"toEpoch,omitempty"`
-	// WriteGap is how long no append was answered: from the pause to the first commit of the new epoch.
+	// WriteGap is how long appends were paused: from the start of the pause to the first commit in the new
+	// epoch.
 	// +optional
 	WriteGap *metav1.Duration `json:"writeGap,omitempty"`
-	// MeasuredBy is who measured WriteGap, each on its own monotonic clock: OldLeader, or Successor (from the leader's
-	// resignation on).
+	// MeasuredBy names the member that measured writeGap on its monotonic clock: OldLeader, or Successor
+	// (starting at the old leader's resignation).
 	// +optional
 	MeasuredBy string `json:"measuredBy,omitempty"`
-	// At is when it ended.
+	// At is the time when the handoff finished.
 	// +optional
 	At *metav1.Time `json:"at,omitempty"`
-	// Outcome is how it ended.
+	// Outcome is the result of the handoff.
 	Outcome HandoffOutcome `json:"outcome"`
-	// Message is why it failed.
+	// Message says why the handoff failed.
 	// +optional
 	Message string `json:"message,omitempty"`
 }
