@@ -202,7 +202,7 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 		}
 		return full
 	})
-	const advice = "make the volume larger"
+	const advice = "expand the volume"
 	q.await("all members to be below their reserve, and those that follow to say what helps", func() bool {
 		for _, p := range q.members {
 			s := p.status()

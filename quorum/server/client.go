@@ -15,8 +15,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// handleClient takes in a request on the CLIENT listener. It runs on the connection's goroutine, so what takes a while,
-// such as unpacking a batch to check it, is done here; what needs the replica goes to the loop.
+// handleClient dispatches a request that arrived on the CLIENT listener. It runs on the connection's
+// goroutine, so slow work such as decompressing a batch happens here, and only work that needs the
+// replica is posted to the loop.
 func (s *server) handleClient(r *request) error {
 	switch body := r.Body.(type) {
 	case *wire.ProduceRequest:
@@ -39,8 +40,8 @@ func (s *server) handleClient(r *request) error {
 	case group.Request:
 		return s.askGroup(r, body)
 	case *wire.MetadataRequest:
-		if body.Others && s.topicLog.allow(s.now()) { // the answer has no room for a sentence
-			s.Log.Warn("Refused another topic: a quorum has one, so make another quorum for it", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
+		if body.Others && s.topicLog.allow(s.now()) { // the Metadata response has no field for an error message
+			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
 		}
 		r.reply(s.metadata())
 		return nil
@@ -60,7 +61,8 @@ func (s *server) handleClient(r *request) error {
 	}
 }
 
-// produce appends one batch. With acks=0 the client wants no answer, so it gets neither an answer nor a promise (see request.mute).
+// produce appends one batch. With acks=0 the client gets no response and no durability guarantee (see
+// request.noAck).
 func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 	r.noAck = p.Acks == 0
 	arrived := s.now()
@@ -102,13 +104,13 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 			})
 			if done.Error == raft.NoError {
 				l.trace.appends.add(tracedAppend{offset: done.BaseOffset, bytes: p.Size, arrived: arrived, checked: began, answered: l.now()})
-				r.recycle() // after an error the batch may still wait for its place in the log
+				r.recycle() // not after an error: the batch may still be queued for appending
 			}
 		})
 	})
 }
 
-// refusal is what people are told beside the code of an append that was refused here and now.
+// refusal returns the error message that accompanies the error code of a rejected append.
 func (l *Loop) refusal(code raft.ErrorCode) string {
 	switch code {
 	case raft.KafkaStorageError:
@@ -125,18 +127,19 @@ const invalidRequiredAcks raft.ErrorCode = 21
 
 var noHint = wire.LeaderHint{Leader: raft.None, Epoch: -1, Node: wire.Node{ID: raft.None}}
 
-// hintFor sends a client on, if the answer says that it came to the wrong member.
+// hintFor returns the current leader if the error in h means that the client asked the wrong member.
 func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 	if h.Error != raft.NotLeaderOrFollower && h.Error != raft.FencedLeaderEpoch {
 		return noHint
 	}
-	// The table as of now: the view is as old as the last round, and this may be the first answer of a new epoch.
+	// Use the live member table. The published view dates from the last round, and this may be the first
+	// response of a new epoch.
 	st := l.replica.Status()
 	v := &view{Status: st, table: l.members.table(st.Voters)}
 	return v.hint(config.Client)
 }
 
-// clientFetch reads below the high watermark, or sends the consumer to a nearer member.
+// clientFetch serves records below the high watermark, or redirects the consumer to another member.
 func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	v := s.view.Load()
 	if id := readReplica(s.cfg.ReadReplicas, v, f.Rack, f.Offset, r.conn.ID); id != raft.None && r.Version >= preferredReadReplicaSince && r.route.reaches(id) {
@@ -144,8 +147,9 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		return nil
 	}
 	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.topicEnd && v.stalled() {
-		// Older clients have no way back, and would stay here for ever. Of the others some look for the leader when they get this
-		// error, and some, franz-go among them, leave only when they are sent on.
+		// Clients that predate preferred replicas would never leave a follower. Among newer clients, some look
+		// up the leader after this error, and others (franz-go) move only if the response names a preferred
+		// replica.
 		elsewhere := raft.None
 		if v.Election.Leader != v.Self.ID && (f.LeaderEpoch < 0 || f.LeaderEpoch == v.Election.Epoch) {
 			elsewhere = v.Election.Leader
@@ -188,7 +192,8 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	})
 }
 
-// shownTo hides control records from clients of a time in which they show them as data.
+// shownTo removes control records for old clients, which would deliver them to the application as
+// data.
 func shownTo(r *request, records []byte) []byte {
 	if r.Version < preferredReadReplicaSince {
 		return record.HideControl(records)
@@ -196,8 +201,8 @@ func shownTo(r *request, records []byte) []byte {
 	return records
 }
 
-// readInBackground runs a read of the log beside the loop, a few at a time. If it fails the connection is closed: what is wrong
-// with the disk is for the loop to find out, which uses it all the time.
+// readInBackground reads the log outside the loop, with bounded concurrency. A failed read only closes
+// the connection: the loop uses the disk constantly and detects real disk faults itself.
 func (s *server) readInBackground(r *request, read func() error) {
 	s.host.Go(func() {
 		select {
@@ -215,17 +220,17 @@ func (s *server) readInBackground(r *request, read func() error) {
 }
 
 const (
-	maxReadWait               = 4 * time.Second // kafkajs waits for the answer when it closes; and a client that has gone is forgotten after this
-	maxAppendWait             = 2 * time.Minute // likewise
-	preferredReadReplicaSince = 11              // version of Fetch (KIP-392)
-	maxReadBytes              = 1 << 20         // of one answer to a consumer, one batch excepted: the loop reads it
+	maxReadWait               = 4 * time.Second // kafkajs waits for the response when it closes; also bounds how long a vanished client is tracked
+	maxAppendWait             = 2 * time.Minute // bounds how long a vanished producer is tracked
+	preferredReadReplicaSince = 11              // Fetch version that added KIP-392
+	maxReadBytes              = 1 << 20         // per consumer response, except that one whole batch is always sent
 )
 
 func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
 	timestamp := q.Timestamp
 	switch timestamp {
 	case wire.TimestampEarliestHere:
-		timestamp = replica.Earliest // nothing is kept elsewhere
+		timestamp = replica.Earliest // there is no tiered storage
 	case wire.TimestampTiered, wire.TimestampToBeTiered:
 		r.reply(&wire.ListOffsetsResponse{Timestamp: -1, Offset: -1, LeaderEpoch: -1})
 		return nil
@@ -257,7 +262,7 @@ func (s *server) offsetForLeaderEpoch(r *request, o *wire.OffsetForLeaderEpochRe
 	})
 }
 
-// metadata tells clients who leads, and every member that they may ask.
+// metadata returns the leader and all members that clients can connect to.
 func (s *server) metadata() *wire.MetadataResponse {
 	v := s.view.Load()
 	m := &wire.MetadataResponse{
@@ -271,7 +276,7 @@ func (s *server) metadata() *wire.MetadataResponse {
 	}
 	for _, e := range v.table.Members {
 		if _, serves := raft.Find(e.Listeners, config.Client); serves {
-			m.Replicas = append(m.Replicas, e.Key.ID) // the silent ones, too: so a dashboard sees what is missing
+			m.Replicas = append(m.Replicas, e.Key.ID) // includes silent voters, so that dashboards show them as out of sync
 		}
 	}
 	for _, n := range m.Brokers {

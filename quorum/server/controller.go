@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// handlePeer takes in a request on the CONTROLLER listener.
+// handlePeer dispatches a request that arrived on the CONTROLLER listener.
 func (s *server) handlePeer(r *request) error {
 	switch body := r.Body.(type) {
 	case *wire.DescribeClusterRequest:
@@ -28,7 +28,7 @@ func (s *server) handlePeer(r *request) error {
 	}
 }
 
-// askCore has the core answer.
+// askCore passes a request to the Raft core.
 func (s *server) askCore(r *request, body raft.Request) error {
 	return s.host.Post(func(l *Loop) {
 		if _, vote := body.(raft.VoteRequest); !vote || !l.takesVote(r) {
@@ -54,7 +54,8 @@ func (l *Loop) serveCore(r *request, body raft.Request) {
 	})
 }
 
-// refusalOf is the answer with that error to a request of who votes, leads, or changes the voters; nil for others.
+// refusalOf builds an error response to an election or voter-change request. It returns nil for other
+// requests.
 func refusalOf(body raft.Request, code raft.ErrorCode) raft.Response {
 	h := raft.Header{TopError: code, Leader: raft.None}
 	switch body.(type) {
@@ -75,12 +76,12 @@ func refusalOf(body raft.Request, code raft.ErrorCode) raft.Response {
 	}
 }
 
-// inbound is the event that a peer's request is.
+// inbound wraps a peer's request in an event for the replica.
 func (r *request) inbound(body raft.Request) replica.Event {
 	return replica.Core{Event: raft.Inbound{ID: r.id, Conn: raft.ConnID(r.conn.ID), From: r.conn.From.Load(), Request: body}}
 }
 
-// updateFeatures raises kraft.version. Kafka's client goes to another member if this one does not lead.
+// updateFeatures raises kraft.version. Kafka's admin client tries another member after NOT_CONTROLLER.
 func (s *server) updateFeatures(r *request, u *wire.UpdateFeaturesRequest) error {
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, replica.Core{Event: raft.UpgradeKRaft{ID: r.id, Version: u.KRaftVersion}}, func(done raft.UpgradeResult) {
@@ -100,8 +101,8 @@ func (s *server) fetchSnapshot(r *request, f raft.FetchSnapshotRequest) error {
 	})
 }
 
-// peerFetch takes in a replica's Fetch: what it says of itself goes into the member table, and if its copy of the table
-// is old, the answer brings the new one.
+// peerFetch handles a replica's Fetch. The leader records the sender's listeners in the member table,
+// and includes the table in the response if the sender's copy is outdated.
 func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	st := l.view.Load()
 	if code := l.refuses(r); l.leads && code != raft.NoError || code == raft.InconsistentClusterID {
@@ -136,8 +137,9 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	l.repairGroupRecords()
 }
 
-// refuses tells those that a member must not listen to: the double of another one, and who is of another quorum. That one must not
-// even hear who leads, as it would write that down for its own epoch.
+// refuses returns an error code if the sender is a duplicate of another member or belongs to another
+// quorum. A member of another quorum must not even learn the leader, because it would persist that
+// leader for its own epoch.
 func (l *Loop) refuses(r *request) raft.ErrorCode {
 	var code raft.ErrorCode
 	if l.leads {
@@ -155,9 +157,9 @@ func (l *Loop) refuses(r *request) raft.ErrorCode {
 	return raft.NoError
 }
 
-// tooManyObservers reports whether an observer is over the bound: a new one when the places are taken by others that still
-// fetch. Two that came at once may both have been let in, as the view is a moment old; then the order of the view decides,
-// so that one stays.
+// tooManyObservers reports whether admitting this observer would exceed quorum.max.observers, counting
+// only observers that still fetch. The view is slightly stale, so two observers that arrive together
+// may both be admitted; their order in the view then decides which one stays.
 func (s *server) tooManyObservers(v *view, key raft.ReplicaKey) bool {
 	if v.Voters.Contains(key) {
 		return false
@@ -174,7 +176,7 @@ func (s *server) tooManyObservers(v *view, key raft.ReplicaKey) bool {
 	return observers >= s.cfg.MaxObservers
 }
 
-// describeCluster lists the members as that listener's callers reach them.
+// describeCluster lists the members with their addresses on the given listener.
 func (s *server) describeCluster(listener string) *wire.DescribeClusterResponse {
 	v := s.view.Load()
 	return &wire.DescribeClusterResponse{Controller: v.leaderForClients(), Nodes: nodes(v.table, listener)}

@@ -10,8 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// describeQuorum answers Kafka's quorum tool, which asks any one member and stays with it: a member that does not lead asks
-// the leader on its behalf, as a broker of Kafka would.
+// describeQuorum serves Kafka's quorum tool, which does not follow redirects. Like a Kafka broker, a
+// member that is not the leader forwards the request to the leader.
 func (s *server) describeQuorum(r *request, body raft.Request) error {
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, r.inbound(body), func(found raft.DescribeQuorumResponse) {
@@ -34,10 +34,10 @@ func (s *server) describeQuorum(r *request, body raft.Request) error {
 	})
 }
 
-// forwardedPrefix begins the client id of what a member asks on a client's behalf: it is not passed on again.
+// forwardedPrefix marks the client ID of a forwarded request, so that it is not forwarded again.
 const forwardedPrefix = "quorum-for-"
 
-// describeConfigs tells what the topic and this member are set to.
+// describeConfigs returns the configuration of the topic and of this member.
 func (s *server) describeConfigs() *wire.DescribeConfigsResponse {
 	v := s.view.Load()
 	d := &wire.DescribeConfigsResponse{ID: s.cfg.NodeID}
@@ -72,12 +72,12 @@ func (s *server) describeConfigs() *wire.DescribeConfigsResponse {
 	return d
 }
 
-// describeLogDirs tells how much room the log takes here.
+// describeLogDirs returns the disk usage of this member's log.
 func (s *server) describeLogDirs() *wire.DescribeLogDirsResponse {
 	disk := s.disk(s.view.Load())
 	total, err := s.FS.VolumeSize(s.cfg.LogDir)
 	if err != nil || total == 0 {
-		total = -1 // not known
+		total = -1 // unknown
 	}
 	return &wire.DescribeLogDirsResponse{Dir: s.cfg.LogDir, Size: disk.LogBytes, Total: total, Free: disk.FreeBytes}
 }

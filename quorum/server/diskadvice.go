@@ -2,7 +2,7 @@ package server
 
 import "github.com/kraft-operator/kraft-operator/quorum/storage"
 
-// diskAdvice says why a member is below its reserve, and so what helps.
+// diskAdvice explains why the disk is below its reserve and what to do about it.
 func (l *Loop) diskAdvice() string {
 	own := l.dir.Log.Size()
 	for _, c := range l.dir.Checkpoints() {
@@ -20,7 +20,7 @@ func diskAdvice(space storage.Space, reserve, volume, own int64) string {
 	case space.Free > reserve:
 		return "a write was refused although there is free space: a quota is used up, or there are too many files (df --inodes)"
 	case volume-space.Free-own > volume/2:
-		return "others fill its volume: free some space there, or make the volume larger"
+		return "other files fill its volume: free some space or expand the volume"
 	}
-	return "its own data fills its volume: make the volume larger"
+	return "its own data fills its volume: expand the volume"
 }

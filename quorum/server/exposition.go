@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// exposition writes Prometheus' text format. It is all that would be used of a client library of eight modules.
+// exposition writes the Prometheus text format. It replaces a client library that would add eight
+// modules to the binary.
 type exposition struct {
 	w    io.Writer
 	last string // name of the family being written
@@ -24,7 +25,7 @@ func (e *exposition) head(name, kind, help string) {
 	}
 }
 
-// gauge writes one sample; labels are names and values in turn.
+// gauge writes one sample. labels alternates between names and values.
 func (e *exposition) gauge(name, help string, value float64, labels ...string) {
 	e.head(name, "gauge", help)
 	e.sample(name, value, labels)
@@ -55,8 +56,8 @@ func (e *exposition) sample(name string, value float64, labels []string) {
 	fmt.Fprintf(e.w, "%s %s\n", b.String(), number(value))
 }
 
-// number writes a value. An offset or an epoch is an integer, and stays one to whoever reads it, as long as a float64 holds
-// it exactly: not 1e+06.
+// number formats a value. Integers such as offsets and epochs are written without an exponent (not
+// 1e+06) as long as a float64 represents them exactly.
 func number(value float64) string {
 	format := byte('g')
 	if value == math.Trunc(value) && math.Abs(value) <= 1<<53 {
@@ -80,7 +81,8 @@ func (e *exposition) histogram(name, help string, h *histogram) {
 	e.sample(name+"_count", float64(cumulative), nil)
 }
 
-// bounds of all histograms: from a fast disk's fsync to a slow one's worst moment.
+// bounds are the buckets of all histograms. They span an fsync on a fast disk to a stall on a slow
+// one.
 var bounds = [...]time.Duration{
 	100 * time.Microsecond, 250 * time.Microsecond, 500 * time.Microsecond,
 	time.Millisecond, 2500 * time.Microsecond, 5 * time.Millisecond,
@@ -89,7 +91,7 @@ var bounds = [...]time.Duration{
 	time.Second, 5 * time.Second,
 }
 
-// histogram counts durations by size. Any goroutine may use it.
+// histogram counts durations in buckets. It is safe for concurrent use.
 type histogram struct {
 	counts [len(bounds) + 1]atomic.Uint64
 	sum    atomic.Int64
@@ -104,7 +106,8 @@ func (h *histogram) observe(d time.Duration) {
 	h.sum.Add(int64(d))
 }
 
-// sampled keeps values as Kafka's metrics do: of two windows of 30 s, the full one and the one that is filling.
+// sampled aggregates values the way Kafka's metrics do: over two 30 s windows, the last complete one
+// and the current one.
 type sampled struct {
 	mu      sync.Mutex
 	windows [2]window
@@ -129,7 +132,7 @@ func (s *sampled) add(value float64) {
 	w.worst = max(w.worst, value)
 }
 
-// rotate begins a new window if the filling one is full.
+// rotate starts a new window once the current one is complete.
 func (s *sampled) rotate(now time.Time) {
 	switch age := now.Sub(s.windows[1].since); {
 	case age >= 2*windowSize:
@@ -161,11 +164,11 @@ func (s *sampled) max() float64 {
 	return w.worst
 }
 
-// rate is the sum a second.
+// rate returns the sum per second.
 func (s *sampled) rate() float64 {
 	w := s.read()
 	return w.sum / max(time.Since(w.since), time.Second).Seconds()
 }
 
-// share is rate for values that are seconds: how much of the time they are.
+// share returns the fraction of time that the values, which are seconds, add up to.
 func (s *sampled) share() float64 { return min(s.rate(), 1) }

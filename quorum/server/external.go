@@ -11,13 +11,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// The EXTERNAL listener is CLIENT for those who are in another network. The same code answers them. This file then puts
-// the addresses into the answer that they can dial.
+// The EXTERNAL listener serves clients in another network. It uses the handlers of CLIENT; this file
+// then rewrites the addresses in the response to ones that those clients can reach.
 
-// route gives a member the address at which some clients reach it, if there is one.
+// route maps a member to the address at which a group of clients can reach it. It reports false if
+// there is none.
 type route func(wire.Node) (wire.Node, bool)
 
-// fromOutside is the route of clients on EXTERNAL: to what the member advertises, or to what the file says in its place.
+// fromOutside is the route for clients on EXTERNAL: the member's entry in external.addresses.file if
+// that is configured, otherwise its advertised address.
 func (s *server) fromOutside(n wire.Node) (wire.Node, bool) {
 	outside, listens := node(s.view.Load().table, n.ID, config.External)
 	if file := s.external.Load(); file != nil && listens {
@@ -28,7 +30,8 @@ func (s *server) fromOutside(n wire.Node) (wire.Node, bool) {
 	return outside, listens
 }
 
-// reaches reports whether clients can be sent to a member. No route is that of CLIENT.
+// reaches reports whether clients on this route can connect to a member. A nil route stands for
+// CLIENT.
 func (to route) reaches(id raft.NodeID) bool {
 	if to == nil {
 		return true
@@ -37,7 +40,8 @@ func (to route) reaches(id raft.NodeID) bool {
 	return ok
 }
 
-// apply replaces every address in an answer. A member without one is left out, so that the client asks again.
+// apply rewrites every address in a response. Members without an address are omitted, so that the
+// client retries.
 func (to route) apply(response any) {
 	switch r := response.(type) {
 	case *wire.MetadataResponse:
@@ -84,8 +88,8 @@ func (to route) hint(h wire.LeaderHint) wire.LeaderHint {
 // externalEvery is how often a member reads external.addresses.file.
 const externalEvery = time.Second
 
-// followExternal reads the file now, and then until the member ends. A file that is missing or wrong changes nothing: it
-// must not cost the quorum a voter.
+// followExternal reads the file now and then periodically until the member stops. A missing or invalid
+// file is ignored, because it must not take down a voter.
 func (p *process) followExternal() {
 	if p.cfg.ExternalAddresses == "" {
 		return
@@ -97,7 +101,7 @@ func (p *process) followExternal() {
 			said = ""
 		} else if said != err.Error() {
 			said = err.Error()
-			p.Log.Warn("Kept the external addresses that are in use, since their file cannot be read", "file", p.cfg.ExternalAddresses, "err", err)
+			p.Log.Warn("Kept the current external addresses because their file cannot be read", "file", p.cfg.ExternalAddresses, "err", err)
 		}
 	}
 	read()
@@ -122,7 +126,7 @@ func (s *server) readExternal() error {
 		return err
 	}
 	if before := s.external.Swap(&addresses); !maps.Equal(*before, addresses) {
-		s.Log.Info("Took over new external addresses", "file", s.cfg.ExternalAddresses)
+		s.Log.Info("Reloaded external addresses", "file", s.cfg.ExternalAddresses)
 	}
 	return nil
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// Fatal is a fault that ends the process. Its token goes to the termination log, from where the operator copies it into
-// a condition; its message is one sentence for people.
+// Fatal is an error that terminates the process. Token is written to the termination log, from which
+// the operator copies it into a condition. Message is one human-readable sentence.
 type Fatal struct {
 	Token   raft.FatalReason
 	Message string
@@ -23,7 +23,7 @@ func (f *Fatal) Error() string { return fmt.Sprintf("%s: %s", f.Token, f.Message
 
 func (f *Fatal) Unwrap() error { return f.Err }
 
-// The tokens of the process, besides those of the core, the directory (package storage) and the replica.
+// Error tokens of the process. The core, package storage and the replica define more.
 const (
 	ConfigInvalid raft.FatalReason = "CONFIG_INVALID"
 	NotFormatted  raft.FatalReason = "NOT_FORMATTED"
@@ -31,7 +31,7 @@ const (
 	ListenFailed  raft.FatalReason = "LISTEN_FAILED"
 )
 
-// fatalOf turns what went wrong with opening the directory into the end of the process.
+// fatalOf converts an error from the log directory into a Fatal.
 func fatalOf(dir string, err error) *Fatal {
 	var fault *storage.Fault
 	switch {
@@ -54,7 +54,8 @@ func listenFault(name, address string, err error) *Fatal {
 	return &Fatal{ListenFailed, fmt.Sprintf("listener %s: cannot listen on %s: %s", name, address, rootCause(err)), err}
 }
 
-// rootCause is the innermost error's text: the wrapping of package net repeats the address that we name ourselves.
+// rootCause returns the text of the innermost error. The wrappers of package net repeat the address,
+// which the caller already prints.
 func rootCause(err error) string {
 	for {
 		inner := errors.Unwrap(err)

@@ -6,10 +6,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-// connectionsForFiles is how many connections a listener may have when so many files may be open. A quarter of them is left for the
-// log, and for the connections that this member makes.
+// connectionsForFiles returns a listener's share of the open-file limit. A quarter of the limit is
+// left for the log and for outgoing connections.
 func connectionsForFiles(listener string, files int) int {
-	share := files / 16 // of HEALTH and ADMIN
+	share := files / 16 // HEALTH and ADMIN
 	switch listener {
 	case config.Client:
 		share = files / 2
@@ -20,7 +20,7 @@ func connectionsForFiles(listener string, files int) int {
 	return max(share, 1)
 }
 
-// connectionLimit is how many connections that listener gets.
+// connectionLimit returns the maximum number of connections of a listener.
 func (s *server) connectionLimit(listener string) int {
 	most := connectionsForFiles(listener, openFiles())
 	if listener == config.Client && s.cfg.ServesExternal() {
@@ -33,14 +33,15 @@ func (s *server) connectionLimit(listener string) int {
 	return min(s.cfg.MaxConnections, most)
 }
 
-// fileRetryTimeout is how long the log waits for a file that it may not open: less than makes /livez ask for a restart.
+// fileRetryTimeout is how long the log retries opening a file. It is shorter than the liveness
+// timeout.
 const fileRetryTimeout = hungAfter / 2
 
-// waitForFiles is what the log does when it may not open a file, or there is no memory: it closes the connection that has been idle
-// for longest, and waits.
+// waitForFiles is called when the log cannot open a file for lack of file descriptors or memory. It
+// closes the longest idle connection of each listener and then sleeps.
 func (p *process) waitForFiles(why error, d time.Duration) {
 	if now := int64(p.Now()); p.paused.Swap(now) < now-int64(time.Second) {
-		p.Log.Warn("The log waits: the process can open no more files, or gets no memory", "err", why)
+		p.Log.Warn("Paused the log: the process is out of file descriptors or memory", "err", why)
 	}
 	if servers := p.servers.Load(); servers != nil {
 		for _, s := range *servers {

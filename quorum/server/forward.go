@@ -10,8 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// initProducerID hands out a producer id. Clients ask any member for one and would give up on NOT_LEADER_OR_FOLLOWER,
-// so a member that does not lead asks the leader on their behalf.
+// initProducerID allocates a producer ID. Clients send this request to any member and treat
+// NOT_LEADER_OR_FOLLOWER as fatal, so a member that is not the leader forwards it.
 func (s *server) initProducerID(r *request, i *wire.InitProducerIDRequest) error {
 	if i.Transactional {
 		r.reply(&wire.InitProducerIDResponse{Error: raft.InvalidRequest, ProducerID: -1, ProducerEpoch: -1})
@@ -28,12 +28,14 @@ func (s *server) initProducerID(r *request, i *wire.InitProducerIDRequest) error
 	})
 }
 
-// maxForwards bounds what this member asks the leader at once on behalf of clients: each question takes a connection.
+// maxForwards limits concurrent forwarded requests, each of which uses its own connection to the
+// leader.
 const maxForwards = 32
 
-var errForwards = fmt.Errorf("%d questions of clients wait for the leader's answer", maxForwards)
+var errForwards = fmt.Errorf("%d forwarded requests are already waiting for the leader", maxForwards)
 
-// forwardTarget is who leads, and where its CLIENT listener is. Without a host it is not known, or leads no more.
+// forwardTarget returns the leader and its CLIENT address. The host is empty if the leader is unknown
+// or has just resigned.
 func (l *Loop) forwardTarget() raft.Peer {
 	n := l.hintFor(raft.Header{Error: raft.NotLeaderOrFollower}).Node
 	leader := raft.Peer{Key: raft.ReplicaKey{ID: n.ID}}
@@ -47,7 +49,8 @@ func (l *Loop) forwardTarget() raft.Peer {
 	return leader
 }
 
-// forwardToLeader asks the leader on a client's behalf, and calls done with the response frame (without its length prefix) or an error.
+// forwardToLeader sends a request to the leader on a client's behalf. It calls done with the response
+// frame (without its length prefix) or an error.
 func (s *server) forwardToLeader(leader raft.Peer, frame []byte, done func(response []byte, err error)) {
 	if s.forwards.Add(1) > maxForwards {
 		s.forwards.Add(-1)
@@ -60,8 +63,8 @@ func (s *server) forwardToLeader(leader raft.Peer, frame []byte, done func(respo
 	})
 }
 
-// forward asks the leader for a producer id, beside the loop. Without a leader the client is told to try again:
-// COORDINATOR_LOAD_IN_PROGRESS is the one error that every client takes so here.
+// forward asks the leader for a producer ID, outside the loop. If that fails the client gets
+// COORDINATOR_LOAD_IN_PROGRESS, the only error that all clients retry for this request.
 func (s *server) forward(r *request, leader raft.Peer) {
 	again := &wire.InitProducerIDResponse{Error: wire.CoordinatorLoadInProgress, ProducerID: -1, ProducerEpoch: -1}
 	if leader.Address.Host == "" {

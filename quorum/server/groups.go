@@ -11,8 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// groupRetention is how long groups are remembered; 0 if there are none. Offsets are kept by compaction, which opaque topics
-// know nothing of.
+// groupRetention returns how long committed offsets are kept, or 0 if consumer groups are disabled.
+// Groups rely on compaction, which opaque topics do not have.
 func (s *server) groupRetention() time.Duration {
 	if s.cfg.TopicMode == config.Opaque {
 		return 0
@@ -20,7 +20,8 @@ func (s *server) groupRetention() time.Duration {
 	return s.cfg.OffsetsRetention
 }
 
-// findCoordinator names the leader. Where there are no groups it names this member, so that its client hears of that at once.
+// findCoordinator returns the leader. If groups are disabled it returns this member, so that the
+// client gets the error without delay.
 func (s *server) findCoordinator() *wire.FindCoordinatorResponse {
 	v := s.view.Load()
 	coordinator := v.leaderForClients()
@@ -34,7 +35,7 @@ func (s *server) findCoordinator() *wire.FindCoordinatorResponse {
 	return &wire.FindCoordinatorResponse{Coordinator: n}
 }
 
-// askGroup has the coordinator answer, which is this member if it leads.
+// askGroup passes a request to the group coordinator, which runs on the leader.
 func (s *server) askGroup(r *request, asked group.Request) error {
 	if _, lists := asked.(group.List); s.groupRetention() == 0 && lists {
 		r.reply(group.Listed{})
@@ -72,8 +73,8 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 	})
 }
 
-// listElsewhere answers a List where this member does not coordinate: tools ask every member, and put the answers together. So
-// it has no groups, if it knows who has them.
+// listElsewhere handles ListGroups on a member that is not the coordinator. Tools query every member
+// and merge the results, so the list is empty as long as a coordinator is known.
 func (s *server) listElsewhere() group.Listed {
 	if leader := s.view.Load().leaderForClients(); leader == raft.None || leader == s.cfg.NodeID {
 		return group.Listed{Error: wire.CoordinatorNotAvailable}
@@ -81,7 +82,7 @@ func (s *server) listElsewhere() group.Listed {
 	return group.Listed{}
 }
 
-// client is who sent a request, as Kafka shows it.
+// client describes the sender of a request the way Kafka's tools display it.
 func (r *request) client() group.Client {
 	host := r.conn.Remote.String()
 	if tcp, ok := r.conn.Remote.(*net.TCPAddr); ok {
@@ -90,8 +91,8 @@ func (r *request) client() group.Client {
 	return group.Client{ID: r.ClientID, Host: "/" + host}
 }
 
-// refuseGroup answers a member of a group with the one error that every client gives up with at once. It has no room for a
-// sentence of ours, so that is logged.
+// refuseGroup rejects a group request with the only error that all clients treat as fatal. The
+// response has no field for a message, so the reason is logged.
 func (s *server) refuseGroup(r *request, asked group.Request) {
 	r.reply(group.Refuse(asked, raft.UnsupportedVersion))
 	if s.groupLog.allow(s.now()) {
@@ -99,7 +100,8 @@ func (s *server) refuseGroup(r *request, asked group.Request) {
 	}
 }
 
-// groupRecordsState is what this member says of its notes when it fetches.
+// groupRecordsState is what this member reports in its Fetch about the completeness of its group
+// records.
 func (l *Loop) groupRecordsState() wire.GroupRecords {
 	if l.replica.Groups().Complete {
 		return wire.GroupRecordsComplete
@@ -107,13 +109,18 @@ func (l *Loop) groupRecordsState() wire.GroupRecords {
 	return wire.GroupRecordsIncomplete
 }
 
-// repeatEvery is how often a leader may write all notes once more, or try to give the lead to somebody who knows them.
+// repeatEvery is the minimum time between two attempts to repair group records.
 const repeatEvery = 10 * time.Second
 
-// repairGroupRecords sees to it that every member knows all notes, where some have been too old to keep them: they made snapshots
-// without, and whoever begins with such a snapshot may miss committed offsets. A leader that knows all repeats them for the
-// others. One that does not gives the lead to a voter that does. If a majority of the voters does not either, nobody has any:
-// but one that is silent may, and is waited for.
+// repairGroupRecords restores committed offsets after an upgrade from release 0.1.0, whose snapshots
+// contain no group records. A member that starts from such a snapshot may miss some offsets. The code
+// can be removed once upgrades from 0.1.0 are no longer supported.
+//
+//   - If the leader's records are complete and another member's are not, the leader appends them all
+//     again.
+//   - If the leader's are incomplete, it hands off to a voter whose records are complete.
+//   - If a majority of the voters is incomplete, the leader waits a while for silent voters, which
+//     might be complete, and then declares its own records complete by appending them again.
 func (l *Loop) repairGroupRecords() {
 	if !l.leads || l.now() < l.nextGroupRepair || l.groupRetention() == 0 {
 		return
@@ -123,7 +130,7 @@ func (l *Loop) repairGroupRecords() {
 	missing, said, alike, successor := false, 0, 0, raft.NoReplica
 	for id, notes := range l.groupRecords {
 		if m := l.members.byID[id]; m.lastFetch.Add(l.cfg.FetchTimeout) < l.now() {
-			delete(l.groupRecords, id) // gone: what it said last says nothing
+			delete(l.groupRecords, id) // the member is gone, so its last report is stale
 			continue
 		}
 		voter, votes := voters.ByID(id)
@@ -150,8 +157,8 @@ func (l *Loop) repairGroupRecords() {
 		l.step(replica.RewriteGroups{})
 	case !complete && successor != raft.NoReplica:
 		l.nextGroupRepair = l.now().Add(repeatEvery)
-		l.Log.Info("Handing over to a voter that knows the consumer groups", "voter", successor.String())
+		l.Log.Info("Handing off to a voter that has all consumer group records", "voter", successor.String())
 		h := raft.Handoff{ID: l.newID(), Target: successor, MaxPause: l.cfg.HandoffMaxPause, CatchUpTimeout: l.cfg.HandoffCatchUpTimeout}
-		l.ask(h.ID, waiter{reply: func(any) {}, drop: func() {}}, replica.Core{Event: h}) // how it goes is in the status
+		l.ask(h.ID, waiter{reply: func(any) {}, drop: func() {}}, replica.Core{Event: h}) // the outcome appears in /v1/status
 	}
 }

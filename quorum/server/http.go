@@ -18,13 +18,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// hungAfter is how long the loop may not come round before /livez asks for a restart.
+// hungAfter is how long the loop may be stuck before /livez fails.
 const hungAfter = 20 * time.Second
 
-// maxBody bounds what anybody may send to ADMIN.
+// maxBody limits the size of a request body on ADMIN.
 const maxBody = 64 << 10
 
-// serveHTTP serves HEALTH and ADMIN from the start on. The function it returns stops them: it cuts what is under way.
+// serveHTTP starts serving HEALTH and ADMIN. The returned function stops both and aborts requests in
+// progress.
 func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Listener) (stop func()) {
 	var servers []*http.Server
 	serve := func(name string, handler http.Handler) {
@@ -45,7 +46,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 		servers = append(servers, h)
 		l = limitListener(l, p.connectionLimit(name))
 		if name == config.Admin {
-			h.ReadHeaderTimeout = h.ReadTimeout // a handshake may have to wait for its turn
+			h.ReadHeaderTimeout = h.ReadTimeout // a TLS handshake may be queued behind others
 			l = p.guard(h, l)
 		}
 		workers.Go(func() {
@@ -65,7 +66,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 	serve(config.Health, health)
 
 	admin := http.NewServeMux()
-	admin.HandleFunc("GET "+status.MemberPath, p.serveStatus) // for those who want to know who answers
+	admin.HandleFunc("GET "+status.MemberPath, p.serveStatus) // lets a caller identify the member over TLS
 	admin.HandleFunc("POST "+status.HandoffPath, p.serveHandoff)
 	admin.HandleFunc("POST "+status.VotersPath, p.serveVoters)
 	admin.HandleFunc("GET /v1/loglevel", p.serveLogLevel)
@@ -78,14 +79,14 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 	}
 }
 
-// livez tells a hung process from one that is merely of no use at the moment: a member without a leader, one that reads a
-// long log, or one with a full disk is alive, and restarting it would help nobody.
+// livez fails only if the loop is stuck. A member that has no leader, is replaying a long log or has a
+// full disk is alive, because a restart would not help.
 func (s *server) livez(w http.ResponseWriter, _ *http.Request) {
 	switch age := time.Duration(s.now()) - time.Duration(s.beat.Load()); {
 	case s.view.Load() == nil:
 		fmt.Fprintln(w, "ok: opening the directory")
 	case age > hungAfter:
-		http.Error(w, fmt.Sprintf("the loop has not come round for %s", age.Round(time.Second)), http.StatusServiceUnavailable)
+		http.Error(w, fmt.Sprintf("the event loop has been stuck for %s", age.Round(time.Second)), http.StatusServiceUnavailable)
 	default:
 		fmt.Fprintln(w, "ok")
 	}
@@ -137,8 +138,8 @@ func (s *server) serveLogLevel(w http.ResponseWriter, r *http.Request) {
 	fmt.Fprintln(w, s.Level.Level())
 }
 
-// serveHandoff begins a handoff and answers at once; how it goes is in /v1/status. Only the leader can: others send the
-// caller on to its ADMIN listener.
+// serveHandoff starts a handoff and responds immediately; /v1/status shows its progress. Members other
+// than the leader redirect to the leader's ADMIN listener.
 func (s *server) serveHandoff(w http.ResponseWriter, r *http.Request) {
 	var req status.HandoffRequest
 	if err := decode(w, r, &req); err != nil {
@@ -156,7 +157,7 @@ func (s *server) serveHandoff(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// decode reads the JSON of a request. No body at all leaves everything to its default.
+// decode reads a JSON request body. An empty body leaves all fields at their defaults.
 func decode(w http.ResponseWriter, r *http.Request, into any) error {
 	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
 	decoder.DisallowUnknownFields()
@@ -166,7 +167,8 @@ func decode(w http.ResponseWriter, r *http.Request, into any) error {
 	return nil
 }
 
-// askLeader has the core answer an event, if this member leads. Otherwise the caller has been told why there is no answer.
+// askLeader passes an event to the core and returns its result. If this member is not a running
+// leader, it writes an error response or a redirect and reports false.
 func askLeader[T any](s *server, w http.ResponseWriter, r *http.Request, id raft.RequestID, event raft.Event) (answer T, ok bool) {
 	v := s.view.Load()
 	if v == nil || v.stopping {
@@ -181,7 +183,7 @@ func askLeader[T any](s *server, w http.ResponseWriter, r *http.Request, id raft
 	if err := s.host.Post(func(l *Loop) {
 		l.ask(id, waiter{
 			reply: func(result any) { answered <- result.(T) },
-			drop:  func() {}, // s.done tells
+			drop:  func() {}, // s.done is closed in that case
 		}, replica.Core{Event: event})
 	}); err != nil {
 		problem(w, http.StatusServiceUnavailable, status.Problem{Code: status.Unavailable, Message: "the member is stopping"})
@@ -215,7 +217,7 @@ func (s *server) answerHandoff(w http.ResponseWriter, accepted raft.HandoffAccep
 	writeJSON(w, code, answer)
 }
 
-// handoffID makes an id that no other process of this member gives out.
+// handoffID returns an ID that is unique across restarts of this member.
 func (s *server) handoffID(id raft.RequestID) string {
 	if id == 0 {
 		return ""

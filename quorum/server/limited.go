@@ -6,9 +6,10 @@ import (
 	"sync"
 )
 
-// limitListener keeps the connections of an HTTP server within a bound. One more costs the one that has been silent for
-// longest: whoever holds many keeps out no probe of the kubelet, which would restart the member. A request takes a moment, so
-// it is hardly ever the one.
+// limitListener limits the connections of an HTTP server. At the limit, a new connection evicts the
+// one that has been silent the longest. A client that holds many connections therefore cannot block
+// the kubelet's probes, which would restart the member. Requests are short, so an active connection is
+// rarely evicted.
 func limitListener(l net.Listener, most int) net.Listener {
 	return &limited{Listener: l, most: most}
 }
@@ -18,7 +19,7 @@ type limited struct {
 	most int
 
 	mu   sync.Mutex
-	open list.List // of *limitedConn; the one that was heard last is the last
+	open list.List // of *limitedConn, least recently active first
 }
 
 func (l *limited) Accept() (net.Conn, error) {
@@ -50,7 +51,7 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if n > 0 {
 		c.of.mu.Lock()
-		c.of.open.MoveToBack(c.place) // nothing, if it had to go
+		c.of.open.MoveToBack(c.place) // no-op if it was evicted
 		c.of.mu.Unlock()
 	}
 	return n, err
@@ -58,7 +59,7 @@ func (c *limitedConn) Read(p []byte) (int, error) {
 
 func (c *limitedConn) Close() error {
 	c.of.mu.Lock()
-	c.of.open.Remove(c.place) // likewise
+	c.of.open.Remove(c.place) // no-op if it was evicted
 	c.of.mu.Unlock()
 	return c.Conn.Close()
 }

@@ -25,7 +25,7 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 		t.Handle = func(in *transport.Inbound) error { return p.handlePrefix(name, in.Conn, in.Frame, in.Size, in) }
 		t.Closed = func(c *transport.Conn, why error) {
 			level := slog.LevelDebug
-			if errors.Is(why, transport.ErrUnreadable) { // the peer asks again, and should not be the only one to know
+			if errors.Is(why, transport.ErrUnreadable) { // the peer retries, but a disk fault must show in this member's log
 				level = slog.LevelWarn
 			}
 			if errors.Is(why, errAccess) {
@@ -46,8 +46,8 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 		})
 	}
 	peers := p.limits(p.cfg.ControllerListener, peerInFlight)
-	// No request here is large. One that has come whole before it takes room (queued.max.request.bytes) leaves none to take for
-	// strangers who send half of one, and the voters' own requests need it.
+	// Peer requests are small. With this limit a frame is read completely before it counts against
+	// queued.max.request.bytes, so half-sent frames cannot use up the budget that voters need.
 	peers.FrameBytes = min(peers.FrameBytes, transport.Uncounted)
 	serve(p.cfg.ControllerListener, peers)
 	clients := p.limits(config.Client, clientInFlight)
@@ -57,15 +57,16 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 	return servers
 }
 
-// rejectCaller counts the callers that lack a right or a password, and logs one a minute.
+// rejectCaller counts a failed authentication or authorization, and logs at most one per minute.
 func (s *server) rejectCaller(c *transport.Conn, why string, facts ...any) {
 	s.metrics.refusedCallers.Add(1)
 	if s.callerLog.allow(s.now()) {
-		s.Log.Warn("Turned a caller away", append(facts, "peer", c.Remote.String(), "reason", why)...)
+		s.Log.Warn("Rejected a caller", append(facts, "peer", c.Remote.String(), "reason", why)...)
 	}
 }
 
-// refusalReporter counts the connections that a bound closes, and logs one a minute: there may be thousands a second.
+// refusalReporter counts connections that were closed because of a limit. It logs at most one per
+// minute, since there may be thousands per second.
 func (s *server) refusalReporter(listener string) func(remote net.Addr, why string) {
 	var told logLimiter
 	return func(remote net.Addr, why string) {
@@ -76,31 +77,34 @@ func (s *server) refusalReporter(listener string) func(remote net.Addr, why stri
 	}
 }
 
-// Bounds for callers that have not shown yet who they are. Each listener counts by itself, so clients cannot keep voters out.
+// Limits for connections that have not authenticated yet. Each listener has its own, so clients cannot
+// lock out voters.
 const (
 	maxUnauthenticated = 128
 	authFailureRate    = 64
 )
 
-// unauthenticatedLimits returns those bounds for a listener. A member without access files has none, since it asks nobody who they are.
+// unauthenticatedLimits returns those limits for a listener, or nil if the member does not use
+// authentication.
 func (s *server) unauthenticatedLimits(listener string) *transport.Unauthenticated {
 	if s.access.Load() == nil {
 		return nil
 	}
 	most := maxUnauthenticated
 	if listener == config.Client || listener == config.External {
-		most += s.cfg.MaxConnectionRate // so many are accepted at once when all clients come to a new leader
+		most += s.cfg.MaxConnectionRate // this many connections arrive at once when all clients move to a new leader
 	}
 	return &transport.Unauthenticated{Max: most, FailureRate: authFailureRate, Refused: s.refusalReporter(listener)}
 }
 
-// Requests of one connection that may be under way at once. A peer has one; Kafka's clients have up to five.
+// Maximum in-flight requests per connection. A peer sends one at a time; Kafka clients send up to
+// five.
 const (
 	peerInFlight   = 2
 	clientInFlight = 5
 )
 
-// headerBytes is what a Produce has beside its batch, at most.
+// headerBytes is the maximum size of a Produce request excluding its batch.
 const headerBytes = 64 << 10
 
 func (p *process) limits(listener string, inFlight int) transport.Limits {

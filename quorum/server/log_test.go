@@ -19,7 +19,7 @@ func TestMB15BootstrapServersThatAreNotTheVoters(t *testing.T) {
 		voters = append(voters, m.listeners[config.Controller])
 	}
 	own, other := c.voters[0].Key.String(), c.voters[2].Key.String()
-	const message = "Bootstrap servers are others than the voters"
+	const message = "Bootstrap servers differ from the voters"
 	if said := m.said.with(message); len(said) > 0 {
 		t.Errorf("with the voters themselves: %q", said)
 	}
@@ -58,7 +58,7 @@ func TestMB15BootstrapServersThatAreNotTheVoters(t *testing.T) {
 // B-20: a leader that gives up for want of a majority names the voters that went silent, and only then.
 func TestB20SilentVotersAreNamed(t *testing.T) {
 	c := newCluster(t, 3, 1, "controller.quorum.fetch.timeout.ms=500", "controller.quorum.fetch.max.wait.ms=100")
-	const message = "Gave up the lead"
+	const message = "Resigned as leader"
 	first := c.leader()
 	other := c.members[0]
 	if other == first {

@@ -11,17 +11,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Loop is what one goroutine at a time owns: the replica, and all that is decided with it. Nobody else has a Loop. It is handed to
-// what is posted (Host.Post), so a method or function runs on the loop if, and only if, it has one.
+// Loop holds the replica and all other state that only one goroutine at a time may access. A *Loop is
+// passed only to functions given to Host.Post, so code runs on the loop if and only if it has one.
 //
-// What a Loop has done beside it (Host.Beside) must not use it again: such functions belong to server, and post what came
-// of their work.
+// Background functions (Host.Go) must not capture the Loop. They are methods of server, and post their
+// results.
 //
 // # Contract of the driver
 //
-// It calls Start, and then, in turns, Publish, Ended, and whatever happens next: a function that was posted, Flushed, or,
-// when the instant of Due has come, Tick. To stop the member it calls Stop, and goes on until Ended reports true. Then come
-// End and, once no flush and no job is outstanding, Close or Abandon.
+// The driver calls Start and then repeats: Publish, Ended, and the next event, which is a posted
+// function, Flushed, or Tick once Due has passed. To stop the member it calls Stop and continues until
+// Ended reports true. It then calls End and, once no flush or job is outstanding, Close or Abandon.
 type Loop struct {
 	*server
 	replica *replica.Replica
@@ -30,23 +30,23 @@ type Loop struct {
 	lookout lookout
 	trace   trace
 
-	waiting map[raft.RequestID]waiter // who is answered by the replica
-	jobs    map[*replica.Job]struct{} // that run
+	waiting map[raft.RequestID]waiter // requests that await a result from the replica
+	jobs    map[*replica.Job]struct{} // running jobs
 
 	fatal    *Fatal
 	stopping bool
 	stopped  bool // the replica has nothing left to do
-	over     bool // the loop has ended: nothing happens to the replica any more
+	over     bool // the loop has ended; the replica gets no more events
 
 	leads          bool
-	ledSince       raft.Instant // the last time that it began to
+	ledSince       raft.Instant // when this member last became leader
 	epoch          raft.Epoch
 	leaderContact  raft.Instant
 	leaderFrom     raft.Peer    // who led when it last said so, and where it came from
 	leaderOf       raft.Epoch   // … and which epoch that was
 	refusedSince   raft.Instant // since when others say that they know another process of this directory …
 	refusedLast    raft.Instant // … and when one last did; 0: none does
-	lastLeaderSeen raft.Instant // when it last heard from a leader, of whatever epoch, or led itself
+	lastLeaderSeen raft.Instant // when this member last heard from a leader of any epoch, or was the leader
 	caughtUp       bool
 	nextPrune      raft.Instant
 	late           raft.Instant // the last deadline that was met late
@@ -55,8 +55,8 @@ type Loop struct {
 	nextMark  raft.Instant     // when to look for a newer one
 	strangers logLimiter       // whether to log that one was refused
 
-	groupRecords    map[raft.NodeID]wire.GroupRecords // leader: what the others have said since it leads
-	nextGroupRepair raft.Instant                      // leader: when to look at that again
+	groupRecords    map[raft.NodeID]wire.GroupRecords // leader only: what each member has reported in this epoch
+	nextGroupRepair raft.Instant                      // leader only: when to check those reports again
 }
 
 func newLoop(s *server, r *replica.Replica) *Loop {
@@ -72,31 +72,32 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 	}
 }
 
-// beatEvery is how often the loop comes round even if nothing happens, which /livez watches.
+// beatEvery is how often an idle loop runs. /livez relies on it.
 const beatEvery = time.Second
 
-// Start does the work that a fresh replica has.
+// Start performs the replica's initial work.
 func (l *Loop) Start() { l.apply(l.replica.Start(l.now())) }
 
-// Due is when the loop has to come round next.
+// Due returns when the loop must run next.
 func (l *Loop) Due() raft.Instant {
 	return min(l.replica.Deadline(), l.now().Add(beatEvery))
 }
 
-// Tick lets the time pass.
+// Tick fires the timers that have expired.
 func (l *Loop) Tick() {
 	l.step(replica.Tick{})
 	l.repairGroupRecords()
 }
 
-// Stop begins a graceful stop: a leader hands over, everybody else has nothing to wait for.
+// Stop begins a graceful shutdown. A leader first hands off its leadership; other members stop
+// immediately.
 func (l *Loop) Stop() {
 	l.stopping = true
 	l.Log.Info("Stopping", "role", l.replica.Status().Role.String(), "epoch", l.epoch)
 	l.step(replica.Core{Event: raft.Shutdown{Timeout: l.cfg.ShutdownTimeout}})
 }
 
-// Ended reports whether the member has come to its end: after Stop, or by a *Fatal.
+// Ended reports whether the member has stopped, after Stop or because of a *Fatal.
 func (l *Loop) Ended() (bool, error) {
 	if l.fatal != nil {
 		return true, l.fatal
@@ -104,7 +105,7 @@ func (l *Loop) Ended() (bool, error) {
 	return l.stopped, nil
 }
 
-// End lets everybody go who still waits. What is posted after it finds a member that has ended.
+// End drops all waiting requests and cancels running jobs. Requests posted afterwards are dropped too.
 func (l *Loop) End() {
 	l.over = true
 	for _, w := range l.waiting {
@@ -117,7 +118,7 @@ func (l *Loop) End() {
 	}
 }
 
-// Close lets go of the directory after a graceful stop.
+// Close releases the directory after a graceful stop.
 func (l *Loop) Close() error {
 	if err := l.replica.Close(); err != nil {
 		return fatalOf(l.cfg.LogDir, err)
@@ -125,17 +126,17 @@ func (l *Loop) Close() error {
 	return nil
 }
 
-// Abandon lets go of the directory as a crash would.
+// Abandon releases the directory without flushing, as a crash would.
 func (l *Loop) Abandon() { l.replica.Abandon() }
 
-// step lets one event happen to the replica and does what comes of it.
+// step passes one event to the replica and applies the output.
 func (l *Loop) step(event replica.Event) {
 	if l.fatal == nil && !l.over {
 		l.apply(l.replica.Step(l.now(), event))
 	}
 }
 
-// ask is step for an event that is answered: it carries that id.
+// ask is step for an event that produces a result. The event must carry the given id.
 func (l *Loop) ask(id raft.RequestID, w waiter, event replica.Event) {
 	if l.over {
 		w.drop()
@@ -145,7 +146,7 @@ func (l *Loop) ask(id raft.RequestID, w waiter, event replica.Event) {
 	l.step(event)
 }
 
-// apply does the work of an Output.
+// apply carries out the replica's output.
 func (l *Loop) apply(out replica.Output) {
 	if out.Fatal != nil {
 		l.fatal = &Fatal{Token: out.Fatal.Reason, Message: out.Fatal.Message}
@@ -171,7 +172,7 @@ func (l *Loop) apply(out replica.Output) {
 		s.host.Go(func() { s.runJob(job) })
 	}
 	if len(out.Answers) > 0 && l.viewIsStale() {
-		l.Publish() // an answer may leave at once, and its client may ask for the status next
+		l.Publish() // the response may be sent immediately, and the client may request the status next
 	}
 	for _, a := range out.Answers {
 		w := l.waiting[a.ID]
@@ -199,14 +200,14 @@ func (l *Loop) apply(out replica.Output) {
 	l.stopped = l.stopped || out.Stopped
 }
 
-// syncLeadership keeps the member table and the log of what happened in step with the core.
+// syncLeadership updates the loop's state after the core's role or epoch may have changed.
 func (l *Loop) syncLeadership() {
 	leads, epoch := l.replica.Leads()
 	if leads {
 		l.lastLeaderSeen = l.now()
 		if !l.leads || l.epoch != epoch {
 			l.members.lead(l.now(), epoch)
-			l.trace = trace{} // offsets may have other records by now
+			l.trace = trace{} // these offsets may hold different records now
 			l.ledSince, l.nextPrune = l.now(), l.now().Add(forgetAfter)
 			l.groupRecords, l.nextGroupRepair = map[raft.NodeID]wire.GroupRecords{}, 0
 		}
@@ -222,18 +223,18 @@ func (l *Loop) syncLeadership() {
 	l.leads, l.epoch = leads, epoch
 }
 
-// Flushed takes in the outcome of a flush.
+// Flushed handles the result of a flush.
 func (l *Loop) Flushed(f *replica.Flush, err error, took time.Duration) {
 	l.metrics.fsync.observe(took)
 	l.step(replica.Flushed{Flush: f, Err: err})
 }
 
-// Lost takes in the end of a connection to a peer.
+// Lost handles the loss of a connection to a peer.
 func (l *Loop) Lost(lost raft.ConnectionLost) { l.step(replica.Core{Event: lost}) }
 
-// Replied takes in a peer's answer, or what became of a request without one.
+// Replied handles a peer's response, or the failure of a request.
 func (l *Loop) Replied(r transport.Reply) {
-	defer r.Recycle() // the replica keeps no bytes of it
+	defer r.Recycle() // the replica keeps no reference to the frame
 	l.noteOutcome(r)
 	if piece, ok := r.Outcome.Response.(raft.FetchSnapshotResponse); ok {
 		l.step(replica.FetchedSnapshot{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: piece, Data: r.Records})
@@ -249,7 +250,7 @@ func (l *Loop) Replied(r transport.Reply) {
 		l.heed(said.Header)
 	case raft.FetchResponse:
 		l.heed(said.Header)
-	default: // no other request is refused for a second process
+	default: // other requests are never rejected as coming from a duplicate process
 	}
 	fetch, ok := r.Outcome.Response.(raft.FetchResponse)
 	if !ok {
@@ -266,19 +267,20 @@ func (l *Loop) Replied(r transport.Reply) {
 		if fetch.HighWatermark >= 0 && l.dir.Log.End() >= fetch.HighWatermark {
 			l.caughtUp = true
 		}
-		l.joinElections() // the leader takes this process for the member
+		l.joinElections() // the leader accepts this process as the member
 	}
 }
 
-// requestCommittedWrite has the committed file renewed beside the loop, by one goroutine at a time.
+// requestCommittedWrite rewrites the committed file in the background. At most one goroutine does so
+// at a time.
 func (s *server) requestCommittedWrite() {
 	if s.renewals.Add(1) == 1 {
 		s.host.Go(s.writeCommitted)
 	}
 }
 
-// writeCommitted renews the committed file. A fault of the disk ends the process at once: the log serves nobody after it,
-// and in a quiet hour nothing else would notice.
+// writeCommitted rewrites the committed file. A disk fault terminates the process immediately: the log
+// is unusable afterwards, and an idle member would not notice otherwise.
 func (s *server) writeCommitted() {
 	for asked := int32(0); !s.renewals.CompareAndSwap(asked, 0); {
 		asked = s.renewals.Load()
@@ -288,13 +290,13 @@ func (s *server) writeCommitted() {
 		}
 		s.Log.Warn("Could not write the committed file", "err", err)
 		if _, ok := errors.AsType[*storage.Fault](err); ok {
-			_ = s.host.Post(func(l *Loop) { l.fail(fatalOf(s.cfg.LogDir, err)) }) // who has ended needs no end
+			_ = s.host.Post(func(l *Loop) { l.fail(fatalOf(s.cfg.LogDir, err)) }) // fails only if the loop has already ended
 			return
 		}
 	}
 }
 
-// fail ends the process, unless something else has before.
+// fail terminates the process. The first error wins.
 func (l *Loop) fail(f *Fatal) {
 	if l.fatal == nil {
 		l.fatal = f

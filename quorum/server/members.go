@@ -10,11 +10,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// members is what this member knows of all members: how to reach them, and where they run.
+// members is this member's copy of the member table: the address and zone of every member.
 //
-// The leader keeps the table. It learns each replica's listeners from the replica's own Fetch (tagged field 4096) and
-// hands the table to whoever has an older one in the answer to that. A new leader goes on from the table it was given:
-// versions carry the epoch in their upper half, so that its own are newer than any before.
+// The leader maintains the table. It learns each replica's listeners from that replica's Fetch (tagged
+// field 4096), and returns the table to replicas whose copy is older. A new leader continues from its
+// own copy. The upper half of a version is the epoch, so a new leader's versions exceed all earlier
+// ones.
 type members struct {
 	self    wire.Member
 	version int64
@@ -23,18 +24,19 @@ type members struct {
 
 type member struct {
 	wire.Member
-	lastFetch raft.Instant // leader: when its last Fetch came, or when we began to lead
+	lastFetch raft.Instant // leader only: time of the last Fetch, or of the start of this leadership
 }
 
-// forgetAfter is how long the leader shows a member that neither votes nor fetches. (Kafka's own session of observers,
-// 300 s, only bounds the memory of their progress; a client that is sent to a dead member notices after its timeout.)
+// forgetAfter is how long the leader lists a member that has stopped fetching. Kafka's observer
+// session timeout of 300 s would be too long: a client that is sent to a dead member waits for its own
+// timeout.
 const forgetAfter = 30 * time.Second
 
 func newMembers(self wire.Member) *members {
 	return &members{self: self, byID: map[raft.NodeID]member{self.Key.ID: {Member: self}}}
 }
 
-// lead makes the table this leader's own.
+// lead takes over the table when this member becomes leader.
 func (m *members) lead(now raft.Instant, epoch raft.Epoch) {
 	m.bump(epoch)
 	for id, e := range m.byID {
@@ -47,7 +49,7 @@ func (m *members) bump(epoch raft.Epoch) {
 	m.version = max(m.version, int64(epoch)<<32) + 1
 }
 
-// recordFetch notes what a replica said of itself in its Fetch.
+// recordFetch stores what a replica reported about itself in a Fetch.
 func (m *members) recordFetch(now raft.Instant, epoch raft.Epoch, key raft.ReplicaKey, tag *wire.FetchTag, from *raft.Peer) {
 	next := wire.Member{Key: key, Listeners: tag.Listeners, Rack: tag.Rack, BelowReserve: tag.BelowReserve}
 	if from != nil && from.Key == key {
@@ -60,7 +62,7 @@ func (m *members) recordFetch(now raft.Instant, epoch raft.Epoch, key raft.Repli
 	m.byID[key.ID] = member{Member: next, lastFetch: now}
 }
 
-// setSelf renews the own entry.
+// setSelf updates the leader's own entry.
 func (m *members) setSelf(now raft.Instant, epoch raft.Epoch, belowReserve bool) {
 	m.self.BelowReserve = belowReserve
 	before := m.byID[m.self.Key.ID]
@@ -70,7 +72,8 @@ func (m *members) setSelf(now raft.Instant, epoch raft.Epoch, belowReserve bool)
 	m.byID[m.self.Key.ID] = member{Member: m.self, lastFetch: now}
 }
 
-// prune forgets those that have gone, and notes which voters have: only the leader can tell.
+// prune removes observers that have stopped fetching and marks such voters as silent. Only the leader
+// calls it.
 func (m *members) prune(now raft.Instant, epoch raft.Epoch, voters raft.VoterSet) {
 	for id, e := range m.byID {
 		_, votes := voters.ByID(id)
@@ -87,17 +90,17 @@ func (m *members) prune(now raft.Instant, epoch raft.Epoch, voters raft.VoterSet
 	}
 }
 
-// learn takes over the leader's table.
+// learn replaces the table with the leader's.
 func (m *members) learn(table *wire.MemberTable) {
 	m.version = table.Version
 	m.byID = make(map[raft.NodeID]member, len(table.Members)+1)
 	for _, e := range table.Members {
 		m.byID[e.Key.ID] = member{Member: e}
 	}
-	m.byID[m.self.Key.ID] = member{Member: m.self} // nobody knows us better
+	m.byID[m.self.Key.ID] = member{Member: m.self} // our own entry is authoritative
 }
 
-// located is where the members of a table have been seen.
+// located returns the addresses from which the leader has seen the members connect.
 func located(table *wire.MemberTable) (found raft.Located) {
 	for _, e := range table.Members {
 		if e.Address.Host != "" {
@@ -107,7 +110,8 @@ func located(table *wire.MemberTable) (found raft.Located) {
 	return found
 }
 
-// table is a copy sorted by id. Voters that have not said anything yet are there with what the voter set says of them.
+// table returns a copy sorted by ID. Voters that have not fetched yet appear with their endpoints from
+// the voter set.
 func (m *members) table(voters raft.VoterSet) *wire.MemberTable {
 	t := &wire.MemberTable{Version: m.version}
 	for _, e := range m.byID {
@@ -126,7 +130,7 @@ func same(a, b wire.Member) bool {
 	return a.Key == b.Key && a.Rack == b.Rack && a.BelowReserve == b.BelowReserve && a.Silent == b.Silent && a.Address == b.Address && slices.Equal(a.Listeners, b.Listeners)
 }
 
-// nodes lists the members that have that listener. Clients are not sent to those that are silent.
+// nodes lists the members that have the given listener. Silent members are omitted for CLIENT.
 func nodes(t *wire.MemberTable, listener string) []wire.Node {
 	var all []wire.Node
 	for _, e := range t.Members {
@@ -146,7 +150,7 @@ func node(t *wire.MemberTable, id raft.NodeID, listener string) (wire.Node, bool
 	return all[i], true
 }
 
-// belowReserve reports whether a member stores nothing more.
+// belowReserve reports whether a member has stopped storing records because its disk is nearly full.
 func belowReserve(t *wire.MemberTable, id raft.NodeID) bool {
 	return slices.ContainsFunc(t.Members, func(m wire.Member) bool { return m.Key.ID == id && m.BelowReserve })
 }

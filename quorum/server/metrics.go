@@ -14,12 +14,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// metrics is what the member counts. What is a fact of the moment is read from the view when it is asked for.
+// metrics holds the member's counters and histograms. Gauges are read from the view at scrape time.
 type metrics struct {
 	fsync  histogram // one flush of the log
-	commit histogram // a client's append, from its arrival in the loop to its answer
+	commit histogram // a client's append, from its arrival in the loop to its response
 
-	idle     sampled // seconds that the loop waited for something to do
+	idle     sampled // seconds that the loop was idle
 	commits  sampled
 	election sampled // milliseconds
 	fetched  sampled // records
@@ -35,14 +35,14 @@ type metrics struct {
 	keyConflicts       atomic.Uint64
 	wentBack           atomic.Uint64
 	lateTicks          atomic.Uint64
-	handoffs           atomic.Uint64 // that this member ended as the old leader
+	handoffs           atomic.Uint64 // completed with this member as the old leader
 
 	jobs jobTimes
 
-	electionSince raft.Instant // the loop's: when it became Prospective or Candidate; 0: is neither
+	electionSince raft.Instant // owned by the loop: when the member became Prospective or Candidate; 0 if it is neither
 }
 
-// observe takes in what changed from one view to the next. Only the loop calls it.
+// observe updates the metrics from the difference between two views. Only the loop calls it.
 func (m *metrics) observe(before, after *view) {
 	if before == nil {
 		return
@@ -57,13 +57,13 @@ func (m *metrics) observe(before, after *view) {
 	if after.Role != before.Role {
 		switch after.Role {
 		case raft.Prospective, raft.Candidate:
-			m.electionSince = after.now // the Candidate begins anew, as in Kafka
+			m.electionSince = after.now // becoming Candidate restarts the measurement, as in Kafka
 		case raft.Leader, raft.Follower:
 			if m.electionSince > 0 {
 				m.election.add(float64(time.Duration(after.now-m.electionSince).Microseconds()) / 1000)
 			}
 			m.electionSince = 0
-		case raft.Unattached, raft.Resigned: // an election that this member takes no part in, or none
+		case raft.Unattached, raft.Resigned: // this member is not running in an election
 		}
 	}
 	if after.WentBack != nil && after.WentBack != before.WentBack {
@@ -74,8 +74,9 @@ func (m *metrics) observe(before, after *view) {
 	}
 }
 
-// serveMetrics writes everything in Prometheus' text format. Metrics that Kafka has too bear the names that Kafka's MBean
-// kafka.server:type=raft-metrics gets from the usual exporters; the others begin with quorum_.
+// serveMetrics writes all metrics in the Prometheus text format. Metrics that Kafka also has use the
+// names that common exporters give to the MBean kafka.server:type=raft-metrics. All others start with
+// quorum_.
 func (s *server) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	e := &exposition{w: w}
@@ -110,8 +111,8 @@ func (m *metrics) exposeKafka(e *exposition, v *view) {
 		e.gauge(p+"number_of_observers", "Observers that fetched lately; on the leader only.", float64(observers(v)))
 		e.gauge(p+"uncommitted_voter_change", "1 while a voter set is appended but not committed; on the leader only.", flag(v.VotersOffset >= v.Status.HighWatermark))
 	}
-	e.gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its answer, mean of 30 to 60 s.", m.commits.avg())
-	e.gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its answer, maximum of 30 to 60 s.", m.commits.max())
+	e.gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its response, mean of 30 to 60 s.", m.commits.avg())
+	e.gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its response, maximum of 30 to 60 s.", m.commits.max())
 	e.gauge(p+"election_latency_avg", "Milliseconds of elections, mean of 30 to 60 s.", m.election.avg())
 	e.gauge(p+"election_latency_max", "Milliseconds of elections, maximum of 30 to 60 s.", m.election.max())
 	e.gauge(p+"fetch_records_rate", "Records a second appended as a follower.", m.fetched.rate())
@@ -152,7 +153,7 @@ func observers(v *view) int {
 	return n
 }
 
-// exposeOwn writes what Kafka does not have.
+// exposeOwn writes the metrics that Kafka does not have.
 func (s *server) exposeOwn(e *exposition, v *view) {
 	m := &s.metrics
 	e.progress("quorum_replica_lag_offsets", "Offsets that a replica is behind the leader; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
@@ -161,7 +162,7 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	e.progress("quorum_replica_last_fetch_seconds", "Age of a replica's last Fetch; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
 		return time.Duration(s.now() - p.LastFetch).Seconds(), p.LastFetch >= 0
 	})
-	e.gauge("quorum_leader_contact_seconds", "Age of the leader's last good answer to a Fetch; 0 on the leader, -1 for never.", seconds(s.contactAge(v)))
+	e.gauge("quorum_leader_contact_seconds", "Age of the leader's last successful Fetch response; 0 on the leader, -1 for never.", seconds(s.contactAge(v)))
 	e.gauge("quorum_kraft_version", "kraft.version of the newest record in the own log.", float64(v.KRaftVersion))
 	e.gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.", flag(len(s.cfg.StaticVoters) > 0 && v.KRaftVersion > 0))
 	if v.Role == raft.Leader {
@@ -169,7 +170,7 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	}
 	e.gauge("quorum_flushed_offset", "Offset below which the own log is on disk.", float64(v.FlushedEnd))
 	e.gauge("quorum_log_start_offset", "First offset of the own log.", float64(v.LogStart))
-	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: behind the last record below the high watermark.", float64(v.topicEnd))
+	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: after the last record below the high watermark.", float64(v.topicEnd))
 	e.gauge("quorum_parked_fetches", "Fetches of replicas that wait for records.", float64(v.ParkedFetches))
 	e.gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.counts.Reads))
 	e.gauge("quorum_pending_appends", "Appends that wait for the high watermark.", float64(v.counts.Proposals))
@@ -177,13 +178,13 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	if v.groups.Coordinates {
 		e.gauge("quorum_groups", "Consumer groups; on the leader only.", float64(v.groups.Groups))
 	}
-	e.gauge("quorum_notes_bytes", "Size of what is kept of consumer groups: members and committed offsets.", float64(v.groups.Bytes))
+	e.gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.groups.Bytes))
 	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has repeated them.", flag(v.groups.Complete))
 	e.gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.host.Queued()))
 	d := s.disk(v)
 	e.gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))
 	e.gauge("quorum_disk_below_reserve", "1 while appends are refused for lack of space.", flag(d.BelowReserve))
-	e.gauge("quorum_disk_full", "1 while there is no room to open an epoch: this member votes, but does not campaign.", flag(d.Full))
+	e.gauge("quorum_disk_full", "1 while there is no space to start an epoch: this member votes, but does not campaign.", flag(d.Full))
 	e.gauge("quorum_log_bytes", "Size of the log.", float64(d.LogBytes))
 	m.exposeSnapshots(e, v)
 
@@ -194,18 +195,18 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	if h := v.Handoff; h.WriteGap > 0 {
 		e.gauge("quorum_handoff_write_gap_seconds", "How long no append could commit in the newest handoff.", h.WriteGap.Seconds(), "measured_by", h.MeasuredBy)
 	}
-	e.counter("quorum_late_ticks_total", "Deadlines that the loop met more than 100 ms late, for want of processor time or by a slow disk.", m.lateTicks.Load())
-	e.counter("quorum_dropped_fetches_total", "Fetch answers with records that were damaged or out of place.", m.droppedBatches.Load())
-	e.counter("quorum_rejected_batches_total", "Clients' batches that were refused as they came.", m.rejectedBatches.Load())
-	e.counter("quorum_refused_connections_total", "Connections beyond a bound.", m.refusedConnections.Load())
+	e.counter("quorum_late_ticks_total", "Deadlines that the loop met more than 100 ms late, because of CPU starvation or a slow disk.", m.lateTicks.Load())
+	e.counter("quorum_dropped_fetches_total", "Fetch responses with corrupt or misplaced records.", m.droppedBatches.Load())
+	e.counter("quorum_rejected_batches_total", "Client batches that failed validation.", m.rejectedBatches.Load())
+	e.counter("quorum_refused_connections_total", "Connections that were rejected or evicted because of a limit.", m.refusedConnections.Load())
 	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.refusedObservers.Load())
-	e.counter("quorum_refused_callers_total", "Callers that were turned away, because they could not log in or may not do what they tried.", m.refusedCallers.Load())
-	e.counter("quorum_replica_key_conflicts_total", "Fetches of a replica that another process fetches as, too; on the leader only.", m.keyConflicts.Load())
+	e.counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.refusedCallers.Load())
+	e.counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.keyConflicts.Load())
 	e.counter("quorum_disks_gone_back_total", "Voters that came back with less than they had acknowledged. Their leader counts them, and a former leader counts itself.", m.wentBack.Load())
 	m.requests.expose(e, "quorum_requests_total", "Requests that came in, by listener and kind.", "listener")
 	m.clientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
 	e.histogram("quorum_fsync_seconds", "One fsync of the log.", &m.fsync)
-	e.histogram("quorum_append_seconds", "A client's append, from its arrival to its answer.", &m.commit)
+	e.histogram("quorum_append_seconds", "A client's append, from its arrival to its response.", &m.commit)
 }
 
 // progress writes one sample for each replica but the leader itself, if its value is known.
@@ -224,7 +225,7 @@ func flag(b bool) float64 {
 	return 0
 }
 
-// seconds turns milliseconds, -1 for never, into seconds.
+// seconds converts milliseconds to seconds, keeping -1 (never).
 func seconds(ms int64) float64 {
 	if ms < 0 {
 		return -1

@@ -22,8 +22,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// open opens the directory, formatting it first if it is empty and the configuration says whose it is to be, and makes
-// the loop that owns the replica. Sleep is how to wait for the directory's lock.
+// open opens the directory and creates the loop that owns the replica. An empty directory is formatted
+// first if cluster.id is set. sleep is used while waiting for the directory's lock.
 func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 	rc := replica.Config{
 		Raft:      s.raftConfig(),
@@ -78,7 +78,8 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 // maxProducers bounds the memory of idempotent producers: about 20 MB.
 const maxProducers = 100_000
 
-// format makes a new member of an existing quorum of an empty directory: it has no say in anything until it is voted in.
+// format initializes an empty directory for a new member of an existing quorum. The member does not
+// vote until it is added to the voter set.
 func (s *server) format() error {
 	version := int16(1)
 	if len(s.cfg.StaticVoters) > 0 {
@@ -96,7 +97,7 @@ func (s *server) format() error {
 	case err != nil:
 		return err
 	case votes:
-		s.Log.Warn("Took the empty directory of a static voter for a new one: if this member has run before, stop it and look whether its volume is mounted",
+		s.Log.Warn("Formatted the empty directory of a static voter: if this member has run before, stop it and check that its volume is mounted",
 			"dir", s.cfg.LogDir, "cluster", s.cfg.ClusterID)
 	default:
 		s.Log.Info("Formatted empty directory without initial voters", "dir", s.cfg.LogDir, "cluster", s.cfg.ClusterID)
@@ -109,7 +110,7 @@ func (s *server) describeOpened(st raft.Status) {
 	s.Log.Info("Opened log", "dir", s.cfg.LogDir, "replica", st.Self.String(), "cluster", s.dir.Meta().ClusterID,
 		"epoch", st.Election.Epoch, "offset", st.LogEnd.Offset, "batches", rec.Batches, "bytes", rec.Bytes, "duration", time.Since(s.began))
 	if rec.Torn.Bytes > 0 && !rec.Torn.Zeros {
-		s.Log.Warn("Cut a torn tail off the log", "segment", rec.Torn.File, "position", rec.Torn.Position, "bytes", rec.Torn.Bytes,
+		s.Log.Warn("Truncated a torn write at the end of the log", "segment", rec.Torn.File, "position", rec.Torn.Position, "bytes", rec.Torn.Bytes,
 			"offset", rec.Torn.Offset, "reason", rec.Torn.Reason)
 	}
 	for _, name := range rec.Padded {
@@ -131,14 +132,15 @@ func (s *server) describeOpened(st raft.Status) {
 	if s.cfg.ObserverOnly && st.IsVoter {
 		s.Log.Warn("observer.only=true has no effect yet, as this member is a voter: remove it with quorum voter remove", "voter", st.Self.ID)
 	}
-	if unlisted, strangers := differing(s.cfg.Bootstrap, st.Voters); len(unlisted)+len(strangers) > 0 {
-		s.Log.Info("Bootstrap servers are others than the voters, and only show the way to them", "unlisted", unlisted, "strangers", strangers)
+	if unlisted, nonVoters := differing(s.cfg.Bootstrap, st.Voters); len(unlisted)+len(nonVoters) > 0 {
+		s.Log.Info("Bootstrap servers differ from the voters; they are only used to find the leader", "unlisted", unlisted, "strangers", nonVoters)
 	}
 }
 
-// differing compares the configured servers with the voters in force: voters that are not listed, and servers that are no
-// voters. One name that is no voter's may stand for all of them, as a Service's does.
-func differing(servers []raft.Destination, voters raft.VoterSet) (unlisted, strangers []string) {
+// differing compares the bootstrap servers with the current voters. It returns the voters that are not
+// listed and the servers that are not voters. A single unknown name is not reported, since it may be a
+// Service that resolves to all voters.
+func differing(servers []raft.Destination, voters raft.VoterSet) (unlisted, nonVoters []string) {
 	listed := map[string]bool{}
 	for _, d := range servers {
 		listed[net.JoinHostPort(d.Host, strconv.Itoa(int(d.Port)))] = true
@@ -154,11 +156,11 @@ func differing(servers []raft.Destination, voters raft.VoterSet) (unlisted, stra
 			unlisted = append(unlisted, v.Key.String())
 		}
 	}
-	strangers = slices.Sorted(maps.Keys(listed))
-	if len(voters) == 0 || len(strangers) == 1 && len(servers) == 1 {
+	nonVoters = slices.Sorted(maps.Keys(listed))
+	if len(voters) == 0 || len(nonVoters) == 1 && len(servers) == 1 {
 		return nil, nil
 	}
-	return unlisted, strangers
+	return unlisted, nonVoters
 }
 
 func (s *server) raftConfig() raft.Config {

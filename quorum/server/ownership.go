@@ -9,31 +9,34 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// The goroutines of a process take turns with its Loop. Between turns the Loop lies in the channel process.idle, and who takes it
-// out owns it. A goroutine that posts an event and finds the Loop there runs the event itself: to wake another goroutine for it
-// would cost more than most events do. If the Loop is not there, the event waits in the inbox.
+// The Loop has no goroutine of its own. While it is idle it sits in the channel process.idle, and the
+// goroutine that takes it out owns it. A goroutine that posts an event and finds the Loop idle runs
+// the event itself, because waking another goroutine costs more than most events. Otherwise the event
+// waits in the inbox.
 
-// inboxSize bounds the events that wait for the loop. Whoever has one more waits with it and reads nothing meanwhile.
+// inboxSize limits the events that wait for the loop. When the inbox is full, Post blocks and its
+// caller stops reading from the network.
 const inboxSize = 1024
 
-// roundSize bounds the events of one turn, after which timers get theirs.
+// roundSize limits the events handled in one round, so that timers are not starved.
 const roundSize = 256
 
-// lateAfter is how late a deadline may be met before it is counted as late: a small part of the timeouts that elect leaders.
+// lateAfter is the delay after which a timer counts as late. It is a small fraction of the election
+// timeouts.
 const lateAfter = 100 * time.Millisecond
 
-// ownedLoop is the Loop, and what its last owner leaves for the next.
+// ownedLoop is the Loop plus the timer state that passes from one owner to the next.
 type ownedLoop struct {
 	*Loop
-	since, due raft.Instant // when the last turn ended, and when the next must begin
+	since, due raft.Instant // when the last round ended, and when the next must begin
 	timer      *time.Timer
-	timerAt    raft.Instant // when the timer does; not later than due
+	timerAt    raft.Instant // when the timer fires; never later than due
 }
 
 // Post implements Host.
 func (p *process) Post(f func(*Loop)) error {
 	select {
-	case <-p.done: // alone first: with room in the inbox the choice below is a toss
+	case <-p.done: // checked first: if the inbox has space, the select below chooses at random
 		return errEnded
 	default:
 	}
@@ -46,7 +49,8 @@ func (p *process) Post(f func(*Loop)) error {
 	return nil
 }
 
-// tryRunLoop runs the loop, unless somebody else does. That one looks for more events when it lets go.
+// tryRunLoop runs the loop if it is idle. Otherwise its current owner checks for new events when it
+// releases it.
 func (p *process) tryRunLoop() {
 	select {
 	case t := <-p.idle:
@@ -57,7 +61,8 @@ func (p *process) tryRunLoop() {
 	}
 }
 
-// endOnPanic lets a panic end the process on whichever goroutine. net/http would recover from it, and the Loop would be lost.
+// endOnPanic makes a panic terminate the process on any goroutine. net/http would otherwise recover
+// from it, and the Loop would never be released.
 func endOnPanic() {
 	if why := recover(); why != nil {
 		go panic(fmt.Sprintf("%v\n\n%s", why, debug.Stack()))
@@ -68,9 +73,10 @@ func endOnPanic() {
 // Queued implements Host.
 func (p *process) Queued() int { return len(p.inbox) }
 
-// runLoop takes the turns that nobody else does, until the loop has stopped, failed, or was killed. Then the Loop is the caller's.
+// runLoop handles timers and leftover events until the loop stops, fails or is killed. The caller then
+// owns the Loop.
 func (p *process) runLoop(ctx context.Context, l *Loop) error {
-	p.metrics.idle.add(0) // its time begins
+	p.metrics.idle.add(0) // starts the measurement window
 	l.Start()
 	t := &ownedLoop{Loop: l, timer: time.NewTimer(beatEvery), timerAt: raft.Never}
 	defer t.timer.Stop()
@@ -86,7 +92,7 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 		case <-p.wanted:
 			p.round(<-p.idle)
 		case <-t.timer.C:
-			p.round(<-p.idle) // what has come already comes first: a late wake-up is no silent leader
+			p.round(<-p.idle) // handle queued events first, so that a late wake-up is not mistaken for a silent leader
 			t.timerAt = raft.Never
 			l.Tick()
 		case <-stop:
@@ -98,7 +104,7 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 			if over, err := l.Ended(); over {
 				return err
 			}
-			p.Log.Warn("Stopped without a successor: nobody took the leadership in time", "duration", p.cfg.ShutdownTimeout)
+			p.Log.Warn("Stopped without a successor: no voter took over the leadership in time", "duration", p.cfg.ShutdownTimeout)
 			return nil
 		case <-p.Kill:
 			<-p.idle
@@ -107,7 +113,7 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 	}
 }
 
-// round begins a turn with the events that are there.
+// round handles the events that are queued.
 func (p *process) round(t *ownedLoop) {
 	t.recordWakeup(t.since, t.due)
 	for range roundSize {
@@ -125,11 +131,12 @@ func (p *process) round(t *ownedLoop) {
 	}
 }
 
-// release ends a turn. What is left to do is for runLoop, so that no connection's goroutine is kept from reading for long.
+// release gives up ownership of the Loop. Remaining events are left to runLoop, so that a connection's
+// goroutine soon returns to reading.
 func (p *process) release(t *ownedLoop) {
 	t.Publish()
 	t.since, t.due = p.Now(), t.Due()
-	if t.due < t.timerAt { // one that rings too early costs less than to set it after each event
+	if t.due < t.timerAt { // an early timer is cheaper than a reset after every event
 		t.timerAt = t.due
 		t.timer.Reset(time.Duration(t.due - t.since))
 	}
@@ -143,8 +150,8 @@ func (p *process) release(t *ownedLoop) {
 	}
 }
 
-// recordWakeup notes how long the loop has waited, and whether for longer than it may. A deadline that passed while it worked is late
-// as well, but only once.
+// recordWakeup records how long the loop was idle and whether it missed a deadline. Each missed
+// deadline is counted once, including one that passed while the loop was busy.
 func (l *Loop) recordWakeup(since, due raft.Instant) {
 	now := l.now()
 	l.metrics.idle.add(time.Duration(now - since).Seconds())
@@ -154,8 +161,9 @@ func (l *Loop) recordWakeup(since, due raft.Instant) {
 	}
 }
 
-// rejectPosted takes events until closed, and lets those who ask for something go at once. An event that was handed in as the
-// loop ended would else never be looked at: its client would wait for the end of the drain, and a new leader is there.
+// rejectPosted drains the inbox until closed is closed, which drops each queued request. Otherwise the
+// client of a request that was posted as the loop ended would wait for the drain timeout instead of
+// moving to the new leader.
 func (p *process) rejectPosted(l *Loop, closed <-chan struct{}) {
 	for {
 		select {

@@ -20,16 +20,17 @@ import (
 	_ "embed"
 )
 
-// page.html is the whole page: it asks for nothing but /v1/members.
+// page.html is self-contained and requests only /v1/members.
 //
 //go:embed page.html
 var page string
 
-// pagePolicy lets a browser run the page's own script and style, and nothing that a name or message might smuggle in.
+// pagePolicy allows only the page's own script and style, so that a member name or message cannot
+// inject code.
 var pagePolicy = "default-src 'none'; connect-src 'self'; img-src data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; " +
 	"script-src " + hashOf("script") + "; style-src " + hashOf("style")
 
-// hashOf is the page's one element of that name as Content-Security-Policy names it.
+// hashOf returns the Content-Security-Policy hash of the page's only element with that name.
 func hashOf(element string) string {
 	_, after, _ := strings.Cut(page, "<"+element+">")
 	text, _, _ := strings.Cut(after, "</"+element+">")
@@ -42,23 +43,24 @@ func servePage(w http.ResponseWriter, _ *http.Request) {
 	h.Set("Content-Type", "text/html; charset=utf-8")
 	h.Set("Content-Security-Policy", pagePolicy)
 	h.Set("X-Content-Type-Options", "nosniff")
-	h.Set("Cache-Control", "no-cache") // another release has another page
-	_, _ = w.Write([]byte(page))       // the browser is gone
+	h.Set("Cache-Control", "no-cache") // the page changes with each release
+	_, _ = w.Write([]byte(page))       // fails only if the browser has disconnected
 }
 
 const (
-	aroundAge     = 900 * time.Millisecond // answers this old are shown again: ten open pages cost no more than one
-	aroundTimeout = 800 * time.Millisecond // for each member's answer
+	aroundAge     = 900 * time.Millisecond // cache lifetime, so that ten open pages cost no more than one
+	aroundTimeout = 800 * time.Millisecond // per member
 )
 
-// around keeps what the members said of themselves for a moment.
+// around caches the status of the other members.
 type around struct {
 	sync.Mutex
 	at      time.Time
 	members []status.Answer
 }
 
-// serveMembers asks all voters for their own view, so that a page on one member shows the whole quorum.
+// serveMembers collects the status of all voters, so that the page of any member shows the whole
+// quorum.
 func (s *server) serveMembers(w http.ResponseWriter, _ *http.Request) {
 	v := s.view.Load()
 	if v == nil {
@@ -67,7 +69,7 @@ func (s *server) serveMembers(w http.ResponseWriter, _ *http.Request) {
 	}
 	s.around.Lock()
 	if time.Since(s.around.at) > aroundAge {
-		// Not the request's context: others wait for the same answers.
+		// Do not use the request's context: other requests wait for the same result.
 		s.around.members = s.askAround(context.Background(), v)
 		s.around.at = time.Now()
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Run is one member's life. It returns nil after a graceful stop, which the end of ctx begins: a leader first hands its
-// leadership over. A fault that ends the process is a *Fatal.
+// Run runs a member until ctx is canceled, and returns nil after the graceful stop; a leader first
+// hands off its leadership. An error that terminates the member is a *Fatal.
 func Run(ctx context.Context, o Options) error { return newProcess(o).run(ctx) }
 
 func newProcess(o Options) *process {
@@ -40,20 +40,20 @@ func newProcess(o Options) *process {
 	return p
 }
 
-// process is the Host that is made of the machine: its goroutines, sockets and clock.
+// process is the Host that uses real goroutines, sockets and time.
 type process struct {
 	*server
 	peers   *transport.Peers
 	inbox   chan func(*Loop)
 	flushes chan *replica.Flush
-	flushed chan func(*Loop) // the next appends wait for it, so it does not queue in the inbox
-	idle    chan *ownedLoop  // holds the Loop while nobody runs it
-	wanted  chan struct{}    // runLoop is to take a turn
+	flushed chan func(*Loop) // bypasses the inbox, because the next appends wait for it
+	idle    chan *ownedLoop  // holds the Loop while no goroutine runs it
+	wanted  chan struct{}    // asks runLoop to run a round
 	ended   context.Context  // done when the loop has ended
 	end     context.CancelFunc
 	workers sync.WaitGroup // goroutines that must end before the replica is closed
 	servers atomic.Pointer[[]*transport.Server]
-	paused  atomic.Int64 // when the log last had to wait for a file to open
+	paused  atomic.Int64 // when the log last had to wait to open a file
 }
 
 func (p *process) run(ctx context.Context) error {
@@ -77,7 +77,8 @@ func (p *process) run(ctx context.Context) error {
 		p.OnListen(p.advertised)
 	}
 
-	// The kubelet asks from the first moment on, and opening the directory may take long: its lock, a long log.
+	// The kubelet probes from the start, and opening the directory may take long (waiting for its lock,
+	// replaying a long log).
 	var background sync.WaitGroup
 	stopHTTP := p.serveHTTP(&background, listeners)
 	defer background.Wait()
@@ -99,7 +100,7 @@ func (p *process) run(ctx context.Context) error {
 	return p.serve(ctx, l, listeners)
 }
 
-// bind listens on every configured address, all or none.
+// bind listens on all configured addresses. If one fails, it closes the others.
 func (p *process) bind(ctx context.Context) (map[string]net.Listener, error) {
 	bound := map[string]net.Listener{}
 	for i, e := range p.cfg.Listeners {
@@ -124,8 +125,8 @@ func (p *process) bind(ctx context.Context) (map[string]net.Listener, error) {
 	return bound, nil
 }
 
-// listen waits for an address that may still come: a machine that boots has not all of its own at once, nor a name server.
-// Another process on the port is said at once.
+// listen retries while the address is not available yet: a booting machine may lack its IP addresses
+// or DNS. It fails immediately if another process uses the port.
 func (p *process) listen(ctx context.Context, address string) (net.Listener, error) {
 	sleep, until := sleeper(ctx, p.Kill), time.Now().Add(p.cfg.LockTimeout)
 	for told := false; ; told = true {
@@ -141,7 +142,7 @@ func (p *process) listen(ctx context.Context, address string) (net.Listener, err
 	}
 }
 
-// sleeper waits no longer than the process is wanted.
+// sleeper returns a sleep function that ends early when the process is stopped or killed.
 func sleeper(ctx context.Context, kill <-chan struct{}) func(time.Duration) {
 	return func(d time.Duration) {
 		timer := time.NewTimer(d)
@@ -154,8 +155,8 @@ func sleeper(ctx context.Context, kill <-chan struct{}) func(time.Duration) {
 	}
 }
 
-// ignoreIfStopping forgives what failed only because the process is not wanted any more: the wait for the directory's lock, or for
-// other voters.
+// ignoreIfStopping suppresses an error that was only caused by the shutdown, which interrupts the wait
+// for the directory's lock or for other voters.
 func (p *process) ignoreIfStopping(ctx context.Context, err error) error {
 	select {
 	case <-p.Kill:
@@ -168,7 +169,7 @@ func (p *process) ignoreIfStopping(ctx context.Context, err error) error {
 	return err
 }
 
-// serve runs the loop and everything that talks to it, until the loop ends.
+// serve runs the loop, the listeners and the background workers until the loop ends.
 func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.Listener) error {
 	p.peers = &transport.Peers{
 		Codec:          p.codecs.controller,
@@ -179,7 +180,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		OnLost:         func(lost raft.ConnectionLost) { _ = p.Post(func(l *Loop) { l.Lost(lost) }) },
 	}
 	l.Publish()
-	for range 2 { // while one reports a flush, and answers who waited for it, the other runs the next
+	for range 2 { // one reports a flush and sends the responses while the other runs the next flush
 		p.workers.Go(p.flushLoop)
 	}
 	if p.access.Load() != nil {
@@ -192,7 +193,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	p.beginLookout(l)
 
 	err := p.runLoop(ctx, l)
-	p.end() // whoever waits to hand in an event gives up
+	p.end() // unblocks goroutines that wait in Post
 	close(p.flushes)
 
 	l.End()
@@ -219,7 +220,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	return l.Close()
 }
 
-// drainTimeout bounds how long the last answers may take to leave.
+// drainTimeout limits how long shutdown waits for the last responses to be sent.
 const drainTimeout = time.Second
 
 // Now implements Host.
@@ -229,7 +230,7 @@ func (p *process) Now() raft.Instant { return raft.Instant(time.Since(p.began)) 
 func (p *process) Go(f func()) { p.workers.Go(f) }
 
 // Flush implements Host.
-func (p *process) Flush(f *replica.Flush) { p.flushes <- f } // has room: one is outstanding
+func (p *process) Flush(f *replica.Flush) { p.flushes <- f } // never blocks: at most one flush is outstanding
 
 // flushLoop runs flushes.
 func (p *process) flushLoop() {
@@ -237,7 +238,7 @@ func (p *process) flushLoop() {
 		began := time.Now()
 		err := f.Run()
 		took := time.Since(began)
-		p.flushed <- func(l *Loop) { l.Flushed(f, err, took) } // has room, too
+		p.flushed <- func(l *Loop) { l.Flushed(f, err, took) } // never blocks either
 		p.tryRunLoop()
 	}
 }
@@ -255,7 +256,7 @@ func (p *process) Call(to raft.Peer, frame []byte, done func([]byte, error)) {
 	})
 }
 
-// dialMember connects to a member, over TLS if members speak that.
+// dialMember connects to a member, using TLS if it is enabled between members.
 func (p *process) dialMember(to raft.NodeID) transport.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := p.Dial(ctx, network, address)

@@ -12,15 +12,15 @@ import (
 // maxRecent bounds the events that a member remembers.
 const maxRecent = 16
 
-// recent is what the view before remembered, and what has happened since.
+// recent returns the events of the previous view plus those that have happened since.
 func recent(before, v *view, at time.Time) []status.Event {
 	if before == nil {
 		return nil
 	}
 	events := before.recent
 	add := func(e status.Event) {
-		e.At = at.UTC()                          // members may have other time zones, and the page puts their events in order by this text
-		events = append(slices.Clone(events), e) // the view before is in others' hands
+		e.At = at.UTC()                          // members may be in different time zones, and the page sorts events by this text
+		events = append(slices.Clone(events), e) // other goroutines may still read the previous view
 		events = events[max(len(events)-maxRecent, 0):]
 	}
 	epoch := int32(v.Election.Epoch)
@@ -29,7 +29,7 @@ func recent(before, v *view, at time.Time) []status.Event {
 	}
 	if h := v.Handoff; h.Phase != before.Handoff.Phase || h.WriteGap != before.Handoff.WriteGap {
 		if e, ended := handoffEvent(h); ended {
-			events = slices.DeleteFunc(slices.Clone(events), func(old status.Event) bool { // told again, with its write gap
+			events = slices.DeleteFunc(slices.Clone(events), func(old status.Event) bool { // replace the earlier event, which lacked the write gap
 				return old.Kind == e.Kind && old.Epoch == e.Epoch
 			})
 			add(e)
@@ -58,7 +58,7 @@ func recent(before, v *view, at time.Time) []status.Event {
 	return events
 }
 
-// handoffEvent tells how a handoff ended; ended is false while it is under way.
+// handoffEvent describes how a handoff ended. ended is false while the handoff is in progress.
 func handoffEvent(h raft.HandoffStatus) (e status.Event, ended bool) {
 	e = status.Event{
 		Kind: status.LeadershipTransferred, Epoch: int32(h.ToEpoch), NodeID: int32(h.To),

@@ -12,28 +12,29 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// request is one that came over a connection, and the way back. The loop may answer it, or any other goroutine; it is
-// answered once.
+// request is a decoded request and its connection. Any goroutine may respond to it, exactly once.
 type request struct {
 	*wire.Request
-	id    raft.RequestID // what the replica calls it
+	id    raft.RequestID // identifies the request to the replica
 	conn  *transport.Conn
-	codec *wire.Codec // of the listener that it came to
+	codec *wire.Codec // of the listener that received it
 	in    Inbound
 	route route // of a client on EXTERNAL; nil for all others
-	// noAck is a client's wish for no answer (acks=0). The request counts as open until its fate is known all the same, or
-	// such a client could fill the memory. An error closes the connection, as in Kafka: only so does the client learn that
-	// it has to look for the leader anew.
+	// noAck is set for a Produce with acks=0, which gets no response. The request still counts as in
+	// flight until its result is known, or such a client could exhaust memory. An error closes the
+	// connection, as in Kafka: that is the only way to make the client look up the leader again.
 	noAck  bool
-	errors *requestCounts // of a client's requests, by error
+	errors *requestCounts // counts error responses to clients; nil for peers
 }
 
-// Handle takes in a request frame that came to a listener, CONTROLLER's or CLIENT. After an error the connection is closed.
+// Handle processes a request frame from the given listener. If it returns an error, the connection is
+// closed.
 func (s *server) Handle(listener string, conn *transport.Conn, frame []byte, in Inbound) error {
 	return s.handlePrefix(listener, conn, frame, len(frame), in)
 }
 
-// handlePrefix is Handle for a frame of that size of which only the beginning was kept: it was a Produce.
+// handlePrefix is Handle for a frame of the given size. The frame is truncated if it is an oversized
+// Produce.
 func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byte, size int, in Inbound) error {
 	codec, handle, told := s.codecs.client, s.handleClient, &s.metrics.clientErrors
 	switch {
@@ -75,7 +76,7 @@ func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byt
 	return handle(r)
 }
 
-// addressOf is where a member can be reached that has come from there and listens on that port.
+// addressOf combines a member's source IP address with the port that it listens on.
 func addressOf(remote net.Addr, port uint16) raft.Endpoint {
 	tcp, ok := remote.(*net.TCPAddr)
 	if !ok || len(tcp.IP) == 0 || port == 0 {
@@ -84,7 +85,7 @@ func addressOf(remote net.Addr, port uint16) raft.Endpoint {
 	return raft.Endpoint{Host: tcp.AddrPort().Addr().Unmap().String(), Port: port}
 }
 
-// newID names something that the replica will answer.
+// newID returns a new request ID.
 func (s *server) newID() raft.RequestID { return raft.RequestID(s.lastID.Add(1)) }
 
 func (r *request) reply(response any) { r.replyWith(response, wire.Extra{}) }
@@ -100,7 +101,7 @@ func (r *request) replyWith(response any, extra wire.Extra) {
 	switch {
 	case r.noAck && code != raft.NoError:
 		r.in.Close(fmt.Errorf("%v with acks=0: %s", r.Header, wire.ErrorName(code)))
-	case r.noAck && r.HasUnknownPartitions(): // ours has been appended, and the client must hear of the others
+	case r.noAck && r.HasUnknownPartitions(): // the batch was appended, but the client must learn about the other partitions
 		r.in.Close(fmt.Errorf("%v with acks=0 names a partition that does not exist, too", r.Header))
 	case r.noAck:
 		r.in.Drop()
@@ -109,7 +110,8 @@ func (r *request) replyWith(response any, extra wire.Extra) {
 	}
 }
 
-// replyRecords answers a Fetch or a FetchSnapshot. A section is closed by the transport.
+// replyRecords responds to a Fetch or FetchSnapshot. The transport closes the file section, if there
+// is one.
 func (r *request) replyRecords(response any, extra wire.Extra, found storage.Records) {
 	if found.Section != nil {
 		extra.SectionBytes = found.Size()
@@ -122,14 +124,14 @@ func (r *request) replyRecords(response any, extra wire.Extra, found storage.Rec
 	r.replyWith(response, extra)
 }
 
-// recycle says that nothing refers to the request's bytes any more.
+// recycle releases the request's buffer. Nothing may refer to its bytes afterwards.
 func (r *request) recycle() {
 	if in, ok := r.in.(*transport.Inbound); ok {
 		in.Recycle()
 	}
 }
 
-// drop lets the client go without an answer: the loop has ended.
+// drop abandons the request because the loop has ended.
 func (r *request) drop() {
 	if r.noAck {
 		r.in.Drop()
@@ -138,13 +140,14 @@ func (r *request) drop() {
 	r.in.Close(errEnded)
 }
 
-// waiter is who waits for an answer of the replica. Neither function may block.
+// waiter receives the replica's result for one request. Neither function may block.
 type waiter struct {
 	reply func(result any)
-	drop  func() // there will be no answer
+	drop  func() // called if there will be no result
 }
 
-// ask lets the replica answer a request. The event carries the request's id; the loop runs then with the result.
+// ask passes event, which must carry the request's ID, to the replica. The loop calls then with the
+// result.
 func ask[Result any](l *Loop, r *request, event replica.Event, then func(Result)) {
 	l.ask(r.id, waiter{reply: func(result any) { then(result.(Result)) }, drop: r.drop}, event)
 }

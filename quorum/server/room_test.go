@@ -16,9 +16,9 @@ func TestWhatFillsAVolume(t *testing.T) {
 	}{
 		"live data":                      {free: 10 * mib, own: 900 * mib, want: "its own data"},
 		"live data, and a new snapshot":  {free: 10 * mib, own: 600 * mib, want: "its own data"},
-		"a neighbour":                    {free: 10 * mib, own: 40 * mib, want: "others"},
+		"a neighbour":                    {free: 10 * mib, own: 40 * mib, want: "other files"},
 		"a quota, or a lack of inodes":   {free: 500 * mib, own: 40 * mib, want: "a write was refused"},
-		"nothing is left, and no quota":  {own: 40 * mib, want: "others"},
+		"nothing is left, and no quota":  {own: 40 * mib, want: "other files"},
 		"as much is left as the reserve": {free: 64 * mib, own: 900 * mib, want: "its own data"},
 	} {
 		if got := diskAdvice(storage.Space{Free: c.free}, 64*mib, 1024*mib, c.own); !strings.HasPrefix(got, c.want) {

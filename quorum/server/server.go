@@ -22,28 +22,30 @@ import (
 // Version is the version of the binary, set by the linker.
 var Version = "dev"
 
-// Options are what Run needs of the world.
+// Options configures Run.
 type Options struct {
 	Config *config.Config
 	FS     vfs.FS
 	Log    *slog.Logger
-	Level  *slog.LevelVar // behind /v1/loglevel; nil: that is not offered
+	Level  *slog.LevelVar // changed by /v1/loglevel; nil disables that endpoint
 	Listen func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial   transport.DialFunc
-	// AccessFile is the member's access.properties, beside its other access files. Empty: everything is plain, and open to all.
+	// AccessFile is the path of access.properties; the other access files are in the same directory. If
+	// empty, the member uses neither TLS nor authentication.
 	AccessFile string
-	Kill       <-chan struct{}  // closed: drop everything at once, like SIGKILL
-	Wall       func() time.Time // the calendar, which may jump and times nothing; nil: the machine's
-	Rand       *mathrand.Rand   // of elections and of members' names; nil: a new one
-	// OnListen, if set, is told the addresses that were bound, before anything is served.
+	Kill       <-chan struct{}  // closing it stops the member immediately, like SIGKILL
+	Wall       func() time.Time // wall clock, never used for timeouts; nil means time.Now
+	Rand       *mathrand.Rand   // for election timers and group member IDs; nil means randomly seeded
+	// OnListen, if set, is called with the bound addresses before any request is served.
 	OnListen func(advertised []raft.Endpoint)
 }
 
 // ErrKilled is what Run returns after Options.Kill.
 var ErrKilled = errors.New("killed")
 
-// server is what all goroutines of a member share: it is set before they start, or safe to use for all at once. Its methods
-// may run on any of them. It has no way to the Loop but Host.Post.
+// server holds the state that all goroutines of a member share. Each field is either set before they
+// start or safe for concurrent use. Its methods may run on any goroutine, and reach the Loop only
+// through Host.Post.
 type server struct {
 	Options
 	cfg   *config.Config
@@ -53,39 +55,40 @@ type server struct {
 	lookingID string // the client id with which this process looks for its original
 
 	advertised []raft.Endpoint
-	port       uint16                                           // on which this machine listens for members
-	dir        *storage.Dir                                     // for what may be asked beside the loop (see package storage)
-	codecs     struct{ controller, client, logins *wire.Codec } // logins: CLIENT by TLS
+	port       uint16                                           // local port of the controller listener
+	dir        *storage.Dir                                     // only its concurrency-safe methods may be used outside the loop
+	codecs     struct{ controller, client, logins *wire.Codec } // logins: CLIENT over TLS
 
 	view    atomic.Pointer[view]   // nil until the directory is open
-	opening atomic.Pointer[string] // what the member does until then
-	beat    atomic.Int64           // when the loop last came round
+	opening atomic.Pointer[string] // what the member is doing until then
+	beat    atomic.Int64           // when the loop last ran
 	done    <-chan struct{}        // closed when the loop has ended
 	metrics metrics
 
-	external atomic.Pointer[map[raft.NodeID]raft.Endpoint] // what external.addresses.file says; nil for ever without that key
+	external atomic.Pointer[map[raft.NodeID]raft.Endpoint] // contents of external.addresses.file; always nil if that key is unset
 
 	lastID   atomic.Uint64
-	around   around        // what the other members said of themselves
-	renewals atomic.Int32  // calls of noteCommitted since the file was written
-	forwards atomic.Int64  // questions of clients that the leader is being asked
-	reading  chan struct{} // one element for each read of the log that is under way
-	checks   chan struct{} // one element for each batch that is being checked
+	around   around        // cached status of the other members
+	renewals atomic.Int32  // calls of requestCommittedWrite since the file was last written
+	forwards atomic.Int64  // client requests that are being forwarded to the leader
+	reading  chan struct{} // semaphore for background reads of the log
+	checks   chan struct{} // semaphore for batch validation
 
-	access          atomic.Pointer[access] // nil for ever if there are no files
-	memberTLSLog    logLimiter             // that TLS with them fails
-	observerPeerLog logLimiter             // that one has answered in the place of a voter
-	callerLog       logLimiter             // that some are turned away
-	groupLog        logLimiter             // that there are none
-	foreignLog      logLimiter             // that a member of another quorum was refused
-	topicLog        logLimiter             // that there is one
+	access          atomic.Pointer[access] // always nil without access files
+	memberTLSLog    logLimiter             // TLS with a member failed
+	observerPeerLog logLimiter             // an observer responded where a voter was expected
+	callerLog       logLimiter             // a caller was rejected
+	groupLog        logLimiter             // a group request was rejected
+	foreignLog      logLimiter             // a member of another quorum was rejected
+	topicLog        logLimiter             // a client asked for another topic
 }
 
-// maxReading bounds the clients' reads of the log that are under way at once: the memory they take, and what they take
-// from the disk that appends need.
+// maxReading limits concurrent background reads for clients. They use memory, and disk bandwidth that
+// appends need.
 const maxReading = 4
 
-// maxChecks bounds the clients' batches that are checked at once: a small one may unpack to record.MaxDecoded.
+// maxChecks limits the batches that are validated concurrently: a small one may decompress to
+// record.MaxDecoded.
 const maxChecks = 4
 
 func newServer(o Options, host Host) *server {

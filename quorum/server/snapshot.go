@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// runJob runs a job of the replica, beside the loop. There are few at a time: the replica sees to that.
+// runJob runs one of the replica's background jobs. The replica limits how many run at once.
 func (s *server) runJob(job *replica.Job) {
 	began := time.Now()
 	err := job.Run()
@@ -22,13 +22,13 @@ func (s *server) runJob(job *replica.Job) {
 	case !errors.Is(err, storage.ErrCanceled) && !errors.Is(err, storage.ErrNothingNew):
 		s.Log.Warn("Could not finish a job", "job", job.Name, "duration", took, "err", err)
 	}
-	_ = s.host.Post(func(l *Loop) { // one that has ended needs no job
+	_ = s.host.Post(func(l *Loop) { // fails only if the loop has ended
 		delete(l.jobs, job)
 		l.step(replica.Done{Job: job, Err: err})
 	})
 }
 
-// jobTimes is how long the last job of each name took.
+// jobTimes holds the duration of the last job of each name.
 type jobTimes struct {
 	mu   sync.Mutex
 	last map[string]time.Duration
@@ -49,20 +49,20 @@ func (j *jobTimes) seconds(name string) float64 {
 	return j.last[name].Seconds()
 }
 
-// exposeSnapshots writes what is known of the snapshots here.
+// exposeSnapshots writes the snapshot metrics.
 func (m *metrics) exposeSnapshots(e *exposition, v *view) {
 	e.gauge("quorum_snapshots", "Snapshots that are kept.", float64(v.snapshots.Count))
-	e.gauge("quorum_snapshot_uncovered_bytes", "Size of the log behind the newest snapshot, about.", float64(v.snapshots.LogBytes))
+	e.gauge("quorum_snapshot_uncovered_bytes", "Approximate size of the log after the newest snapshot.", float64(v.snapshots.LogBytes))
 	if n := v.snapshots.Newest; n.ID.Offset > 0 {
 		e.gauge("quorum_snapshot_offset", "Offset up to which the newest snapshot covers the log.", float64(n.ID.Offset))
 		e.gauge("quorum_snapshot_bytes", "Size of the newest snapshot.", float64(n.Size))
-		e.gauge("quorum_snapshot_records", "Records in the newest snapshot: a key's newest each, and deletions that are still told; -1 if not known.", float64(n.Records))
-		e.gauge("quorum_snapshot_age_seconds", "Since this process made the newest snapshot; of one that it got, or found at its start, since the last record in it, by that record's timestamp.",
+		e.gauge("quorum_snapshot_records", "Records in the newest snapshot: the latest of each key, and retained tombstones; -1 if not known.", float64(n.Records))
+		e.gauge("quorum_snapshot_age_seconds", "Age of the newest snapshot. For one that was downloaded or found at startup, the age of its last record.",
 			(v.snapshots.Age + time.Duration(v.now-v.snapshots.At)).Seconds())
 	}
 	e.gauge("quorum_snapshot_seconds", "How long the last snapshot took to make; 0 for none.", m.jobs.seconds("snapshot"))
 	if d := v.Download; d != nil {
-		e.gauge("quorum_snapshot_download_bytes", "Of the snapshot that is being downloaded, what has come.", float64(d.Position))
+		e.gauge("quorum_snapshot_download_bytes", "Bytes received of the snapshot that is being downloaded.", float64(d.Position))
 		e.gauge("quorum_snapshot_download_size_bytes", "Size of the snapshot that is being downloaded, -1 if not known yet.", float64(d.Size))
 	}
 }

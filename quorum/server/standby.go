@@ -7,7 +7,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// standBy keeps a voter connected to the others, so that the next election need not wait for that.
+// standBy keeps a voter connected to the other voters, so that an election does not have to wait for
+// connections.
 func (p *process) standBy() {
 	ticker := time.NewTicker(transport.StandbyEvery)
 	defer ticker.Stop()
@@ -21,7 +22,8 @@ func (p *process) standBy() {
 	}
 }
 
-// otherVoters are where the voter set says that they are, and where the leader has seen them.
+// otherVoters returns the addresses of the other voters: from the voter set first, then as seen by the
+// leader.
 func (v *view) otherVoters(listener string) map[raft.NodeID][]raft.Destination {
 	if !v.IsVoter {
 		return nil

@@ -8,7 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// status is what /v1/status shows of a view.
+// status builds the response of /v1/status.
 func (s *server) status(v *view) status.Member {
 	ready, reason := v.ready()
 	m := status.Member{
@@ -89,7 +89,7 @@ func (s *server) contactAge(v *view) int64 {
 	return s.age(v.leaderContact)
 }
 
-// age is in milliseconds, -1 for never.
+// age returns the milliseconds since at, or -1 for never.
 func (s *server) age(at raft.Instant) int64 {
 	if at < 0 {
 		return -1
@@ -97,7 +97,8 @@ func (s *server) age(at raft.Instant) int64 {
 	return max(time.Duration(s.now()-at).Milliseconds(), 0)
 }
 
-// replicas lists the voters, or the observers, by node id. Only a leader knows how far they are, and who observes.
+// replicas lists the voters or the observers, sorted by node ID. Only the leader knows their progress
+// and the observers.
 func (s *server) replicas(v *view, voters bool) []status.Replica {
 	out := []status.Replica{}
 	seen := map[raft.ReplicaKey]bool{}

@@ -48,7 +48,7 @@ func TestST03StartsOnATornTailAndCatchesUp(t *testing.T) {
 	c.append(client, keyed("k", "while it was away"))
 	c.start(follower)
 	c.leader()
-	said := follower.said.with("Cut a torn tail off the log")
+	said := follower.said.with("Truncated a torn write at the end of the log")
 	if want := fmt.Sprintf("position=%d bytes=%d offset=%d ", len(raw), len(torn)-len(raw), found.Logs[0].End); len(said) != 1 || !strings.Contains(said[0], want) {
 		t.Errorf("said %q, want %s", said, want)
 	}

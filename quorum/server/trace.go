@@ -12,8 +12,8 @@ import (
 // traceLength is how many appends a leader remembers.
 const traceLength = 1000
 
-// trace remembers when the last appends of one epoch passed each step. Appends pass most steps in groups, so a step only notes how
-// far it has come. Who asks for the trace puts the two together.
+// trace records when the recent appends of one epoch passed each stage. Appends pass most stages in
+// batches, so each stage records only the offset it has reached and when. list joins the two.
 type trace struct {
 	appends                            ring[tracedAppend]
 	appended, sent, fsynced, committed step
@@ -44,7 +44,7 @@ func (r *ring[T]) all() []T {
 	return slices.Concat(r.values[r.added%traceLength:], r.values[:r.added%traceLength])
 }
 
-// step is how an offset has risen.
+// step records how the offset of one stage has advanced.
 type step struct {
 	ring[rise]
 	end int64
@@ -62,8 +62,8 @@ func (s *step) reach(end int64, now raft.Instant) {
 	}
 }
 
-// passed is how long after its arrival the append passed a step. It is negative if that is forgotten, or was before: a producer may
-// repeat a batch.
+// passed returns how long after its arrival the append passed a stage. The result is negative if that
+// is no longer recorded, or if it happened earlier because the producer retried a batch.
 func (a tracedAppend) passed(rises []rise) status.Duration {
 	i := sort.Search(len(rises), func(i int) bool { return rises[i].to > a.offset })
 	if i == len(rises) || rises[i].from > a.offset {
@@ -88,7 +88,7 @@ func (t *trace) list(now raft.Instant) []status.TracedAppend {
 	return list
 }
 
-// traceLog notes how far the leader's log has come.
+// traceLog records the current offsets of the leader's log.
 func (l *Loop) traceLog() {
 	now := l.now()
 	l.trace.appended.reach(l.dir.Log.End(), now)

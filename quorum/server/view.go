@@ -9,36 +9,37 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// view is what others may see of the loop without asking it: a snapshot after a round of events. It never changes once
-// it is published.
+// view is an immutable snapshot of the loop's state, published after each round. Other goroutines read
+// it without locking.
 type view struct {
 	raft.Status
 	now          raft.Instant // of the snapshot
 	topicEnd     int64        // end of the topic as clients see it
-	committed    int64        // … and of all that is committed
+	committed    int64        // high watermark
 	counts       replica.Counts
 	snapshots    replica.SnapshotStatus
 	belowReserve bool
-	diskAdvice   string // what would help then
+	diskAdvice   string // what to do if the disk is below its reserve
 	groups       replica.GroupStatus
 	table        *wire.MemberTable
 
-	leaderContact  raft.Instant // last Fetch answer of the leader without an error; -1: never
-	lastLeaderSeen raft.Instant // when it last heard from any leader, or led
-	caughtUp       bool         // has once had all that the leader had committed
+	leaderContact  raft.Instant // last successful Fetch response from the leader; -1 for never
+	lastLeaderSeen raft.Instant // when this member last heard from any leader, or was the leader
+	caughtUp       bool         // has reached the leader's high watermark at least once
 	stopping       bool
 	recent         []status.Event // never changed in place
 
 	fetchTimeout int64 // nanoseconds, as raft.Instant counts
 }
 
-// epochCommitted reports whether this member leads and may tell clients what is committed.
+// epochCommitted reports whether this member is the leader and has committed a record of its own
+// epoch.
 func (v *view) epochCommitted() bool {
 	return v.Role == raft.Leader && v.Status.HighWatermark > v.EpochStart
 }
 
-// leaderForClients is the leader that clients are sent to. A leader that has resigned knows nobody better than itself,
-// but must not be asked again.
+// leaderForClients returns the leader that clients should use. A resigned leader still has itself
+// recorded as the leader, but clients must not be sent to it.
 func (v *view) leaderForClients() raft.NodeID {
 	if v.Leader == v.Self.ID && v.Role != raft.Leader {
 		return raft.None
@@ -46,7 +47,7 @@ func (v *view) leaderForClients() raft.NodeID {
 	return v.Leader
 }
 
-// hint sends a client to the leader's listener of that name.
+// hint returns the leader's address on the given listener.
 func (v *view) hint(listener string) wire.LeaderHint {
 	leader := v.leaderForClients()
 	h := wire.LeaderHint{Leader: leader, Epoch: v.Election.Epoch, Node: wire.Node{ID: leader}}
@@ -61,8 +62,8 @@ func (v *view) hint(listener string) wire.LeaderHint {
 	return h
 }
 
-// silent names the voters that a leader has not heard of for as long as it may stay in office without a majority. Early
-// in its office there are none: they may not have found it yet.
+// silent returns the voters that have not fetched within the check-quorum timeout. It returns none
+// just after the election, when voters may not have found the leader yet.
 func (v *view) silent(ledSince, now raft.Instant) []string {
 	if now < ledSince+raft.Instant(v.fetchTimeout) {
 		return nil
@@ -76,15 +77,15 @@ func (v *view) silent(ledSince, now raft.Instant) []string {
 	return names
 }
 
-// ready says whether a client finds here what it may expect, and if not, why.
+// ready reports whether the member can serve clients, and if not, why.
 func (v *view) ready() (bool, string) {
 	switch {
 	case v.stopping:
 		return false, "the member is stopping"
 	case v.Role == raft.Leader && !v.epochCommitted():
-		return false, "leads, but nothing of its epoch is committed yet"
+		return false, "is the leader, but has not committed a record of its epoch yet"
 	case v.Role == raft.Leader:
-		return true, "" // below its reserve, too: it is read from, and would have handed over if another could store more
+		return true, "" // even below its reserve: it serves reads, and would have handed off if another voter had more space
 	case v.belowReserve:
 		return false, "its disk is below the reserve, so it stores nothing more; " + v.diskAdvice
 	case v.Contradiction != "":
@@ -104,19 +105,19 @@ func (v *view) ready() (bool, string) {
 	return true, ""
 }
 
-// stalled reports whether a replica gets no new records, and not only for the moment that an election takes. Consumers that
-// read here would wait for them in vain.
+// stalled reports whether a replica has stopped receiving records for longer than an election takes.
+// Consumers that read from it would wait indefinitely.
 func (v *view) stalled() bool {
 	return v.Role != raft.Leader && (v.belowReserve || v.now-v.lastLeaderSeen > raft.Instant(2*v.fetchTimeout))
 }
 
-// viewIsStale reports whether others see less committed than there is, or another leader.
+// viewIsStale reports whether the published view has an outdated high watermark, epoch or leader.
 func (l *Loop) viewIsStale() bool {
 	v := l.view.Load()
 	return v != nil && (v.committed != l.replica.HighWatermark() || v.Election.Epoch != l.epoch || v.Leader != l.replica.Leader())
 }
 
-// Publish shows everybody else how things stand.
+// Publish makes the loop's current state visible to other goroutines.
 func (l *Loop) Publish() {
 	now := l.now()
 	v := &view{
@@ -150,7 +151,7 @@ func (l *Loop) Publish() {
 	l.beat.Store(int64(now))
 }
 
-// logChanges logs what has changed since the view before.
+// logChanges logs the differences between two views.
 func (l *Loop) logChanges(before, v *view) {
 	changed := v.Role == raft.Leader // a sole voter leads from its first view on
 	if before != nil {
@@ -165,11 +166,11 @@ func (l *Loop) logChanges(before, v *view) {
 	}
 	if before.Role == raft.Leader && v.Role != raft.Leader {
 		if silent := before.silent(l.ledSince, v.now); len(before.Voters)-len(silent) < before.Voters.Majority() {
-			l.Log.Warn("Gave up the lead: no majority of the voters fetches any more", "epoch", before.Election.Epoch, "silent", silent)
+			l.Log.Warn("Resigned as leader: a majority of the voters has stopped fetching", "epoch", before.Election.Epoch, "silent", silent)
 		}
 	}
 	if v.Contradiction != "" && before.Contradiction == "" {
-		l.Log.Error("Left the leader: its log contradicts what is committed here. Keep this disk, and check that the leader belongs to this quorum",
+		l.Log.Error("Stopped following the leader: its log contradicts what is committed here. Keep this disk, and check that the leader belongs to this quorum",
 			"leader", v.Election.Leader, "epoch", v.Election.Epoch, "reason", v.Contradiction)
 	}
 	if v.Stranger != before.Stranger {
@@ -178,10 +179,10 @@ func (l *Loop) logChanges(before, v *view) {
 	switch b := v.WentBack; {
 	case b == nil || b == before.WentBack:
 	case b.Voter == v.Self:
-		l.Log.Error("A voter came back with less than it had written as the leader: its disk was set back to an older state, or loses what it has flushed",
+		l.Log.Error("A voter came back with less than it had written as the leader: its disk was rolled back or loses flushed writes",
 			"member", b.Voter.String(), "offset", b.End)
 	default:
-		l.Log.Error("A voter came back with less than it had acknowledged: its disk was set back to an older state, or loses what it has flushed",
+		l.Log.Error("A voter came back with less than it had acknowledged: its disk was rolled back or loses flushed writes",
 			"member", b.Voter.String(), "offset", b.End, "acknowledged", b.Acknowledged)
 	}
 	if h := v.Handoff; h.Phase != before.Handoff.Phase || h.WriteGap != before.Handoff.WriteGap {
@@ -192,7 +193,7 @@ func (l *Loop) logChanges(before, v *view) {
 		l.Log.Info("Got a new snapshot", "offset", n.ID.Offset, "epoch", n.ID.Epoch, "bytes", n.Size, "records", n.Records)
 	}
 	if before.LogStart != v.LogStart {
-		l.Log.Info("Cut the log at its start", "offset", v.LogStart)
+		l.Log.Info("Advanced the log start offset", "offset", v.LogStart)
 	}
 	if d := v.Download; d != nil && (before.Download == nil || before.Download.Snapshot != d.Snapshot) {
 		l.Log.Info("Began to download a snapshot", "leader", v.Leader, "offset", d.Snapshot.Offset, "epoch", d.Snapshot.Epoch)

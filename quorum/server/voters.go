@@ -9,8 +9,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// serveVoters changes one voter, and answers when that is committed or can't be had. Kafka's requests do the same on the
-// controller listener, but name no state that the change was decided on.
+// serveVoters adds or removes one voter, and responds once the change is committed or has failed.
+// Unlike Kafka's AddRaftVoter and RemoveRaftVoter, the request states the epoch and voter set that it
+// expects.
 func (s *server) serveVoters(w http.ResponseWriter, r *http.Request) {
 	var req status.VotersRequest
 	err := decode(w, r, &req)

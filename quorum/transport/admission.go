@@ -9,12 +9,12 @@ import (
 	"time"
 )
 
-// exhausted reports whether the process or the machine is out of files or memory, which passes.
+// exhausted reports whether err is a transient lack of file descriptors or memory.
 func exhausted(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.ENOBUFS)
 }
 
-// EvictIdleConn closes the connection that has been silent for longest, as something has run out that it takes.
+// EvictIdleConn closes the longest idle connection, to free the resource whose lack caused why.
 func (s *Server) EvictIdleConn(why error) {
 	s.start()
 	s.mu.Lock()
@@ -28,12 +28,13 @@ func (s *Server) EvictIdleConn(why error) {
 	}
 	silent.close(errEvicted)
 	if s.Refused != nil {
-		s.Refused(silent.Remote, fmt.Sprintf("%v; it was silent for longest", why))
+		s.Refused(silent.Remote, fmt.Sprintf("%v; evicted the longest idle connection", why))
 	}
 }
 
-// admit serves a new connection. At a bound it costs one that has been silent for long: whoever has many, and uses few,
-// keeps nobody out. Only if all that could make room (see payer) are in use is the new one turned away.
+// admit starts serving a new connection. At a limit it evicts an idle connection, so a client that
+// holds many idle connections cannot lock out others. It rejects the new connection only if
+// evictionCandidate finds none.
 func (s *Server) admit(conn net.Conn) {
 	ip := addressOf(conn.RemoteAddr())
 	s.mu.Lock()
@@ -70,20 +71,22 @@ func (s *Server) admit(conn net.Conn) {
 	}
 	if why != "" && s.Refused != nil {
 		if silent != nil {
-			s.Refused(silent.Remote, why+"; it was silent for longest")
+			s.Refused(silent.Remote, why+"; evicted the longest idle connection")
 		} else {
-			s.Refused(conn.RemoteAddr(), why+", and all that could make room are in use")
+			s.Refused(conn.RemoteAddr(), why+", and none can be evicted")
 		}
 	}
 }
 
-// errEvicted ends a connection that made room for a new one, or for a file that the log has to open.
-var errEvicted = errors.New("it was silent for longest, and something else needed its room")
+// errEvicted closes a connection to make way for a new one, or for a file that the log must open.
+var errEvicted = errors.New("evicted as the longest idle connection")
 
-// inUse is how long a connection counts as in use after an answer: its client may be about to ask again.
+// inUse is how long a connection counts as active after a response, since the client may be about to
+// send another request.
 const inUse = 100 * time.Millisecond
 
-// idleSince is since when no request has been open, in Unix nanoseconds; 0: one is.
+// idleSince returns when the connection became idle, in Unix nanoseconds, or 0 if a request is in
+// flight.
 func (c *Conn) idleSince() int64 {
 	if c.open.Load() > 0 {
 		return 0
@@ -91,10 +94,12 @@ func (c *Conn) idleSince() int64 {
 	return c.quiet.Load()
 }
 
-// halfSentSince is since when the rest of a request has not come, in Unix nanoseconds; 0: none is half sent.
+// halfSentSince returns when a partly received request last made progress, in Unix nanoseconds, or 0
+// if there is none.
 func (c *Conn) halfSentSince() int64 { return c.awaited.Load() }
 
-// longest is the connection of that address, or of any, that has been in a state for longest. Call with mu held.
+// longest returns the connection with the oldest nonzero since value, from the given address or (if
+// that is invalid) from any. Call with mu held.
 func (s *Server) longest(of netip.Addr, since func(*Conn) int64) *Conn {
 	var found *Conn
 	before := time.Now().Add(-inUse).UnixNano()
@@ -106,11 +111,14 @@ func (s *Server) longest(of netip.Addr, since func(*Conn) int64) *Conn {
 	return found
 }
 
-// evictionCandidate is the connection that makes room for a new one: an idle one of the address that has the most. If that address uses
-// all of its own, it is another's, but not for one more of the same address, which could so drive out everybody else.
+// evictionCandidate chooses the connection to close for a new one:
 //
-// If nobody's is idle, the address that has the most gives up a half-sent request, as long as it keeps as many connections as
-// the newcomer gets. Or it could keep out all others with requests that it never sends to their end.
+//   - First, an idle connection of the address that has the most connections.
+//   - Next, an idle connection of any address, unless the newcomer comes from that busiest address,
+//     which could otherwise displace all other clients.
+//   - Last, a connection of the busiest address with a half-sent request, provided that the address
+//     keeps at least as many connections as the newcomer's. Otherwise it could lock out others with
+//     requests that it never finishes.
 func (s *Server) evictionCandidate(newcomer netip.Addr) *Conn {
 	busiest := s.busiest()
 	c := s.longest(busiest, (*Conn).idleSince)

@@ -112,16 +112,16 @@ func TestNewConnectionAtABound(t *testing.T) {
 		}, "10.0.0.3", ""},
 		{"whoever has most drives out nobody else", Limits{Connections: 3}, []client{
 			{"10.0.0.1", 0, false}, {"10.0.0.1", 0, false}, {"10.0.0.2", time.Minute, false},
-		}, "10.0.0.1", "max.connections: 3 are open, and all that could make room are in use"},
+		}, "10.0.0.1", "max.connections: 3 are open, and none can be evicted"},
 		{"of one address: its own", Limits{Connections: 9, PerIP: 2}, []client{
 			{"10.0.0.1", time.Hour, false}, {"10.0.0.2", time.Minute, true}, {"10.0.0.2", time.Second, false},
 		}, "10.0.0.2", ""},
 		{"all are in use", Limits{Connections: 2}, []client{
 			{"10.0.0.1", 0, false}, {"10.0.0.1", inUse / 2, false},
-		}, "10.0.0.1", "max.connections: 2 are open, and all that could make room are in use"},
+		}, "10.0.0.1", "max.connections: 2 are open, and none can be evicted"},
 		{"all of one address are in use", Limits{PerIP: 1}, []client{
 			{"10.0.0.1", 0, false}, {"10.0.0.2", time.Hour, false},
-		}, "10.0.0.1", "max.connections.per.ip: 1 are open from 10.0.0.1, and all that could make room are in use"},
+		}, "10.0.0.1", "max.connections.per.ip: 1 are open from 10.0.0.1, and none can be evicted"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var told []string

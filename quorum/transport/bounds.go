@@ -77,11 +77,11 @@ func (b *budget) grant() {
 	}
 }
 
-// unread counts the bytes of answers that clients have not read yet, over all connections. They lie in memory, but for those that
-// are sent from a file.
+// unread counts the bytes of responses that clients have not read yet, across all connections. Only
+// bytes held in memory count, not those sent from a file.
 type unread struct {
 	mu    sync.Mutex
-	most  int64 // 0: no bound
+	most  int64 // 0 means unlimited
 	total int64
 	by    map[*Conn]*backlog
 }
@@ -91,8 +91,9 @@ type backlog struct {
 	since time.Time
 }
 
-// add takes in an answer. If that is too much, it returns the connection whose client has read nothing for longest, which must end,
-// and counts it no more. One alone may always have what it has asked for.
+// add counts a response. If the total exceeds the limit, add stops counting the connection that has
+// not read for the longest time and returns it, and the caller must close it. A single connection may
+// exceed the limit.
 func (u *unread) add(c *Conn, bytes int64) (slowest *Conn) {
 	if u.most <= 0 || bytes == 0 {
 		return nil
@@ -116,7 +117,7 @@ func (u *unread) add(c *Conn, bytes int64) (slowest *Conn) {
 	return slowest
 }
 
-// remove takes an answer out that was sent, or never will be.
+// remove stops counting a response that was sent or discarded.
 func (u *unread) remove(c *Conn, bytes int64) {
 	if u.most <= 0 || bytes == 0 {
 		return
@@ -125,7 +126,7 @@ func (u *unread) remove(c *Conn, bytes int64) {
 	defer u.mu.Unlock()
 	b := u.by[c]
 	if b == nil {
-		return // it had to end
+		return // the connection was evicted
 	}
 	u.total -= bytes
 	if b.bytes, b.since = b.bytes-bytes, time.Now(); b.bytes == 0 {
@@ -133,10 +134,10 @@ func (u *unread) remove(c *Conn, bytes int64) {
 	}
 }
 
-// pacer spreads events over time: at most perSecond of them at once, then one each 1/perSecond.
+// pacer is a token bucket with a rate and a burst size of perSecond.
 type pacer struct {
 	perSecond int
-	full      time.Time // when all tokens are back
+	full      time.Time // when the bucket will be full again
 }
 
 // take uses one token and returns how long to wait for it.

@@ -18,25 +18,25 @@ import (
 // DialFunc connects to an address, as net.Dialer.DialContext does.
 type DialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// Dialer connects as net.Dialer does, with two differences.
+// Dialer is like net.Dialer, with two differences.
 //
-// It goes to a name's addresses in random order. A bootstrap server's name may stand for all members, as a headless Service's
-// does: the first address may be our own, or that of one that knows no leader, and a resolver may give the same order for
-// ever.
+// It tries the addresses of a name in random order. A bootstrap name may resolve to all members, as a
+// headless Service does. The first address may be this member's own or that of a member that knows no
+// leader, and a resolver may always return the same order.
 //
-// And it remembers where names led, for when no name server answers: else a quorum that loses its leader in that moment could
-// not elect another. That a name does not exist any more is an answer, and counts.
+// It also caches lookups and uses them when DNS is unreachable, so that a quorum can still elect a
+// leader during a DNS outage. A response that the name does not exist overrides the cache.
 type Dialer struct {
-	Lookup func(ctx context.Context, host string) ([]string, error) // nil: the machine's
+	Lookup func(ctx context.Context, host string) ([]string, error) // nil means the system resolver
 
 	mu    sync.Mutex
 	known map[string][]string
 }
 
-// maxKnown bounds the names that are remembered: far more than a quorum has.
+// maxKnown limits the cached names. It is far more than a quorum needs.
 const maxKnown = 1000
 
-// leastDial is the time that an address gets to connect, however many others wait: enough for another continent.
+// leastDial is the minimum timeout for one address. It is enough to reach another continent.
 const leastDial = 250 * time.Millisecond
 
 // Dial connects to a host and port.
@@ -54,7 +54,7 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 	var dialer net.Dialer
 	var last error
 	for i, h := range hosts {
-		if deadline, ok := ctx.Deadline(); ok { // one that does not answer must leave time for the others
+		if deadline, ok := ctx.Deadline(); ok { // an unresponsive address must leave time for the others
 			dialer.Timeout = shareOf(time.Until(deadline), len(hosts)-i)
 		}
 		conn, err := dialer.DialContext(ctx, network, net.JoinHostPort(h, port))
@@ -66,12 +66,12 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 	return nil, last
 }
 
-// shareOf is how much of the time that is left the first of so many addresses gets.
+// shareOf returns the timeout for the first of the remaining addresses.
 func shareOf(left time.Duration, addresses int) time.Duration {
 	return max(left/time.Duration(addresses), min(left/2, leastDial), time.Millisecond)
 }
 
-// lookup returns a name's addresses, in a slice of the caller's own.
+// lookup returns the addresses of a name. The caller may modify the slice.
 func (d *Dialer) lookup(ctx context.Context, host string) ([]string, error) {
 	if net.ParseIP(host) != nil {
 		return []string{host}, nil
@@ -79,7 +79,7 @@ func (d *Dialer) lookup(ctx context.Context, host string) ([]string, error) {
 	d.mu.Lock()
 	known := slices.Clone(d.known[host])
 	d.mu.Unlock()
-	if deadline, ok := ctx.Deadline(); ok && known != nil { // leave time to connect to what is known
+	if deadline, ok := ctx.Deadline(); ok && known != nil { // leave time to connect to the cached addresses
 		part, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 		defer cancel()
 		ctx = part
@@ -104,11 +104,12 @@ func (d *Dialer) lookup(ctx context.Context, host string) ([]string, error) {
 	return hosts, nil
 }
 
-// maxResponse bounds responses. The largest is a Fetch with a batch of 8 MiB beyond the bytes asked for.
+// maxResponse limits the size of a response. The largest is a Fetch response that exceeds the
+// requested size by one 8 MiB batch.
 const maxResponse = 64 << 20
 
-// Handshake opens a connection as every Kafka client does: it asks what the other side speaks, twice if that is older
-// than us. in reads from conn; deadlines are the caller's.
+// Handshake sends ApiVersions, as every Kafka client does first, and retries with an older version if
+// the server requires it. in must read from conn. The caller sets deadlines.
 func Handshake(conn net.Conn, in *bufio.Reader, clientID string) (wire.Versions, error) {
 	return shakeHands(conn, in, &wire.Codec{ClientID: clientID})
 }
@@ -129,7 +130,7 @@ func shakeHands(conn net.Conn, in *bufio.Reader, codec *wire.Codec) (wire.Versio
 			continue
 		}
 		if err == nil && v.Peer != nil && codec.Foreign != nil && codec.Foreign(v.Peer, conn.RemoteAddr().String()) {
-			return v, fmt.Errorf("%w: it is of another quorum with this cluster id", ErrMisdirected)
+			return v, fmt.Errorf("%w: it belongs to another quorum with the same cluster id", ErrMisdirected)
 		}
 		return v, err
 	}

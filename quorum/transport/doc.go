@@ -1,12 +1,12 @@
-// Package transport moves frames over connections and knows nothing of what they mean.
+// Package transport moves frames over connections without interpreting them.
 //
-//   - Server accepts connections on one listener, within bounds, and hands each frame to a function; the answers of a
-//     connection leave in the order of its requests, whatever order they are given in (Kafka's clients pipeline). A part
-//     of an answer may be a section of a file, which the kernel sends without a copy made here.
-//   - Strangers bounds the connections whose callers have not shown yet who they are.
-//   - Peers sends requests of the core to other members, one connection each, and reports what became of them.
+//   - Server accepts connections on one listener, enforces limits, and passes each frame to a handler. Kafka clients
+//     pipeline requests, so responses are sent in request order regardless of the order in which handlers finish. Part of
+//     a response may be a file section, which the kernel sends without a copy in user space.
+//   - Unauthenticated limits the connections that have not authenticated yet.
+//   - Peers sends the core's requests to other members, over one connection each, and reports the results.
 //
-// Who calls Close waits until every goroutine of it has ended.
+// Close waits until all goroutines have exited.
 //
 // Do not rely on this package: it may change with any release.
 package transport

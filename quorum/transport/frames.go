@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// Frames with records are most of what a busy member allocates, so their memory is used again.
+// Frames that carry records are most of a busy member's allocations, so their buffers are pooled.
 const (
 	smallestPooled = 4 << 10
 	largestPooled  = 2 << 20
@@ -21,7 +21,7 @@ func classOf(size int) (class, capacity int) {
 	return 4*(shift-9) + quarters - 5, quarters << shift
 }
 
-// newFrame returns memory that may hold the bytes of an earlier frame.
+// newFrame returns a buffer, which may still contain the bytes of an earlier frame.
 func newFrame(size int) []byte {
 	if size < smallestPooled || size > largestPooled {
 		return make([]byte, size)
@@ -33,7 +33,7 @@ func newFrame(size int) []byte {
 	return make([]byte, size, capacity)
 }
 
-// recycle takes back a frame of newFrame that nothing refers to any more.
+// recycle returns a buffer from newFrame to its pool. Nothing may refer to it afterwards.
 func recycle(frame []byte) {
 	if len(frame) < smallestPooled || len(frame) > largestPooled {
 		return
@@ -43,7 +43,8 @@ func recycle(frame []byte) {
 	}
 }
 
-// Recycle gives the memory of Records to a later frame. It may be called once, when nothing refers to them any more.
+// Recycle releases the buffer of Records. Call it at most once, when nothing refers to the records any
+// more.
 func (r Reply) Recycle() { recycle(r.frame) }
 
 // Recycle does the same for Frame.

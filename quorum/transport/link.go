@@ -13,25 +13,26 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// link is a connection to a member that has shown who it is.
+// link is a connection to a member whose identity has been checked.
 type link struct {
 	to         raft.Destination
 	net        net.Conn
-	socket     *nonblockingConn // net, or what TLS lies on
+	socket     *nonblockingConn // net itself, or the connection beneath TLS
 	in         *bufio.Reader
-	certified  raft.NodeID // None on a plain connection
+	certified  raft.NodeID // node ID in the peer's certificate; None on a plaintext connection
 	versions   wire.Versions
-	generation uint32 // how often they had been renewed
+	generation uint32 // value of Peers.renewed when the link was created
 }
 
 func hostPort(to raft.Destination) string {
 	return net.JoinHostPort(to.Host, strconv.Itoa(int(to.Port)))
 }
 
-// ErrObserver is what Peers.Secure says of a member that may not vote, and whose answers therefore count for nothing.
+// ErrObserver is returned by Peers.Secure if the peer has an observer's certificate. Its responses
+// cannot be trusted for replication.
 var ErrObserver = fmt.Errorf("%w: it has the certificate of an observer", ErrMisdirected)
 
-// dial connects and shakes hands. On an error there is no connection.
+// dial connects and performs the handshakes. It closes the connection on error.
 func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.RequestTimeout)
 	defer cancel()
@@ -47,8 +48,9 @@ func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 	return l, nil
 }
 
-// connect makes a safe connection. A name may stand for a hundred observers and three voters, so after an observer it tries the
-// name's other addresses at once. It gives up at an observer that it knew of: those come last.
+// connect dials and, if configured, sets up TLS. A name may resolve to a hundred observers and three
+// voters, so after reaching an observer it immediately tries another address. It gives up when it
+// reaches an address already known to be an observer, since those are tried last.
 func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error) {
 	ctx = context.WithValue(ctx, penaltiesKey{}, &p.penalties)
 	for {
@@ -76,7 +78,7 @@ func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error)
 	}
 }
 
-// handshake asks what the other side speaks, and who it is.
+// handshake exchanges ApiVersions and checks the peer's identity.
 func (l *link) handshake(ctx context.Context, codec *wire.Codec) (err error) {
 	stop := context.AfterFunc(ctx, func() { _ = l.net.SetDeadline(time.Unix(1, 0)) })
 	l.versions, err = shakeHands(l.net, l.in, codec)
@@ -91,13 +93,14 @@ func (l *link) handshake(ctx context.Context, codec *wire.Codec) (err error) {
 
 func (l *link) abandon() { _ = l.net.Close() }
 
-// ErrMisdirected is an address that leads to somebody else.
-var ErrMisdirected = errors.New("another listens there")
+// ErrMisdirected means that a different process than the intended member listens at an address.
+var ErrMisdirected = errors.New("a different process listens at this address")
 
-// checkIdentity reports who answers in the place of the destination. Names go astray, and addresses are used again.
+// checkIdentity verifies that the peer is the intended member. DNS records can be stale, and IP
+// addresses are reused.
 func (l *link) checkIdentity(clusterID string) error {
 	if _, votes := l.versions.Of(wire.Vote); !votes {
-		return fmt.Errorf("%w: it is no listener for members", ErrMisdirected)
+		return fmt.Errorf("%w: it is not a controller listener", ErrMisdirected)
 	}
 	at := l.versions.Peer
 	if at != nil && l.certified != raft.None && at.Key.ID != l.certified {
@@ -106,10 +109,11 @@ func (l *link) checkIdentity(clusterID string) error {
 	return checkIdentity(clusterID, raft.ReplicaKey{ID: l.to.ID}, at)
 }
 
-// checkIdentity compares who answers with who is meant; without a cluster id, node id or directory id any will do.
+// checkIdentity compares the peer's introduction with the intended member. An empty cluster ID, a
+// negative node ID or a zero directory ID matches any peer.
 func checkIdentity(clusterID string, to raft.ReplicaKey, at *wire.Introduction) error {
 	switch {
-	case at == nil: // it does not say
+	case at == nil: // the peer sent no introduction
 	case clusterID != "" && at.ClusterID != clusterID:
 		return fmt.Errorf("%w: it is of cluster %s", ErrMisdirected, at.ClusterID)
 	case to.ID >= 0 && at.Key.ID != to.ID, !to.DirectoryID.IsZero() && at.Key.DirectoryID != to.DirectoryID:
@@ -118,8 +122,9 @@ func checkIdentity(clusterID string, to raft.ReplicaKey, at *wire.Introduction) 
 	return nil
 }
 
-// checkCluster closes a link that leads to another cluster. ApiVersions has no cluster id, so any Kafka would pass a probe. One that
-// has not said who it is gets a request for a vote in epoch 0. Nobody grants that, but Kafka compares the cluster ids first.
+// checkCluster closes a link that leads to another cluster. ApiVersions carries no cluster ID, so any
+// Kafka node would pass a probe. A peer that sent no introduction therefore gets a Vote request for
+// epoch 0, which is never granted but makes Kafka compare the cluster IDs.
 func (p *Peers) checkCluster(ctx context.Context, l *link) error {
 	if l.versions.Peer != nil {
 		return nil
@@ -137,7 +142,7 @@ func (p *Peers) checkCluster(ctx context.Context, l *link) error {
 	return err
 }
 
-// ask sends a request on a link that nobody else reads yet.
+// ask sends a request and reads the response. No other goroutine may be reading from the link yet.
 func (l *link) ask(codec *wire.Codec, r raft.Request) (raft.Response, error) {
 	version, _ := l.versions.VersionFor(r)
 	frame, err := codec.EncodeRequest(version, 0, r, nil)

@@ -7,9 +7,9 @@ import (
 	"syscall"
 )
 
-// nonblockingConn is a TCP connection on which a small message can be sent without waiting. So whoever has one sends it at once, and need
-// not wake a goroutine for that. What the kernel does not take is kept, and goes before all that is written later. TLS lies on top
-// of it, and so never sees a short write.
+// nonblockingConn is a TCP connection whose Write never blocks, so any goroutine can send a small
+// message without waking a writer goroutine. Bytes that the kernel does not accept are buffered and
+// sent before later writes. TLS runs on top of it and never sees a short write.
 type nonblockingConn struct {
 	net.Conn
 	raw syscall.RawConn
@@ -19,14 +19,15 @@ type nonblockingConn struct {
 	draining bool
 }
 
-// smallMessage bounds what is written to an outlet at once.
+// smallMessage is the maximum size of one non-blocking write.
 const smallMessage = 64 << 10
 
-// errPeerNotReading ends a connection on which TLS itself has to say more and more, and nothing is read.
-var errPeerNotReading = errors.New("the other end reads nothing")
+// errPeerNotReading closes a connection on which TLS keeps generating messages that the peer does not
+// read.
+var errPeerNotReading = errors.New("the peer is not reading")
 
-// setNonblocking is called once the handshake is over, before other goroutines write. Until then Write waits like any other. It goes on
-// to do so on connections that are not the machine's.
+// setNonblocking must be called after the handshake and before other goroutines write. Until then
+// Write blocks as usual. It has no effect on connections other than real TCP sockets.
 func (o *nonblockingConn) setNonblocking() {
 	if tcp, ok := o.Conn.(*net.TCPConn); ok && writesAtOnce {
 		o.raw, _ = tcp.SyscallConn()
@@ -35,7 +36,8 @@ func (o *nonblockingConn) setNonblocking() {
 
 func (o *nonblockingConn) blocking() bool { return o.raw == nil }
 
-// Write leaves what is wrong with the connection for drain to report, or for its reader.
+// Write buffers what the kernel does not accept. Connection errors are reported later, by drain or by
+// the reader.
 func (o *nonblockingConn) Write(p []byte) (int, error) {
 	if o.blocking() {
 		return o.Conn.Write(p)
@@ -53,14 +55,14 @@ func (o *nonblockingConn) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// drained reports whether the kernel has all that was written.
+// drained reports whether the kernel has accepted everything written so far.
 func (o *nonblockingConn) drained() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(o.pending) == 0 && !o.draining
 }
 
-// drain waits until it has, or until the connection's write deadline. One goroutine calls it.
+// drain blocks until the buffer is empty or the write deadline passes. Only one goroutine may call it.
 func (o *nonblockingConn) drain() error {
 	for {
 		o.mu.Lock()
@@ -76,7 +78,7 @@ func (o *nonblockingConn) drain() error {
 	}
 }
 
-// ended reports whether the other side is known to have closed a connection on which nothing is expected.
+// ended reports whether the peer has closed a connection on which no data is expected.
 func (o *nonblockingConn) ended() bool {
 	tcp, ok := o.Conn.(*net.TCPConn)
 	if !ok {

@@ -16,37 +16,40 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Reply is what became of a request: its Outcome for the core and what came beside it.
+// Reply is the result of a request: the Outcome for the core, and the payload of the response.
 type Reply struct {
 	Outcome raft.Outcome
 	To      raft.Destination
 	Records []byte            // of a Fetch response, unchecked; owned by the receiver
 	Table   *wire.MemberTable // of a Fetch response; nil if there was none
 
-	frame []byte // that Records lie in
+	frame []byte // the buffer that contains Records
 }
 
-// maxQueued bounds the requests that wait for one destination to be connected. Only the newest is of use; what is over the
-// bound is dropped without a word.
+// maxQueued limits the requests that wait for a connection to one destination. Only the newest
+// matters, so the oldest are dropped silently.
 const maxQueued = 64
 
-// Peers sends the core's requests to other members. It keeps one connection to each destination, made when first
-// needed. When the other side ends it, it is made anew once: that tells a dead process from a cut connection, which is
-// what fast failover needs to know.
+// Peers sends the core's requests to other members. It keeps one connection per destination, opened on
+// demand. If the peer closes it, Peers reconnects once. The result distinguishes a dead process from a
+// broken connection, which fast failover needs to know.
 //
-// A connection carries one request at a time (rule 6 of package raft). The core sends another to the same destination only
-// once it has no use for the first any more, which is then reported as Disconnected and its connection closed: the other
-// side must not take the newer request for an answer to what it said to the older one.
+// A connection carries one request at a time (rule 6 of package raft). The core sends a second request
+// to a destination only after abandoning the first. Peers then reports the first as Disconnected and
+// closes its connection, because the peer must not treat the second request as an acknowledgment of
+// its response to the first.
 type Peers struct {
 	Codec *wire.Codec
 	Dial  DialFunc
-	// Secure makes a new connection to a member safe, and tells who answers there; raft.None: the connection stays plain. A
-	// negative id stands for whoever listens at a bootstrap address. nil: all connections are plain.
+	// Secure sets up TLS on a new connection and returns the node ID in the peer's certificate, or
+	// raft.None if the connection stays plaintext. A negative to accepts any member at a bootstrap
+	// address. If Secure is nil, all connections are plaintext.
 	Secure func(ctx context.Context, conn net.Conn, to raft.NodeID) (net.Conn, raft.NodeID, error)
-	// RequestTimeout bounds dialing with handshake, and each request: a connection with an older request is closed.
+	// RequestTimeout limits dialing (including the handshakes) and each request. A timeout closes the
+	// connection.
 	RequestTimeout time.Duration
-	// OnReply and OnLost are called by goroutines of Peers, one at a time for each destination. They may block, but
-	// must return once their owner is about to call Close.
+	// OnReply and OnLost are called from the goroutines of Peers, one call at a time per destination. They
+	// may block, but must return before the owner calls Close.
 	OnReply func(Reply)
 	OnLost  func(raft.ConnectionLost)
 
@@ -58,14 +61,15 @@ type Peers struct {
 	penalties penalties
 
 	standbys  map[raft.NodeID]standby
-	preparing map[raft.NodeID]bool // a goroutine makes or tries its standby
+	preparing map[raft.NodeID]bool // a goroutine is opening or checking the standby connection
 }
 
-// Renew has each connection made anew before the next request goes over it: the rules for them are others by now.
+// Renew replaces each connection before its next request. Call it when the TLS configuration has
+// changed.
 func (p *Peers) Renew() { p.renewed.Add(1) }
 
-// Send sends a request; what becomes of it is reported to OnReply, never from inside Send. It does not block. Tag is
-// for Fetch requests and may be nil.
+// Send sends a request without blocking. The result is passed to OnReply, never from within Send. tag
+// is only for Fetch requests and may be nil.
 func (p *Peers) Send(s raft.Send, tag *wire.FetchTag) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,7 +80,7 @@ func (p *Peers) Send(s raft.Send, tag *wire.FetchTag) {
 	w := p.peers[s.To.ID]
 	if w == nil || w.to != s.To {
 		if w != nil {
-			w.cancel() // it has moved
+			w.cancel() // the member's address has changed
 		}
 		ctx, cancel := context.WithCancel(context.Background())
 		w = &peer{owner: p, to: s.To, cancel: cancel, gone: ctx.Done(), wake: make(chan struct{}, 1), lost: make(chan *conn)}
@@ -87,7 +91,7 @@ func (p *Peers) Send(s raft.Send, tag *wire.FetchTag) {
 	w.push(s, tag)
 }
 
-// Close closes all connections and waits for all goroutines. Requests that are open are not reported any more.
+// Close closes all connections and waits for all goroutines. Requests in flight are not reported.
 func (p *Peers) Close() {
 	p.mu.Lock()
 	p.start()
@@ -119,19 +123,20 @@ func isClosed(c <-chan struct{}) bool {
 	}
 }
 
-// peer is one destination. Its goroutine dials and writes; each connection has another that reads.
+// peer is one destination. Its goroutine dials and writes; each connection has a separate goroutine
+// that reads.
 type peer struct {
 	owner   *Peers
 	to      raft.Destination
 	cancel  context.CancelFunc
-	gone    <-chan struct{} // closed when the destination is given up
-	wake    chan struct{}   // capacity 1: there is something in queue
-	lost    chan *conn      // a connection that the other side ended, after its requests were reported
-	overdue *time.Timer     // rings when the open request has taken too long, or before
+	gone    <-chan struct{} // closed when the destination is abandoned
+	wake    chan struct{}   // capacity 1: queue is not empty
+	lost    chan *conn      // a connection that the peer closed; its requests have been reported
+	overdue *time.Timer     // fires no later than the timeout of the request in flight
 
 	mu     sync.Mutex
 	queue  []outbound
-	lent   *conn      // its connection, while its goroutine has nothing to do
+	lent   *conn      // the connection that push may write to while the goroutine is idle
 	report sync.Mutex // held while a callback runs
 }
 
@@ -140,7 +145,8 @@ type outbound struct {
 	tag  *wire.FetchTag
 }
 
-// probes reports whether a request asks who is at an address. An old connection would tell who was there once.
+// probes reports whether a request checks which member is at an address. Such a request needs a new
+// connection.
 func (r outbound) probes() bool {
 	_, ok := r.send.Request.(raft.ApiVersionsRequest)
 	return ok
@@ -164,7 +170,7 @@ func (w *peer) push(s raft.Send, tag *wire.FetchTag) {
 	}
 }
 
-// lend lets push write to a connection. nil takes it back.
+// lend allows push to write to c directly. Passing nil revokes that.
 func (w *peer) lend(c *conn) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -179,14 +185,14 @@ func (w *peer) take() []outbound {
 	return q
 }
 
-// newest gives up all requests but the last.
+// newest fails all requests except the last, which it returns.
 func (w *peer) newest(requests []outbound) outbound {
 	last := len(requests) - 1
 	w.fail(requests[:last], raft.Disconnected)
 	return requests[last]
 }
 
-// run connects and writes until the destination is given up.
+// run connects and writes requests until the destination is abandoned.
 func (w *peer) run(ctx context.Context) {
 	var c *conn // nil: not connected
 	defer w.overdue.Stop()
@@ -209,16 +215,17 @@ func (w *peer) run(ctx context.Context) {
 			w.lend(nil)
 			requests := w.take()
 			if len(requests) == 0 {
-				continue // taken along with earlier ones
+				continue // already handled with earlier requests
 			}
 			if c != nil && (w.to.ID < 0 || c.busy() && !c.isOver() || c.generation != w.owner.renewed.Load() && !c.isOver()) {
-				// A bootstrap server's name may stand for many members, and the one that we got is asked again because
-				// it did not know the leader. Two members that have each other would ask for ever.
+				// Reconnect for each request to a bootstrap server. Its name may resolve to many members, and a
+				// repeated request means that the current one did not know the leader. Two such members could query
+				// each other forever.
 				c.end()
 				c = nil
 			}
 			if c != nil && c.isOver() {
-				select { // the reader is about to say so
+				select { // the reader is about to report the loss
 				case <-w.lost:
 				case <-ctx.Done():
 					w.fail(requests, raft.Disconnected)
@@ -233,7 +240,7 @@ func (w *peer) run(ctx context.Context) {
 			}
 		case <-w.overdue.C:
 			w.lend(nil)
-			// The peer is there but does not answer, or is gone without a word. Dial anew for the next request.
+			// The peer is not responding or has vanished. The next request opens a new connection.
 			if c == nil {
 				continue
 			}
@@ -247,7 +254,7 @@ func (w *peer) run(ctx context.Context) {
 	}
 }
 
-// write sends a request, connecting first if need be. It returns the connection to go on with.
+// write sends a request, connecting first if necessary. It returns the connection to use next.
 func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 	if c != nil && r.probes() {
 		c.end()
@@ -260,7 +267,7 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 	}
 	if c == nil {
 		l, err := w.owner.dial(ctx, w.to)
-		r = w.newest(append([]outbound{r}, w.take()...)) // it may have taken long
+		r = w.newest(append([]outbound{r}, w.take()...)) // newer requests may have arrived while dialing
 		if err == nil && r.probes() && w.to.ID >= 0 {
 			err = w.owner.checkCluster(ctx, l)
 		}
@@ -287,12 +294,12 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 	return c
 }
 
-// reconnect dials once more after the other side has ended a connection, and tells what came of it. A connection that
-// nothing was ever sent on is not worth it: it was itself a second attempt, and a peer that accepts and closes would
-// keep us busy for ever.
+// reconnect dials once after the peer has closed a connection, and reports the result to OnLost. It
+// does not redial if the lost connection never carried a request: that was already a reconnect, and a
+// peer that accepts and then closes connections would cause an endless loop.
 func (w *peer) reconnect(ctx context.Context, lost *conn) *conn {
 	if l := w.owner.takeStandby(w.to); l != nil {
-		l.abandon() // it is likely to end, too, and says nothing of the process
+		l.abandon() // it is probably dead too, and would not show whether the process is alive
 	}
 	if !lost.used() {
 		w.reportLost(false)
@@ -300,7 +307,8 @@ func (w *peer) reconnect(ctx context.Context, lost *conn) *conn {
 	}
 	c, err := w.connect(ctx)
 	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) {
-		// The kernel closes the sockets of a killed process one by one. Its listener may still have taken this connection.
+		// The kernel closes the sockets of a killed process one at a time, so its listener may still have
+		// accepted this connection.
 		c, err = w.connect(ctx)
 	}
 	w.reportLost(errors.Is(err, syscall.ECONNREFUSED))
@@ -330,7 +338,7 @@ func (w *peer) reportReply(r Reply) {
 	}
 }
 
-// connect makes a new connection.
+// connect opens a new connection.
 func (w *peer) connect(ctx context.Context) (*conn, error) {
 	l, err := w.owner.dial(ctx, w.to)
 	if err != nil {
@@ -339,7 +347,7 @@ func (w *peer) connect(ctx context.Context) (*conn, error) {
 	return w.use(l), nil
 }
 
-// use begins to read responses.
+// use starts reading responses from a link.
 func (w *peer) use(l *link) *conn {
 	c := &conn{link: l, peer: w, ended: make(chan struct{})}
 	l.socket.setNonblocking()
@@ -347,7 +355,7 @@ func (w *peer) use(l *link) *conn {
 	return c
 }
 
-// from is who answers on the connection, for the core.
+// from returns the peer's identity for the core, or nil if the peer sent no introduction.
 func (c *conn) from() *raft.Peer {
 	if c.versions.Peer == nil {
 		return nil
@@ -373,7 +381,8 @@ type pending struct {
 	sent        time.Time
 }
 
-// write sends one request. After an error the connection must be ended, which reports it.
+// write sends one request. After an error the caller must call end, which reports the request as
+// failed.
 func (c *conn) write(r outbound) error {
 	version, ok := c.versions.VersionFor(r.send.Request)
 	if !ok {
@@ -392,8 +401,9 @@ func (c *conn) write(r outbound) error {
 	return c.socket.drain()
 }
 
-// writeAtOnce sends a request in the usual case, in which nothing has to be decided or waited for. The kernel has room for it, since
-// the request before was answered. If it has not, this one times out. If the connection has ended, the reader reports that.
+// writeAtOnce is the fast path: it sends a request on an idle, current connection without blocking.
+// The socket buffer has space because the previous request got its response; if not, the request times
+// out. The reader reports a closed connection.
 func (c *conn) writeAtOnce(r outbound) bool {
 	version, ok := c.versions.VersionFor(r.send.Request)
 	if !ok || r.probes() || c.socket.blocking() || c.peer.to.ID < 0 || c.generation != c.peer.owner.renewed.Load() || c.busy() || c.isOver() {
@@ -406,7 +416,8 @@ func (c *conn) writeAtOnce(r outbound) bool {
 	return open
 }
 
-// begin notes that a request waits for its response, and returns its frame, unless the connection has ended.
+// begin registers a request as in flight and returns its frame. open is false if the connection has
+// ended.
 func (c *conn) begin(r outbound, version int16) (frame []byte, open bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -418,12 +429,12 @@ func (c *conn) begin(r outbound, version int16) (frame []byte, open bool) {
 	c.inFlight = append(c.inFlight, pending{h, r.send.Correlation, time.Now()})
 	frame, err := c.peer.owner.Codec.EncodeRequest(version, h.Correlation, r.send.Request, r.tag)
 	if err != nil {
-		panic(fmt.Sprintf("transport: %v", err)) // VersionFor has said that it can be sent
+		panic(fmt.Sprintf("transport: %v", err)) // VersionFor has confirmed that it can be encoded
 	}
 	return frame, true
 }
 
-// read reports responses until the connection ends, and then what is left without one.
+// read reports responses until the connection ends, and then fails the requests still in flight.
 func (c *conn) read() {
 	err := c.responses()
 	_ = c.net.Close()
@@ -436,7 +447,7 @@ func (c *conn) read() {
 	}
 	close(c.ended)
 	if errors.Is(err, net.ErrClosed) {
-		return // we ended it
+		return // closed by this side
 	}
 	select {
 	case c.peer.lost <- c:
@@ -471,12 +482,13 @@ func (c *conn) responses() error {
 		outcome := raft.Outcome{Correlation: p.correlation, Response: reply.Response, From: c.from()}
 		c.peer.reportReply(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table, frame: frame})
 		if outcome.Stranger() {
-			return ErrMisdirected // the next connection may lead to who is meant
+			return ErrMisdirected // a new connection may reach the intended member
 		}
 	}
 }
 
-// timeLeft is how long the oldest open request may still take; false if there is none.
+// timeLeft returns the time until the oldest request in flight times out. busy is false if there is
+// none.
 func (c *conn) timeLeft() (left time.Duration, busy bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// penalties remembers where a handshake has lately met an observer, or failed. A Dialer tries those addresses last. Else each request
-// to a bootstrap name would shake hands with many observers again, and could wait for the same frozen one.
+// penalties records addresses at which a handshake recently failed or reached an observer. A Dialer
+// tries them last. Otherwise every request to a bootstrap name would repeat the handshake with many
+// observers, or wait for the same frozen one.
 type penalties struct {
 	mu   sync.Mutex
 	seen map[netip.Addr]penalty
@@ -22,7 +23,8 @@ type penalty struct {
 	at    time.Time
 }
 
-// penaltyReason is what speaks against an address, the least first. A handshake may fail with a voter, too.
+// penaltyReason is why an address is tried late, mildest first. A handshake can also fail with a
+// voter.
 type penaltyReason int
 
 const (
@@ -31,13 +33,14 @@ const (
 	anObserver
 )
 
-// penaltyDuration is short: a voter may get the address of an observer, and may be the only one that knows the leader.
+// penaltyDuration is short, because a voter may take over an observer's address and be the only member
+// that knows the leader.
 const penaltyDuration = 10 * time.Second
 
-// penaltiesKey is the key of an *unfit in the context of a dial.
+// penaltiesKey is the context key under which a dial receives its *penalties.
 type penaltiesKey struct{}
 
-// add returns what was known of the address before.
+// add penalizes an address and returns its previous penalty.
 func (u *penalties) add(address netip.Addr, found penaltyReason) penaltyReason {
 	u.mu.Lock()
 	defer u.mu.Unlock()
@@ -49,7 +52,7 @@ func (u *penalties) add(address netip.Addr, found penaltyReason) penaltyReason {
 	return before.found
 }
 
-// sortPenalizedLast moves the unfit ones of these addresses to the end. Of two with the same finding the older comes first.
+// sortPenalizedLast moves penalized addresses to the end. With equal penalties, the older comes first.
 func sortPenalizedLast(ctx context.Context, hosts []string) {
 	u, ok := ctx.Value(penaltiesKey{}).(*penalties)
 	if !ok {
@@ -59,7 +62,7 @@ func sortPenalizedLast(ctx context.Context, hosts []string) {
 	defer u.mu.Unlock()
 	maps.DeleteFunc(u.seen, func(_ netip.Addr, e penalty) bool { return time.Since(e.at) > penaltyDuration })
 	of := func(host string) penalty {
-		address, _ := netip.ParseAddr(host) // a lookup gives nothing else
+		address, _ := netip.ParseAddr(host) // lookups return only valid addresses
 		return u.seen[address.Unmap()]
 	}
 	slices.SortStableFunc(hosts, func(a, b string) int {

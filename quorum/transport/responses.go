@@ -20,20 +20,20 @@ type Inbound struct {
 	// guarded by the connection's queue
 	answered bool
 	reply    [][]byte
-	section  Section // belongs behind the first piece of reply
-	held     int64   // how much of the answer counts as memory until its client has read it
+	section  Section // sent after the first piece of reply
+	held     int64   // bytes of the response that count against the memory limit until the client has read them
 }
 
-// queue is the requests of a connection whose answers are not sent yet.
+// queue holds the requests of a connection whose responses have not been sent.
 type queue struct {
 	slots chan struct{} // one element for each request that counts against Limits.InFlight
-	wake  chan struct{} // capacity 1: the writer is to look
+	wake  chan struct{} // capacity 1: wakes the writer
 
 	mu       sync.Mutex
 	requests []*Inbound // in order of arrival
-	writing  bool       // the writer sends answers that it has taken out
-	complete bool       // no more requests come
-	over     bool       // no more answers are sent
+	writing  bool       // the writer is sending responses that it has dequeued
+	complete bool       // no more requests will arrive
+	over     bool       // no more responses will be sent
 }
 
 func (q *queue) wakeWriter() {
@@ -43,7 +43,7 @@ func (q *queue) wakeWriter() {
 	}
 }
 
-// enqueue waits for a place in the queue. It reports false if the connection was closed first.
+// enqueue waits for a free slot in the queue. It reports false if the connection was closed first.
 func (c *Conn) enqueue(in *Inbound) bool {
 	q := &c.queue
 	select {
@@ -57,7 +57,7 @@ func (c *Conn) enqueue(in *Inbound) bool {
 	return true
 }
 
-// end says that no more requests come.
+// end records that no more requests will arrive.
 func (q *queue) end() {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -65,12 +65,13 @@ func (q *queue) end() {
 	q.wakeWriter()
 }
 
-// Reply sends a whole frame, length prefix included, once all earlier requests of the connection are answered. It does
-// not block. The slice is used up and its bytes must not change any more.
+// Reply sends a whole frame, including its length prefix, after the responses to all earlier requests
+// of the connection. It does not block. It takes ownership of the slice, and the bytes must not be
+// modified afterwards.
 func (in *Inbound) Reply(frame [][]byte) { in.ReplyWith(frame, nil) }
 
-// ReplyWith is Reply with a section of a file behind the frame's first piece. It is closed once it is sent, or never will
-// be.
+// ReplyWith is like Reply, but inserts a file section after the frame's first piece. The section is
+// closed once it has been sent or discarded.
 func (in *Inbound) ReplyWith(frame [][]byte, section Section) {
 	s := in.Conn.of
 	if slowest := in.Conn.respond(in, frame, section); slowest != nil {
@@ -81,17 +82,18 @@ func (in *Inbound) ReplyWith(frame [][]byte, section Section) {
 	}
 }
 
-// Drop says that the request gets no answer (Produce with acks=0).
+// Drop completes a request that gets no response (Produce with acks=0).
 func (in *Inbound) Drop() { in.Reply(nil) }
 
-// Close closes the connection instead of answering.
+// Close closes the connection instead of responding.
 func (in *Inbound) Close(why error) {
 	in.Conn.close(why)
 	in.Reply(nil)
 }
 
-// respond sends a small answer to the only request at once. It leaves all others to the writer, which sends several in one piece.
-// It returns the connection that has to end, if unread answers take too much memory now.
+// respond writes a small response directly if it is the only one outstanding. Other responses go to
+// the writer goroutine, which batches them. If unread responses now exceed the memory limit, respond
+// returns the connection that must be closed.
 func (c *Conn) respond(in *Inbound, frame [][]byte, section Section) (slowest *Conn) {
 	q := &c.queue
 	q.mu.Lock()
@@ -108,7 +110,7 @@ func (c *Conn) respond(in *Inbound, frame [][]byte, section Section) (slowest *C
 	if !c.socket.blocking() && len(q.requests) == 1 && !q.writing && !q.complete && section == nil && size <= smallMessage {
 		in.reply = nil
 		if err := gather(c.out, frame, nil); err != nil {
-			c.close(fmt.Errorf("write an answer: %w", err))
+			c.close(fmt.Errorf("write a response: %w", err))
 		}
 		if c.socket.drained() {
 			q.requests = slices.Delete(q.requests, 0, 1)
@@ -124,7 +126,7 @@ func (c *Conn) respond(in *Inbound, frame [][]byte, section Section) (slowest *C
 	return c.of.unread.add(c, in.held)
 }
 
-// finish gives back the places of requests whose answers are sent.
+// finish frees the slots of requests whose responses have been sent.
 func (c *Conn) finish(requests int) {
 	c.quiet.Store(time.Now().UnixNano())
 	c.open.Add(-int32(requests))
@@ -133,7 +135,7 @@ func (c *Conn) finish(requests int) {
 	}
 }
 
-// forget lets an answer go that will not be sent.
+// forget releases a response that will not be sent.
 func (in *Inbound) forget() {
 	in.Conn.of.unread.remove(in.Conn, in.held)
 	if in.section != nil {
@@ -141,7 +143,7 @@ func (in *Inbound) forget() {
 	}
 }
 
-// discardRequests lets go of the requests that are left when reader and writer have ended.
+// discardRequests releases the requests that remain after the reader and the writer have exited.
 func (c *Conn) discardRequests() {
 	q := &c.queue
 	q.mu.Lock()
@@ -153,8 +155,8 @@ func (c *Conn) discardRequests() {
 	q.requests, q.over = nil, true
 }
 
-// take takes out the first answers if they are there: all that lie in memory, or one with a section of a file. done says that no
-// more will be.
+// take dequeues the leading responses that are ready: either all that are in memory, or a single one
+// with a file section. done reports that there will be no more.
 func (q *queue) take() (taken []*Inbound, done bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -169,8 +171,8 @@ func (q *queue) take() (taken []*Inbound, done bool) {
 	return taken, done
 }
 
-// write answers the requests of a connection in order until the reader has ended and all are answered, or the
-// connection is closed.
+// write sends a connection's responses in request order. It returns when the reader has exited and all
+// responses are sent, or when the connection is closed.
 func (s *Server) write(c *Conn) {
 	for {
 		taken, done := c.queue.take()
@@ -195,7 +197,7 @@ func (s *Server) write(c *Conn) {
 		err := c.send(out, section)
 		s.unread.remove(c, held)
 		if err != nil {
-			c.close(fmt.Errorf("write an answer: %w", err))
+			c.close(fmt.Errorf("write a response: %w", err))
 			return
 		}
 		c.finish(len(taken))
@@ -227,7 +229,7 @@ func (c *Conn) send(frame net.Buffers, s Section) error {
 	return gather(paced{c}, frame, s)
 }
 
-// paced writes to a connection no faster than the other end reads.
+// paced blocks each write until the kernel has accepted it.
 type paced struct{ *Conn }
 
 func (c paced) Write(p []byte) (n int, err error) {
@@ -245,7 +247,7 @@ func (c paced) Write(p []byte) (n int, err error) {
 
 var writers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, smallMessage) }}
 
-// gather puts the pieces of an answer together before it writes them: each write is a packet of its own.
+// gather buffers the pieces of a response, because each separate write would become its own packet.
 func gather(to io.Writer, frame net.Buffers, s Section) error {
 	out, _ := writers.Get().(*bufio.Writer)
 	defer writers.Put(out)
@@ -257,7 +259,7 @@ func gather(to io.Writer, frame net.Buffers, s Section) error {
 	return out.Flush()
 }
 
-// send writes a frame with its section, if it has one, behind the first piece.
+// send writes a frame, inserting the section (if any) after the first piece.
 func send(to io.Writer, frame net.Buffers, s Section) error {
 	if s != nil {
 		if _, err := to.Write(frame[0]); err != nil {

@@ -11,8 +11,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// RoundTrip sends one request to a member, over a connection of its own, and returns the response frame without its length prefix.
-// The request is made once it is known what the member speaks. Whoever else answers there is an error.
+// RoundTrip sends one request to a member on a new connection and returns the response frame without
+// its length prefix. It calls request to build the frame once the member's API versions are known. It
+// fails if a different member is listening at the address.
 func RoundTrip(ctx context.Context, dial DialFunc, codec *wire.Codec, to raft.Peer, request func(wire.Versions) ([]byte, error)) ([]byte, error) {
 	conn, err := dial(ctx, "tcp", net.JoinHostPort(to.Address.Host, strconv.Itoa(int(to.Address.Port))))
 	if err != nil {

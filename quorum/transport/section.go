@@ -7,10 +7,11 @@ import (
 	"syscall"
 )
 
-// ErrUnreadable is why a connection was closed in the middle of an answer: a file is shorter than it was, or its disk fails.
+// ErrUnreadable means that a connection was closed in the middle of a response because a file was
+// truncated or its disk failed.
 var ErrUnreadable = errors.New("a file to be sent cannot be read")
 
-// Section is a part of a file, as io.SectionReader is one.
+// Section is a byte range of a file, like io.SectionReader.
 type Section interface {
 	io.Reader
 	Size() int64
@@ -18,7 +19,7 @@ type Section interface {
 	Close()
 }
 
-// sendSection sends all of a section, or fails. On a file of the machine it is the kernel that reads: no copy is made here.
+// sendSection sends a whole section or fails. For a real file the kernel copies the data directly.
 func sendSection(conn io.Writer, s Section) error {
 	sent, err := sendFile(conn, s)
 	if err == nil && sent < s.Size() {

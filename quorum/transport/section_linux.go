@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// sendFile calls sendfile(2) itself. The net package would go by the file's own position, which those who read the file
-// at the same time have in common.
+// sendFile calls sendfile(2) directly. Package net would use the file's own position, which concurrent
+// readers share.
 func sendFile(conn io.Writer, s Section) (sent int64, err error) {
 	file, offset, size := s.Outer()
 	from, isFile := file.(syscall.Conn)
@@ -33,11 +33,11 @@ func sendFile(conn io.Writer, s Section) (sent int64, err error) {
 			switch {
 			case errors.Is(err, syscall.EINTR):
 			case errors.Is(err, syscall.EAGAIN):
-				return false // called again when there is room, or the deadline has passed
+				return false // called again when the socket is writable or the deadline has passed
 			case err != nil:
 				failed = os.NewSyscallError("sendfile", err)
 				return true
-			case n == 0: // the file ends here by now
+			case n == 0: // the file has been truncated
 				return true
 			}
 		}

@@ -18,25 +18,27 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Limits bounds what strangers can make a Server hold. Zero values mean no bound (or, for times, no deadline).
+// Limits bounds the resources that clients can make a Server hold. A zero value means no limit or no
+// deadline.
 type Limits struct {
 	FrameBytes  int           // largest frame; a connection that announces more is closed
-	KeptBytes   int           // largest frame that is kept whole; of a larger Produce only the beginning is. 0: FrameBytes
-	QueuedBytes int64         // of frames not answered yet, over all connections: beyond it nothing more is read; as much for answers
-	InFlight    int           // requests of one connection that are not answered yet; at least 1
-	Connections int           // one more costs a connection that is idle, or whose request is half sent
-	PerIP       int           // of one address: one more costs the one of them that has been idle for longest
-	AcceptRate  int           // new connections a second; more wait in the backlog
+	KeptBytes   int           // largest frame that is kept whole; a larger Produce is truncated. 0 means FrameBytes
+	QueuedBytes int64         // total size of requests in flight, beyond which reading pauses; unread responses have the same limit
+	InFlight    int           // requests in flight per connection; at least 1
+	Connections int           // at the limit, a new connection evicts an idle one or one with a half-sent request
+	PerIP       int           // at the limit, a new connection evicts the longest idle one of its address
+	AcceptRate  int           // new connections per second; more wait in the backlog
 	FirstByte   time.Duration // from accepting to the first byte
-	Frame       time.Duration // for each step of a frame
-	Write       time.Duration // for each step of an answer
+	Frame       time.Duration // for each step bytes of a request
+	Write       time.Duration // for each step bytes of a response
 	Idle        time.Duration // between two requests
 }
 
-// step is what has to move within a time limit: a slow link may take as long as it needs, a silent one may not.
+// step is the number of bytes that must be transferred within a timeout. A slow link can take as long
+// as it needs; a stalled one cannot.
 const step = 256 << 10
 
-// DefaultLimits returns the bounds of a listener of which nothing else is known.
+// DefaultLimits returns general-purpose limits.
 func DefaultLimits() Limits {
 	return Limits{
 		FrameBytes:  8<<20 + 64<<10,
@@ -52,23 +54,24 @@ func DefaultLimits() Limits {
 	}
 }
 
-// Uncounted is how much of a frame is read before room for it is asked for (Limits.QueuedBytes). A stranger who announces a
-// large frame and sends little of it must not take room from others.
+// Uncounted is how much of a frame is read before the frame counts against Limits.QueuedBytes. A
+// client that announces a large frame and sends little of it must not use up the budget.
 const Uncounted = 16 << 10
 
 // Server serves one listener. Set the fields before Serve.
 type Server struct {
 	Limits Limits
-	// Handle gets each frame. It is called by the connection's reading goroutine, in order; while it blocks, nothing
-	// more is read from that connection. An error closes the connection and is handed to Closed.
+	// Handle is called for each frame, in order, on the connection's reader goroutine. Nothing is read
+	// from the connection while it blocks. An error closes the connection and is passed to Closed.
 	Handle func(in *Inbound) error
-	// Closed is told once for each connection that it has ended, and why: io.EOF if the peer closed it. May be nil.
+	// Closed is called once when a connection ends. why is io.EOF if the peer closed it. May be nil.
 	Closed func(c *Conn, why error)
-	// Refused is told of connections that a bound turned away, new ones and idle ones. May be nil.
+	// Refused is called for each connection that is rejected or evicted because of a limit. May be nil.
 	Refused func(remote net.Addr, why string)
-	// Secure lets callers speak TLS. nil: all is plain.
+	// Secure enables TLS. If nil, all connections are plaintext.
 	Secure Secure
-	// Unauthenticated bounds connections until Secure lets them go on in plain, or Handle sets Conn.Known. May be nil.
+	// Unauthenticated limits connections until Secure accepts them as plaintext or Handle sets
+	// Conn.Authenticated. May be nil.
 	Unauthenticated *Unauthenticated
 
 	once   sync.Once
@@ -89,34 +92,34 @@ type Server struct {
 type Conn struct {
 	ID     uint64 // unique in the Server, from 1
 	Remote net.Addr
-	// From is who is at the other end, once that has said so. It is for the handlers: the Server does not look at it.
+	// From is the member at the other end, once it has introduced itself. Only handlers use it.
 	From atomic.Pointer[raft.Peer]
-	// TLS is what the handshake came to; nil: the connection is plain. It is set before the first frame is handed over.
+	// TLS is the result of the handshake, or nil for plaintext. It is set before the first call of Handle.
 	TLS *tls.ConnectionState
-	// Session is what Handle keeps of the connection, for itself alone.
+	// Session is per-connection state that belongs to Handle.
 	Session any
-	// Authenticated is set by Handle once it knows who is at the other end of a connection by TLS. Until then no frame may be larger than
-	// Uncounted: a stranger takes no room from others.
+	// Authenticated is set by Handle once the client of a TLS connection has authenticated. Until then
+	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up the budget.
 	Authenticated bool
 
 	of     *Server
 	net    net.Conn
-	socket nonblockingConn // on net
-	out    io.Writer       // the outlet, or TLS on it
+	socket nonblockingConn // wraps net
+	out    io.Writer       // socket, or TLS on top of it
 	ip     netip.Addr
 	queue  queue
 	closed chan struct{}
 	once   sync.Once
 	why    error // why it ended; set before closed is closed
 
-	open    atomic.Int32 // requests between their first byte and the end of their answer
-	quiet   atomic.Int64 // since when there was none, in Unix nanoseconds
-	awaited atomic.Int64 // since when more of a half-sent request is awaited, in Unix nanoseconds; 0: nothing is
+	open    atomic.Int32 // requests in flight, from their first byte to the end of their response
+	quiet   atomic.Int64 // when the last response was sent, in Unix nanoseconds
+	awaited atomic.Int64 // when a half-sent request last made progress, in Unix nanoseconds; 0 if there is none
 }
 
 var (
 	errClosing = errors.New("the listener is closing")
-	errUnread  = errors.New("its client has read no answer for longest, and the answers of all take too much memory")
+	errUnread  = errors.New("queued.max.request.bytes: unread responses exceed the limit, and this client is the slowest")
 )
 
 func (s *Server) start() {
@@ -148,7 +151,7 @@ func (s *Server) Serve(ln net.Listener) error {
 		switch {
 		case err == nil:
 			if !s.Unauthenticated.Enter(conn) {
-				continue // without a turn: others wait behind it
+				continue // rejected connections use no token, since others wait behind them
 			}
 			s.admit(conn)
 			if wait := pace.take(time.Now()); wait > 0 && !s.sleep(wait) {
@@ -159,8 +162,8 @@ func (s *Server) Serve(ln net.Listener) error {
 		case s.isDraining():
 			return nil
 		default:
-			// Nothing of this ends the listener: the peer gave up while it waited, or something has run out that others give
-			// back. An idle connection gives back its own.
+			// These errors are transient: the peer gave up in the backlog, or a resource is exhausted. Evicting an
+			// idle connection frees some.
 			if exhausted(err) {
 				s.EvictIdleConn(err)
 			}
@@ -205,7 +208,7 @@ func (s *Server) add(conn net.Conn, ip netip.Addr) {
 	})
 }
 
-// forget lets a connection count no more. Call with mu held.
+// forget stops counting a connection against the limits. Call with mu held.
 func (s *Server) forget(c *Conn) {
 	if _, counts := s.conns[c]; !counts {
 		return
@@ -229,7 +232,7 @@ func (s *Server) serve(c *Conn) {
 	reading.Go(func() {
 		defer c.queue.end()
 		if err := s.read(c); !errors.Is(err, errClosing) {
-			c.close(err) // else what is in the queue is still answered
+			c.close(err) // while draining, queued requests still get their responses
 		}
 	})
 	s.write(c)
@@ -254,7 +257,7 @@ func (c *Conn) close(why error) {
 	})
 }
 
-// read takes frames off the connection until it ends. It returns errClosing if Drain made it stop.
+// read passes frames to Handle until the connection ends. It returns errClosing if Drain stopped it.
 func (s *Server) read(c *Conn) error {
 	in := bufio.NewReaderSize(c.net, 4<<10)
 	wait := s.Limits.FirstByte
@@ -307,7 +310,8 @@ func (s *Server) read(c *Conn) error {
 	}
 }
 
-// setReadDeadline reports false if the server drains: its own deadline, in the past, must stay.
+// setReadDeadline reports false if the server is draining, in which case the expired deadline set by
+// Drain must remain.
 func (s *Server) setReadDeadline(c *Conn, wait time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -325,7 +329,8 @@ func deadline(d time.Duration) time.Time {
 	return time.Now().Add(d)
 }
 
-// readFrame returns the next frame, or its beginning, and its size. What is returned counts against QueuedBytes.
+// readFrame returns the next frame, possibly truncated, and its full size. The returned bytes count
+// against QueuedBytes.
 func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, err error) {
 	defer c.awaited.Store(0)
 	s.await(c)
@@ -348,7 +353,7 @@ func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, e
 		}
 		kept = len(first)
 	}
-	c.awaited.Store(0) // waiting for room is not the peer's fault
+	c.awaited.Store(0) // waiting for the budget is not the peer's fault
 	if !s.budget.acquire(kept, c.closed) {
 		return nil, 0, c.why
 	}
@@ -375,7 +380,7 @@ func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, e
 	return frame, size, nil
 }
 
-// await gives the peer time for the next part of a frame.
+// await sets the deadline for the next part of a frame.
 func (s *Server) await(c *Conn) {
 	c.awaited.Store(time.Now().UnixNano())
 	_ = c.net.SetReadDeadline(deadline(s.Limits.Frame))
@@ -402,8 +407,8 @@ func noEOF(err error) error {
 	return err
 }
 
-// Drain stops accepting and reading, and waits until all requests that were read are answered and their answers
-// written, or ctx ends. Close must follow.
+// Drain stops accepting and reading, and waits until the responses to all received requests are
+// written or ctx ends. Close must be called afterwards.
 func (s *Server) Drain(ctx context.Context) {
 	s.start()
 	s.mu.Lock()
@@ -423,8 +428,8 @@ func (s *Server) Drain(ctx context.Context) {
 	}
 }
 
-// Close closes the listeners and all connections, and waits for their goroutines. Answers that are not written yet are
-// lost: see Drain.
+// Close closes the listeners and all connections and waits for their goroutines. Unsent responses are
+// lost; see Drain.
 func (s *Server) Close() {
 	s.start()
 	s.mu.Lock()
@@ -444,7 +449,7 @@ func (s *Server) Close() {
 	s.wg.Wait()
 }
 
-// Connections is how many are open.
+// Connections returns the number of open connections.
 func (s *Server) Connections() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -7,10 +7,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// A change of leader needs connections that nobody needed before. Each costs a name's lookup and two handshakes, one after the other,
-// while no append can commit. So they are made ahead.
+// A leader change needs connections between voters that were not talking to each other before. Each
+// takes a DNS lookup and two handshakes, during which no append can commit, so these connections are
+// opened in advance.
 
-// StandbyEvery is how often StandBy is to be called. A connection that has not answered for twice as long is not used.
+// StandbyEvery is how often StandBy must be called. A connection that has not responded for twice as
+// long is not used.
 const StandbyEvery = 500 * time.Millisecond
 
 // standby is a connection that has carried only handshakes.
@@ -19,8 +21,8 @@ type standby struct {
 	answered time.Time
 }
 
-// StandBy keeps one more connection ready to each of these members, and to no others. A member's addresses are tried in their order.
-// It does not block, and reports nothing.
+// StandBy keeps one spare connection to each of the given members and closes all other spares. It
+// tries a member's addresses in order. It does not block or report errors.
 func (p *Peers) StandBy(ctx context.Context, members map[raft.NodeID][]raft.Destination) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,7 +52,8 @@ func (p *Peers) StandBy(ctx context.Context, members map[raft.NodeID][]raft.Dest
 	}
 }
 
-// prepare returns the old connection if it still answers, else a new one, else nil.
+// prepare returns the old connection if it still responds, otherwise a new one, or nil if dialing
+// fails.
 func (p *Peers) prepare(ctx context.Context, old *link, addresses []raft.Destination) *link {
 	if old != nil {
 		brief, cancel := context.WithTimeout(ctx, p.RequestTimeout)
@@ -68,7 +71,7 @@ func (p *Peers) prepare(ctx context.Context, old *link, addresses []raft.Destina
 	return nil
 }
 
-// takeStandby returns the connection that stands by for a destination, or nil.
+// takeStandby removes and returns the spare connection to a destination, or nil.
 func (p *Peers) takeStandby(to raft.Destination) *link {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -34,7 +34,7 @@ func TestRequestTakesOnlyAStandbyThatFits(t *testing.T) {
 		"it was silent for long": {func(r *replies, _ *Server, _ *raft.Destination) {
 			r.peers.standbys[1] = standby{link: r.peers.standbys[1].link}
 		}, 2, false},
-		"the member has ended": {func(r *replies, s *Server, _ *raft.Destination) {
+		"the member has stopped": {func(r *replies, s *Server, _ *raft.Destination) {
 			s.Close()
 			await(t, "the end has arrived", r.peers.standbys[1].socket.ended)
 		}, 2, true},

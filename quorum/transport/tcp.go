@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// A connection whose other end vanished without a word (power cut, partition) is noticed by nobody who only waits for
-// its next request. Keep-alive probes end it within keepAliveIdle plus count × interval, and what is being sent to it
-// for longer than userTimeout ends it too (Linux).
+// A server that only waits for the next request does not notice that the peer has vanished (power
+// loss, partition). Keep-alive probes close such a connection within keepAliveIdle plus count ×
+// interval. On Linux, data that stays unacknowledged for userTimeout also closes it.
 const (
 	keepAliveIdle     = 10 * time.Second
 	keepAliveInterval = 3 * time.Second
@@ -15,7 +15,7 @@ const (
 	userTimeout       = 20 * time.Second
 )
 
-// tune sets TCP up so that half-open connections die. Other kinds of connections are left alone.
+// tune configures TCP to detect half-open connections. It ignores other kinds of connections.
 func tune(conn net.Conn) {
 	tcp, ok := conn.(*net.TCPConn)
 	if !ok {

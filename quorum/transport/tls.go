@@ -9,21 +9,23 @@ import (
 	"time"
 )
 
-// Secure decides how a new connection goes on, once its first byte is there. hello says that this byte begins TLS, which needs a
-// configuration. An error closes the connection.
+// Secure decides how to treat a new connection once its first byte has arrived. If hello is true, that
+// byte starts a TLS handshake and Secure must return a configuration. An error closes the connection.
 type Secure func(hello bool) (*tls.Config, error)
 
-// handshakeRecord begins every connection that speaks TLS. No HTTP request begins so, and no frame: it would have 352 MiB.
+// handshakeRecord is the first byte of every TLS connection. No HTTP request starts with it, and a
+// frame that did would be 352 MiB long.
 const handshakeRecord = 0x16
 
-// handshakeTime bounds a handshake. It takes a few milliseconds of a processor.
+// handshakeTime limits a handshake, which normally takes a few milliseconds of CPU.
 const handshakeTime = 5 * time.Second
 
-// handshakeBytes bounds what a caller sends in a handshake. Go would keep 256 KiB for each. A certificate of ours has 600 bytes.
+// handshakeBytes limits what a client may send during the handshake. crypto/tls would buffer up to 256
+// KiB; our certificates are about 600 bytes.
 const handshakeBytes = 16 << 10
 
-// Accept finds out whether the other end of a new connection speaks TLS, and shakes hands if it does; else it returns nil. in
-// reads from the connection. The time until the first byte is the caller's to bound.
+// Accept detects whether a new connection uses TLS and, if so, performs the handshake. It returns nil
+// for plaintext. in must read from conn. The caller sets the deadline for the first byte.
 func (secure Secure) Accept(conn net.Conn, in *bufio.Reader) (*tls.Conn, error) {
 	first, err := in.Peek(1)
 	if err != nil {
@@ -51,8 +53,8 @@ type begun struct {
 
 func (b *begun) Read(p []byte) (int, error) { return b.in.Read(p) }
 
-// Connect begins TLS on a connection that was made to somebody, and returns the one to go on with. If it fails the connection is
-// closed.
+// Connect performs the client's TLS handshake and returns the encrypted connection. It closes conn on
+// failure.
 func Connect(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, tls.ConnectionState, error) {
 	c := tls.Client(conn, config)
 	if err := c.HandshakeContext(ctx); err != nil {
@@ -62,7 +64,8 @@ func Connect(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, 
 	return &secured{c, conn}, c.ConnectionState(), nil
 }
 
-// secured closes its connection at once. tls.Conn would say goodbye first, for which it waits up to 5 s if nobody reads.
+// secured closes the underlying connection directly. tls.Conn would first send close_notify, which
+// blocks for up to 5 s if the peer is not reading.
 type secured struct {
 	*tls.Conn
 	raw net.Conn

@@ -11,16 +11,17 @@ import (
 	"time"
 )
 
-// Unauthenticated bounds the connections of one listener whose callers have not shown yet who they are. Each may cost a handshake, and
-// the memory for it. A nil *Strangers bounds nothing.
+// Unauthenticated limits a listener's connections that have not authenticated yet. Each can cost a TLS
+// handshake and its memory. A nil *Unauthenticated imposes no limits.
 type Unauthenticated struct {
-	// Max may be open at once. One more closes the oldest of the address that has the most.
+	// Max is the number of such connections. At the limit, the oldest one of the address that has the most
+	// is closed.
 	Max int
-	// FailureRate is how many connections of one address may end in a second before their caller is known. Beyond that its new
-	// ones are closed unread. To let them wait would make everybody wait behind them. Callers that get in never count, so any
-	// number of those may share an address.
+	// FailureRate is how many connections per second from one address may end without authenticating.
+	// Beyond that, new connections from the address are closed immediately; delaying them would delay all
+	// other clients too. Successful clients are not counted, so any number of them may share an address.
 	FailureRate int
-	// Refused is told of each connection that is closed here.
+	// Refused is called for each connection that is closed because of these limits.
 	Refused func(remote net.Addr, why string)
 
 	mu       sync.Mutex
@@ -32,17 +33,19 @@ type Unauthenticated struct {
 type pendingConn struct {
 	conn    net.Conn
 	from    netip.Addr
-	proceed chan struct{} // while its handshake waits: closed to end that
+	proceed chan struct{} // set while the handshake is queued; closed to let it proceed
 }
 
-// Of the strangers of one address, so many shake hands at once. Each further one waits a step longer.
+// handshakesAtOnce connections per address may perform their handshake concurrently. Each further one
+// waits handshakeStep longer than the previous.
 const (
 	handshakesAtOnce = 16
 	handshakeStep    = 5 * time.Millisecond
-	handshakeWaitMax = 6 * time.Second // a listener must wait longer than this for a first request
+	handshakeWaitMax = 6 * time.Second // a listener's timeout for the first request must be longer
 )
 
-// Enter counts a new connection, until Known or Ended is called for it. Or it closes the connection, and reports false.
+// Enter counts a new connection until Authenticated or Ended is called for it. If it closes the
+// connection instead, it reports false.
 func (s *Unauthenticated) Enter(conn net.Conn) bool {
 	if s == nil {
 		return true
@@ -50,7 +53,7 @@ func (s *Unauthenticated) Enter(conn net.Conn) bool {
 	loser, why := s.enter(pendingConn{conn: conn, from: addressOf(conn.RemoteAddr())}, time.Now())
 	if loser != nil {
 		if tcp, ok := loser.(interface{ SetLinger(seconds int) error }); ok {
-			_ = tcp.SetLinger(0) // after an orderly close the kernel would remember it for a minute
+			_ = tcp.SetLinger(0) // reset, to avoid a minute in TIME_WAIT
 		}
 		_ = loser.Close()
 		s.Refused(loser.RemoteAddr(), why)
@@ -58,12 +61,12 @@ func (s *Unauthenticated) Enter(conn net.Conn) bool {
 	return loser != conn
 }
 
-// enter returns the connection that has to be closed, if one has.
+// enter returns the connection that must be closed, if any.
 func (s *Unauthenticated) enter(newcomer pendingConn, now time.Time) (loser net.Conn, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if trial := s.failures[newcomer.from]; trial.take(now) > 0 { // a copy: it has not failed yet
-		return newcomer.conn, fmt.Sprintf("%d connections a second from its address end without a certificate or a login", s.FailureRate)
+	if trial := s.failures[newcomer.from]; trial.take(now) > 0 { // on a copy, since this connection has not failed yet
+		return newcomer.conn, fmt.Sprintf("%d connections per second from its address fail to authenticate", s.FailureRate)
 	}
 	if s.open = append(s.open, newcomer); len(s.open) <= s.Max {
 		return nil, ""
@@ -76,24 +79,26 @@ func (s *Unauthenticated) enter(newcomer pendingConn, now time.Time) (loser net.
 	oldest := s.open[slices.IndexFunc(s.open, func(each pendingConn) bool { return count[each.from] == most })]
 	s.remove(oldest.conn)
 	s.fail(oldest.from, now)
-	return oldest.conn, fmt.Sprintf("%d connections have shown no certificate and no login yet, and its address has the most", s.Max)
+	return oldest.conn, fmt.Sprintf("%d connections have not authenticated yet, and its address has the most", s.Max)
 }
 
-// Paced returns secure with a wait before the handshake of conn, if its address has many strangers already. Hundreds of handshakes
-// at once would take the processors from the appends. Each caller that gets in ends the wait of the next one, and so does cancel.
+// Paced wraps secure to delay the handshake of conn if its address has many unauthenticated
+// connections. Hundreds of concurrent handshakes would starve appends of CPU. The delay ends early
+// when another client of that address authenticates or cancel is closed.
 func (s *Unauthenticated) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) Secure {
 	return func(hello bool) (*tls.Config, error) {
 		if s != nil && hello {
 			s.wait(conn, cancel)
 			if !s.dequeueHandshake(conn) {
-				return nil, net.ErrClosed // its first message may be in memory, and is not worth an answer
+				return nil, net.ErrClosed // the connection was evicted, so skip the handshake even if its ClientHello is buffered
 			}
 		}
 		return secure(hello)
 	}
 }
 
-// wait goes on for as long as the address floods. So most of a flood loses its place before it has cost a handshake.
+// wait extends the delay while the address keeps failing, so most connections of a flood are evicted
+// before they cost a handshake.
 func (s *Unauthenticated) wait(conn net.Conn, cancel <-chan struct{}) {
 	wait, turn := s.enqueueHandshake(conn)
 	for latest := time.Now().Add(handshakeWaitMax); wait > 0; wait = min(s.floodsFor(conn), time.Until(latest)) {
@@ -107,7 +112,8 @@ func (s *Unauthenticated) wait(conn net.Conn, cancel <-chan struct{}) {
 	}
 }
 
-// floodsFor is the time until the failures of a connection's address are forgotten, if it has used up half of what it may.
+// floodsFor returns the time until the failures of the connection's address expire, or 0 if the
+// address has used less than half of FailureRate.
 func (s *Unauthenticated) floodsFor(conn net.Conn) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -133,7 +139,7 @@ func (s *Unauthenticated) enqueueHandshake(conn net.Conn) (wait time.Duration, t
 	return 0, nil
 }
 
-// dequeueHandshake reports whether the connection is still open.
+// dequeueHandshake ends a connection's wait and reports whether it is still open.
 func (s *Unauthenticated) dequeueHandshake(conn net.Conn) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -145,7 +151,7 @@ func on(conn net.Conn) func(pendingConn) bool {
 	return func(each pendingConn) bool { return each.conn == conn }
 }
 
-// wakeOldest ends the wait of the oldest stranger that fits.
+// wakeOldest ends the wait of the oldest queued connection that matches.
 func (s *Unauthenticated) wakeOldest(fits func(pendingConn) bool) {
 	if i := slices.IndexFunc(s.open, func(each pendingConn) bool { return each.proceed != nil && fits(each) }); i >= 0 {
 		close(s.open[i].proceed)
@@ -153,7 +159,7 @@ func (s *Unauthenticated) wakeOldest(fits func(pendingConn) bool) {
 	}
 }
 
-// Authenticated says that the caller of a connection has shown who it is, or need not.
+// Authenticated records that a connection has authenticated or does not need to.
 func (s *Unauthenticated) Authenticated(conn net.Conn) {
 	if s == nil {
 		return
@@ -165,7 +171,8 @@ func (s *Unauthenticated) Authenticated(conn net.Conn) {
 	s.wakeOldest(func(each pendingConn) bool { return each.from == from })
 }
 
-// Ended says that a connection is over. Unless its caller was known, that counts against its address.
+// Ended records that a connection was closed. If it had not authenticated, that counts as a failure of
+// its address.
 func (s *Unauthenticated) Ended(conn net.Conn) {
 	if s == nil {
 		return

@@ -10,14 +10,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// What tools and dashboards ask for beside the topic itself. All of it is read-only: a member's configuration is its file.
+// Requests from admin tools and dashboards. All are read-only: a member is configured only through its
+// file.
 
 type (
 	// DescribeConfigsRequest asks for the configuration of the topic, or of a member.
 	DescribeConfigsRequest struct{}
-	// DescribeConfigsResponse is both: the request says which of them is shown.
+	// DescribeConfigsResponse holds both configurations; the request selects which is encoded.
 	DescribeConfigsResponse struct {
-		Error  raft.ErrorCode // for each of them
+		Error  raft.ErrorCode // applies to every requested resource
 		Topic  []Setting
 		Member []Setting
 		ID     raft.NodeID // of the member
@@ -26,17 +27,18 @@ type (
 	Setting struct {
 		Name, Value string
 		Doc         string
-		Default     bool // nobody has set it
+		Default     bool // the key is not set explicitly
 	}
 
-	// DescribeLogDirsRequest asks how much room the log takes. Ours tells whether our partition is among those asked for.
+	// DescribeLogDirsRequest asks for the log's disk usage. Ours is true if the request includes the
+	// quorum's partition.
 	DescribeLogDirsRequest struct{ Ours bool }
-	// DescribeLogDirsResponse tells it.
+	// DescribeLogDirsResponse reports the log's disk usage.
 	DescribeLogDirsResponse struct {
 		Error       raft.ErrorCode
 		Dir         string
 		Size        int64
-		Total, Free int64 // of the file system; -1: not known
+		Total, Free int64 // of the file system; -1 if unknown
 	}
 )
 
@@ -59,10 +61,10 @@ func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) 
 			settings, source = d.Member, kmsg.ConfigSourceStaticBrokerConfig
 			switch own := strconv.Itoa(int(d.ID)); asked.ResourceName {
 			case own:
-			case "": // what holds for all members, and was changed while they ran: nothing can be
+			case "": // cluster-wide dynamic settings, of which there are none
 				settings = nil
 			default:
-				refuse(raft.InvalidRequest, "member %s tells its own configuration alone, not that of %s", own, asked.ResourceName)
+				refuse(raft.InvalidRequest, "member %s reports only its own configuration, not that of %s", own, asked.ResourceName)
 			}
 		default: // loggers, client metrics, groups: there are none
 			settings = nil

@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// decodeClient reads what only ordinary clients send.
+// decodeClient decodes the requests that only the CLIENT listener serves.
 func (c *Codec) decodeClient(r *Request, body []byte, missing int) error {
 	if r.Key == Produce {
 		return c.decodeProduce(r, body, missing)
@@ -76,8 +76,8 @@ func (c *Codec) decodeClient(r *Request, body []byte, missing int) error {
 	return nil
 }
 
-// deduplicate drops what a request asks for again. No client repeats anything, and a small request must not make an answer that fills
-// the memory: all members of a group, say, thousands of times.
+// deduplicate removes repeated items from a request. Real clients send none, and a small request must
+// not produce a response that exhausts memory, such as a group's members listed thousands of times.
 func deduplicate[T any](asked []T, name func(T) any) []T {
 	seen := map[any]bool{}
 	return slices.DeleteFunc(asked, func(each T) bool {
@@ -122,14 +122,14 @@ func (c *Codec) encodeClient(r *Request, response any, x Extra) Frame {
 	}
 }
 
-// Splits reports whether the records of the answer to a Fetch may be sent apart: to a replica always, to a client if ours
-// is the first partition, as it is with every client that knows one topic.
+// Splits reports whether the records of a Fetch response can be sent separately from the rest of the
+// frame. That holds for replicas, and for clients whose request lists the quorum's partition first.
 func (r *Request) Splits() bool {
 	echo, client := r.echo.([]topicEcho)
 	return !client || len(echo[0].partitions) > 0 && echo[0].partitions[0].ours
 }
 
-// HasUnknownPartitions reports whether a Produce names partitions that do not exist, beside ours.
+// HasUnknownPartitions reports whether a Produce names other partitions in addition to the quorum's.
 func (r *Request) HasUnknownPartitions() bool {
 	echo, _ := r.echo.([]topicEcho)
 	return slices.ContainsFunc(echo, func(t topicEcho) bool {
@@ -137,7 +137,8 @@ func (r *Request) HasUnknownPartitions() bool {
 	})
 }
 
-// encodeClientFetch leaves the record bytes uncopied if the answer splits; else it copies them into place.
+// encodeClientFetch encodes a consumer's Fetch response. It copies the records only if Splits is
+// false.
 func (c *Codec) encodeClientFetch(r *Request, f *ClientFetchResponse, records [][]byte, apart int) Frame {
 	resp := c.clientFetchResponse(r, f)
 	if len(records) == 0 || r.Splits() {
@@ -185,7 +186,7 @@ func (c *Codec) listOffsetsResponse(r *Request, l *ListOffsetsResponse) kmsg.Res
 			case !e.ours:
 				p.ErrorCode = int16(raft.UnknownTopicOrPartition)
 			case l.Error == raft.OffsetNotAvailable && r.Version < 5:
-				p.ErrorCode = int16(LeaderNotAvailable) // the other is not known yet
+				p.ErrorCode = int16(LeaderNotAvailable) // this version predates OFFSET_NOT_AVAILABLE
 			case l.Error != raft.NoError:
 				p.ErrorCode = int16(l.Error)
 			default:
@@ -207,7 +208,7 @@ type metadataEcho struct {
 
 func (c *Codec) decodeMetadata(r *Request, req *kmsg.MetadataRequest) {
 	m := &MetadataRequest{}
-	makes := req.AllowAutoTopicCreation || r.Version < 4 // before that it was not said
+	makes := req.AllowAutoTopicCreation || r.Version < 4 // before version 4, auto-creation was implied
 	var echo []metadataEcho
 	for _, t := range req.Topics {
 		e := metadataEcho{name: t.Topic, id: t.TopicID}
@@ -232,7 +233,7 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 	for _, e := range r.echo.([]metadataEcho) {
 		t := kmsg.NewMetadataResponseTopic()
 		switch {
-		case e.ours && m.Error == TopicAuthorization: // clients would try again after an error of the partition
+		case e.ours && m.Error == TopicAuthorization: // clients would retry a partition-level error
 			t.ErrorCode, t.Topic, t.TopicID = int16(m.Error), &c.Topic, c.TopicID
 		case e.ours:
 			t.Topic, t.TopicID = &c.Topic, c.TopicID
@@ -246,14 +247,14 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 			}
 			t.Partitions = append(t.Partitions, p)
 		case e.name != nil && r.Body.(*MetadataRequest).Others:
-			// With the other error clients ask for a minute, since the topic may be being made.
+			// After UNKNOWN_TOPIC_OR_PARTITION clients retry for a minute, expecting the topic to be auto-created.
 			t.ErrorCode, t.Topic = int16(invalidTopic), e.name
 		case e.name != nil:
 			t.ErrorCode, t.Topic = int16(raft.UnknownTopicOrPartition), e.name
 		default:
 			t.ErrorCode, t.TopicID = int16(raft.UnknownTopicID), e.id
 			if r.Version < 12 {
-				t.Topic = new("") // not nullable before
+				t.Topic = new("") // not nullable before version 12
 			}
 		}
 		resp.Topics = append(resp.Topics, t)

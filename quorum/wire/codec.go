@@ -11,22 +11,22 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Codec knows what one listener speaks. It holds no state and may be used by all connections at once.
+// Codec encodes and decodes the messages of one listener. It is stateless and safe for concurrent use.
 type Codec struct {
 	Serves    Serves
-	SASL      bool   // offers the requests to log in
-	Listener  string // name of the listener: responses carry addresses of this one
+	SASL      bool   // offer the SASL requests
+	Listener  string // listener whose addresses appear in responses
 	ClusterID string
 	Topic     string
 	TopicID   raft.UUID
-	ClientID  string // what requests to peers carry
+	ClientID  string // client ID of requests to peers
 
-	Self     *Introduction      // nil: it does not say who it is
+	Self     *Introduction      // nil: no introduction is sent
 	KRaft    *raft.VersionRange // kraft.version we support; nil (observer.only) leaves the feature out, so that nobody adds us as a voter
-	Features func() Features    // what is finalized; may be called by any goroutine; nil: not known
+	Features func() Features    // finalized features; may be nil, and must be safe for concurrent use
 
-	// Fingerprint is shown with Self, and Foreign tells by the mark of another whether that is of another quorum. Any goroutine may
-	// call them. Both may be nil.
+	// Fingerprint is sent with Self. Foreign reports whether a peer's fingerprint shows that it belongs to
+	// another quorum. Both may be nil, and must be safe for concurrent use.
 	Fingerprint func() Fingerprint
 	Foreign     func(who *Introduction, address string) bool
 }
@@ -39,12 +39,12 @@ func (c *Codec) introduction() []byte {
 	return appendIntroduction(nil, &self)
 }
 
-// Extra is what responses need beside the core's answer.
+// Extra is the data that a response needs in addition to the core's result.
 type Extra struct {
 	Records      [][]byte     // Fetch: whole batches; FetchSnapshot: bytes of the snapshot. Sent as they are and not copied
-	SectionBytes int          // FetchSnapshot, or Fetch that Splits: how many of these bytes the sender puts behind the frame's first piece
+	SectionBytes int          // FetchSnapshot, or Fetch that Splits: size of the file section that the sender inserts after the frame's first piece
 	Table        *MemberTable // Fetch of a replica: sent if not nil
-	Now          raft.Instant // DescribeQuorum: what the clocks show at this moment
+	Now          raft.Instant // DescribeQuorum: the current monotonic and wall-clock time
 	Wall         time.Time
 }
 
@@ -52,7 +52,8 @@ type Extra struct {
 // connection must be closed; it says why in one sentence.
 func (c *Codec) Decode(frame []byte) (*Request, error) { return c.DecodePrefix(frame, len(frame)) }
 
-// DecodePrefix is Decode for a frame of that size of which only the beginning was kept. That happens to a Produce alone.
+// DecodePrefix is Decode for a frame of the given size that may be truncated. Only an oversized
+// Produce is ever truncated.
 func (c *Codec) DecodePrefix(frame []byte, size int) (*Request, error) {
 	h, body, err := ReadHeader(frame)
 	if err != nil {
@@ -90,8 +91,8 @@ func (c *Codec) DecodePrefix(frame []byte, size int) (*Request, error) {
 	return r, nil
 }
 
-// Encode makes the response frame to r. The response is a raft.Response or one of this package's …Response types,
-// the one that matches r.Body; a ProduceRequest with Acks 0 must not be answered at all.
+// Encode builds the response frame for r. response is the raft.Response or the …Response type of this
+// package that matches r.Body. A ProduceRequest with Acks 0 must get no response.
 func (c *Codec) Encode(r *Request, response any, x Extra) Frame {
 	switch response := response.(type) {
 	case raft.DescribeQuorumResponse:
@@ -149,7 +150,7 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	}
 	if value, ok := findTag(&req.UnknownTags); ok {
 		if r.From = readIntroduction(value); c.Self != nil {
-			setTag(&resp.UnknownTags, c.introduction()) // only to who asks by saying it
+			setTag(&resp.UnknownTags, c.introduction()) // only for peers that introduced themselves
 		}
 	}
 	r.Answer = responseFrame(r.Header, resp)
@@ -158,11 +159,11 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 
 const kraftVersion = "kraft.version"
 
-// software is what Kafka takes for the name and the version of a client's software.
+// software matches the client software names and versions that Kafka accepts.
 var software = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$`)
 
-// apiVersionsTooHigh tells a peer that speaks a newer ApiVersions what we speak of it. It must be version 0: the peer
-// could not read anything else.
+// apiVersionsTooHigh tells a peer with a newer ApiVersions which versions this member supports. The
+// response uses version 0, the only one that every peer can read.
 func (c *Codec) apiVersionsTooHigh(h Header) Frame {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = int16(raft.UnsupportedVersion)

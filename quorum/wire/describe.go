@@ -62,7 +62,8 @@ func replicaStates(progress []raft.ReplicaProgress, x Extra) []kmsg.DescribeQuor
 	return out
 }
 
-// wallMillis turns the core's monotonic time into Kafka's. It is never in the future: Kafka's tool refuses that.
+// wallMillis converts the core's monotonic time to Unix milliseconds. The result is never in the
+// future, which Kafka's tool rejects.
 func wallMillis(at raft.Instant, x Extra) int64 {
 	if at < 0 {
 		return -1
@@ -70,8 +71,8 @@ func wallMillis(at raft.Instant, x Extra) int64 {
 	return x.Wall.Add(-max(time.Duration(x.Now-at), 0)).UnixMilli()
 }
 
-// decodeDescribeCluster reads the request for the members' addresses. Each listener answers for its own kind
-// (KIP-919): controllers on the one for peers, brokers on the one for clients.
+// decodeDescribeCluster decodes the request for the members' addresses. Following KIP-919, the
+// controller listener describes controllers and the client listener describes brokers.
 func (c *Codec) decodeDescribeCluster(r *Request, body []byte) error {
 	req := kmsg.NewPtrDescribeClusterRequest()
 	if err := read(r.Header, body, req); err != nil {
@@ -118,8 +119,8 @@ func (c *Codec) describeCluster(d *DescribeClusterResponse) kmsg.Response {
 	return resp
 }
 
-// DescribeQuorumFrame asks another member what a client has asked this one, in the version and with the correlation id of
-// the client's request, so that the answer can be handed on.
+// DescribeQuorumFrame builds the request that forwards a client's DescribeQuorum. It keeps the
+// client's version and correlation ID, so that the response can be relayed unchanged.
 func DescribeQuorumFrame(h Header, topic, clientID string) []byte {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	req.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
@@ -127,7 +128,7 @@ func DescribeQuorumFrame(h Header, topic, clientID string) []byte {
 	return requestFrame(h, req)
 }
 
-// Relay makes a frame of a response that came without its length.
+// Relay adds the length prefix to a response frame.
 func Relay(response []byte) Frame {
 	return Frame{binary.BigEndian.AppendUint32(nil, uint32(len(response))), response}
 }

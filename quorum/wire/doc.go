@@ -1,10 +1,9 @@
-// Package wire is the border between Kafka's protocol and our own types: frames, headers, versions, messages.
+// Package wire translates between Kafka's protocol and this project's types: frames, headers, versions and messages.
 //
-// Everything that a connection carries passes here and nothing else does: package kmsg appears in wire and in
-// quorum/client only. Decoding is the place where bytes of strangers become values, so each length is checked before
-// anything is allocated for it, and requests for another topic or partition are answered here.
+// On the server side, only this package imports kmsg. Its input is untrusted, so every length is checked before memory
+// is allocated for it. Requests for another topic or partition are answered here and never reach a handler.
 //
-//	Codec.Decode          request frame  → Request   (server side; some requests are answered by wire itself)
+//	Codec.Decode          request frame  → Request   (server side; may already contain the response)
 //	Codec.Encode…         response value → Frame     (server side)
 //	Codec.EncodeRequest   raft.Request   → frame     (towards a peer)
 //	Codec.DecodeResponse  response frame → Reply     (from a peer)

@@ -36,12 +36,13 @@ func ErrorName(code raft.ErrorCode) string {
 		return name
 	}
 	if known := kerr.TypedErrorForCode(int16(code)); known != nil && known.Code == int16(code) {
-		return known.Message // one that no member of ours sends
+		return known.Message // a code that members never send
 	}
 	return fmt.Sprintf("error %d", code)
 }
 
-// ErrorOf is the error that a response to a client carries for our partition, or as a whole.
+// ErrorOf returns the error code of a client response: that of the quorum's partition, or the
+// top-level one.
 func ErrorOf(response any) raft.ErrorCode {
 	switch r := response.(type) {
 	case *ProduceResponse:

@@ -8,7 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// decodeUpdateFeatures reads the request to raise kraft.version, the one feature there is: what kafka-features sends.
+// decodeUpdateFeatures decodes the request that kafka-features sends to raise kraft.version, the only
+// feature.
 func (c *Codec) decodeUpdateFeatures(r *Request, body []byte) error {
 	req := kmsg.NewPtrUpdateFeaturesRequest()
 	if err := read(r.Header, body, req); err != nil {
@@ -24,7 +25,7 @@ func (c *Codec) decodeUpdateFeatures(r *Request, body []byte) error {
 	case req.FeatureUpdates[0].Feature != kraftVersion:
 		return refuse(raft.InvalidUpdateVersion, "feature %q: want %s, there is no other", req.FeatureUpdates[0].Feature, kraftVersion)
 	case req.ValidateOnly:
-		return refuse(raft.InvalidRequest, "%s cannot be tried without being raised", kraftVersion)
+		return refuse(raft.InvalidRequest, "%s does not support a dry run", kraftVersion)
 	}
 	r.Body = &UpdateFeaturesRequest{KRaftVersion: req.FeatureUpdates[0].MaxVersionLevel}
 	return nil
@@ -33,7 +34,7 @@ func (c *Codec) decodeUpdateFeatures(r *Request, body []byte) error {
 func (c *Codec) updateFeatures(r *Request, u *UpdateFeaturesResponse) kmsg.Response {
 	resp := kmsg.NewPtrUpdateFeaturesResponse()
 	resp.ErrorCode, resp.ErrorMessage = int16(u.Error), message(u.Message)
-	if u.Error == raft.NoError && r.Version < 2 { // later the one error stands for all
+	if u.Error == raft.NoError && r.Version < 2 { // later versions have only the top-level error
 		resp.Results = []kmsg.UpdateFeaturesResponseResult{{Feature: kraftVersion}}
 	}
 	return resp

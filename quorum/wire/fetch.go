@@ -8,8 +8,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// decodeClientFetch reads a consumer's Fetch. A replica has no business on the client listener: there everything is
-// cut at the high watermark and nobody is tracked, so a replica id is an error rather than ignored.
+// decodeClientFetch decodes a consumer's Fetch. A replica ID is rejected rather than ignored: on the
+// client listener, reads stop at the high watermark and progress is not tracked, so replication would
+// not work.
 func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	byID := r.Version >= 13
 	var echo []topicEcho
@@ -32,7 +33,7 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	case fetchReplica(req) >= 0:
 		r.Answer = c.refuseFetch(r, raft.InvalidRequest)
 	case req.SessionID != 0:
-		// We answer every Fetch with session id 0, which keeps clients on full requests.
+		// Every response has session ID 0, which makes clients keep sending full requests.
 		r.Answer = c.refuseFetch(r, FetchSessionNotFound)
 	case ours == nil:
 		r.Answer = c.Encode(r, &ClientFetchResponse{ReadReplica: raft.None}, Extra{})
@@ -49,7 +50,8 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	}
 }
 
-// refuseFetch answers with an error for the whole request; below version 7 there is no place for it but the partitions.
+// refuseFetch builds a top-level error response. Versions below 7 have no such field and get the error
+// in each partition.
 func (c *Codec) refuseFetch(r *Request, code raft.ErrorCode) Frame {
 	resp := kmsg.NewPtrFetchResponse()
 	if resp.ErrorCode = int16(code); r.Version < 7 {

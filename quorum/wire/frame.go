@@ -8,12 +8,12 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// ErrMalformed is wrapped by every error about bytes that are no message of their kind. The connection is closed:
-// where the next message begins cannot be trusted any more.
+// ErrMalformed is wrapped by all decoding errors. The connection must be closed, because the start of
+// the next message is unknown.
 var ErrMalformed = errors.New("malformed message")
 
-// maxSmall bounds the body of every request but Produce. A decoder makes room for an array before it has read the
-// elements, so what a small frame can ask for must be small.
+// maxSmall limits the body of every request except Produce. kmsg allocates an array before reading its
+// elements, so the limit also bounds that allocation.
 const maxSmall = 64 << 10
 
 // ReadHeader splits a request frame (without its length prefix) into header and body.
@@ -69,7 +69,7 @@ var firstFlexible = func() map[int16]int16 {
 	return first
 }()
 
-// read decodes a request body. All of it must be used up.
+// read decodes a request body.
 func read(h Header, body []byte, into kmsg.Request) error {
 	if len(body) > maxSmall {
 		return fmt.Errorf("%w: %v: body of %d bytes, at most %d are allowed", ErrMalformed, h, len(body), maxSmall)
@@ -81,7 +81,7 @@ func read(h Header, body []byte, into kmsg.Request) error {
 	return nil
 }
 
-// requestFrame is header and body of a request with the length in front.
+// requestFrame encodes a request with its length prefix and header.
 func requestFrame(h Header, body kmsg.Request) []byte {
 	body.SetVersion(h.Version)
 	dst := make([]byte, 4, 256)
@@ -98,15 +98,15 @@ func requestFrame(h Header, body kmsg.Request) []byte {
 	return dst
 }
 
-// responseFrame is header and body of a response with the length in front.
+// responseFrame encodes a response with its length prefix and header.
 func responseFrame(h Header, body kmsg.Response) Frame {
 	dst := appendResponse(make([]byte, 4, 256), h, body)
 	binary.BigEndian.PutUint32(dst, uint32(len(dst)-4))
 	return Frame{dst}
 }
 
-// appendResponse appends header and body. ApiVersions alone never has tagged fields in its header: who asks cannot
-// know yet what we speak.
+// appendResponse appends header and body. The header of an ApiVersions response never has tagged
+// fields, because the client does not know the server's versions yet.
 func appendResponse(dst []byte, h Header, body kmsg.Response) []byte {
 	body.SetVersion(h.Version)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(h.Correlation))
@@ -141,7 +141,8 @@ func readResponse(h Header, frame []byte, into kmsg.Response) error {
 	return nil
 }
 
-// reader takes values off the front of a message. The first that does not fit sets bad; all later ones are zero.
+// reader decodes values from the front of a message. The first failure sets bad, and all later reads
+// return zero values.
 type reader struct {
 	src []byte
 	bad bool
@@ -202,7 +203,8 @@ func (r *reader) compact() []byte {
 	return r.take(n - 1)
 }
 
-// count returns the length of a compact array, which is bad if that many elements cannot be there.
+// count returns the length of a compact array. It sets bad if the remaining bytes cannot hold that
+// many elements.
 func (r *reader) count() int {
 	n := r.uvarint() - 1
 	if n > len(r.src) {

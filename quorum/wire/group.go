@@ -14,7 +14,8 @@ func joinOf(version int16, req *kmsg.JoinGroupRequest) group.Join {
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), ProtocolType: req.ProtocolType,
 		SessionTimeout:   milliseconds(req.SessionTimeoutMillis),
 		RebalanceTimeout: milliseconds(req.RebalanceTimeoutMillis),
-		// From version 4 on a new member joins twice, so that one that gave up waiting does not count (KIP-394).
+		// From version 4, a new member joins twice, so that a client that timed out leaves no ghost member
+		// (KIP-394).
 		WantsMemberIDOnly: version >= 4,
 	}
 	if version == 0 {
@@ -58,13 +59,13 @@ func (c *Codec) decodeFindCoordinator(r *Request, req *kmsg.FindCoordinatorReque
 		return
 	}
 	r.Answer = c.Encode(r, &FindCoordinatorResponse{
-		// The one error that every client gives up with, and that lets most of them show the sentence.
+		// All clients treat this error as fatal, and most display its message.
 		Error: raft.ClusterAuthorization, Coordinator: Node{ID: raft.None},
 		Message: "this quorum has no transactions: leave out transactional.id, the producer is idempotent without it",
 	}, Extra{})
 }
 
-// coordinatesGroups is the type of a coordinator that FindCoordinator asks for, if it is a group's.
+// coordinatesGroups is FindCoordinator's key type for consumer groups.
 const coordinatesGroups = 0
 
 // findCoordinatorResponse names one node for all keys.
@@ -83,7 +84,7 @@ func findCoordinatorResponse(r *Request, f *FindCoordinatorResponse) kmsg.Respon
 	return out
 }
 
-// encodeGroup makes the response to such a request.
+// encodeGroup encodes the response to a consumer group request.
 func (c *Codec) encodeGroup(r *Request, response group.Response) Frame {
 	switch resp := response.(type) {
 	case group.Joined:
@@ -113,7 +114,8 @@ func (c *Codec) encodeGroup(r *Request, response group.Response) Frame {
 	}
 }
 
-// leaveResponse names the members from version 3 on. Before that there is one, and its error is the answer's.
+// leaveResponse lists the members from version 3 on. Older versions have a single member, whose error
+// becomes the top-level error.
 func leaveResponse(version int16, l group.Left) kmsg.Response {
 	out := kmsg.NewPtrLeaveGroupResponse()
 	out.ErrorCode = int16(l.Error)
@@ -164,14 +166,15 @@ func offsetCommitResponse(r *Request, c group.Committed) kmsg.Response {
 	return out
 }
 
-// offsetFetchEcho is one group of an OffsetFetch, and the topics that it asks for; nil: all that it has committed.
+// offsetFetchEcho is one group of an OffsetFetch with the requested topics. Nil topics means all that
+// the group has committed.
 type offsetFetchEcho struct {
 	group  string
 	topics []topicEcho
 }
 
 func (c *Codec) decodeOffsetFetch(r *Request, req *kmsg.OffsetFetchRequest) {
-	if r.Version < 8 { // one group, and later versions say the same
+	if r.Version < 8 { // convert the single group to the layout of later versions
 		one := kmsg.OffsetFetchRequestGroup{Group: req.Group, MemberEpoch: -1}
 		if req.Topics != nil {
 			one.Topics = []kmsg.OffsetFetchRequestGroupTopic{}
@@ -201,7 +204,8 @@ func (c *Codec) decodeOffsetFetch(r *Request, req *kmsg.OffsetFetchRequest) {
 	r.Body, r.echo = fetch, echo
 }
 
-// offsetFetchResponse answers for each group and partition that was asked for. Nothing is committed of what is not ours.
+// offsetFetchResponse has an entry for each requested group and partition. Partitions other than the
+// quorum's have no committed offset.
 func (c *Codec) offsetFetchResponse(r *Request, f group.Fetched) kmsg.Response {
 	out := kmsg.NewPtrOffsetFetchResponse()
 	out.ErrorCode = int16(f.Error)

@@ -42,7 +42,7 @@ func (c *Codec) decodeOffsetDelete(r *Request, req *kmsg.OffsetDeleteRequest) {
 	}
 }
 
-// encodeGroupAdmin makes the response to what tools ask of groups, and to members of the newer protocol.
+// encodeGroupAdmin encodes the responses to group administration requests and to KIP-848 heartbeats.
 func (c *Codec) encodeGroupAdmin(r *Request, response group.Response) Frame {
 	switch resp := response.(type) {
 	case group.ConsumerBeat:
@@ -82,8 +82,8 @@ func (c *Codec) encodeGroupAdmin(r *Request, response group.Response) Frame {
 	panic(fmt.Sprintf("wire: cannot encode %T", response))
 }
 
-// unknownGroupSince is the first version of DescribeGroups that has an error for a group that does not exist. Before, such a
-// group is Dead.
+// unknownGroupSince is the first version of DescribeGroups with an error code for an unknown group.
+// Earlier versions report the state Dead.
 const unknownGroupSince = 6
 
 func describeGroupsResponse(version int16, d group.Described) kmsg.Response {
@@ -126,7 +126,7 @@ func (c *Codec) consumerDescribeResponse(d group.Described) kmsg.Response {
 	return out
 }
 
-// newerMember is the type of a member that does not speak the classic protocol.
+// newerMember is the member type of the KIP-848 consumer protocol.
 const newerMember = 1
 
 // assignment is the one partition, or nothing.
@@ -137,7 +137,8 @@ func (c *Codec) assignment(has bool) kmsg.Assignment {
 	return kmsg.Assignment{TopicPartitions: []kmsg.AssignmentTopicPartition{{TopicID: c.TopicID, Topic: c.Topic, Partitions: []int32{0}}}}
 }
 
-// offsetDeleteResponse has one error for a group that is not there, or reads, and others for partitions.
+// offsetDeleteResponse reports GROUP_SUBSCRIBED_TO_TOPIC and unknown partitions per partition, and all
+// other errors at the top level.
 func offsetDeleteResponse(r *Request, code raft.ErrorCode) kmsg.Response {
 	out := kmsg.NewPtrOffsetDeleteResponse()
 	if code != raft.NoError && code != group.GroupSubscribedToTopic {

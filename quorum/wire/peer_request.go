@@ -10,10 +10,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// ErrVersion says that a request has something to tell that the version cannot carry.
+// ErrVersion means that the peer's version of a request lacks a field that is needed.
 var ErrVersion = errors.New("the peer's version cannot carry the request")
 
-// decodePeer reads a request between replicas. One that names another topic or partition is answered at once.
+// decodePeer decodes a request between replicas. A request for another topic or partition gets an
+// error response in r.Answer.
 func (c *Codec) decodePeer(r *Request, body []byte) error {
 	req := kmsg.RequestForKey(r.Key)
 	if err := read(r.Header, body, req); err != nil {
@@ -154,7 +155,7 @@ func position(offset int64, epoch int32) raft.OffsetAndEpoch {
 	return raft.OffsetAndEpoch{Offset: offset, Epoch: raft.Epoch(epoch)}
 }
 
-// topLevel is the response to a request with that key that has only a top-level error.
+// topLevel builds a response that has only a top-level error.
 func topLevel(key int16, code raft.ErrorCode) raft.Response {
 	h := raft.Header{TopError: code, Leader: raft.None}
 	switch key {

@@ -26,7 +26,8 @@ func (c *Codec) endpoint(h raft.Header) (raft.Endpoint, bool) {
 	return raft.Find(h.LeaderEndpoints, c.Listener)
 }
 
-// peerResponse maps the responses between replicas that carry no bytes. With a top-level error there are no topics.
+// peerResponse converts the responses between replicas that carry no payload. A response with a
+// top-level error has no topics.
 func (c *Codec) peerResponse(response raft.Response) kmsg.Response {
 	switch r := response.(type) {
 	case raft.VoteResponse:
@@ -96,7 +97,7 @@ func message(s string) *string {
 	return &s
 }
 
-// peerFetchResponse is the answer to a replica; the records are put in by fetchFrame.
+// peerFetchResponse builds the response to a replica's Fetch. fetchFrame inserts the records.
 func (c *Codec) peerFetchResponse(h Header, r raft.FetchResponse, x Extra) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
 	if resp.ErrorCode = int16(r.TopError); r.TopError != 0 {
@@ -122,7 +123,7 @@ func (c *Codec) peerFetchResponse(h Header, r raft.FetchResponse, x Extra) *kmsg
 	return resp
 }
 
-// fetchSnapshotResponse is the answer to a replica; the snapshot's bytes are put in by splice.
+// fetchSnapshotResponse builds the response to a FetchSnapshot. splice inserts the snapshot's bytes.
 func (c *Codec) fetchSnapshotResponse(r raft.FetchSnapshotResponse) *kmsg.FetchSnapshotResponse {
 	resp := kmsg.NewPtrFetchSnapshotResponse()
 	if resp.ErrorCode = int16(r.TopError); r.TopError != 0 {
@@ -140,8 +141,8 @@ func (c *Codec) fetchSnapshotResponse(r raft.FetchSnapshotResponse) *kmsg.FetchS
 	return resp
 }
 
-// fetchFrame puts record bytes into a Fetch response. It has at most one topic with one partition that has records, the
-// first.
+// fetchFrame inserts record bytes into a Fetch response. Only the first partition of the first topic
+// may have records.
 func fetchFrame(h Header, resp *kmsg.FetchResponse, records [][]byte, apart int) Frame {
 	for t := range resp.Topics {
 		for p := range resp.Topics[t].Partitions {
@@ -151,8 +152,9 @@ func fetchFrame(h Header, resp *kmsg.FetchResponse, records [][]byte, apart int)
 	return splice(h, resp, recordsAt(h.Version, resp), records, apart)
 }
 
-// splice puts bytes into a response without copying them: the response is encoded with none and cut where their
-// length stands, at that place of the frame, in front of those that are sent apart.
+// splice inserts a payload into a response without copying it. The response is encoded with an empty
+// payload and split at position at, where the payload's length is stored. apart is the number of
+// payload bytes that the caller sends separately.
 func splice(h Header, resp kmsg.Response, at int, records [][]byte, apart int) Frame {
 	size := apart
 	for _, b := range records {
@@ -180,8 +182,8 @@ func splice(h Header, resp kmsg.Response, at int, records [][]byte, apart int) F
 	return f
 }
 
-// snapshotBytesAt is where in a FetchSnapshot response frame (length prefix included) the length of the bytes stands, in any
-// version.
+// snapshotBytesAt returns the position of the payload's length in a FetchSnapshot response frame of
+// any version, counting the length prefix.
 func (c *Codec) snapshotBytesAt() int {
 	name := len(c.Topic)
 	return 4 + 4 + 1 + // length, correlation, header's tags
@@ -192,8 +194,9 @@ func (c *Codec) snapshotBytesAt() int {
 		8 + 8 // size, position
 }
 
-// recordsAt is where in a Fetch response frame (length prefix included) the length of the first partition's records
-// stands. The aborted transactions before it are empty. It is 0 if there is no such partition.
+// recordsAt returns the position of the length of the first partition's records in a Fetch response
+// frame, counting the length prefix, or 0 if there is no partition. It assumes that there are no
+// aborted transactions.
 func recordsAt(version int16, resp *kmsg.FetchResponse) int {
 	if len(resp.Topics) == 0 {
 		return 0
@@ -329,7 +332,7 @@ func (c *Codec) decodeFetchResponse(r *kmsg.FetchResponse) Reply {
 	return reply
 }
 
-// top starts a header. A response without our partition says nothing: it counts as an error to retry after.
+// top starts a header. A response that lacks the quorum's partition is treated as a retriable error.
 func top(code int16, ours bool) raft.Header {
 	h := raft.Header{TopError: raft.ErrorCode(code), Leader: raft.None}
 	if code == 0 && !ours {
@@ -356,7 +359,8 @@ func deref(s *string) string {
 	return *s
 }
 
-// probeVersion is the ApiVersions that we ask with: the first that may show features that start at 0.
+// probeVersion is the version of ApiVersions that members send: the first that can list features whose
+// minimum level is 0.
 const probeVersion = 4
 
 func (c *Codec) apiVersionsRequest() kmsg.Request {
@@ -377,7 +381,7 @@ func (c *Codec) EncodeApiVersions(version int16, correlation int32) []byte {
 // HandshakeVersion is the ApiVersions to open a connection with.
 const HandshakeVersion int16 = probeVersion
 
-// TooHighError is the answer of a peer that speaks only older versions of ApiVersions: ask again with Max.
+// TooHighError means that the peer supports only older versions of ApiVersions. Retry with Max.
 type TooHighError struct{ Max int16 }
 
 func (e *TooHighError) Error() string {

@@ -9,8 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// maxPartitions bounds the partitions one client request may name. Ours is the only one that exists, but clients with
-// several topics in mind may ask for others beside it.
+// maxPartitions limits the partitions in one client request. Only one exists, but a client that uses
+// several topics may name others.
 const maxPartitions = 1000
 
 // topicEcho is a topic of a client's request, to be repeated in the response.
@@ -33,8 +33,9 @@ func topicError(byID bool) raft.ErrorCode {
 	return raft.UnknownTopicOrPartition
 }
 
-// decodeProduce reads Produce by hand: it is the one large request, and a generic decoder would make room for as many
-// topics as the bytes of the records could be. So many bytes are missing at the end of a frame that was too large to keep.
+// decodeProduce decodes Produce by hand. It is the only large request, and a generic decoder would
+// allocate for as many topics as fit in its size. missing is the number of bytes that were cut off an
+// oversized frame.
 func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 	if r.Version < produceMin {
 		return fmt.Errorf("%v is not served: versions from %d on are", r.Header, produceMin)
@@ -135,8 +136,8 @@ func (r *reader) bytes(flexible bool) []byte {
 	return r.take(int(n))
 }
 
-// records returns nullable records, null being the same as none, and their size. Of a frame whose end is missing they are
-// nil, and the frame must hold nothing else behind them: that is what a client sends that knows one topic.
+// records returns the records (null counts as empty) and their size. In a truncated frame the records
+// are nil and must be the last field, as they are in a request for a single partition.
 func (r *reader) records(flexible bool, missing int) (records []byte, size int) {
 	if flexible {
 		size = max(r.uvarint()-1, 0)

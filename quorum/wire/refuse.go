@@ -8,7 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Codes for what cannot be changed here.
+// Error codes for changes that a quorum does not support.
 const (
 	invalidTopic       raft.ErrorCode = 17
 	topicAlreadyExists raft.ErrorCode = 36
@@ -17,14 +17,15 @@ const (
 	securityDisabled   raft.ErrorCode = 54
 )
 
-// refuseChange answers what a broker of Kafka would do and a quorum cannot: at once, and with a sentence that says what to do
-// instead. Were these requests not offered at all, a tool could only say that the server is too old.
+// refuseChange rejects admin requests that a Kafka broker supports and a quorum does not, with a
+// message that says what to do instead. If these requests were not advertised, tools would only report
+// that the server is too old.
 func (c *Codec) refuseChange(req kmsg.Request) kmsg.Response {
-	oneTopic := fmt.Sprintf("this quorum has one topic, %s, with one partition: for another one make another quorum", c.Topic)
+	oneTopic := fmt.Sprintf("this quorum has one topic, %s, with one partition: create a second quorum for another topic", c.Topic)
 	const (
 		inFile  = "the configuration of a member is its file: change that, and restart the member"
-		noACLs  = "this quorum has no ACLs: its users have roles, and without QUORUM_ACCESS_FILE everybody may do everything"
-		notHere = "this listener is for clients: say --bootstrap-controller, with the address of a listener for members"
+		noACLs  = "this quorum has no ACLs: its users have roles, and without QUORUM_ACCESS_FILE all clients have full access"
+		notHere = "this listener is for clients: use --bootstrap-controller with the address of a controller listener"
 	)
 	switch req := req.(type) {
 	case *kmsg.CreateTopicsRequest:

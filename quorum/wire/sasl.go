@@ -8,18 +8,18 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// saslOffers is what a listener for clients offers besides to who comes by TLS. Without version 0 of the handshake librdkafka would
-// leave it out.
+// saslOffers are the additional requests that a client listener offers over TLS. librdkafka skips the
+// handshake unless version 0 is listed.
 var saslOffers = []offer{
 	{SaslHandshake, Range{0, 1}},
 	{SaslAuthenticate, Range{0, 2}},
 }
 
 type (
-	// SaslHandshakeRequest says how a client wants to log in. After version 0 the tokens come bare, each behind its length,
-	// and so do the answers.
+	// SaslHandshakeRequest selects the SASL mechanism. After a version 0 handshake, both sides send tokens
+	// with only a length prefix and no Kafka header.
 	SaslHandshakeRequest struct{ Mechanism string }
-	// SaslHandshakeResponse says how it can.
+	// SaslHandshakeResponse lists the supported mechanisms.
 	SaslHandshakeResponse struct {
 		Error      raft.ErrorCode
 		Mechanisms []string
@@ -50,7 +50,7 @@ func saslAuthenticateResponse(s *SaslAuthenticateResponse) kmsg.Response {
 	return out
 }
 
-// BareToken makes a frame of a token that answers a bare one.
+// BareToken frames a token for a client that used a version 0 handshake.
 func BareToken(token []byte) Frame {
 	return Frame{binary.BigEndian.AppendUint32(nil, uint32(len(token))), token}
 }

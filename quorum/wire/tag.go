@@ -9,14 +9,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// memberTag is the number of our tagged field in Fetch, far above those Kafka gives out.
+// memberTag is the number of this project's tagged field in Fetch and ApiVersions, far above the
+// numbers that Kafka assigns. In Fetch it holds:
 //
-//	request   version int64, listeners [], rack, below reserve bool, tagged fields {0: notes int8, 1: mark int64 int32, 2: uptime int64 ns}
+//	request   version int64, listeners [], rack, below reserve bool, tagged fields (see below)
 //	response  version int64, members [] {id int32, directory uuid, listeners [], rack, below reserve bool, tagged fields}, tagged fields
 //	listener  name, host, port uint16
 //
-// Strings and arrays are compact as in Kafka's flexible versions. What cannot be read counts as absent: the member
-// table is a convenience, replication must not depend on it.
+// Strings and arrays are compact, as in Kafka's flexible versions. A field that cannot be decoded is
+// treated as absent, because replication must not depend on the member table.
 const memberTag = 4096
 
 // The tagged fields of a member: silentTag has no content, addressTag a host and a port uint16.
@@ -42,7 +43,8 @@ func findTag(tags *kmsg.Tags) (value []byte, ok bool) {
 	return value, ok
 }
 
-// appendIntroduction encodes cluster id, node id int32, directory uuid, port uint16, tagged fields {1: mark}.
+// appendIntroduction encodes cluster id, node id int32, directory uuid, port uint16, tagged fields {1:
+// fingerprint}.
 func appendIntroduction(dst []byte, i *Introduction) []byte {
 	dst = appendCompact(dst, i.ClusterID)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(i.Key.ID))
@@ -51,7 +53,7 @@ func appendIntroduction(dst []byte, i *Introduction) []byte {
 	return appendFingerprint(append(dst, flag(i.Fingerprint.Next > 0)), i.Fingerprint)
 }
 
-// appendFingerprint encodes a tagged field, if there is a mark.
+// appendFingerprint encodes the fingerprint as a tagged field, unless it is zero.
 func appendFingerprint(dst []byte, m Fingerprint) []byte {
 	if m.Next <= 0 {
 		return dst
@@ -92,8 +94,8 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	return dst
 }
 
-// The tagged fields of our field: whether the sender knows all notes, its Mark, and its uptime. Members of the first release do
-// not send them, and pass over them.
+// The tagged fields nested in a Fetch request's field. Older releases skip those that they do not
+// know.
 const (
 	groupRecordsField = 0
 	fingerprintField  = 1

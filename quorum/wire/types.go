@@ -53,7 +53,7 @@ const (
 	UpdateRaftVoter        int16 = 82
 )
 
-// Error codes that only clients see, beside those of package raft.
+// Error codes that only clients see. Package raft defines the others.
 const (
 	LeaderNotAvailable        raft.ErrorCode = 5
 	CoordinatorLoadInProgress raft.ErrorCode = 14
@@ -94,23 +94,26 @@ func (f Frame) Len() int {
 // Request is a decoded request frame.
 type Request struct {
 	Header
-	// Body is what to answer with Codec.Encode: a raft.Request or *UpdateFeaturesRequest on the controller listener, one of
-	// this package's …Request types (as a pointer) on the client listener; *DescribeClusterRequest and
-	// raft.DescribeQuorumRequest occur on both. It is nil if wire has settled the request: then send Answer.
+	// Body is the decoded request, to be answered with Codec.Encode. On the controller listener it is a
+	// raft.Request or *UpdateFeaturesRequest; on the client listener, a pointer to one of this package's
+	// …Request types or a group.Request. *DescribeClusterRequest and raft.DescribeQuorumRequest occur on
+	// both. Body is nil if Answer is set.
 	Body any
-	// Tag is our own part of a replica's Fetch, nil if the sender is none of ours.
+	// Tag is this project's tagged field of a replica's Fetch, or nil if the sender is Apache Kafka.
 	Tag *FetchTag
-	// From is who sends an ApiVersions, if it says: all that comes on that connection is from there.
+	// From is the introduction in an ApiVersions request, if any. It identifies the sender of all later
+	// requests on the connection.
 	From *Introduction
-	// Answer is the complete response if wire could tell it by itself: ApiVersions, FindCoordinator, a request for
-	// another topic. It is nil for a Produce with acks=0, which is never answered: then close the connection.
+	// Answer is the complete response if decoding was enough to produce it, as for ApiVersions or a
+	// request for another topic. If Body and Answer are both nil, the request was a Produce with acks=0
+	// for another topic, and the connection must be closed.
 	Answer Frame
 
-	echo any // what the response repeats of the request
+	echo any // the parts of the request that the response repeats
 }
 
-// FetchTag is our own part of a replica's Fetch request (tagged field 4096): how others reach the sender, and how old
-// its copy of the member table is. Kafka skips it.
+// FetchTag is this project's tagged field (4096) in a replica's Fetch request. It carries the sender's
+// addresses and the version of its member table. Kafka ignores it.
 type FetchTag struct {
 	TableVersion int64
 	Listeners    []raft.Endpoint
@@ -118,36 +121,37 @@ type FetchTag struct {
 	BelowReserve bool // its disk is below its reserve
 	GroupRecords GroupRecords
 	Fingerprint  Fingerprint
-	Uptime       time.Duration // of the sender's process; 0: it does not say
+	Uptime       time.Duration // of the sender's process; 0 if not reported
 }
 
-// Fingerprint is a batch that is committed, by the offset behind it and its checksum; zero: none is known. Two logs that differ there
-// are of two quorums.
+// Fingerprint identifies a committed batch by the offset after it and its checksum. The zero value
+// means unknown. Two logs that differ in a committed batch belong to different quorums.
 type Fingerprint struct {
 	Next int64
 	CRC  uint32
 }
 
-// GroupRecords says whether a member knows all notes of the log (see record.Note).
+// GroupRecords says whether a member has all consumer group records of the log.
 type GroupRecords int8
 
-// What a member may say of its notes.
+// The values of GroupRecords.
 const (
-	GroupRecordsUnsupported GroupRecords = iota // it is too old to keep any
-	GroupRecordsIncomplete                      // its snapshot was made by one that is, so that some may be missing
+	GroupRecordsUnsupported GroupRecords = iota // release 0.1.0, which keeps none
+	GroupRecordsIncomplete                      // its snapshot was written by release 0.1.0, so some may be missing
 	GroupRecordsComplete
 )
 
-// Introduction is who a member is. It says so when it makes a connection, and is told in return who answers (tagged field 4096
-// of ApiVersions). Kafka skips it.
+// Introduction identifies a member. Members exchange introductions in tagged field 4096 of ApiVersions
+// when they connect. Kafka ignores it.
 type Introduction struct {
 	ClusterID   string
 	Key         raft.ReplicaKey
-	Port        uint16      // on which its machine listens for members
-	Fingerprint Fingerprint // zero: it does not say
+	Port        uint16      // local port of its controller listener
+	Fingerprint Fingerprint // zero if not reported
 }
 
-// MemberTable is our own part of a Fetch response (tagged field 4096): every replica the leader knows.
+// MemberTable is this project's tagged field (4096) in a Fetch response. It lists every replica that
+// the leader knows.
 type MemberTable struct {
 	Version int64
 	Members []Member
@@ -160,8 +164,8 @@ type Member struct {
 	Rack         string
 	BelowReserve bool
 	Silent       bool // a voter that has not fetched for a while: clients need not try it
-	// Address is where the leader has seen the member come from, with the port that it listens on for members; without a host
-	// it is not known.
+	// Address is the source IP address of the member's connection to the leader, with the port of its
+	// controller listener. The host is empty if unknown.
 	Address raft.Endpoint
 }
 
@@ -173,15 +177,15 @@ type Node struct {
 	Rack string
 }
 
-// LeaderHint sends a client to the leader: with NotLeaderOrFollower and the like. Without a host in Node only id and
-// epoch are told.
+// LeaderHint points a client to the leader in an error response such as NotLeaderOrFollower. If Node
+// has no host, only the ID and epoch are sent.
 type LeaderHint struct {
 	Leader raft.NodeID // None: not known
 	Epoch  raft.Epoch
 	Node   Node
 }
 
-// Features is what ApiVersions tells of kraft.version.
+// Features is the state of kraft.version that ApiVersions reports.
 type Features struct {
 	KRaftVersion int16 // finalized level
 	Epoch        int64 // grows with each change; -1: not known, nothing is shown as finalized
@@ -190,17 +194,17 @@ type Features struct {
 type (
 	// ProduceRequest appends to our partition.
 	ProduceRequest struct {
-		Acks          int16 // 0: nothing may be answered
+		Acks          int16 // 0 means that no response may be sent
 		Timeout       time.Duration
 		Transactional bool   // it names a transactional id: we have no transactions
 		Records       []byte // as they came, unchecked; alias the frame
-		Size          int    // of the records: more than there are if they were too large to keep
+		Size          int    // size of the records; exceeds len(Records) if the frame was truncated
 	}
 	// ProduceResponse is the outcome for our partition.
 	ProduceResponse struct {
 		Error      raft.ErrorCode
 		Message    string // shown by clients from version 8 on
-		Records    []int  // that are to blame for the error; the others were refused beside them
+		Records    []int  // indexes of the records that caused the error
 		BaseOffset int64  // shown as -1 with an error
 		LogStart   int64
 		Hint       LeaderHint // shown from version 10 on with an error
@@ -239,10 +243,10 @@ type (
 		LeaderEpoch raft.Epoch
 	}
 
-	// MetadataRequest asks who leads what. Ours tells whether our topic is among those asked for, Others whether there are some
-	// that the client wants to be made if there are none, as those who append do.
+	// MetadataRequest asks for the leader of topics. Ours is true if it includes the quorum's topic.
+	// Others is true if it asks to auto-create other topics, as producers do.
 	MetadataRequest struct{ Ours, Others bool }
-	// MetadataResponse is who leads the one topic.
+	// MetadataResponse describes the members and the leader of the quorum's topic.
 	MetadataResponse struct {
 		Brokers    []Node
 		Controller raft.NodeID // of one of Brokers
@@ -259,7 +263,7 @@ type (
 		ProducerID    int64 // -1: a new one
 		ProducerEpoch int16
 	}
-	// InitProducerIDResponse hands one out.
+	// InitProducerIDResponse returns the producer ID.
 	InitProducerIDResponse struct {
 		Error         raft.ErrorCode
 		ProducerID    int64
@@ -278,7 +282,7 @@ type (
 		EndOffset int64
 	}
 
-	// FindCoordinatorRequest asks who coordinates some groups. One member coordinates all.
+	// FindCoordinatorRequest asks for the coordinator of some groups. One member coordinates all groups.
 	FindCoordinatorRequest struct{}
 	// FindCoordinatorResponse names it.
 	FindCoordinatorResponse struct {
@@ -289,7 +293,7 @@ type (
 
 	// UpdateFeaturesRequest asks the leader to raise kraft.version.
 	UpdateFeaturesRequest struct{ KRaftVersion int16 }
-	// UpdateFeaturesResponse tells what became of it. On a member that does not lead the error is NotController.
+	// UpdateFeaturesResponse is the result. A member that is not the leader returns NotController.
 	UpdateFeaturesResponse struct {
 		Error   raft.ErrorCode
 		Message string

@@ -25,13 +25,15 @@ type offer struct {
 	Range
 }
 
-// What each listener answers, in order of keys: the content of ApiVersions. A version outside is not answered at all.
+// offers lists the requests and versions that each listener serves, as ApiVersions reports them. Other
+// versions close the connection.
 //
-// Fetch starts at 13 on the controller listener: older versions name the topic, and only its id can be checked.
+// Fetch starts at version 13 on the controller listener, because older versions carry the topic name
+// and only the topic ID can be checked.
 //
-// Produce and FindCoordinator start at 0 on the client listener although nothing below Produce 3 is served: librdkafka
-// takes the ranges for a list of features and sends uncompressed data without complaint unless it sees these
-// (KAFKA-18659).
+// Produce and FindCoordinator start at version 0 on the client listener, although Produce below
+// version 3 is not served. librdkafka infers features from the ranges, and silently disables
+// compression unless it sees these (KAFKA-18659).
 var offers = [...][]offer{
 	Peers: {
 		{Fetch, Range{13, 18}},
@@ -117,9 +119,9 @@ type Versions struct {
 	ranges map[int16]Range
 	// KRaft is the range of kraft.version the peer supports, nil if it does not offer the feature.
 	KRaft *raft.VersionRange
-	// Level is the kraft.version that its log has; 0 if it does not say.
+	// Level is the kraft.version of the peer's log, or 0 if not reported.
 	Level int16
-	// Peer is who answered; nil if it does not say, as Kafka's members do not.
+	// Peer is the responder's introduction. It is nil for Apache Kafka.
 	Peer *Introduction
 }
 
@@ -142,7 +144,7 @@ func (v Versions) VersionFor(r raft.Request) (int16, bool) {
 	return v.Pick(KeyOf(r), lowest, highest)
 }
 
-// carries returns the versions in which r loses nothing that matters.
+// carries returns the range of versions that can encode all relevant fields of r.
 func carries(r raft.Request) (lowest, highest int16) {
 	switch r := r.(type) {
 	case raft.VoteRequest:
