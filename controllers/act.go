@@ -37,7 +37,7 @@ import (
 func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.Step) error {
 	var errs, minor []error
 	if s.secretsDue(step) { // before any Pod
-		if err := r.writeSecrets(ctx, s); err != nil && s.security.holdsUp(step) {
+		if err := r.writeSecrets(ctx, s); err != nil && s.security.blocksDisruption(step) {
 			errs = append(errs, err)
 		} else if err != nil {
 			minor = append(minor, err)
@@ -129,7 +129,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.SealIdentity:
 		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationSeal, resources.Seal(a.Voters))
 	case plan.RecordBaseline:
-		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationFound, resources.FoundText(a.Baseline))
+		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationFound, resources.EncodeBaseline(a.Baseline))
 	case plan.RecordReplacement:
 		return r.recordReplacement(ctx, mq, a)
 	case plan.CreateShared:
@@ -269,7 +269,7 @@ func (r *MetadataQuorumReconciler) resize(ctx context.Context, mq *v1alpha1.Meta
 // record: of two operators one begins.
 func (r *MetadataQuorumReconciler) recordReplacement(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.RecordReplacement) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:%q}}}`,
-		a.UID, a.ResourceVersion, v1alpha1.AnnotationReplaced, resources.Latch(a.Replacements))
+		a.UID, a.ResourceVersion, v1alpha1.AnnotationReplaced, resources.EncodeReplacements(a.Replacements))
 	if err := r.Patch(ctx, identityOf(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
 		return fmt.Errorf("write down a replacement: %w", err)
 	}
@@ -374,7 +374,7 @@ func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revi
 	if err := s.security.mount(p); err != nil {
 		return err
 	}
-	resources.LeaveUser(s.mq, p, r.usersAssigned)
+	resources.UnsetAssignedIDs(s.mq, p, r.usersAssigned)
 	if len(p.Spec.ImagePullSecrets) == 0 {
 		p.Spec.ImagePullSecrets = r.PullSecrets
 	}
@@ -459,7 +459,7 @@ func (r *MetadataQuorumReconciler) resetConflictingFields(ctx context.Context, w
 	switch want := want.(type) {
 	case *corev1.Service:
 		live := &corev1.Service{ObjectMeta: meta}
-		return r.edit(ctx, live, uid, func(client.Object) { resources.MakeWay(live, want) })
+		return r.edit(ctx, live, uid, func(client.Object) { resources.PrepareForApply(live, want) })
 	case *policyv1.PodDisruptionBudget:
 		live := &policyv1.PodDisruptionBudget{ObjectMeta: meta}
 		return r.edit(ctx, live, uid, func(client.Object) {

@@ -25,7 +25,7 @@ func TestAnOpenLoadBalancerWaitsForTLS(t *testing.T) {
 		s.mq.Status.Security = &v1alpha1.SecurityStatus{Step: c.step, UpToDate: c.upToDate}
 		s.mq.Generation = s.mq.Status.ObservedGeneration + c.behind
 		s.outside.wanted = map[objectName]client.Object{}
-		s.wantEntrances()
+		s.wantEndpoints()
 		if got := s.obs.External.Objects; len(got) > 0 != c.made {
 			t.Errorf("%+v: Services %v", c, got)
 		}

@@ -55,13 +55,13 @@ func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope
 		return fmt.Errorf("list Services: %w", err)
 	}
 	for i := range services.Items {
-		s.foundEntrance(plan.KindService, &services.Items[i])
+		s.foundExternal(plan.KindService, &services.Items[i])
 	}
 	for _, kind := range []string{resources.TCPRoute, resources.TLSRoute} {
 		r.observeRoutes(ctx, s, kind)
 	}
 	if s.mq.Spec.External != nil {
-		s.wantEntrances()
+		s.wantEndpoints()
 	}
 	for key, obj := range s.outside.live {
 		if s.outside.wanted[key] == nil && obj.GetDeletionTimestamp() == nil {
@@ -75,8 +75,8 @@ func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope
 	return nil
 }
 
-func (s *scope) foundEntrance(kind plan.Kind, obj client.Object) {
-	if resources.IsEntrance(obj) && ownership(s.mq, obj) == ours {
+func (s *scope) foundExternal(kind plan.Kind, obj client.Object) {
+	if resources.IsExternal(obj) && ownership(s.mq, obj) == ours {
 		s.outside.live[objectName{kind, obj.GetName()}] = obj
 	}
 }
@@ -99,14 +99,14 @@ func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scope, 
 	switch {
 	case !wanted:
 	case meta.IsNoMatchError(err), apierrors.IsNotFound(err):
-		s.lacks(time.Time{}, "the cluster does not know the kind %s: install it with the Gateway API, or choose another external.type", kind)
+		s.externalPending(time.Time{}, "the cluster does not know the kind %s: install it with the Gateway API, or choose another external.type", kind)
 	case err != nil:
-		s.lacks(s.awaitedSince(s.mq), "the operator cannot list %ss: %v", kind, err)
+		s.externalPending(s.awaitedSince(s.mq), "the operator cannot list %ss: %v", kind, err)
 	default:
 		s.outside.routeVersion = mapping.GroupVersionKind.Version
 	}
 	for i := range routes.Items {
-		s.foundEntrance(plan.Kind(kind), &routes.Items[i])
+		s.foundExternal(plan.Kind(kind), &routes.Items[i])
 	}
 }
 
@@ -127,12 +127,12 @@ func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scope, rou
 	return err
 }
 
-// wantEntrances works out the entrance of each member and the one for bootstrap, and their addresses.
-func (s *scope) wantEntrances() {
+// wantEndpoints works out the entrance of each member and the one for bootstrap, and their addresses.
+func (s *scope) wantEndpoints() {
 	s.obs.External.Wanted = true
 	status := &v1alpha1.ExternalStatus{Members: map[string]string{}}
-	first := resources.Entrance{Quorum: s.mq, NodeID: resources.AnyMember}
-	firstService, _ := s.wantEntrance(first)
+	first := resources.ExternalEndpoint{Quorum: s.mq, NodeID: resources.AnyMember}
+	firstService, _ := s.wantEndpoint(first)
 	bootstrap := map[string]bool{first.Address(firstService, nil): true}
 	for _, m := range plan.Members(s.obs) {
 		var node []string
@@ -142,14 +142,14 @@ func (s *scope) wantEntrances() {
 		if m.Voter {
 			bootstrap[first.Address(firstService, node)] = true // a node port is open on every node
 		}
-		id, entrance := strconv.Itoa(int(m.NodeID)), resources.Entrance{Quorum: s.mq, NodeID: m.NodeID}
-		service, routed := s.wantEntrance(entrance)
+		id, entrance := strconv.Itoa(int(m.NodeID)), resources.ExternalEndpoint{Quorum: s.mq, NodeID: m.NodeID}
+		service, routed := s.wantEndpoint(entrance)
 		address := entrance.Address(service, node)
 		if betweenPods := address == "" && len(node) == 0; betweenPods || !routed {
 			address = cmp.Or(s.mq.Status.External, status).Members[id] // the last one, if there was one
 		}
 		if address == "" {
-			s.lacksAddress(service)
+			s.awaitAddress(service)
 			continue
 		}
 		status.Members[id] = address
@@ -157,13 +157,13 @@ func (s *scope) wantEntrances() {
 	}
 	delete(bootstrap, "")
 	if status.Bootstrap = strings.Join(slices.Sorted(maps.Keys(bootstrap)), ","); status.Bootstrap == "" {
-		s.lacksAddress(firstService)
+		s.awaitAddress(firstService)
 	}
 	s.outside.status = status
 }
 
-// wantEntrance returns its Service as it is, or as it is about to be. Routed: it needs no route, or has one that works.
-func (s *scope) wantEntrance(e resources.Entrance) (service *corev1.Service, routed bool) {
+// wantEndpoint returns its Service as it is, or as it is about to be. Routed: it needs no route, or has one that works.
+func (s *scope) wantEndpoint(e resources.ExternalEndpoint) (service *corev1.Service, routed bool) {
 	service = s.wantExternal(e.Service()).(*corev1.Service)
 	if s.outside.routeVersion == "" {
 		return service, resources.RouteKind(s.mq.Spec.External) == ""
@@ -171,7 +171,7 @@ func (s *scope) wantEntrance(e resources.Entrance) (service *corev1.Service, rou
 	route := s.wantExternal(e.Route(s.outside.routeVersion)).(*unstructured.Unstructured)
 	why := notAccepted(route)
 	if why != "" {
-		s.lacks(s.awaitedSince(route), "Gateway %s has not accepted %s %s: %s", s.mq.Spec.External.Gateway.Name, route.GetKind(), e.Name(), why)
+		s.externalPending(s.awaitedSince(route), "Gateway %s has not accepted %s %s: %s", s.mq.Spec.External.Gateway.Name, route.GetKind(), e.Name(), why)
 	}
 	return service, why == ""
 }
@@ -186,12 +186,12 @@ func (s *scope) wantExternal(want client.Object) client.Object {
 		live, state = want, plan.SharedAbsent
 	case live.GetDeletionTimestamp() != nil:
 		state = plan.SharedDeleting
-		s.lacks(live.GetDeletionTimestamp().Time, "%s %s is being deleted, and is made again when it is gone", key.kind, key.name)
+		s.externalPending(live.GetDeletionTimestamp().Time, "%s %s is being deleted, and is made again when it is gone", key.kind, key.name)
 	case !resources.Current(live, want):
 		state = plan.SharedOutdated
 	}
 	if state != plan.SharedCurrent && opensTooSoon(s.mq) {
-		s.lacks(s.awaitedSince(s.mq), "load balancers without sourceRanges wait until all members insist on TLS: see the condition Secured")
+		s.externalPending(s.awaitedSince(s.mq), "load balancers without sourceRanges wait until all members insist on TLS: see the condition Secured")
 		return live
 	}
 	s.obs.External.Objects = append(s.obs.External.Objects, plan.Shared{Kind: key.kind, Name: key.name, UID: live.GetUID(), State: state})
@@ -230,8 +230,8 @@ func notAccepted(route *unstructured.Unstructured) string {
 	return why
 }
 
-func (s *scope) lacksAddress(service *corev1.Service) {
-	s.lacks(s.awaitedSince(service), "Service %s has no address for clients outside yet; its events may say why: kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
+func (s *scope) awaitAddress(service *corev1.Service) {
+	s.externalPending(s.awaitedSince(service), "Service %s has no address for clients outside yet; its events may say why: kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
 }
 
 // awaitedSince is when the wait for an object began: when it was made, or when the quorum was last ready, whichever is later.
@@ -243,10 +243,10 @@ func (s *scope) awaitedSince(obj client.Object) time.Time {
 	return slices.MaxFunc([]time.Time{obj.GetCreationTimestamp().Time, ready.LastTransitionTime.Time}, time.Time.Compare)
 }
 
-// lacks notes the first reason why clients outside do not get in.
-func (s *scope) lacks(since time.Time, format string, args ...any) {
-	if e := &s.obs.External; e.Lacks == "" {
-		e.Lacks, e.Since = fmt.Sprintf(format, args...), since
+// externalPending notes the first reason why clients outside do not get in.
+func (s *scope) externalPending(since time.Time, format string, args ...any) {
+	if e := &s.obs.External; e.Pending == "" {
+		e.Pending, e.Since = fmt.Sprintf(format, args...), since
 	}
 }
 

@@ -25,24 +25,24 @@ import (
 //
 // +kubebuilder:rbac:groups="",resources=secrets,verbs=get;create;update;delete
 
-// keptSecrets are a quorum's as they were read last. They stand in for the cache: nothing is done on their word.
-type keptSecrets struct {
+// cachedSecrets are a quorum's as they were read last. They stand in for the cache: nothing is done on their word.
+type cachedSecrets struct {
 	at   time.Time
 	live map[string]*corev1.Secret
 }
 
 const (
-	secretsKeptFor = time.Minute
-	clockSkewMax   = 5 * time.Minute
+	secretsCacheTTL = time.Minute
+	clockSkewMax    = 5 * time.Minute
 )
 
 // readSecrets fills in Secrets, passwords and the record.
 func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (err error) {
 	sec, key := s.security, client.ObjectKeyFromObject(s.mq)
-	read := keptSecrets{s.obs.Now, map[string]*corev1.Secret{}}
+	read := cachedSecrets{s.obs.Now, map[string]*corev1.Secret{}}
 	if v, ok := r.secrets.Load(key); ok && s.cached {
-		if kept := v.(keptSecrets); s.obs.Now.Sub(kept.at).Abs() < r.next(secretsKeptFor) {
-			read = keptSecrets{kept.at, maps.Clone(kept.live)}
+		if kept := v.(cachedSecrets); s.obs.Now.Sub(kept.at).Abs() < r.next(secretsCacheTTL) {
+			read = cachedSecrets{kept.at, maps.Clone(kept.live)}
 		}
 	}
 	sec.live = read.live
@@ -106,7 +106,7 @@ func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scope) (
 	}
 	defer func() { errors.As(err, &sec.problem) }()
 	r.secrets.Delete(client.ObjectKeyFromObject(s.mq))
-	defer r.hurryKubelets(ctx, s, slices.DeleteFunc(slices.Clone(s.mounting), func(id int32) bool { return !sec.unwritten(id) }))
+	defer r.refreshSecretVolumes(ctx, s, slices.DeleteFunc(slices.Clone(s.mounting), func(id int32) bool { return !sec.unwritten(id) }))
 	var errs []error
 	clockChecked := false
 	for _, w := range slices.Clone(sec.plan.Writes) {
@@ -131,9 +131,9 @@ func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scope) (
 	return errors.Join(errs...)
 }
 
-// hurryKubelets changes an annotation of the Pods of those members whose Secrets are written by now. A kubelet then refreshes
+// refreshSecretVolumes changes an annotation of the Pods of those members whose Secrets are written by now. A kubelet then refreshes
 // the Pod's volumes at once. If that fails, it does so within two minutes anyway.
-func (r *MetadataQuorumReconciler) hurryKubelets(ctx context.Context, s *scope, members []int32) {
+func (r *MetadataQuorumReconciler) refreshSecretVolumes(ctx context.Context, s *scope, members []int32) {
 	for _, p := range s.obs.Pods {
 		if slices.Contains(members, p.NodeID) && !s.security.unwritten(p.NodeID) {
 			_ = r.annotate(ctx, podOf(s.mq, p.Name), p.UID, v1alpha1.AnnotationWritten, s.security.facts.Now.UTC().Format(time.RFC3339Nano))

@@ -65,7 +65,7 @@ func (r *MetadataQuorumReconciler) observeSecurity(ctx context.Context, s *scope
 func accessFacts(s *scope) access.Facts {
 	mq := s.mq
 	f := access.Facts{
-		Now: s.obs.Now, Quorum: mq.Name, Cluster: s.clusterID(), Retain: !s.obs.Want.DeleteWithQuorum, Lived: plan.Lived(s.obs),
+		Now: s.obs.Now, Quorum: mq.Name, Cluster: s.clusterID(), Retain: !s.obs.Want.DeleteWithQuorum, Formatted: plan.Lived(s.obs),
 		Bootstrap: fmt.Sprintf("%s.%s.svc:%d", resources.BootstrapService(mq.Name), mq.Namespace, resources.ClientPort),
 		Secrets:   map[string]access.Secret{}, Passwords: map[string]access.Password{},
 	}
@@ -106,7 +106,7 @@ func (s *scope) planSecurity() (err error) {
 		m.Hosts = resources.CertificateHosts(s.mq, m.NodeID, externalHosts(s.outside.status, m.NodeID)...)
 		m.Follows = plan.CaughtUp(s.obs, m.NodeID)
 		if at := slices.IndexFunc(s.answers, func(a *status.Member) bool { return a.NodeID == m.NodeID }); at >= 0 {
-			m.Answers, m.Access = true, s.answers[at].Access
+			m.Responds, m.Access = true, s.answers[at].Access
 		}
 	}
 	if s.obs.View != nil {
@@ -147,9 +147,9 @@ func (sec *security) unwritten(nodeID int32) bool {
 // call that merely failed is no reason for that: a member would be replaced twice.
 func (sec *security) staysPlain() bool { return sec.step == identity.StepPlain && sec.problem != nil }
 
-// holdsUp reports whether no member may be taken away, since one might not come back for want of its Secret. One that is
+// blocksDisruption reports whether no member may be taken away, since one might not come back for want of its Secret. One that is
 // broken has nothing to lose.
-func (sec *security) holdsUp(step plan.Step) bool {
+func (sec *security) blocksDisruption(step plan.Step) bool {
 	return step.Reason != v1alpha1.ReasonReplacingBroken && !sec.staysPlain() &&
 		(!sec.planned() || slices.ContainsFunc(sec.facts.Members, func(m access.Member) bool { return m.HasPod && sec.unwritten(m.NodeID) }))
 }

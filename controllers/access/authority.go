@@ -33,9 +33,9 @@ const (
 
 // authority is one that members or clients may still believe.
 type authority struct {
-	PEM     string `json:"pem"`               // its certificate, behind its key for as long as that is needed
-	Vouched string `json:"vouched,omitempty"` // a second certificate, signed by the authority before it
-	Retired bool   `json:"retired,omitempty"` // members no longer believe it
+	PEM         string `json:"pem"`               // its certificate, behind its key for as long as that is needed
+	CrossSigned string `json:"vouched,omitempty"` // a second certificate, signed by the authority before it
+	Retired     bool   `json:"retired,omitempty"` // members no longer believe it
 
 	certificate *x509.Certificate
 	signs       *identity.Authority // nil: there is no key
@@ -126,7 +126,7 @@ func (r *Record) updateAuthorities(f Facts) error {
 			break
 		}
 		r.Authorities = r.Authorities[1:]
-		r.Authorities[0].Vouched = ""
+		r.Authorities[0].CrossSigned = ""
 	}
 	a := r.newest()
 	if due(a.certificate, f.Now) || f.distrusts(a) || f.Spec.Authority != nil && a.madeBefore(f.Spec.Authority.RotateBefore, f.Now) {
@@ -153,7 +153,7 @@ func (r *Record) addAuthority(now time.Time) error {
 			}
 		}
 	}
-	r.Authorities = append(r.Authorities, &authority{PEM: string(text), Vouched: string(vouched), certificate: signs.Certificate, signs: signs})
+	r.Authorities = append(r.Authorities, &authority{PEM: string(text), CrossSigned: string(vouched), certificate: signs.Certificate, signs: signs})
 	return nil
 }
 
@@ -181,8 +181,8 @@ func (r *Record) trust() identity.Trust {
 	return t
 }
 
-// believed is the same as a ca.crt.
-func (r *Record) believed() []byte {
+// caBundle is the same as a ca.crt.
+func (r *Record) caBundle() []byte {
 	var text []byte
 	for _, c := range r.trust().Authorities {
 		text = append(text, identity.CertificatePEM(c.Raw)...)
@@ -212,8 +212,8 @@ func (r *Record) certify(has []byte, name identity.Name, hosts []string, now tim
 			return nil, err
 		}
 	}
-	for i := slices.Index(r.Authorities, signer); name.IsMember() && i > 0 && r.Authorities[i].Vouched != ""; i-- {
-		own = append(own, r.Authorities[i].Vouched...)
+	for i := slices.Index(r.Authorities, signer); name.IsMember() && i > 0 && r.Authorities[i].CrossSigned != ""; i-- {
+		own = append(own, r.Authorities[i].CrossSigned...)
 	}
 	return own, nil
 }

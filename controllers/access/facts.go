@@ -18,7 +18,7 @@ type Facts struct {
 	Bootstrap string // where clients come in
 	Spec      v1alpha1.SecuritySpec
 	Retain    bool          // the Secrets of the authority and of users outlive the resource, as its claims do
-	Lived     bool          // a claim is formatted
+	Formatted bool          // a claim is formatted
 	LastStep  identity.Step // as the status says; it counts only when no Secret tells
 	Confirmed bool          // the status says that the members have their files, so one that misses a look is not behind
 
@@ -30,13 +30,13 @@ type Facts struct {
 
 // Member is one that needs a Secret.
 type Member struct {
-	NodeID  int32
-	Hosts   []string // names and addresses for its certificate
-	HasPod  bool
-	Mounts  bool           // its Pod mounts its Secret
-	Answers bool           // to the operator
-	Follows bool           // its leader hears from it
-	Access  *status.Access // what it says of its files; nil: nothing
+	NodeID   int32
+	Hosts    []string // names and addresses for its certificate
+	HasPod   bool
+	Mounts   bool           // its Pod mounts its Secret
+	Responds bool           // to the operator
+	Follows  bool           // its leader hears from it
+	Access   *status.Access // what it says of its files; nil: nothing
 }
 
 // Secret is one of the quorum's.

@@ -26,15 +26,15 @@ type Write struct {
 	Owned bool
 }
 
-// patience is how long a member is given for new files. Its kubelet takes two minutes at most.
-const patience = 5 * time.Minute
+// propagationTimeout is how long a member is given for new files. Its kubelet takes two minutes at most.
+const propagationTimeout = 5 * time.Minute
 
-// patience is halved while a stolen key is good. It may take three stages to end one, and ten minutes are promised.
-func (r *Record) patience(f Facts) time.Duration {
+// propagationTimeout is halved while a stolen key is good. It may take three stages to end one, and ten minutes are promised.
+func (r *Record) propagationTimeout(f Facts) time.Duration {
 	if r.urgent(f) {
-		return patience / 2
+		return propagationTimeout / 2
 	}
-	return patience
+	return propagationTimeout
 }
 
 // Next decides. r is what ReadRecord gave for these facts, and is changed.
@@ -49,7 +49,7 @@ func Next(f Facts, r *Record) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	s := spreadOf(f, members, r.patience(f))
+	s := propagationOf(f, members, r.propagationTimeout(f))
 	p := r.report(f, s)
 	if moved, err := r.advance(f, s); err != nil {
 		return Plan{}, err
@@ -63,17 +63,17 @@ func Next(f Facts, r *Record) (Plan, error) {
 	if err != nil {
 		return Plan{}, err
 	}
-	unwanted := r.noteSecrets(f)
+	unwanted := r.trackSecrets(f)
 	text, err := json.Marshal(r)
 	if err != nil {
 		return Plan{}, err
 	}
 	record := Write{AuthoritySecret(f.Quorum), map[string][]byte{recordKey: text}, !f.Retain}
-	p.Writes = slices.DeleteFunc(slices.Concat([]Write{record}, members, users, unwanted), f.holds)
+	p.Writes = slices.DeleteFunc(slices.Concat([]Write{record}, members, users, unwanted), f.alreadyWritten)
 	return p, nil
 }
 
-func (f Facts) holds(w Write) bool {
+func (f Facts) alreadyWritten(w Write) bool {
 	s, exists := f.Secrets[w.Name]
 	return exists && w.Data != nil && s.Owned == w.Owned && maps.EqualFunc(s.Data, w.Data, bytes.Equal)
 }
@@ -104,7 +104,7 @@ func (f Facts) goal() identity.Step {
 }
 
 // advance makes the changes that would cut a member off if it lacked the files before them.
-func (r *Record) advance(f Facts, s spread) (moved bool, err error) {
+func (r *Record) advance(f Facts, s propagation) (moved bool, err error) {
 	before := r.Step
 	switch {
 	case r.Step == f.goal():
@@ -124,9 +124,9 @@ func (r *Record) advance(f Facts, s spread) (moved bool, err error) {
 	return r.Step != before, nil
 }
 
-// spread is how far the newest files have come. A member that nobody hears from is in neither list once its time is over:
+// propagation is how far the newest files have come. A member that nobody hears from is in neither list once its time is over:
 // its kubelet gives it the newest files when it is back.
-type spread struct {
+type propagation struct {
 	majority bool    // of the voters has them
 	awaited  []int32 // these may get them any moment
 	late     []int32 // these run, and should have them by now
@@ -134,28 +134,28 @@ type spread struct {
 }
 
 // enough: whoever will get them in time has them.
-func (s spread) enough() bool { return s.majority && len(s.awaited) == 0 }
+func (s propagation) enough() bool { return s.majority && len(s.awaited) == 0 }
 
-func (s spread) all() bool { return s.enough() && len(s.late) == 0 }
+func (s propagation) all() bool { return s.enough() && len(s.late) == 0 }
 
-// spreadOf takes the members' Secrets as they should be, in the order of the members.
-func spreadOf(f Facts, secrets []Write, patience time.Duration) spread {
-	var s spread
+// propagationOf takes the members' Secrets as they should be, in the order of the members.
+func propagationOf(f Facts, secrets []Write, patience time.Duration) propagation {
+	var s propagation
 	votes := 0
 	for i, m := range f.Members {
 		w := secrets[i]
 		switch {
 		case !m.HasPod: // its Secret is written before its Pod is made
-		case !f.holds(w):
+		case !f.alreadyWritten(w):
 			s.awaited, s.behind = append(s.awaited, m.NodeID), true
 		case m.Access != nil && m.Access.Generation == generation(w.Data):
 			if slices.Contains(f.Voters, m.NodeID) {
 				votes++
 			}
 		case f.Now.Sub(f.Secrets[w.Name].Written).Abs() < patience:
-			s.awaited, s.behind = append(s.awaited, m.NodeID), s.behind || m.Answers || !f.Confirmed
-		case m.Answers, m.Follows && f.goal() == identity.StepTLS: // on the way back an old image follows, and cannot be asked
-			s.late, s.behind = append(s.late, m.NodeID), s.behind || m.Answers || !f.Confirmed
+			s.awaited, s.behind = append(s.awaited, m.NodeID), s.behind || m.Responds || !f.Confirmed
+		case m.Responds, m.Follows && f.goal() == identity.StepTLS: // on the way back an old image follows, and cannot be asked
+			s.late, s.behind = append(s.late, m.NodeID), s.behind || m.Responds || !f.Confirmed
 		}
 	}
 	s.majority = votes > len(f.Voters)/2
@@ -167,7 +167,7 @@ func generation(data map[string][]byte) string {
 }
 
 func (r *Record) memberSecrets(f Facts) ([]Write, error) {
-	rules, believed := r.rules(f), r.believed()
+	rules, believed := r.rules(f), r.caBundle()
 	var all []Write
 	for _, m := range f.Members {
 		name := identity.Name{Cluster: f.Cluster, Kind: identity.Voter, Node: m.NodeID}
@@ -185,10 +185,10 @@ func (r *Record) memberSecrets(f Facts) ([]Write, error) {
 }
 
 // userSecrets holds a new password back until the members know it: clients do not try a login again that has failed.
-func (r *Record) userSecrets(f Facts, s spread) ([]Write, error) {
+func (r *Record) userSecrets(f Facts, s propagation) ([]Write, error) {
 	var all []Write
 	for _, spec := range Users(&f.Spec) {
-		if u := r.Users[spec.Name]; u == nil || !u.Given && f.hasPods() && !s.enough() {
+		if u := r.Users[spec.Name]; u == nil || !u.Delivered && f.hasPods() && !s.enough() {
 			continue
 		}
 		data, err := r.userData(f, spec)
@@ -200,8 +200,8 @@ func (r *Record) userSecrets(f Facts, s spread) ([]Write, error) {
 	return all, nil
 }
 
-// noteSecrets writes down which Secrets may exist, and returns the deletion of those that nobody needs.
-func (r *Record) noteSecrets(f Facts) []Write {
+// trackSecrets writes down which Secrets may exist, and returns the deletion of those that nobody needs.
+func (r *Record) trackSecrets(f Facts) []Write {
 	var unwanted []Write
 	names := wantedSecrets(f)
 	for _, name := range r.Secrets {

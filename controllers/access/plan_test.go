@@ -150,7 +150,7 @@ func TestNodeLostInRotation(t *testing.T) {
 	} {
 		lost.away = true
 		reason := change()
-		w.until(reason, 3*patience+spreads) // two stages, and then the condition
+		w.until(reason, 3*propagationTimeout+spreads) // two stages, and then the condition
 		lost.away = false
 		w.until(reason, 2*time.Minute)
 	}
@@ -176,14 +176,14 @@ func TestDeadKubelet(t *testing.T) {
 	stolen, salt, ca := w.pods[2], w.pods[0].files.Users["app"].Keys.Salt, w.clientCA
 	stolen.stuck = true
 	w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead}}
-	w.await("the Secret of billing", patience+tick, func() bool { return w.user("billing") != nil })
+	w.await("the Secret of billing", propagationTimeout+tick, func() bool { return w.user("billing") != nil })
 
 	w.rotate()
 	if w.run(time.Hour); !speaks(stolen, w.pods[0]) || !strings.Contains(w.plan.Message, "member 2 got no new files") {
 		t.Fatalf("rotateBefore must wait for a member that runs, and name it: %s", w.plan.Message)
 	}
 	w.distrust()
-	w.await("the end of the stolen key", 2*patience, func() bool { return !believes(w.pods[3].files.trust, stolen.files) })
+	w.await("the end of the stolen key", 2*propagationTimeout, func() bool { return !believes(w.pods[3].files.trust, stolen.files) })
 	if bytes.Equal(salt, w.pods[0].files.Users["app"].Keys.Salt) || w.clientSees(w.pods[0], ca) == nil || w.clientSees(stolen, w.user("app")[identity.AuthorityFile]) == nil {
 		t.Error("the old salt or the old authority is still good for something")
 	}
@@ -214,7 +214,7 @@ func TestSecretsDeleted(t *testing.T) {
 		delete(w.Secrets, "q-user-app")
 		w.until(isSecured, spreads)
 		w.expectLogin("app", former, true)
-		w.Now = w.Now.Add(formerFor)
+		w.Now = w.Now.Add(previousPasswordTTL)
 		w.until(isSecured, spreads)
 		w.expectLogin("app", former, false)
 	})
@@ -344,14 +344,14 @@ func TestBackToAnOldImage(t *testing.T) {
 		for _, p := range w.pods {
 			p.oldImage = true
 			w.check()
-			w.run(patience + tick) // each tick checks that nobody is out
+			w.run(propagationTimeout + tick) // each tick checks that nobody is out
 			w.until(v1alpha1.ReasonPlain, tick)
 		}
 	})
 	t.Run("too early", func(t *testing.T) {
 		w := secured(t)
 		w.pods[2].oldImage, w.cutOff, w.Spec.Mode = true, true, nil // it is out until the step is plain
-		w.until(v1alpha1.ReasonPlain, patience+spreads)
+		w.until(v1alpha1.ReasonPlain, propagationTimeout+spreads)
 		w.run(spreads)
 		w.check()
 	})

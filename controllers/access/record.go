@@ -29,7 +29,7 @@ func ReadRecord(f Facts) (*Record, error) {
 		return nil, nil
 	}
 	r := &Record{}
-	if json.Unmarshal(secret.Data[recordKey], r) != nil || !r.whole() {
+	if json.Unmarshal(secret.Data[recordKey], r) != nil || !r.valid() {
 		return nil, fmt.Errorf("Secret %s is not as the operator wrote it: put back what it held, or delete it to get a new authority", AuthoritySecret(f.Quorum))
 	}
 	if r.Cluster != f.Cluster { // left by a quorum of this name whose claims were deleted
@@ -38,8 +38,8 @@ func ReadRecord(f Facts) (*Record, error) {
 	return r, nil
 }
 
-// whole parses the authorities, and reports whether the rest of this package can work with the record.
-func (r *Record) whole() bool {
+// valid parses the authorities, and reports whether the rest of this package can work with the record.
+func (r *Record) valid() bool {
 	for _, u := range r.Users {
 		if u == nil {
 			return false
@@ -57,14 +57,14 @@ func (r *Record) empty() bool { return r == nil || len(r.Authorities) == 0 }
 func StepOf(f Facts, r *Record) identity.Step {
 	mode := f.Spec.ModeOrDefault()
 	switch {
-	case !f.hasPods() && (mode == v1alpha1.ModeTLS || mode == v1alpha1.ModeMixed && !f.Lived):
+	case !f.hasPods() && (mode == v1alpha1.ModeTLS || mode == v1alpha1.ModeMixed && !f.Formatted):
 		return identity.StepTLS // nobody has to be taken along
 	case f.hasPods() && !slices.ContainsFunc(f.Members, func(m Member) bool { return m.Mounts }):
 		return identity.StepPlain // whatever an old record says
 	case !r.empty():
 		return r.Step
 	}
-	if rules := leftRules(f); rules != nil {
+	if rules := survivingRules(f); rules != nil {
 		return rules.Step
 	}
 	switch {
@@ -76,8 +76,8 @@ func StepOf(f Facts, r *Record) identity.Step {
 	return identity.StepPlain
 }
 
-// leftRules are step and users as a member's Secret has them; nil: none has.
-func leftRules(f Facts) *identity.Access {
+// survivingRules are step and users as a member's Secret has them; nil: none has.
+func survivingRules(f Facts) *identity.Access {
 	for _, m := range f.Members {
 		secret := f.Secrets[MemberSecret(f.Quorum, m.NodeID)]
 		properties, err := config.ReadProperties(secret.Data[identity.AccessFile])

@@ -16,7 +16,7 @@ import (
 const listedMax = 10
 
 // report is a plan without its writes.
-func (r *Record) report(f Facts, s spread) Plan {
+func (r *Record) report(f Facts, s propagation) Plan {
 	st := v1alpha1.SecurityStatus{
 		Step: string(r.Step), UpToDate: s.majority && !s.behind, Passwords: map[string]string{},
 		AuthorityEnds: new(metav1.NewTime(r.newest().certificate.NotAfter)),
@@ -46,15 +46,15 @@ func (r *Record) report(f Facts, s spread) Plan {
 }
 
 // condition is the first thing that keeps the quorum from being secured.
-func (r *Record) condition(f Facts, s spread) (reason, message string) {
+func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	given := true
 	for _, u := range Users(&f.Spec) {
 		if u.PasswordSecretName != nil && f.chosen(u.Name) == "" {
 			return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s has no password for user %s: want the key %s with 1 to 512 printable ASCII characters and no space", *u.PasswordSecretName, u.Name, PasswordKey)
 		}
-		given = given && r.Users[u.Name].Given
+		given = given && r.Users[u.Name].Delivered
 	}
-	tooOld := f.members(func(m Member) bool { return m.Mounts && m.Answers && m.Access == nil })
+	tooOld := f.members(func(m Member) bool { return m.Mounts && m.Responds && m.Access == nil })
 	expired := f.members(func(m Member) bool { return m.Access != nil && f.Now.After(m.Access.CertificateEnds) })
 	switch {
 	case f.goal() == identity.StepPlain && r.Step == identity.StepPlain && (!s.behind || len(tooOld)+len(f.unmounted()) > 0):
@@ -80,10 +80,10 @@ func (r *Record) condition(f Facts, s spread) (reason, message string) {
 	return v1alpha1.ReasonSecured, "nothing is plain but probes and metrics"
 }
 
-func (s spread) waiting() string {
+func (s propagation) waiting() string {
 	switch {
 	case len(s.late) > 0:
-		return fmt.Sprintf("; %s got no new files for %s: look at the kubelet there, or delete the Pod", named(s.late), patience)
+		return fmt.Sprintf("; %s got no new files for %s: look at the kubelet there, or delete the Pod", named(s.late), propagationTimeout)
 	case len(s.awaited) > 0:
 		return "; waiting for " + named(s.awaited)
 	case !s.majority:

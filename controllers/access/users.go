@@ -10,8 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// formerFor is how long a password is good after it was replaced: clients read theirs when they start.
-const formerFor = 7 * 24 * time.Hour
+// previousPasswordTTL is how long a password is good after it was replaced: clients read theirs when they start.
+const previousPasswordTTL = 7 * 24 * time.Hour
 
 // PasswordKey is where the password stands in a user's Secret, and in that of a passwordSecretName.
 const PasswordKey = identity.PasswordFile
@@ -21,7 +21,7 @@ type user struct {
 	Password    string        `json:"password"`
 	Keys        identity.Keys `json:"keys"`
 	FormerUntil time.Time     `json:"formerUntil,omitzero"` // when Keys.Former ends
-	Given       bool          `json:"given,omitempty"`      // the password was seen in the user's Secret
+	Delivered   bool          `json:"given,omitempty"`      // the password was seen in the user's Secret
 	Version     string        `json:"version,omitempty"`    // of the passwordSecretName whose password was given last
 }
 
@@ -55,14 +55,14 @@ func (r *Record) updateUsers(f Facts) error {
 			u = &user{}
 		}
 		secret, exists := f.Secrets[UserSecret(f.Quorum, spec.Name)]
-		u.Given = u.Given || u.Password != "" && string(secret.Data[PasswordKey]) == u.Password
+		u.Delivered = u.Delivered || u.Password != "" && string(secret.Data[PasswordKey]) == u.Password
 		next := ""
 		switch {
 		case spec.PasswordSecretName != nil:
-			if next = f.chosen(spec.Name); next == u.Password && u.Given {
+			if next = f.chosen(spec.Name); next == u.Password && u.Delivered {
 				u.Version = f.Passwords[spec.Name].Version
 			}
-		case u.Password == "", u.Given && !exists:
+		case u.Password == "", u.Delivered && !exists:
 			next = identity.NewPassword()
 		}
 		if next != "" && next != u.Password {
@@ -86,10 +86,10 @@ func (u *user) change(password string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if keys.Former = u.Keys.Former; u.Given {
-		keys.Former, u.FormerUntil = &identity.Keys{Stored: u.Keys.Stored, Server: u.Keys.Server}, now.Add(formerFor)
+	if keys.Former = u.Keys.Former; u.Delivered {
+		keys.Former, u.FormerUntil = &identity.Keys{Stored: u.Keys.Stored, Server: u.Keys.Server}, now.Add(previousPasswordTTL)
 	}
-	u.Password, u.Keys, u.Given = password, keys, false
+	u.Password, u.Keys, u.Delivered = password, keys, false
 	return nil
 }
 
@@ -106,13 +106,13 @@ func (r *Record) resalt() (err error) {
 // recoverUsers takes the passwords from the users' Secrets, and their salts from a member's.
 func (r *Record) recoverUsers(f Facts) error {
 	r.Users = map[string]*user{}
-	rules := leftRules(f)
+	rules := survivingRules(f)
 	for _, spec := range Users(&f.Spec) {
 		secret := f.Secrets[UserSecret(f.Quorum, spec.Name)]
 		if !printable.Match(secret.Data[PasswordKey]) || len(authoritiesIn(f, secret)) == 0 {
 			continue
 		}
-		u := &user{FormerUntil: f.Now.Add(formerFor)}
+		u := &user{FormerUntil: f.Now.Add(previousPasswordTTL)}
 		if rules != nil {
 			u.Keys = rules.Users[spec.Name].Keys
 		}
@@ -139,7 +139,7 @@ func (r *Record) rules(f Facts) []byte {
 func (r *Record) userData(f Facts, spec v1alpha1.UserSpec) (map[string][]byte, error) {
 	files := identity.UserFiles{
 		Name: spec.Name, Password: r.Users[spec.Name].Password,
-		Bootstrap: []string{f.Bootstrap}, Authorities: r.believed(), Dir: "/etc/" + f.Quorum,
+		Bootstrap: []string{f.Bootstrap}, Authorities: r.caBundle(), Dir: "/etc/" + f.Quorum,
 	}
 	if spec.Role == v1alpha1.UserAdmin {
 		has := f.Secrets[UserSecret(f.Quorum, spec.Name)].Data

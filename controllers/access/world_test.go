@@ -64,11 +64,11 @@ func must[T any](v T, err error) T {
 func newWorld(t *testing.T, mode v1alpha1.SecurityMode) *world {
 	w := &world{T: t, Facts: Facts{
 		Now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), Quorum: "q", Cluster: "cluster", Bootstrap: "q:9092", Retain: true,
-		Spec: v1alpha1.SecuritySpec{Mode: &mode}, Lived: mode == v1alpha1.ModePlain, Voters: []int32{0, 1, 2},
+		Spec: v1alpha1.SecuritySpec{Mode: &mode}, Formatted: mode == v1alpha1.ModePlain, Voters: []int32{0, 1, 2},
 		Secrets: map[string]Secret{}, Passwords: map[string]Password{},
 	}}
 	for i, id := range []int32{0, 1, 2, 1000} {
-		w.pods = append(w.pods, &pod{id: id, delay: time.Duration(i) * tick, exists: w.Lived})
+		w.pods = append(w.pods, &pod{id: id, delay: time.Duration(i) * tick, exists: w.Formatted})
 	}
 	return w
 }
@@ -155,9 +155,9 @@ func (w *world) pass() bool {
 			continue
 		}
 		m.Follows = speaks(p, w.pods[0])
-		m.Answers = StepOf(f, r) == identity.StepPlain ||
+		m.Responds = StepOf(f, r) == identity.StepPlain ||
 			p.knowsTLS() && !r.empty() && believes(r.trust(), p.files) && slices.ContainsFunc(p.files.trust.Authorities, r.signer().certificate.Equal)
-		if m.Answers && p.knowsTLS() {
+		if m.Responds && p.knowsTLS() {
 			m.Access = &status.Access{Generation: p.files.generation, CertificateEnds: p.files.chain[0].NotAfter}
 		}
 	}

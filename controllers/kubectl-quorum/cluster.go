@@ -210,8 +210,8 @@ func (c *cluster) tunnel(ctx context.Context, pod *corev1.Pod, port int) (net.Co
 	return (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(local)))
 }
 
-// wayRefused is why there is no way to any member, if the user lacks the right.
-func (c *cluster) wayRefused() error {
+// forwardingDenied is why there is no way to any member, if the user lacks the right.
+func (c *cluster) forwardingDenied() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.refused

@@ -72,7 +72,7 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 		DefaultImage: mq.Status.Image, // of all that an operator knows, this alone is not in the cluster
 	}
 	seen, step, err := r.Explain(ctx, mq)
-	if err := errors.Join(err, c.wayRefused()); err != nil {
+	if err := errors.Join(err, c.forwardingDenied()); err != nil {
 		return nil, err
 	}
 	e := &explanation{Name: mq.Name, namespace: mq.Namespace, Reason: step.Reason, Message: step.Message, Stalled: step.Stalled, Next: []string{}}

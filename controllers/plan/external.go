@@ -15,9 +15,9 @@ type External struct {
 	Surplus []Shared // those that exist and should not
 	// Addresses is the text that tells members where each of them is reached.
 	Addresses string
-	// Lacks is why some address does not work yet, "" if all do. Since is when the wait began; zero: waiting does not help.
-	Lacks string
-	Since time.Time
+	// Pending is why some address does not work yet, "" if all do. Since is when the wait began; zero: waiting does not help.
+	Pending string
+	Since   time.Time
 }
 
 type (
@@ -66,11 +66,11 @@ func external(o Observation) []Action {
 // externalPending keeps a quorum from being called ready while clients outside cannot reach it.
 func externalPending(o Observation) (Step, bool) {
 	switch e := o.External; {
-	case e.Lacks == "":
+	case e.Pending == "":
 		return Step{}, false
 	case o.Now.Sub(e.Since) > o.Want.MemberTimeout:
-		return stall(v1alpha1.ReasonExternalPending, "%s", e.Lacks)
+		return stall(v1alpha1.ReasonExternalPending, "%s", e.Pending)
 	default:
-		return wait(v1alpha1.ReasonExternalPending, "%s", e.Lacks)
+		return wait(v1alpha1.ReasonExternalPending, "%s", e.Pending)
 	}
 }

@@ -25,7 +25,7 @@ func TestALoadBalancerIsGivenUpOnlyWhileSomebodyLeads(t *testing.T) {
 func TestAnAddressThatNeverComesStalls(t *testing.T) {
 	for waited, stalled := range map[time.Duration]bool{time.Second: false, time.Hour: true} {
 		step := Next(quiet(func(o *Observation) {
-			o.External = External{Wanted: true, Lacks: "no address", Since: o.Now.Add(-waited)}
+			o.External = External{Wanted: true, Pending: "no address", Since: o.Now.Add(-waited)}
 		}))
 		if step.Reason != v1alpha1.ReasonExternalPending || step.Stalled != stalled {
 			t.Errorf("after %v: %+v", waited, step)

@@ -35,14 +35,14 @@ const (
 // AnyMember is the node id of the Entrance for a client's first connection.
 const AnyMember int32 = -1
 
-// Entrance is the way from outside the cluster to one member of a quorum with spec.external.
-type Entrance struct {
+// ExternalEndpoint is the way from outside the cluster to one member of a quorum with spec.external.
+type ExternalEndpoint struct {
 	Quorum *v1alpha1.MetadataQuorum
 	NodeID int32
 }
 
-// IsEntrance reports whether an object was made for an Entrance.
-func IsEntrance(o metav1.Object) bool { return o.GetLabels()[componentLabel] == externalName }
+// IsExternal reports whether an object was made for an Entrance.
+func IsExternal(o metav1.Object) bool { return o.GetLabels()[componentLabel] == externalName }
 
 // RouteKind is the kind of the routes that a spec asks for, "" for none.
 func RouteKind(spec *v1alpha1.ExternalSpec) string {
@@ -61,10 +61,12 @@ func hostByMember(spec *v1alpha1.ExternalSpec) bool {
 }
 
 // Name is that of its Service, and of its route.
-func (e Entrance) Name() string { return e.fill(e.Quorum.Name + "-external-" + memberPlaceholder) }
+func (e ExternalEndpoint) Name() string {
+	return e.fill(e.Quorum.Name + "-external-" + memberPlaceholder)
+}
 
 // Service leads to the member. It does so while the member is not ready, too: a new leader is needed before its probe says so.
-func (e Entrance) Service() *corev1.Service {
+func (e ExternalEndpoint) Service() *corev1.Service {
 	spec := e.Quorum.Spec.External
 	s := &corev1.Service{
 		TypeMeta:   typeMeta("v1", "Service"),
@@ -102,7 +104,7 @@ func (e Entrance) Service() *corev1.Service {
 }
 
 // Route attaches the Service to the Gateway. These fields are the same in all versions of the Gateway API.
-func (e Entrance) Route(version string) *unstructured.Unstructured {
+func (e ExternalEndpoint) Route(version string) *unstructured.Unstructured {
 	spec := e.Quorum.Spec.External
 	parent := map[string]any{"name": spec.Gateway.Name, "port": int64(e.port())}
 	if spec.Gateway.Namespace != nil {
@@ -124,7 +126,7 @@ func (e Entrance) Route(version string) *unstructured.Unstructured {
 }
 
 // Address is what clients dial, "" while it is not known. Live is its Service, and node are the addresses of a node.
-func (e Entrance) Address(live *corev1.Service, node []string) string {
+func (e ExternalEndpoint) Address(live *corev1.Service, node []string) string {
 	spec := e.Quorum.Spec.External
 	hosts, port := node, e.port()
 	switch spec.Type {
@@ -171,7 +173,7 @@ func hostPort(host string, port int32) string {
 }
 
 // meta holds a hash of the spec. Without it a live object would count as current after something was taken out of the spec.
-func (e Entrance) meta() metav1.ObjectMeta {
+func (e ExternalEndpoint) meta() metav1.ObjectMeta {
 	m := meta(e.Quorum, e.Name(), with(Labels(e.Quorum), map[string]string{componentLabel: externalName}))
 	m.Annotations = map[string]string{}
 	for key, value := range e.Quorum.Spec.External.Annotations {
@@ -182,9 +184,9 @@ func (e Entrance) meta() metav1.ObjectMeta {
 	return m
 }
 
-func (e Entrance) host() string { return strings.ToLower(e.fill(*e.Quorum.Spec.External.Host)) }
+func (e ExternalEndpoint) host() string { return strings.ToLower(e.fill(*e.Quorum.Spec.External.Host)) }
 
-func (e Entrance) fill(text string) string {
+func (e ExternalEndpoint) fill(text string) string {
 	if e.NodeID == AnyMember {
 		return strings.ReplaceAll(text, memberPlaceholder, "bootstrap")
 	}
@@ -192,7 +194,7 @@ func (e Entrance) fill(text string) string {
 }
 
 // port tells members apart where the host does not.
-func (e Entrance) port() int32 {
+func (e ExternalEndpoint) port() int32 {
 	const firstObserver = 100
 	spec := e.Quorum.Spec.External
 	first := int32(ExternalPort)
@@ -209,9 +211,9 @@ func (e Entrance) port() int32 {
 	}
 }
 
-// listenOutside gives a member its port, and the file of addresses. The file shows an annotation of the Pod: a kubelet hands
+// addExternalListener gives a member its port, and the file of addresses. The file shows an annotation of the Pod: a kubelet hands
 // that on at once, and a ConfigMap only after a minute.
-func listenOutside(s *corev1.PodSpec) {
+func addExternalListener(s *corev1.PodSpec) {
 	s.Volumes = append(s.Volumes, corev1.Volume{Name: externalVolume, VolumeSource: corev1.VolumeSource{
 		DownwardAPI: &corev1.DownwardAPIVolumeSource{Items: []corev1.DownwardAPIVolumeFile{{
 			Path:     externalFile,

@@ -39,7 +39,7 @@ func TestAddressesForClientsOutside(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		if got := (Entrance{mq, c.member}).Address(service, []string{"10.0.0.1", "fd00::1"}); got != c.want {
+		if got := (ExternalEndpoint{mq, c.member}).Address(service, []string{"10.0.0.1", "fd00::1"}); got != c.want {
 			t.Errorf("member %d of %s with Service %q: got %q, want %q", c.member, c.spec, c.service, got, c.want)
 		}
 	}
@@ -48,7 +48,7 @@ func TestAddressesForClientsOutside(t *testing.T) {
 func TestAHostForEachMemberGivesATLSRoute(t *testing.T) {
 	mq := orders(`{external: {type: Gateway, host: 'Q-{member}.test', port: 443, gateway: {name: gate, namespace: edge}}}`)
 	for member, name := range map[int32]string{2: "2", AnyMember: "bootstrap"} {
-		route := Entrance{mq, member}.Route("v1alpha2")
+		route := ExternalEndpoint{mq, member}.Route("v1alpha2")
 		got, err := yaml.Marshal([]any{route.GetAPIVersion(), route.GetKind(), route.Object["spec"]})
 		if err != nil {
 			t.Fatal(err)
@@ -78,7 +78,7 @@ func TestTwoFamiliesRequireDualStack(t *testing.T) {
 		"[IPv6]":       "SingleStack [IPv6]",
 		"[IPv6, IPv4]": "RequireDualStack [IPv6 IPv4]",
 	} {
-		spec := Entrance{orders("{external: {type: NodePort, ipFamilies: " + families + "}}"), 0}.Service().Spec
+		spec := ExternalEndpoint{orders("{external: {type: NodePort, ipFamilies: " + families + "}}"), 0}.Service().Spec
 		if got := fmt.Sprintf("%s %s", *spec.IPFamilyPolicy, spec.IPFamilies); got != want {
 			t.Errorf("ipFamilies %s: got %s, want %s", families, got, want)
 		}

@@ -39,8 +39,8 @@ type replacementRecord struct {
 	At          time.Time `json:"at"`
 }
 
-// Latch is the value of the annotation that holds it.
-func Latch(lines []plan.Replacement) string {
+// EncodeReplacements is the value of the annotation that holds it.
+func EncodeReplacements(lines []plan.Replacement) string {
 	latch := make([]replacementRecord, 0, len(lines))
 	for _, r := range lines {
 		r.At = r.At.UTC().Truncate(time.Second)
@@ -65,13 +65,13 @@ func Identity(mq *v1alpha1.MetadataQuorum, id plan.Identity) *corev1.ConfigMap {
 		cm.Annotations = map[string]string{v1alpha1.AnnotationSeal: Seal(id.Voters)}
 	}
 	if id.Baseline != nil {
-		cm.Annotations = with(cm.Annotations, map[string]string{v1alpha1.AnnotationFound: FoundText(*id.Baseline)})
+		cm.Annotations = with(cm.Annotations, map[string]string{v1alpha1.AnnotationFound: EncodeBaseline(*id.Baseline)})
 	}
 	return cm
 }
 
-// FoundText is the value of the annotation that says what the spec's numbers meant.
-func FoundText(f plan.Baseline) string {
+// EncodeBaseline is the value of the annotation that says what the spec's numbers meant.
+func EncodeBaseline(f plan.Baseline) string {
 	text := fmt.Sprintf("spec=%d set=%d", f.Spec, f.Set)
 	if f.Size > 0 {
 		text += fmt.Sprintf(" size=%d", f.Size)

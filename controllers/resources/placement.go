@@ -32,7 +32,7 @@ func spread(s *corev1.PodSpec, quorum, pool string) {
 		return
 	}
 	s.TopologySpreadConstraints = []corev1.TopologySpreadConstraint{constraint(corev1.LabelHostname)}
-	otherwise(&s.Affinity, corev1.Affinity{})
+	setDefault(&s.Affinity, corev1.Affinity{})
 	s.Affinity.PodAntiAffinity = &corev1.PodAntiAffinity{}
 	for _, key := range []string{corev1.LabelHostname, corev1.LabelTopologyZone} {
 		s.Affinity.PodAntiAffinity.PreferredDuringSchedulingIgnoredDuringExecution = append(

@@ -20,17 +20,17 @@ func MemberPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateMemberPod) *
 	if !a.RestartedAt.IsZero() {
 		pod.Annotations[v1alpha1.AnnotationRestartedAt] = a.RestartedAt.UTC().Format(time.RFC3339)
 	}
-	stopLast(&pod.Spec)
+	delayShutdown(&pod.Spec)
 	return pod
 }
 
-// stopLast has a member serve on for a moment after its Pod was told to end. The kubelet learns of that when the proxies of
+// delayShutdown has a member serve on for a moment after its Pod was told to end. The kubelet learns of that when the proxies of
 // Services do; a member that stopped at once would refuse the connections that they still send.
-func stopLast(s *corev1.PodSpec) {
+func delayShutdown(s *corev1.PodSpec) {
 	const proxies = 5 // seconds, more than they usually take
 	c := &s.Containers[0]
-	otherwise(&c.Lifecycle, corev1.Lifecycle{})
-	otherwise(&c.Lifecycle.PreStop, corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: min(proxies, *s.TerminationGracePeriodSeconds/4)}})
+	setDefault(&c.Lifecycle, corev1.Lifecycle{})
+	setDefault(&c.Lifecycle.PreStop, corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: min(proxies, *s.TerminationGracePeriodSeconds/4)}})
 }
 
 // CheckedPod is a member's Pod under a name that is free, for a dry run beside the living one.
@@ -65,9 +65,9 @@ func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *
 // noID says what null says, and survives kubectl apply, which drops nulls. No Pod may have it.
 const noID = -1
 
-// LeaveUser leaves user and groups of a Pod to the cluster, where the user of the operator has set them to -1 or null, and
+// UnsetAssignedIDs leaves user and groups of a Pod to the cluster, where the user of the operator has set them to -1 or null, and
 // where the cluster assigns them, as OpenShift does: it refuses all others.
-func LeaveUser(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod, assigned bool) {
+func UnsetAssignedIDs(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod, assigned bool) {
 	sc := pod.Spec.SecurityContext
 	ids := map[string]**int64{"runAsUser": &sc.RunAsUser, "runAsGroup": &sc.RunAsGroup, "fsGroup": &sc.FSGroup}
 	for _, value := range ids {

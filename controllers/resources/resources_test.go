@@ -522,7 +522,7 @@ func TestLeaveUser(t *testing.T) {
 		mq := orders(spec)
 		for i, assigned := range []bool{false, true} {
 			pod := MemberPod(mq, render(t, mq), plan.CreateMemberPod{Revision: RevisionName(mq, "image")})
-			LeaveUser(mq, pod, assigned)
+			UnsetAssignedIDs(mq, pod, assigned)
 			text := func(id *int64) string {
 				if id == nil {
 					return "-"

@@ -96,10 +96,10 @@ func Looser(want, live Object) bool {
 	return ok && also && l.Spec.MinAvailable != nil && w.Spec.MinAvailable.IntVal < l.Spec.MinAvailable.IntVal
 }
 
-// MakeWay changes a live Service so that the wanted one can be applied. An apply tells ports apart by number and protocol: it
+// PrepareForApply changes a live Service so that the wanted one can be applied. An apply tells ports apart by number and protocol: it
 // would add ours beside one of the same name whose number was changed, and be refused for that. A port of somebody else stays
 // unless it collides with one of ours.
-func MakeWay(live, want *corev1.Service) {
+func PrepareForApply(live, want *corev1.Service) {
 	if live.Spec.Type == corev1.ServiceTypeExternalName { // it can't be headless
 		live.Spec = *want.Spec.DeepCopy()
 		return
@@ -128,7 +128,7 @@ func MakeWay(live, want *corev1.Service) {
 
 // Current reports whether a live object holds all that is rendered. What others have added, and what the API server has
 // defaulted, is no drift.
-func Current(live, rendered Object) bool { return holds(generic(live), generic(rendered)) }
+func Current(live, rendered Object) bool { return contains(generic(live), generic(rendered)) }
 
 func generic(o Object) any {
 	b, err := json.Marshal(o)
@@ -157,7 +157,7 @@ func generic(o Object) any {
 	return out
 }
 
-func holds(live, want any) bool {
+func contains(live, want any) bool {
 	switch want := want.(type) {
 	case nil:
 		return true
@@ -171,7 +171,7 @@ func holds(live, want any) bool {
 				if !reflect.DeepEqual(live[k], v) {
 					return false
 				}
-			} else if !holds(live[k], v) {
+			} else if !contains(live[k], v) {
 				return false
 			}
 		}
@@ -179,7 +179,7 @@ func holds(live, want any) bool {
 	case []any: // lists of ours are sets: others may add a port to a Service, and applying ours would not remove it
 		live, ok := live.([]any)
 		return ok && !slices.ContainsFunc(want, func(w any) bool {
-			return !slices.ContainsFunc(live, func(l any) bool { return holds(l, w) })
+			return !slices.ContainsFunc(live, func(l any) bool { return contains(l, w) })
 		})
 	}
 	return reflect.DeepEqual(live, want)

@@ -59,37 +59,37 @@ const (
 	observersTemplateField = "spec.observers.podTemplate"
 )
 
-func (m *merge) complain(format string, args ...any) {
+func (m *merge) addProblem(format string, args ...any) {
 	m.problems = append(m.problems, fmt.Sprintf(format, args...))
 }
 
-// ours sets a field that is not the user's to choose.
-func ours[T comparable](m *merge, path string, field *T, value T) {
+// enforce sets a field that is not the user's to choose.
+func enforce[T comparable](m *merge, path string, field *T, value T) {
 	var zero T
 	if *field != zero && *field != value {
-		m.complain("%s is %v; the operator sets it to %v, leave it out", path, *field, value)
+		m.addProblem("%s is %v; the operator sets it to %v, leave it out", path, *field, value)
 	}
 	*field = value
 }
 
-// oursPtr is ours for a pointer.
-func oursPtr[T comparable](m *merge, path string, field **T, value T) {
+// enforcePtr is ours for a pointer.
+func enforcePtr[T comparable](m *merge, path string, field **T, value T) {
 	if *field != nil && **field != value {
-		m.complain("%s is %v; the operator sets it to %v, leave it out", path, **field, value)
+		m.addProblem("%s is %v; the operator sets it to %v, leave it out", path, **field, value)
 	}
 	*field = &value
 }
 
-// absent refuses a field that would take the member's identity or the security floor away.
-func absent[T comparable](m *merge, path string, field T) {
+// forbid refuses a field that would take the member's identity or the security floor away.
+func forbid[T comparable](m *merge, path string, field T) {
 	var zero T
 	if field != zero {
-		m.complain("%s is %v; leave it out", path, field)
+		m.addProblem("%s is %v; leave it out", path, field)
 	}
 }
 
-// otherwise is a default: the user's value stands.
-func otherwise[T any](field **T, value T) {
+// setDefault is a default: the user's value stands.
+func setDefault[T any](field **T, value T) {
 	if *field == nil {
 		*field = &value
 	}
@@ -110,7 +110,7 @@ func template(mq *v1alpha1.MetadataQuorum, image, pool, configMap string) (corev
 	m.podSpec(mq, &t.Spec, pool, configMap)
 	m.container(&t.Spec, image)
 	if mq.Spec.External != nil {
-		listenOutside(&t.Spec)
+		addExternalListener(&t.Spec)
 	}
 	if len(m.problems) > 0 {
 		slices.Sort(m.problems)
@@ -120,11 +120,11 @@ func template(mq *v1alpha1.MetadataQuorum, image, pool, configMap string) (corev
 }
 
 func (m *merge) metadata(t *corev1.PodTemplateSpec) {
-	absent(m, "metadata.name", t.Name)
-	absent(m, "metadata.generateName", t.GenerateName)
-	absent(m, "metadata.namespace", t.Namespace)
+	forbid(m, "metadata.name", t.Name)
+	forbid(m, "metadata.generateName", t.GenerateName)
+	forbid(m, "metadata.namespace", t.Namespace)
 	if len(t.OwnerReferences) > 0 || len(t.Finalizers) > 0 {
-		m.complain("metadata may hold labels and annotations only")
+		m.addProblem("metadata may hold labels and annotations only")
 	}
 	reserved := func(key string) bool {
 		return strings.HasPrefix(key, "kraft-operator.io/") || slices.Contains([]string{
@@ -134,12 +134,12 @@ func (m *merge) metadata(t *corev1.PodTemplateSpec) {
 	}
 	for k := range t.Labels {
 		if reserved(k) {
-			m.complain("metadata.labels[%s] is the operator's, leave it out", k)
+			m.addProblem("metadata.labels[%s] is the operator's, leave it out", k)
 		}
 	}
 	for k := range t.Annotations {
 		if reserved(k) {
-			m.complain("metadata.annotations[%s] is the operator's, leave it out", k)
+			m.addProblem("metadata.annotations[%s] is the operator's, leave it out", k)
 		}
 	}
 	// Without it the cluster autoscaler takes a Pod with a local claim, or none of a controller it knows, for one that
@@ -148,36 +148,36 @@ func (m *merge) metadata(t *corev1.PodTemplateSpec) {
 }
 
 func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, configMap string) {
-	absent(m, "spec.hostname", s.Hostname)
-	absent(m, "spec.nodeName", s.NodeName)
-	absent(m, "spec.hostNetwork", s.HostNetwork)
-	absent(m, "spec.hostPID", s.HostPID)
-	absent(m, "spec.hostIPC", s.HostIPC)
-	absent(m, "spec.serviceAccount", s.DeprecatedServiceAccount)
+	forbid(m, "spec.hostname", s.Hostname)
+	forbid(m, "spec.nodeName", s.NodeName)
+	forbid(m, "spec.hostNetwork", s.HostNetwork)
+	forbid(m, "spec.hostPID", s.HostPID)
+	forbid(m, "spec.hostIPC", s.HostIPC)
+	forbid(m, "spec.serviceAccount", s.DeprecatedServiceAccount)
 	if s.ActiveDeadlineSeconds != nil {
-		m.complain("spec.activeDeadlineSeconds is %d; members have no deadline, leave it out", *s.ActiveDeadlineSeconds)
+		m.addProblem("spec.activeDeadlineSeconds is %d; members have no deadline, leave it out", *s.ActiveDeadlineSeconds)
 	}
-	ours(m, "spec.subdomain", &s.Subdomain, PeersService(mq.Name))
-	ours(m, "spec.serviceAccountName", &s.ServiceAccountName, AccountName(mq.Name))
-	ours(m, "spec.restartPolicy", &s.RestartPolicy, corev1.RestartPolicyAlways)
-	oursPtr(m, "spec.automountServiceAccountToken", &s.AutomountServiceAccountToken, false)
-	otherwise(&s.EnableServiceLinks, false)
-	otherwise(&s.TerminationGracePeriodSeconds, 60)
+	enforce(m, "spec.subdomain", &s.Subdomain, PeersService(mq.Name))
+	enforce(m, "spec.serviceAccountName", &s.ServiceAccountName, AccountName(mq.Name))
+	enforce(m, "spec.restartPolicy", &s.RestartPolicy, corev1.RestartPolicyAlways)
+	enforcePtr(m, "spec.automountServiceAccountToken", &s.AutomountServiceAccountToken, false)
+	setDefault(&s.EnableServiceLinks, false)
+	setDefault(&s.TerminationGracePeriodSeconds, 60)
 	if *s.TerminationGracePeriodSeconds < 10 {
-		m.complain("spec.terminationGracePeriodSeconds is %d; a leader needs at least 10 to hand over", *s.TerminationGracePeriodSeconds)
+		m.addProblem("spec.terminationGracePeriodSeconds is %d; a leader needs at least 10 to hand over", *s.TerminationGracePeriodSeconds)
 	}
 
-	otherwise(&s.SecurityContext, corev1.PodSecurityContext{})
+	setDefault(&s.SecurityContext, corev1.PodSecurityContext{})
 	sc := s.SecurityContext
-	oursPtr(m, "spec.securityContext.runAsNonRoot", &sc.RunAsNonRoot, true)
-	otherwise(&sc.RunAsUser, User)
-	otherwise(&sc.RunAsGroup, User)
-	otherwise(&sc.FSGroup, User)
-	otherwise(&sc.FSGroupChangePolicy, corev1.FSGroupChangeOnRootMismatch)
-	otherwise(&sc.SeccompProfile, corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
+	enforcePtr(m, "spec.securityContext.runAsNonRoot", &sc.RunAsNonRoot, true)
+	setDefault(&sc.RunAsUser, User)
+	setDefault(&sc.RunAsGroup, User)
+	setDefault(&sc.FSGroup, User)
+	setDefault(&sc.FSGroupChangePolicy, corev1.FSGroupChangeOnRootMismatch)
+	setDefault(&sc.SeccompProfile, corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
 	m.seccomp("spec.securityContext", sc.SeccompProfile)
 	if *sc.RunAsUser == 0 {
-		m.complain("spec.securityContext.runAsUser is 0; members don't run as root")
+		m.addProblem("spec.securityContext.runAsUser is 0; members don't run as root")
 	}
 
 	s.Tolerations = tolerations(s.Tolerations, pool)
@@ -185,7 +185,7 @@ func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, co
 
 	for _, v := range s.Volumes {
 		if v.Name == "data" || v.Name == "config" {
-			m.complain("spec.volumes[%s] is the operator's, choose another name", v.Name)
+			m.addProblem("spec.volumes[%s] is the operator's, choose another name", v.Name)
 		}
 	}
 	s.Volumes = append([]corev1.Volume{
@@ -204,16 +204,16 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 	path := func(field string) string { return "spec.containers[" + ContainerName + "]." + field }
 	c.Name = ContainerName
 	if c.Image != "" && c.Image != image {
-		m.complain("%s is %s; set spec.image instead", path("image"), c.Image)
+		m.addProblem("%s is %s; set spec.image instead", path("image"), c.Image)
 	}
 	c.Image = image
 	if len(c.Command) > 0 || len(c.Args) > 0 {
-		m.complain("%s and args are the operator's, leave them out", path("command"))
+		m.addProblem("%s and args are the operator's, leave them out", path("command"))
 	}
 	c.Command, c.Args = []string{"/quorum"}, []string{"run", "--config", configDir + "/" + configFile}
-	absent(m, path("workingDir"), c.WorkingDir)
+	forbid(m, path("workingDir"), c.WorkingDir)
 	if len(c.Ports) > 0 {
-		m.complain("%s are the operator's, leave them out", path("ports"))
+		m.addProblem("%s are the operator's, leave them out", path("ports"))
 	}
 	c.Ports = []corev1.ContainerPort{
 		{Name: "controller", ContainerPort: ControllerPort},
@@ -226,12 +226,12 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 	}
 	for _, e := range c.Env {
 		if slices.Contains([]string{envNodeID, envHost, envRack, envObserverOnly}, e.Name) {
-			m.complain("%s is the operator's, leave it out", path("env["+e.Name+"]"))
+			m.addProblem("%s is the operator's, leave it out", path("env["+e.Name+"]"))
 		}
 	}
 	for _, v := range c.VolumeMounts {
 		if within(v.MountPath, dataDir) || within(v.MountPath, configDir) {
-			m.complain("%s lies in a directory of the operator's, choose another", path("volumeMounts["+v.MountPath+"]"))
+			m.addProblem("%s lies in a directory of the operator's, choose another", path("volumeMounts["+v.MountPath+"]"))
 		}
 	}
 	c.VolumeMounts = append([]corev1.VolumeMount{
@@ -247,7 +247,7 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 	c.TerminationMessagePath = "/dev/termination-log"
 	c.TerminationMessagePolicy = corev1.TerminationMessageReadFile
 	if c.LivenessProbe != nil || c.ReadinessProbe != nil || c.StartupProbe != nil {
-		m.complain("%s and its kin are the operator's, leave them out", path("readinessProbe"))
+		m.addProblem("%s and its kin are the operator's, leave them out", path("readinessProbe"))
 	}
 	// Alive is the process alone; ready is a member that knows its leader and the high watermark. A quorum that is
 	// lost must not have its members restarted.
@@ -258,23 +258,23 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 }
 
 func (m *merge) containerSecurity(c *corev1.Container, path func(string) string) {
-	otherwise(&c.SecurityContext, corev1.SecurityContext{})
+	setDefault(&c.SecurityContext, corev1.SecurityContext{})
 	sc := c.SecurityContext
-	oursPtr(m, path("securityContext.allowPrivilegeEscalation"), &sc.AllowPrivilegeEscalation, false)
-	oursPtr(m, path("securityContext.readOnlyRootFilesystem"), &sc.ReadOnlyRootFilesystem, true)
+	enforcePtr(m, path("securityContext.allowPrivilegeEscalation"), &sc.AllowPrivilegeEscalation, false)
+	enforcePtr(m, path("securityContext.readOnlyRootFilesystem"), &sc.ReadOnlyRootFilesystem, true)
 	if sc.Privileged != nil && *sc.Privileged {
-		m.complain("%s is true; leave it out", path("securityContext.privileged"))
+		m.addProblem("%s is true; leave it out", path("securityContext.privileged"))
 	}
 	if sc.RunAsNonRoot != nil && !*sc.RunAsNonRoot || sc.RunAsUser != nil && *sc.RunAsUser == 0 {
-		m.complain("%s asks for root; members don't run as root", path("securityContext"))
+		m.addProblem("%s asks for root; members don't run as root", path("securityContext"))
 	}
 	m.seccomp(path("securityContext"), sc.SeccompProfile)
 	if sc.ProcMount != nil && *sc.ProcMount != corev1.DefaultProcMount {
-		m.complain("%s is %s; leave it out", path("securityContext.procMount"), *sc.ProcMount)
+		m.addProblem("%s is %s; leave it out", path("securityContext.procMount"), *sc.ProcMount)
 	}
-	otherwise(&sc.Capabilities, corev1.Capabilities{})
+	setDefault(&sc.Capabilities, corev1.Capabilities{})
 	if len(sc.Capabilities.Add) > 0 {
-		m.complain("%s is %v; members need no capability, leave it out", path("securityContext.capabilities.add"), sc.Capabilities.Add)
+		m.addProblem("%s is %v; members need no capability, leave it out", path("securityContext.capabilities.add"), sc.Capabilities.Add)
 	}
 	sc.Capabilities.Drop = []corev1.Capability{"ALL"}
 }
@@ -282,7 +282,7 @@ func (m *merge) containerSecurity(c *corev1.Container, path func(string) string)
 // seccomp: the runtime's profile or one of the node's, as Pod Security's restricted level asks.
 func (m *merge) seccomp(path string, p *corev1.SeccompProfile) {
 	if p != nil && p.Type == corev1.SeccompProfileTypeUnconfined {
-		m.complain("%s.seccompProfile.type is %s; leave it out, or name a profile of the node", path, p.Type)
+		m.addProblem("%s.seccompProfile.type is %s; leave it out, or name a profile of the node", path, p.Type)
 	}
 }
 
