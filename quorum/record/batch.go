@@ -1,10 +1,12 @@
-// Package record is Kafka's record batch v2 and the control records of KRaft, as bytes.
+// Package record encodes and decodes Kafka's record batches (format version 2) and KRaft's control
+// records.
 //
-// It works on byte slices it does not own and keeps nothing: Batch and Record point into the slice they were parsed
-// from. Every length is checked against what is there before it is used. The package has no I/O and logs nothing.
+// It works on the caller's byte slices and keeps no state: Batch and Record point into the slice they
+// were parsed from. Every length is checked before it is used. The package does no I/O and logs
+// nothing.
 //
-// Reading order: batch.go (header, walking), records.go (records inside), compress.go, control.go, build.go, produce.go
-// (what a client may append).
+// Reading order: batch.go (headers and iteration), records.go (the records in a batch), compress.go,
+// control.go, groups.go, build.go, produce.go (what a client may append).
 //
 // Do not rely on this package: it may change with any release.
 package record
@@ -27,7 +29,7 @@ const (
 	crcStart   = 21      // first byte under the CRC
 )
 
-// Magic is the only record format there is here.
+// Magic is the only supported record format version.
 const Magic = 2
 
 // Attributes of a batch.
@@ -44,8 +46,8 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // Errors of reading batches. Test with errors.Is.
 var (
 	ErrShort   = errors.New("batch is not whole")  // more bytes might complete it
-	ErrCorrupt = errors.New("batch is damaged")    // no more bytes will mend it
-	ErrUnknown = errors.New("record is not known") // whole and undamaged, but of a kind that must not be skipped
+	ErrCorrupt = errors.New("batch is damaged")    // more bytes cannot fix it
+	ErrUnknown = errors.New("record is not known") // intact, but of an unknown type that must not be skipped
 )
 
 func corrupt(format string, args ...any) error {
@@ -60,7 +62,7 @@ type Header struct {
 	CRC             uint32     // CRC-32C of all that follows it
 	Attributes      int16
 	LastOffsetDelta int32
-	BaseTimestamp   int64 // milliseconds since 1970, of the producer; with a delete horizon: that
+	BaseTimestamp   int64 // producer's time in milliseconds since 1970, or the delete horizon if one is set
 	MaxTimestamp    int64
 	ProducerID      int64 // -1: not an idempotent producer
 	ProducerEpoch   int16
@@ -91,13 +93,15 @@ func (h Header) IsControl() bool { return h.Attributes&attrControl != 0 }
 // IsTransactional reports whether the batch belongs to a transaction.
 func (h Header) IsTransactional() bool { return h.Attributes&attrTransactional != 0 }
 
-// HasDeleteHorizon reports whether BaseTimestamp is the instant from which tombstones may go (KIP-534).
+// HasDeleteHorizon reports whether BaseTimestamp is the time after which tombstones may be removed
+// (KIP-534).
 func (h Header) HasDeleteHorizon() bool { return h.Attributes&attrDeleteHorizon != 0 }
 
-// ParseHeader reads the header of the batch that p begins with. The batch itself may be longer than p: compare Size.
-// ErrShort means that p ends inside the header, ErrCorrupt that no batch can begin so. The CRC is not checked.
+// ParseHeader reads the header of the first batch in p. The batch may be longer than p: compare Size.
+// ErrShort means that p ends inside the header, ErrCorrupt that the header is invalid. The CRC is not
+// checked.
 func ParseHeader(p []byte) (Header, error) {
-	if len(p) < lengthEnd+5 { // length and magic tell most garbage apart
+	if len(p) < lengthEnd+5 { // length and magic are enough to reject most garbage
 		return Header{}, ErrShort
 	}
 	length := int32(binary.BigEndian.Uint32(p[8:]))
@@ -157,8 +161,9 @@ func Parse(p []byte) (Batch, error) {
 	return b, nil
 }
 
-// All walks the batches in p. A trailing partial batch ends the walk in silence, as the end of a Fetch response may;
-// damage is yielded as the last element's error. Nothing is allocated for intact batches.
+// All iterates over the batches in p. A trailing partial batch, which a Fetch response may have, ends
+// the iteration without an error. A corrupt batch is yielded as the last element's error. Nothing is
+// allocated for intact batches.
 func All(p []byte) iter.Seq2[Batch, error] {
 	return func(yield func(Batch, error) bool) {
 		for len(p) > 0 {
@@ -174,8 +179,8 @@ func All(p []byte) iter.Seq2[Batch, error] {
 	}
 }
 
-// Headers walks the headers of the whole batches in p like All, without reading their records or CRC: for bytes that
-// were checked before.
+// Headers is like All, but reads only the headers and does not check CRCs. Use it for bytes that were
+// already validated.
 func Headers(p []byte) iter.Seq2[Header, error] {
 	return func(yield func(Header, error) bool) {
 		for len(p) > 0 {
@@ -191,15 +196,16 @@ func Headers(p []byte) iter.Seq2[Header, error] {
 	}
 }
 
-// Stamp writes base offset and epoch into a whole batch, in place: what a leader adds to a client's batch. Neither is
-// under the CRC, so the batch stays as its producer sealed it.
+// Stamp writes the base offset and epoch into a batch in place, as the leader does with a client's
+// batch. The CRC does not cover these fields, so it stays valid.
 func Stamp(raw []byte, base int64, epoch raft.Epoch) {
 	binary.BigEndian.PutUint64(raw, uint64(base))
 	binary.BigEndian.PutUint32(raw[12:], uint32(epoch))
 }
 
-// Summary is what the core needs to know of a batch; control records are decoded. An unknown control record is
-// ErrUnknown: whoever skipped it would diverge (kraft.version governs new ones).
+// Summary returns what the raft core needs to know about a batch, with its control records decoded. An
+// unknown control record is ErrUnknown: a replica that skipped it would diverge from the others
+// (kraft.version gates new types).
 func Summary(b Batch) (raft.Batch, error) {
 	s := raft.Batch{BaseOffset: b.BaseOffset, LastOffset: b.LastOffset(), Epoch: b.Epoch, Bytes: b.Size}
 	if b.IsControl() {
@@ -211,9 +217,9 @@ func Summary(b Batch) (raft.Batch, error) {
 	return s, nil
 }
 
-// Fetched checks the records of a Fetch response: the whole batches in p, which must continue one another, as the core
-// wants to hear of them, and how many bytes they take. A trailing partial batch is left out. On damage it returns the
-// batches before it along with the error; a driver that follows Kafka appends none of them and fetches again.
+// Fetched validates the records of a Fetch response. It returns a summary of each complete batch in p
+// and their total size. The batches must be contiguous; a trailing partial batch is ignored. If a
+// batch is corrupt, Fetched returns the batches before it along with the error.
 func Fetched(p []byte) (batches []raft.Batch, size int, err error) {
 	for b, err := range All(p) {
 		if err != nil {

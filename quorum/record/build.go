@@ -9,7 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Builder makes one batch: New, Append for each record, Build. Its zero value is not usable.
+// Builder builds one batch: call NewBuilder, Append for each record, then Build. Its zero value is not
+// usable.
 type Builder struct {
 	h       Header
 	codec   Codec
@@ -53,13 +54,13 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers ...RecordHe
 	return b
 }
 
-// Count is the number of records so far, Size the bytes that Build would make of them without compression.
+// Count is the number of records appended so far.
 func (b *Builder) Count() int { return int(b.h.Count) }
 
 // Size is how many bytes the batch takes if nothing is compressed.
 func (b *Builder) Size() int { return HeaderSize + len(b.records) }
 
-// Build returns the batch. An empty one, or one over MaxSize (ErrTooLarge), is refused.
+// Build returns the batch. It fails if the batch is empty or larger than MaxSize (ErrTooLarge).
 func (b *Builder) Build(base int64, epoch raft.Epoch) ([]byte, error) {
 	if b.h.Count == 0 {
 		return nil, errors.New("build batch: no record")
@@ -76,7 +77,8 @@ func (b *Builder) Build(base int64, epoch raft.Epoch) ([]byte, error) {
 	return appendBatch(make([]byte, 0, HeaderSize+len(records)), h, records), nil
 }
 
-// Empty makes a batch without records for one offset. Clients that read it go on behind it.
+// Empty returns a batch that covers one offset and has no records. A client that reads it advances
+// past that offset.
 func Empty(offset int64, epoch raft.Epoch, timestamp int64) []byte {
 	h := NewBuilder(timestamp, None).h
 	h.BaseOffset, h.Epoch = offset, epoch
@@ -91,7 +93,7 @@ func appendBatch(p []byte, h Header, records []byte) []byte {
 	return p
 }
 
-// putHeader fills in the header of the batch that is p, and returns its CRC.
+// putHeader fills in the header of the batch p and returns its CRC.
 func putHeader(p []byte, h Header) uint32 {
 	be := binary.BigEndian
 	be.PutUint64(p, uint64(h.BaseOffset))
@@ -133,7 +135,8 @@ func appendBytes(p, b []byte) []byte {
 	return append(binary.AppendVarint(p, int64(len(b))), b...)
 }
 
-// HideControl returns whole batches with an empty one in the place of each control batch, as compaction leaves behind.
+// HideControl replaces each control batch in raw with an empty data batch, like those that compaction
+// leaves.
 func HideControl(raw []byte) []byte {
 	var out []byte
 	at, kept := 0, 0

@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync" //nolint:depguard // decoders are dear to make and are pooled; nothing else is shared
+	"sync" //nolint:depguard // decoders are expensive to create and are pooled; nothing else is shared
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
@@ -33,14 +33,15 @@ func (c Codec) String() string {
 	return [...]string{"none", "gzip", "snappy", "lz4", "zstd"}[c]
 }
 
-// MaxDecoded bounds what the records of one batch may unpack to, in bytes: checkpoints hold them unpacked, in one batch.
+// MaxDecoded is the limit, in bytes, for the decompressed records of one batch. They must fit into one
+// uncompressed batch.
 const MaxDecoded = MaxSize - HeaderSize
 
-// zstdMemory bounds what the decoder may take, in bytes. It refuses frames whose window is larger, however little they
-// hold, and compressors at high levels declare large ones.
+// zstdMemory limits the decoder's memory, in bytes. The decoder rejects frames that declare a larger
+// window, even small frames, and high compression levels declare large windows.
 const zstdMemory = 4 * MaxSize
 
-// ErrTooLarge says that a batch, or what it unpacks to, is over its limit.
+// ErrTooLarge means that a batch exceeds its size limit, before or after decompression.
 var ErrTooLarge = errors.New("over the size limit")
 
 // xerial's header: magic, version 1, lowest compatible version 1; then blocks of {int32 length, snappy block}.
@@ -52,7 +53,7 @@ var (
 	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
 	lz4Readers  = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	zstdReader  = sync.OnceValue(func() *zstd.Decoder {
-		// Without a stream no goroutine is started; DecodeAll may be called from many.
+		// Without a stream the decoder starts no goroutine. DecodeAll is safe for concurrent use.
 		d, err := zstd.NewReader(nil, zstd.WithDecoderConcurrency(0), zstd.WithDecoderMaxMemory(zstdMemory), zstd.WithDecoderLowmem(true))
 		if err != nil {
 			panic(err) // options are constants
@@ -68,7 +69,7 @@ var (
 	})
 )
 
-// decode unpacks the records of a batch to at most limit bytes. For None it returns src itself.
+// decode decompresses the records of a batch to at most limit bytes. For None it returns src itself.
 func decode(c Codec, src []byte, limit int) ([]byte, error) {
 	var out []byte
 	var err error
@@ -99,7 +100,8 @@ func decode(c Codec, src []byte, limit int) ([]byte, error) {
 	return out, err
 }
 
-// readLimited reads r to its end; the buffer grows with what really comes, not with what a header promises.
+// readLimited reads r to its end. The buffer grows with the actual data, not with a size that a header
+// claims.
 func readLimited(r io.Reader, sizeHint, limit int) ([]byte, error) {
 	buf := bytes.NewBuffer(make([]byte, 0, min(4*sizeHint, limit)+bytes.MinRead))
 	if _, err := buf.ReadFrom(io.LimitReader(r, int64(limit)+1)); err != nil {
@@ -144,7 +146,7 @@ func appendSnappy(out, block []byte, limit int) ([]byte, error) {
 	if n > limit-len(out) {
 		return nil, fmt.Errorf("records unpack to more than %d bytes: %w", limit, ErrTooLarge)
 	}
-	// A block of snappy shrinks to no less than about 1/64: what promises more is not snappy, and not worth the memory.
+	// Snappy compresses at most about 64:1, so reject a larger claimed size before allocating for it.
 	if n > 64*len(block)+64 {
 		return nil, fmt.Errorf("block of %d bytes claims to unpack to %d", len(block), n)
 	}
@@ -164,7 +166,7 @@ func decodeZstd(src []byte, limit int) ([]byte, error) {
 	return out, err
 }
 
-// encode packs records as a producer would.
+// encode compresses records as a producer would.
 func encode(c Codec, src []byte) ([]byte, error) {
 	var buf bytes.Buffer
 	switch c {

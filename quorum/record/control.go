@@ -10,7 +10,7 @@ import (
 // ControlType is the kind of a control record, as its key names it.
 type ControlType int16
 
-// The control records of KRaft. Types 0 and 1 end transactions, which there are none of.
+// The control records of KRaft. Types 0 and 1 are transaction markers, which are not supported.
 const (
 	TypeLeaderChange   ControlType = 2
 	TypeSnapshotHeader ControlType = 3
@@ -42,21 +42,22 @@ type Control struct {
 	Record raft.ControlRecord // nil for SnapshotHeader and SnapshotFooter
 	// LastContainedLogTimestamp of a SnapshotHeader: append time of the last record it covers, milliseconds since 1970.
 	LastContainedLogTimestamp int64
-	// Sum, if Summed, of a SnapshotFooter: CRC-32C of all bytes of the checkpoint before the footer's batch. A batch's own
-	// checksum does not cover its base offset and epoch, and in a compacted checkpoint nothing else tells them. It is a
-	// tagged field of ours, which Kafka passes over.
+	// Sum is set in a SnapshotFooter if Summed is true. It is the CRC-32C of all bytes of the checkpoint
+	// before the footer's batch. A batch's own CRC does not cover its base offset and epoch, and a
+	// compacted checkpoint has gaps, so they cannot be inferred either. Sum is stored in a tagged field
+	// that Kafka ignores.
 	Sum    uint32
 	Summed bool
 
-	GroupRecords []GroupRecord  // of a LeaderChange that brings some
-	Groups       *GroupSnapshot // of a SnapshotHeader; nil: it says nothing of notes
+	GroupRecords []GroupRecord  // in a LeaderChange that carries consumer group state
+	Groups       *GroupSnapshot // in a SnapshotHeader; nil if the checkpoint has no group state
 }
 
-// sumTag numbers the tagged field of a SnapshotFooter that holds Sum.
+// sumTag is the tag of the SnapshotFooter field that holds Sum.
 const sumTag = 4096
 
-// EncodeControl makes the control batch of these records, at least one, all with the same time (milliseconds since
-// 1970), as Kafka writes it.
+// EncodeControl encodes one or more control records as a batch, as Kafka does. All get the same
+// timestamp (milliseconds since 1970).
 func EncodeControl(base int64, epoch raft.Epoch, timestamp int64, records ...raft.ControlRecord) []byte {
 	controls := make([]Control, len(records))
 	for i, r := range records {
@@ -75,7 +76,8 @@ func EncodeControl(base int64, epoch raft.Epoch, timestamp int64, records ...raf
 	return EncodeControls(base, epoch, timestamp, controls...)
 }
 
-// EncodeControls is EncodeControl for records of any kind: the head and foot of a checkpoint are such batches.
+// EncodeControls is like EncodeControl, but also accepts the header and footer records of a
+// checkpoint.
 func EncodeControls(base int64, epoch raft.Epoch, timestamp int64, records ...Control) []byte {
 	if len(records) == 0 {
 		panic("control batch without a record") // Kafka refuses it too
@@ -90,7 +92,7 @@ func EncodeControls(base int64, epoch raft.Epoch, timestamp int64, records ...Co
 	return appendBatch(make([]byte, 0, b.Size()), h, b.records)
 }
 
-// DecodeControl reads the control records that a log may hold. Any other is ErrUnknown.
+// DecodeControl decodes the control records that are valid in a log. Any other type is ErrUnknown.
 func DecodeControl(b Batch) ([]raft.ControlRecord, error) {
 	controls, err := DecodeControls(b)
 	if err != nil {
@@ -137,7 +139,7 @@ func decodeControl(r Record) (Control, error) {
 	c := Control{Type: ControlType(binary.BigEndian.Uint16(r.Key[2:])), Offset: r.Offset}
 	f := fields{p: r.Value}
 	version := f.int16()
-	// LeaderChange 1 (directory ids of voters) exists but is never written; read it all the same.
+	// Version 1 of LeaderChange adds the voters' directory ids. Kafka defines it but never writes it.
 	if version != 0 && (c.Type != TypeLeaderChange || version != 1) {
 		if f.bad {
 			return Control{}, corrupt("%s of %d bytes", c.Type, len(r.Value))
@@ -235,7 +237,8 @@ func appendControl(p []byte, c Control) []byte {
 // appendLen writes the length of a compact array or string.
 func appendLen(p []byte, n int) []byte { return binary.AppendUvarint(p, uint64(n)+1) }
 
-// fields reads a flexible message; after a bad field it yields zeros and says so at the end.
+// fields decodes a message in Kafka's flexible encoding. After an invalid field it sets bad and
+// returns zero values.
 type fields struct {
 	p   []byte
 	bad bool
@@ -282,7 +285,8 @@ func (f *fields) uvarint() uint64 {
 	return v
 }
 
-// array reads the length of an array whose elements take at least size bytes each; null is bad.
+// array reads the length of an array whose elements take at least size bytes each. A null array is
+// invalid.
 func (f *fields) array(size int) int {
 	n := int(f.uvarint()) - 1
 	if f.bad || n < 0 || n > len(f.p)/size {

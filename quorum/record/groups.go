@@ -7,50 +7,53 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// GroupRecord is a key and a value that the leader keeps in the log, and that no client reads. Of each key the newest counts.
+// GroupRecord is a key and value of consumer group state that the leader stores in the log. Clients
+// never read it. The newest record of each key wins.
 //
-// Notes ride in a tagged field of a LeaderChange, beside what opens an epoch, because every reader knows that record, passes
-// over tagged fields that it does not know, and makes nothing of a second LeaderChange in an epoch. A control record of a kind
-// of its own would end every member that is too old to know it.
+// Group records travel in a tagged field of a LeaderChange control record. Every release knows that
+// record, ignores unknown tagged fields, and ignores a second LeaderChange in an epoch. A new control
+// record type would stop every member that is too old to know it.
 type GroupRecord struct {
 	Key   []byte
-	Value []byte // nil: there is none any more
+	Value []byte // nil deletes the key
 }
 
-// GroupSnapshot is what a checkpoint says of the notes, in a tagged field of its SnapshotHeader.
+// GroupSnapshot is the consumer group state of a checkpoint. It is stored in a tagged field of the
+// SnapshotHeader.
 type GroupSnapshot struct {
-	RecordEnd int64         // offset behind the last record that clients see
-	Records   []GroupRecord // all that were in force
+	RecordEnd int64         // offset after the last record that clients can see
+	Records   []GroupRecord // the current record of every key
 }
 
-// groupsTag numbers the tagged field.
+// groupsTag is the tag of the field that holds group state:
 //
-//	LeaderChange    notes [] {key bytes, value nullable bytes}
-//	SnapshotHeader  record end int64, notes []
+//	LeaderChange    records [] {key bytes, value nullable bytes}
+//	SnapshotHeader  record end int64, records []
 //
-// Arrays and bytes are compact as in Kafka's flexible versions.
+// Arrays and bytes use the compact encoding of Kafka's flexible versions.
 const groupsTag = 4097
 
-// EncodeGroupRecords makes a batch of notes for the log. Its offset and epoch are written by Stamp. The change repeats the one that
-// opened the epoch.
-func EncodeGroupRecords(change raft.LeaderChange, timestamp int64, notes []GroupRecord) []byte {
-	return EncodeControls(0, 0, timestamp, Control{Type: TypeLeaderChange, Record: change, GroupRecords: notes})
+// EncodeGroupRecords encodes group records as a batch for the log. Stamp sets its offset and epoch
+// later. change repeats the LeaderChange that opened the epoch.
+func EncodeGroupRecords(change raft.LeaderChange, timestamp int64, records []GroupRecord) []byte {
+	return EncodeControls(0, 0, timestamp, Control{Type: TypeLeaderChange, Record: change, GroupRecords: records})
 }
 
-// GroupRecords returns the notes in a batch of the log.
+// GroupRecords returns the group records in a batch of the log.
 func GroupRecords(b Batch) ([]GroupRecord, error) {
 	if !b.IsControl() {
 		return nil, nil
 	}
 	controls, err := DecodeControls(b)
-	var notes []GroupRecord
+	var records []GroupRecord
 	for _, c := range controls {
-		notes = append(notes, c.GroupRecords...)
+		records = append(records, c.GroupRecords...)
 	}
-	return notes, err
+	return records, err
 }
 
-// appendGroupsTag writes the tagged fields of a LeaderChange or a SnapshotHeader: ours, or none.
+// appendGroupsTag writes the tagged fields of a LeaderChange or SnapshotHeader: the group state, if
+// there is any.
 func appendGroupsTag(p []byte, c Control) []byte {
 	switch {
 	case c.Groups != nil:
@@ -61,7 +64,7 @@ func appendGroupsTag(p []byte, c Control) []byte {
 	return append(p, 0)
 }
 
-// groupsTag reads what appendOwn writes. Notes are copied.
+// groupsTag reads what appendGroupsTag writes. It copies the records.
 func (f *fields) groupsTag(c *Control) {
 	value := f.tagged(groupsTag)
 	if f.bad || value == nil {
@@ -76,9 +79,9 @@ func (f *fields) groupsTag(c *Control) {
 	f.bad = in.bad || len(in.p) > 0
 }
 
-func appendGroupRecords(p []byte, notes []GroupRecord) []byte {
-	p = appendLen(p, len(notes))
-	for _, n := range notes {
+func appendGroupRecords(p []byte, records []GroupRecord) []byte {
+	p = appendLen(p, len(records))
+	for _, n := range records {
 		p = append(appendLen(p, len(n.Key)), n.Key...)
 		if n.Value == nil {
 			p = append(p, 0)
@@ -90,11 +93,11 @@ func appendGroupRecords(p []byte, notes []GroupRecord) []byte {
 }
 
 func (f *fields) groupRecords() []GroupRecord {
-	var notes []GroupRecord
+	var records []GroupRecord
 	for range f.array(2) {
-		notes = append(notes, GroupRecord{Key: slices.Clone(f.take(f.array(1))), Value: f.nullable()})
+		records = append(records, GroupRecord{Key: slices.Clone(f.take(f.array(1))), Value: f.nullable()})
 	}
-	return notes
+	return records
 }
 
 // nullable copies compact bytes; nil stands for null.
@@ -106,7 +109,7 @@ func (f *fields) nullable() []byte {
 	return append([]byte{}, f.take(n-1)...)
 }
 
-// tagged reads tagged fields and returns the one with that number; nil if there is none.
+// tagged reads all tagged fields and returns the value of the given tag, or nil.
 func (f *fields) tagged(number uint64) (value []byte) {
 	for n := f.uvarint(); n > 0 && !f.bad; n-- {
 		tag, v := f.uvarint(), f.take(int(f.uvarint()))

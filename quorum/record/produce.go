@@ -8,7 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Mode is topic.mode: what the log makes of keys.
+// Mode is the setting topic.mode. It decides whether the log interprets keys.
 type Mode uint8
 
 // The modes.
@@ -25,15 +25,15 @@ const (
 	UnsupportedCodec raft.ErrorCode = 76
 )
 
-// Rejection says why a client's batch is not appended: the code for its Produce answer, the records that are to blame
-// (none: the batch as a whole) and a sentence.
+// Rejection explains why a client's batch is not appended: the error code for the Produce response,
+// the indexes of the invalid records (none if the whole batch is invalid), and a message.
 type Rejection struct { //nolint:errname // it reads as what it is
 	Code    raft.ErrorCode
 	Records []int
 	Reason  string
 }
 
-// maxRecordErrors bounds the records that a Rejection names.
+// maxRecordErrors limits how many records a Rejection lists.
 const maxRecordErrors = 1000
 
 func (r *Rejection) Error() string {
@@ -51,8 +51,9 @@ func reject(code raft.ErrorCode, format string, args ...any) error {
 	return &Rejection{Code: code, Reason: fmt.Sprintf(format, args...)}
 }
 
-// CheckProduce checks the records field of a Produce request: exactly one whole batch that may be appended as it is.
-// Compressed records are unpacked to be checked, and kept packed. Any error is a *Rejection.
+// CheckProduce validates the records field of a Produce request, which must be exactly one batch that
+// can be appended unchanged. Compressed records are decompressed for the check but stored compressed.
+// Any error is a *Rejection.
 func CheckProduce(p []byte, mode Mode) (Batch, error) {
 	b, err := produced(p)
 	if err != nil {
@@ -93,7 +94,7 @@ func CheckProduce(p []byte, mode Mode) (Batch, error) {
 	return b, nil
 }
 
-// produced parses the one batch in p, naming old formats and sizes for what they are.
+// produced parses the single batch in p. Old formats and oversized batches get their own errors.
 func produced(p []byte) (Batch, error) {
 	if len(p) < HeaderSize {
 		return Batch{}, reject(raft.CorruptMessage, "%d bytes are no record batch", len(p))

@@ -5,7 +5,8 @@ import (
 	"iter"
 )
 
-// Record is one record of a batch. Its slices are those of the batch, or of the buffer it was unpacked to.
+// Record is one record of a batch. Its slices point into the batch, or into the buffer it was
+// decompressed to.
 type Record struct {
 	Offset    int64
 	Timestamp int64  // milliseconds since 1970
@@ -37,8 +38,8 @@ func (r Record) Headers() []RecordHeader {
 	return hs
 }
 
-// Records walks the records of b, which are unpacked to at most MaxDecoded bytes. The first error ends the walk.
-// For an uncompressed batch nothing is allocated.
+// Records iterates over the records of b, decompressing at most MaxDecoded bytes. The first error ends
+// the iteration. Nothing is allocated for an uncompressed batch.
 func (b Batch) Records() iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		p, err := decode(b.Codec(), b.Raw[HeaderSize:], MaxDecoded)
@@ -107,7 +108,7 @@ func parseRecord(p []byte, h Header) (Record, int, error) {
 	return r, n + int(length), nil
 }
 
-// cursor reads record fields; after a bad one it yields zeros and says so once, at the end.
+// cursor reads record fields. After an invalid field it sets bad and returns zero values.
 type cursor struct {
 	p   []byte
 	bad bool

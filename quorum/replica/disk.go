@@ -11,14 +11,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// Flush is one fsync of the log, for the driver to run beside the Replica.
+// Flush is one fsync of the log. The driver runs it concurrently with Step.
 type Flush struct {
 	log        *storage.Log
 	generation uint64
 	end        int64
 }
 
-// Run makes durable what was appended before it began. It may be called on any goroutine, once.
+// Run makes durable everything that was appended before it began. Call it once, on any goroutine.
 func (f *Flush) Run() (err error) {
 	f.end, err = f.log.Flush()
 	return err
@@ -26,14 +26,14 @@ func (f *Flush) Run() (err error) {
 
 func (r *Replica) startFlush() {
 	if r.flush != nil {
-		panic("the core asked for a second flush beside the first")
+		panic("the core requested a flush while another is running")
 	}
 	r.flush = &Flush{log: r.log, generation: r.generation}
 	r.out.Flush = r.flush
 }
 
-// flushed takes in the outcome of the outstanding flush. After a failed fsync nobody knows what is on the disk, and
-// asking again would be answered with success: so it is fatal.
+// flushed handles the result of the outstanding flush. A failed fsync is fatal: the state of the disk
+// is unknown, and a second fsync would falsely report success.
 func (r *Replica) flushed(e Flushed) {
 	if e.Flush != r.flush {
 		panic("a flush was reported that is not outstanding")
@@ -47,11 +47,12 @@ func (r *Replica) flushed(e Flushed) {
 	r.feed(raft.Flushed{End: e.Flush.end, Generation: e.Flush.generation})
 }
 
-// receive checks the bytes that a Fetch of ours brought, tells the core where they lie, and keeps them until it decided.
+// receive validates the records of a Fetch response, passes their summaries to the core, and keeps the
+// bytes until the core has decided what to append.
 //
-// The bytes may be bad without anybody being wrong: the sender may have been truncating while it sent (KAFKA-18723).
-// So nothing at or behind the first bad batch is believed, and the next Fetch asks again. A control record of a kind we
-// do not know is another thing: skipping it would make two logs with one history, so the process ends.
+// Invalid bytes need not be a bug: the leader may have truncated its log while sending (KAFKA-18723).
+// The follower drops the first invalid batch and everything after it, and fetches again. An unknown
+// control record is fatal instead, because skipping it would make this replica diverge.
 func (r *Replica) receive(e Fetched) {
 	r.beforeAppend()
 	batches, size, err := record.Fetched(e.Records)
@@ -63,7 +64,7 @@ func (r *Replica) receive(e Fetched) {
 		if batches[0].BaseOffset >= r.log.End() {
 			err = r.continues(batches[0])
 		}
-		if err != nil || batches[0].BaseOffset < r.log.End() { // the latter came before, and is being flushed
+		if err != nil || batches[0].BaseOffset < r.log.End() { // a duplicate of batches that are being flushed
 			batches, size = nil, 0
 		}
 	}
@@ -79,12 +80,13 @@ func (r *Replica) receive(e Fetched) {
 	delete(r.fetched, e.Correlation)
 }
 
-// batchStart is where the batch begins that holds an offset, or the offset if the log has none. A log is cut between batches only.
-// A leader of this quorum names no other place, but one of another quorum may.
+// batchStart returns the base offset of the batch that contains offset, or offset itself if the log
+// does not contain it. The log can only be truncated between batches. This quorum's leader never asks
+// for anything else, but another quorum's leader might.
 func (r *Replica) batchStart(offset int64) int64 {
 	start, found := offset, errors.New("found")
 	if offset > r.log.Start() && offset < r.log.End() {
-		_ = r.log.Walk(offset, r.log.End(), func(b record.Batch) error { // the cut reports a log that cannot be read
+		_ = r.log.Walk(offset, r.log.End(), func(b record.Batch) error { // Truncate reports an unreadable log
 			start = min(b.BaseOffset, offset)
 			return found
 		})
@@ -92,8 +94,8 @@ func (r *Replica) batchStart(offset int64) int64 {
 	return start
 }
 
-// continues checks that a fetched batch may follow what the log holds. The core judges the leader's word; this is about
-// bytes, which whoever speaks for the leader may have mixed up.
+// continues checks that a fetched batch can follow the end of the log. The core checks the leader's
+// epoch and offsets; this check guards against wrong bytes in the response.
 func (r *Replica) continues(b raft.Batch) error {
 	if end, epoch := r.log.End(), r.log.LastEpoch(); b.BaseOffset != end || b.Epoch < epoch {
 		return fmt.Errorf("batch at offset %d epoch %d does not continue the log, which ends at offset %d epoch %d", b.BaseOffset, b.Epoch, end, epoch)
@@ -101,7 +103,7 @@ func (r *Replica) continues(b raft.Batch) error {
 	return nil
 }
 
-// fatalOf turns an error of the directory into the end of the process.
+// fatalOf converts a storage error into a fatal error.
 func fatalOf(doing string, err error) *raft.Fatal {
 	var f *storage.Fault
 	switch {
@@ -114,39 +116,41 @@ func fatalOf(doing string, err error) *raft.Fatal {
 	}
 }
 
-// beforeAppend looks at the disk if what follows may be appended at once, before the core decides on that: the disk may
-// have been filled by somebody else a moment ago. Beside a flush nothing is appended.
+// beforeAppend checks the free space before the core decides whether to append, because another
+// process may just have filled the disk. Nothing is appended during a flush, so the check is skipped
+// then.
 func (r *Replica) beforeAppend() {
 	if r.flush == nil {
 		r.checkSpace()
 	}
 }
 
-// checkSpace lets the core hear when the disk falls below its reserve, or is above it again.
+// checkSpace tells the core when the free space falls below the reserve or rises above it again.
 func (r *Replica) checkSpace() {
 	r.nextSpace = r.now.Add(spaceEvery)
 	before := r.reserve
 	if before == r.measureSpace() {
 		return
 	}
-	r.untold, r.snapshots.clean = true, r.now // a reader need not keep what it kept above the reserve
+	r.reserveChanged, r.snapshots.clean = true, r.now // checkpoints that were kept for downloads may have to go now
 	if err := r.rollIfLowOnSpace(); err != nil {
-		r.fail(fatalOf("begin a segment", err))
+		r.fail(fatalOf("roll the segment", err))
 	}
 	if before.Full {
 		if err := r.dir.ProvideSpare(); err != nil {
-			r.fail(fatalOf("make room for the next vote", err))
+			r.fail(fatalOf("reserve space for the next vote", err))
 		}
 	}
 }
 
-// measureSpace notes how much room there is. If that cannot be told, the write itself will tell.
+// measureSpace updates the free space. If the file system cannot report it, a failing write will
+// reveal a full disk.
 func (r *Replica) measureSpace() raft.Reserve {
 	had := r.dir.HasBallast()
 	if !had && r.now >= r.nextBallast {
 		r.nextBallast = r.now.Add(spaceEvery)
 		if err := r.dir.ProvideBallast(); err != nil {
-			r.fail(fatalOf("make room for when the disk is full", err))
+			r.fail(fatalOf("create the ballast file", err))
 		}
 	}
 	r.free = -1
@@ -163,8 +167,8 @@ func (r *Replica) measureSpace() raft.Reserve {
 	return r.reserve
 }
 
-// rollIfLowOnSpace ends the segment that is being written if the disk is below its reserve: the next snapshot covers it then,
-// and it can go.
+// rollIfLowOnSpace rolls the active segment if the disk is below its reserve, so that the next
+// snapshot covers the segment and it can be deleted.
 func (r *Replica) rollIfLowOnSpace() error {
 	if !r.reserve.Below {
 		return nil
@@ -175,8 +179,9 @@ func (r *Replica) rollIfLowOnSpace() error {
 	return nil
 }
 
-// writeWithBallast writes what must be written. If the disk is full, the ballast makes room for it, and the core hears of it with the
-// next event. A snapshot that is being made would take that room before.
+// writeWithBallast performs a write that must succeed. If the disk is full, it deletes the ballast
+// file and retries; the core learns of the full disk with the next event. It cancels a running
+// snapshot, which would otherwise use up the freed space.
 func (r *Replica) writeWithBallast(write func() error) error {
 	err := write()
 	if !errors.Is(err, storage.ErrDiskFull) {
@@ -189,25 +194,27 @@ func (r *Replica) writeWithBallast(write func() error) error {
 	if !released {
 		return cmp.Or(unreleased, err)
 	}
-	r.nextBallast, r.untold = r.now.Add(spaceEvery), true
-	r.reserve = raft.Reserve{Below: true, Full: true} // until the next look
+	r.nextBallast, r.reserveChanged = r.now.Add(spaceEvery), true
+	r.reserve = raft.Reserve{Below: true, Full: true} // until the next measurement
 	return write()
 }
 
-// spaceEvery is how often a member without room looks for some, if nothing else happens.
+// spaceEvery is how often an idle member checks for free space while it is below the reserve.
 const spaceEvery = time.Second
 
-// keepCommitted tells the directory how far the log is committed, so that recovery knows what cannot be a torn tail.
+// keepCommitted passes the high watermark to the directory, so that recovery knows which part of the
+// log cannot be a torn tail.
 func (r *Replica) keepCommitted() {
 	if r.highWatermark <= r.committed || r.now < r.nextCommitted {
 		return
 	}
 	r.nextCommitted = r.now.Add(committedEvery)
 	r.out.WriteCommitted = r.dir.MarkCommitted(r.now, r.highWatermark)
-	r.committed = min(r.highWatermark, r.log.FlushedEnd()) // no more than that is noted
+	r.committed = min(r.highWatermark, r.log.FlushedEnd()) // the directory records no more than this
 }
 
-// trimDue is never beside a flush: to cut a file waits for its sync, and a member on a slow disk must go on answering.
+// trimDue is when to trim preallocated zeros. It is never during a flush: truncating a file waits for
+// its fsync, and a member on a slow disk must keep responding.
 func (r *Replica) trimDue() raft.Instant {
 	if r.flush != nil {
 		return raft.Never
@@ -215,12 +222,12 @@ func (r *Replica) trimDue() raft.Instant {
 	return r.log.TrimDue()
 }
 
-// trim tells the log when appends have paused.
+// trim removes the preallocated zeros once appends have paused.
 func (r *Replica) trim() {
 	if r.out.Fatal != nil || r.now < r.trimDue() {
 		return
 	}
 	if err := r.log.Trim(); err != nil {
-		r.fail(fatalOf("cut the zeros off the log", err))
+		r.fail(fatalOf("trim preallocated zeros", err))
 	}
 }

@@ -1,21 +1,23 @@
-// Package replica is one member of the quorum without goroutines and without a network: the raft core, its directory and
-// the memory of idempotent producers, put together.
+// Package replica is one member of the quorum without goroutines and without a network. It combines
+// the raft core, the data directory, and the state of producers and consumer groups.
 //
 // # Contract of the driver
 //
-// One goroutine owns a Replica. For everything that happens it calls Step(now, event) and carries out the Output: deliver
-// the answers and the sends, and run the flush. Step has already made durable what must be durable before a message may
-// leave. It calls Step with Tick when the instant of Deadline has come.
+// One goroutine, the driver, owns a Replica. For every event it calls Step and carries out the Output:
+// it delivers the responses, sends the requests, and runs the flush and the jobs. Step has already
+// made durable whatever must be durable before a message is sent. The driver calls Step with Tick when
+// Deadline has passed.
 //
-// A flush is the one thing that Step does not do itself, because everything else goes on beside it: the driver calls
-// Flush.Run on a goroutine of its own (or, in a simulation, later) and reports the outcome as Flushed. At most one is
+// Step does not wait for slow disk work. The driver runs Flush.Run and Job.Run on other goroutines
+// (or, in a simulation, later) and reports the results as Flushed and Done. At most one flush is
 // outstanding.
 //
-// What reaches a client is decided here as well: reads below the high watermark, parked until enough of it is there; the
-// high watermark that is shown never falls; a duplicate of an append is answered like the append.
+// This package also decides what clients see. Reads return only committed records and wait until
+// enough are available. The high watermark that clients see never decreases. A duplicate append gets
+// the same response as the original.
 //
-// Given the same directory, the same random source and the same events at the same instants, a Replica does the same:
-// the simulation drives it with its own disk, clock and network.
+// A Replica is deterministic given the same directory, random source, events and times. The simulation
+// drives it with its own disk, clock and network.
 //
 // Do not rely on this package: it may change with any release.
 package replica

@@ -13,75 +13,77 @@ import (
 type Event interface{ event() }
 
 type (
-	// Tick tells that Deadline has come. Harmless at any other time.
+	// Tick reports that Deadline has passed. It is harmless at any other time.
 	Tick struct{}
 
-	// Core is an event of the raft core that comes without bytes: Inbound, Outcome (but not of a Fetch or FetchSnapshot that
-	// succeeded), ConnectionLost, Handoff, ChangeVoters, UpgradeKRaft, Shutdown, Reserve.
+	// Core is an event of the raft core that carries no record bytes: Inbound, Outcome (except of a
+	// successful Fetch or FetchSnapshot), ConnectionLost, Handoff, ChangeVoters, UpgradeKRaft, Shutdown,
+	// Reserve.
 	Core struct{ Event raft.Event }
 
-	// Fetched is the answer to a Fetch of ours. Records are the bytes as they came; the Replica keeps them.
+	// Fetched is the response to this replica's Fetch. Records are the bytes as received.
 	Fetched struct {
 		Correlation raft.Correlation
-		From        *raft.Peer         // who answered, as in raft.Outcome
+		From        *raft.Peer         // the responding peer, as in raft.Outcome
 		Response    raft.FetchResponse // without Batches
 		Records     []byte
 	}
 
-	// Produce appends one client batch, checked by CheckProduce. Its answer is ProduceResult: REQUEST_TIMED_OUT if its
-	// fate is not known after Timeout. The batch may be appended all the same; a retry of it is then a duplicate.
+	// Produce appends one client batch that CheckProduce has validated. The response is a ProduceResult,
+	// with REQUEST_TIMED_OUT if the batch is not committed within Timeout. It may still be committed
+	// later; a retry is then a duplicate.
 	Produce struct {
 		ID      raft.RequestID
 		Batch   ClientBatch
 		Timeout time.Duration // 0: none
 	}
 
-	// InitProducer asks the leader for a producer id. Its answer is InitProducerResult.
+	// InitProducer asks the leader for a producer id. The response is an InitProducerResult.
 	InitProducer struct{ ID raft.RequestID }
 
-	// Read is a client's Fetch: whole batches from the one that holds Offset, below the high watermark. Its answer is
-	// ReadResult, parked for up to MaxWait until MinBytes are there.
+	// Read is a client's Fetch. It returns committed batches, starting with the one that contains Offset.
+	// The response is a ReadResult; it waits up to MaxWait for MinBytes.
 	Read struct {
 		ID          raft.RequestID
-		LeaderEpoch raft.Epoch // what the client believes; negative: it does not say
+		LeaderEpoch raft.Epoch // the client's current leader epoch; negative: not given
 		Offset      int64
 		MinBytes    int
 		MaxBytes    int
 		MaxWait     time.Duration
 	}
 
-	// ListOffsets asks for an offset. Its answer is ListOffsetsResult. Only the leader answers; for Latest it first
-	// proves that it still leads.
+	// ListOffsets looks up an offset. The response is a ListOffsetsResult. Only the leader serves it; for
+	// Latest the leader first confirms that it still leads.
 	ListOffsets struct {
 		ID          raft.RequestID
 		LeaderEpoch raft.Epoch // negative: not given
 		Timestamp   int64      // milliseconds, or Latest, Earliest, MaxTimestamp
 	}
 
-	// EpochEnd asks where an epoch ends (OffsetForLeaderEpoch). Its answer is EpochEndResult.
+	// EpochEnd asks where an epoch ends (OffsetForLeaderEpoch). The response is an EpochEndResult.
 	EpochEnd struct {
 		ID          raft.RequestID
 		LeaderEpoch raft.Epoch // negative: not given
 		Epoch       raft.Epoch
 	}
 
-	// Group asks the coordinator of consumer groups. Its answer is the group.Response that goes with the request.
+	// Group is a request to the consumer group coordinator. The response is the matching group.Response.
 	Group struct {
 		ID      raft.RequestID
 		Request group.Request
 	}
 
-	// RewriteGroups lets a leader write all notes once more, so that members learn them whose snapshots do not know them. One
-	// that does not know them all itself declares with it that there are no others.
+	// RewriteGroups makes the leader write all group records again, for members whose snapshots have no
+	// group state. If the leader's own state is incomplete, this declares that there are no other records.
 	RewriteGroups struct{}
 
-	// Flushed reports what became of a Flush.
+	// Flushed reports the result of a Flush.
 	Flushed struct {
 		Flush *Flush
 		Err   error
 	}
 
-	// FetchedSnapshot is the answer to a FetchSnapshot of ours, with the bytes that came.
+	// FetchedSnapshot is the response to this replica's FetchSnapshot, with the bytes received.
 	FetchedSnapshot struct {
 		Correlation raft.Correlation
 		From        *raft.Peer
@@ -89,14 +91,14 @@ type (
 		Data        []byte
 	}
 
-	// Done reports that a Job has run, and what became of it.
+	// Done reports the result of a Job.
 	Done struct {
 		Job *Job
 		Err error
 	}
 )
 
-// The timestamps with a meaning of their own in ListOffsets.
+// Special timestamps of ListOffsets.
 const (
 	Latest       int64 = -1
 	Earliest     int64 = -2

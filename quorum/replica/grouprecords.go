@@ -6,10 +6,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
-// writeGroupRecords appends notes to the log, as a client's batch is appended. Done hears what became of them, perhaps before
-// writeNotes returns, and must not let anything else happen to the replica.
-func (r *Replica) writeGroupRecords(notes []record.GroupRecord, done func(raft.ErrorCode)) {
-	if r.groupBytesAfter(notes) > maxGroupBytes {
+// writeGroupRecords appends group records to the log like a client's batch. done receives the result,
+// possibly before this function returns, and must not step the replica.
+func (r *Replica) writeGroupRecords(records []record.GroupRecord, done func(raft.ErrorCode)) {
+	if r.groupBytesAfter(records) > maxGroupBytes {
 		done(raft.RecordBatchTooLarge)
 		return
 	}
@@ -20,19 +20,20 @@ func (r *Replica) writeGroupRecords(notes []record.GroupRecord, done func(raft.E
 	for _, v := range r.node.Status().Voters {
 		change.Voters = append(change.Voters, v.Key.ID)
 	}
-	raw := record.EncodeGroupRecords(change, r.cfg.Wall().UnixMilli(), notes)
+	raw := record.EncodeGroupRecords(change, r.cfg.Wall().UnixMilli(), records)
 	r.proposals[id] = &proposal{bytes: raw, producerID: state.NoProducer, done: done}
 	r.feed(raft.Propose{ID: id, Records: 1, Bytes: len(raw)})
 }
 
-// newest leaves out the notes that later ones replace: a group that many join at once changes its note with each.
-func newest(notes []record.GroupRecord) []record.GroupRecord {
+// newest keeps only the last record of each key. When many consumers join a group at once, each join
+// rewrites the group's record.
+func newest(records []record.GroupRecord) []record.GroupRecord {
 	last := map[string]int{}
-	for i, n := range notes {
+	for i, n := range records {
 		last[string(n.Key)] = i
 	}
 	kept := make([]record.GroupRecord, 0, len(last))
-	for i, n := range notes {
+	for i, n := range records {
 		if last[string(n.Key)] == i {
 			kept = append(kept, n)
 		}
@@ -40,13 +41,15 @@ func newest(notes []record.GroupRecord) []record.GroupRecord {
 	return kept
 }
 
-// maxGroupBytes bounds the bytes of all notes together, since a snapshot holds them in one batch.
+// maxGroupBytes limits the total size of all group records, because a snapshot stores them in one
+// batch.
 const maxGroupBytes = record.MaxSize / 2
 
-// groupBytesAfter is how many bytes all notes may have once these are committed; 0 if none of them takes more than it did.
-func (r *Replica) groupBytesAfter(notes []record.GroupRecord) int {
+// groupBytesAfter is an upper bound for the size of all group records once these are committed, or 0
+// if none of them grows.
+func (r *Replica) groupBytesAfter(records []record.GroupRecord) int {
 	more := 0
-	for _, n := range notes {
+	for _, n := range records {
 		before := r.groupState.Value(string(n.Key))
 		if more += max(0, len(n.Value)-len(before)); before == nil && n.Value != nil {
 			more += len(n.Key)
@@ -58,5 +61,5 @@ func (r *Replica) groupBytesAfter(notes []record.GroupRecord) int {
 	return r.groupState.Bytes() + more
 }
 
-// groupBatchID marks the ids of batches of notes: the driver counts its own from 1.
+// groupBatchID marks the request ids of group record batches. The driver's own ids count up from 1.
 const groupBatchID raft.RequestID = 1 << 63

@@ -10,24 +10,27 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
-// groups is the coordinator of consumer groups, while this member leads, and what waits for it.
+// groups holds the consumer group coordinator while this member leads, and the requests that wait for
+// it.
 //
-// The coordinator goes ahead of the log: it decides at once, and what it notes is written in batches, one at a time. An answer
-// that rests on a note leaves once that is committed. If notes cannot be written, their groups go back to what is committed. If
-// the lead is lost, the coordinator is given up, with all that it had decided; the next one begins with what is committed.
+// The coordinator runs ahead of the log: it decides immediately, and its records are written in
+// batches, one batch at a time. A response that depends on a record is sent once that record is
+// committed. If records cannot be written, their groups revert to the committed state. When the member
+// loses leadership it drops the coordinator with all uncommitted decisions; the next coordinator
+// starts from the committed state.
 type groups struct {
-	coordinator *group.Coordinator // nil: this member does not coordinate
-	epoch       raft.Epoch         // in which it leads
+	coordinator *group.Coordinator // nil if this member is not the coordinator
+	epoch       raft.Epoch         // in which the coordinator was created
 	open        map[raft.RequestID]group.Request
-	fetches     map[raft.RequestID]group.Fetch // that wait for the proof that nobody else leads
+	fetches     map[raft.RequestID]group.Fetch // waiting for confirmation that this member still leads
 
-	gathered []record.GroupRecord // for the next batch
-	settled  []group.Answer       // that wait for it
-	writing  bool                 // a batch is on its way
-	inFlight []record.GroupRecord // what it says that is new
-	written  []group.Answer       // that wait for it
+	gathered []record.GroupRecord // records for the next batch
+	settled  []group.Answer       // responses that wait for the next batch
+	writing  bool                 // a batch is in flight
+	inFlight []record.GroupRecord // the new records in that batch
+	written  []group.Answer       // responses that wait for that batch
 	outcome  *raft.ErrorCode
-	rewrite  bool // all notes, with the next batch
+	rewrite  bool // include all group records in the next batch
 }
 
 func newGroups() groups {
@@ -51,7 +54,7 @@ func (r *Replica) askGroup(e Group) {
 	r.decided(g.coordinator.Step(r.now, r.cfg.Wall(), e.ID, e.Request))
 }
 
-// fetchGroup completes a Fetch once it is known whether somebody else leads.
+// fetchGroup completes a group Fetch once the barrier has shown whether this member still leads.
 func (r *Replica) fetchGroup(id raft.RequestID, asked group.Fetch, b raft.BarrierResult) {
 	g := &r.groups
 	delete(g.fetches, id)
@@ -62,7 +65,7 @@ func (r *Replica) fetchGroup(id raft.RequestID, asked group.Fetch, b raft.Barrie
 	r.answer(id, g.coordinator.Fetched(asked, r.groupState.Value))
 }
 
-// decided takes over what came of a step of the coordinator.
+// decided handles the output of one step of the coordinator.
 func (r *Replica) decided(out group.Output) {
 	g := &r.groups
 	g.gathered = append(g.gathered, out.Records...)
@@ -83,7 +86,7 @@ func (r *Replica) answerGroup(a group.Answer) {
 	r.answer(a.ID, a.Response)
 }
 
-// refuseGroups sends those away who wait for these answers.
+// refuseGroups responds with NOT_COORDINATOR instead of the given responses.
 func (r *Replica) refuseGroups(answers []group.Answer) {
 	for _, a := range answers {
 		a.Response = group.Refuse(r.groups.open[a.ID], group.NotCoordinator)
@@ -91,7 +94,7 @@ func (r *Replica) refuseGroups(answers []group.Answer) {
 	}
 }
 
-// keepGroups does at the end of each Step what is due.
+// keepGroups runs at the end of each Step. It advances the coordinator and writes its records.
 func (r *Replica) keepGroups() {
 	g := &r.groups
 	for r.out.Fatal == nil {
@@ -107,19 +110,19 @@ func (r *Replica) keepGroups() {
 		if g.writing || len(g.gathered) == 0 && !g.rewrite {
 			return
 		}
-		notes := g.gathered
+		records := g.gathered
 		if g.rewrite {
-			// Nothing is on its way, and this epoch is committed: what is known are the newest notes of all.
-			notes = slices.Concat([]record.GroupRecord{{Key: []byte(state.ResetKey), Value: []byte{}}}, r.groupState.All(), notes)
+			// No batch is in flight and this epoch is committed, so the known records are the newest.
+			records = slices.Concat([]record.GroupRecord{{Key: []byte(state.ResetKey), Value: []byte{}}}, r.groupState.All(), records)
 			g.rewrite = false
 		}
 		g.writing, g.inFlight, g.written = true, g.gathered, g.settled
 		g.gathered, g.settled = nil, nil
-		r.writeGroupRecords(newest(notes), func(code raft.ErrorCode) { g.outcome = &code })
+		r.writeGroupRecords(newest(records), func(code raft.ErrorCode) { g.outcome = &code })
 	}
 }
 
-// canWriteGroups reports whether this member leads, and knows what is committed, where there are groups.
+// canWriteGroups reports whether groups are enabled and this member leads an epoch that has committed.
 func (r *Replica) canWriteGroups() bool {
 	return r.leads && r.epochCommitted && r.cfg.Groups.Retention > 0
 }
@@ -133,7 +136,7 @@ func (r *Replica) Groups() GroupStatus {
 	return s
 }
 
-// GroupStatus is how things stand with consumer groups.
+// this member is the coordinator; otherwise Groups is 0
 type GroupStatus struct {
 	Coordinates bool // this member is their coordinator; else it counts none
 	Groups      int
@@ -156,7 +159,7 @@ func (r *Replica) keepCoordinator() {
 	}
 }
 
-// dropCoordinator forgets what is not in the log. Whoever waits is sent to the next coordinator, but for those whose notes are
+// dropCoordinator forgets what is not in the log. Whoever waits is sent to the next coordinator, but for those whose records are
 // on their way: they may be committed all the same.
 func (r *Replica) dropCoordinator() {
 	g := &r.groups
@@ -168,10 +171,10 @@ func (r *Replica) dropCoordinator() {
 	}
 }
 
-// groupRecordsWritten completes what waited for a batch of notes.
+// groupRecordsWritten completes what waited for a batch of records.
 func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	g := &r.groups
-	answers, notes := g.written, g.inFlight
+	answers, records := g.written, g.inFlight
 	g.outcome, g.writing, g.inFlight, g.written = nil, false, nil, nil
 	if code == raft.NoError {
 		for _, a := range answers {
@@ -179,7 +182,7 @@ func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 		}
 		return
 	}
-	if code == raft.RecordBatchTooLarge && ofOneGroup(notes) {
+	if code == raft.RecordBatchTooLarge && ofOneGroup(records) {
 		for _, a := range answers {
 			r.answerGroup(group.Answer{ID: a.ID, Response: group.RefuseTooLarge(g.open[a.ID])})
 		}
@@ -188,18 +191,18 @@ func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	}
 	switch {
 	case g.coordinator == nil:
-	case code == raft.NotLeaderOrFollower: // the notes may be in the log all the same
+	case code == raft.NotLeaderOrFollower: // the records may be in the log all the same
 		r.dropCoordinator()
 	default:
-		notes = slices.Concat(notes, g.gathered) // those that came since may rest on the others
+		records = slices.Concat(records, g.gathered) // those that came since may rest on the others
 		r.refuseGroups(g.settled)
 		g.gathered, g.settled = nil, nil
-		r.decided(g.coordinator.Revert(r.now, r.cfg.Wall(), notes, r.groupState.Value))
+		r.decided(g.coordinator.Revert(r.now, r.cfg.Wall(), records, r.groupState.Value))
 	}
 }
 
-// ofOneGroup reports whether all these notes are of one group. Else it is not known which one is too large, and whoever asks again
+// ofOneGroup reports whether all these records are of one group. Else it is not known which one is too large, and whoever asks again
 // has a batch of its own soon.
-func ofOneGroup(notes []record.GroupRecord) bool {
-	return !slices.ContainsFunc(notes, func(n record.GroupRecord) bool { return group.Of(n) != group.Of(notes[0]) })
+func ofOneGroup(records []record.GroupRecord) bool {
+	return !slices.ContainsFunc(records, func(n record.GroupRecord) bool { return group.Of(n) != group.Of(records[0]) })
 }

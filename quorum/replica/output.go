@@ -5,18 +5,18 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// Output is what the driver must do after a Step. What had to be durable before already is.
+// Output is what the driver must do after a Step. Everything that must be durable first already is.
 type Output struct {
 	Answers []Answer
 	Sends   []raft.Send
-	Flush   *Flush // run it beside everything else, then report Flushed
-	Jobs    []*Job // run each beside everything else, then report Done
-	// WriteCommitted asks for a call of Dir().Log.WriteCommitted, beside everything else. What goes wrong with it shows in
-	// the next Step.
+	Flush   *Flush // run it concurrently, then report Flushed
+	Jobs    []*Job // run each concurrently, then report Done
+	// WriteCommitted asks the driver to call Dir().WriteCommitted concurrently.
 	WriteCommitted bool
-	Dropped        []error // fetched batches that were not believed: to be logged and counted
+	Dropped        []error // fetched batches that failed validation, to be logged and counted
 	Stopped        bool    // after Shutdown: nothing is left to do
-	// Fatal ends the process. Nothing else of this Output is done, and the Replica is not used again.
+	// Fatal means that the process must exit. The driver ignores the rest of this Output and does not use
+	// the Replica again.
 	Fatal *raft.Fatal
 }
 
@@ -28,54 +28,57 @@ type Answer struct {
 }
 
 type (
-	// FetchResult answers a peer's Fetch.
+	// FetchResult is the response to a peer's Fetch.
 	FetchResult struct {
 		raft.FetchResponse
 		Records []byte           // never nil: Kafka's older followers break on null
-		Section *storage.Section // with Config.Beside: where many records lie, to be sent from there and closed
+		Section *storage.Section // with Config.AsyncReads, for large responses: send it instead of Records, then close it
 	}
 
-	// SnapshotResult answers a peer's FetchSnapshot.
+	// SnapshotResult is the response to a peer's FetchSnapshot.
 	SnapshotResult struct {
 		raft.FetchSnapshotResponse
 		Data    []byte
-		Section *storage.Section // with Config.Beside: where they lie, to be sent from there and closed
+		Section *storage.Section // with Config.AsyncReads: send it instead of Data, then close it
 	}
 
-	// ProduceResult answers Produce once the batch, or the original it repeats, is below the high watermark.
+	// ProduceResult is the response to Produce. It is sent once the batch, or the original of a duplicate,
+	// is committed.
 	ProduceResult struct {
 		raft.Header
 		BaseOffset int64
 		LogStart   int64
-		Message    string // why it was refused, for people
+		Message    string // human-readable reason of a rejection
 	}
 
-	// InitProducerResult answers InitProducer.
+	// InitProducerResult is the response to InitProducer.
 	InitProducerResult struct {
 		raft.Header
 		ProducerID    int64
 		ProducerEpoch int16
 	}
 
-	// ReadResult answers Read.
+	// ReadResult is the response to Read.
 	ReadResult struct {
 		raft.Header
 		HighWatermark int64
 		LogStart      int64
 		Records       []byte // never nil
-		Range         *Range // with Config.Beside: what to read instead, if there is anything
+		Range         *Range // with Config.AsyncReads: the records to read, if there are any
 	}
 
-	// ListOffsetsResult answers ListOffsets. Offset is Unknown if no record is that young.
+	// ListOffsetsResult is the response to ListOffsets. Offset is Unknown if no record is at or after the
+	// timestamp.
 	ListOffsetsResult struct {
 		raft.Header
-		Search    *Search // with Config.Beside: what to run instead, for a search by time
+		Search    *Search // with Config.AsyncReads: the search by time that the driver must run
 		Offset    int64
 		Timestamp int64      // of the record found by time; else -1
 		Epoch     raft.Epoch // leader epoch of Offset; -1 if not known
 	}
 
-	// EpochEndResult answers EpochEnd. Epoch is the newest one at or below the one asked for; -1, Unknown if none.
+	// EpochEndResult is the response to EpochEnd. Epoch is the newest epoch at or below the requested one.
+	// If there is none, Epoch is -1 and End is Unknown.
 	EpochEndResult struct {
 		raft.Header
 		Epoch raft.Epoch
@@ -83,5 +86,5 @@ type (
 	}
 )
 
-// DiskFull is the process token for a write that found no space although the reserve should have prevented it.
+// DiskFull is the fatal reason for a write that found no space despite the reserve.
 const DiskFull raft.FatalReason = "DISK_FULL"

@@ -10,15 +10,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
-// ClientBatch is a client's batch that may be appended as it is. Only CheckProduce makes one.
+// ClientBatch is a client's batch that can be appended unchanged. Only CheckProduce creates one.
 type ClientBatch struct {
-	bytes    []byte // owned by the Replica from Produce on: base offset and epoch are written into it
+	bytes    []byte // the Replica owns it after Produce, and writes base offset and epoch into it
 	records  int32
 	producer state.Batch
 }
 
-// CheckProduce checks the records of a Produce request, on whatever goroutine received it: unpacking may take a while.
-// maxBytes bounds the batch. Any error is a *record.Rejection. The slice is kept.
+// CheckProduce validates the records of a Produce request. Call it on the goroutine that received the
+// request, because decompression may be slow. maxBytes limits the batch size. Any error is a
+// *record.Rejection. The result keeps raw.
 func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, error) {
 	if len(raw) > maxBytes {
 		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d", len(raw), maxBytes)}
@@ -30,22 +31,23 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, erro
 	return ClientBatch{bytes: raw, records: b.Count, producer: producerBatch(b.Header)}, nil
 }
 
-// proposal is a client's batch between Produce and its answer, or a duplicate that waits for its original.
+// proposal is a client's batch that has no response yet, or a duplicate that waits for its original.
 type proposal struct {
 	bytes      []byte               // nil once they are in the log
-	producerID int64                // NoProducer if the producer state need not hear of the outcome
+	producerID int64                // NoProducer if the producer state does not need the result
 	waiting    []waiting            // the first request and its retries; empty once they have timed out
-	done       func(raft.ErrorCode) // of notes, which nobody waits for; else nil
+	done       func(raft.ErrorCode) // set only for group records, which have no waiting request
 }
 
-// waiting is a request that is answered at until at the latest.
+// waiting is a request that times out at until.
 type waiting struct {
 	id    raft.RequestID
 	until raft.Instant
 }
 
-// produce decides on a client's batch. What this member must not append the core refuses or, just after the lead was
-// lost, holds until the next leader is known; it is checked all the same, for the next leader may be this one again.
+// produce handles a client's batch. If this member is not the leader, the core rejects the batch or,
+// just after losing leadership, holds it until the next leader is known. The sequence number is
+// checked in any case, because this member may be the next leader.
 func (r *Replica) produce(e Produce) {
 	r.beforeAppend()
 	w := waiting{id: e.ID, until: raft.Never}
@@ -56,7 +58,7 @@ func (r *Replica) produce(e Produce) {
 	d := r.producers.Check(r.now, e.Batch.producer)
 	switch d.Verdict {
 	case state.Refuse:
-		if !r.leads { // nobody else's word: only the leader's log has all
+		if !r.leads { // only the leader's log is complete enough to judge a sequence number
 			d.Error, d.Message = raft.NotLeaderOrFollower, ""
 		}
 		r.answer(e.ID, ProduceResult{Header: r.header(d.Error), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: d.Message})
@@ -73,7 +75,7 @@ func (r *Replica) produce(e Produce) {
 	}
 }
 
-// proposed completes a proposal and its repeats.
+// proposed completes a proposal and its retries.
 func (r *Replica) proposed(id raft.RequestID, result raft.ProposeResult) {
 	p := r.proposals[id]
 	delete(r.proposals, id)
@@ -92,8 +94,8 @@ func (r *Replica) proposed(id raft.RequestID, result raft.ProposeResult) {
 	}
 }
 
-// timeOutProposals answers those whose fate took too long to become known. The proposals stay: nothing takes back what
-// may be in the log already.
+// timeOutProposals responds to requests that have timed out. Their proposals stay, because the batches
+// may already be in the log.
 func (r *Replica) timeOutProposals() {
 	if r.now < r.nextTimeout {
 		return
@@ -107,13 +109,13 @@ func (r *Replica) timeOutProposals() {
 		r.answer(w.id, ProduceResult{Header: r.header(raft.RequestTimedOut), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: "not committed in time"})
 		return true
 	}
-	for _, id := range slices.Sorted(maps.Keys(r.proposals)) { // sorted: answers leave in a fixed order
+	for _, id := range slices.Sorted(maps.Keys(r.proposals)) { // sorted, so that responses have a deterministic order
 		p := r.proposals[id]
 		p.waiting = slices.DeleteFunc(p.waiting, late)
 	}
 }
 
-// initProducer hands out an id that nobody else has.
+// initProducer hands out a unique producer id.
 func (r *Replica) initProducer(e InitProducer) {
 	if !r.leads {
 		r.answer(e.ID, InitProducerResult{Header: r.header(raft.NotLeaderOrFollower), ProducerID: state.NoProducer, ProducerEpoch: -1})

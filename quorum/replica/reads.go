@@ -26,7 +26,7 @@ func (r *Replica) read(e Read) {
 	r.reads = append(r.reads, parkedRead{request: e, until: r.now.Add(e.MaxWait)})
 }
 
-// releaseReads completes every parked read that has enough by now, or has waited long enough.
+// releaseReads completes every parked read that has enough records or has timed out.
 func (r *Replica) releaseReads(grown bool) {
 	if r.now >= r.throttle.due() {
 		grown, r.throttle.waits = true, false
@@ -43,7 +43,8 @@ func (r *Replica) releaseReads(grown bool) {
 	r.throttle.answered(served, end, r.now, &r.cfg.Raft)
 }
 
-// tryRead answers if there is something to say: an error, enough records or, if last, whatever is there.
+// tryRead responds if there is an error or enough records, and reports whether it did. If last is set,
+// it responds in any case.
 func (r *Replica) tryRead(e Read, last bool) bool {
 	end := r.TopicEnd()
 	result := ReadResult{HighWatermark: max(end, min(e.Offset, r.highWatermark)), LogStart: r.topicStart(), Records: []byte{}}
@@ -77,12 +78,12 @@ func (r *Replica) tryRead(e Read, last bool) bool {
 	return true
 }
 
-// checkRead decides whether a read makes sense here and now.
+// checkRead decides whether this member can serve a read.
 //
-// Beyond the high watermark that is shown here lies either nothing, or what another member has shown already: a client
-// comes with such an offset from a member that is ahead, or from the last leader while the new one has committed nothing
-// yet. It must wait, not reset to the log's end, so it gets OFFSET_NOT_AVAILABLE. Only a leader whose epoch has committed
-// knows where the log ends and may say OFFSET_OUT_OF_RANGE.
+// An offset above this member's high watermark may still be valid. The client may come from a member
+// that is ahead, or from the previous leader while the new one has not committed yet. It must retry
+// instead of resetting its position, so it gets OFFSET_NOT_AVAILABLE. Only a leader whose epoch has
+// committed knows the end of the log and may return OFFSET_OUT_OF_RANGE.
 func (r *Replica) checkRead(e Read) raft.ErrorCode {
 	if code := r.checkEpoch(e.LeaderEpoch); code != raft.NoError {
 		return code
@@ -99,7 +100,8 @@ func (r *Replica) checkRead(e Read) raft.ErrorCode {
 	}
 }
 
-// checkEpoch compares the epoch a client believes in with ours. Clients that do not say send a negative one.
+// checkEpoch compares the client's leader epoch with this member's. A negative epoch means that the
+// client gave none.
 func (r *Replica) checkEpoch(believed raft.Epoch) raft.ErrorCode {
 	switch {
 	case believed < 0 || believed == r.epoch:
@@ -111,7 +113,7 @@ func (r *Replica) checkEpoch(believed raft.Epoch) raft.ErrorCode {
 	}
 }
 
-// nextRead is when the first parked read has waited long enough.
+// nextRead is when the next parked read is due.
 func (r *Replica) nextRead() raft.Instant {
 	next := r.throttle.due()
 	for _, p := range r.reads {
@@ -120,7 +122,8 @@ func (r *Replica) nextRead() raft.Instant {
 	return next
 }
 
-// listOffsets answers at the leader only. The log's end needs proof that nobody else leads by now.
+// listOffsets is served only by the leader. To return the latest offset, the leader first confirms
+// that it still leads.
 func (r *Replica) listOffsets(e ListOffsets) {
 	if code := r.checkEpoch(e.LeaderEpoch); code != raft.NoError {
 		r.answer(e.ID, ListOffsetsResult{Header: r.header(code), Offset: raft.Unknown, Timestamp: -1, Epoch: -1})
@@ -137,7 +140,7 @@ func (r *Replica) listOffsets(e ListOffsets) {
 		r.barriers[e.ID] = struct{}{}
 		r.feed(raft.Barrier{ID: e.ID})
 	case !r.epochCommitted:
-		// What is below the high watermark is not known yet.
+		// The high watermark is not known yet.
 		r.answer(e.ID, ListOffsetsResult{Header: r.header(raft.OffsetNotAvailable), Offset: raft.Unknown, Timestamp: -1, Epoch: -1})
 	default:
 		r.offsetByTime(e)
@@ -159,7 +162,7 @@ func (r *Replica) barrierDone(id raft.RequestID, b raft.BarrierResult) {
 	r.answer(id, result)
 }
 
-// epochEnd tells where an epoch ended, so that a client can find out that its position was cut off.
+// epochEnd returns where an epoch ended, so that a client can detect that its position was truncated.
 func (r *Replica) epochEnd(e EpochEnd) {
 	result := EpochEndResult{Header: r.header(raft.NoError), Epoch: -1, End: raft.Unknown}
 	switch code := r.checkEpoch(e.LeaderEpoch); {
@@ -175,7 +178,7 @@ func (r *Replica) epochEnd(e EpochEnd) {
 	r.answer(e.ID, result)
 }
 
-// offsetByTime finds the first record that is at least as young as asked.
+// offsetByTime finds the first record at or after the requested timestamp.
 func (r *Replica) offsetByTime(e ListOffsets) {
 	search := &Search{topic: r.dir, timestamp: e.Timestamp, end: r.highWatermark}
 	if r.cfg.Snapshots.Opaque {
@@ -193,8 +196,8 @@ func (r *Replica) offsetByTime(e ListOffsets) {
 	r.answer(e.ID, ListOffsetsResult{Header: r.header(raft.NoError), Offset: offset, Timestamp: timestamp, Epoch: epoch})
 }
 
-// Range is a read that was granted but not done: it takes a disk's time, which the replica's owner need not wait for.
-// Below the high watermark nothing ever changes, so it may be done at any time, on any goroutine, until Close.
+// Range is a read that the driver performs later, so that the replica's owner does not wait for the
+// disk. Committed records never change, so it may run on any goroutine at any time until Close.
 type Range struct {
 	read        func(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, error)
 	find        func(offset int64, maxBytes int, upTo int64) (storage.Records, error)
@@ -202,7 +205,8 @@ type Range struct {
 	maxBytes    int
 }
 
-// rangeOf reads the topic as clients see it: the newest snapshot and the log behind it or, if nothing is compacted, the log.
+// rangeOf reads the topic as clients see it: the newest snapshot and the log after it. In opaque mode
+// it reads only the log.
 func (r *Replica) rangeOf(e Read) *Range {
 	g := &Range{read: r.dir.ReadFrom, find: r.dir.FindFrom, offset: e.Offset, end: r.TopicEnd(), maxBytes: e.MaxBytes}
 	if r.cfg.Snapshots.Opaque {
@@ -220,7 +224,7 @@ func (g *Range) Read() ([]byte, error) {
 	return records, nil
 }
 
-// Find is Read for who can send the batches from where they lie.
+// Find is like Read, for a caller that can send the batches directly from their file.
 func (g *Range) Find() (storage.Records, error) {
 	found, err := g.find(g.offset, g.maxBytes, g.end)
 	if err != nil {
@@ -229,7 +233,7 @@ func (g *Range) Find() (storage.Records, error) {
 	return found, nil
 }
 
-// Search is a search by time that was granted but not done, as Range is a read.
+// Search is a search by time that the driver performs later, like a Range.
 type Search struct {
 	topic interface {
 		OffsetForTimestamp(timestamp, upTo int64) (storage.Position, bool, error)
@@ -238,8 +242,8 @@ type Search struct {
 	timestamp, end int64
 }
 
-// Run finds the first record that is at least as young as asked, or the first of the youngest for MaxTimestamp. Offset
-// is Unknown if there is none.
+// Run finds the first record at or after the timestamp or, for MaxTimestamp, the first record with the
+// largest timestamp. The offset is Unknown if there is none.
 func (s *Search) Run() (offset, timestamp int64, epoch raft.Epoch, err error) {
 	var p storage.Position
 	var found bool

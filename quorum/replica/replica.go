@@ -14,22 +14,23 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Config is all that a Replica is told at birth.
+// Config configures a Replica.
 type Config struct {
 	Raft           raft.Config // State and Log are taken from the directory
 	Producers      state.Options
 	Snapshots      Snapshots
-	MaxParkedReads int // more are answered at once with what is there
-	// Groups are the options of consumer groups, without an epoch. Retention 0: there are none.
+	MaxParkedReads int // further reads get an immediate response
+	// Groups configures consumer groups; its epoch is set later. A Retention of 0 disables them.
 	Groups group.Options
-	// AsyncReads hands reads of clients to the driver as Range and Search, to be done on other goroutines, rather than doing
-	// them within Step, and many records as a Section of their file.
+	// AsyncReads returns clients' reads to the driver as Range and Search instead of performing them in
+	// Step, and returns large responses as a Section of their file.
 	AsyncReads bool
-	// Wall is the calendar: time of control batches, nothing else. A simulation hands in its own.
+	// Wall is the wall clock. It provides timestamps and never drives a timer. A simulation passes its
+	// own.
 	Wall func() time.Time
 }
 
-// committedEvery is how often the committed file is renewed at most.
+// committedEvery is the minimum interval between writes of the file committed.
 const committedEvery = time.Second
 
 // Replica is one member: core, directory and producer state.
@@ -42,45 +43,45 @@ type Replica struct {
 	groupState *state.Groups
 	groups     groups
 
-	now raft.Instant // of the Step under way
-	out Output       // of the Step under way
+	now raft.Instant // time of the current Step
+	out Output       // output of the current Step
 
-	// What the core said last, kept so that a read or an append need not ask for a whole Status.
+	// Cached from the core, so that a read or append does not need a whole Status.
 	leads          bool // is Leader, and may append
 	leader         raft.NodeID
 	epoch          raft.Epoch
 	epochCommitted bool // leads, and the epoch's first record is below the high watermark
 
-	highWatermark int64 // high watermark as clients see it: never falls while the process lives
+	highWatermark int64 // as clients see it: never decreases while the process runs
 	generation    uint64
 	flush         *Flush // outstanding
 
-	fetched   map[raft.Correlation][]byte // validated bytes whose summaries the core is deciding on
+	fetched   map[raft.Correlation][]byte // validated bytes of the response that the core is handling
 	proposals map[raft.RequestID]*proposal
-	// nextTimeout is no later than the first proposal to time out.
+	// nextTimeout is at or before the earliest timeout of a proposal.
 	nextTimeout raft.Instant
 	reads       []parkedRead
 	throttle    readThrottle
 	barriers    map[raft.RequestID]struct{}
 
-	groupBatches uint64 // that this process has written
+	groupBatches uint64 // number of group record batches that this process has written
 
 	snapshots snapshots
 
-	committed     int64 // what the directory was told is committed
+	committed     int64 // the high watermark that the directory was last given
 	nextCommitted raft.Instant
 
-	reserve     raft.Reserve // how much room the disk has
-	free        int64        // … in bytes, at the last look; -1: not known
-	untold      bool         // the core hears of it with the next event
-	persisted   bool         // quorum-state was written in this Step, or in the last
-	telling     bool         // the core hears of that with the next event
-	nextSpace   raft.Instant // when to look again at the latest, below the reserve
-	nextBallast raft.Instant // no attempt before to have the ballast back
+	reserve        raft.Reserve // whether the disk is low on space or full
+	free           int64        // free bytes at the last measurement; -1: unknown
+	reserveChanged bool         // reserve has changed, and the core gets it with the next event
+	persisted      bool         // quorum-state was written in this Step or the previous one
+	reportPersist  bool         // the core gets Persisted with the next event
+	nextSpace      raft.Instant // when to measure again while below the reserve
+	nextBallast    raft.Instant // earliest time to try recreating the ballast
 }
 
-// Open opens the directory and starts a replica on it. Reading the log, which the producer state is rebuilt from, may
-// take a while. Errors that end the process are *storage.Fault.
+// Open opens the directory and starts a replica on it. It reads the whole log to rebuild the producer
+// state, which may take a while. Fatal errors are *storage.Fault.
 func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raft.Instant) (*Replica, error) {
 	r := &Replica{
 		cfg:         cfg,
@@ -95,7 +96,7 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		barriers:    map[raft.RequestID]struct{}{},
 	}
 	options.OnBatch = r.follow
-	if cfg.Snapshots.RetentionBytes > 0 { // it lets whole segments go, and never the one that is written
+	if cfg.Snapshots.RetentionBytes > 0 { // retention deletes only whole segments, and never the active one
 		most := max(cfg.Snapshots.RetentionBytes, storage.MaxGroup)
 		options.SegmentBytes = min(cmp.Or(options.SegmentBytes, most), most)
 	}
@@ -109,7 +110,7 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		newest := infos[len(infos)-1]
 		r.groupState.Begin(newest.ID.Offset, newest.Groups)
 	}
-	// What was below the high watermark once is for ever: clients may read up to there before a leader is known.
+	// Committed records stay committed, so clients may read them before a leader is known.
 	r.highWatermark = r.log.Committed()
 	if newest := dir.LogState().Snapshot; newest != nil {
 		r.highWatermark = max(r.highWatermark, newest.Offset)
@@ -140,13 +141,13 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 	return r, nil
 }
 
-// Start returns the work a fresh replica has before anything happens to it. It is called once, before the first Step.
+// Start returns a new replica's initial work. Call it once, before the first Step.
 func (r *Replica) Start(now raft.Instant) Output { return r.Step(now, Tick{}) }
 
 // Deadline is the instant of the next Tick.
 func (r *Replica) Deadline() raft.Instant {
-	if r.persisted || r.untold {
-		return r.now // the core wants to know how long it took, and that the disk has refused a write
+	if r.persisted || r.reserveChanged {
+		return r.now // the core needs the duration of the write, or the full disk, right away
 	}
 	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.trimDue())
 	if r.highWatermark > r.committed {
@@ -161,16 +162,16 @@ func (r *Replica) Deadline() raft.Instant {
 	return next
 }
 
-// Step lets one event happen.
+// Step handles one event.
 func (r *Replica) Step(now raft.Instant, event Event) Output {
 	r.now, r.out = now, Output{}
-	r.telling, r.persisted = r.persisted, false
+	r.reportPersist, r.persisted = r.persisted, false
 	switch event.(type) {
 	case Produce, InitProducer, Read, ListOffsets, EpochEnd, Group:
 		if r.leads && now > r.node.Deadline() {
-			r.feed(raft.Deadline{}) // its process may have been frozen, and its time be over: no client is to find a leader then
+			r.feed(raft.Deadline{}) // the process may have been paused past its deadline, and must not serve clients as the leader then
 		}
-	default: // the core looks at its time by itself
+	default: // the core checks its deadline itself
 	}
 	switch e := event.(type) {
 	case Tick:
@@ -204,8 +205,8 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 	default:
 		panic(fmt.Sprintf("replica: unknown event %T", event))
 	}
-	if r.telling {
-		r.telling = false
+	if r.reportPersist {
+		r.reportPersist = false
 		r.feed(raft.Persisted{})
 	}
 	r.keepGroups()
@@ -219,18 +220,18 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 	return out
 }
 
-// feed hands an event to the core and does the work that comes of it.
+// feed passes an event to the core and performs the resulting work.
 func (r *Replica) feed(event raft.Event) {
 	events := make([]raft.Event, 0, 3)
-	if r.telling {
-		r.telling = false
+	if r.reportPersist {
+		r.reportPersist = false
 		events = append(events, raft.Persisted{})
 	}
-	if r.untold {
-		r.untold = false
+	if r.reserveChanged {
+		r.reserveChanged = false
 		events = append(events, r.reserve)
 	}
-	// Nothing is sent between one of these and the next: each would be of another moment.
+	// Pass them in one call, so that the core sends nothing before it has seen them all.
 	r.node.Step(r.now, append(events, event)...)
 	for r.out.Fatal == nil && r.node.HasReady() {
 		rd := r.node.Ready()
@@ -265,7 +266,7 @@ func (r *Replica) perform(rd raft.Ready) {
 	r.out.Stopped = r.out.Stopped || rd.Stopped
 }
 
-// write makes durable what must be, and brings the log to where the core has it.
+// write persists what the Ready requires and applies its changes to the log.
 func (r *Replica) write(rd raft.Ready) error {
 	if rd.Persist != nil {
 		s := r.node.Status()
@@ -293,22 +294,22 @@ func (r *Replica) write(rd raft.Ready) error {
 		}
 	}
 	if rd.Lacks != nil {
-		// Without room for the note the member goes on: the core knows as long as the process runs.
+		// A full disk is not fatal here: the core remembers the position while the process runs.
 		if err := r.dir.WriteLacks(*rd.Lacks); err != nil && !errors.Is(err, storage.ErrDiskFull) {
-			return fmt.Errorf("note what the log lacks: %w", err)
+			return fmt.Errorf("write the file lacks: %w", err)
 		}
 	}
 	return nil
 }
 
-// append writes batches at the log's end, with one call of the system if they fit one group.
+// append writes batches at the end of the log, in one system call if they fit into one group.
 func (r *Replica) append(appends []raft.Append) error {
 	raws := make([][]byte, len(appends))
 	for i, a := range appends {
 		raws[i] = r.bytesOf(a)
 	}
 	if err := r.writeWithBallast(func() error {
-		written := 0 // by the first attempt, before the disk was full
+		written := 0 // batches that the first attempt wrote before the disk was full
 		for appends[written].Last < r.log.End() {
 			written++
 		}
@@ -343,13 +344,13 @@ func (r *Replica) bytesOf(a raft.Append) []byte {
 	return raw
 }
 
-// follow lets what is remembered beside the log follow it: this batch stands there now.
+// follow updates the producer and group state with a batch that is now in the log.
 func (r *Replica) follow(b record.Batch) {
 	remember(r.producers, r.now, b.Header)
 	r.groupState.Append(b)
 }
 
-// remember lets the producer state follow what was appended.
+// remember updates the producer state with an appended batch.
 func remember(producers *state.Producers, now raft.Instant, h record.Header) {
 	if h.ProducerID >= 0 && !h.IsControl() {
 		producers.Append(now, producerBatch(h))
@@ -380,8 +381,8 @@ func producerBatch(h record.Header) state.Batch {
 	}
 }
 
-// truncate cuts the log, and everything that follows it. What is committed the core refuses to cut, and the log what was
-// committed before a restart.
+// truncate truncates the log and the state derived from it. The core refuses to truncate committed
+// records, and the log also refuses those that were committed before a restart.
 func (r *Replica) truncate(t raft.Truncate) error {
 	r.generation = t.Generation
 	if err := r.log.Truncate(t.Offset); err != nil {
@@ -394,7 +395,8 @@ func (r *Replica) truncate(t raft.Truncate) error {
 	return r.rebuildProducers()
 }
 
-// rebuildProducers reads the newest snapshot and the log behind it. All ages start anew.
+// rebuildProducers rebuilds the producer state from the newest snapshot and the log after it. All
+// expiry timers restart.
 func (r *Replica) rebuildProducers() error {
 	r.producers = state.New(r.cfg.Producers, r.snapshots.newest.ID.Offset)
 	err := r.dir.Walk(0, r.log.End(), func(b record.Batch) error {
@@ -405,7 +407,7 @@ func (r *Replica) rebuildProducers() error {
 	return err
 }
 
-// observe notes who leads and how far the log is committed, and completes what waited for that.
+// observe caches the leader and the high watermark, and completes the reads that waited for them.
 func (r *Replica) observe(rd raft.Ready) {
 	v := r.node.Status()
 	if !r.leads && v.Role == raft.Leader {
@@ -426,7 +428,7 @@ func (r *Replica) observe(rd raft.Ready) {
 	}
 }
 
-// complete turns a core's answer into the driver's.
+// complete converts a response of the core into a response for the driver.
 func (r *Replica) complete(a raft.Answer) {
 	switch result := a.Result.(type) {
 	case raft.FetchResponse:
@@ -442,7 +444,7 @@ func (r *Replica) complete(a raft.Answer) {
 	}
 }
 
-// answerFetch adds the records to a peer's Fetch answer.
+// answerFetch adds the records to the response to a peer's Fetch.
 func (r *Replica) answerFetch(id raft.RequestID, f raft.FetchResponse) {
 	result := FetchResult{FetchResponse: f, Records: []byte{}}
 	if f.End > f.Offset {
@@ -465,17 +467,19 @@ func (r *Replica) answerFetch(id raft.RequestID, f raft.FetchResponse) {
 // Status is the core's view of this member. It shares nothing with the Replica.
 func (r *Replica) Status() raft.Status { return r.node.Status() }
 
-// Leads reports whether this member leads, and its epoch. It is what a driver asks after every Step.
+// Leads reports whether this member leads, and its epoch. It is cheap enough to call after every Step.
 func (r *Replica) Leads() (bool, raft.Epoch) { return r.leads, r.epoch }
 
-// Leader is who leads, as far as this member knows.
+// Leader is the current leader, as far as this member knows.
 func (r *Replica) Leader() raft.NodeID { return r.leader }
 
-// HighWatermark is the end of what is committed: unlike the core's it is known from before, and never falls.
+// HighWatermark is the end of the committed log. Unlike the core's, it is known after a restart and
+// never decreases.
 func (r *Replica) HighWatermark() int64 { return r.highWatermark }
 
-// TopicEnd is the high watermark as clients see it: the end of the last record below it. Control records may follow, which
-// clients do not see. The leader may write notes all the time, so a reader that waited for their end would wait for ever.
+// TopicEnd is the high watermark as clients see it: the end of the last committed data record. Control
+// records may follow it, which clients do not see. The leader may write group records continuously, so
+// a consumer that waited for the real high watermark might never finish.
 func (r *Replica) TopicEnd() int64 {
 	if r.cfg.Snapshots.Opaque {
 		return r.highWatermark
@@ -483,26 +487,26 @@ func (r *Replica) TopicEnd() int64 {
 	return r.groupState.RecordEnd()
 }
 
-// Dir is the replica's directory, for what may be asked beside the loop (see package storage).
+// Dir is the replica's directory. Package storage says which of its methods other goroutines may call.
 func (r *Replica) Dir() *storage.Dir { return r.dir }
 
 // BelowReserve reports whether the disk has less free space than its reserve.
 func (r *Replica) BelowReserve() bool { return r.reserve.Below }
 
-// Counts are what waits in the replica.
+// Counts returns the lengths of the replica's queues.
 func (r *Replica) Counts() Counts {
 	return Counts{Proposals: len(r.proposals), Reads: len(r.reads), Producers: r.producers.Len()}
 }
 
 // Counts are the lengths of the replica's own queues.
 type Counts struct {
-	Proposals int // appends, and repeats of appends, that are not answered yet
+	Proposals int // appends and their retries that have no response yet
 	Reads     int // parked client reads
 	Producers int // idempotent producers that are remembered
 }
 
-// Close ends a replica that is not needed any more: the log is flushed and what is committed is noted. No flush and no job
-// may be outstanding.
+// Close flushes the log, records the high watermark and closes the directory. No flush or job may be
+// outstanding.
 func (r *Replica) Close() error {
 	r.discard()
 	_, err := r.log.Flush()
@@ -510,10 +514,10 @@ func (r *Replica) Close() error {
 	return errors.Join(err, r.dir.Close())
 }
 
-// Abandon lets go of the directory as a crash would.
+// Abandon releases the directory as a crash would.
 func (r *Replica) Abandon() { r.dir.Abandon() }
 
-// header is the answer's head for what is decided here.
+// header returns the header of a response that does not come from the core.
 func (r *Replica) header(code raft.ErrorCode) raft.Header {
 	h := raft.Header{Error: code, Epoch: r.epoch, Leader: r.leader}
 	if code == raft.NotLeaderOrFollower || code == raft.FencedLeaderEpoch {
@@ -522,8 +526,8 @@ func (r *Replica) header(code raft.ErrorCode) raft.Header {
 	return h
 }
 
-// topicStart is the first offset that clients may ask for. A compacted topic begins where it always has: what compaction
-// has passed over is not missing.
+// topicStart is the first offset that clients may request. A compacted topic always starts at 0:
+// offsets that compaction removed are gaps, not out of range.
 func (r *Replica) topicStart() int64 {
 	if r.cfg.Snapshots.Opaque {
 		return r.log.Start()

@@ -11,16 +11,18 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// Snapshots says when snapshots are made and how long they are kept. Ages go by this member's own clock.
+// Snapshots configures when snapshots are created and how long they are kept. Ages use this member's
+// own clock.
 type Snapshots struct {
-	// Opaque: none are made, since nothing here knows what a record replaces. The leader's are learnt instead, so that the
-	// log can be cleaned behind them.
+	// Opaque disables creating snapshots, because records cannot be compacted by key. The member downloads
+	// the leader's snapshots instead, so that it can delete the log that they cover.
 	Opaque bool
 
-	// Bytes of the log since the last one; 0: never for that. It takes half as much as the last one has, at least: a large one
-	// that were made anew for every little more would be all that the disk does.
+	// Bytes is how much log since the last snapshot triggers the next one; 0 disables this trigger. The
+	// threshold is at least half the size of the last snapshot, so that rewriting a large snapshot does
+	// not use all of the disk's bandwidth.
 	Bytes    int64
-	Interval time.Duration // since the last one, if there is anything new; 0: never for that
+	Interval time.Duration // time since the last snapshot, if there are new records; 0 disables this trigger
 
 	DeleteRetention time.Duration // of a tombstone, from the first snapshot that holds it
 
@@ -28,8 +30,8 @@ type Snapshots struct {
 	Retention      time.Duration // of a snapshot; 0: no limit
 }
 
-// fit bounds what is configured by the size of the volume, so that a small one always has room for the next snapshot; 0 is a
-// volume of any size.
+// fit limits the options by the size of the volume, so that a small volume always has space for the
+// next snapshot. A volume of 0 means unlimited.
 func (o Snapshots) fit(volume int64) Snapshots {
 	if volume > 0 {
 		o.Bytes, o.RetentionBytes = min(o.Bytes, volume/16), min(o.RetentionBytes, volume/8)
@@ -40,38 +42,38 @@ func (o Snapshots) fit(volume int64) Snapshots {
 const (
 	cleanEvery           = time.Minute
 	checkEvery           = time.Minute     // at most, of what is served
-	snapshotRetry        = time.Minute     // after one could not be made, for want of room or of anything new
-	snapshotPause        = 5 * time.Second // … at least, however much room there is again
-	snapshotsPerDownload = 4               // as many may be made while one is downloaded
+	snapshotRetry        = time.Minute     // delay after a snapshot failed for lack of space or of new records
+	snapshotPause        = 5 * time.Second // minimum of that delay, even if space was freed
+	snapshotsPerDownload = 4               // how many newer snapshots may be created during one download
 )
 
-// snapshots is how things stand.
+// snapshots is the state of snapshot creation, cleaning and download.
 type snapshots struct {
 	newest      storage.CheckpointInfo // ID.Offset 0: there is none
 	count       int
-	at          raft.Instant  // when this process learnt of the newest
-	age         time.Duration // how old that was then
-	since       int64         // bytes of the log behind it, or somewhat more
-	notBefore   raft.Instant  // no attempt before
-	retryAtFree int64         // free bytes that are worth an earlier one, since the last found no room; 0: none are
-	clean       raft.Instant  // when to look for what can go
+	at          raft.Instant  // when this process first saw the newest snapshot
+	age         time.Duration // its age at that time
+	since       int64         // bytes of log after it, possibly overestimated
+	notBefore   raft.Instant  // earliest time of the next attempt
+	retryAtFree int64         // after a full disk: retry early once this many bytes are free; 0: do not
+	clean       raft.Instant  // when to apply retention next
 
-	making *Job // outstanding
+	making *Job // the running compaction
 
 	served    bool         // one that is served is being checked
 	checkNext raft.Instant // no such check before
 
 	download            *storage.Download
-	checking            *Job // outstanding: the download's, or that of one that was given up
-	abandoned           bool // up, while it is checked
+	checking            *Job // the running verification of a download, possibly an abandoned one
+	abandoned           bool // the download was abandoned during its verification
 	chunkFailed         bool // the chunk of this Ready could not be stored
 	downloadedProducers *state.Producers
 }
 
-// Job is work that takes a disk's time. It may be run once, on any goroutine, beside everything else; the driver reports
-// its end as Done. Close waits for no job: there must not be any.
+// Job is slow disk work. The driver runs it once, on any goroutine, concurrently with Step, and
+// reports the result as Done. Close does not wait for jobs: none may be running.
 type Job struct {
-	Name   string // of what is done, for people: snapshot, verify, check or clean
+	Name   string // for log messages
 	run    func() error
 	cancel func()
 	done   func(error)
@@ -80,26 +82,26 @@ type Job struct {
 // Run does the work.
 func (j *Job) Run() error { return j.run() }
 
-// Cancel asks it to end soon, on any goroutine. It can be too late.
+// Cancel asks the job to stop soon. It may be called on any goroutine, and may come too late.
 func (j *Job) Cancel() {
 	if j.cancel != nil {
 		j.cancel()
 	}
 }
 
-// countSnapshots takes note of which there are.
+// countSnapshots refreshes the cached list of snapshots.
 func (r *Replica) countSnapshots() {
 	s := &r.snapshots
 	all := r.dir.Checkpoints()
 	s.count, s.since = len(all), r.dir.Uncovered()
 	if s.count > 0 && all[s.count-1].ID != s.newest.ID {
 		s.newest, s.at = all[s.count-1], r.now
-		// Nothing tells when another process has made it, but what it covers was appended before.
+		// The creation time is not stored, so use the timestamp of the last record that the snapshot covers.
 		s.age = max(0, r.cfg.Wall().Sub(time.UnixMilli(s.newest.Timestamp)))
 	}
 }
 
-// keepSnapshots makes, learns of and cleans snapshots when it is time.
+// keepSnapshots creates, discovers and cleans snapshots when they are due.
 func (r *Replica) keepSnapshots() {
 	if r.out.Fatal != nil || r.out.Stopped {
 		return
@@ -119,10 +121,10 @@ func (r *Replica) keepSnapshots() {
 	r.makeSnapshot()
 }
 
-// growth is how much log makes the next one due, behind one of that size.
+// growth is how many bytes of log trigger the next snapshot after one of the given size.
 func (o *Snapshots) growth(size int64) int64 { return max(o.Bytes, size/2) }
 
-// snapshotDue is when the next snapshot is to be made, as things are now.
+// snapshotDue is when the next snapshot is due, given the current state.
 func (r *Replica) snapshotDue() raft.Instant {
 	s, o := &r.snapshots, &r.cfg.Snapshots
 	if s.making != nil || r.node.Settled() <= s.newest.ID.Offset {
@@ -130,20 +132,22 @@ func (r *Replica) snapshotDue() raft.Instant {
 	}
 	switch due := s.at.Add(o.Interval); {
 	case o.Bytes > 0 && (s.since >= o.growth(s.newest.Size) || r.reserve.Below || r.tight() && s.since >= s.newest.Size/8):
-		return s.notBefore // with a snapshot, a full disk can be cleaned
+		return s.notBefore // a snapshot lets retention free space on a full disk
 	case o.Interval > 0:
 		return max(due, s.notBefore)
 	}
 	return raft.Never
 }
 
-// tight reports whether there will soon be no room to make the next snapshot. Without that a full disk cannot be cleaned.
+// tight reports whether there will soon be no space for the next snapshot. Without a snapshot, a full
+// disk cannot be cleaned.
 func (r *Replica) tight() bool {
 	size := r.snapshots.newest.Size
 	return r.free >= 0 && r.free < size+size/4+r.dir.Reserve()
 }
 
-// cleanDue is when to look for what can go; never while there cannot be anything, or while the next snapshot is made of it.
+// cleanDue is when to apply retention. It is never while nothing can be deleted, or while a compaction
+// reads the files.
 func (r *Replica) cleanDue() raft.Instant {
 	s := &r.snapshots
 	if s.making != nil || s.count < 2 && r.log.Start() >= s.newest.ID.Offset {
@@ -155,7 +159,7 @@ func (r *Replica) cleanDue() raft.Instant {
 // snapshotDeadline is when keepSnapshots has something to do.
 func (r *Replica) snapshotDeadline() raft.Instant { return min(r.snapshotDue(), r.cleanDue()) }
 
-// makeSnapshot begins to compact what is committed, and on our own disk, into the next snapshot.
+// makeSnapshot starts compacting the committed and flushed log into the next snapshot.
 func (r *Replica) makeSnapshot() {
 	live := r.producers.Live(r.now)
 	c, err := r.dir.BeginCompaction(storage.CompactOptions{
@@ -169,7 +173,7 @@ func (r *Replica) makeSnapshot() {
 	case errors.Is(err, storage.ErrNothingNew):
 		return
 	case err != nil:
-		r.fail(fatalOf("make a snapshot", err))
+		r.fail(fatalOf("create a snapshot", err))
 		return
 	}
 	job, before := &Job{Name: "snapshot", cancel: c.Cancel}, r.snapshots.newest.ID
@@ -181,8 +185,8 @@ func (r *Replica) makeSnapshot() {
 	job.done = func(err error) {
 		r.snapshots.making = nil
 		if err != nil {
-			if r.snapshotFailed("make a snapshot", err); r.snapshots.newest.ID != before {
-				r.snapshots.notBefore = r.now // the leader's snapshot came first, and the next one covers other records
+			if r.snapshotFailed("create a snapshot", err); r.snapshots.newest.ID != before {
+				r.snapshots.notBefore = r.now // the leader's snapshot was installed first, and the next one covers newer records
 			}
 			return
 		}
@@ -197,11 +201,12 @@ func (r *Replica) makeSnapshot() {
 	r.out.Jobs = append(r.out.Jobs, job)
 }
 
-// snapshotFailed judges why a snapshot did not come to be. Want of room is no reason to end: there may be some later.
+// snapshotFailed handles a failed compaction. A full disk is not fatal, because space may be freed
+// later.
 func (r *Replica) snapshotFailed(doing string, err error) {
 	s := &r.snapshots
 	s.notBefore = r.now.Add(snapshotRetry)
-	gaveWay := errors.Is(err, storage.ErrCanceled) && r.reserve.Below // to a write that found no room
+	gaveWay := errors.Is(err, storage.ErrCanceled) && r.reserve.Below // canceled by writeWithBallast
 	if space, unknown := r.dir.Free(); (gaveWay || errors.Is(err, storage.ErrDiskFull)) && unknown == nil {
 		s.retryAtFree = space.Free + space.Free/4 + 1
 	}
@@ -213,7 +218,8 @@ func (r *Replica) snapshotFailed(doing string, err error) {
 	r.fail(fatalOf(doing, err))
 }
 
-// spaceGrew brings the next attempt forward if the last found no room and there is clearly more now.
+// spaceGrew moves the next attempt forward if the last one failed on a full disk and clearly more
+// space is free now.
 func (r *Replica) spaceGrew(free int64, aboveReserve bool) {
 	s := &r.snapshots
 	if s.retryAtFree == 0 || free < s.retryAtFree && !aboveReserve {
@@ -223,26 +229,27 @@ func (r *Replica) spaceGrew(free int64, aboveReserve bool) {
 	s.notBefore = s.notBefore.Add(snapshotPause - snapshotRetry)
 }
 
-// snapshotsChanged follows a new snapshot: what it makes superfluous can go.
+// snapshotsChanged schedules cleaning after a new snapshot.
 func (r *Replica) snapshotsChanged() {
 	r.countSnapshots()
 	r.snapshots.clean = r.now
 }
 
-// clean takes out what retention lets go. Below the reserve only the newest snapshot stays.
+// clean deletes what is beyond retention. Below the reserve, only the newest snapshot stays.
 //
-// Beyond retention one older snapshot stays while it is downloaded, if no more log must stay for that than the snapshot has
-// bytes, and what four more take. The first is what is appended during a download that is faster than the appends; the second
-// lets a small snapshot reach a member that is slower for a while. Who is slower still begins with the newest in the end, or
-// would hold the log up for ever.
+// One older snapshot stays beyond retention while a peer downloads it, as long as the log kept for it
+// is no larger than the snapshot plus the log of four more snapshots. The first part covers what is
+// appended during a download that is faster than the appends. The second lets a small snapshot reach a
+// member that is temporarily slower. An even slower member must restart with the newest snapshot;
+// otherwise it would block cleaning forever.
 func (r *Replica) clean() {
 	s, o := &r.snapshots, &r.cfg.Snapshots
 	options := storage.CleanOptions{
 		Now: r.now, HighWatermark: r.node.Settled(), MaxBytes: o.RetentionBytes, MaxAge: o.Retention,
 		ReadBytes: s.newest.Size + snapshotsPerDownload*o.growth(s.newest.Size),
 	}
-	// Whole segments stay for a reader, and more is appended before the next cleaning. So none stay when the free space comes
-	// near the reserve.
+	// A download keeps whole segments, and the log grows until the next cleaning. So keep nothing for
+	// downloads when the free space is near the reserve.
 	if next := s.newest.Size + o.growth(s.newest.Size); r.free >= 0 && r.free < r.dir.Reserve()+2*next {
 		options.ReadBytes = 0
 	}
@@ -264,7 +271,7 @@ func (r *Replica) clean() {
 	}})
 }
 
-// receiveSnapshot takes in the bytes that a FetchSnapshot of ours brought.
+// receiveSnapshot handles the response to this replica's FetchSnapshot.
 func (r *Replica) receiveSnapshot(e FetchedSnapshot) {
 	e.Response.Bytes = len(e.Data)
 	r.fetched[e.Correlation] = e.Data
@@ -291,7 +298,7 @@ func (r *Replica) downloading(rd raft.Ready) error {
 	return nil
 }
 
-// discard gives the download up. One that is being checked is removed afterwards.
+// discard abandons the download. If it is being verified, its file is removed when that job is done.
 func (r *Replica) discard() {
 	s := &r.snapshots
 	if s.checking != nil {
@@ -302,11 +309,11 @@ func (r *Replica) discard() {
 	s.download = nil
 }
 
-// store adds a chunk to the download. Want of room ends the download, not the process.
+// store adds a chunk to the download. A full disk fails the download, not the process.
 func (r *Replica) store(c *raft.Chunk) (err error) {
 	s := &r.snapshots
 	if c.Position == 0 {
-		if s.checking != nil { // one that was given up has not come to rest yet
+		if s.checking != nil { // an abandoned download is still being verified
 			s.chunkFailed = true
 			return nil
 		}
@@ -322,7 +329,7 @@ func (r *Replica) store(c *raft.Chunk) (err error) {
 	return err
 }
 
-// verify begins to check a download that is whole. What it says of producers is taken in on the way.
+// verify starts verifying a complete download, and builds its producer state in the same pass.
 func (r *Replica) verify(id raft.OffsetAndEpoch) {
 	s := &r.snapshots
 	w, began := s.download, r.now
@@ -334,9 +341,9 @@ func (r *Replica) verify(id raft.OffsetAndEpoch) {
 		return err
 	}
 	job.done = func(err error) {
-		given := s.abandoned
+		abandoned := s.abandoned
 		s.checking, s.abandoned = nil, false
-		if given {
+		if abandoned {
 			w.Discard()
 			return
 		}
@@ -358,13 +365,14 @@ func (r *Replica) verify(id raft.OffsetAndEpoch) {
 	r.out.Jobs = append(r.out.Jobs, job)
 }
 
-// install puts a checked download into place. If it replaces the log, the producers are those that it tells of.
+// install installs a verified download. If it replaces the log, it also replaces the producer and
+// group state.
 func (r *Replica) install(i *raft.Install) error {
 	s := &r.snapshots
 	if m := s.making; m != nil {
-		m.Cancel() // the log that it reads is about to go, or it would make what is there already
+		m.Cancel() // the log that it reads is about to be deleted, or its result would be redundant
 	}
-	w, book := s.download, s.download.Groups()
+	w, groups := s.download, s.download.Groups()
 	s.download = nil
 	if err := r.dir.Install(w, i.Replaces); err != nil {
 		return fmt.Errorf("install the snapshot of offset %d: %w", i.Snapshot.Offset, err)
@@ -374,13 +382,14 @@ func (r *Replica) install(i *raft.Install) error {
 		r.producers = s.downloadedProducers
 		r.producers.Committed(i.Snapshot.Offset)
 		r.groupState = state.NewGroups()
-		r.groupState.Begin(i.Snapshot.Offset, book)
+		r.groupState.Begin(i.Snapshot.Offset, groups)
 	}
 	r.snapshotsChanged()
 	return nil
 }
 
-// answerSnapshot adds the bytes, and the whole file's size, to a peer's FetchSnapshot answer, or says why there are none.
+// answerSnapshot adds the bytes and the file size, or an error, to the response to a peer's
+// FetchSnapshot.
 func (r *Replica) answerSnapshot(id raft.RequestID, f raft.FetchSnapshotResponse) {
 	result := SnapshotResult{FetchSnapshotResponse: f}
 	if f.TopError != raft.NoError || f.Error != raft.NoError {
@@ -436,19 +445,19 @@ func (r *Replica) checkServed(id raft.OffsetAndEpoch) {
 	}})
 }
 
-// Snapshots tells of the snapshots here.
+// Snapshots returns the status of this member's snapshots.
 func (r *Replica) Snapshots() SnapshotStatus {
 	s := &r.snapshots
 	return SnapshotStatus{Newest: s.newest, Count: s.count, At: s.at, Age: s.age, LogBytes: s.since}
 }
 
-// SnapshotStatus is how things stand with the snapshots.
+// SnapshotStatus is the status of a member's snapshots.
 type SnapshotStatus struct {
 	Newest storage.CheckpointInfo // ID.Offset is 0 if there is none
 	Count  int
-	At     raft.Instant // when this process made it, got it or found it
-	// Age is how old it was then: 0 of one that was made here, else since the last record that it covers, as far as that
-	// record's timestamp and the calendar can be believed.
+	At     raft.Instant // when this process created, downloaded or found it
+	// Age is the snapshot's age at At. It is 0 if this process created it. Otherwise it is estimated from
+	// the timestamp of the last record that the snapshot covers.
 	Age      time.Duration
-	LogBytes int64 // of the log behind it, about
+	LogBytes int64 // approximate size of the log after it
 }

@@ -6,35 +6,38 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// readThrottle paces many readers that follow the log. If each commit answered them all, the member would have little time left for
-// appends. So after it has answered many at once, those who have all up to there wait for a while. Who catches up never waits.
+// readThrottle limits how often many tailing consumers get a response. If every commit triggered a
+// response to each of them, the member would have little time left for appends. So after it has
+// responded to many consumers at once, those that are caught up wait for a short time. Consumers that
+// are still catching up never wait.
 type readThrottle struct {
-	end   int64        // of the topic when they were answered
-	until raft.Instant // they get nothing newer before
-	waits bool         // there are records for some of them
+	end   int64        // end of the topic at the last round of responses
+	until raft.Instant // caught-up consumers get no newer records before this time
+	waits bool         // some of them have records waiting
 }
 
 const (
-	throttleMinReaders = 10 // fewer readers never wait
-	readersPerLinger   = 20 // so many wait for one linger, twice as many for two
+	throttleMinReaders = 10 // fewer consumers are never throttled
+	readersPerLinger   = 20 // the pause is one FetchLinger for every so many consumers
 	lingersMax         = 10
 )
 
-// answered begins a pause if so many readers are a crowd. No commit waits for a member that can never vote, so that one makes none.
+// answered starts a pause if enough consumers got a response. A member that can never vote does not
+// throttle, because no commit waits for it.
 func (c *readThrottle) answered(readers int, end int64, now raft.Instant, cfg *raft.Config) {
 	if readers >= throttleMinReaders && now >= c.until && !cfg.ObserverOnly {
 		c.end, c.until = end, now.Add(min(cfg.FetchLinger*time.Duration(readers)/readersPerLinger, lingersMax*cfg.FetchLinger))
 	}
 }
 
-// holds reports whether a reader has to wait for the records from that offset on.
+// holds reports whether a consumer at this offset must wait.
 func (c *readThrottle) holds(offset int64, now raft.Instant) bool {
 	held := now < c.until && offset >= c.end
 	c.waits = c.waits || held
 	return held
 }
 
-// due is when those who wait get their records.
+// due is when the waiting consumers get their records.
 func (c *readThrottle) due() raft.Instant {
 	if c.waits {
 		return c.until

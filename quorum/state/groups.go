@@ -8,59 +8,60 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// Groups is what one replica knows of the notes in its log (see record.Note), and of where its last record ends. It follows the
-// log as Producers does. But what stands at or above the high watermark counts for nothing yet, so nothing is ever undone.
+// Groups holds the consumer group records in a replica's log (see record.GroupRecord), and the end
+// offset of the last data record. It follows the log like Producers, but applies a batch only once it
+// is committed, so it never has to undo one.
 type Groups struct {
 	values    map[string][]byte
 	bytes     int
 	recordEnd int64
 	complete  bool
 
-	// What stands at or above the high watermark, in order.
-	dataEnds []int64 // ends of batches of records
+	// Batches that are not committed yet, in log order.
+	dataEnds []int64 // end offsets of data batches
 	batches  []groupBatch
 }
 
-// groupBatch is a batch of notes.
+// groupBatch is a batch of group records.
 type groupBatch struct {
 	end     int64
 	records []record.GroupRecord
 }
 
-// ResetKey is the key of a note that ends all notes before it. Those that still count follow in the same batch. So a replica
-// learns them whose checkpoint says nothing of notes.
+// ResetKey is the key of a record that deletes all earlier group records. The current records follow
+// in the same batch. This is how a replica learns them if its checkpoint has no group state.
 const ResetKey = ""
 
-// NewGroups returns those of an empty log.
+// NewGroups returns the state of an empty log.
 func NewGroups() *Groups { return &Groups{values: map[string][]byte{}, complete: true} }
 
-// Begin says that the log begins behind a checkpoint that ends there, and what that says of notes: nil if whoever made it
-// did not know them. What was appended before stays.
-func (n *Groups) Begin(end int64, book *record.GroupSnapshot) {
+// Begin resets the committed state to that of a checkpoint that ends at offset end. groups is nil if the
+// checkpoint has no group state. Batches that were passed to Append before stay pending.
+func (n *Groups) Begin(end int64, groups *record.GroupSnapshot) {
 	n.values, n.bytes = map[string][]byte{}, 0
-	n.recordEnd, n.complete = end, book != nil
-	if book != nil {
-		n.recordEnd = book.RecordEnd
-		n.apply(book.Records)
+	n.recordEnd, n.complete = end, groups != nil
+	if groups != nil {
+		n.recordEnd = groups.RecordEnd
+		n.apply(groups.Records)
 	}
 }
 
-// Append follows the log: the batch, which was checked before, stands there now.
+// Append records a batch that was appended to the log. The batch must have been validated.
 func (n *Groups) Append(b record.Batch) {
 	if !b.IsControl() {
 		n.dataEnds = append(n.dataEnds, b.NextOffset())
 		return
 	}
-	notes, err := record.GroupRecords(b)
+	records, err := record.GroupRecords(b)
 	if err != nil {
 		panic(fmt.Sprintf("control batch at offset %d, checked before: %v", b.BaseOffset, err))
 	}
-	if len(notes) > 0 {
-		n.batches = append(n.batches, groupBatch{b.NextOffset(), notes})
+	if len(records) > 0 {
+		n.batches = append(n.batches, groupBatch{b.NextOffset(), records})
 	}
 }
 
-// Committed tells that everything below the high watermark counts from now on.
+// Committed applies all batches below the high watermark.
 func (n *Groups) Committed(highWatermark int64) {
 	passed, _ := slices.BinarySearch(n.dataEnds, highWatermark+1)
 	if passed > 0 {
@@ -75,7 +76,7 @@ func (n *Groups) Committed(highWatermark int64) {
 	n.batches = rest(n.batches, passed)
 }
 
-// rest is a slice without its first elements. An empty one lets the array go.
+// rest returns s[from:], or nil if that is empty, so that the array can be freed.
 func rest[E any](s []E, from int) []E {
 	if from == len(s) {
 		return nil
@@ -83,16 +84,16 @@ func rest[E any](s []E, from int) []E {
 	return s[from:]
 }
 
-// Truncate follows the log: everything at and beyond offset is gone. That is never below the high watermark.
+// Truncate drops the batches at and after offset, which is never below the high watermark.
 func (n *Groups) Truncate(offset int64) {
 	kept, _ := slices.BinarySearch(n.dataEnds, offset+1)
 	n.dataEnds = n.dataEnds[:kept]
 	n.batches = slices.DeleteFunc(n.batches, func(b groupBatch) bool { return b.end > offset })
 }
 
-func (n *Groups) apply(notes []record.GroupRecord) {
-	for _, note := range notes {
-		key := string(note.Key)
+func (n *Groups) apply(records []record.GroupRecord) {
+	for _, rec := range records {
+		key := string(rec.Key)
 		if key == ResetKey {
 			n.values, n.bytes, n.complete = map[string][]byte{}, 0, true
 			continue
@@ -101,17 +102,17 @@ func (n *Groups) apply(notes []record.GroupRecord) {
 			n.bytes -= len(key) + len(before)
 			delete(n.values, key)
 		}
-		if note.Value != nil {
-			n.bytes += len(key) + len(note.Value)
-			n.values[key] = note.Value
+		if rec.Value != nil {
+			n.bytes += len(key) + len(rec.Value)
+			n.values[key] = rec.Value
 		}
 	}
 }
 
-// Value is the newest note of a key; nil if there is none.
+// Value returns the current value of a key, or nil.
 func (n *Groups) Value(key string) []byte { return n.values[key] }
 
-// All lists the notes by key.
+// All returns the current records, sorted by key.
 func (n *Groups) All() []record.GroupRecord {
 	all := make([]record.GroupRecord, 0, len(n.values))
 	for _, key := range slices.Sorted(maps.Keys(n.values)) {
@@ -123,14 +124,16 @@ func (n *Groups) All() []record.GroupRecord {
 // Bytes is the size of all keys and values.
 func (n *Groups) Bytes() int { return n.bytes }
 
-// Complete reports whether no note can be missing.
+// Complete reports whether the state is known to hold every group record.
 func (n *Groups) Complete() bool { return n.complete }
 
-// RecordEnd is the offset behind the last record below the high watermark: what clients take for the end of the topic.
+// RecordEnd is the offset after the last committed data record. Clients see it as the end of the
+// topic.
 func (n *Groups) RecordEnd() int64 { return n.recordEnd }
 
-// Snapshot is what the next checkpoint says of the notes; nil if some may be missing. It may hold newer ones than the checkpoint's
-// log: whoever begins with that reads them once more.
+// Snapshot returns the group state for the next checkpoint, or nil if it may be incomplete. It may be
+// newer than the checkpoint's end. That is harmless: a replica that starts from the checkpoint applies
+// those records again.
 func (n *Groups) Snapshot() *record.GroupSnapshot {
 	if !n.complete {
 		return nil

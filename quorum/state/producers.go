@@ -14,7 +14,7 @@ import (
 // requests in flight (Kafka: max.in.flight.requests.per.connection with idempotence).
 const remembered = 5
 
-// NoProducer is the producer id of a batch whose sender is not idempotent.
+// NoProducer is the producer id of a batch from a non-idempotent producer.
 const NoProducer int64 = -1
 
 // Batch is what an idempotent producer put into the header of one record batch. Offsets are set once it is appended.
@@ -27,37 +27,38 @@ type Batch struct {
 	LastOffset    int64
 }
 
-// lastSequence is the sequence of the last record; sequences go round from 2^31-1 to 0.
+// lastSequence is the sequence number of the last record. Sequence numbers wrap from 2^31-1 to 0.
 func (b Batch) lastSequence() int32 {
 	return int32((int64(b.BaseSequence) + int64(b.Records) - 1) & (1<<31 - 1))
 }
 
-// Options bound the memory.
+// Options limit the size of Producers.
 type Options struct {
-	MaxProducers int           // beyond it, the one that has been silent longest is forgotten
-	Expiration   time.Duration // a producer silent for longer is forgotten (producer.id.expiration.ms)
-	MaxUndo      int           // appended batches that Truncate can take back without a rebuild; 0: 65536
+	MaxProducers int           // above this number, the least recently active producer is evicted
+	Expiration   time.Duration // a producer that is idle for longer expires (producer.id.expiration.ms)
+	MaxUndo      int           // how many appended batches Truncate can undo without a rebuild; 0: 65536
 }
 
-// NewID draws the id of a new producer. What comes under an id that another producer has used passes for a repeat of its
-// append: it is acknowledged, and never written. So no two ids may be equal, not even those of two quorums or of a quorum and
-// its copy, as an address may lead a client from one to the other. Ids below 2^62 were counted by earlier releases.
+// NewID returns a random id for a new producer. If two producers shared an id, a batch of one could be
+// mistaken for a retry of the other, and be acknowledged without being written. Ids must therefore
+// differ even between quorums, or between a quorum and its copy, because an address can lead a client
+// from one to the other. Earlier releases used sequential ids below 2^62.
 func NewID(r *rand.Rand) int64 { return 1<<62 | r.Int64N(1<<62) }
 
-// Producers is the memory of one replica.
+// Producers is one replica's state of idempotent producers.
 type Producers struct {
 	options     Options
 	byID        map[int64]*list.Element // of producer
 	byAge       *list.List              // oldest append first
 	pending     map[int64][]proposal    // proposed, not yet appended, in order
 	refused     refusals
-	strictUntil raft.Instant // until then a producer that is not known has to repeat a batch that is not its first
+	strictUntil raft.Instant // until then, an unknown producer must retry a batch that is not its first
 	undo        []undo       // one for each appended batch at or above exactFrom
 	// exactFrom is the lowest offset Truncate can restore to.
 	exactFrom int64
 }
 
-// producer is what is known of one producer id.
+// producer is the state of one producer id.
 type producer struct {
 	id         int64
 	epoch      int16
@@ -65,7 +66,7 @@ type producer struct {
 	lastAppend raft.Instant
 }
 
-// sequences are the sequence numbers of one appended batch and where it stands.
+// sequences are the sequence numbers and offsets of one appended batch.
 type sequences struct {
 	first, last            int32
 	baseOffset, lastOffset int64
@@ -76,7 +77,7 @@ type proposal struct {
 	batch   Batch
 }
 
-// undo takes back one append: it holds the producer as it was before.
+// undo reverts one append. It holds the producer's previous state.
 type undo struct {
 	baseOffset, lastOffset int64
 	id                     int64
@@ -85,7 +86,7 @@ type undo struct {
 	recent                 []sequences
 }
 
-// New returns an empty memory; the log begins at logStart.
+// New returns an empty state for a log that begins at logStart.
 func New(options Options, logStart int64) *Producers {
 	if options.MaxUndo == 0 {
 		options.MaxUndo = 1 << 16
@@ -112,12 +113,12 @@ func (p *Producers) Live(now raft.Instant) map[int64]bool {
 // Len is the number of producers that are remembered.
 func (p *Producers) Len() int { return p.byAge.Len() }
 
-// Decision is what to do with a batch that a client sent.
+// Decision says what the leader does with a client's batch.
 type Decision struct {
 	Verdict Verdict
 	Error   raft.ErrorCode // Refuse: the code for the client
 	Message string         // Refuse: one sentence with the numbers
-	// Duplicate: where the original stands. It may not be committed yet.
+	// Duplicate: the offsets of the original, which may not be committed yet.
 	BaseOffset, LastOffset int64
 	// DuplicateInFlight: the request that proposed the original.
 	Original raft.RequestID
@@ -134,9 +135,10 @@ const (
 	Refuse
 )
 
-// Check decides on a batch that was sent to the leader. The rules are those of Kafka's broker: a producer that is not known
-// may begin with any sequence, for it may have been forgotten. Unlike there, a new leader asks for such a batch twice (TookOffice),
-// and the batches behind one that was refused a moment ago are refused, too: with NOT_ENOUGH_REPLICAS, which every client repeats.
+// Check decides what the leader does with a batch. It follows the rules of Kafka's broker: an unknown
+// producer may begin with any sequence number, because its state may have expired. There are two
+// additions. A new leader rejects such a batch once (see BecameLeader), and batches that follow a
+// recently rejected batch are rejected too. Both use NOT_ENOUGH_REPLICAS, which every client retries.
 func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 	if b.ProducerID < 0 {
 		return Decision{Verdict: Accept}
@@ -161,11 +163,11 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 		return Decision{Verdict: Accept}
 	}
 	if first, missing := p.refused.missing(now, b); missing {
-		return refuse(raft.NotEnoughReplicas, "producer %d sent sequence %d, and has to repeat %d first", b.ProducerID, b.BaseSequence, first)
+		return refuse(raft.NotEnoughReplicas, "producer %d sent sequence %d, but must retry sequence %d first", b.ProducerID, b.BaseSequence, first)
 	}
 	switch {
 	case !ok && now < p.strictUntil && b.BaseSequence != 0 && p.refused.once(p.strictUntil.Add(-strictPeriod), now, b, p.options.MaxProducers):
-		return refuse(raft.NotEnoughReplicas, "producer %d is not known, and begins with sequence %d: it has to repeat that, or what came before", b.ProducerID, b.BaseSequence)
+		return refuse(raft.NotEnoughReplicas, "producer %d is unknown and begins with sequence %d: retry this batch, or the earlier ones first", b.ProducerID, b.BaseSequence)
 	case !ok:
 		return Decision{Verdict: Accept}
 	case b.ProducerEpoch < epoch:
@@ -179,12 +181,13 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 	}
 }
 
-// strictPeriod is longer than clients wait for an answer.
+// strictPeriod is longer than a client's request timeout.
 const strictPeriod = time.Minute
 
-// BecameLeader tells that this replica has become the leader. The first batches of a new producer may still be on their way to
-// another member then, while the next come here. Taken at once, those would make the first ones out of order for ever. So for
-// a while they are refused once: a client repeats its batches in order.
+// BecameLeader tells p that this replica has become the leader. A new producer's first batches may
+// still be in flight to the old leader while its later batches arrive here. Accepting those would make
+// the first ones out of order forever. So for a while the leader rejects them once, and the client
+// retries all its batches in order.
 func (p *Producers) BecameLeader(now raft.Instant) { p.strictUntil = now.Add(strictPeriod) }
 
 // tail is the newest batch of a producer, in flight or appended.
@@ -200,7 +203,7 @@ func (p *Producers) tail(known *producer, inFlight []proposal) (epoch int16, las
 
 func next(sequence int32) int32 { return int32((int64(sequence) + 1) & (1<<31 - 1)) }
 
-// Propose notes that an accepted batch is on its way into the log under that request.
+// Propose records that an accepted batch is in flight under the given request id.
 func (p *Producers) Propose(request raft.RequestID, b Batch) {
 	if b.ProducerID >= 0 {
 		p.pending[b.ProducerID] = append(p.pending[b.ProducerID], proposal{request, b})
@@ -208,7 +211,7 @@ func (p *Producers) Propose(request raft.RequestID, b Batch) {
 	}
 }
 
-// Refused takes back a proposal that did not come into the log, or was cut off it. Its sender will repeat it.
+// Refused removes a proposal that was not appended, or was truncated. Its client will retry it.
 func (p *Producers) Refused(now raft.Instant, request raft.RequestID, producerID int64) {
 	for _, o := range p.pending[producerID] {
 		if o.request == request {
@@ -231,7 +234,8 @@ func (p *Producers) Drop(request raft.RequestID, producerID int64) {
 	p.pending[producerID] = rest
 }
 
-// Append follows the log: the batch stands there now, whoever wrote it. Offsets must rise.
+// Append records a batch that was appended to the log, on the leader or a follower. Offsets must
+// increase.
 func (p *Producers) Append(now raft.Instant, b Batch) {
 	if b.ProducerID < 0 {
 		return
@@ -273,7 +277,8 @@ func (p *Producers) pushUndo(u undo) {
 	p.undo = append(p.undo, u)
 }
 
-// Committed tells that nothing below the high watermark will be truncated: what is needed to take it back can go.
+// Committed frees the undo entries below the high watermark, because those batches are never
+// truncated.
 func (p *Producers) Committed(highWatermark int64) {
 	n := 0
 	for n < len(p.undo) && p.undo[n].lastOffset < highWatermark {
@@ -286,8 +291,8 @@ func (p *Producers) Committed(highWatermark int64) {
 	p.exactFrom = max(p.exactFrom, highWatermark)
 }
 
-// Truncate follows the log: everything at and beyond offset is gone. It reports false if the memory does not reach
-// back that far; the caller then makes a new one and feeds it the log.
+// Truncate undoes the batches at and after offset. It returns false if the undo entries do not reach
+// that far back; the caller must then rebuild the state from the log.
 func (p *Producers) Truncate(offset int64) bool {
 	if offset < p.exactFrom {
 		return false
@@ -303,7 +308,7 @@ func (p *Producers) Truncate(offset int64) bool {
 			s := element.Value.(*producer)
 			s.epoch, s.recent = u.epoch, u.recent
 		}
-		// Forgotten in the meantime, by age or number: stays so.
+		// A producer that has expired or was evicted in the meantime is not restored.
 	}
 	return true
 }

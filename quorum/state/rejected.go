@@ -7,23 +7,25 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// The batches behind a refused one were on their way when it was refused; its sender stops as soon as it hears of that, and
-// begins again with the refused one. But it may also give that one up, so they are not held off for ever. Time alone does not
-// show that they have all come: the leader may have been frozen meanwhile, or the network.
+// When the leader rejects a batch, later batches of the same producer may already be in flight. The
+// client stops sending when it gets the error, and starts again from the rejected batch. It may also
+// drop that batch, so the leader cannot reject the later ones forever. Elapsed time alone does not
+// prove that they have all arrived, because the leader or the network may have been paused.
 const (
-	holdMin          = 5 * time.Second // they are held off for so long
-	maxInFlightAfter = 4               // … and until so many have come
-	holdMax          = 5 * time.Minute // … but no longer than this
+	holdMin          = 5 * time.Second // later batches are rejected for at least this long,
+	maxInFlightAfter = 4               // and until this many have arrived,
+	holdMax          = 5 * time.Minute // but never for longer than this
 )
 
-// refusals are the batches that were refused a moment ago for a reason that passes.
+// refusals tracks the batches that were recently rejected with a retriable error.
 //
-// A client has up to five batches in flight. If the first is refused and the second taken, the first comes too late: for
-// librdkafka that is a fatal error, and kafka-python gives the message up. Of a producer that is known the gap shows. Of
-// one that is not known any sequence may be the next, since it may have been forgotten, so what is missing must be noted.
+// A client has up to five batches in flight. If the leader rejects the first and accepts the second,
+// the retry of the first is out of order: librdkafka treats that as fatal, and kafka-python drops the
+// message. For a known producer the leader sees the gap in the sequence numbers. An unknown producer
+// may begin with any sequence number, so the leader must remember which batch is missing.
 type refusals struct {
 	first map[int64]refusal // the lowest sequence of each producer
-	sweep raft.Instant      // when to look for old ones next
+	sweep raft.Instant      // when to delete expired entries next
 }
 
 type refusal struct {
@@ -37,7 +39,8 @@ func (f refusal) expired(now raft.Instant) bool {
 	return now >= f.at.Add(holdMax) || now >= f.at.Add(holdMin) && f.heldOff >= maxInFlightAfter
 }
 
-// add remembers a batch, unless an earlier one is missing already; of at most so many producers.
+// add remembers a rejected batch, unless an earlier batch of its producer is already missing. It
+// tracks no more than most producers.
 func (r *refusals) add(now raft.Instant, b Batch, most int) {
 	if now >= r.sweep {
 		r.sweep = now.Add(time.Second)
@@ -57,8 +60,8 @@ func (r *refusals) add(now raft.Instant, b Batch, most int) {
 	r.first[b.ProducerID] = refusal{epoch: b.ProducerEpoch, sequence: b.BaseSequence, at: now}
 }
 
-// once notes a batch, and reports whether that is its first refusal since then. Without room for the note it reports false, for
-// the repeat could not be recognised.
+// once remembers a batch, and reports whether this is its first rejection since the given time. It
+// returns false if the table is full, because the retry could not be recognised.
 func (r *refusals) once(since, now raft.Instant, b Batch, most int) bool {
 	noted := func() bool {
 		f, known := r.first[b.ProducerID]
@@ -71,7 +74,8 @@ func (r *refusals) once(since, now raft.Instant, b Batch, most int) bool {
 	return noted()
 }
 
-// missing reports whether an earlier batch of the same producer has to come first, and its sequence.
+// missing reports whether an earlier batch of the same producer must arrive first, and returns that
+// batch's sequence number.
 func (r *refusals) missing(now raft.Instant, b Batch) (sequence int32, yes bool) {
 	f, known := r.first[b.ProducerID]
 	if !known || f.expired(now) || f.epoch != b.ProducerEpoch || !sequenceAfter(b.BaseSequence, f.sequence) {
@@ -82,7 +86,7 @@ func (r *refusals) missing(now raft.Instant, b Batch) (sequence int32, yes bool)
 	return f.sequence, true
 }
 
-// sequenceAfter reports whether sequence a comes after b. Sequences go round, so the shorter way counts.
+// sequenceAfter reports whether sequence number a comes after b, allowing for wraparound.
 func sequenceAfter(a, b int32) bool {
 	d := (a - b) & (1<<31 - 1)
 	return d > 0 && d < 1<<30

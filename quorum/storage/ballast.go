@@ -8,20 +8,23 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// What the core has decided to append must get onto the disk, or the process ends. It decides by the free space that it
-// was told of, and that can be wrong: a quota that statfs does not show, a neighbour that was faster. So the directory
-// keeps a file that is there for its room alone, the ballast. When a write finds none, the ballast is removed and the
-// write made once more; until the ballast has found room again, nothing new is taken on (see Free).
+// Once the core has decided to append, the write must succeed or the process exits. The core decides
+// by the reported free space, which can be wrong: statfs may not show a quota, or another process may
+// use the space first. So the directory keeps a file that only reserves space, the ballast. When a
+// write fails with a full disk, the ballast is deleted and the write is retried. The member accepts no
+// new appends until it has recreated the ballast (see Free).
 //
-// What the ballast holds means nothing. A neighbour may be faster here, too: then the process ends as if there were none.
+// The ballast's content is meaningless. If another process takes the freed space first, the member
+// exits as it would without a ballast.
 
-// DefaultBallast holds the largest group of batches, and what the file system needs to note where it lies.
+// DefaultBallast covers the largest group of batches plus the file system's metadata for it.
 const DefaultBallast = MaxGroup + fullBytes
 
-// HasBallast reports whether the ballast is there, or none is wanted.
+// HasBallast reports whether the ballast exists or is disabled.
 func (d *Dir) HasBallast() bool { return d.ballast }
 
-// findBallast sees to the ballast at the start. One that is there stays as it is, also if it is longer than it need be.
+// findBallast creates or removes the ballast at startup. An existing one that is large enough is left
+// alone.
 func (d *Dir) findBallast(names []string) error {
 	there := slices.Contains(names, ballastFile)
 	if d.o.Ballast <= 0 {
@@ -42,7 +45,7 @@ func (d *Dir) findBallast(names []string) error {
 	return d.provideBallast()
 }
 
-// ProvideBallast looks for room for the ballast if it is not there. HasBallast tells whether there was enough.
+// ProvideBallast recreates a missing ballast if there is enough space. HasBallast reports the result.
 func (d *Dir) ProvideBallast() error {
 	if d.ballast {
 		return nil
@@ -90,7 +93,7 @@ func (d *Dir) allocateBallast() (err error) {
 	return d.syncLogDir()
 }
 
-// ReleaseBallast gives the room of the ballast to whatever is written next. It is false if there is none.
+// ReleaseBallast deletes the ballast to free its space. It returns false if there is none.
 func (d *Dir) ReleaseBallast() (bool, error) {
 	if err := d.Log.failure(); err != nil || !d.ballast || d.o.Ballast <= 0 {
 		return false, err
@@ -102,7 +105,8 @@ func (d *Dir) ReleaseBallast() (bool, error) {
 	return true, nil
 }
 
-// removeBallast also syncs the removal: some file systems do not give the room to anybody else before.
+// removeBallast also syncs the directory, because some file systems do not reuse the space before
+// that.
 func (d *Dir) removeBallast() error {
 	if err := d.fs.Remove(d.file(ballastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

@@ -35,8 +35,9 @@ func parseCheckpointName(name string) (raft.OffsetAndEpoch, bool) {
 	return raft.OffsetAndEpoch{Offset: offset, Epoch: raft.Epoch(epoch)}, true
 }
 
-// bootstrapCheckpoint is the content of a 0-0 checkpoint: head with kraft.version and voters, foot. kraft.version 0 has
-// neither record, and without voters there is no Voters record.
+// bootstrapCheckpoint returns the content of a 0-0 checkpoint: a header batch with kraft.version and
+// the voters, and a footer. With kraft.version 0 the header has neither record, and without voters it
+// has no Voters record.
 func bootstrapCheckpoint(timestamp int64, kraftVersion int16, voters raft.VoterSet) []byte {
 	head := []record.Control{{Type: record.TypeSnapshotHeader, LastContainedLogTimestamp: timestamp}}
 	if kraftVersion >= 1 {
@@ -55,37 +56,39 @@ func bootstrapCheckpoint(timestamp int64, kraftVersion int16, voters raft.VoterS
 type CheckpointInfo struct {
 	ID        raft.OffsetAndEpoch
 	Size      int64 // bytes of the file
-	Records   int64 // of the topic that it holds, tombstones too; -1: an older one, not read by this process
-	Timestamp int64 // of the last record of the log that it covers, milliseconds since 1970; -1 with Records
-	// Groups is what it says of the notes; nil if nothing, or if it is not the newest.
+	Records   int64 // data records, including tombstones; -1 for an older checkpoint that this process has not read
+	Timestamp int64 // of the last log record that it covers, in milliseconds since 1970; -1 if Records is
+	// Groups is its consumer group state. It is nil if there is none, or if this is not the newest
+	// checkpoint.
 	Groups *record.GroupSnapshot
 }
 
 // Errors of reading and making checkpoints. Test with errors.Is.
 var (
-	ErrNoCheckpoint = errors.New("no such checkpoint")              // never was, or is cleaned away
+	ErrNoCheckpoint = errors.New("no such checkpoint")              // never existed, or was deleted
 	ErrPosition     = errors.New("position is not in the file")     // below 0, or at or beyond its size
 	ErrNothingNew   = errors.New("the newest checkpoint covers it") // nothing to compact
 	ErrCanceled     = errors.New("compaction was canceled")         // by Cancel
 )
 
-// checkpoint is a finished one. Only the newest is ever read as part of the topic; of older ones no more is known than
-// what FetchSnapshot needs.
+// checkpoint is a finished checkpoint. Only the newest is read as part of the topic. For older ones,
+// only what FetchSnapshot needs is known.
 type checkpoint struct {
 	CheckpointInfo
-	view                              // its data batches; no step: not known
-	maxTimestamp int64                // of them
+	view                              // its data batches; step is 0 if they are not indexed
+	maxTimestamp int64                // of its data batches
 	controls     []raft.ControlRecord // KRaftVersion and Voters
 
 	// guarded by checkpoints.mu
 	asked bool         // a FetchSnapshot has read it since the last BeginClean
-	aged  bool         // BeginClean has seen it:
-	seen  raft.Instant // first
-	until raft.Instant // it stays until then, since somebody reads it
+	aged  bool         // BeginClean has seen it
+	seen  raft.Instant // when BeginClean first saw it
+	until raft.Instant // it is kept until then for a download
 }
 
-// placed puts the control records at the last offset that the checkpoint covers: the log goes on behind it, and may be cut
-// back to there. For the bootstrap checkpoint that is -1.
+// placed returns the control records, positioned at the last offset that the checkpoint covers, so
+// that truncating the log back to the checkpoint keeps them. For the bootstrap checkpoint that offset
+// is -1.
 func (c *checkpoint) placed() []raft.ControlAt {
 	var placed []raft.ControlAt
 	for _, r := range c.controls {
@@ -100,30 +103,32 @@ func (c *checkpoint) walk(from, upTo int64, fn func(record.Batch) error) error {
 	return err
 }
 
-// maxIndex bounds the index of a checkpoint, in entries: however large it grows, an entry then stands for more bytes.
+// maxIndex limits the entries in a checkpoint's index. In a larger checkpoint, each entry covers more
+// bytes.
 const maxIndex = 4096
 
-// inspection checks the batches of a checkpoint as they come by and notes where they are.
+// inspection validates and indexes the batches of a checkpoint in order.
 //
-// A checkpoint is a control batch whose first record is a SnapshotHeader, data batches, and a control batch that ends with
-// a SnapshotFooter. Data lies below the offset of its name, in order, and so do epochs. The control batches are not part
-// of that order: the first one has offset 0, and takes more of them if there are voters, which data may have as well. The
-// last one is at the offset of the name where we write it, and where it comes to lie where Kafka does.
+// A checkpoint consists of a control batch that begins with a SnapshotHeader, data batches, and a
+// control batch that ends with a SnapshotFooter. The data batches have ascending offsets and epochs,
+// below those in the file name. The control batches are outside that order. The header batch starts at
+// offset 0, and its offsets may overlap those of data batches. Our footer is at the offset in the file
+// name; Kafka's follows the last data batch.
 type inspection struct {
 	checkpoint
 	batches int
 	after   int64      // offset after the first batch
 	epoch   raft.Epoch // of the last data batch
-	sum     uint32     // CRC-32C of all before the next batch
+	sum     uint32     // CRC-32C of all bytes before the next batch
 	footer  bool
-	onBatch func(record.Batch) // of data batches, or nil
+	onBatch func(record.Batch) // called for each data batch; may be nil
 }
 
 func inspect(id raft.OffsetAndEpoch) *inspection {
 	return &inspection{checkpoint: checkpoint{CheckpointInfo: CheckpointInfo{ID: id}, maxTimestamp: -1, view: view{step: indexInterval}}}
 }
 
-// add takes note of the next batch.
+// add validates and indexes the next batch.
 func (i *inspection) add(b record.Batch) error {
 	position := i.Size
 	i.Size += int64(b.Size)
@@ -205,7 +210,7 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 	return nil
 }
 
-// end says whether it was whole.
+// end returns an error if the checkpoint is incomplete.
 func (i *inspection) end() error {
 	if !i.footer {
 		return fmt.Errorf("position %d: %w: it does not end with a SnapshotFooter", i.Size, record.ErrCorrupt)
@@ -213,7 +218,7 @@ func (i *inspection) end() error {
 	return nil
 }
 
-// all reads a whole file. Its errors are record's, where the content is to blame.
+// all reads a whole file. Invalid content is reported with the errors of package record.
 func (i *inspection) all(f vfs.File) error {
 	size, err := f.Size()
 	if err != nil {
@@ -235,7 +240,7 @@ func (i *inspection) all(f vfs.File) error {
 	}
 }
 
-// damaged reports whether an error says that bytes are not what they should be, rather than that they could not be read.
+// damaged reports whether an error means corrupt content, as opposed to a failed read.
 func damaged(err error) bool {
 	return errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrShort)
 }
@@ -246,7 +251,7 @@ type checkpoints struct {
 	list []*checkpoint // ascending; the last is the newest. Not the bootstrap checkpoint
 }
 
-// newest is for a reader, who lets go of the file when done; nil if there is none.
+// newest returns the newest checkpoint, or nil. The caller must release its file.
 func (c *checkpoints) newest() *checkpoint {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -258,7 +263,7 @@ func (c *checkpoints) newest() *checkpoint {
 	return newest
 }
 
-// covering is newest if that covers the offset, else nil.
+// covering is like newest, but returns nil unless the checkpoint covers offset.
 func (c *checkpoints) covering(offset int64) *checkpoint {
 	newest := c.newest()
 	if newest != nil && offset >= newest.ID.Offset {
@@ -268,7 +273,7 @@ func (c *checkpoints) covering(offset int64) *checkpoint {
 	return newest
 }
 
-// add lists a checkpoint. It is false if there is a newer one.
+// add adds a checkpoint to the list. It returns false if a newer one is already listed.
 func (c *checkpoints) add(fresh *checkpoint) bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -277,7 +282,7 @@ func (c *checkpoints) add(fresh *checkpoint) bool {
 		switch order := fresh.ID.Compare(newest.ID); {
 		case order < 0:
 			return false
-		case order == 0: // written once more
+		case order == 0: // replaces one with the same id
 			newest.file.release()
 			c.list = c.list[:n-1]
 		}
@@ -300,10 +305,11 @@ func (d *Dir) Checkpoints() []CheckpointInfo {
 	return infos
 }
 
-// ReadCheckpoint reads bytes of a checkpoint's file as a FetchSnapshot asks for them: at most maxBytes, or MaxSize, from
-// position on, into buf if it has the room. size is that of the whole file. ErrNoCheckpoint if there is none with that id,
-// or no more; ErrPosition if position is below 0, or not below size. Who goes on reading keeps the checkpoint (see
-// BeginClean). Any goroutine may call it.
+// ReadCheckpoint reads part of a checkpoint file for a FetchSnapshot: at most maxBytes (and at most
+// MaxSize) from position, into buf if it is large enough. size is the size of the whole file. The
+// error is ErrNoCheckpoint if the checkpoint does not exist, and ErrPosition if position is outside
+// the file. Reading a checkpoint protects it from cleaning for a while (see BeginClean). Any goroutine
+// may call it.
 func (d *Dir) ReadCheckpoint(buf []byte, id raft.OffsetAndEpoch, position int64, maxBytes int) (data []byte, size int64, err error) {
 	found, n, err := d.acquireCheckpoint(id, position, maxBytes)
 	if err != nil {
@@ -314,7 +320,8 @@ func (d *Dir) ReadCheckpoint(buf []byte, id raft.OffsetAndEpoch, position int64,
 	return data, found.Size, err
 }
 
-// FindCheckpoint is ReadCheckpoint for who sends the bytes on, to be checked by who gets them. It reads nothing.
+// FindCheckpoint is like ReadCheckpoint, but returns a Section and reads nothing. The receiver
+// validates the bytes.
 func (d *Dir) FindCheckpoint(id raft.OffsetAndEpoch, position int64, maxBytes int) (s *Section, size int64, err error) {
 	found, n, err := d.acquireCheckpoint(id, position, maxBytes)
 	if err != nil {
@@ -323,8 +330,8 @@ func (d *Dir) FindCheckpoint(id raft.OffsetAndEpoch, position int64, maxBytes in
 	return &Section{io.NewSectionReader(found.file.File, position, int64(n)), found.file}, found.Size, nil
 }
 
-// acquireCheckpoint returns a checkpoint, whose file the caller lets go of, and how many of its bytes are to be read. With an error
-// there is nothing to let go of, and no more to know than the size.
+// acquireCheckpoint returns a checkpoint and how many bytes to read from it. The caller must release
+// its file. On error there is nothing to release, and only the size is set.
 func (d *Dir) acquireCheckpoint(id raft.OffsetAndEpoch, position int64, maxBytes int) (found checkpoint, n int, err error) {
 	c := &d.checkpoints
 	c.mu.Lock()
@@ -342,8 +349,9 @@ func (d *Dir) acquireCheckpoint(id raft.OffsetAndEpoch, position int64, maxBytes
 	return found, int(min(int64(min(max(maxBytes, 0), record.MaxSize)), found.Size-position)), nil
 }
 
-// load opens the checkpoints of a directory and returns the newest one that is whole, or the bootstrap checkpoint, or nil.
-// Damaged ones are named: an older one may do, if the log covers the rest. Others' damage is for those who read them.
+// load opens the checkpoints of a directory. It returns the newest intact one, or else the bootstrap
+// checkpoint, or nil. It also returns the newer, corrupt ones: an older checkpoint can replace them if
+// the log covers the difference. It does not validate checkpoints older than the returned one.
 func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *checkpoint, bad []Damaged, err error) {
 	ids, bootstrap := listCheckpoints(names)
 	for _, id := range slices.Backward(ids) {
@@ -379,7 +387,7 @@ func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *check
 	return base, bad, nil
 }
 
-// below takes out what ends before offset and is not the newest.
+// below removes and returns the checkpoints that end before offset, except the newest.
 func (c *checkpoints) below(offset int64) (gone []*checkpoint) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -391,7 +399,7 @@ func (c *checkpoints) below(offset int64) (gone []*checkpoint) {
 	return gone
 }
 
-// close lets go of all files.
+// close releases all files.
 func (c *checkpoints) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -416,7 +424,7 @@ func listCheckpoints(names []string) (ids []raft.OffsetAndEpoch, bootstrap bool)
 	return ids, bootstrap
 }
 
-// openCheckpoint opens a file and, if whole, reads it from head to foot.
+// openCheckpoint opens a checkpoint file. If whole is set, it also validates and indexes the file.
 func openCheckpoint(fsys vfs.FS, name string, id raft.OffsetAndEpoch, whole bool) (*checkpoint, error) {
 	f, err := fsys.Open(name)
 	if err != nil {

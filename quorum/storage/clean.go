@@ -8,30 +8,34 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// CleanOptions are the limits of retention. The newest checkpoint always stays, and the log behind the oldest that stays.
+// CleanOptions are the retention limits. The newest checkpoint is always kept, and so is the log after
+// the oldest kept checkpoint.
 type CleanOptions struct {
-	Now           raft.Instant  // the clock of appends
+	Now           raft.Instant  // same clock as for appends
 	HighWatermark int64         // the log's start is never raised above it
 	MaxBytes      int64         // metadata.max.retention.bytes: of log and checkpoints together; 0: no limit
 	MaxAge        time.Duration // metadata.max.retention.ms: of a checkpoint since this process first saw it; 0: no limit
-	ReadBytes     int64         // of log, to a segment, that stay for a checkpoint that is being read; 0: none stays for that
+	ReadBytes     int64         // log bytes, in whole segments, that may be kept for a checkpoint that is being downloaded
 }
 
-// Cleaning is what BeginClean took out and Run removes.
+// Cleaning holds the files that BeginClean has unlisted and Run deletes.
 type Cleaning struct {
 	d           *Dir
 	checkpoints []*checkpoint
 }
 
-// keepRead is how long a checkpoint stays that somebody reads: a slow follower must get somewhere.
+// keepRead is how long a checkpoint is kept after a peer last read from it, so that a slow follower
+// can finish.
 const keepRead = 30 * time.Second
 
-// BeginClean takes checkpoints and segments that nobody needs out of the list, oldest first; whoever reads them just now may
-// finish. What a FetchSnapshot has read since the last call stays for another 30 seconds, and the log behind it, as far as
-// ReadBytes go; of several the oldest, and no other. The owner calls it; it touches no disk. Nil: there is nothing to clean.
+// BeginClean unlists the checkpoints and segments that are beyond retention, oldest first. Reads in
+// progress can finish. A checkpoint that a FetchSnapshot has read since the last call is kept for
+// another 30 seconds, with the log after it up to ReadBytes. If several were read, only the oldest is
+// kept. The owner calls BeginClean; it does no I/O. It returns nil if there is nothing to clean.
 //
-// Why the oldest: who has begun first gets to the end. If the youngest were kept, two readers that each need some time would
-// put one another out for ever: the one that has been put out begins with the newest, which is soon the younger of both.
+// Keeping the oldest lets the first download finish. If the newest were kept, two slow downloads could
+// evict each other forever: the evicted one restarts with the newest checkpoint, which then evicts the
+// other.
 func (d *Dir) BeginClean(o CleanOptions) *Cleaning {
 	gone, floor := d.checkpoints.expire(o, d.Log)
 	if !d.Log.raiseStart(floor) && len(gone) == 0 {
@@ -40,7 +44,8 @@ func (d *Dir) BeginClean(o CleanOptions) *Cleaning {
 	return &Cleaning{d: d, checkpoints: gone}
 }
 
-// expire takes out what retention lets go, and says down to which offset the log must stay.
+// expire unlists the checkpoints that are beyond retention, and returns the offset from which the log
+// must be kept.
 func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -63,7 +68,7 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 	due := func(p *checkpoint) bool {
 		return o.MaxBytes > 0 && bytes+l.sizeFrom(floor) > o.MaxBytes || o.MaxAge > 0 && time.Duration(o.Now-p.seen) > o.MaxAge
 	}
-	// What lies before a checkpoint is the log there and the checkpoints that are older.
+	// Retention deletes the log before a checkpoint together with all older checkpoints.
 	kept := slices.Clone(c.list)
 	for kept[0].ID.Offset <= o.HighWatermark && due(kept[0]) {
 		floor = kept[0].ID.Offset
@@ -72,7 +77,8 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 		}
 		gone, bytes, kept = append(gone, kept[0]), bytes-kept[0].Size, kept[1:]
 	}
-	// One that is held up holds up none that is younger, or they would pile up behind a download that takes days.
+	// A checkpoint that is being downloaded does not protect newer ones. They would pile up during a
+	// download that takes days.
 	if read(kept[0]) {
 		kept = slices.DeleteFunc(kept, func(p *checkpoint) bool {
 			old := p != kept[0] && p != newest && due(p)
@@ -86,7 +92,8 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 	return gone, floor
 }
 
-// raiseStart takes out the segments that end at or below offset, and reports whether there are any. The last always stays.
+// raiseStart unlists the segments that end at or below offset, and reports whether there were any. The
+// last segment always stays.
 func (l *Log) raiseStart(offset int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -101,11 +108,11 @@ func (l *Log) raiseStart(offset int64) bool {
 	return true
 }
 
-// takeOut takes the first n segments out of the log. The caller holds mu.
+// takeOut unlists the first n segments. The caller holds mu.
 func (l *Log) takeOut(n int) {
 	l.obsolete = append(l.obsolete, l.segments[:n]...)
 	l.segments = slices.Clone(l.segments[n:])
-	// The epochs before the new start melt into one.
+	// Keep only the last epoch that begins at or before the new start.
 	start := l.segments[0].base
 	first := 0
 	for first < len(l.epochs)-1 && l.epochs[first+1].Offset <= start {
@@ -117,9 +124,9 @@ func (l *Log) takeOut(n int) {
 	}
 }
 
-// Run removes the files. It may run on another goroutine, beside everything else but Close. A crash in between is harmless:
-// each segment's removal is durable before the next one's, oldest first, whatever runs beside, so that the log never has a
-// hole. A checkpoint that stays behind is removed by Open once the log does not reach down to it.
+// Run deletes the files. It may run on another goroutine, concurrently with everything except Close. A
+// crash is harmless: segments are deleted oldest first, each deletion durable before the next, so the
+// log never has a gap. Open deletes a leftover checkpoint that ends before the log starts.
 func (c *Cleaning) Run() error {
 	l := c.d.Log
 	if err := l.failure(); err != nil {
@@ -139,7 +146,7 @@ func (c *Cleaning) Run() error {
 	return l.fail(l.removeObsolete())
 }
 
-// removeObsolete removes the files of segments that are no more in the log.
+// removeObsolete deletes the files of unlisted segments.
 func (l *Log) removeObsolete() error {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()

@@ -9,23 +9,24 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// committedEvery is how often the file committed is written at most while the log grows.
+// committedEvery is the minimum interval between writes of the file committed while the log grows.
 const committedEvery = time.Second
 
-// committed is the position that Open may rely on: everything before it was committed and synced, so damage there is
-// rot. The file is written at roll, at a clean stop and about once a second.
+// committed tracks the file committed. Everything before the position in that file was committed and
+// synced, so Open knows that damage there is corruption and not a torn write. The file is written at a
+// roll, at a clean stop, and about once a second.
 type committed struct {
 	writing sync.Mutex // one writer of the file at a time; taken before Log.mu
 
 	// guarded by Log.mu
-	mark    int64 // newest high watermark, cut at the flushed end
-	wrote   int64 // what the file says
+	mark    int64 // latest high watermark, capped at the flushed end
+	wrote   int64 // the offset in the file
 	wroteAt raft.Instant
 	timed   bool // wroteAt is set
 }
 
-// MarkCommitted takes note of the high watermark; what is not synced yet is not counted. It is true if the file committed
-// is due: the caller then calls WriteCommitted, at a time and on a goroutine of its choice.
+// MarkCommitted records the high watermark, capped at the flushed end. It returns true if the file
+// committed is due; the caller then calls WriteCommitted, at any time and on any goroutine.
 func (d *Dir) MarkCommitted(now raft.Instant, highWatermark int64) (due bool) {
 	l := d.Log
 	l.mu.Lock()
@@ -39,19 +40,19 @@ func (d *Dir) MarkCommitted(now raft.Instant, highWatermark int64) (due bool) {
 	return true
 }
 
-// Committed is the newest offset that MarkCommitted counted, in this process or before it: all before it is committed
-// and on disk.
+// Committed is the highest offset that MarkCommitted has recorded, in this or an earlier process.
+// Everything before it is committed and on disk.
 func (l *Log) Committed() int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
 	return l.committed.mark
 }
 
-// WriteCommitted writes the file committed if the mark has moved, and leader-epoch-checkpoint if an epoch has come or gone.
-// It may run beside everything else.
+// WriteCommitted writes the file committed if its offset has advanced, and leader-epoch-checkpoint if
+// the epochs have changed. It may run concurrently with everything else.
 func (d *Dir) WriteCommitted() error { return d.Log.writeCommitted() }
 
-// persistCommitted writes the file committed with at least that offset.
+// persistCommitted writes the file committed with at least the given offset.
 func (l *Log) persistCommitted(offset int64) error {
 	l.mu.Lock()
 	l.committed.mark = max(l.committed.mark, offset)

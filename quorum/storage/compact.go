@@ -14,24 +14,25 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// CompactOptions say what a compaction takes in.
+// CompactOptions configure a compaction.
 type CompactOptions struct {
-	UpTo            int64                 // the high watermark: no batch beyond it is taken
-	Now             int64                 // milliseconds since 1970: what delete horizons are made of and compared with
+	UpTo            int64                 // the high watermark: later batches are not included
+	Now             int64                 // milliseconds since 1970, for setting and checking delete horizons
 	DeleteRetention time.Duration         // how long a tombstone stays after the first checkpoint that holds it (delete.retention.ms)
-	LiveProducer    func(id int64) bool   // called from Run; false: its empty batches may go. nil: all are live
-	Groups          *record.GroupSnapshot // notes to be kept, as of UpTo or later; nil: they are not known
-	KeyMemory       int                   // bytes for the keys of the log behind; 0: 6 MiB
+	LiveProducer    func(id int64) bool   // called by Run; false lets it drop the producer's empty batches. nil: all are live
+	Groups          *record.GroupSnapshot // consumer group state as of UpTo or later; nil if unknown
+	KeyMemory       int                   // memory limit, in bytes, for the keys in the new part of the log; 0: 6 MiB
 }
 
-// Compaction makes a checkpoint out of the newest one and the log behind it, as Kafka's log cleaner makes a segment: of each
-// key the newest record stays, at its offset. It streams. What it holds in memory is the hashes of the keys that the log
-// behind holds, and which batches of a producer are its last.
+// Compaction creates a checkpoint from the newest checkpoint (its base) and the log after it. Like
+// Kafka's log cleaner, it keeps the newest record of each key at its original offset. It streams the
+// data, and keeps in memory only the hashes of the keys in the log and the offsets of each producer's
+// last batches.
 type Compaction struct {
 	d        *Dir
 	o        CompactOptions
-	base     *checkpoint // nil: the first one
-	from     int64       // where the log behind begins
+	base     *checkpoint // nil for the first checkpoint
+	from     int64       // offset where the base ends
 	canceled atomic.Bool
 
 	// what survey finds
@@ -40,16 +41,18 @@ type Compaction struct {
 	kraftVersion *raft.KRaftVersion
 	voters       *raft.Voters
 	keys         offsets
-	keyless      bool                          // the log behind has a record without a key
-	producers    map[int64]*[keptBatches]int64 // base offsets of the last batches of each, ascending
+	keyless      bool                          // the log has a record without a key
+	producers    map[int64]*[keptBatches]int64 // base offsets of each producer's last batches, ascending
 }
 
-// keptBatches is how many batches of a live producer stay recognisable, if need be with no record in them: as many as
-// quorum/state remembers, so that a member that starts from a checkpoint knows as much as one that does not.
+// keptBatches is how many batches of a live producer are kept, without records if necessary. It equals
+// the number that package state remembers, so a member that starts from a checkpoint detects the same
+// duplicates as the others.
 const keptBatches = 5
 
-// BeginCompaction fixes the newest checkpoint as what the next one is made from. The owner calls it. ErrNothingNew if
-// there is no batch to take in. One at a time; who gets no error calls Run.
+// BeginCompaction prepares a compaction with the newest checkpoint as its base. It returns
+// ErrNothingNew if there is no batch to add. The owner calls it, and must call Run unless it fails.
+// Only one compaction may exist at a time.
 func (d *Dir) BeginCompaction(o CompactOptions) (*Compaction, error) {
 	if err := d.Log.failure(); err != nil {
 		return nil, err
@@ -81,10 +84,11 @@ func (c *Compaction) release() {
 // Cancel makes a running Run return soon, with ErrCanceled. Any goroutine may call it.
 func (c *Compaction) Cancel() { c.canceled.Store(true) }
 
-// Run makes the checkpoint: its id is the end of the last batch taken, a batch boundary at or below UpTo. It may run on
-// another goroutine beside everything else but Close. If the log behind has more keys than the memory holds, it takes in
-// as many batches as fit; the rest is for the next compaction. On any error nothing is left behind. ErrDiskFull may be
-// tried again later; ErrCanceled and ErrNothingNew (a download was faster) are no faults.
+// Run creates the checkpoint. Its id is the end of the last included batch, at or below UpTo. Run may
+// be called on another goroutine, concurrently with everything except Close. If the log has more keys
+// than fit into KeyMemory, Run includes as many batches as fit and leaves the rest for the next
+// compaction. After an error no file is left. ErrDiskFull can be retried later. ErrCanceled and
+// ErrNothingNew (a download finished first) are not faults.
 func (c *Compaction) Run() (CheckpointInfo, error) {
 	defer c.d.compacting.Store(false)
 	defer c.release()
@@ -103,8 +107,8 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	if c.d.covered(c.from) { // a download was faster
 		return CheckpointInfo{}, ErrNothingNew
 	}
-	// The log must be known to be committed so far before it is compacted so far: else damage below the checkpoint's end could
-	// pass for a torn tail, and the log for one that the checkpoint replaces.
+	// Record the committed position before the checkpoint appears. Otherwise Open could mistake damage
+	// below the checkpoint's end for a torn tail, and the log for one that the checkpoint replaces.
 	if err := c.d.Log.persistCommitted(c.id.Offset); err != nil {
 		return CheckpointInfo{}, err
 	}
@@ -114,7 +118,7 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	return w.seen.CheckpointInfo, nil
 }
 
-// each calls fn for the batches of the base, then for those of the log behind it between two offsets.
+// each calls fn for the batches of the base, then for the batches of the log between two offsets.
 func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 	step := func(b record.Batch) error {
 		if c.canceled.Load() {
@@ -137,15 +141,15 @@ func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 // errFull ends a survey.
 var errFull = errors.New("no memory for more keys")
 
-// survey finds the newest offset of each key in the log behind, how far the memory lets it go, what is in force there, and
-// the last batches of the producers.
+// survey is the first pass. It finds the newest offset of each key in the log, how much of the log
+// fits into memory, the voters and kraft.version at that point, and each producer's last batches.
 func (c *Compaction) survey() error {
 	if c.base != nil {
 		for _, r := range c.base.controls {
 			c.inForce(r)
 		}
 	}
-	// In the log every offset is a record's: there are no more keys than that.
+	// The log cannot have more keys than offsets.
 	c.keys = newOffsets(c.o.UpTo-c.from, c.o.KeyMemory)
 	err := c.each(c.from, c.o.UpTo, func(b record.Batch) error {
 		if b.BaseOffset >= c.from {
@@ -169,7 +173,7 @@ func (c *Compaction) survey() error {
 	return err
 }
 
-// learn takes in a batch of the log, or none of it.
+// learn adds the keys of one log batch: all of them, or none.
 func (c *Compaction) learn(b record.Batch) error {
 	if b.IsControl() {
 		records, err := record.DecodeControl(b)
@@ -185,7 +189,7 @@ func (c *Compaction) learn(b record.Batch) error {
 		if c.id.Offset > 0 {
 			return errFull
 		}
-		c.keys.grow(min(int(b.Count), record.MaxDecoded/smallestRecord)) // a batch is taken whole
+		c.keys.grow(min(int(b.Count), record.MaxDecoded/smallestRecord)) // the first batch is always included
 	}
 	for r, err := range b.Records() {
 		if err != nil {
@@ -200,7 +204,7 @@ func (c *Compaction) learn(b record.Batch) error {
 	return nil
 }
 
-// smallestRecord is what one takes at least, in bytes.
+// smallestRecord is the minimum size of a record in bytes.
 const smallestRecord = 7
 
 func (c *Compaction) inForce(r raft.ControlRecord) {
@@ -226,7 +230,7 @@ func (c *Compaction) lastOf(h record.Header) {
 	last[keptBatches-1] = h.BaseOffset
 }
 
-// write makes the checkpoint's content.
+// write is the second pass. It writes the checkpoint's content.
 func (c *Compaction) write(w *compactWriter) error {
 	if b := c.o.Groups; b != nil {
 		b.RecordEnd = min(b.RecordEnd, c.id.Offset)
@@ -245,7 +249,7 @@ func (c *Compaction) write(w *compactWriter) error {
 	horizon := c.o.Now + c.o.DeleteRetention.Milliseconds()
 	err := c.each(c.firstKept(), c.id.Offset, func(b record.Batch) error {
 		if b.IsControl() {
-			return nil // what is in force stands in the header
+			return nil // the header has the current voters and kraft.version
 		}
 		expired := b.HasDeleteHorizon() && b.BaseTimestamp <= c.o.Now
 		out, h, err := record.Compact(scratch[:0], b, horizon, func(r record.Record) bool {
@@ -279,8 +283,8 @@ func (c *Compaction) write(w *compactWriter) error {
 	return w.seen.end()
 }
 
-// firstKept is an offset of the log behind before which nothing stays. Where the same keys are written again and again, that is most
-// of the log, and it need not be read a second time.
+// firstKept returns a log offset before which no record survives. If the same keys are overwritten
+// repeatedly, the second pass can skip most of the log.
 func (c *Compaction) firstKept() int64 {
 	if c.keyless {
 		return c.from
@@ -307,7 +311,7 @@ func (c *Compaction) isLast(h record.Header) bool {
 	return h.ProducerID >= 0 && last != nil && h.BaseOffset >= last[0]
 }
 
-// compactWriter gathers batches into larger writes, and checks them as a reader would.
+// compactWriter buffers batches into larger writes, and validates them as a reader would.
 type compactWriter struct {
 	*partial
 	seen     *inspection
@@ -316,9 +320,10 @@ type compactWriter struct {
 }
 
 const (
-	// writeBuffer is how much is gathered before it is written.
+	// writeBuffer is the size of that buffer.
 	writeBuffer = 256 << 10
-	// syncEvery is how much is written before it is synced. All of it at the end would hold up the log's own fsyncs.
+	// syncEvery is how many bytes are written between fsyncs. One large fsync at the end would delay the
+	// log's fsyncs.
 	syncEvery = 8 << 20
 )
 
@@ -328,7 +333,7 @@ func (w *compactWriter) add(raw []byte) error {
 		err = w.seen.add(b)
 	}
 	if err != nil {
-		panic(fmt.Sprintf("checkpoint %s: %v", w.name, err)) // nobody could read it
+		panic(fmt.Sprintf("checkpoint %s: %v", w.name, err)) // the checkpoint would be unreadable
 	}
 	if len(w.buf)+len(raw) > writeBuffer {
 		if err := w.flush(); err != nil {
@@ -365,8 +370,8 @@ func (w *compactWriter) write(p []byte) error {
 	return nil
 }
 
-// offsets is a hash table from keys to offsets of a fixed size. It knows keys by 128 bits of their SHA-256: two keys that
-// share them cannot be found, not even on purpose.
+// offsets is a fixed-size hash table from keys to offsets. It identifies a key by 128 bits of its
+// SHA-256, so collisions are infeasible, even deliberate ones.
 type offsets struct {
 	slots []slot // a power of two
 	used  int
@@ -379,7 +384,7 @@ type slot struct {
 
 const slotBytes = 24
 
-// newOffsets makes room for that many keys, or as many as the memory holds.
+// newOffsets returns a table for the given number of keys, or for as many as fit into memory.
 func newOffsets(keys int64, memory int) offsets {
 	most := 1 << (bits.Len(uint(max(memory/slotBytes, 16))) - 1)
 	n := 16
@@ -389,10 +394,11 @@ func newOffsets(keys int64, memory int) offsets {
 	return offsets{slots: make([]slot, n)}
 }
 
-// fits reports whether that many more keys fit. An eighth stays free, so that searches are short.
+// fits reports whether that many more keys fit. An eighth of the slots stays free to keep probes
+// short.
 func (o *offsets) fits(keys int) bool { return o.used+keys <= len(o.slots)-len(o.slots)/8 }
 
-// grow makes room in an empty table.
+// grow resizes an empty table.
 func (o *offsets) grow(keys int) {
 	*o = offsets{slots: make([]slot, 1<<bits.Len(uint(keys+keys/4+16)))}
 }

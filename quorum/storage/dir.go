@@ -32,8 +32,8 @@ type Dir struct {
 	meta     Meta
 	state    raft.ElectionState
 	stateRaw []byte // content of quorum-state
-	ballast  bool   // is there, or none is wanted
-	refused  bool   // there was none for it, though statfs had said so
+	ballast  bool   // the ballast exists or is disabled
+	refused  bool   // creating the ballast failed although statfs showed enough space
 	volume   int64
 	logState raft.LogState
 	recovery Recovery
@@ -42,9 +42,9 @@ type Dir struct {
 // lockPoll is how often a locked directory is tried again, up to Options.LockGrace.
 const lockPoll = 50 * time.Millisecond
 
-// Open checks whose directory it is, locks it, reads the whole log, mends what a crash may leave behind, and makes what
-// is left durable. Nothing is written to a directory that is not formatted or belongs to somebody else. Errors are
-// *Fault, or ErrDiskFull.
+// Open checks the directory's identity, locks it, reads the whole log, repairs what a crash may have
+// left, and makes the result durable. It never writes to a directory that is unformatted or belongs to
+// another member. Errors are *Fault or ErrDiskFull.
 func Open(fsys vfs.FS, dir string, o Options) (*Dir, error) {
 	o = o.withDefaults()
 	d := &Dir{fs: fsys, path: dir, o: o}
@@ -58,7 +58,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Dir, error) {
 	if d.lock, err = acquire(fsys, path.Join(dir, lockFile), o); err != nil {
 		return nil, err
 	}
-	if d.volume, err = fsys.VolumeSize(dir); err == nil { // if that cannot be told, the volume may be of any size
+	if d.volume, err = fsys.VolumeSize(dir); err == nil { // an unknown size counts as unlimited
 		d.o = o.fit(d.volume)
 	}
 	if err := d.load(); err != nil {
@@ -108,8 +108,8 @@ func acquire(fsys vfs.FS, name string, o Options) (io.Closer, error) {
 
 func (d *Dir) file(name string) string { return path.Join(d.path, d.o.Topic+"-0", name) }
 
-// refuseOtherTopic stops a member whose directory holds the log of another topic and none of the one configured: it
-// would start as a new replica beside its own data, and under an identity that may have voted.
+// refuseOtherTopic fails if the directory has a log for another topic but none for the configured one.
+// The member would otherwise start with an empty log under an identity that may already have voted.
 func (d *Dir) refuseOtherTopic(logDir string) error {
 	if there, err := vfs.Exists(d.fs, logDir); there || err != nil {
 		return err
@@ -136,7 +136,7 @@ func (d *Dir) refuseOtherTopic(logDir string) error {
 	return nil
 }
 
-// load reads everything below the lock.
+// load reads the directory. The caller holds the lock.
 func (d *Dir) load() error {
 	logDir := path.Join(d.path, d.o.Topic+"-0")
 	if err := d.refuseOtherTopic(logDir); err != nil {
@@ -167,7 +167,7 @@ func (d *Dir) load() error {
 		return err
 	}
 	if firstRun {
-		// Before the first segment: a log without quorum-state is a directory that lost its vote.
+		// Write it before the first segment: a log without quorum-state means that the vote was lost.
 		if err := d.WriteElectionState(d.state, latestVersion(controls), latestVoters(controls)); err != nil {
 			return err
 		}
@@ -211,8 +211,8 @@ func (d *Dir) load() error {
 	})
 }
 
-// dropCheckpoints removes the damaged checkpoints, now that the log is found to do without them, and those that it does not
-// reach down to.
+// dropCheckpoints removes the corrupt checkpoints, now that the log is known not to need them, and
+// those that end before the log starts.
 func (d *Dir) dropCheckpoints(bad []Damaged) error {
 	d.recovery.Damaged = bad
 	var gone []string
@@ -238,8 +238,9 @@ func (d *Dir) dropCheckpoints(bad []Damaged) error {
 	return nil
 }
 
-// sweep removes what interrupted writes left behind, makes the rest of both directories durable, and lists the log's.
-// Without the sync, a file that a killed process renamed into place could be read now and be gone after a power cut.
+// sweep deletes the leftovers of interrupted writes, syncs both directories, and lists the log
+// directory. Without the sync, a file that a killed process renamed into place could be visible now
+// and lost after a power failure.
 func (d *Dir) sweep(logDir string) ([]string, error) {
 	var kept []string
 	for _, dir := range []string{d.path, logDir} {
@@ -265,8 +266,8 @@ func (d *Dir) sweep(logDir string) ([]string, error) {
 	return kept, nil
 }
 
-// leftover knows our temporary files (of quorum-state there is none: see spare.go), and Kafka's partial snapshots and files
-// renamed for deletion.
+// leftover reports whether name is one of our temporary files (except quorum-state.tmp: see spare.go),
+// or one of Kafka's partial snapshots or files renamed for deletion.
 func leftover(name string) bool {
 	switch strings.TrimSuffix(name, ".tmp") {
 	case metaFile, epochFile, committedFile, lacksFile, partitionFile:
@@ -280,7 +281,7 @@ func leftover(name string) bool {
 	return false
 }
 
-// assignDirectoryID completes a meta.properties from before directory ids, as Kafka does.
+// assignDirectoryID adds a directory id to a meta.properties that predates them, as Kafka does.
 func (d *Dir) assignDirectoryID() error {
 	id, err := NewDirectoryID(d.o.Random)
 	if err != nil {
@@ -290,7 +291,8 @@ func (d *Dir) assignDirectoryID() error {
 	return vfs.WriteFileAtomic(d.fs, path.Join(d.path, metaFile), encodeMeta(d.meta))
 }
 
-// readState reads quorum-state. It may only be missing where nothing has run yet.
+// readState reads quorum-state. The file may be missing only if no member has run in the directory
+// yet.
 func (d *Dir) readState(names []string) (firstRun bool, err error) {
 	name := d.file(stateFile)
 	d.state = raft.ElectionState{Leader: raft.None, Voted: raft.NoReplica}
@@ -340,12 +342,13 @@ func (d *Dir) ElectionState() raft.ElectionState { return d.state }
 // LogState is the log as Open found it, for the core.
 func (d *Dir) LogState() raft.LogState { return d.logState }
 
-// Recovery tells what Open did.
+// Recovery returns what Open found and repaired.
 func (d *Dir) Recovery() Recovery { return d.recovery }
 
-// WriteElectionState replaces quorum-state and returns once that is durable. Its format follows kraft.version: 0 writes
-// version 0, which has no directory ids and names the voters. On an error the state may or may not be on disk: the caller
-// must not act on it. A full disk has room for it (see spare.go), or leaves the old state in place: ErrDiskFull.
+// WriteElectionState replaces quorum-state and returns once it is durable. The file format follows
+// kraft.version: version 0 has no directory ids and lists the voters. After an error the state may or
+// may not be on disk, and the caller must not act on it. On a full disk the spare file provides the
+// space (see spare.go); if that fails, the old state stays and the error is ErrDiskFull.
 func (d *Dir) WriteElectionState(s raft.ElectionState, kraftVersion int16, voters raft.VoterSet) error {
 	if d.Log != nil {
 		if err := d.Log.failure(); err != nil {
@@ -366,9 +369,10 @@ func (d *Dir) WriteElectionState(s raft.ElectionState, kraftVersion int16, voter
 	return nil
 }
 
-// Free tells how much space is left, and whether that is below the reserve that appends should leave free for
-// quorum-state and the small files. Without its ballast a directory is below it, whatever the file system says is free; and
-// full, if by that there was plenty of room for the ballast, and there was none: a quota, say.
+// Free returns the free space, and whether it is below the reserve that appends leave for quorum-state
+// and the other small files. A directory without its ballast is always below the reserve. It counts as
+// full if creating the ballast failed although the file system reported plenty of space, as happens
+// with a quota.
 func (d *Dir) Free() (Space, error) {
 	free, err := d.fs.FreeSpace(d.path)
 	if err != nil {
@@ -382,17 +386,18 @@ func (d *Dir) Free() (Space, error) {
 	return Space{Free: free, Below: full || free < reserve || !d.ballast, Full: full}, nil
 }
 
-// fullBytes holds some control records, each of which may take a block of the largest size in use.
+// fullBytes is enough for a few control records, each of which may need a block of the largest common
+// size.
 const fullBytes = 64 << 10
 
-// Close ends cleanly: what was appended is flushed, the file committed is written, the lock given up.
+// Close flushes the log, writes the file committed and releases the lock.
 func (d *Dir) Close() error {
 	err := d.Log.close(true)
 	d.checkpoints.close()
 	return errors.Join(err, d.lock.Close())
 }
 
-// Abandon lets go of the directory as a killed process does: nothing is flushed or written.
+// Abandon releases the directory as a killed process would, without flushing or writing anything.
 func (d *Dir) Abandon() {
 	if d.Log != nil {
 		_ = d.Log.close(false)

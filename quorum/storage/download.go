@@ -18,10 +18,10 @@ type partial struct {
 	name string   // of the partial file
 	file vfs.File // nil once it is closed
 	size int64
-	done bool // it has its own name, or is removed
+	done bool // it was renamed into place or removed
 }
 
-// newPartial makes the file. Open removes those that a crash leaves behind: see leftover.
+// newPartial creates the file. Open removes any that a crash leaves: see leftover.
 func (d *Dir) newPartial(id raft.OffsetAndEpoch, suffix string) (*partial, error) {
 	if err := d.Log.failure(); err != nil {
 		return nil, err
@@ -34,7 +34,7 @@ func (d *Dir) newPartial(id raft.OffsetAndEpoch, suffix string) (*partial, error
 	return &partial{d: d, id: id, name: name, file: f}, nil
 }
 
-// write adds bytes at the end, or none at all. It leaves room for a vote even on a disk that is full otherwise.
+// write appends all of data or nothing. It leaves enough free space for a vote.
 func (p *partial) write(data []byte) error {
 	l := p.d.Log
 	if err := l.failure(); err != nil {
@@ -59,10 +59,10 @@ func (p *partial) write(data []byte) error {
 	return nil
 }
 
-// spare is what a checkpoint leaves of the reserve.
+// spare is the part of the reserve that a checkpoint must leave free.
 func (d *Dir) spare() int64 { return min(1<<20, d.o.Reserve/2) }
 
-// finish makes the file durable under its own name and lists it. The file is gone if that fails.
+// finish makes the file durable under its final name and lists it. If that fails, the file is removed.
 func (p *partial) finish(c *checkpoint) error {
 	if err := p.publish(c); err != nil {
 		p.discard()
@@ -107,7 +107,7 @@ func (p *partial) publish(c *checkpoint) error {
 	return nil
 }
 
-// discard removes the file, as far as that is possible: what stays, Open removes.
+// discard tries to remove the file. If that fails, the next Open removes it.
 func (p *partial) discard() {
 	if p.done {
 		return
@@ -119,14 +119,14 @@ func (p *partial) discard() {
 	_ = p.d.fs.Remove(p.name)
 }
 
-// Download is a checkpoint that arrives in pieces. It has one owner, who ends it by Install or Discard.
+// Download is a checkpoint that arrives in chunks. Its owner ends it with Install or Discard.
 type Download struct {
 	p       *partial
-	checked *checkpoint // by Verify
-	handed  int64       // bytes that are on their way to the disk
+	checked *checkpoint // set by Verify
+	handed  int64       // bytes for which writeback has started
 }
 
-// BeginDownload makes an empty partial file. One that a crash leaves behind is removed by Open.
+// BeginDownload creates an empty partial file. Open removes one that a crash leaves.
 func (d *Dir) BeginDownload(id raft.OffsetAndEpoch) (*Download, error) {
 	if id.Offset <= 0 || id.Epoch < 0 {
 		return nil, fmt.Errorf("download checkpoint %s: want an offset above 0", checkpointName(id))
@@ -138,15 +138,15 @@ func (d *Dir) BeginDownload(id raft.OffsetAndEpoch) (*Download, error) {
 	return &Download{p: p}, nil
 }
 
-// Size is how many bytes have come: the position to ask for next.
+// Size is the number of bytes received, which is the position to request next.
 func (w *Download) Size() int64 { return w.p.size }
 
-// Append adds the next bytes. On ErrDiskFull Size tells how many are there, and it may be tried again.
+// Append adds the next chunk. After ErrDiskFull, Size is unchanged and the call can be retried.
 func (w *Download) Append(data []byte) error {
 	if err := w.p.write(data); err != nil {
 		return err
 	}
-	// Whole pieces only: a page that is on its way to the disk may make the next write wait.
+	// Write back only complete pieces: a page under writeback can block the next write to it.
 	if upTo := w.p.size - w.p.size%writeBackEvery; upTo > w.handed {
 		vfs.WriteBack(w.p.file, w.handed, upTo-w.handed)
 		w.handed = upTo
@@ -154,15 +154,16 @@ func (w *Download) Append(data []byte) error {
 	return nil
 }
 
-// writeBackEvery is how many bytes of a download go to the disk together, while the next ones arrive.
+// writeBackEvery is how many bytes of a download are written back together while more arrive.
 const writeBackEvery = 2 << 20
 
-// Verify checks the whole file and syncs it. It returns its KRaftVersion and Voters, placed at the last offset that the
-// checkpoint covers. onBatch, if not nil, hears of its data batches, empty ones too, in order; what it heard counts only if
-// Verify succeeds. It may run on another goroutine, beside everything else but Close and the owner's other calls on this
-// Download.
+// Verify validates and syncs the whole file. It returns the KRaftVersion and Voters records,
+// positioned at the last offset that the checkpoint covers. If onBatch is not nil, it is called for
+// each data batch in order, including empty ones; the batches are valid only if Verify succeeds.
+// Verify may run on another goroutine, concurrently with everything except Close and other calls on
+// this Download.
 //
-// Bytes that are no such checkpoint are record.ErrCorrupt, record.ErrShort or record.ErrUnknown.
+// Invalid content is record.ErrCorrupt, record.ErrShort or record.ErrUnknown.
 func (w *Download) Verify(onBatch func(record.Batch)) ([]raft.ControlAt, error) {
 	i := inspect(w.p.id)
 	i.onBatch = onBatch
@@ -179,16 +180,17 @@ func (w *Download) Verify(onBatch func(record.Batch)) ([]raft.ControlAt, error) 
 	return i.placed(), nil
 }
 
-// Groups is what a verified download says of the notes; nil if nothing.
+// Groups returns the consumer group state of a verified download, or nil.
 func (w *Download) Groups() *record.GroupSnapshot { return w.checked.Groups }
 
 // Discard removes the partial file. After Install it does nothing.
 func (w *Download) Discard() { w.p.discard() }
 
-// Install lists a verified download among the checkpoints, durably. If it replaces the log, that is cut whole: it starts and
-// ends at the checkpoint's offset, nothing is known of epochs, what is committed is at least that, and older checkpoints
-// are removed. A crash in between is mended by Open, which finds a log that the checkpoint cannot have been made of. The
-// owner calls it; a Flush that is under way is waited for.
+// Install durably adds a verified download to the checkpoints. If it replaces the log, the log becomes
+// empty and starts at the checkpoint's offset, the epochs are cleared, that offset counts as
+// committed, and older checkpoints are deleted. After a crash in between, Open finds a log that does
+// not match the checkpoint and finishes the job. The owner calls Install; it waits for a running
+// Flush.
 func (d *Dir) Install(w *Download, replaces bool) error {
 	if w.checked == nil {
 		panic("a checkpoint was installed unverified")
@@ -216,7 +218,7 @@ func (l *Log) startAt(offset int64) error {
 	fresh := &segment{base: offset, next: offset, name: path.Join(l.dir, segmentName(offset)), maxTimestamp: -1}
 	l.mu.Lock()
 	gone := slices.Concat(l.obsolete, l.segments)
-	l.obsolete, l.segments = nil, []*segment{fresh} // readers first, and an old one may have its name
+	l.obsolete, l.segments = nil, []*segment{fresh} // switch readers over before deleting files; an old segment may have the same name
 	l.epochs, l.epochsStale = nil, true
 	l.flushed, l.unsynced, l.dirty, l.newFile = offset, 0, offset, false
 	l.generation++
@@ -226,7 +228,7 @@ func (l *Log) startAt(offset int64) error {
 		return err
 	}
 	made, err := l.create(offset)
-	if err != nil { // also if the disk is full: there is no log now
+	if err != nil { // fatal even if the disk is full, because there is no log now
 		return fault(DiskIOError, "begin the log at offset %d: %v", offset, err)
 	}
 	if err := l.fs.SyncDir(l.dir); err != nil {
@@ -235,6 +237,6 @@ func (l *Log) startAt(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fresh.file = made.file
-	l.committed.mark = max(l.committed.mark, offset) // only now: below it, a torn tail of the old log would pass for rot
+	l.committed.mark = max(l.committed.mark, offset) // only now: earlier, a torn tail of the old log would look like corruption
 	return nil
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// AssignEpoch notes that an epoch begins at an offset: a new leader calls it before it writes, Append for the batches of a
-// new epoch. An epoch that is the latest already, and began no later, is left alone; entries that contradict the new one
-// are removed.
+// AssignEpoch records that an epoch begins at an offset. A new leader calls it before it writes, and
+// Append calls it for the first batch of a new epoch. It does nothing if the epoch is already the
+// latest and began no later. It removes entries that contradict the new one.
 //
-// It does not wait for the disk. Nothing of ours relies on leader-epoch-checkpoint: Open takes the epochs from the log, and
-// quorum-state remembers the epoch itself. The file is for Kafka and its tools, and follows with WriteCommitted, a second
-// later at most. In an election two fsyncs on the new leader and two on each follower would stand between clients and
-// their answers.
+// It does not wait for the disk. Nothing here depends on leader-epoch-checkpoint: Open reads the
+// epochs from the log, and quorum-state holds the current epoch. The file exists for Kafka and its
+// tools, and WriteCommitted updates it within a second. Writing it here would add two fsyncs on the
+// new leader and on each follower to every election.
 func (l *Log) AssignEpoch(p raft.OffsetAndEpoch) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -26,7 +26,7 @@ func (l *Log) AssignEpoch(p raft.OffsetAndEpoch) error {
 	return nil
 }
 
-// assignEpoch is AssignEpoch for who holds mu.
+// assignEpoch is AssignEpoch for callers that hold mu.
 func (l *Log) assignEpoch(p raft.OffsetAndEpoch) {
 	if n := len(l.epochs); n > 0 && l.epochs[n-1].Epoch == p.Epoch && l.epochs[n-1].Offset <= p.Offset {
 		return
@@ -34,7 +34,7 @@ func (l *Log) assignEpoch(p raft.OffsetAndEpoch) {
 	l.epochs, l.epochsStale = assign(slices.Clone(l.epochs), p), true
 }
 
-// assign adds an entry at the end, after removing from there all that are not before it.
+// assign appends an entry, after removing all trailing entries that do not precede it.
 func assign(epochs []raft.OffsetAndEpoch, p raft.OffsetAndEpoch) []raft.OffsetAndEpoch {
 	if n := len(epochs); n > 0 && epochs[n-1].Epoch == p.Epoch && epochs[n-1].Offset <= p.Offset {
 		return epochs
@@ -45,7 +45,8 @@ func assign(epochs []raft.OffsetAndEpoch, p raft.OffsetAndEpoch) []raft.OffsetAn
 	return append(epochs, p)
 }
 
-// writeEpochs writes leader-epoch-checkpoint if it is behind. The caller holds committed.writing, or is alone.
+// writeEpochs writes leader-epoch-checkpoint if it is out of date. The caller holds committed.writing,
+// or is Open.
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
 	stale, data := l.epochsStale, encodeEpochs(l.epochs)
@@ -63,9 +64,9 @@ func (l *Log) writeEpochs() error {
 	return nil
 }
 
-// EndOffsetForEpoch answers OffsetForLeaderEpoch: the largest epoch at or below e that the log knows and the offset where
-// it ends. An epoch below the first gets that epoch itself, ending where the first begins. It is false for one above
-// the last, or if there is none.
+// EndOffsetForEpoch implements OffsetForLeaderEpoch. It returns the largest known epoch at or below e
+// and the offset where it ends. For an epoch before the first known one, it returns e and the offset
+// where the first begins. It returns false if e is after the last epoch or the log has none.
 func (l *Log) EndOffsetForEpoch(e raft.Epoch) (raft.OffsetAndEpoch, bool) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()

@@ -8,30 +8,30 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Token names a fault of the directory in one upper-case word, as the process writes it to its termination log.
+// Token is the error code of a storage fault. The process writes it to its termination log.
 type Token string
 
 // The faults of a directory.
 const (
 	NotFormatted      Token = "NOT_FORMATTED"       // no meta.properties: see `quorum format`
 	DirLocked         Token = "DIR_LOCKED"          // another process has the directory open
-	ClusterIDMismatch Token = "CLUSTER_ID_MISMATCH" // the directory is of another cluster
-	NodeIDMismatch    Token = "NODE_ID_MISMATCH"    // … of another node
+	ClusterIDMismatch Token = "CLUSTER_ID_MISMATCH" // the directory belongs to another cluster
+	NodeIDMismatch    Token = "NODE_ID_MISMATCH"    // the directory belongs to another node
 	DirectoryMismatch Token = "DIRECTORY_ID_MISMATCH"
 	TopicIDMismatch   Token = "TOPIC_ID_MISMATCH"
 	TopicNameMismatch Token = "TOPIC_NAME_MISMATCH"
 	StateFileCorrupt  Token = "STATE_FILE_CORRUPT"  // quorum-state, meta.properties, committed: damaged, or missing where it must not be
-	LogCorrupt        Token = "LOG_CORRUPT"         // damage that is no torn tail
-	SnapshotMissing   Token = "SNAPSHOT_MISSING"    // the log starts above 0 and no checkpoint covers what is before
+	LogCorrupt        Token = "LOG_CORRUPT"         // damage that is not a torn tail
+	SnapshotMissing   Token = "SNAPSHOT_MISSING"    // the log starts above 0 and no checkpoint covers the earlier offsets
 	UnknownRecord     Token = "UNKNOWN_RECORD"      // a control record of a newer kind
 	DiskIOError       Token = "DISK_IO_ERROR"       // fsync failed, or a write that could not be undone
 	TruncationBelowHW Token = "TRUNCATION_BELOW_HW" // a leader's log lacks what was committed here
-	InconsistentState Token = "INCONSISTENT_STATE"  // a cut that no correct peer asks for
+	InconsistentState Token = "INCONSISTENT_STATE"  // a truncation that no correct leader would request
 	NotWritable       Token = "NOT_WRITABLE"        // permission denied, or a read-only file system
 )
 
-// Fault is an error that ends the process: nothing that it could do itself would help. Message is one sentence that
-// names file, value and what was expected.
+// Fault is an error that the process cannot recover from, so it exits. Message is one sentence that
+// names the file, the value found and the value expected.
 type Fault struct { //nolint:errname // the process ends with it: Kafka's word for that is fault
 	Token   Token
 	Message string
@@ -41,8 +41,8 @@ type Fault struct { //nolint:errname // the process ends with it: Kafka's word f
 func (f *Fault) Error() string { return string(f.Token) + ": " + f.Message }
 func (f *Fault) Unwrap() error { return f.Err }
 
-// ErrDiskFull says that a write found no space and was undone: nothing is appended, the log is as it was, and the same
-// write may succeed later.
+// ErrDiskFull means that a write found no space and was undone. The log is unchanged, and the write
+// may succeed later.
 var ErrDiskFull = errors.New("no space left on the disk")
 
 func fault(t Token, format string, args ...any) *Fault {
@@ -55,8 +55,8 @@ func fault(t Token, format string, args ...any) *Fault {
 	return f
 }
 
-// ioFault turns an error of the file system into what the caller can act on: ErrDiskFull if a write found no space,
-// else a Fault. An fsync that fails is always fatal, whatever the reason.
+// ioFault converts a file system error to ErrDiskFull if a write found no space, and to a Fault
+// otherwise. A failed fsync is always a Fault.
 func ioFault(err error) error {
 	var f *Fault
 	var sync *vfs.SyncError
@@ -75,7 +75,8 @@ func ioFault(err error) error {
 	return fault(DiskIOError, "%v", err)
 }
 
-// isNoSpace reports whether a write found no space, or the fsync after it. Where nothing was in a file yet, that is no fault.
+// isNoSpace reports whether a write or its fsync found no space. For a file that held no data yet,
+// that is not a fault.
 func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

@@ -13,10 +13,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Format makes dir a member's directory: the bootstrap checkpoint first, meta.properties last, so that an interrupted
-// format is no format and can be run again. On a formatted directory it succeeds and changes nothing if the ids are the
-// same, and fails with the Fault that names the difference if not. A directory that holds a log but no meta.properties
-// is never formatted.
+// Format initialises dir as a member's directory. It writes the bootstrap checkpoint first and
+// meta.properties last, so an interrupted format can be run again. On a formatted directory it changes
+// nothing: it succeeds if the ids match, and returns a Fault that names the difference otherwise. It
+// never formats a directory that has a log but no meta.properties.
 func Format(fsys vfs.FS, dir string, o FormatOptions) error {
 	o, err := o.resolved()
 	if err != nil {
@@ -54,7 +54,7 @@ func Format(fsys vfs.FS, dir string, o FormatOptions) error {
 	return ioFault(vfs.WriteFileAtomic(fsys, path.Join(dir, metaFile), encodeMeta(meta)))
 }
 
-// resolved fills in what follows from the rest and refuses what contradicts itself.
+// resolved fills in derived values and rejects contradictory options.
 func (o FormatOptions) resolved() (FormatOptions, error) {
 	if o.ClusterID == "" {
 		return o, errors.New("no cluster id")
@@ -98,8 +98,8 @@ func (o FormatOptions) topicDir() string {
 	return o.Topic + "-0"
 }
 
-// makeDirs makes both directories so that their entries survive a crash. The parent of dir is only touched if dir is new:
-// it may be a mount point that is not ours to open.
+// makeDirs creates both directories durably. It syncs the parent of dir only if dir is new, because
+// the parent of a mount point may not be readable.
 func makeDirs(fsys vfs.FS, dir, logDir string) error {
 	there, err := vfs.Exists(fsys, dir)
 	if err != nil {
@@ -119,7 +119,7 @@ func makeDirs(fsys vfs.FS, dir, logDir string) error {
 	return nil
 }
 
-// provesRun reports whether a file of the log directory is only there once a process has run on it.
+// provesRun reports whether a file in the log directory proves that a member has run there.
 func provesRun(name string) bool {
 	_, segment := parseSegmentName(name)
 	return segment || name == epochFile || name == stateFile || name == committedFile
@@ -160,7 +160,8 @@ func ReadMeta(fsys vfs.FS, dir string) (Meta, error) {
 	return m, nil
 }
 
-// checkIDs compares a directory's ids with those wanted; an empty, negative or zero one is not compared.
+// checkIDs compares a directory's ids with the expected ones. It skips an expected id that is empty,
+// negative or zero.
 func checkIDs(dir string, m Meta, clusterID string, nodeID raft.NodeID, directoryID raft.UUID) error {
 	switch {
 	case clusterID != "" && m.ClusterID != clusterID:

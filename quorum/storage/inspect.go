@@ -19,10 +19,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Kind is what a file of a member's directory is. Its name tells.
+// Kind is the type of a file in a member's directory, derived from its name.
 type Kind string
 
-// The kinds of files. Those with a fixed name are called by it.
+// The kinds of files. A file with a fixed name has that name as its kind.
 const (
 	KindMeta       Kind = metaFile
 	KindState      Kind = stateFile
@@ -37,11 +37,11 @@ const (
 	KindBallast    Kind = "room for when the disk is full"
 	KindLock       Kind = "lock"
 	KindLeftover   Kind = "leftover" // of an interrupted write, or waiting to be deleted; the next start removes it
-	KindKafka      Kind = "of Kafka" // an index, or a list of offsets: derived, never read here
+	KindKafka      Kind = "of Kafka" // an index or offset list of Kafka's, which is never read here
 	KindUnknown    Kind = "unknown"
 )
 
-// KindOf tells the kind of a file by the last part of its name.
+// KindOf returns the kind of a file from its base name.
 func KindOf(name string) Kind {
 	switch name {
 	case metaFile, stateFile, epochFile, partitionFile, committedFile, lacksFile:
@@ -74,7 +74,8 @@ func KindOf(name string) Kind {
 	return KindUnknown
 }
 
-// content is the kind of what is in a file: that of a leftover is the kind it was to have, or had.
+// content is like KindOf, but for a leftover it returns the kind of the file's original or intended
+// name.
 func content(name string) Kind {
 	kind := KindOf(name)
 	for _, suffix := range []string{".tmp", ".deleted", ".part"} {
@@ -85,13 +86,14 @@ func content(name string) Kind {
 	return kind
 }
 
-// Part is a stretch of a file with a meaning of its own: one batch, all of a small file, or bytes that mean nothing.
+// Part is a range of a file: one batch, a whole small file, or bytes that cannot be decoded.
 type Part struct {
 	Position, Bytes int64
-	// Value is a record.Batch, valid only during the call; a Meta; a State; a raft.UUID, the topic id; []raft.OffsetAndEpoch,
-	// the epochs; or raft.OffsetAndEpoch, what is committed. It is nil for bytes that mean nothing.
+	// Value is a record.Batch (valid only during the call), a Meta, a State, a raft.UUID (the topic id), a
+	// []raft.OffsetAndEpoch (the epochs), or a raft.OffsetAndEpoch (a committed position). It is nil for
+	// bytes that cannot be decoded.
 	Value any
-	// Err is what is wrong with it by itself or after what comes before it in the file. Value may be there all the same.
+	// Err says why the part is invalid, by itself or after the previous parts. Value may be set anyway.
 	Err error
 }
 
@@ -102,7 +104,7 @@ type State struct {
 	Voters  []raft.NodeID // version 0 only
 }
 
-// Readable reports whether Inspect knows what is in a file of this name. Of others it says nothing.
+// Readable reports whether Inspect can decode a file with this name. Inspect ignores other files.
 func Readable(name string) bool {
 	switch content(path.Base(name)) {
 	case KindSpare, KindBallast, KindLock, KindLeftover, KindKafka, KindUnknown:
@@ -112,9 +114,9 @@ func Readable(name string) bool {
 	}
 }
 
-// Inspect reads a file, whose kind its name tells, and hands all of it to visit, part by part, from its first byte to its
-// last; damage does not end it. A file of batches is never held in memory. Nothing is locked or changed. The error is
-// one of reading, or visit's.
+// Inspect passes every part of a file to visit, in order, and continues after damage. The file's name
+// determines its format. Files of batches are streamed. Nothing is locked or changed. The error is a
+// read error or visit's.
 func Inspect(fsys vfs.FS, name string, visit func(Part) error) error {
 	base := path.Base(name)
 	if !Readable(base) {
@@ -233,8 +235,8 @@ func parseState(b []byte) (any, error) {
 	return s, exact(b, want)
 }
 
-// unexpectedByteError is the first difference between a small file and what would be written for its meaning: a reader may not
-// mind, but no writer made it so.
+// unexpectedByteError is the first difference between a small file and the canonical encoding of its
+// value. The file may still parse, but no writer produces it.
 type unexpectedByteError struct {
 	position  int64
 	got, want string
@@ -244,7 +246,7 @@ func (e *unexpectedByteError) Error() string {
 	return fmt.Sprintf("%s, want %s: nobody writes it so", e.got, e.want)
 }
 
-// exact compares a file with what would be written for it.
+// exact compares a file with its canonical encoding.
 func exact(got, want []byte) error {
 	if bytes.Equal(got, want) {
 		return nil
@@ -282,8 +284,9 @@ func exactMeta(b []byte) error {
 		}
 		at += int64(len(line))
 	}
-	// Kafka writes an empty comment and the time, we our checksum, which was compared already. Whoever edits the file takes
-	// that line away, as the error says; no single changed byte does.
+	// Kafka writes an empty comment and the time. We write a checksum, which decodeMeta has already
+	// checked. A person who edits the file deletes that line, as the error message says; a single corrupt
+	// byte cannot.
 	n := len(comments)
 	if n == 0 || n == 1 && strings.HasPrefix(comments[0], textSum) {
 		return nil
@@ -296,7 +299,7 @@ func exactMeta(b []byte) error {
 	return &unexpectedByteError{0, fmt.Sprintf("%q", comments), "an empty comment and one with the time, or a checksum"}
 }
 
-// checkProducers checks the one thing that is known of Kafka's file: version 1, CRC-32C of what follows it.
+// checkProducers checks the version (1) and the CRC-32C of one of Kafka's producer snapshots.
 func checkProducers(b []byte) error {
 	if len(b) < 10 || binary.BigEndian.Uint16(b) != 1 {
 		return fmt.Errorf("%d bytes of an unknown version, want at least 10 of version 1", len(b))
@@ -307,34 +310,35 @@ func checkProducers(b []byte) error {
 	return nil
 }
 
-// walker reads a file of batches, also beyond damage.
+// walker reads a file of batches and continues after damage.
 type walker struct {
 	file      vfs.File
 	size      int64
 	visit     func(Part) error
 	snap      *snapshot // nil in a log
-	zerosFrom int64     // the lowest offset at which zeros may have been written ahead
-	later     []string  // the segments behind this one
+	zerosFrom int64     // the lowest offset at which there may be preallocated zeros
+	later     []string  // the segments after this one
 	expect
 	scratch []byte
 }
 
-// expect is what the next batch has to continue.
+// expect describes the previous batch, which the next one must continue.
 type expect struct {
 	next  int64      // offset; -1: any
 	epoch raft.Epoch // of the batch before; -1: none
 	at    int64      // position of the batch before
 }
 
-// snapshot is what is known of a checkpoint while it is read. A Kafka controller numbers the records of one from 0, without
-// a gap, all in the epoch of its name; a compacted one keeps the offsets and epochs that its batches had in the log.
+// snapshot is the state of reading a checkpoint. A Kafka controller numbers the records from 0 without
+// gaps, all with the epoch in the file name. A compacted checkpoint keeps the offsets and epochs that
+// its batches had in the log.
 type snapshot struct {
 	id         *raft.OffsetAndEpoch // by its name
 	head, last record.ControlType   // first and latest record
 	gaps       bool
-	odd        *Part // the first batch of another epoch than the name's
+	odd        *Part // the first batch whose epoch differs from the name's
 	sum        uint32
-	torn       bool // the sum is not of all bytes
+	torn       bool // damaged bytes were skipped, so sum is incomplete
 }
 
 func (w *walker) run() error {
@@ -356,7 +360,7 @@ func (w *walker) run() error {
 				return err2
 			}
 			p.Bytes, p.Err = to-at, w.explain(at, to, err)
-			if w.whole(at) && at != again { // a running member has written over its zeros meanwhile
+			if w.whole(at) && at != again { // a running member has overwritten its zeros in the meantime
 				sc.have, again = nil, at
 				continue
 			}
@@ -384,7 +388,8 @@ func (w *walker) run() error {
 	}
 }
 
-// shrunk reports whether a running member has cut the file behind a position, and takes note of the new size.
+// shrunk reports whether a running member has truncated the file after position at, and records the
+// new size.
 func (w *walker) shrunk(at int64) bool {
 	size, err := w.file.Size()
 	if err != nil || size < at || size >= w.size {
@@ -394,14 +399,15 @@ func (w *walker) shrunk(at int64) bool {
 	return true
 }
 
-// errOutOfPlace is wrapped by what is wrong with a batch that is whole: it does not go on where the one before ends.
+// errOutOfPlace is wrapped by the error for a batch that has a valid CRC but does not continue the
+// previous one.
 var errOutOfPlace = errors.New("batch is out of place")
 
 func outOfPlace(format string, args ...any) error {
 	return fmt.Errorf("%w: %s", errOutOfPlace, fmt.Sprintf(format, args...))
 }
 
-// follows compares a whole batch with the one before it: what its checksum does not cover.
+// follows checks the fields that a batch's CRC does not cover against the previous batch.
 func (w *walker) follows(at int64, b record.Batch) error {
 	gap := w.next >= 0 && b.BaseOffset != w.next
 	if s := w.snap; s != nil && s.id != nil {
@@ -412,7 +418,7 @@ func (w *walker) follows(at int64, b record.Batch) error {
 		case b.Epoch > s.id.Epoch, b.IsControl() && b.Epoch != s.id.Epoch:
 			return s.odd.Err
 		case gap && b.IsControl() && b.BaseOffset == s.id.Offset, // the foot
-			// The head's offsets are its own, and the log may have had others from 0 on.
+			// The header batch has its own offsets, which may overlap those of the first data batch.
 			gap && !b.IsControl() && (b.BaseOffset > w.next || w.at == 0) && b.NextOffset() <= s.id.Offset:
 			s.gaps, gap = true, false
 		}
@@ -420,7 +426,7 @@ func (w *walker) follows(at int64, b record.Batch) error {
 	switch {
 	case gap && w.epoch < 0:
 		return outOfPlace("base offset %d, want %d", b.BaseOffset, w.next)
-	case gap: // whichever of the two has changed
+	case gap: // either of the two batches may be the corrupt one
 		return outOfPlace("base offset %d, want %d after the batch at position %d", b.BaseOffset, w.next, w.at)
 	case b.Epoch < 0, b.Epoch < w.epoch && (w.snap == nil || w.at > 0):
 		return outOfPlace("epoch %d after epoch %d at position %d", b.Epoch, w.epoch, w.at)
@@ -428,7 +434,7 @@ func (w *walker) follows(at int64, b record.Batch) error {
 	return nil
 }
 
-// holds reads the records of a batch.
+// holds validates the records of a batch.
 func (w *walker) holds(at int64, b record.Batch) error {
 	s := w.snap
 	if !b.IsControl() {
@@ -468,7 +474,7 @@ func (w *walker) holds(at int64, b record.Batch) error {
 	return nil
 }
 
-// end complains of what only the whole of a checkpoint shows.
+// end reports the errors that are only visible at the end of a checkpoint.
 func (w *walker) end() error {
 	s := w.snap
 	switch {
@@ -484,8 +490,9 @@ func (w *walker) end() error {
 	return nil
 }
 
-// resync finds where a whole batch begins again after damage at a position: right behind the damaged one, if its length
-// is as it was, else wherever one has its checksum. It is the end of the file if there is none.
+// resync returns the position of the next valid batch after damage at position at, or the end of the
+// file. It first trusts the damaged batch's length, and otherwise searches for a batch with a valid
+// CRC.
 func (w *walker) resync(at int64) (int64, error) {
 	if h, err := w.header(at); err == nil {
 		if to := at + int64(h.Size); to == w.size || w.whole(to) {
@@ -500,7 +507,7 @@ func (w *walker) resync(at int64) (int64, error) {
 		}
 		for i := range max(0, n-record.HeaderSize+1) {
 			if buf[i+16] != record.Magic {
-				continue // most bytes are not the seventeenth of a batch
+				continue // most positions fail this cheap test
 			}
 			if h, err := record.ParseHeader(buf[i:n]); err == nil && h.BaseOffset >= max(0, w.next) && w.whole(from+int64(i)) {
 				return from + int64(i), nil
@@ -510,7 +517,7 @@ func (w *walker) resync(at int64) (int64, error) {
 	return w.size, nil
 }
 
-// header reads that of a batch.
+// header reads the header of the batch at a position.
 func (w *walker) header(at int64) (record.Header, error) {
 	var b [record.HeaderSize]byte
 	n, err := w.file.ReadAt(b[:], at)
@@ -520,7 +527,8 @@ func (w *walker) header(at int64) (record.Header, error) {
 	return record.ParseHeader(b[:n])
 }
 
-// whole reports whether an undamaged batch begins at a position. What cannot be read is none; the walk will meet it.
+// whole reports whether a valid batch begins at a position. It returns false after a read error, which
+// the main loop then reports.
 func (w *walker) whole(at int64) bool {
 	h, err := w.header(at)
 	if err != nil || int64(h.Size) > w.size-at {
@@ -537,7 +545,7 @@ func (w *walker) whole(at int64) bool {
 	return err == nil
 }
 
-// explain adds to the error of a damaged stretch what a person asks next.
+// explain adds context to the error for a damaged range.
 func (w *walker) explain(at, to int64, err error) error {
 	switch zeros, tail := onlyZeros(w.file, at, to), to == w.size && to-at <= MaxGroup; {
 	case zeros && tail && w.next >= w.zerosFrom && at > 0:

@@ -9,8 +9,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// WriteLacks notes, durably, that the log does not reach a position which is committed. The zero position removes the note.
-// The removal is not synced: a note that comes back names a position that the log has reached.
+// WriteLacks durably records a committed position that the log has not reached. The zero position
+// removes the file. The removal is not synced: if the file reappears, it names a position that the log
+// has reached.
 func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 	if err := d.Log.failure(); err != nil {
 		return err
@@ -24,7 +25,7 @@ func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 	return nil
 }
 
-// readLacks reads that note; without one the position is zero.
+// readLacks reads the file lacks. It returns the zero position if there is none.
 func (d *Dir) readLacks(names []string) (p raft.OffsetAndEpoch, err error) {
 	if !slices.Contains(names, lacksFile) {
 		return p, nil

@@ -14,35 +14,35 @@ import (
 )
 
 // Log is the log of an open directory: segments of record batches, and the first offset of each epoch.
-// See the package's comment for who may call what.
+// The package comment says which methods other goroutines may call.
 type Log struct {
 	fs  vfs.FS
 	dir string // <dir>/<topic>-0
 	o   Options
 
-	buf      []byte          // the owner's: gathers the batches of one write
-	headers  []record.Header // … and what they say
-	prealloc prealloc        // the owner's, too
+	buf      []byte          // owner only: gathers the batches of one write
+	headers  []record.Header // owner only: their headers
+	prealloc prealloc        // owner only
 
-	// cleanMu makes those who remove segments from the log's beginning exclude one another. Taken before flushMu.
+	// cleanMu serialises the deletion of segments from the start of the log. It is taken before flushMu.
 	cleanMu sync.Mutex
 
-	// flushMu makes fsyncs exclude one another and what must not run beside one: closing and cutting files.
-	// Taken before mu.
+	// flushMu serialises fsyncs with each other and with closing and truncating files. It is taken before
+	// mu.
 	flushMu sync.Mutex
 
-	// mu guards what follows, and the fields of segments that say so. It is held for moments, never over I/O.
+	// mu guards the fields below, and the marked fields of each segment. It is never held during I/O.
 	mu         sync.RWMutex
 	segments   []*segment // at least one, ascending, each beginning where the one before ends
-	obsolete   []*segment // before the log's start: their files are yet to be removed, the oldest first
+	obsolete   []*segment // segments before the log's start whose files are not deleted yet, oldest first
 	epochs     []raft.OffsetAndEpoch
 	flushed    int64 // all before this offset is on disk
 	unsynced   int64 // bytes appended after it
 	dirty      int64 // base of the first segment that may hold unsynced bytes
-	newFile    bool  // a segment was made whose directory entry is not synced
+	newFile    bool  // the directory entry of a new segment is not synced yet
 	generation int   // counts truncations
 	failed     error // the first fatal fault: nothing works after it
-	// epochsStale: leader-epoch-checkpoint does not say what epochs says
+	// epochsStale means that leader-epoch-checkpoint differs from epochs.
 	epochsStale bool
 
 	committed committed
@@ -94,10 +94,10 @@ func (l *Log) Segments() int {
 	return len(l.segments)
 }
 
-// keepBuffer is how large a write's buffer may be to be kept for the next.
+// keepBuffer is the largest write buffer that is kept for reuse.
 const keepBuffer = 1 << 20
 
-// sizeFrom is the length of the segments that reach beyond offset, and of the last.
+// sizeFrom is the total size of the last segment and of the segments that end after offset.
 func (l *Log) sizeFrom(offset int64) int64 {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -131,7 +131,7 @@ func (l *Log) lastEpoch() raft.Epoch {
 	return 0
 }
 
-// fail remembers the first fatal fault, so that nothing is tried after it. Other errors pass through.
+// fail remembers the first Fault, so that all later calls return it. Other errors pass through.
 func (l *Log) fail(err error) error {
 	err = ioFault(err)
 	if _, ok := errors.AsType[*Fault](err); ok {
@@ -150,12 +150,12 @@ func (l *Log) failure() error {
 	return l.failed
 }
 
-// Append writes whole batches, already stamped with their base offsets and epochs, at the end of the log. It does not
-// sync them, except where more than MaxGroup bytes would be unsynced otherwise. New epochs are assigned (see AssignEpoch).
-// now is the append clock, which rolls segments by age.
+// Append writes complete batches, already stamped with their base offsets and epochs, at the end of
+// the log. It syncs only if more than MaxGroup bytes would otherwise be unsynced. It assigns new
+// epochs (see AssignEpoch). now is used to roll segments by age.
 //
-// On ErrDiskFull the last group is undone and End tells how far it came; nothing is lost and the log stays usable. Batches
-// that do not continue the log are a bug of the caller: it panics.
+// On ErrDiskFull the last group is undone, End shows how much was appended, and the log stays usable.
+// Append panics if the batches do not continue the log.
 func (l *Log) Append(now raft.Instant, batches ...[]byte) error {
 	if err := l.failure(); err != nil {
 		return err
@@ -179,7 +179,7 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 	full := l.unsynced > 0 && l.unsynced+int64(size) > MaxGroup
 	end, epoch := l.active().next, l.lastEpoch()
 	l.mu.RUnlock()
-	// Grown to MaxGroup once by a burst, it would stay so for ever.
+	// Free a buffer that a burst has grown.
 	if cap(l.buf) > keepBuffer && size < keepBuffer {
 		l.buf = nil
 	}
@@ -212,7 +212,7 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 	}
 	l.mu.Lock()
 	for _, h := range headers {
-		if h.Epoch > epoch { // not before it is written: a group that found no room may be tried again
+		if h.Epoch > epoch { // only after the write, because a group that found no space may be retried
 			epoch = h.Epoch
 			l.assignEpoch(raft.OffsetAndEpoch{Offset: h.BaseOffset, Epoch: epoch})
 		}
@@ -247,7 +247,8 @@ func (l *Log) continues(data []byte, end int64, epoch raft.Epoch) ([]record.Head
 	return headers, nil
 }
 
-// cutBack undoes a write that failed, however far it came. If that fails too, the log's end is unknown: fatal.
+// cutBack undoes a failed, possibly partial write. If that fails too, the end of the log is unknown,
+// which is fatal.
 func (l *Log) cutBack(s *segment, cause error) error {
 	l.prealloc.end = 0
 	if err := s.file.Truncate(s.size); err != nil {
@@ -256,7 +257,7 @@ func (l *Log) cutBack(s *segment, cause error) error {
 	return l.fail(cause)
 }
 
-// rollIfDue begins a new segment if the active one is too large to take size bytes more, or too old.
+// rollIfDue starts a new segment if the active one is too old, or too large to take size more bytes.
 func (l *Log) rollIfDue(now raft.Instant, size int64) error {
 	s := l.active()
 	tooOld := s.aged && time.Duration(now-s.since) >= l.o.SegmentAge
@@ -268,7 +269,7 @@ func (l *Log) rollIfDue(now raft.Instant, size int64) error {
 
 // roll begins a new segment.
 func (l *Log) roll() error {
-	// Not worth a failure: the next one is at most a second away. A fault is remembered by itself.
+	// A full disk is no reason to fail, because the file is written again within a second.
 	if err := l.writeCommitted(); err != nil && !errors.Is(err, ErrDiskFull) {
 		return err
 	}
@@ -286,7 +287,7 @@ func (l *Log) roll() error {
 	defer l.mu.Unlock()
 	l.segments = append(l.segments, fresh)
 	l.prealloc = prealloc{none: true}
-	l.newFile = true // its entry is synced by the next Flush, as its bytes are
+	l.newFile = true // the next Flush syncs its directory entry
 	return nil
 }
 
@@ -300,9 +301,9 @@ func (l *Log) create(base int64) (*segment, error) {
 	return &segment{base: base, next: base, name: name, file: share(f), maxTimestamp: -1}, nil
 }
 
-// Flush makes everything durable that was appended before it began, and returns the offset up to which that is. It may
-// run beside reads and appends; two at a time wait for one another. After an error nothing is known and nothing is tried
-// again.
+// Flush makes durable everything that was appended before it began, and returns the end offset of
+// that. It may run concurrently with reads and appends; concurrent flushes are serialised. After an
+// error the state of the disk is unknown, and every later call fails.
 func (l *Log) Flush() (end int64, err error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -353,9 +354,9 @@ func (l *Log) flush() (end int64, err error) {
 	return end, nil
 }
 
-// Truncate cuts the log so that it ends at offset, which must be a batch's base offset, and syncs the cut. The epochs
-// that begin at or after it are forgotten. It waits for a running Flush. Truncating to the end or beyond only drops
-// epochs that no record followed.
+// Truncate durably truncates the log to offset, which must be the base offset of a batch, and drops
+// the epochs that begin at or after it. It waits for a running Flush. Truncating at or after the end
+// only drops epochs that have no records.
 func (l *Log) Truncate(offset int64) error {
 	if err := l.failure(); err != nil {
 		return err
@@ -377,7 +378,7 @@ func (l *Log) Truncate(offset int64) error {
 		return nil
 	}
 	if offset < committed {
-		// The core checks the high watermark of this process; the mark also knows that of the ones before.
+		// The core knows only this process's high watermark. The mark also covers earlier processes.
 		return l.fail(fault(TruncationBelowHW, "asked to cut the log to offset %d, but %d is committed; %s holds what a majority has lost", offset, committed, l.dir))
 	}
 	keep := len(l.segments) - 1
@@ -391,7 +392,7 @@ func (l *Log) Truncate(offset int64) error {
 	if err != nil {
 		return l.fail(err)
 	}
-	// Readers first: they must not be sent to what is about to go.
+	// Update the in-memory state first, so that new readers do not see the part that is being removed.
 	l.mu.Lock()
 	gone, kept := l.segments[keep+1:], l.segments[:keep]
 	l.segments = slices.Clip(l.segments[:keep+1])
@@ -403,7 +404,7 @@ func (l *Log) Truncate(offset int64) error {
 	if err := l.cut(s, gone); err != nil {
 		return l.fail(err)
 	}
-	for _, s := range kept { // what stays may not be synced yet either
+	for _, s := range kept { // earlier segments may be unsynced too
 		if s.base < l.dirty {
 			continue
 		}
@@ -422,8 +423,8 @@ func (l *Log) Truncate(offset int64) error {
 	return nil
 }
 
-// cut removes segments, last first, and shortens the one that stays. Each step is synced before the next: after a crash
-// the log is a prefix of what it was, never one with a hole, and no stale bytes lie behind new ones.
+// cut deletes the segments in gone, last first, and truncates s. Each step is synced before the next,
+// so after a crash the log is a prefix of what it was, with no gap and no stale bytes after new ones.
 func (l *Log) cut(s *segment, gone []*segment) error {
 	if err := l.remove(gone); err != nil {
 		return err
@@ -480,7 +481,7 @@ func (l *Log) close(clean bool) error {
 		}
 		if err == nil {
 			if err = l.writeCommitted(); errors.Is(err, ErrDiskFull) {
-				err = nil // the next start knows of less, and reads more: no reason to end in any other way
+				err = nil // the next start only knows an older committed position
 			}
 		}
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// MaxGroup is the most that is ever appended and not yet synced, in bytes: as much as the largest batch.
+// MaxGroup is the maximum number of appended but unsynced bytes. It equals the largest batch.
 const MaxGroup = record.MaxSize
 
 // DefaultTopic and DefaultTopicID are Kafka's metadata topic.
@@ -17,7 +17,7 @@ const DefaultTopic = "__cluster_metadata"
 // DefaultTopicID is AAAAAAAAAAAAAAAAAAAAAQ.
 var DefaultTopicID = raft.UUID{15: 1}
 
-// Options say what Open expects of a directory and how its log is kept. Zero values are the defaults named.
+// Options say what Open expects of a directory and how the log is stored.
 type Options struct {
 	ClusterID string      // must be the directory's; "": any
 	NodeID    raft.NodeID // must be the directory's; None: any
@@ -25,23 +25,23 @@ type Options struct {
 	Topic   string    // topic.name; "": DefaultTopic
 	TopicID raft.UUID // topic.id; zero: DefaultTopicID
 
-	SegmentBytes int64         // a segment that would grow beyond this, or an eighth of the volume, is rolled (metadata.log.segment.bytes); 0: 1 GiB
-	SegmentAge   time.Duration // … or whose first append is this long ago (metadata.log.segment.ms); 0: 7 days
-	Preallocate  int64         // bytes of zeros ahead of small appends; 0: none. See ahead.go
+	SegmentBytes int64         // maximum segment size, capped at an eighth of the volume (metadata.log.segment.bytes); 0: 1 GiB
+	SegmentAge   time.Duration // maximum time since a segment's first append (metadata.log.segment.ms); 0: 7 days
+	Preallocate  int64         // bytes of zeros to preallocate for small appends; 0: none. See prealloc.go
 
 	LockGrace time.Duration       // how long to wait for .lock before DIR_LOCKED
 	Sleep     func(time.Duration) // nil: time.Sleep
 
 	Reserve int64     // bytes that appends should leave free, a quarter of the volume at most: see Dir.Free
-	Ballast int64     // bytes of the ballast, MaxGroup and a little more to be of use whatever is appended; 0: none. See ballast.go
+	Ballast int64     // size of the ballast; it needs a little more than MaxGroup to cover any append; 0: none. See ballast.go
 	Random  io.Reader // source of a missing directory id; nil: crypto/rand
 
-	// OnBatch, if set, hears of every batch in order before Open returns: of the newest checkpoint's data batches, empty ones
-	// too, then of all in the log behind it. A batch is only valid during the call.
+	// OnBatch, if set, is called for every batch in order before Open returns: the newest checkpoint's
+	// data batches, including empty ones, then the log after it. A batch is valid only during the call.
 	OnBatch func(record.Batch)
 }
 
-// FormatOptions are what Format writes. Zero values are the defaults named.
+// FormatOptions are what Format writes.
 type FormatOptions struct {
 	ClusterID   string
 	NodeID      raft.NodeID
@@ -65,40 +65,39 @@ type Meta struct {
 	DirectoryID raft.UUID
 }
 
-// Recovery tells what Open found and mended, for the one who logs.
+// Recovery describes what Open found and repaired, for logging.
 type Recovery struct {
 	Segments int
 	Batches  int64
 	Bytes    int64
-	// Torn is what was cut off the end: bytes, the file and position it began at, and why it was no batch. Bytes is 0 if
-	// the log was whole.
+	// Torn describes what was truncated from the end of the log. Bytes is 0 if nothing was.
 	Torn struct {
 		Bytes    int64
 		File     string
 		Position int64
 		Offset   int64 // new end of the log
 		Reason   string
-		Zeros    bool // nothing but zeros, as a member leaves them that was busy
+		Zeros    bool // only preallocated zeros, as a busy member leaves them
 	}
 	Padded  []string  // segments before the last from which zeros were cut
 	Removed []string  // leftovers of interrupted writes, and checkpoints that are damaged or end before the log begins
-	Damaged []Damaged // of those the checkpoints that an older one, or the log, stands in for
-	Freed   int64     // bytes of the log that a checkpoint covers, removed since the disk was below its reserve
-	// EpochsRebuilt is set if leader-epoch-checkpoint said anything else than the log.
+	Damaged []Damaged // the corrupt checkpoints among Removed, which an older checkpoint or the log replaces
+	Freed   int64     // bytes of log covered by a checkpoint that were deleted because the disk was below its reserve
+	// EpochsRebuilt is set if leader-epoch-checkpoint disagreed with the log.
 	EpochsRebuilt bool
 }
 
-// Damaged is a file that was not what it should have been.
+// Damaged is a corrupt file.
 type Damaged struct{ File, Reason string }
 
 // Space is what is free on the volume.
 type Space struct {
 	Free  int64 // bytes
-	Below bool  // less than Options.Reserve, or none for the ballast
-	Full  bool  // and not even enough for the record that opens an epoch, as far as can be told
+	Below bool  // less than Options.Reserve, or the ballast is missing
+	Full  bool  // probably not even enough for the record that opens an epoch
 }
 
-// Position answers a search by time.
+// Position is the result of a search by time.
 type Position struct {
 	Offset    int64
 	Timestamp int64 // milliseconds since 1970

@@ -13,25 +13,27 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// The sync of a file that has grown must store its size, too. That is one more write to the disk, or a commit of the file system's
-// journal. So while small appends follow one another, zeros are written ahead of them, and they go over those.
+// An fsync of a file that has grown must also store the new size, which costs another disk write or a
+// journal commit. So during a run of small appends the log preallocates zeros at its end, and the
+// appends overwrite them.
 //
-// Only the last segment has zeros, and only while it is busy: tools that read a log at rest find none. After a crash they are a torn
-// tail like any other, also to earlier releases. For that, zeros and unsynced batches together never exceed MaxGroup.
+// Only the last segment has zeros, and only while it is busy, so tools that read an idle log find
+// none. After a crash the zeros are an ordinary torn tail, also for earlier releases. To keep that
+// true, zeros and unsynced batches together never exceed MaxGroup.
 
-// prealloc is what the log's owner knows of the zeros in the last segment.
+// prealloc tracks the zeros in the last segment. Only the log's owner uses it.
 type prealloc struct {
-	end  int64        // position; there are none unless it is beyond the segment's size
-	none bool         // this process has made the segment, and written no zeros to it
-	run  int64        // bytes of the small appends that have followed one another
-	last raft.Instant // of the last append
+	end  int64        // file position where the zeros end; there are none unless it exceeds the segment's size
+	none bool         // this process created the segment and has written no zeros to it
+	run  int64        // total size of the current run of small appends
+	last raft.Instant // time of the last append
 }
 
-// idleAfter is the time without an append after which the log is at rest.
+// idleAfter is the time without an append after which the log counts as idle.
 const idleAfter = 200 * time.Millisecond
 
-// zeros is written in pieces of this size. A larger write gets larger pages in the cache, and each later sync would go through all
-// of such a page.
+// zeros is written in pieces of this size. A larger write would get larger pages in the page cache,
+// and every later fsync would process a whole such page.
 var zeros [16 << 10]byte
 
 // preallocate is called after an append of size bytes.
@@ -57,7 +59,7 @@ func (l *Log) preallocate(now raft.Instant, size, unsynced int64) error {
 	return nil
 }
 
-// TrimDue is when the owner is to call Rest.
+// TrimDue is when the owner should call Trim.
 func (l *Log) TrimDue() raft.Instant {
 	if l.prealloc.end <= l.active().size {
 		return raft.Never
@@ -65,7 +67,7 @@ func (l *Log) TrimDue() raft.Instant {
 	return l.prealloc.last.Add(idleAfter)
 }
 
-// Trim cuts off the zeros behind the log's end.
+// Trim removes the preallocated zeros after the end of the log.
 func (l *Log) Trim() error {
 	s, end := l.active(), l.prealloc.end
 	l.prealloc.end, l.prealloc.run = 0, 0
@@ -78,8 +80,9 @@ func (l *Log) Trim() error {
 	return nil
 }
 
-// seal makes sure that no crash brings back zeros to the last segment, also those that an earlier process has cut off. In the middle
-// of the log, earlier releases and Kafka would take them for damage.
+// seal ensures that a crash cannot bring zeros back to the last segment, including zeros that an
+// earlier process trimmed. Earlier releases and Kafka would treat zeros in the middle of the log as
+// corruption.
 func (l *Log) seal() error {
 	if l.prealloc.end == 0 && (l.o.Preallocate == 0 || l.prealloc.none) {
 		return nil
@@ -99,8 +102,9 @@ func (l *Log) seal() error {
 	return nil
 }
 
-// cutAgain is called before a roll. The process before may have ended because the sync of its cut failed, and a second sync proves
-// nothing. So if this one has not changed the segment's size, it adds a zero for seal to cut off. That takes no room.
+// cutAgain is called before a roll. The previous process may have exited because the fsync after its
+// truncation failed, and a second fsync proves nothing. So if this process has not changed the
+// segment's size, it adds one zero for seal to trim. That needs no disk space.
 func (l *Log) cutAgain() error {
 	s := l.active()
 	if s.aged {
@@ -113,13 +117,15 @@ func (l *Log) cutAgain() error {
 	return nil
 }
 
-// ErrZerosAhead is wrapped by the error of a segment's last part if that may be zeros that were written ahead.
+// ErrZerosAhead is wrapped by the error for a segment's last part if that part may be preallocated
+// zeros.
 var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
 
-// errZerosBetween is ErrZerosAhead before a segment that goes on without a gap (recoverer.zerosBetween).
+// errZerosBetween is ErrZerosAhead in a segment whose successor continues without a gap
+// (recoverer.zerosBetween).
 var errZerosBetween = fmt.Errorf("%w", ErrZerosAhead)
 
-// onlyZeros reports whether a part of a file has no other bytes, as far as it can be read.
+// onlyZeros reports whether the readable bytes of a file range are all zero.
 func onlyZeros(file io.ReaderAt, from, to int64) bool {
 	buf := make([]byte, min(to-from, scanBuffer))
 	for ; from < to; from += int64(len(buf)) {
@@ -131,8 +137,8 @@ func onlyZeros(file io.ReaderAt, from, to int64) bool {
 	return true
 }
 
-// zerosAt tells where a file can have zeros that were written ahead. In the last segment that is from an offset on: behind what is
-// committed. In another one it is where one of the later segments begins.
+// zerosAt returns where a file can have preallocated zeros. In the last segment, that is at or after
+// the committed offset. In another segment, it is where one of the later segments begins.
 func zerosAt(fsys vfs.FS, name string) (from int64, later []string) {
 	dir, base := path.Dir(name), path.Base(name)
 	names, err := fsys.List(dir)

@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// ErrOffset says that an offset is not in the log: before its start, or after its end.
+// ErrOffset means that an offset is before the start or after the end of the log.
 var ErrOffset = errors.New("offset is not in the log")
 
 // find returns the segment that holds offset, and the log's end.
@@ -28,11 +28,11 @@ func (l *Log) find(offset int64) (v view, end int64, err error) {
 	return l.segments[n-1].view(), end, nil
 }
 
-// Read returns whole batches, from the one that holds offset on: at most maxBytes, but at least one batch, and none that
-// reaches beyond upTo (exclusive); maxBytes counts as MaxSize at most. Nothing there to read is an empty slice; an offset
-// outside the log is ErrOffset. The bytes are put into buf if it has the room, else into a new slice, and are the caller's.
-// Fewer bytes than possible may come at the end of a segment. Their CRCs have been checked: damage is a Fault
-// (LOG_CORRUPT).
+// Read returns complete batches, starting with the one that contains offset. It returns at least one
+// batch and otherwise at most maxBytes (capped at MaxSize), and no batch that extends beyond upTo. It
+// may return less at the end of a segment. If there is nothing to read, the result is empty; an offset
+// outside the log is ErrOffset. The result uses buf if that is large enough, and belongs to the
+// caller. The batches are validated: damage is a LOG_CORRUPT Fault.
 func (l *Log) Read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, error) {
 	v, end, err := l.find(offset)
 	if err != nil {
@@ -67,7 +67,7 @@ func (v view) read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, 
 		if position+size > v.size {
 			return nil, 0, fault(LogCorrupt, "%s at position %d: batch of %d bytes reaches beyond the segment's end %d", v.name, position, need, v.size)
 		}
-		if v.step > readAhead { // it may be far yet
+		if v.step > readAhead { // the batch may still be far away
 			size = min(max(size, readAhead), v.size-position)
 		}
 	}
@@ -76,9 +76,9 @@ func (v view) read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, 
 // readAhead is how many bytes are read at once to look for a batch.
 const readAhead = 256 << 10
 
-// window finds what a Read may return in data, which begins with a batch: from the batch that holds offset to the last
-// that fits. If not even that batch is whole in data, need is its size and from is where it begins. Before its header is
-// whole, need is a header's size.
+// window finds the part of data that Read may return: from the batch that contains offset to the last
+// batch that fits. data begins with a batch. If the first wanted batch is incomplete in data, from is
+// where it begins and need is its size, or the size of a header if that is incomplete too.
 func window(data []byte, offset int64, maxBytes int, upTo int64) (from, to, need int, err error) {
 	from = -1
 	for to < len(data) {
@@ -93,7 +93,7 @@ func window(data []byte, offset int64, maxBytes int, upTo int64) (from, to, need
 			return 0, to, 0, err
 		case h.NextOffset() <= offset:
 			if to+h.Size > len(data) {
-				// A batch before ours ends beyond what was read: go on from there.
+				// An earlier batch extends beyond data: continue from there.
 				return to, 0, h.Size + record.HeaderSize, nil
 			}
 			to += h.Size
@@ -156,7 +156,8 @@ func (l *Log) Walk(from, upTo int64, fn func(record.Batch) error) error {
 	return nil
 }
 
-// walk is Walk over one file, and returns where to go on. That is upTo if a batch reaches beyond it.
+// walk is Walk over one file. It returns the offset to continue from, which is upTo if a batch extends
+// beyond upTo.
 func (v view) walk(from, upTo int64, fn func(record.Batch) error) (int64, error) {
 	sc := scanner{file: v.file, size: v.size, position: v.position(from)}
 	for from < min(upTo, v.next) {

@@ -14,22 +14,22 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// recoverer reads a log from its first byte to its last and decides what its end is.
+// recoverer reads a whole log at startup and decides where it ends.
 type recoverer struct {
 	log      *Log
 	recovery *Recovery
-	snapshot *checkpoint      // the newest that is whole, or nil
-	bad      []Damaged        // checkpoints that are not
+	snapshot *checkpoint      // the newest intact checkpoint, or nil
+	bad      []Damaged        // newer checkpoints that are corrupt
 	controls []raft.ControlAt // from the checkpoint; those of the log are added
 
 	safe   raft.OffsetAndEpoch // content of the file committed
 	epochs []raft.OffsetAndEpoch
 	next   int64      // end of what was read
-	copies []string   // files that hold what a segment before them does, too: see Dir.shorten
-	padded []*segment // with zeros behind their last batch, although the next segment goes on there
+	copies []string   // files that duplicate the end of the previous segment: see Dir.shorten
+	padded []*segment // segments with trailing zeros, although the next segment continues them
 }
 
-// damage is the first place where the log does not go on.
+// damage is the first place where the log is invalid.
 type damage struct {
 	segment  int
 	position int64
@@ -38,7 +38,7 @@ type damage struct {
 
 func (r *recoverer) run(names []string) error {
 	l := r.log
-	// Whatever fails, the caller closes what is open: the segments must be reachable.
+	// Add each segment to the log as soon as it is open, so that the caller can close it after an error.
 	if err := r.readCommitted(); err != nil {
 		return err
 	}
@@ -153,16 +153,17 @@ func (r *recoverer) scan() (*damage, error) {
 	return nil, nil
 }
 
-// zerosBetween reports whether the rest of a segment is zeros that were written ahead, and the next segment goes on without a gap.
-// Their cut is synced before a roll, but a file system may lose that after a sync has failed. No record is missing then, and the
-// segments behind may hold acknowledged ones.
+// zerosBetween reports whether the rest of a segment is preallocated zeros and the next segment
+// continues without a gap. The zeros are trimmed and synced before a roll, but a file system can lose
+// that truncation after a failed fsync. No record is missing then, and the later segments may hold
+// acknowledged records.
 func (r *recoverer) zerosBetween(i int, at, size int64) bool {
 	s := r.log.segments
-	goesOn := func(later *segment) bool { return later.base == r.next } // a copy may lie before it: see copied
+	goesOn := func(later *segment) bool { return later.base == r.next } // a duplicate may come before it: see copied
 	return slices.ContainsFunc(s[i+1:], goesOn) && size-at <= MaxGroup && onlyZeros(s[i].file, at, size)
 }
 
-// take adds a good batch.
+// take adds a valid batch.
 func (r *recoverer) take(s *segment, at int64, b record.Batch) error {
 	summary, err := record.Summary(b)
 	switch {
@@ -176,7 +177,7 @@ func (r *recoverer) take(s *segment, at int64, b record.Batch) error {
 			continue
 		}
 		if r.snapshot != nil && b.BaseOffset < r.snapshot.ID.Offset {
-			continue // the snapshot's word counts up to its offset
+			continue // the snapshot is authoritative up to its offset
 		}
 		r.controls = append(r.controls, raft.ControlAt{Offset: b.BaseOffset + int64(i), Record: c})
 	}
@@ -188,7 +189,8 @@ func (r *recoverer) take(s *segment, at int64, b record.Batch) error {
 	return nil
 }
 
-// judge tells a torn tail, which only a write that was never synced can leave, from rot and loss, which are faults.
+// judge distinguishes a torn tail, which only an unsynced write can leave, from corruption and lost
+// data, which are faults.
 func (r *recoverer) judge(bad *damage) error {
 	l := r.log
 	end := r.next
@@ -223,7 +225,8 @@ func (r *recoverer) judge(bad *damage) error {
 
 func (r *recoverer) judgeStart() error {
 	l := r.log
-	// No epoch: when that was noted, the record before had been cleaned away. But the removal of its segment may be undone.
+	// The epoch is 0 if the record before that offset had been cleaned when the file was written. A crash
+	// may have restored its segment since.
 	if r.safe.Epoch > 0 && len(l.segments) > 0 && r.safe.Offset > l.segments[0].base && r.safe.Offset <= r.next {
 		if e := epochBefore(r.epochs, r.safe.Offset); e != r.safe.Epoch {
 			return fault(LogCorrupt, "%s holds epoch %d before offset %d, where epoch %d was committed", l.dir, e, r.safe.Offset, r.safe.Epoch)
@@ -252,7 +255,7 @@ func (r *recoverer) cut(bad damage) error {
 	l := r.log
 	keep := bad.segment
 	if l.segments[keep].base != r.next && bad.position == 0 {
-		keep-- // a segment beyond the log's end; there is one before it, which ends there
+		keep-- // this segment starts after the end of the log, so keep the previous one
 	}
 	s := l.segments[keep]
 	torn := &r.recovery.Torn
@@ -270,9 +273,10 @@ func (r *recoverer) cut(bad damage) error {
 	return l.cut(s, gone)
 }
 
-// snapshotAhead reports a crash between the arrival of a snapshot and the removal of the log it replaces (KIP-630): the log
-// ends before the snapshot does, or has another record there. The order of votes would not do: a tail that was never
-// committed may be of a later epoch than the snapshot, and what is left of it would lie before a snapshot that covers it.
+// snapshotAhead detects a crash between installing a snapshot and deleting the log that it replaces
+// (KIP-630): the log ends before the snapshot, or has a different epoch there. Comparing positions as
+// votes do would be wrong, because an uncommitted tail may have a later epoch than the snapshot and
+// still end before it.
 func (r *recoverer) snapshotAhead() bool {
 	switch s := r.log.segments; {
 	case r.snapshot == nil:
@@ -280,7 +284,7 @@ func (r *recoverer) snapshotAhead() bool {
 	case len(s) == 0 || r.snapshot.ID.Offset > r.next:
 		return true
 	case r.snapshot.ID.Offset <= s[0].base:
-		return false // it was replaced, or the snapshot is missing that it builds on
+		return false // the log was already replaced, or the snapshot that it needs is missing
 	}
 	return epochBefore(r.epochs, r.snapshot.ID.Offset) != r.snapshot.ID.Epoch
 }
@@ -299,7 +303,8 @@ func (r *recoverer) dropCopies() error {
 	return nil
 }
 
-// begin makes the first segment of an empty log: at 0, or where a snapshot ends that is ahead of the log.
+// begin creates the first segment of an empty log: at 0, or at the end of a snapshot that is ahead of
+// the log.
 func (r *recoverer) begin() error {
 	l := r.log
 	if r.snapshotAhead() {
@@ -324,9 +329,10 @@ func (r *recoverer) begin() error {
 	return nil
 }
 
-// settle makes durable what was read. A process that was killed may have left bytes that only the page cache holds; one
-// that exited over a failed fsync has left pages that the kernel believes to be clean, so that an fsync alone would prove
-// nothing. So the last group is written once more, as it is, and synced. After a clean stop there is nothing to do.
+// settle makes the recovered log durable. A killed process may have left bytes that are only in the
+// page cache. A process that exited after a failed fsync has left pages that the kernel considers
+// clean, so an fsync alone would prove nothing. settle therefore rewrites the last group unchanged and
+// syncs it. After a clean stop it does nothing.
 func (r *recoverer) settle() error {
 	l := r.log
 	l.flushed, l.epochs = r.next, r.epochs
@@ -360,8 +366,8 @@ func (r *recoverer) settle() error {
 	return nil
 }
 
-// writeEpochs replaces leader-epoch-checkpoint if it does not say what the log says: after a truncation it may hold more,
-// after a crash less, and Kafka leaves it empty at first.
+// writeEpochs rewrites leader-epoch-checkpoint if it disagrees with the log. It may have more entries
+// after a truncation and fewer after a crash, and Kafka creates it empty.
 func (r *recoverer) writeEpochs() error {
 	b, err := vfs.ReadFile(r.log.fs, path.Join(r.log.dir, epochFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -373,13 +379,13 @@ func (r *recoverer) writeEpochs() error {
 	}
 	r.recovery.EpochsRebuilt = true
 	r.log.epochsStale = true
-	if err := r.log.writeEpochs(); err != nil && !errors.Is(ioFault(err), ErrDiskFull) { // it follows with WriteCommitted
+	if err := r.log.writeEpochs(); err != nil && !errors.Is(ioFault(err), ErrDiskFull) { // WriteCommitted retries it
 		return err
 	}
 	return nil
 }
 
-// state is the result in the core's words, without the checkpoints.
+// state returns the result for the core, without the checkpoints.
 func (r *recoverer) state() raft.LogState {
 	return raft.LogState{Start: r.log.segments[0].base, End: r.next, Epochs: slices.Clone(r.log.epochs), Control: r.controls}
 }

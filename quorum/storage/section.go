@@ -9,7 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// Records are whole batches that were found in the log: few are there as Bytes, more are left where they lie.
+// Records are complete batches from the log. Small results are copied into Bytes; large ones stay in
+// their file.
 type Records struct {
 	Bytes   []byte
 	Section *Section // in place of Bytes
@@ -23,23 +24,25 @@ func (r Records) Size() int {
 	return len(r.Bytes)
 }
 
-// Section is a part of a file of batches, of a segment or a checkpoint. The file stays open until Close, though it be
-// removed meanwhile. What a truncation cuts off is missing at its end, or other bytes stand there: that is never below the
-// high watermark, and a follower, which alone reads above it, looks at what it gets. Outer gives the file itself, for the
-// kernel to send from.
+// Section is a byte range of a segment or checkpoint. The file stays open until Close, even if it is
+// deleted. After a truncation the end of the range may be missing or overwritten. That never affects
+// committed records, and only followers read others, and validate them. Outer returns the file itself,
+// so that the kernel can send from it.
 type Section struct {
 	*io.SectionReader
 	file *shared
 }
 
-// Close lets go of the file.
+// Close releases the file.
 func (s *Section) Close() { s.file.release() }
 
-// copyBelow is how many bytes are left in place: to send fewer from the file costs more calls than it saves.
+// copyBelow is the size below which records are copied. Sending fewer bytes from the file costs more
+// system calls than it saves.
 const copyBelow = 64 << 10
 
-// Find is Read for who sends the batches on. They are checked all the same, in a buffer that the next Find uses again: a
-// member whose disk rots is to end, not to feed its followers what they must refuse for ever.
+// Find is like Read, for a caller that only sends the batches on. It still validates them, in a pooled
+// buffer: a member with a corrupt disk must stop instead of sending its followers batches that they
+// reject forever.
 func (l *Log) Find(offset int64, maxBytes int, upTo int64) (Records, error) {
 	v, _, err := l.find(offset)
 	if err != nil {
@@ -49,13 +52,13 @@ func (l *Log) Find(offset int64, maxBytes int, upTo int64) (Records, error) {
 	return v.records(offset, maxBytes, upTo)
 }
 
-// scratch are buffers of *[]byte to check batches in.
+// scratch is a pool of *[]byte in which batches are validated.
 var scratch = sync.Pool{New: func() any { return new([]byte) }}
 
 func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
-	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-v.position(offset)))) // here, so that it is kept
+	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-v.position(offset)))) // grow it here, so that the pool keeps the larger buffer
 	data, position, err := v.read(*buf, offset, maxBytes, upTo)
 	switch {
 	case err != nil:
@@ -66,8 +69,9 @@ func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	return Records{Section: &Section{io.NewSectionReader(v.file.File, position, int64(len(data))), v.file.hold()}}, nil
 }
 
-// readSize is how many bytes a read of that many looks at, unless its first batch is larger.
+// readSize is how many bytes a read of maxBytes loads, unless its first batch is larger.
 func (v view) readSize(maxBytes int) int64 {
-	// The first batch begins at most a step (and a batch) after its index entry: read some more for it.
+	// The first batch begins at most one step (plus one batch) after its index entry, so read that much
+	// more.
 	return int64(max(min(maxBytes, record.MaxSize), record.HeaderSize)) + min(v.step, readAhead)
 }

@@ -15,14 +15,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// indexInterval is how many bytes of a segment one index entry stands for, at least.
+// indexInterval is the minimum number of segment bytes between two index entries.
 const indexInterval = 4096
 
 // segment is one file of the log. Its index lives in memory only: Open reads the whole log anyway.
 type segment struct {
-	base int64 // offset of its first record; its name
+	base int64 // offset of its first record, and its file name
 	name string
-	file *shared // nil for a moment in Reset: guarded by Log.mu
+	file *shared // briefly nil in startAt; guarded by Log.mu
 
 	// guarded by Log.mu
 	size         int64
@@ -30,7 +30,7 @@ type segment struct {
 	index        []indexEntry
 	maxTimestamp int64 // at least the largest in the segment; a truncation does not lower it
 
-	since raft.Instant // of the first append that this process saw; the owner's
+	since raft.Instant // time of the first append that this process saw; owner only
 	aged  bool         // since is set
 }
 
@@ -52,7 +52,7 @@ func parseSegmentName(name string) (base int64, ok bool) {
 	return base, err == nil && base >= 0
 }
 
-// grow takes note of a batch that was written at the end.
+// grow records a batch that was appended to the segment.
 func (s *segment) grow(h record.Header) {
 	if n := len(s.index); n == 0 || s.size-s.index[n-1].position >= indexInterval {
 		s.index = append(s.index, indexEntry{offset: h.BaseOffset, position: s.size, maxBefore: s.maxTimestamp})
@@ -62,15 +62,16 @@ func (s *segment) grow(h record.Header) {
 	s.maxTimestamp = max(s.maxTimestamp, h.MaxTimestamp)
 }
 
-// shrink takes note that the segment was cut to a batch boundary. Readers may still hold the longer index, so what
-// follows must not be written into its memory.
+// shrink records that the segment was truncated to a batch boundary. Readers may still hold the longer
+// index, so later entries must not reuse its memory.
 func (s *segment) shrink(size, next int64) {
 	n := sort.Search(len(s.index), func(i int) bool { return s.index[i].position >= size })
 	s.index = slices.Clip(s.index[:n])
 	s.size, s.next = size, next
 }
 
-// shared is an open file that may be removed while others read it: the last one to let go closes it.
+// shared is a reference-counted open file, which may be deleted while it is being read. The last
+// release closes it.
 type shared struct {
 	vfs.File
 	users atomic.Int32
@@ -82,7 +83,7 @@ func share(f vfs.File) *shared {
 	return s
 }
 
-// hold makes the caller another user; somebody must be one already.
+// hold adds a reference. The count must be positive.
 func (s *shared) hold() *shared {
 	if s != nil {
 		s.users.Add(1)
@@ -92,21 +93,21 @@ func (s *shared) hold() *shared {
 
 func (s *shared) release() {
 	if s != nil && s.users.Add(-1) == 0 {
-		_ = s.Close() // what was written to it is synced, or not to be
+		_ = s.Close() // everything that had to be durable is already synced
 	}
 }
 
-// view is a file of batches as a reader saw it in one moment: a segment, or the data of a checkpoint.
+// view is a reader's consistent view of a segment, or of the data batches of a checkpoint.
 type view struct {
 	file       *shared
 	name       string
 	from, size int64 // positions where its batches begin and end
 	next       int64
 	index      []indexEntry
-	step       int64 // bytes that an index entry stands for
+	step       int64 // bytes between index entries
 }
 
-// view is for a reader, who lets go of the file when done. The caller holds Log.mu.
+// view returns a view of the segment. The caller holds Log.mu, and must release the file.
 func (s *segment) view() view {
 	return view{file: s.file.hold(), name: s.name, size: s.size, next: s.next, index: s.index, step: indexInterval}
 }
@@ -129,13 +130,14 @@ type scanner struct {
 	size     int64 // where to stop
 	position int64 // of the next batch
 	buf      []byte
-	have     []byte // read and not consumed: the bytes at position
+	have     []byte // buffered bytes, starting at position
 }
 
 const scanBuffer = 1 << 20
 
-// next returns the next batch, valid until the call after. The end is io.EOF; anything that is no whole batch is
-// record.ErrShort or record.ErrCorrupt, and position stays where it begins.
+// next returns the next batch, which is valid until the following call. At the end it returns io.EOF.
+// For an incomplete or corrupt batch it returns record.ErrShort or record.ErrCorrupt and does not
+// advance.
 func (s *scanner) next() (record.Batch, error) {
 	for {
 		b, err := record.Parse(s.have)
@@ -161,7 +163,7 @@ func (s *scanner) next() (record.Batch, error) {
 	}
 }
 
-// fill reads on until want bytes are there or the file ends.
+// fill reads until want bytes are buffered or the file ends.
 func (s *scanner) fill(want int) error {
 	if cap(s.buf) < want {
 		s.buf = make([]byte, want)

@@ -8,13 +8,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// A member must be able to vote on a disk on which others have left not a byte. So quorum-state is never written into new
-// space: there is a second file of the same length, the spare, whose bytes are written over and synced, and then the two
-// exchange their names. What was quorum-state is the spare of the next vote; no moment comes in which its room is free
-// for somebody else to take. Writing over bytes that have a place needs no space on ext4 and XFS. It may on a file system
-// that never writes in place (btrfs, ZFS); there a full disk is an error here, as it was.
+// A member must be able to vote even when its disk is completely full, so quorum-state is never
+// written to new space. A second file of the same length, the spare, is overwritten and synced, and
+// then the two files exchange names. The old quorum-state becomes the spare for the next vote, so its
+// space is never free for another process to take. Overwriting allocated bytes needs no space on ext4
+// and XFS. It may on a copy-on-write file system (btrfs, ZFS), where a full disk is an error here.
 //
-// What the spare holds means nothing.
+// The spare's content is meaningless.
 
 // writeState replaces quorum-state, and returns once that is durable. If the disk is full, the old one stays.
 func (d *Dir) writeState(raw []byte) error {
@@ -22,7 +22,7 @@ func (d *Dir) writeState(raw []byte) error {
 		return err
 	}
 	err := d.fs.Exchange(d.file(spareFile), d.file(stateFile))
-	taken := errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) // the first one, or not on this file system
+	taken := errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) // the first write, or a file system that cannot exchange
 	if taken {
 		err = d.fs.Rename(d.file(spareFile), d.file(stateFile))
 	}
@@ -35,10 +35,11 @@ func (d *Dir) writeState(raw []byte) error {
 	return d.provideSpare()
 }
 
-// ProvideSpare makes room for the next vote that nobody else can take, if there was none for that before.
+// ProvideSpare creates the spare if a full disk prevented that before.
 func (d *Dir) ProvideSpare() error { return d.Log.fail(d.provideSpare()) }
 
-// provideSpare makes the spare if it is not there, or not of use; without room there is none.
+// provideSpare creates the spare if it is missing or has the wrong size. On a full disk it leaves
+// none.
 func (d *Dir) provideSpare() error {
 	info, err := d.fs.Stat(d.file(spareFile))
 	if err == nil && info.Size > 0 && info.Size%stateGrain == 0 {
@@ -59,7 +60,7 @@ func (d *Dir) provideSpare() error {
 	return err
 }
 
-// writeSpare writes over the spare, or makes it, and syncs it. Its directory entry is not synced.
+// writeSpare overwrites or creates the spare and syncs it. Its directory entry is not synced.
 func (d *Dir) writeSpare(raw []byte) (err error) {
 	name := d.file(spareFile)
 	f, err := d.fs.OpenReadWrite(name)
@@ -69,7 +70,7 @@ func (d *Dir) writeSpare(raw []byte) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { // before it gets another name: see vfs.WriteFileAtomic
+	defer func() { // close before renaming: see vfs.WriteFileAtomic
 		if closing := f.Close(); closing != nil && err == nil {
 			err = &vfs.SyncError{Path: name, Err: closing}
 		}

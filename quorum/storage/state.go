@@ -25,8 +25,8 @@ const (
 	lacksFile     = "lacks"
 )
 
-// quorumState is quorum-state as JSON. Pointers tell a missing field from a zero one: all fields of a version must be
-// there. The order of the fields is Kafka's, so that our bytes are too.
+// quorumStateV1 is quorum-state as JSON. Every field is required, and pointers distinguish a missing
+// field from a zero one. The fields are in Kafka's order, so that the bytes match Kafka's.
 type quorumStateV1 struct {
 	LeaderID    *raft.NodeID `json:"leaderId"`
 	LeaderEpoch *raft.Epoch  `json:"leaderEpoch"`
@@ -49,9 +49,10 @@ type voterV0 struct {
 	VoterID *raft.NodeID `json:"voterId"`
 }
 
-// Of what quorum-state, meta.properties and committed say nothing else tells, and a changed digit could make a member vote
-// twice, or be another. So ours end or begin with a CRC-32C, where Kafka does not look: an extra field, a comment. Files
-// without one are Kafka's.
+// checksum protects quorum-state, meta.properties and committed. Their content exists nowhere else,
+// and one changed digit could make a member vote twice or change its identity. So our files carry a
+// CRC-32C in a place that Kafka ignores: an extra field or a comment. Files that Kafka wrote have
+// none.
 func checksum(b []byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(b, castagnoli))
 }
@@ -70,7 +71,8 @@ func encodeQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.Vot
 	return append(b, bytes.Repeat([]byte{' '}, -len(b)&(stateGrain-1))...)
 }
 
-// stateGrain is what the length of quorum-state is a multiple of, by blanks at its end: each takes the room of the last.
+// stateGrain is the unit to which quorum-state is padded with spaces, so that each version fits into
+// the space of the previous one.
 const stateGrain = 512
 
 // plainQuorumState is the file as Kafka writes it, without a checksum.
@@ -141,8 +143,8 @@ func decodeQuorumState(b []byte) (raft.ElectionState, error) {
 	return s, nil
 }
 
-// encodeEpochs writes the text form that leader-epoch-checkpoint and committed share: version 0, number of entries, then
-// "epoch offset" a line.
+// encodeEpochs writes the text format of leader-epoch-checkpoint and committed: version 0, the number
+// of entries, then one "epoch offset" per line.
 func encodeEpochs(entries []raft.OffsetAndEpoch) []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(entries))
 	for _, e := range entries {
@@ -223,7 +225,7 @@ func decodePartition(b []byte) (raft.UUID, error) {
 	return raft.ParseUUID(id)
 }
 
-// encodeMeta writes meta.properties in Kafka's order; the checksum stands where Kafka has the time of writing.
+// encodeMeta writes meta.properties in Kafka's order. The checksum replaces Kafka's timestamp comment.
 func encodeMeta(m Meta) []byte {
 	b := fmt.Appendf(nil, "node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.NodeID, m.DirectoryID, escape(m.ClusterID))
 	return fmt.Appendf(nil, "%s%s\n%s", textSum, checksum(b), b)

@@ -9,12 +9,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// What clients see is one topic: what the newest checkpoint covers comes from there, the rest from the log.
+// Clients see one topic. Offsets that the newest checkpoint covers are read from it, and the rest from
+// the log.
 
-// ReadFrom is Read over the topic. The first batch may begin beyond offset, since compaction leaves gaps, and may be
-// without records: a producer's last, or one that only says that nothing is left before the checkpoint's end. Without the
-// latter a client that reads to the end would wait for ever for what compaction has dropped. upTo is the end of a batch. An
-// offset below 0 or beyond the log's end is ErrOffset. Any goroutine may call it.
+// ReadFrom is Read over the topic. The first batch may begin after offset, because compaction leaves
+// gaps. It may also have no records: it is then one of a producer's last batches, or a marker that
+// nothing else is left before the checkpoint's end. Without that marker, a client that reads to the
+// end would wait forever for records that compaction removed. upTo must be the end of a batch. An
+// offset below 0 or after the end of the log is ErrOffset. Any goroutine may call it.
 func (d *Dir) ReadFrom(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, error) {
 	v, c, err := d.find(offset)
 	if err != nil {
@@ -42,7 +44,8 @@ func (d *Dir) FindFrom(offset int64, maxBytes int, upTo int64) (Records, error) 
 	return r, err
 }
 
-// find returns the file that holds offset of the topic, and the checkpoint that it is of, nil for the log's.
+// find returns the file that contains an offset of the topic, and its checkpoint, or nil if it is a
+// segment.
 func (d *Dir) find(offset int64) (view, *checkpoint, error) {
 	if offset < 0 {
 		return view{}, nil, fmt.Errorf("offset %d: %w", offset, ErrOffset)
@@ -53,13 +56,13 @@ func (d *Dir) find(offset int64) (view, *checkpoint, error) {
 		}
 		v, _, err := d.Log.find(offset)
 		if errors.Is(err, ErrOffset) && d.covered(offset) {
-			continue // cleaned away since we looked: there is a newer checkpoint
+			continue // a newer checkpoint appeared, and the segment was cleaned in the meantime
 		}
 		return v, nil, err
 	}
 }
 
-// last is a batch without records that ends at upTo, or where the checkpoint does.
+// last returns an empty batch that ends at upTo or at the end of the checkpoint, whichever is lower.
 func (c *checkpoint) last(upTo int64) []byte {
 	return record.Empty(min(c.ID.Offset, upTo)-1, c.ID.Epoch, c.Timestamp)
 }
@@ -97,7 +100,8 @@ func (d *Dir) Walk(from, upTo int64, fn func(record.Batch) error) error {
 	}
 }
 
-// Uncovered is how many bytes of log lie behind the newest checkpoint, to an index step: what a compaction would read.
+// Uncovered is the size of the log after the newest checkpoint, to within one index step. That is what
+// a compaction would read.
 func (d *Dir) Uncovered() int64 {
 	var from int64
 	if infos := d.Checkpoints(); len(infos) > 0 {

@@ -17,19 +17,19 @@ type Severity string
 
 // The severities.
 const (
-	Damage  Severity = "damage"  // no writer left it so: something was lost or changed
-	Warning Severity = "warning" // unusual, and worth a look; a member starts on it
-	Note    Severity = "note"    // harmless, as a crash or a running member leaves it
+	Damage  Severity = "damage"  // data was lost or changed
+	Warning Severity = "warning" // unusual, but a member can start
+	Note    Severity = "note"    // harmless, and normal after a crash or while a member runs
 )
 
-// Finding is one thing that Verify has to say.
+// Finding is one result of Verify.
 type Finding struct {
 	Severity Severity `json:"severity"`
-	File     string   `json:"file"`     // below the directory
+	File     string   `json:"file"`     // relative to the directory
 	Position int64    `json:"position"` // byte in the file; -1: the file as a whole
 	Offset   int64    `json:"offset"`   // in the log; -1: none
 	What     string   `json:"what"`
-	Do       string   `json:"do,omitempty"` // what helps
+	Do       string   `json:"do,omitempty"` // the remedy
 }
 
 func (f Finding) String() string {
@@ -40,7 +40,7 @@ func (f Finding) String() string {
 	return s
 }
 
-// Place is where it is, as text.
+// Place formats the file, position and offset.
 func (f Finding) Place() string {
 	s := f.File
 	if f.Position >= 0 {
@@ -58,7 +58,7 @@ type Report struct {
 	Meta     Meta // zero if it cannot be read
 	Logs     []LogReport
 	Findings []Finding // in the order of reading; at most a thousand
-	Unlisted int       // more of them
+	Unlisted int       // number of further findings
 }
 
 const maxFindings = 1000
@@ -80,15 +80,16 @@ type LogReport struct {
 	Bytes       int64 // of the segments
 	Newest      int64 // largest timestamp in the segments, milliseconds since 1970
 	Committed   *raft.OffsetAndEpoch
-	Lacks       *raft.OffsetAndEpoch  // a committed position that the log did not reach when the member heard of it
-	Checkpoints []raft.OffsetAndEpoch // whole ones, ascending; without 0-0
+	Lacks       *raft.OffsetAndEpoch  // a committed position that the log had not reached when the member learned of it
+	Checkpoints []raft.OffsetAndEpoch // intact ones, ascending, without 0-0
 	Voters      []raft.ReplicaKey     // newest set in checkpoints and log
 }
 
-// Verify reads all of a member's directory and checks what must hold in it: each file by itself, and that they agree. It
-// locks and changes nothing, and may run beside a member. The error is one that kept it from reading, not damage.
+// Verify reads a member's whole directory, and checks each file and that the files agree. It locks and
+// changes nothing, so it can run while the member does. An error means that it could not read the
+// directory; damage is reported in the Report.
 //
-// progress, if not nil, is called now and then with the bytes read of all there are.
+// progress, if not nil, is called periodically with the bytes read and the total.
 func Verify(fsys vfs.FS, dir string, progress func(done, total int64)) (*Report, error) {
 	const looks = 3
 	for look := 1; ; look++ {
@@ -96,14 +97,14 @@ func Verify(fsys vfs.FS, dir string, progress func(done, total int64)) (*Report,
 		if err := v.run(); err != nil {
 			return nil, err
 		}
-		// Beside a running member a file may be read before, and another after a change. Damage is there again.
+		// A running member may change files between two reads. Real damage shows up again.
 		if !v.report.InUse || v.report.Whole() || look == looks {
 			return &v.report, nil
 		}
 	}
 }
 
-// What helps. A member's data is there as often as there are members: the remedy for most damage is a new directory.
+// Remedies. Every member has a copy of the data, so most damage is fixed with a new directory.
 const (
 	doReplace     = "the other voters have what is lost here, if a majority of them is well: format a new directory for this member; a voter is removed first, and added again (quorum voter)"
 	doKeepState   = "never edit or delete it: this member may have voted, and must not vote again; format a new one, as after a lost disk"
@@ -174,7 +175,7 @@ func (v *verifier) run() error {
 	return nil
 }
 
-// survey finds the log directories, and what else is there.
+// survey finds the log directories and reports other files.
 func (v *verifier) survey(names []string) ([]*logVerifier, error) {
 	var logs []*logVerifier
 	for _, name := range names {
@@ -212,7 +213,8 @@ func (v *verifier) survey(names []string) ([]*logVerifier, error) {
 	return logs, nil
 }
 
-// IsLogDir tells the directory of a quorum's log from those of other topics that a Kafka broker may keep beside it.
+// IsLogDir distinguishes a quorum's log directory from the directories of a Kafka broker's other
+// topics.
 func IsLogDir(name string, inside []string) bool {
 	return strings.HasSuffix(name, "-0") && slices.ContainsFunc(inside, func(file string) bool {
 		kind := KindOf(file)
@@ -220,7 +222,7 @@ func IsLogDir(name string, inside []string) bool {
 	})
 }
 
-// other mentions files that nothing reads.
+// other reports files that are never read.
 func (v *verifier) other(dir, name string) {
 	switch KindOf(name) {
 	case KindLeftover:
@@ -231,10 +233,10 @@ func (v *verifier) other(dir, name string) {
 	}
 }
 
-// errUnread says that a file could not be read to its end, which is a finding.
+// errUnread means that a file could not be read to its end. A finding has been recorded.
 var errUnread = errors.New("not read")
 
-// inspect is Inspect with trouble of reading turned into findings and errUnread.
+// inspect calls Inspect, and converts read errors to findings and errUnread.
 func (v *verifier) inspect(file, do string, visit func(Part) error) error {
 	err := Inspect(v.fsys, path.Join(v.dir, file), visit)
 	switch {
@@ -250,7 +252,7 @@ func (v *verifier) inspect(file, do string, visit func(Part) error) error {
 	return errUnread
 }
 
-// readSmall reads a file that is one value; nil if it has none, whatever the reason, which is then a finding.
+// readSmall reads a file that holds one value. If that fails, it records a finding and returns nil.
 func readSmall[T any](v *verifier, file, do string) (value *T, err error) {
 	err = v.inspect(file, do, func(p Part) error {
 		if p.Err != nil {

@@ -11,7 +11,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// logVerifier checks one <topic>-0 directory: first what each file says, then whether they agree.
+// logVerifier checks one <topic>-0 directory: first each file, then whether the files agree.
 type logVerifier struct {
 	*verifier
 	LogReport
@@ -25,13 +25,13 @@ type logVerifier struct {
 	version   int16      // newest kraft.version of the log; -1: none
 
 	next    int64  // where the next batch must begin; -1: not known after damage
-	last    string // where the batch before begins, for people
-	damaged bool   // the log is: what follows from it is not compared
+	last    string // location of the previous batch, for messages
+	damaged bool   // the log is damaged, so checks that depend on it are skipped
 	cut     bool   // the log ends in a torn tail
 
-	boundaries  map[int64]int64 // offsets that checkpoints are named for: where the batch lies that begins there; -1: none does
+	boundaries  map[int64]int64 // for each checkpoint's end offset: the position of the batch that begins there, or -1
 	bootstrap   *checkpointContent
-	checkpoints []checkpointContent // the whole ones, ascending
+	checkpoints []checkpointContent // the intact ones, ascending
 }
 
 type epochStart struct {
@@ -58,8 +58,8 @@ type checkpointContent struct {
 var errTorn = errors.New("torn tail")
 
 func (l *logVerifier) run() error {
-	// committed and leader-epoch-checkpoint before the log, quorum-state after it: beside a running member the first may
-	// be behind, and the last ahead.
+	// Read committed and leader-epoch-checkpoint before the log, and quorum-state after it. While a member
+	// runs, the first two may lag behind the log and the last may be ahead.
 	for _, step := range []func() error{l.readSmallFiles, l.readCheckpoints, l.readSegments, l.readState} {
 		if err := step(); err != nil {
 			return err
@@ -197,7 +197,7 @@ func controlsOf(p Part) ([]record.Control, error) {
 func (l *logVerifier) readSegments() error {
 	l.version, l.leaders = -1, map[raft.Epoch]raft.LeaderChange{}
 	var names []string
-	var behind int64 // bytes from the segment that is read on
+	var behind int64 // bytes from the start of the current segment to the end of the log
 	for _, name := range l.names {
 		if KindOf(name) == KindSegment {
 			names = append(names, name)
@@ -247,13 +247,14 @@ func (l *logVerifier) readSegments() error {
 	return nil
 }
 
-// copied is what recoverer.copied is.
+// copied is the counterpart of recoverer.copied.
 func (l *logVerifier) copied(before, name string, base int64) bool {
 	from, ok := l.boundaries[base]
 	return ok && from >= 0 && base < l.next && l.sizes[before]-from == l.sizes[name]
 }
 
-// broken tells a torn tail, which only a write that was never synced leaves, from damage. The rule is that of recoverer.judge.
+// broken distinguishes a torn tail, which only an unsynced write leaves, from damage. It uses the rule
+// of recoverer.judge.
 func (l *logVerifier) broken(name string, p Part, behind int64) error {
 	offset := l.next
 	misplaced := p.Value == nil || errors.Is(p.Err, errOutOfPlace)
@@ -359,7 +360,8 @@ func (l *logVerifier) newest() (checkpointContent, bool) {
 	return checkpointContent{}, false
 }
 
-// replaced reports a checkpoint ahead of the log, which the next start puts in its place.
+// replaced reports whether a checkpoint is ahead of the log. The next start then replaces the log with
+// it.
 func (l *logVerifier) replaced() bool {
 	c, ok := l.newest()
 	return ok && c.id.Compare(raft.OffsetAndEpoch{Offset: l.End, Epoch: l.lastEpoch()}) > 0
@@ -383,7 +385,7 @@ func (l *logVerifier) checkCommitted() {
 	}
 }
 
-// checkStart: what is before the log must be in a checkpoint (ST-07).
+// checkStart checks that a checkpoint covers the offsets before the start of the log.
 func (l *logVerifier) checkStart() {
 	c, ok := l.newest()
 	switch {
@@ -398,8 +400,8 @@ func (l *logVerifier) checkStart() {
 	}
 }
 
-// checkEpochs compares leader-epoch-checkpoint with the log. It may be behind by what is not committed, and have an epoch
-// that no record followed.
+// checkEpochs compares leader-epoch-checkpoint with the log. The file may lack uncommitted epochs, and
+// may have an epoch without records.
 func (l *logVerifier) checkEpochs() {
 	if l.damaged || !l.ran() {
 		return
@@ -458,7 +460,8 @@ func inEpochs(entries []raft.OffsetAndEpoch, e raft.Epoch) (raft.OffsetAndEpoch,
 	return entries[i], true
 }
 
-// checkState: a member hears of an epoch before its records, and remembers it first.
+// checkState checks quorum-state against the log. A member stores an epoch before it stores records of
+// that epoch.
 func (l *logVerifier) checkState() {
 	if l.State == nil {
 		return
@@ -521,7 +524,8 @@ func equalVoter(a, b raft.Voter) bool {
 	return a.Key == b.Key && a.KRaft == b.KRaft && slices.Equal(a.Endpoints, b.Endpoints)
 }
 
-// votersBefore is the set in force at an offset, if the log or the bootstrap checkpoint knows it.
+// votersBefore returns the voter set in effect at an offset, if the log or the bootstrap checkpoint
+// has it.
 func (l *logVerifier) votersBefore(offset int64) (raft.VoterSet, bool) {
 	for _, v := range slices.Backward(l.voters) {
 		if v.offset < offset {
@@ -542,7 +546,8 @@ func keys(set raft.VoterSet) []raft.ReplicaKey {
 	return all
 }
 
-// checkVoters: one voter comes or goes at a time (KIP-853), so that any two majorities in a row meet.
+// checkVoters checks that voters change one at a time (KIP-853), which makes consecutive majorities
+// overlap.
 func (l *logVerifier) checkVoters() {
 	var last raft.VoterSet
 	if l.Start == 0 && l.bootstrap != nil {

@@ -10,18 +10,18 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// A log must not fill its own disk. What is not needed any more goes by whole segments (clean.go), and the one that is
-// being written never does: so no segment is larger than an eighth of the volume, whatever is configured. A directory that
-// was written with larger ones may be found so full that nothing is appended, and then no new segment begins either. Open
-// helps such a one: see shorten.
+// A log must not fill its own disk. Retention deletes only whole segments (clean.go) and never the
+// active one, so segments are limited to an eighth of the volume, whatever is configured. A directory
+// that was written with larger segments may be too full to append to, and then no new segment starts
+// either. Open frees space in that case: see shorten.
 
 const (
-	segmentShare = 8       // of the volume, at most
+	segmentShare = 8       // a segment takes at most this fraction of the volume
 	leastSegment = 1 << 20 // however small the volume is
-	reserveShare = 4       // likewise; half a small volume for the reserve, and a quorum on it would never begin
+	reserveShare = 4       // the same for the reserve; with half of a small volume reserved, a quorum could never start
 )
 
-// fit bounds what is configured by the size of the volume; 0 is a volume of any size.
+// fit limits the options by the size of the volume. A volume of 0 means unlimited.
 func (o Options) fit(volume int64) Options {
 	if volume <= 0 {
 		return o
@@ -35,7 +35,7 @@ func (o Options) fit(volume int64) Options {
 // VolumeSize is how many bytes the volume held when the directory was opened; 0 if that is not known.
 func (d *Dir) VolumeSize() int64 { return d.volume }
 
-// Reserve is Options.Reserve, as far as the volume is large enough for it.
+// Reserve is Options.Reserve, limited by the size of the volume.
 func (d *Dir) Reserve() int64 { return d.o.Reserve }
 
 // Roll begins a new segment, so that the one before can be cleaned as soon as a checkpoint covers it. The owner calls it.
@@ -46,11 +46,12 @@ func (l *Log) Roll() error {
 	return l.roll()
 }
 
-// shorten makes room in a directory that is found below its reserve, if most of the segment that the newest checkpoint ends
-// in lies before that end. What lies behind it gets a segment of its own, and the rest is removed. That takes no commit:
-// what a checkpoint covers was committed when it was made, and what it does not cover stays, committed or not.
+// shorten frees space at startup if the directory is below its reserve and the newest checkpoint
+// covers most of the segment in which it ends. It copies the uncovered rest into a new segment and
+// deletes the old one. No commit is needed: the covered records were committed when the checkpoint was
+// created, and all others are kept.
 //
-// After a crash on the way there may be both, the old segment and the copy of its end: see recoverer.copied.
+// A crash can leave both the old segment and the copy: see recoverer.copied.
 func (d *Dir) shorten() error {
 	l := d.Log
 	newest := d.checkpoints.newest()
@@ -79,7 +80,7 @@ func (d *Dir) shorten() error {
 	}
 	fresh, err := l.copyEnd(v, start, from)
 	if isNoSpace(err) {
-		return nil // a neighbour was faster
+		return nil // another process took the space
 	}
 	if err != nil {
 		return err
@@ -99,7 +100,7 @@ func (d *Dir) shorten() error {
 	return d.provideBallast()
 }
 
-// copyEnd writes the end of a segment, from a batch on, into one of its own. It is durable.
+// copyEnd durably copies the end of a segment, from a batch boundary on, into a new segment.
 func (l *Log) copyEnd(old view, base, from int64) (*segment, error) {
 	s := &segment{base: base, next: base, name: path.Join(l.dir, segmentName(base)), maxTimestamp: -1}
 	tmp := s.name + ".tmp"
@@ -137,7 +138,7 @@ func (l *Log) copyTo(name string, old view, from int64) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { // before it gets its name: see vfs.WriteFileAtomic
+	defer func() { // close before renaming: see vfs.WriteFileAtomic
 		if closing := f.Close(); closing != nil && err == nil {
 			err = &vfs.SyncError{Path: name, Err: closing}
 		}
@@ -158,8 +159,8 @@ func (l *Log) copyTo(name string, old view, from int64) (err error) {
 	return nil
 }
 
-// copied reports whether a segment is what a crash has left of shorten: it begins inside the one before, and is as long as
-// what lies there behind that point.
+// copied reports whether a segment is a copy that an interrupted shorten left: it begins inside the
+// previous segment and is as long as the rest of that segment.
 func (r *recoverer) copied(i int, size int64) bool {
 	s := r.log.segments[i]
 	if i == 0 || s.base >= r.next {

@@ -40,8 +40,8 @@ func (o Op) Writes() bool {
 // Call is one call about to be made.
 type Call struct {
 	Op     Op
-	Path   string // of a rename: the new name; of an exchange: the second
-	Offset int64  // of a read or write; of a truncation or an allocation: the new size
+	Path   string // for a rename, the new name; for an exchange, the second name
+	Offset int64  // for a read or write, its position; for a truncation or allocation, the new size
 	Size   int    // of a read or write
 }
 
@@ -54,14 +54,14 @@ type ShortWrite struct { //nolint:errname // an instruction to the wrapper befor
 func (e *ShortWrite) Error() string { return e.Err.Error() }
 func (e *ShortWrite) Unwrap() error { return e.Err }
 
-// Hook is asked before every call; an error is returned instead of making it. It may block (a slow disk) and may be
-// called from several goroutines.
+// Hook is called before every file system call. If it returns an error, the call fails with that
+// error. It may block, to simulate a slow disk, and may be called from several goroutines.
 type Hook func(Call) error
 
 // WithFaults returns fsys with a hook before every call.
 func WithFaults(fsys FS, hook Hook) FS { return &faulty{fsys, hook} }
 
-// FailAt fails the nth call (from 1) of those that match; all match if none is given.
+// FailAt fails the nth matching call, counting from 1. A nil match matches every call.
 func FailAt(n int64, err error, match func(Call) bool) Hook {
 	var seen atomic.Int64
 	return func(c Call) error {

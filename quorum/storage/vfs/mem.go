@@ -13,7 +13,7 @@ import (
 	"syscall"
 )
 
-// sector is the grain at which a power cut tears a write, in bytes.
+// sector is the unit, in bytes, in which a power failure tears a write.
 const sector = 512
 
 // Mem is a file system in memory that remembers what was synced and what was not. Safe for concurrent use.
@@ -42,12 +42,13 @@ func (m *Mem) SetCapacity(bytes int64) {
 type node struct {
 	dir bool
 
-	// a directory: its entries now, as of the last SyncDir, and what happened in between
+	// For a directory: its current entries, its entries at the last SyncDir, and the changes since.
 	entries map[string]*node
 	synced  map[string]*node
 	pending []change
 
-	// a file: its content now; its size at the last Sync; and the sectors of then that were overwritten or cut since
+	// For a file: its current content, its size at the last Sync, and the old content of the sectors that
+	// have changed since.
 	data       []byte
 	syncedSize int64
 	undo       map[int64][]byte
@@ -75,9 +76,9 @@ func set(entries map[string]*node, c change) {
 	}
 }
 
-// CrashClone returns the disk as a machine might find it that lost power now and came up again: what was synced is
-// there; each unsynced sector, size or directory entry is there with the given probability. At 0 only what was synced
-// survives, at 1 everything does. The clone holds no locks and everything in it counts as synced.
+// CrashClone returns the disk as it might be after a power failure now. Everything synced survives.
+// Each unsynced sector, size and directory entry survives with the given probability. The clone holds
+// no locks, and everything in it counts as synced.
 func (m *Mem) CrashClone(rng *rand.Rand, probability float64) *Mem {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -113,7 +114,7 @@ func (c *crash) clone(n *node) *node {
 		}
 	}
 	twin.entries = map[string]*node{}
-	for _, name := range slices.Sorted(maps.Keys(entries)) { // sorted: the random numbers must fall the same way each time
+	for _, name := range slices.Sorted(maps.Keys(entries)) { // sorted, so that the same seed gives the same result
 		twin.entries[name] = c.clone(entries[name])
 	}
 	twin.synced = maps.Clone(twin.entries)
@@ -124,7 +125,7 @@ func (c *crash) content(n *node) []byte {
 	size := int64(len(n.data))
 	if size != n.syncedSize && !c.survives() {
 		size = n.syncedSize
-		if c.survives() { // the size went half way
+		if c.survives() { // the size was partly updated
 			low, high := min(n.syncedSize, int64(len(n.data))), max(n.syncedSize, int64(len(n.data)))
 			size = low + c.rng.Int64N(high-low+1)
 		}
@@ -176,7 +177,8 @@ func (m *Mem) DropDirty(name string) error {
 	return nil
 }
 
-// Rot flips a bit of a file, as a disk may at any time: whoever has it open sees that, too.
+// Rot flips the lowest bit of one byte of a file, as a failing disk might. Open handles see the change
+// too.
 func (m *Mem) Rot(name string, at int64) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -190,7 +192,7 @@ func (m *Mem) Rot(name string, at int64) error {
 	return pathError("rot", name, err)
 }
 
-// remember saves the sectors of [from, to) as they were at the last Sync, if they are still so.
+// remember saves the synced content of the sectors in [from, to), unless it is already saved.
 func (n *node) remember(from, to int64) {
 	for start := from - from%sector; start < min(to, n.syncedSize); start += sector {
 		if _, ok := n.undo[start]; ok {
@@ -457,7 +459,8 @@ func (m *Mem) FreeSpace(dir string) (int64, error) {
 	return max(0, m.capacity-m.used), nil
 }
 
-// SetVolumeSize makes up what VolumeSize says: at first 0, also where SetCapacity sets a limit, as of a quota.
+// SetVolumeSize sets the result of VolumeSize. The default is 0, even with SetCapacity, which
+// simulates a quota.
 func (m *Mem) SetVolumeSize(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()

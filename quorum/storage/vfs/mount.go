@@ -8,9 +8,9 @@ import (
 	"syscall"
 )
 
-// Mount returns fsys seen through a table of mounts: absolute path inside → path in fsys. The longest inside path that
-// is a prefix decides; a mount may also be a single file. What no mount covers does not exist, except that List and Stat
-// know nothing of the mount points themselves. It is what a container's volume mounts do.
+// Mount returns a view of fsys like a container's volume mounts. table maps absolute paths in the view
+// to paths in fsys, and the longest matching prefix wins. A mount may be a single file. Paths outside
+// all mounts do not exist, and List and Stat do not show the mount points in their parents.
 func Mount(fsys FS, table map[string]string) FS {
 	m := &mount{fsys: fsys, table: map[string]string{}}
 	for inside, outside := range table {

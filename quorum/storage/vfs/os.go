@@ -23,7 +23,7 @@ func (f osFile) Size() (int64, error) {
 	return st.Size(), nil
 }
 
-// Allocate writes zeros where the file system cannot be asked for room alone.
+// Allocate falls back to writing zeros if the file system cannot allocate space directly.
 func (f osFile) Allocate(size int64) error {
 	err := allocate(f.File, size)
 	if !errors.Is(err, errors.ErrUnsupported) {

@@ -7,7 +7,8 @@ import (
 	"syscall"
 )
 
-// lockFile takes a BSD lock: it excludes our own processes, not Kafka's, whose Java lock is another kind.
+// lockFile takes a BSD lock. It excludes other members, but not Kafka, which uses another kind of
+// lock.
 func lockFile(f *os.File) error {
 	err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -16,7 +17,7 @@ func lockFile(f *os.File) error {
 	return err
 }
 
-// isLocked tries a shared lock, which a moment's start of a member may meet, and which it then waits for.
+// isLocked briefly takes a shared lock. A member that starts at that moment waits for it.
 func isLocked(f *os.File) (bool, error) {
 	err := syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB)
 	if errors.Is(err, syscall.EWOULDBLOCK) {
@@ -33,7 +34,7 @@ func allocate(f *os.File, _ int64) error {
 	return &os.PathError{Op: "allocate", Path: f.Name(), Err: errors.ErrUnsupported}
 }
 
-// space asks for a file system's bytes: those that we may still write, and all.
+// space returns the available and total bytes of a file system.
 func space(dir string) (free, size int64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {

@@ -27,7 +27,7 @@ func lockFile(f *os.File) error {
 	return err
 }
 
-// isLocked asks who stands in the way of a lock, without taking it.
+// isLocked tests the lock without taking it.
 func isLocked(f *os.File) (bool, error) {
 	lock := syscall.Flock_t{Type: syscall.F_WRLCK, Whence: io.SeekStart}
 	err := syscall.FcntlFlock(f.Fd(), fOFDGetLock, &lock)
@@ -39,7 +39,7 @@ func exchange(a, b string) error {
 	switch {
 	case err == nil:
 		return nil
-	case errors.Is(err, syscall.EINVAL): // what a file system says that does not know the flag
+	case errors.Is(err, syscall.EINVAL): // the file system does not support the flag
 		err = errors.ErrUnsupported
 	}
 	return &os.LinkError{Op: "exchange", Old: a, New: b, Err: err}
@@ -58,7 +58,7 @@ func allocate(f *os.File, size int64) error {
 	}
 }
 
-// space asks for a file system's bytes: those that we may still write, and all.
+// space returns the available and total bytes of a file system.
 func space(dir string) (free, size int64, err error) {
 	var st syscall.Statfs_t
 	if err := syscall.Statfs(dir, &st); err != nil {
@@ -68,7 +68,7 @@ func space(dir string) (free, size int64, err error) {
 	return bytes(st.Bavail), bytes(st.Blocks), nil
 }
 
-// Sync leaves out the file's times. To store those would be one more write to the disk.
+// Sync uses fdatasync, because storing the file's times would cost another disk write.
 func (f osFile) Sync() error {
 	raw, err := f.SyscallConn()
 	if err != nil {

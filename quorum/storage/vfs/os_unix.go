@@ -11,7 +11,8 @@ func openFile(name string, flag int) (*os.File, error) { return os.OpenFile(name
 
 func rename(from, to string) error { return os.Rename(from, to) }
 
-// syncDir flushes what the directory names. On macOS Go asks the drive to flush, too (F_FULLFSYNC), as it does for files.
+// syncDir syncs a directory's entries. On macOS, Go also flushes the drive's cache (F_FULLFSYNC), as
+// it does for files.
 func syncDir(dir string) error {
 	d, err := os.Open(filepath.Clean(dir))
 	if err != nil {

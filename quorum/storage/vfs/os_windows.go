@@ -33,7 +33,7 @@ func openFile(name string, flag int) (*os.File, error) {
 	return os.NewFile(uintptr(h), name), nil
 }
 
-// rename returns once the new name is on the disk: syncDir can do nothing about it later.
+// rename returns once the new name is durable, because syncDir does nothing on Windows.
 func rename(from, to string) error {
 	a, err := windows.UTF16PtrFromString(from)
 	if err == nil {
@@ -60,7 +60,7 @@ func lockFile(f *os.File) error {
 	return err
 }
 
-// isLocked takes a shared lock for a moment, which a start of a member may meet, and which it then waits for.
+// isLocked briefly takes a shared lock. A member that starts at that moment waits for it.
 func isLocked(f *os.File) (bool, error) {
 	h, at := windows.Handle(f.Fd()), new(windows.Overlapped)
 	err := windows.LockFileEx(h, windows.LOCKFILE_FAIL_IMMEDIATELY, 0, 1, 0, at)

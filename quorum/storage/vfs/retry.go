@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// IsTransient reports whether an error says that something has run out which others give back: open files, of the process or the
-// machine, or memory. It says nothing of the disk.
+// IsTransient reports whether an error is a temporary shortage of file descriptors or memory, or an
+// interrupted call. Such an error does not indicate a disk problem.
 func IsTransient(err error) bool {
 	for _, passing := range []syscall.Errno{syscall.EMFILE, syscall.ENFILE, syscall.ENOMEM, syscall.EAGAIN, syscall.EINTR} {
 		if errors.Is(err, passing) {
@@ -18,9 +18,9 @@ func IsTransient(err error) bool {
 	return false
 }
 
-// WithRetry returns fsys with patience for errors that pass: a call is made again, after longer and longer pauses, until their
-// sum is that long. Pause is told of each error, and for how long to wait. An fsync is never repeated: once it has failed,
-// the next success proves nothing.
+// WithRetry returns a file system that retries transient errors with exponential backoff, until the
+// delays add up to timeout. pause is called with each error and must wait for the given time. An fsync
+// is never retried, because success after a failure proves nothing.
 func WithRetry(fsys FS, patience time.Duration, pause func(why error, d time.Duration)) FS {
 	return &retrying{fsys, patience, pause}
 }
@@ -31,7 +31,7 @@ type retrying struct {
 	pause   func(why error, d time.Duration)
 }
 
-// longestPause is how long a call waits at most before it is made again.
+// longestPause is the maximum delay before a retry.
 const longestPause = 200 * time.Millisecond
 
 func retry[T any](p *retrying, passes func(error) bool, call func() (T, error)) (result T, err error) {

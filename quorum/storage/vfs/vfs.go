@@ -1,8 +1,9 @@
-// Package vfs is the file system as storage sees it: little enough that a test can lose power, run out of space or fail
-// an fsync at any call.
+// Package vfs is the file system interface of package storage. It is small enough that a test can
+// simulate a power failure, a full disk or a failed fsync at any call.
 //
-// OS is the real one, NewMem one in memory that can be cloned as it might look after a power cut, WithFaults injects
-// errors, and Mount shows parts of one file system under other paths, as a container's volume mounts do.
+// OS is the real file system. NewMem creates one in memory, which can be cloned as it might look after
+// a power failure. WithFaults injects errors, WithRetry retries transient errors, and Mount maps paths
+// like a container's volume mounts.
 //
 // Do not rely on this package: it may change with any release.
 package vfs
@@ -15,7 +16,7 @@ import (
 	"path"
 )
 
-// File is an open file. Reads may run beside writes; one writer at a time.
+// File is an open file. Reads may be concurrent with writes, but there is only one writer at a time.
 type File interface {
 	io.ReaderAt
 	io.WriterAt
@@ -25,16 +26,17 @@ type File interface {
 	Sync() error
 	// Truncate sets the size.
 	Truncate(size int64) error
-	// Allocate makes the file that long at least, with a place on the disk for every byte: to write over them needs no more
-	// space. What is new reads as zeros. Without room for all of it some may be there.
+	// Allocate extends the file to at least size bytes and reserves disk space for them, so that
+	// overwriting them needs no more. New bytes read as zeros. On a full disk, part of the space may have
+	// been allocated.
 	Allocate(size int64) error
 	// Size is the size in bytes.
 	Size() (int64, error)
-	// Protect makes the file read-only for whoever opens it from now on. It may still be renamed and removed.
+	// Protect makes the file read-only for future opens. It can still be renamed and removed.
 	Protect() error
 }
 
-// Info is what Stat tells.
+// Info is the result of Stat.
 type Info struct {
 	Size int64
 	Dir  bool
@@ -46,12 +48,12 @@ type FS interface {
 	Open(name string) (File, error)
 	// OpenReadWrite opens an existing file for reading and writing.
 	OpenReadWrite(name string) (File, error)
-	// Create makes an empty file, open for reading and writing; an existing one is cut to nothing.
+	// Create creates an empty file, or truncates an existing one, and opens it for reading and writing.
 	Create(name string) (File, error)
 	// Rename moves a file over whatever has the new name. Durable after SyncDir of the directory.
 	Rename(from, to string) error
-	// Exchange swaps the names of two files of a directory, both or neither: what had the one has the other. Durable after
-	// SyncDir. errors.ErrUnsupported where the file system cannot do that.
+	// Exchange atomically swaps the names of two files in one directory. It is durable after SyncDir. It
+	// returns errors.ErrUnsupported if the file system cannot do that.
 	Exchange(a, b string) error
 	// Remove deletes a file or an empty directory.
 	Remove(name string) error
@@ -62,21 +64,22 @@ type FS interface {
 	MkdirAll(dir string) error
 	// SyncDir makes creations, renames and removals in dir durable.
 	SyncDir(dir string) error
-	// Lock takes an exclusive advisory lock on a file, made if need be. It fails with ErrLocked at once if another
-	// holder has it; the lock ends with Close, or with the process.
+	// Lock takes an exclusive advisory lock on a file, creating the file if necessary. It fails
+	// immediately with ErrLocked if the lock is held. Close or the end of the process releases the lock.
 	Lock(name string) (io.Closer, error)
-	// Locked reports whether somebody holds that lock. It takes nothing and makes no file.
+	// Locked reports whether the lock is held, without taking it or creating the file.
 	Locked(name string) (bool, error)
 	// FreeSpace is the number of bytes that may still be written below dir.
 	FreeSpace(dir string) (int64, error)
-	// VolumeSize is how many bytes the file system of dir holds, free or not; 0: there is no limit, or none is known.
+	// VolumeSize is the total size of the file system that contains dir, or 0 if it is unlimited or
+	// unknown.
 	VolumeSize(dir string) (int64, error)
 }
 
-// ErrLocked says that somebody else holds the lock.
+// ErrLocked means that another holder has the lock.
 var ErrLocked = errors.New("locked by another process")
 
-// Exists reports whether name is there; an error is one that leaves the question open.
+// Exists reports whether name exists. An error means that this is unknown.
 func Exists(fsys FS, name string) (bool, error) {
 	_, err := fsys.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -99,7 +102,7 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 	return data, err
 }
 
-// maxWhole bounds what ReadFile takes into memory. No file that is read whole comes near it.
+// maxWhole limits the size of a file that ReadFile reads. All such files are far smaller.
 const maxWhole = 64 << 20
 
 // WriteFile writes a file in place, with no promise of durability.
@@ -112,7 +115,7 @@ func WriteFile(fsys FS, name string, data []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// SyncError is an error of an fsync, of a file or of a directory: what was written before it may be lost.
+// SyncError is a failed fsync of a file or directory. Data written before it may be lost.
 type SyncError struct {
 	Path string
 	Err  error
@@ -121,8 +124,9 @@ type SyncError struct {
 func (e *SyncError) Error() string { return "fsync " + e.Path + ": " + e.Err.Error() }
 func (e *SyncError) Unwrap() error { return e.Err }
 
-// WriteFileAtomic replaces a file so that after a crash it holds the old content or the new, and once this returns, the
-// new: written to name.tmp, synced, closed, renamed, directory synced. Errors of the syncs are *SyncError.
+// WriteFileAtomic durably replaces a file. After a crash the file has either the old or the new
+// content. It writes name.tmp, syncs, closes and renames it, and syncs the directory. Errors of the
+// syncs are *SyncError.
 func WriteFileAtomic(fsys FS, name string, data []byte) error {
 	tmp := name + ".tmp"
 	f, err := fsys.Create(tmp)

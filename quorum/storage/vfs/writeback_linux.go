@@ -6,7 +6,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// WriteBack asks the kernel to begin writing a part of a file to the disk, so that less is left for Sync. It promises nothing.
+// WriteBack asks the kernel to start writing part of a file to the disk, so that a later Sync has less
+// to do. It guarantees nothing.
 func WriteBack(f File, position, size int64) {
 	if c, ok := f.(syscall.Conn); ok {
 		if raw, err := c.SyscallConn(); err == nil {
