@@ -4,14 +4,12 @@ import (
 	"errors"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -21,148 +19,156 @@ import (
 
 // TestARunningQuorumMovesToTLS, and back, while a client appends. Nobody restarts.
 func TestARunningQuorumMovesToTLS(t *testing.T) {
-	c, k := &cluster{t: t}, newKeeper(t)
-	k.access.Step, k.access.PlainClients = identity.StepPlain, true
-	c.prepare = k.write
-	c.form(3, 0)
-	c.leader()
-	client := c.client() // in plain, all the time
-	c.append(client, keyed("k", "first"))
-	for i, step := range []identity.Step{identity.StepBoth, identity.StepTLS, identity.StepBoth, identity.StepPlain} {
-		k.access.Step = step
-		for _, m := range c.members {
-			k.write(m)
-		}
-		c.await("all members to be at step "+string(step), func() bool {
-			c.append(client, keyed("k", string(step)))
-			return !slices.ContainsFunc(c.members, func(m *testMember) bool {
-				return len(m.said.with("Took over new access files")) <= i || c.status(m) == nil
+	synctest.Test(t, func(t *testing.T) {
+		c, k := &cluster{t: t}, newKeeper(t)
+		k.access.Step, k.access.PlainClients = identity.StepPlain, true
+		c.prepare = k.write
+		c.form(3, 0)
+		c.leader()
+		client := c.client() // in plain, all the time
+		c.append(client, keyed("k", "first"))
+		for i, step := range []identity.Step{identity.StepBoth, identity.StepTLS, identity.StepBoth, identity.StepPlain} {
+			k.access.Step = step
+			for _, m := range c.members {
+				k.write(m)
+			}
+			c.await("all members to be at step "+string(step), func() bool {
+				c.append(client, keyed("k", string(step)))
+				return !slices.ContainsFunc(c.members, func(m *testMember) bool {
+					return len(m.said.with("Took over new access files")) <= i || c.status(m) == nil
+				})
 			})
-		})
-		if step != identity.StepTLS {
-			continue
+			if step != identity.StepTLS {
+				continue
+			}
+			voter := asker{name: "a voter in plain", member: 1}
+			if got := voter.ask(c, map[string]*talk{}, c.leader().listeners[config.Controller], of(wire.Fetch, 1)); got != closed {
+				t.Errorf("%s was %s at step %s", voter.name, got, step)
+			}
 		}
-		voter := asker{name: "a voter in plain", member: 1}
-		if got := voter.ask(t, map[string]*talk{}, c.leader().listeners[config.Controller], of(wire.Fetch, 1)); got != closed {
-			t.Errorf("%s was %s at step %s", voter.name, got, step)
-		}
-	}
-	c.append(client, keyed("k", "last"))
-	c.leader()
+		c.append(client, keyed("k", "last"))
+		c.leader()
+	})
 }
 
 // TestPlainConnectionsEndWithTheirPermission: who came in plain while that was allowed does not stay when it is not any more.
 func TestPlainConnectionsEndWithTheirPermission(t *testing.T) {
-	c, k := newSecureCluster(t, 1, 0)
-	m := c.leader()
-	admin, client, open := http.Client{Transport: &http.Transport{}}, asker{name: "a client in plain", by: identity.ByPlain}, map[string]*talk{}
-	for i, allowed := range []bool{true, false} {
-		k.access.PlainClients = allowed
-		k.write(m)
-		c.await("the member to take its new files", func() bool { return len(m.said.with("Took over new access files")) > i })
-		want := map[bool]outcome{true: answered, false: closed}[allowed]
-		if got := client.ask(t, open, m.listeners[config.Client], of(wire.Metadata, raft.None)); got != want {
-			t.Errorf("plain clients are allowed: %t; on an old connection one was %s", allowed, got)
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		admin, client, open := http.Client{Transport: &http.Transport{DialContext: c.connect}}, asker{name: "a client in plain", by: identity.ByPlain}, map[string]*talk{}
+		for i, allowed := range []bool{true, false} {
+			k.access.PlainClients = allowed
+			k.write(m)
+			c.await("the member to take its new files", func() bool { return len(m.said.with("Took over new access files")) > i })
+			want := map[bool]outcome{true: answered, false: closed}[allowed]
+			if got := client.ask(c, open, m.listeners[config.Client], of(wire.Metadata, raft.None)); got != want {
+				t.Errorf("plain clients are allowed: %t; on an old connection one was %s", allowed, got)
+			}
+			r, err := admin.Get("http://" + m.listeners[config.Admin] + "/v1/loglevel")
+			if err == nil {
+				_, _ = io.Copy(io.Discard, r.Body) // so that the connection is used again
+				_ = r.Body.Close()
+			}
+			if (err == nil) != allowed {
+				t.Errorf("plain clients are allowed: %t; ADMIN: %v", allowed, err)
+			}
 		}
-		r, err := admin.Get("http://" + m.listeners[config.Admin] + "/v1/loglevel")
-		if err == nil {
-			_, _ = io.Copy(io.Discard, r.Body) // so that the connection is used again
-			_ = r.Body.Close()
-		}
-		if (err == nil) != allowed {
-			t.Errorf("plain clients are allowed: %t; ADMIN: %v", allowed, err)
-		}
-	}
+	})
 }
 
 // TestWrongAccessFiles: a member does not start with files that it cannot use, since it would be open to everybody, and keeps
 // good ones when worse come.
 func TestWrongAccessFiles(t *testing.T) {
-	c, k := newSecureCluster(t, 1, 0)
-	m := c.leader()
-	file := func(name string) string { return filepath.Join(filepath.Dir(m.access), name) }
-	damage := func(name, text string) {
-		if err := os.WriteFile(file(name), []byte(text), 0o600); err != nil {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		file := func(name string) string { return filepath.Join(filepath.Dir(m.access), name) }
+		damage := func(name, text string) {
+			c.writeFile(file(name), []byte(text))
+		}
+		damage(MemberFile, "no key")
+		c.await("the member to complain", func() bool { return len(m.said.with("Kept the access files")) > 0 })
+		c.append(c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append")), keyed("k", "v"))
+		c.stop(m)
+		other, _ := k.signed(k.member(3))
+		elsewhere, _ := k.signed(identity.Name{Cluster: "another", Kind: identity.Voter})
+		nowhere, err := k.authority.Sign(k.member(0), []string{"q-0"}, time.Now())
+		if err != nil {
 			t.Fatal(err)
 		}
-	}
-	damage(MemberFile, "no key")
-	c.await("the member to complain", func() bool { return len(m.said.with("Kept the access files")) > 0 })
-	c.append(c.client(kgo.DialTLSConfig(k.tls(identity.Name{})), login("append", "append")), keyed("k", "v"))
-	c.stop(m)
-	other, _ := k.signed(k.member(3))
-	elsewhere, _ := k.signed(identity.Name{Cluster: "another", Kind: identity.Voter})
-	nowhere, err := k.authority.Sign(k.member(0), []string{"q-0"}, time.Now())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for want, damaged := range map[string]func(){
-		"member.pem: it holds no private key":                   func() { damage(MemberFile, "no key") },
-		"member.pem: it is the certificate of urn:kraft:CLU5TE": func() { damage(MemberFile, string(other)) },
-		"want one of cluster " + testCluster:                    func() { damage(MemberFile, string(elsewhere)) },
-		"does not name 127.0.0.1":                               func() { damage(MemberFile, string(nowhere)) },
-		"ca.crt: it holds no certificate":                       func() { damage(AuthorityFile, "") },
-		"access.properties: step=: want plain, both or tls":     func() { damage("access.properties", "") },
-		"no such file": func() { _ = os.Remove(file(AuthorityFile)) },
-	} {
-		k.write(m)
-		damaged()
-		c.start(m)
-		var fatal *Fatal
-		if err := c.wait(m); !errors.As(err, &fatal) || fatal.Token != ConfigInvalid || !strings.Contains(err.Error(), want) {
-			t.Errorf("got %v, want %s", err, want)
+		for want, damaged := range map[string]func(){
+			"member.pem: it holds no private key":                   func() { damage(MemberFile, "no key") },
+			"member.pem: it is the certificate of urn:kraft:CLU5TE": func() { damage(MemberFile, string(other)) },
+			"want one of cluster " + testCluster:                    func() { damage(MemberFile, string(elsewhere)) },
+			"does not name 127.0.0.1":                               func() { damage(MemberFile, string(nowhere)) },
+			"ca.crt: it holds no certificate":                       func() { damage(AuthorityFile, "") },
+			"access.properties: step=: want plain, both or tls":     func() { damage("access.properties", "") },
+			"ca.crt: file does not exist":                           func() { _ = c.disk.Remove(file(AuthorityFile)) },
+		} {
+			k.write(m)
+			damaged()
+			c.start(m)
+			var fatal *Fatal
+			if err := c.wait(m); !errors.As(err, &fatal) || fatal.Token != ConfigInvalid || !strings.Contains(err.Error(), want) {
+				t.Errorf("got %v, want %s", err, want)
+			}
 		}
-	}
+	})
 }
 
 // TestTheAuthorityIsReplaced while a client appends that believes both. The old keys end with the old authority.
 func TestTheAuthorityIsReplaced(t *testing.T) {
-	c, k := newSecureCluster(t, 3, 0)
-	c.leader()
-	oldKey, next := insecure(k.tls(k.member(1))), newKeeper(t)
-	k.believed = slices.Concat(k.believed, next.believed)
-	client := c.client(kgo.DialTLSConfig(k.tls(identity.Name{})), login("append", "append"))
-	for i, change := range []func(){
-		func() {}, // all believe both
-		func() { k.authority = next.authority },
-		func() { k.believed = next.believed },
-	} {
-		change()
-		for _, m := range c.members {
-			k.write(m)
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 3, 0)
+		c.leader()
+		oldKey, next := insecure(k.tls(k.member(1))), newKeeper(t)
+		k.believed = slices.Concat(k.believed, next.believed)
+		client := c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append"))
+		for i, change := range []func(){
+			func() {}, // all believe both
+			func() { k.authority = next.authority },
+			func() { k.believed = next.believed },
+		} {
+			change()
+			for _, m := range c.members {
+				k.write(m)
+			}
+			c.await("all members to have the new files", func() bool {
+				c.append(client, keyed("k", "v"))
+				return !slices.ContainsFunc(c.members, func(m *testMember) bool { return len(m.said.with("Took over new access files")) <= i })
+			})
 		}
-		c.await("all members to have the new files", func() bool {
-			c.append(client, keyed("k", "v"))
-			return !slices.ContainsFunc(c.members, func(m *testMember) bool { return len(m.said.with("Took over new access files")) <= i })
-		})
-	}
-	c.leader()
-	thief := asker{name: "a key of the old authority", tls: oldKey}
-	if got := thief.ask(t, map[string]*talk{}, c.members[0].listeners[config.Controller], of(wire.Fetch, 1)); got != closed {
-		t.Errorf("%s was %s", thief.name, got)
-	}
-	thief = asker{name: "the new key", tls: k.tls(k.member(1))}
-	if got := thief.ask(t, map[string]*talk{}, c.members[0].listeners[config.Controller], of(wire.Fetch, 1)); got != answered {
-		t.Errorf("%s was %s", thief.name, got)
-	}
+		c.leader()
+		thief := asker{name: "a key of the old authority", tls: oldKey}
+		if got := thief.ask(c, map[string]*talk{}, c.members[0].listeners[config.Controller], of(wire.Fetch, 1)); got != closed {
+			t.Errorf("%s was %s", thief.name, got)
+		}
+		thief = asker{name: "the new key", tls: k.tls(k.member(1))}
+		if got := thief.ask(c, map[string]*talk{}, c.members[0].listeners[config.Controller], of(wire.Fetch, 1)); got != answered {
+			t.Errorf("%s was %s", thief.name, got)
+		}
+	})
 }
 
 // TestClocks: for one member no certificate has begun, and for the others all have ended. They start, and find each other.
 func TestClocks(t *testing.T) {
-	const year = 366 * 24 * time.Hour
-	c, k := newSecureCluster(t, 3, 0)
-	c.leader()
-	for i, off := range []time.Duration{-year, year, 11 * year} {
-		c.killMember(c.members[i])
-		c.members[i].wall.Store(int64(off))
-	}
-	for _, m := range c.members {
-		c.start(m)
-	}
-	leader := c.leader()
-	c.append(c.appender(k), keyed("k", "v"))
-	end := c.status(leader).HighWatermark
-	c.await("all members to have the record", func() bool {
-		return !slices.ContainsFunc(c.members, func(m *testMember) bool { s := c.status(m); return s == nil || s.HighWatermark < end })
+	synctest.Test(t, func(t *testing.T) {
+		const year = 366 * 24 * time.Hour
+		c, k := newSecureCluster(t, 3, 0)
+		c.leader()
+		for i, off := range []time.Duration{-year, year, 11 * year} {
+			c.killMember(c.members[i])
+			c.members[i].wall.Store(int64(off))
+		}
+		for _, m := range c.members {
+			c.start(m)
+		}
+		leader := c.leader()
+		c.append(c.appender(k), keyed("k", "v"))
+		end := c.status(leader).HighWatermark
+		c.await("all members to have the record", func() bool {
+			return !slices.ContainsFunc(c.members, func(m *testMember) bool { s := c.status(m); return s == nil || s.HighWatermark < end })
+		})
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -43,16 +44,17 @@ const (
 
 // talk is one connection of an asker.
 type talk struct {
-	t        *testing.T
+	t        testing.TB
 	conn     net.Conn
 	in       *bufio.Reader
 	versions wire.Versions
 }
 
 // open makes a connection and logs in; nil: it was closed.
-func (a asker) open(t *testing.T, address string) *talk {
+func (a asker) open(c *cluster, address string) *talk {
+	t := c.t
 	t.Helper()
-	conn, err := net.Dial("tcp", address)
+	conn, err := c.connect(t.Context(), "tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -113,12 +115,12 @@ func (k *talk) send(request kmsg.Request, resp kmsg.Response) bool {
 }
 
 // ask sends a request, on a new connection if the last one was closed.
-func (a asker) ask(t *testing.T, open map[string]*talk, address string, request kmsg.Request) outcome {
-	t.Helper()
+func (a asker) ask(c *cluster, open map[string]*talk, address string, request kmsg.Request) outcome {
+	c.t.Helper()
 	where := a.name + " " + address
 	k := open[where]
 	if k == nil {
-		if k = a.open(t, address); k == nil {
+		if k = a.open(c, address); k == nil {
 			return closed
 		}
 		open[where] = k
@@ -265,110 +267,112 @@ func of(key int16, node raft.NodeID) kmsg.Request {
 // TestAccessTable: every request that is offered, from every caller, over real connections. What comes of it is what the table
 // says, and nothing is offered that the table does not have. mayAsk holds the table itself.
 func TestAccessTable(t *testing.T) {
-	c, k := newSecureCluster(t, 1, 1)
-	k.access.PlainClients = true
-	m := c.leader()
-	k.tell(c, m)
-	user := func(role string) identity.Name { return identity.Name{Kind: identity.User, User: role} }
-	const stranger = 7 // no member
-	callers := []asker{
-		{name: "voter", by: identity.ByVoter, tls: k.tls(k.member(0)), member: 0},
-		{name: "observer", by: identity.ByObserver, tls: k.tls(k.member(1000)), member: 1000},
-		{name: "operator", by: identity.ByAdmin, tls: k.tls(identity.Name{Kind: identity.Operator}), member: stranger},
-		{name: "admin", by: identity.ByAdmin, tls: k.tls(user("admin")), member: stranger},
-		{name: "append", by: identity.ByAppender, tls: k.tls(user("append")), member: stranger},
-		{name: "read", by: identity.ByReader, tls: k.tls(user("read")), member: stranger},
-		{name: "none", by: identity.ByStranger, tls: k.tls(user("none")), member: stranger},
-		{name: "plain", by: identity.ByPlain, member: stranger},
-		{name: "admin by password", by: identity.ByAdmin, tls: k.tls(identity.Name{}), user: "admin"},
-		{name: "append by password", by: identity.ByAppender, tls: k.tls(identity.Name{}), user: "append"},
-		{name: "read by password", by: identity.ByReader, tls: k.tls(identity.Name{}), user: "read"},
-		{name: "none by password", by: identity.ByStranger, tls: k.tls(identity.Name{}), user: "none"},
-		{name: "no login", by: identity.ByStranger, tls: k.tls(identity.Name{})},
-	}
-	open := map[string]*talk{}
-	for name, at := range map[string]identity.Listener{config.Controller: identity.Controller, config.Client: identity.Client} {
-		requests := offered(t, k.tls(k.member(0)), m.listeners[name])
-		if len(requests) < 10 {
-			t.Fatalf("%s offers %v", name, requests)
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 1)
+		k.access.PlainClients = true
+		m := c.leader()
+		k.tell(c, m)
+		user := func(role string) identity.Name { return identity.Name{Kind: identity.User, User: role} }
+		const stranger = 7 // no member
+		callers := []asker{
+			{name: "voter", by: identity.ByVoter, tls: k.tls(k.member(0)), member: 0},
+			{name: "observer", by: identity.ByObserver, tls: k.tls(k.member(1000)), member: 1000},
+			{name: "operator", by: identity.ByAdmin, tls: k.tls(identity.Name{Kind: identity.Operator}), member: stranger},
+			{name: "admin", by: identity.ByAdmin, tls: k.tls(user("admin")), member: stranger},
+			{name: "append", by: identity.ByAppender, tls: k.tls(user("append")), member: stranger},
+			{name: "read", by: identity.ByReader, tls: k.tls(user("read")), member: stranger},
+			{name: "none", by: identity.ByStranger, tls: k.tls(user("none")), member: stranger},
+			{name: "plain", by: identity.ByPlain, member: stranger},
+			{name: "admin by password", by: identity.ByAdmin, tls: k.tls(identity.Name{}), user: "admin"},
+			{name: "append by password", by: identity.ByAppender, tls: k.tls(identity.Name{}), user: "append"},
+			{name: "read by password", by: identity.ByReader, tls: k.tls(identity.Name{}), user: "read"},
+			{name: "none by password", by: identity.ByStranger, tls: k.tls(identity.Name{}), user: "none"},
+			{name: "no login", by: identity.ByStranger, tls: k.tls(identity.Name{})},
 		}
-		for _, by := range callers {
-			if at == identity.Controller && by.tls != nil && by.tls.GetClientCertificate == nil {
-				if got := by.ask(t, open, m.listeners[name], of(wire.ApiVersions, stranger)); got != closed {
-					t.Errorf("%s: %s without a certificate was %s", name, by.name, got)
-				}
-				continue
+		open := map[string]*talk{}
+		for name, at := range map[string]identity.Listener{config.Controller: identity.Controller, config.Client: identity.Client} {
+			requests := offered(c, k.tls(k.member(0)), m.listeners[name])
+			if len(requests) < 10 {
+				t.Fatalf("%s offers %v", name, requests)
 			}
-			if at == identity.Client {
-				by.member = raft.None
-			}
-			for _, key := range requests {
-				want := map[identity.Verdict]outcome{identity.Deny: refused, identity.Self: answered, identity.Free: answered, identity.Okay: answered}[identity.Decide(at, key, by.by)]
-				if want == "" {
-					want = closed
+			for _, by := range callers {
+				if at == identity.Controller && by.tls != nil && by.tls.GetClientCertificate == nil {
+					if got := by.ask(c, open, m.listeners[name], of(wire.ApiVersions, stranger)); got != closed {
+						t.Errorf("%s: %s without a certificate was %s", name, by.name, got)
+					}
+					continue
 				}
-				if may := mayAsk(t, at, key, by.by); may != (want == answered) {
-					t.Errorf("%s: by the table %s from %s is %s, but mayAsk says %t", name, kmsg.NameForKey(key), by.name, want, may)
+				if at == identity.Client {
+					by.member = raft.None
 				}
-				if got := by.ask(t, open, m.listeners[name], of(key, by.member)); got != want {
-					t.Errorf("%s: %s from %s was %s, want %s", name, kmsg.NameForKey(key), by.name, got, want)
-				}
-				speaks := identity.Decide(at, key, by.by) == identity.Self
-				if other := 1000 - by.member; speaks && key != wire.ApiVersions {
-					if got := by.ask(t, open, m.listeners[name], of(key, other)); got != closed {
-						t.Errorf("%s: %s from %s in the name of node %d was %s", name, kmsg.NameForKey(key), by.name, other, got)
+				for _, key := range requests {
+					want := map[identity.Verdict]outcome{identity.Deny: refused, identity.Self: answered, identity.Free: answered, identity.Okay: answered}[identity.Decide(at, key, by.by)]
+					if want == "" {
+						want = closed
+					}
+					if may := mayAsk(t, at, key, by.by); may != (want == answered) {
+						t.Errorf("%s: by the table %s from %s is %s, but mayAsk says %t", name, kmsg.NameForKey(key), by.name, want, may)
+					}
+					if got := by.ask(c, open, m.listeners[name], of(key, by.member)); got != want {
+						t.Errorf("%s: %s from %s was %s, want %s", name, kmsg.NameForKey(key), by.name, got, want)
+					}
+					speaks := identity.Decide(at, key, by.by) == identity.Self
+					if other := 1000 - by.member; speaks && key != wire.ApiVersions {
+						if got := by.ask(c, open, m.listeners[name], of(key, other)); got != closed {
+							t.Errorf("%s: %s from %s in the name of node %d was %s", name, kmsg.NameForKey(key), by.name, other, got)
+						}
 					}
 				}
 			}
 		}
-	}
-	plain := callers[7]
-	for _, key := range []int16{wire.Fetch, wire.FetchSnapshot} {
-		if got := plain.ask(t, open, m.listeners[config.Controller], of(key, 0)); got != closed {
-			t.Errorf("a plain %s as voter 0 was %s", kmsg.NameForKey(key), got)
-		}
-	}
-	for _, by := range callers {
-		if by.user != "" {
-			continue
-		}
-		for _, route := range adminRoutes {
-			want := by.by == identity.ByAdmin || by.by == identity.ByPlain
-			code := by.http(t, m.listeners[config.Admin], route)
-			if got := code != 0 && code != http.StatusForbidden; got != want || got && !served(route, code) || by.name == "no login" && code != 0 {
-				t.Errorf("ADMIN: %s from %s got %d", route, by.name, code)
+		plain := callers[7]
+		for _, key := range []int16{wire.Fetch, wire.FetchSnapshot} {
+			if got := plain.ask(c, open, m.listeners[config.Controller], of(key, 0)); got != closed {
+				t.Errorf("a plain %s as voter 0 was %s", kmsg.NameForKey(key), got)
 			}
 		}
-	}
-	k.access.PlainClients = false
-	k.tell(c, m)
-	if plain.open(t, m.listeners[config.Controller]) != nil || plain.open(t, m.listeners[config.Client]) != nil ||
-		plain.http(t, m.listeners[config.Admin], "GET /v1/loglevel") != 0 || c.status(m) == nil {
-		t.Error("where only TLS is let in, want HEALTH to answer in plain, and no other listener")
-	}
-
-	// At the step plain the table does not count: a plain caller may ask all, in the name of a voter too. Only a login needs TLS.
-	k.access.Step = identity.StepPlain
-	k.tell(c, m)
-	clear(open)
-	for name, speakers := range map[string][]raft.NodeID{config.Controller: {stranger, 0}, config.Client: {raft.None}} {
-		for _, key := range offered(t, k.tls(k.member(0)), m.listeners[name]) {
-			want := answered
-			if key == wire.SaslHandshake || key == wire.SaslAuthenticate {
-				want = closed
+		for _, by := range callers {
+			if by.user != "" {
+				continue
 			}
-			for _, node := range speakers {
-				if got := plain.ask(t, open, m.listeners[name], of(key, node)); got != want {
-					t.Errorf("%s at the step plain: a plain %s as node %d was %s, want %s", name, kmsg.NameForKey(key), node, got, want)
+			for _, route := range adminRoutes {
+				want := by.by == identity.ByAdmin || by.by == identity.ByPlain
+				code := by.http(c, m.listeners[config.Admin], route)
+				if got := code != 0 && code != http.StatusForbidden; got != want || got && !served(route, code) || by.name == "no login" && code != 0 {
+					t.Errorf("ADMIN: %s from %s got %d", route, by.name, code)
 				}
 			}
 		}
-	}
-	for _, route := range adminRoutes {
-		if code := plain.http(t, m.listeners[config.Admin], route); !served(route, code) {
-			t.Errorf("ADMIN at the step plain: a plain %s got %d", route, code)
+		k.access.PlainClients = false
+		k.tell(c, m)
+		if plain.open(c, m.listeners[config.Controller]) != nil || plain.open(c, m.listeners[config.Client]) != nil ||
+			plain.http(c, m.listeners[config.Admin], "GET /v1/loglevel") != 0 || c.status(m) == nil {
+			t.Error("where only TLS is let in, want HEALTH to answer in plain, and no other listener")
 		}
-	}
+
+		// At the step plain the table does not count: a plain caller may ask all, in the name of a voter too. Only a login needs TLS.
+		k.access.Step = identity.StepPlain
+		k.tell(c, m)
+		clear(open)
+		for name, speakers := range map[string][]raft.NodeID{config.Controller: {stranger, 0}, config.Client: {raft.None}} {
+			for _, key := range offered(c, k.tls(k.member(0)), m.listeners[name]) {
+				want := answered
+				if key == wire.SaslHandshake || key == wire.SaslAuthenticate {
+					want = closed
+				}
+				for _, node := range speakers {
+					if got := plain.ask(c, open, m.listeners[name], of(key, node)); got != want {
+						t.Errorf("%s at the step plain: a plain %s as node %d was %s, want %s", name, kmsg.NameForKey(key), node, got, want)
+					}
+				}
+			}
+		}
+		for _, route := range adminRoutes {
+			if code := plain.http(c, m.listeners[config.Admin], route); !served(route, code) {
+				t.Errorf("ADMIN at the step plain: a plain %s got %d", route, code)
+			}
+		}
+	})
 }
 
 var adminRoutes = []string{"GET " + status.MemberPath, "GET /v1/loglevel", "PUT /v1/loglevel", "POST " + status.HandoffPath, "POST " + status.VotersPath}
@@ -420,9 +424,10 @@ func mayAsk(t *testing.T, at identity.Listener, key int16, by identity.Caller) b
 }
 
 // offered is what ApiVersions lists.
-func offered(t *testing.T, by *tls.Config, address string) (keys []int16) {
+func offered(c *cluster, by *tls.Config, address string) (keys []int16) {
+	t := c.t
 	t.Helper()
-	conn, err := net.Dial("tcp", address)
+	conn, err := c.connect(t.Context(), "tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -443,7 +448,8 @@ func offered(t *testing.T, by *tls.Config, address string) (keys []int16) {
 }
 
 // http asks ADMIN for something that changes nothing; 0: there was no answer.
-func (a asker) http(t *testing.T, address, route string) int {
+func (a asker) http(c *cluster, address, route string) int {
+	t := c.t
 	t.Helper()
 	method, path, _ := strings.Cut(route, " ")
 	scheme := "http://"
@@ -458,7 +464,7 @@ func (a asker) http(t *testing.T, address, route string) int {
 	if err != nil {
 		t.Fatal(err)
 	}
-	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: a.tls}, Timeout: 20 * time.Second}
+	client := http.Client{Transport: &http.Transport{DialContext: c.connect, DisableKeepAlives: true, TLSClientConfig: a.tls}, Timeout: 20 * time.Second}
 	r, err := client.Do(request)
 	if err != nil {
 		return 0

@@ -1,8 +1,13 @@
 package server
 
 import (
+	"errors"
+	"io"
+	"os"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -14,109 +19,119 @@ import (
 // A client that is told to try again must be told so in the words that it knows. COORDINATOR_NOT_AVAILABLE sends a Java
 // producer to look for a coordinator of transactions, which throws.
 func TestProducerIDWithoutALeader(t *testing.T) {
-	c := newCluster(t, 3, 0)
-	leader := c.leader()
-	for _, m := range c.members {
-		if m != leader {
-			c.killMember(m)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		for _, m := range c.members {
+			if m != leader {
+				c.killMember(m)
+			}
 		}
-	}
-	c.await("the leader to give up", func() bool { return c.status(leader).Role != "Leader" })
-	response, err := c.raw(leader, kmsg.NewPtrInitProducerIDRequest())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := response.(*kmsg.InitProducerIDResponse); code(got.ErrorCode) != kerr.CoordinatorLoadInProgress {
-		t.Errorf("InitProducerId without a leader: %v, want COORDINATOR_LOAD_IN_PROGRESS", code(got.ErrorCode))
-	}
+		c.await("the leader to give up", func() bool { return c.status(leader).Role != "Leader" })
+		response, err := c.raw(leader, kmsg.NewPtrInitProducerIDRequest())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := response.(*kmsg.InitProducerIDResponse); code(got.ErrorCode) != kerr.CoordinatorLoadInProgress {
+			t.Errorf("InitProducerId without a leader: %v, want COORDINATOR_LOAD_IN_PROGRESS", code(got.ErrorCode))
+		}
+	})
 }
 
 // An append beyond message.max.bytes is answered, however large: a client whose connection is closed repeats it for ever.
 func TestLargeAppendsAreAnswered(t *testing.T) {
-	c := newCluster(t, 1, 0, "message.max.bytes=1048576", "queued.max.request.bytes=1114112")
-	leader := c.leader()
-	for _, size := range []int{1 << 20, 1<<20 + 100<<10, 20 << 20} {
-		response, err := c.raw(leader, produce(make([]byte, size), -1))
-		if err != nil {
-			t.Errorf("%d bytes: %v", size, err)
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0, "message.max.bytes=1048576", "queued.max.request.bytes=1114112")
+		leader := c.leader()
+		for _, size := range []int{1 << 20, 1<<20 + 100<<10, 20 << 20} {
+			response, err := c.raw(leader, produce(make([]byte, size), -1))
+			if err != nil {
+				t.Errorf("%d bytes: %v", size, err)
+				continue
+			}
+			p := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
+			if want := size > 1<<20; want != (code(p.ErrorCode) == kerr.MessageTooLarge) {
+				t.Errorf("%d bytes: %v %s", size, code(p.ErrorCode), *p.ErrorMessage)
+			} else if want && !strings.Contains(*p.ErrorMessage, "message.max.bytes is 1048576") {
+				t.Errorf("%d bytes: told %q", size, *p.ErrorMessage)
+			}
 		}
-		p := response.(*kmsg.ProduceResponse).Topics[0].Partitions[0]
-		if want := size > 1<<20; want != (code(p.ErrorCode) == kerr.MessageTooLarge) {
-			t.Errorf("%d bytes: %v %s", size, code(p.ErrorCode), *p.ErrorMessage)
-		} else if want && !strings.Contains(*p.ErrorMessage, "message.max.bytes is 1048576") {
-			t.Errorf("%d bytes: told %q", size, *p.ErrorMessage)
+		if n := c.metric(leader, `quorum_requests_total{listener="`+config.Client+`",request="Produce"}`); n != 3 {
+			t.Errorf("%v appends were counted", n)
 		}
-	}
-	if n := c.metric(leader, `quorum_requests_total{listener="`+config.Client+`",request="Produce"}`); n != 3 {
-		t.Errorf("%v appends were counted", n)
-	}
+	})
 }
 
 // Clients from before preferred read replicas show control records as data, kafka-python 2.0.2 for one. So they get none, whether
 // they wait for more bytes (fetch.min.bytes) or not.
 func TestOldConsumersGetNoControlRecords(t *testing.T) {
-	c := newCluster(t, 1, 0)
-	leader := c.leader()
-	c.append(c.client(), keyed("k", "v"))
-	for _, minBytes := range []int32{1, 100} {
-		request := kmsg.NewPtrFetchRequest()
-		request.MinBytes, request.MaxBytes = minBytes, 1<<20
-		p := kmsg.NewFetchRequestTopicPartition()
-		p.PartitionMaxBytes = 1 << 20
-		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-		response, err := c.raw(leader, pinned{request, preferredReadReplicaSince - 1})
-		if err != nil {
-			t.Fatal(err)
-		}
-		records := 0
-		for h, err := range record.Headers(response.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) {
-			if err != nil || h.IsControl() {
-				t.Errorf("at least %d bytes: %+v, %v", minBytes, h, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		leader := c.leader()
+		c.append(c.client(), keyed("k", "v"))
+		for _, minBytes := range []int32{1, 100} {
+			request := kmsg.NewPtrFetchRequest()
+			request.MinBytes, request.MaxBytes = minBytes, 1<<20
+			p := kmsg.NewFetchRequestTopicPartition()
+			p.PartitionMaxBytes = 1 << 20
+			request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+			response, err := c.raw(leader, pinned{request, preferredReadReplicaSince - 1})
+			if err != nil {
+				t.Fatal(err)
 			}
-			records += int(h.Count)
+			records := 0
+			for h, err := range record.Headers(response.(*kmsg.FetchResponse).Topics[0].Partitions[0].RecordBatches) {
+				if err != nil || h.IsControl() {
+					t.Errorf("at least %d bytes: %+v, %v", minBytes, h, err)
+				}
+				records += int(h.Count)
+			}
+			if records != 1 {
+				t.Errorf("at least %d bytes: %d records, want 1", minBytes, records)
+			}
 		}
-		if records != 1 {
-			t.Errorf("at least %d bytes: %d records, want 1", minBytes, records)
-		}
-	}
+	})
 }
 
 // Those clients never leave a member that serves them, even when it is cut off. So only the leader does.
 func TestOldConsumersAreSentToTheLeader(t *testing.T) {
-	c := newCluster(t, 1, 1)
-	c.leader()
-	request := kmsg.NewPtrFetchRequest()
-	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
-	response, err := c.raw(c.members[1], pinned{request, preferredReadReplicaSince - 1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if code := response.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
-		t.Errorf("the observer answers error %d, want NOT_LEADER_OR_FOLLOWER", code)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 1)
+		c.leader()
+		request := kmsg.NewPtrFetchRequest()
+		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+		response, err := c.raw(c.members[1], pinned{request, preferredReadReplicaSince - 1})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if code := response.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode; code != kerr.NotLeaderForPartition.Code {
+			t.Errorf("the observer answers error %d, want NOT_LEADER_OR_FOLLOWER", code)
+		}
+	})
 }
 
 // Kafka's quorum tool asks any one member, and asks the same again until it answers.
 func TestEveryMemberDescribesTheQuorum(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	for _, m := range c.members {
-		request := kmsg.NewPtrDescribeQuorumRequest()
-		request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
-		response, err := c.raw(m, request)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		for _, m := range c.members {
+			request := kmsg.NewPtrDescribeQuorumRequest()
+			request.Topics = []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
+			response, err := c.raw(m, request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			p := response.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
+			if p.ErrorCode != 0 || p.LeaderID != int32(leader.id) || len(p.CurrentVoters) != 3 {
+				t.Errorf("member %d: %v, leader %d, %d voters", m.id, code(p.ErrorCode), p.LeaderID, len(p.CurrentVoters))
+			}
 		}
-		p := response.(*kmsg.DescribeQuorumResponse).Topics[0].Partitions[0]
-		if p.ErrorCode != 0 || p.LeaderID != int32(leader.id) || len(p.CurrentVoters) != 3 {
-			t.Errorf("member %d: %v, leader %d, %d voters", m.id, code(p.ErrorCode), p.LeaderID, len(p.CurrentVoters))
-		}
-	}
+	})
 }
 
 func TestDescribeLogDirs(t *testing.T) {
-	c := newCluster(t, 1, 0)
+	c := newSocketCluster(t, 1, 0)
 	m := c.leader()
 	response, err := c.raw(m, kmsg.NewPtrDescribeLogDirsRequest())
 	if err != nil {
@@ -127,4 +142,34 @@ func TestDescribeLogDirs(t *testing.T) {
 			t.Errorf("%s has %d bytes free of %d, want both of %s", d.Dir, d.UsableBytes, d.TotalBytes, m.dir)
 		}
 	}
+}
+
+// A producer with acks=0 learns of an error by the end of its connection, as with Kafka. Otherwise it would keep sending to a
+// former leader and lose all of those records.
+func TestErrorWithoutAcksClosesTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		request := kmsg.NewPtrProduceRequest()
+		request.Version, request.TimeoutMillis = 9, 5000
+		partition := kmsg.ProduceRequestTopicPartition{Records: build(t, -1, -1, -1, 1)}
+		for names, closes := range map[string]bool{topic: false, "another": true, topic + " another": true} {
+			request.Topics = nil
+			for name := range strings.FieldsSeq(names) {
+				request.Topics = append(request.Topics, kmsg.ProduceRequestTopic{Topic: name, Partitions: []kmsg.ProduceRequestTopicPartition{partition}})
+			}
+			for _, m := range c.members {
+				w := newWire(t, m)
+				w.send(kmsg.NewRequestFormatter().AppendRequest(nil, request, 1))
+				_ = w.conn.SetReadDeadline(time.Now().Add(time.Second))
+				want := os.ErrDeadlineExceeded
+				if closes || m != leader {
+					want = io.EOF
+				}
+				if _, err := w.conn.Read(w.buf); !errors.Is(err, want) {
+					t.Errorf("topic %s, member %d, leader %d: read returned %v, want %v", names, m.id, leader.id, err, want)
+				}
+			}
+		}
+	})
 }

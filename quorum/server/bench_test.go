@@ -19,7 +19,7 @@ import (
 func BenchmarkAppend(b *testing.B) {
 	for _, writers := range []int{1, 16, 256} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {
-			c := newCluster(b, 3, 0)
+			c := newSocketCluster(b, 3, 0)
 			leader := c.leader()
 			clients := make([]*kgo.Client, min(writers, 16))
 			for i := range clients {
@@ -64,7 +64,7 @@ func BenchmarkAppend(b *testing.B) {
 func BenchmarkProduce(b *testing.B) {
 	for _, records := range []int{1, 10, 1000} {
 		b.Run(fmt.Sprintf("records=%d", records), func(b *testing.B) {
-			c := newCluster(b, 1, 0)
+			c := newSocketCluster(b, 1, 0)
 			w := newWire(b, c.leader())
 			raw := batchOf(b, records, 16)
 			request := produceOf(raw)
@@ -83,7 +83,7 @@ func BenchmarkProduce(b *testing.B) {
 func BenchmarkFetch(b *testing.B) {
 	for _, test := range []struct{ size, records int }{{16 << 10, 1}, {16 << 10, 100}, {1 << 20, 1}, {1 << 20, 1000}} {
 		b.Run(fmt.Sprintf("bytes=%d/records=%d", test.size, test.records), func(b *testing.B) {
-			c := newCluster(b, 1, 0)
+			c := newSocketCluster(b, 1, 0)
 			w := newWire(b, c.leader())
 			fill(w, batchOf(b, test.records, 1024/test.records+16), 2<<20)
 			request := fetchOf(0, test.size)
@@ -103,7 +103,7 @@ func BenchmarkFetch(b *testing.B) {
 // BenchmarkFetchSnapshot is one piece of 1 MiB of a checkpoint after another, from socket to socket. The client allocates
 // nothing.
 func BenchmarkFetchSnapshot(b *testing.B) {
-	c := newCluster(b, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
+	c := newSocketCluster(b, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
 	leader := c.leader()
 	_, id := snapshotOf(c, leader, 8<<20)
 	w := newWireTo(b, leader, config.Controller)

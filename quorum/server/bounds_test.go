@@ -4,12 +4,12 @@ import (
 	"encoding/binary"
 	"errors"
 	"io"
-	"net"
 	"os"
 	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -58,7 +58,7 @@ func (f stuckFile) Sync() error {
 // A client that wants no answers is held back like any other once the disk does not keep up: what it sent counts against
 // queued.max.request.bytes until its fate is known.
 func TestAppendsWithoutAnswersAreBounded(t *testing.T) {
-	c := newCluster(t, 1, 0, "message.max.bytes=1048576", "socket.request.max.bytes=1114112", "queued.max.request.bytes=2228224")
+	c := newSocketCluster(t, 1, 0, "message.max.bytes=1048576", "socket.request.max.bytes=1114112", "queued.max.request.bytes=2228224")
 	m := c.members[0]
 	c.leader()
 	disk := &stuck{FS: vfs.OS, release: make(chan struct{})}
@@ -79,7 +79,7 @@ func TestAppendsWithoutAnswersAreBounded(t *testing.T) {
 	request.SetVersion(9)
 	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("flood")).AppendRequest(nil, request, 1)
 
-	conn, err := net.Dial("tcp", m.listeners[config.Client])
+	conn, err := c.connect(t.Context(), "tcp", m.listeners[config.Client])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -98,26 +98,28 @@ func TestAppendsWithoutAnswersAreBounded(t *testing.T) {
 
 // Nothing on CONTROLLER is large: who announces more is a stranger, and must not take the room of the voters' requests.
 func TestLargeFramesAreRefusedOnController(t *testing.T) {
-	c := newCluster(t, 1, 0)
-	c.leader()
-	for name, want := range map[string]error{config.Controller: io.EOF, config.Client: os.ErrDeadlineExceeded} {
-		conn, err := net.Dial("tcp", c.members[0].listeners[name])
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		c.leader()
+		for name, want := range map[string]error{config.Controller: io.EOF, config.Client: os.ErrDeadlineExceeded} {
+			conn, err := c.connect(t.Context(), "tcp", c.members[0].listeners[name])
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer conn.Close()
+			if _, err := conn.Write(binary.BigEndian.AppendUint32(nil, transport.Uncounted+1)); err != nil {
+				t.Fatal(err)
+			}
+			wait := 10 * time.Second
+			if want != io.EOF {
+				wait = 100 * time.Millisecond
+			}
+			_ = conn.SetReadDeadline(time.Now().Add(wait))
+			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, want) {
+				t.Errorf("%s: a frame of %d bytes was announced: %v, want %v", name, transport.Uncounted+1, err, want)
+			}
 		}
-		defer conn.Close()
-		if _, err := conn.Write(binary.BigEndian.AppendUint32(nil, transport.Uncounted+1)); err != nil {
-			t.Fatal(err)
-		}
-		wait := 10 * time.Second
-		if want != io.EOF {
-			wait = 100 * time.Millisecond
-		}
-		_ = conn.SetReadDeadline(time.Now().Add(wait))
-		if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, want) {
-			t.Errorf("%s: a frame of %d bytes was announced: %v, want %v", name, transport.Uncounted+1, err, want)
-		}
-	}
+	})
 }
 
 // broken is a disk that loses its directory's last word: the file committed cannot be written any more.
@@ -135,17 +137,19 @@ func (b *broken) Create(name string) (vfs.File, error) {
 
 // After a fault of the disk the log serves nobody. A leader that nobody appends to must not stay in office with it.
 func TestDiskFaultEndsAnIdleMember(t *testing.T) {
-	c := newCluster(t, 1, 0)
-	m := c.leader()
-	c.killMember(m)
-	disk := &broken{FS: vfs.OS}
-	m.fs = disk
-	c.start(m)
-	c.leader()
-	disk.now.Store(true)
-	_, _ = c.raw(m, produce(build(t, -1, -1, -1, 1), -1)) // the member may end before it answers
-	err := c.wait(m)
-	if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(storage.DiskIOError) {
-		t.Errorf("ended with %v, want %s", err, storage.DiskIOError)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		m := c.leader()
+		c.killMember(m)
+		disk := &broken{FS: c.disk}
+		m.fs = disk
+		c.start(m)
+		c.leader()
+		disk.now.Store(true)
+		_, _ = c.raw(m, produce(build(t, -1, -1, -1, 1), -1)) // the member may end before it answers
+		err := c.wait(m)
+		if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(storage.DiskIOError) {
+			t.Errorf("ended with %v, want %s", err, storage.DiskIOError)
+		}
+	})
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -26,7 +27,7 @@ func (c *cluster) raw(m *testMember, request kmsg.Request) (kmsg.Response, error
 
 func (c *cluster) rawTo(m *testMember, listener string, request kmsg.Request) (kmsg.Response, error) {
 	c.t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(m.listeners[listener]))
+	client, err := kgo.NewClient(kgo.SeedBrokers(m.listeners[listener]), kgo.Dialer(c.connect))
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -93,125 +94,133 @@ func (c *cluster) producerID(m *testMember) int64 {
 }
 
 func TestEveryMemberHandsOutProducerIDs(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	c.leader()
-	seen := map[int64]bool{}
-	for _, m := range c.members {
-		id := c.producerID(m)
-		if id < 1<<62 || seen[id] {
-			t.Errorf("member %d handed out producer id %d (%#x) after %v", m.id, id, id, seen)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		c.leader()
+		seen := map[int64]bool{}
+		for _, m := range c.members {
+			id := c.producerID(m)
+			if id < 1<<62 || seen[id] {
+				t.Errorf("member %d handed out producer id %d (%#x) after %v", m.id, id, id, seen)
+			}
+			seen[id] = true
 		}
-		seen[id] = true
-	}
+	})
 }
 
 // A retry that reaches the next leader finds the original there.
 func TestDuplicateIsRecognisedByTheNextLeader(t *testing.T) {
-	c := newCluster(t, 3, 0)
-	leader := c.leader()
-	id := c.producerID(leader)
-	first, _ := c.produceRaw(leader, build(t, id, 0, 0, 3), -1)
-	second, _ := c.produceRaw(leader, build(t, id, 0, 3, 2), -1)
-	if first.ErrorCode != 0 || second.ErrorCode != 0 {
-		t.Fatalf("appends: %v, %v", code(first.ErrorCode), code(second.ErrorCode))
-	}
-	if again, _ := c.produceRaw(leader, build(t, id, 0, 0, 3), -1); again.ErrorCode != 0 || again.BaseOffset != first.BaseOffset {
-		t.Errorf("retry at the same leader: %v at %d, want success at %d", code(again.ErrorCode), again.BaseOffset, first.BaseOffset)
-	}
-	c.killMember(leader)
-	next := c.leader()
-	for _, try := range []struct {
-		sequence, n int32
-		want        int64
-	}{{0, 3, first.BaseOffset}, {3, 2, second.BaseOffset}} {
-		again, _ := c.produceRaw(next, build(t, id, 0, try.sequence, int(try.n)), 1)
-		if again.ErrorCode != 0 || again.BaseOffset != try.want {
-			t.Errorf("retry of sequence %d at the next leader: %v at %d, want success at %d", try.sequence, code(again.ErrorCode), again.BaseOffset, try.want)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		id := c.producerID(leader)
+		first, _ := c.produceRaw(leader, build(t, id, 0, 0, 3), -1)
+		second, _ := c.produceRaw(leader, build(t, id, 0, 3, 2), -1)
+		if first.ErrorCode != 0 || second.ErrorCode != 0 {
+			t.Fatalf("appends: %v, %v", code(first.ErrorCode), code(second.ErrorCode))
 		}
-	}
-	last, _ := c.produceRaw(next, build(t, id, 0, 5, 1), -1)
-	if got := c.readAll(6); last.ErrorCode != 0 || got[5].Offset != last.BaseOffset {
-		t.Errorf("the sixth record stands at offset %d, appended at %d (%v): a retry was appended", got[5].Offset, last.BaseOffset, code(last.ErrorCode))
-	}
-	if gap, _ := c.produceRaw(next, build(t, id, 0, 9, 1), -1); code(gap.ErrorCode) != kerr.OutOfOrderSequenceNumber {
-		t.Errorf("a gap in sequences: %v", code(gap.ErrorCode))
-	}
-	if early, _ := c.produceRaw(next, build(t, id+1, 0, 9, 1), -1); code(early.ErrorCode) != kerr.NotEnoughReplicas {
-		t.Errorf("an unknown producer in mid-sequence, whose earlier batches may be on their way to the old leader: %v", code(early.ErrorCode))
-	}
-	if stranger, _ := c.produceRaw(next, build(t, id+1, 0, 9, 1), -1); stranger.ErrorCode != 0 {
-		t.Errorf("an unknown producer that repeats it, and so has been forgotten: %v", code(stranger.ErrorCode))
-	}
+		if again, _ := c.produceRaw(leader, build(t, id, 0, 0, 3), -1); again.ErrorCode != 0 || again.BaseOffset != first.BaseOffset {
+			t.Errorf("retry at the same leader: %v at %d, want success at %d", code(again.ErrorCode), again.BaseOffset, first.BaseOffset)
+		}
+		c.killMember(leader)
+		next := c.leader()
+		for _, try := range []struct {
+			sequence, n int32
+			want        int64
+		}{{0, 3, first.BaseOffset}, {3, 2, second.BaseOffset}} {
+			again, _ := c.produceRaw(next, build(t, id, 0, try.sequence, int(try.n)), 1)
+			if again.ErrorCode != 0 || again.BaseOffset != try.want {
+				t.Errorf("retry of sequence %d at the next leader: %v at %d, want success at %d", try.sequence, code(again.ErrorCode), again.BaseOffset, try.want)
+			}
+		}
+		last, _ := c.produceRaw(next, build(t, id, 0, 5, 1), -1)
+		if got := c.readAll(6); last.ErrorCode != 0 || got[5].Offset != last.BaseOffset {
+			t.Errorf("the sixth record stands at offset %d, appended at %d (%v): a retry was appended", got[5].Offset, last.BaseOffset, code(last.ErrorCode))
+		}
+		if gap, _ := c.produceRaw(next, build(t, id, 0, 9, 1), -1); code(gap.ErrorCode) != kerr.OutOfOrderSequenceNumber {
+			t.Errorf("a gap in sequences: %v", code(gap.ErrorCode))
+		}
+		if early, _ := c.produceRaw(next, build(t, id+1, 0, 9, 1), -1); code(early.ErrorCode) != kerr.NotEnoughReplicas {
+			t.Errorf("an unknown producer in mid-sequence, whose earlier batches may be on their way to the old leader: %v", code(early.ErrorCode))
+		}
+		if stranger, _ := c.produceRaw(next, build(t, id+1, 0, 9, 1), -1); stranger.ErrorCode != 0 {
+			t.Errorf("an unknown producer that repeats it, and so has been forgotten: %v", code(stranger.ErrorCode))
+		}
+	})
 }
 
 func TestFollowersNameTheLeader(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	epoch := c.status(leader).Epoch
-	for _, m := range c.members {
-		if m == leader {
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		epoch := c.status(leader).Epoch
+		for _, m := range c.members {
+			if m == leader {
+				continue
+			}
+			p, r := c.produceRaw(m, build(t, -1, -1, -1, 1), -1)
+			if code(p.ErrorCode) != kerr.NotLeaderForPartition || p.CurrentLeader.LeaderID != int32(leader.id) || p.CurrentLeader.LeaderEpoch != epoch {
+				t.Errorf("member %d: %v, leader %+v", m.id, code(p.ErrorCode), p.CurrentLeader)
+			}
+			if len(r.Brokers) != 1 || fmt.Sprintf("%s:%d", r.Brokers[0].Host, r.Brokers[0].Port) != leader.listeners["CLIENT"] {
+				t.Errorf("member %d: endpoints %+v, want %s", m.id, r.Brokers, leader.listeners["CLIENT"])
+			}
 		}
-		p, r := c.produceRaw(m, build(t, -1, -1, -1, 1), -1)
-		if code(p.ErrorCode) != kerr.NotLeaderForPartition || p.CurrentLeader.LeaderID != int32(leader.id) || p.CurrentLeader.LeaderEpoch != epoch {
-			t.Errorf("member %d: %v, leader %+v", m.id, code(p.ErrorCode), p.CurrentLeader)
-		}
-		if len(r.Brokers) != 1 || fmt.Sprintf("%s:%d", r.Brokers[0].Host, r.Brokers[0].Port) != leader.listeners["CLIENT"] {
-			t.Errorf("member %d: endpoints %+v, want %s", m.id, r.Brokers, leader.listeners["CLIENT"])
-		}
-	}
+	})
 }
 
 func TestBadBatchesAreRefused(t *testing.T) {
-	c := newCluster(t, 1, 0, "message.max.bytes=2048")
-	leader := c.leader()
-	end := c.status(leader).LogEndOffset
-	flipped := build(t, -1, -1, -1, 1)
-	flipped[len(flipped)-1] ^= 1
-	noKey, err := record.NewBuilder(0, record.None).Append(0, nil, []byte("v")).Build(0, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	control := record.EncodeControl(0, 1, 0, raft.KRaftVersion{Version: 1})
-	tests := []struct {
-		name  string
-		batch []byte
-		want  error
-	}{
-		{"a flipped bit", flipped, kerr.CorruptMessage},
-		{"no key", noKey, kerr.InvalidRecord},
-		{"a control batch", control, kerr.InvalidRecord},
-		{"two batches", append(build(t, -1, -1, -1, 1), build(t, -1, -1, -1, 1)...), kerr.InvalidRecord},
-		{"cut short", build(t, -1, -1, -1, 3)[:70], kerr.CorruptMessage},
-		{"nothing", nil, kerr.CorruptMessage},
-		{"too large", build(t, -1, -1, -1, 1000), kerr.MessageTooLarge},
-	}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0, "message.max.bytes=2048")
+		leader := c.leader()
+		end := c.status(leader).LogEndOffset
+		flipped := build(t, -1, -1, -1, 1)
+		flipped[len(flipped)-1] ^= 1
+		noKey, err := record.NewBuilder(0, record.None).Append(0, nil, []byte("v")).Build(0, 0)
+		if err != nil {
+			t.Fatal(err)
+		}
+		control := record.EncodeControl(0, 1, 0, raft.KRaftVersion{Version: 1})
+		tests := []struct {
+			name  string
+			batch []byte
+			want  error
+		}{
+			{"a flipped bit", flipped, kerr.CorruptMessage},
+			{"no key", noKey, kerr.InvalidRecord},
+			{"a control batch", control, kerr.InvalidRecord},
+			{"two batches", append(build(t, -1, -1, -1, 1), build(t, -1, -1, -1, 1)...), kerr.InvalidRecord},
+			{"cut short", build(t, -1, -1, -1, 3)[:70], kerr.CorruptMessage},
+			{"nothing", nil, kerr.CorruptMessage},
+			{"too large", build(t, -1, -1, -1, 1000), kerr.MessageTooLarge},
+		}
+		for _, test := range tests {
 			p, _ := c.produceRaw(leader, test.batch, -1)
 			if code(p.ErrorCode) != test.want || p.ErrorMessage == nil || *p.ErrorMessage == "" {
-				t.Errorf("got %v (%v), want %v and a message", code(p.ErrorCode), p.ErrorMessage, test.want)
+				t.Errorf("%s: got %v (%v), want %v and a message", test.name, code(p.ErrorCode), p.ErrorMessage, test.want)
 			}
-		})
-	}
-	if now := c.status(leader).LogEndOffset; now != end {
-		t.Errorf("log end went from %d to %d", end, now)
-	}
+		}
+		if now := c.status(leader).LogEndOffset; now != end {
+			t.Errorf("log end went from %d to %d", end, now)
+		}
+	})
 }
 
 func TestAcksZeroIsAppendedWithoutAnAnswer(t *testing.T) {
-	c := newCluster(t, 1, 0)
-	leader := c.leader()
-	client := c.client(kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
-	c.append(client, keyed("a", "1"), keyed("b", "2"))
-	c.await("the append", func() bool { return c.status(leader).HighWatermark >= 3 })
-	if got := c.readAll(2); string(got[0].Key) != "a" || string(got[1].Key) != "b" {
-		t.Errorf("read %v", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		leader := c.leader()
+		client := c.client(kgo.RequiredAcks(kgo.NoAck()), kgo.DisableIdempotentWrite())
+		c.append(client, keyed("a", "1"), keyed("b", "2"))
+		c.await("the append", func() bool { return c.status(leader).HighWatermark >= 3 })
+		if got := c.readAll(2); string(got[0].Key) != "a" || string(got[1].Key) != "b" {
+			t.Errorf("read %v", got)
+		}
+	})
 }
 
 func TestCodecsComeBackAsSent(t *testing.T) {
-	c := newCluster(t, 1, 0)
+	c := newSocketCluster(t, 1, 0)
 	c.leader()
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
 	for i, codec := range codecs {
@@ -230,20 +239,22 @@ func TestCodecsComeBackAsSent(t *testing.T) {
 }
 
 func TestReplicasMayNotFetchFromTheClientListener(t *testing.T) {
-	c := newCluster(t, 1, 0)
-	leader := c.leader()
-	request := kmsg.NewPtrFetchRequest()
-	request.ReplicaID, request.ReplicaState.ID = 5, 5
-	request.MaxBytes = 1 << 20
-	id, _ := raft.ParseUUID("AAAAAAAAAAAAAAAAAAAAAQ")
-	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: 0, PartitionMaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}}}}
-	response, err := c.raw(leader, request)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := code(response.(*kmsg.FetchResponse).ErrorCode); got != kerr.InvalidRequest {
-		t.Errorf("got %v, want INVALID_REQUEST", got)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		leader := c.leader()
+		request := kmsg.NewPtrFetchRequest()
+		request.ReplicaID, request.ReplicaState.ID = 5, 5
+		request.MaxBytes = 1 << 20
+		id, _ := raft.ParseUUID("AAAAAAAAAAAAAAAAAAAAAQ")
+		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, TopicID: id, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: 0, PartitionMaxBytes: 1 << 20, CurrentLeaderEpoch: -1, LastFetchedEpoch: -1}}}}
+		response, err := c.raw(leader, request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := code(response.(*kmsg.FetchResponse).ErrorCode); got != kerr.InvalidRequest {
+			t.Errorf("got %v, want INVALID_REQUEST", got)
+		}
+	})
 }
 
 func (c *cluster) listOffset(m *testMember, timestamp int64) kmsg.ListOffsetsResponseTopicPartition {
@@ -260,94 +271,98 @@ func (c *cluster) listOffset(m *testMember, timestamp int64) kmsg.ListOffsetsRes
 }
 
 func TestListOffsets(t *testing.T) {
-	c := newCluster(t, 3, 0)
-	leader := c.leader()
-	client := c.client()
-	const future = 4_000_000_000_000 // after the control records, which have the time of now
-	var at []int64
-	for i := range 5 {
-		r := keyed("k", fmt.Sprint(i))
-		r.Timestamp = time.UnixMilli(future + int64(i)*1000)
-		c.append(client, r)
-		at = append(at, r.Offset)
-	}
-	for _, test := range []struct {
-		timestamp, want int64
-	}{
-		{replica.Earliest, 0},
-		{replica.Latest, at[4] + 1},
-		{future + 2000, at[2]},
-		{future + 2001, at[3]},
-		{1 << 60, -1},
-	} {
-		if p := c.listOffset(leader, test.timestamp); p.ErrorCode != 0 || p.Offset != test.want {
-			t.Errorf("offset for %d: %v, %d, want %d", test.timestamp, code(p.ErrorCode), p.Offset, test.want)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		client := c.client()
+		const future = 4_000_000_000_000 // after the control records, which have the time of now
+		var at []int64
+		for i := range 5 {
+			r := keyed("k", fmt.Sprint(i))
+			r.Timestamp = time.UnixMilli(future + int64(i)*1000)
+			c.append(client, r)
+			at = append(at, r.Offset)
 		}
-	}
-	for _, m := range c.members {
-		if m != leader {
-			if p := c.listOffset(m, replica.Latest); code(p.ErrorCode) != kerr.NotLeaderForPartition {
-				t.Errorf("member %d: %v, want NOT_LEADER_OR_FOLLOWER", m.id, code(p.ErrorCode))
+		for _, test := range []struct {
+			timestamp, want int64
+		}{
+			{replica.Earliest, 0},
+			{replica.Latest, at[4] + 1},
+			{future + 2000, at[2]},
+			{future + 2001, at[3]},
+			{1 << 60, -1},
+		} {
+			if p := c.listOffset(leader, test.timestamp); p.ErrorCode != 0 || p.Offset != test.want {
+				t.Errorf("offset for %d: %v, %d, want %d", test.timestamp, code(p.ErrorCode), p.Offset, test.want)
 			}
 		}
-	}
+		for _, m := range c.members {
+			if m != leader {
+				if p := c.listOffset(m, replica.Latest); code(p.ErrorCode) != kerr.NotLeaderForPartition {
+					t.Errorf("member %d: %v, want NOT_LEADER_OR_FOLLOWER", m.id, code(p.ErrorCode))
+				}
+			}
+		}
+	})
 }
 
 // The largest batch that may be appended can be replicated and read, though it is eight times what a Fetch asks for.
 func TestPR21LargestBatchIsReplicated(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.settled()
-	epoch := c.status(leader).Epoch
-	sized := func(size int) []byte {
-		b := record.NewBuilder(0, record.None)
-		raw, err := b.Append(0, []byte("k"), make([]byte, size-record.HeaderSize-20)).Build(0, 0)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.settled()
+		epoch := c.status(leader).Epoch
+		sized := func(size int) []byte {
+			b := record.NewBuilder(0, record.None)
+			raw, err := b.Append(0, []byte("k"), make([]byte, size-record.HeaderSize-20)).Build(0, 0)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if missing := size - len(raw); missing != 0 {
+				raw, err = record.NewBuilder(0, record.None).Append(0, []byte("k"), make([]byte, size-record.HeaderSize-20+missing)).Build(0, 0)
+				if err != nil || len(raw) != size {
+					t.Fatalf("batch of %d bytes, want %d: %v", len(raw), size, err)
+				}
+			}
+			return raw
 		}
-		if missing := size - len(raw); missing != 0 {
-			raw, err = record.NewBuilder(0, record.None).Append(0, []byte("k"), make([]byte, size-record.HeaderSize-20+missing)).Build(0, 0)
-			if err != nil || len(raw) != size {
-				t.Fatalf("batch of %d bytes, want %d: %v", len(raw), size, err)
+		var end int64
+		for _, size := range []int{record.MaxSize - 1, record.MaxSize} {
+			p, _ := c.produceRaw(leader, sized(size), -1)
+			if p.ErrorCode != 0 {
+				t.Errorf("%d bytes: %v", size, code(p.ErrorCode))
+			}
+			end = p.BaseOffset + 1
+		}
+		for _, tt := range []struct {
+			name    string
+			batch   []byte
+			records int
+		}{
+			{"a byte too many", overweight(t, record.MaxSize+1, 3), 3},
+			{"a byte too many in one record", overweight(t, record.MaxSize+1, 1), 1},
+			{"a record that alone is too large", overweight(t, record.MaxSize+record.HeaderSize+1000, 1), 1},
+			{"a byte behind the largest", append(sized(record.MaxSize), 0), 1},
+		} {
+			if p, _ := c.produceRaw(leader, tt.batch, -1); code(p.ErrorCode) != kerr.MessageTooLarge {
+				t.Errorf("%s: %d bytes: %v, want MESSAGE_TOO_LARGE", tt.name, len(tt.batch), code(p.ErrorCode))
 			}
 		}
-		return raw
-	}
-	var end int64
-	for _, size := range []int{record.MaxSize - 1, record.MaxSize} {
-		p, _ := c.produceRaw(leader, sized(size), -1)
-		if p.ErrorCode != 0 {
-			t.Errorf("%d bytes: %v", size, code(p.ErrorCode))
+		if next, _ := c.produceRaw(leader, build(t, -1, -1, -1, 1), -1); next.ErrorCode != 0 || next.BaseOffset != end {
+			t.Errorf("the next batch: %v at offset %d, want it at %d", code(next.ErrorCode), next.BaseOffset, end)
 		}
-		end = p.BaseOffset + 1
-	}
-	for _, tt := range []struct {
-		name    string
-		batch   []byte
-		records int
-	}{
-		{"a byte too many", overweight(t, record.MaxSize+1, 3), 3},
-		{"a byte too many in one record", overweight(t, record.MaxSize+1, 1), 1},
-		{"a record that alone is too large", overweight(t, record.MaxSize+record.HeaderSize+1000, 1), 1},
-		{"a byte behind the largest", append(sized(record.MaxSize), 0), 1},
-	} {
-		if p, _ := c.produceRaw(leader, tt.batch, -1); code(p.ErrorCode) != kerr.MessageTooLarge {
-			t.Errorf("%s: %d bytes: %v, want MESSAGE_TOO_LARGE", tt.name, len(tt.batch), code(p.ErrorCode))
+		for _, m := range c.members {
+			c.await("all members to have it", func() bool { return c.status(m).HighWatermark == c.status(leader).LogEndOffset })
 		}
-	}
-	if next, _ := c.produceRaw(leader, build(t, -1, -1, -1, 1), -1); next.ErrorCode != 0 || next.BaseOffset != end {
-		t.Errorf("the next batch: %v at offset %d, want it at %d", code(next.ErrorCode), next.BaseOffset, end)
-	}
-	for _, m := range c.members {
-		c.await("all members to have it", func() bool { return c.status(m).HighWatermark == c.status(leader).LogEndOffset })
-	}
-	for _, r := range c.readAll(2)[:2] {
-		if len(r.Value) < record.MaxSize-200 {
-			t.Errorf("read a value of %d bytes", len(r.Value))
+		for _, r := range c.readAll(2)[:2] {
+			if len(r.Value) < record.MaxSize-200 {
+				t.Errorf("read a value of %d bytes", len(r.Value))
+			}
 		}
-	}
-	if now := c.status(leader); now.Epoch != epoch {
-		t.Errorf("epoch went from %d to %d", epoch, now.Epoch)
-	}
+		if now := c.status(leader); now.Epoch != epoch {
+			t.Errorf("epoch went from %d to %d", epoch, now.Epoch)
+		}
+	})
 }
 
 // overweight makes a whole batch of that many bytes, which our own builder refuses to.

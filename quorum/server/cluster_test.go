@@ -22,7 +22,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -35,21 +35,32 @@ const (
 	topic       = "__cluster_metadata"
 )
 
-// cluster is a quorum of real members on loopback, each with its own directory.
+// cluster is a quorum of real members, each run by a goroutine.
+//
+// By default the network and the disk are in memory, and the test must run in a testing/synctest bubble: timeouts then cost no real
+// time, and limits on durations hold on any machine. A few tests set sockets, to cover what only the kernel can do: sendfile,
+// non-blocking writes, file locks.
 type cluster struct {
 	t       testing.TB
+	sockets bool               // use loopback sockets and the real disk, outside a bubble
+	static  bool               // controller.quorum.voters and kraft.version 0
+	topic   string             // topic.name; empty: Kafka's
+	mayErr  bool               // members may log errors without failing the test
+	threads bool               // each member's loop gets its own OS thread
+	dial    transport.DialFunc // how members dial; nil: connect
+	prepare func(*testMember)  // if set, called before a member starts for the first time
+	net     *memnet.Network    // nil with sockets; set it to share the network of another cluster
+
+	disk    vfs.FS // shared by all members
+	root    string // on disk: holds the members' directories
+	http    *http.Client
 	members []*testMember
 	voters  raft.VoterSet
-	static  bool   // controller.quorum.voters and kraft.version 0
-	topic   string // topic.name; empty: Kafka's
-	mayErr  bool   // members may log errors, which nobody else's may
-	threads bool   // every member's loop has a thread of its own
-	dial    transport.DialFunc
-	prepare func(*testMember) // called before a member starts for the first time, if set
 }
 
 // testMember is a process played by a goroutine.
 type testMember struct {
+	cluster   *cluster
 	id        raft.NodeID
 	dir       string
 	listeners map[string]string // name → host:port, the same over restarts
@@ -71,7 +82,7 @@ type testMember struct {
 	err     error
 }
 
-// newCluster formats the directories and starts every member. Voters have ids from 0, observers from 1000.
+// newCluster formats and starts a quorum in memory. Voters have ids from 0, observers from 1000.
 func newCluster(t testing.TB, voters, observers int, extra ...string) *cluster {
 	t.Helper()
 	c := &cluster{t: t}
@@ -79,34 +90,28 @@ func newCluster(t testing.TB, voters, observers int, extra ...string) *cluster {
 	return c
 }
 
-func (c *cluster) form(voters, observers int, extra ...string) {
-	t := c.t
+// newSocketCluster is newCluster on loopback sockets and the real disk.
+func newSocketCluster(t testing.TB, voters, observers int, extra ...string) *cluster {
 	t.Helper()
-	if c.dial == nil {
-		c.dial = (&net.Dialer{}).DialContext
-	}
-	dir := t.TempDir()
+	c := &cluster{t: t, sockets: true}
+	c.form(voters, observers, extra...)
+	return c
+}
+
+// form is newCluster for a cluster whose fields the test has set.
+func (c *cluster) form(voters, observers int, extra ...string) {
+	c.t.Helper()
+	c.openMachine()
 	var set []raft.Voter
-	for i := range voters + observers {
-		id := raft.NodeID(i)
-		if i >= voters {
-			id = raft.NodeID(1000 + i - voters)
-		}
-		m := &testMember{id: id, dir: filepath.Join(dir, fmt.Sprint(id)), listeners: map[string]string{}, extra: strings.Join(extra, "\n"), fs: vfs.OS}
-		for _, name := range []string{config.Controller, config.Client, config.Admin, config.Health} {
-			l, err := testport.Listen(t.Context(), "tcp", "127.0.0.1:0")
-			if err != nil {
-				t.Fatal(err)
-			}
-			m.held = append(m.held, l)
-			m.listeners[name] = l.Addr().String()
-		}
-		c.members = append(c.members, m)
-		if i < voters {
-			key := raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{0: 0x10, 15: byte(i)}}
-			host, port, _ := config.ParseHostPort(m.listeners[config.Controller])
-			set = append(set, raft.Voter{Key: key, KRaft: kraftVersions, Endpoints: []raft.Endpoint{{Name: config.Controller, Host: host, Port: port}}})
-		}
+	for id := range raft.NodeID(voters) {
+		host, port, _ := config.ParseHostPort(c.addMember(id, extra).listeners[config.Controller])
+		set = append(set, raft.Voter{
+			Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{0: 0x10, 15: byte(id)}}, KRaft: kraftVersions,
+			Endpoints: []raft.Endpoint{{Name: config.Controller, Host: host, Port: port}},
+		})
+	}
+	for id := range raft.NodeID(observers) {
+		c.addMember(1000+id, extra)
 	}
 	c.voters, _ = raft.NewVoterSet(set...)
 	for i, m := range c.members {
@@ -117,8 +122,8 @@ func (c *cluster) form(voters, observers int, extra ...string) {
 		case i < voters:
 			o.InitialVoters = c.voters
 		}
-		if err := storage.Format(vfs.OS, m.dir, o); err != nil {
-			t.Fatal(err)
+		if err := storage.Format(c.disk, m.dir, o); err != nil {
+			c.t.Fatal(err)
 		}
 	}
 	for _, m := range c.members {
@@ -127,7 +132,27 @@ func (c *cluster) form(voters, observers int, extra ...string) {
 		}
 		c.start(m)
 	}
-	t.Cleanup(c.close)
+	c.t.Cleanup(c.close)
+}
+
+// addMember reserves addresses and a directory for a member. It neither formats nor starts it.
+func (c *cluster) addMember(id raft.NodeID, extra []string) *testMember {
+	c.t.Helper()
+	m := &testMember{
+		cluster: c, id: id, dir: filepath.Join(c.root, fmt.Sprintf("%d-node-%d", len(c.members), id)),
+		listeners: map[string]string{}, extra: strings.Join(extra, "\n"), fs: c.disk,
+	}
+	for _, name := range []string{config.Controller, config.Client, config.Admin, config.Health} {
+		m.reserve(name, "127.0.0.1:0")
+	}
+	c.members = append(c.members, m)
+	return m
+}
+
+// reserve binds an address for one of the member's listeners.
+func (m *testMember) reserve(listener, address string) {
+	l := m.cluster.mustListen(address)
+	m.held, m.listeners[listener] = append(m.held, l), l.Addr().String()
 }
 
 func (c *cluster) close() {
@@ -159,6 +184,9 @@ func (c *cluster) properties(m *testMember) string {
 		bootstrap = append(bootstrap, other.listeners[config.Controller])
 	}
 	extra := m.extra
+	if !c.sockets && !strings.Contains(extra, "log.ballast.bytes") {
+		extra += "\nlog.ballast.bytes=65536" // the default would take 8 MiB of memory for each member
+	}
 	if c.topic != "" {
 		extra += "\ntopic.name=" + c.topic
 	}
@@ -211,7 +239,7 @@ func (c *cluster) start(m *testMember) {
 					return l, nil
 				}
 			}
-			return new(net.ListenConfig).Listen(ctx, network, address)
+			return c.listen(ctx, network, address)
 		},
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			if m.beforeDialing != nil {
@@ -269,7 +297,7 @@ func (c *cluster) killMember(m *testMember) {
 
 // status asks a member for /v1/status; nil if it does not answer.
 func (c *cluster) status(m *testMember) *status.Member {
-	r, err := httpClient.Get("http://" + m.listeners[config.Health] + status.MemberPath)
+	r, err := c.http.Get("http://" + m.listeners[config.Health] + status.MemberPath)
 	if err != nil {
 		return nil
 	}
@@ -285,9 +313,8 @@ func (c *cluster) status(m *testMember) *status.Member {
 func (c *cluster) leader() *testMember {
 	c.t.Helper()
 	var leader *testMember
-	var seen []string
 	c.await("a leader that all follow", func() bool {
-		leader, seen = nil, nil
+		leader = nil
 		epoch, ready := int32(-1), 0
 		for _, m := range c.members {
 			if m.cancel == nil {
@@ -312,15 +339,14 @@ func (c *cluster) leader() *testMember {
 		}
 		return leader != nil && ready > 0
 	})
-	_ = seen
 	return leader
 }
 
 // await polls until ok, or fails after 20 s.
 func (c *cluster) await(what string, ok func() bool) {
 	c.t.Helper()
-	for deadline := time.Now().Add(20 * time.Second); !ok(); time.Sleep(2 * time.Millisecond) {
-		if time.Now().After(deadline) {
+	for began := time.Now(); !ok(); time.Sleep(min(2*time.Millisecond+time.Since(began)/8, 100*time.Millisecond)) {
+		if time.Since(began) > 20*time.Second {
 			for _, m := range c.members {
 				if s := c.status(m); s != nil {
 					c.t.Logf("member %d: %s epoch %d leader %+v ready %v %s end %d hw %d", m.id, s.Role, s.Epoch, s.Leader, s.Ready, s.Reason, s.LogEndOffset, s.HighWatermark)
@@ -329,19 +355,6 @@ func (c *cluster) await(what string, ok func() bool) {
 			c.t.Fatalf("waited 20 s for %s", what)
 		}
 	}
-}
-
-// withinBestOf3 holds the quickest of up to three attempts to a limit. A busy machine may take longer now and then; what is
-// wrong does so each time.
-func withinBestOf3(t *testing.T, limit time.Duration, attempt func(*testing.T) time.Duration) {
-	t.Helper()
-	var took []time.Duration
-	for i := range 3 {
-		if !t.Run(fmt.Sprint(i), func(t *testing.T) { took = append(took, attempt(t)) }) || took[i] < limit {
-			return
-		}
-	}
-	t.Errorf("took %v, want less than %v", took, limit)
 }
 
 func (c *cluster) bootstrap(members ...*testMember) []string {
@@ -360,6 +373,7 @@ func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
 	client, err := kgo.NewClient(append([]kgo.Opt{
 		kgo.SeedBrokers(c.bootstrap()...),
+		kgo.Dialer(c.connect),
 		kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),
@@ -401,6 +415,7 @@ func (c *cluster) append(client *kgo.Client, records ...*kgo.Record) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
+	c.loadProducerID(client)
 	if err := client.ProduceSync(ctx, records...).FirstErr(); err != nil {
 		c.t.Fatalf("append: %v", err)
 	}
@@ -438,7 +453,7 @@ func (w *saidLines) with(text string) []string {
 
 // exposed is what /metrics shows; nothing if the member does not answer.
 func (c *cluster) exposed(m *testMember) string {
-	r, err := httpClient.Get("http://" + m.listeners[config.Health] + "/metrics")
+	r, err := c.http.Get("http://" + m.listeners[config.Health] + "/metrics")
 	if err != nil {
 		return ""
 	}
@@ -450,7 +465,7 @@ func (c *cluster) exposed(m *testMember) string {
 // metric reads one sample of /metrics; -1 if it is not there.
 func (c *cluster) metric(m *testMember, sample string) float64 {
 	c.t.Helper()
-	r, err := httpClient.Get("http://" + m.listeners[config.Health] + "/metrics")
+	r, err := c.http.Get("http://" + m.listeners[config.Health] + "/metrics")
 	if err != nil {
 		c.t.Fatal(err)
 	}

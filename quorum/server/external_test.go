@@ -4,10 +4,10 @@ import (
 	"context"
 	"fmt"
 	"net"
-	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -17,19 +17,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// withExternal is a quorum whose members listen on EXTERNAL, too: by IPv6 where the machine has it.
+// withExternal returns a quorum whose members also listen on EXTERNAL, on IPv6.
 func withExternal(t *testing.T, voters, observers int, extra ...string) *cluster {
 	t.Helper()
-	c := &cluster{t: t, prepare: func(m *testMember) {
-		l, err := net.Listen("tcp", "[::1]:0")
-		if err != nil {
-			l, err = net.Listen("tcp", "127.0.0.1:0")
-		}
-		if err != nil {
-			t.Fatal(err)
-		}
-		m.held, m.listeners[config.External] = append(m.held, l), l.Addr().String()
-	}}
+	c := &cluster{t: t, prepare: func(m *testMember) { m.reserve(config.External, "[::1]:0") }}
 	c.form(voters, observers, extra...)
 	return c
 }
@@ -48,56 +39,60 @@ func (c *cluster) outsider(address func(*testMember) string) []kgo.Opt {
 }
 
 func TestClientsOutsideFollowTheLeaderByExternalAddresses(t *testing.T) {
-	c := withExternal(t, 3, 0)
-	outside := c.outsider(func(m *testMember) string { return m.listeners[config.External] })
-	leader := c.leader()
-	client := c.client(append(outside, kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic))...)
-	c.append(client, keyed("a", "1"))
-	c.stop(leader)
-	c.append(client, keyed("b", "2"))
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	for !slices.ContainsFunc(client.PollFetches(ctx).Records(), func(r *kgo.Record) bool { return string(r.Key) == "b" }) {
-		if ctx.Err() != nil {
-			t.Fatal("the group has not got the record of the new leader")
+	synctest.Test(t, func(t *testing.T) {
+		c := withExternal(t, 3, 0)
+		outside := c.outsider(func(m *testMember) string { return m.listeners[config.External] })
+		leader := c.leader()
+		client := c.client(append(outside, kgo.ConsumerGroup("g"), kgo.DisableAutoCommit(), kgo.ConsumeTopics(topic))...)
+		c.append(client, keyed("a", "1"))
+		c.stop(leader)
+		c.append(client, keyed("b", "2"))
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		for !slices.ContainsFunc(client.PollFetches(ctx).Records(), func(r *kgo.Record) bool { return string(r.Key) == "b" }) {
+			if ctx.Err() != nil {
+				t.Fatal("the group has not got the record of the new leader")
+			}
 		}
-	}
+	})
 }
 
 func TestExternalAddressesFollowTheirFile(t *testing.T) {
-	file := filepath.Join(t.TempDir(), "addresses")
-	c := withExternal(t, 1, 1, "external.addresses.file="+file, "client.read.replicas=observers")
-	leader := c.leader()
-	asker := c.client(kgo.SeedBrokers(leader.listeners[config.External])).SeedBrokers()[0]
-	write := func(text string) {
-		if err := vfs.WriteFileAtomic(vfs.OS, file, []byte(text)); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		const file = "/addresses"
+		c := withExternal(t, 1, 1, "external.addresses.file="+file, "client.read.replicas=observers")
+		leader := c.leader()
+		asker := c.client(kgo.SeedBrokers(leader.listeners[config.External])).SeedBrokers()[0]
+		write := func(text string) {
+			if err := vfs.WriteFileAtomic(c.disk, file, []byte(text)); err != nil {
+				t.Fatal(err)
+			}
 		}
-	}
-	expect := func(want string) {
-		c.await("brokers "+want, func() bool {
-			resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), asker)
-			if err != nil {
-				return false
-			}
-			var got []string
-			for _, b := range resp.Brokers {
-				got = append(got, fmt.Sprint(b.Host, "/", b.Port))
-			}
-			return strings.Join(got, " ") == want
-		})
-	}
-	expect("") // there is no file yet, and the member runs
-	write("0=[2001:db8::1]:1\n1000=b.test:2\n7=no-member.test:3\n")
-	expect("2001:db8::1/1 b.test/2")
-	write("0=half")
-	c.await("a warning", func() bool { return len(leader.said.with("is not a valid HOST:PORT")) > 0 })
-	expect("2001:db8::1/1 b.test/2")
+		expect := func(want string) {
+			c.await("brokers "+want, func() bool {
+				resp, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), asker)
+				if err != nil {
+					return false
+				}
+				var got []string
+				for _, b := range resp.Brokers {
+					got = append(got, fmt.Sprint(b.Host, "/", b.Port))
+				}
+				return strings.Join(got, " ") == want
+			})
+		}
+		expect("") // there is no file yet, and the member runs
+		write("0=[2001:db8::1]:1\n1000=b.test:2\n7=no-member.test:3\n")
+		expect("2001:db8::1/1 b.test/2")
+		write("0=half")
+		c.await("a warning", func() bool { return len(leader.said.with("is not a valid HOST:PORT")) > 0 })
+		expect("2001:db8::1/1 b.test/2")
 
-	// Readers are not sent to an observer that they cannot reach.
-	write("0=q.test:443\n")
-	expect("q.test/443")
-	outside := c.outsider(func(*testMember) string { return "q.test:443" })
-	c.append(c.client(outside...), keyed("a", "1"))
-	c.readAll(1, outside...)
+		// Readers are not sent to an observer that they cannot reach.
+		write("0=q.test:443\n")
+		expect("q.test/443")
+		outside := c.outsider(func(*testMember) string { return "q.test:443" })
+		c.append(c.client(outside...), keyed("a", "1"))
+		c.readAll(1, outside...)
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -23,6 +24,7 @@ type load struct {
 func (c *cluster) load(writers int) *load {
 	l := &load{c: c, stop: make(chan struct{}), acked: make([][]time.Time, writers)}
 	client := c.client()
+	c.loadProducerID(client)
 	for w := range writers {
 		l.writers.Go(func() {
 			for n := 0; ; n++ {
@@ -107,109 +109,119 @@ func (c *cluster) appendsGoOn() {
 }
 
 func TestKillOfTheLeaderUnderLoad(t *testing.T) {
-	c := newCluster(t, 3, 0)
-	leader := c.leader()
-	before := c.status(leader)
-	l := c.load(4)
-	c.appendsGoOn()
-	c.killMember(leader)
-	c.appendsGoOn()
-	c.start(leader)
-	next := c.leader()
-	c.appendsGoOn()
-	gap := l.end()
-	t.Logf("longest gap %v", gap)
-	if s := c.status(next); s.Epoch <= before.Epoch {
-		t.Errorf("epoch %d after the kill, %d before", s.Epoch, before.Epoch)
-	}
-	if gap > 2*time.Second {
-		t.Errorf("longest gap without an acknowledged append is %v: nobody noticed the refused connection", gap)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		before := c.status(leader)
+		l := c.load(4)
+		c.appendsGoOn()
+		c.killMember(leader)
+		c.appendsGoOn()
+		c.start(leader)
+		next := c.leader()
+		c.appendsGoOn()
+		gap := l.end()
+		t.Logf("longest gap %v", gap)
+		if s := c.status(next); s.Epoch <= before.Epoch {
+			t.Errorf("epoch %d after the kill, %d before", s.Epoch, before.Epoch)
+		}
+		if gap > 2*time.Second {
+			t.Errorf("longest gap without an acknowledged append is %v: nobody noticed the refused connection", gap)
+		}
+	})
 }
 
 func TestStopOfTheLeaderUnderLoad(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	before := c.status(leader)
-	l := c.load(4)
-	c.appendsGoOn()
-	c.stop(leader)
-	c.start(leader)
-	next := c.leader()
-	c.appendsGoOn()
-	gap := l.end()
-	t.Logf("longest gap %v", gap)
-	s := c.status(next)
-	if s.Epoch != before.Epoch+1 {
-		t.Errorf("epoch %d after a graceful stop, want %d: one election", s.Epoch, before.Epoch+1)
-	}
-	if h := s.Handoff; h == nil || h.Target != s.NodeID || h.To != s.NodeID {
-		t.Errorf("the successor tells of handoff %+v, want itself as target", h)
-	}
-	if gap > time.Second {
-		t.Errorf("longest gap without an acknowledged append is %v", gap)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		before := c.status(leader)
+		l := c.load(4)
+		c.appendsGoOn()
+		c.stop(leader)
+		c.start(leader)
+		next := c.leader()
+		c.appendsGoOn()
+		gap := l.end()
+		t.Logf("longest gap %v", gap)
+		s := c.status(next)
+		if s.Epoch != before.Epoch+1 {
+			t.Errorf("epoch %d after a graceful stop, want %d: one election", s.Epoch, before.Epoch+1)
+		}
+		if h := s.Handoff; h == nil || h.Target != s.NodeID || h.To != s.NodeID {
+			t.Errorf("the successor tells of handoff %+v, want itself as target", h)
+		}
+		if gap > time.Second {
+			t.Errorf("longest gap without an acknowledged append is %v", gap)
+		}
+	})
 }
 
 func TestFollowersStopWithoutAnElection(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	before := c.status(leader)
-	for _, m := range c.members {
-		if m != leader {
-			c.stop(m)
-			c.start(m)
-			c.leader()
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		before := c.status(leader)
+		for _, m := range c.members {
+			if m != leader {
+				c.stop(m)
+				c.start(m)
+				c.leader()
+			}
 		}
-	}
-	if s := c.status(leader); s.Role != "Leader" || s.Epoch != before.Epoch {
-		t.Errorf("leader is %s in epoch %d after the others' restarts, want Leader in %d", s.Role, s.Epoch, before.Epoch)
-	}
+		if s := c.status(leader); s.Role != "Leader" || s.Epoch != before.Epoch {
+			t.Errorf("leader is %s in epoch %d after the others' restarts, want Leader in %d", s.Role, s.Epoch, before.Epoch)
+		}
+	})
 }
 
 func TestObserverServesReads(t *testing.T) {
-	c := newCluster(t, 3, 1, "client.read.replicas=observers")
-	c.leader()
-	client := c.client()
-	for i := range 50 {
-		c.append(client, keyed("k", fmt.Sprint(i)))
-	}
-	observer := c.members[3]
-	c.await("the observer to have all", func() bool { return c.status(observer).HighWatermark >= 50 })
-	before := c.metric(observer, `quorum_requests_total{listener="CLIENT",request="Fetch"}`)
-	got := c.readAll(50, kgo.Rack("somewhere"))
-	if len(got) != 50 {
-		t.Fatalf("read %d records", len(got))
-	}
-	if after := c.metric(observer, `quorum_requests_total{listener="CLIENT",request="Fetch"}`); after <= before {
-		t.Errorf("the observer served %v fetches before and %v after the read: nobody was sent to it", before, after)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1, "client.read.replicas=observers")
+		c.leader()
+		client := c.client()
+		for i := range 50 {
+			c.append(client, keyed("k", fmt.Sprint(i)))
+		}
+		observer := c.members[3]
+		c.await("the observer to have all", func() bool { return c.status(observer).HighWatermark >= 50 })
+		before := c.metric(observer, `quorum_requests_total{listener="CLIENT",request="Fetch"}`)
+		got := c.readAll(50, kgo.Rack("somewhere"))
+		if len(got) != 50 {
+			t.Fatalf("read %d records", len(got))
+		}
+		if after := c.metric(observer, `quorum_requests_total{listener="CLIENT",request="Fetch"}`); after <= before {
+			t.Errorf("the observer served %v fetches before and %v after the read: nobody was sent to it", before, after)
+		}
+	})
 }
 
 // A consumer is sent to the member of its own rack (KIP-392).
 func TestConsumersReadInTheirRack(t *testing.T) {
-	c := newCluster(t, 3, 0)
-	leader := c.leader()
-	client := c.client()
-	for i := range 20 {
-		c.append(client, keyed("k", fmt.Sprint(i)))
-	}
-	near := c.members[0]
-	if near == leader {
-		near = c.members[1]
-	}
-	c.await("the follower to have all", func() bool { return c.status(near).HighWatermark >= 20 })
-	const sample = `quorum_requests_total{listener="CLIENT",request="Fetch"}`
-	before := c.metric(near, sample)
-	c.readAll(20, kgo.Rack(fmt.Sprintf("rack-%d", near.id)))
-	if after := c.metric(near, sample); after <= before {
-		t.Errorf("member %d served %v fetches before and %v after a read from its rack", near.id, before, after)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		client := c.client()
+		for i := range 20 {
+			c.append(client, keyed("k", fmt.Sprint(i)))
+		}
+		near := c.members[0]
+		if near == leader {
+			near = c.members[1]
+		}
+		c.await("the follower to have all", func() bool { return c.status(near).HighWatermark >= 20 })
+		const sample = `quorum_requests_total{listener="CLIENT",request="Fetch"}`
+		before := c.metric(near, sample)
+		c.readAll(20, kgo.Rack(fmt.Sprintf("rack-%d", near.id)))
+		if after := c.metric(near, sample); after <= before {
+			t.Errorf("member %d served %v fetches before and %v after a read from its rack", near.id, before, after)
+		}
+	})
 }
 
 // A client that comes while nobody leads waits for the quorum rather than giving up: it needs a producer id first.
 func TestProducerThatComesWhileNobodyLeads(t *testing.T) {
-	c := newCluster(t, 3, 0)
+	c := newSocketCluster(t, 3, 0) // not in a bubble: see loadProducerID
 	c.leader()
 	for _, m := range c.members[1:] {
 		c.killMember(m)

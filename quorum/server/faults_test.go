@@ -10,6 +10,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -51,74 +52,75 @@ func TestWhatEndsAMember(t *testing.T) {
 	} {
 		for _, why := range row.errors {
 			t.Run(fmt.Sprintf("%s/%v", row.place, why), func(t *testing.T) {
-				t.Parallel()
-				var left atomic.Int32 // how often it is still to fail
-				fail := func() error {
-					if left.Add(-1) >= 0 {
-						return why
-					}
-					return nil
-				}
-				c := &cluster{t: t, mayErr: true}
-				if strings.HasPrefix(row.place, "dial") {
-					c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-						if err := fail(); err != nil {
-							return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+				synctest.Test(t, func(t *testing.T) {
+					var left atomic.Int32 // how often it is still to fail
+					fail := func() error {
+						if left.Add(-1) >= 0 {
+							return why
 						}
-						return (&net.Dialer{}).DialContext(ctx, network, address)
+						return nil
 					}
-					c.form(3, 0)
-					lost := c.leader()
-					if row.place == "dial" {
-						left.Store(3)
-						c.killMember(lost)
-					} else {
-						target := c.members[(slices.Index(c.members, lost)+1)%3]
-						c.post(lost, status.HandoffRequest{DryRun: true, Target: &status.ReplicaKey{NodeID: int32(target.id)}}) // waits until one may begin
-						left.Store(3)
-						c.post(lost, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(target.id)}})
-						c.await("the handoff to be over", func() bool { h := c.status(lost).Handoff; return h != nil && h.Done() })
-						if h := c.status(lost).Handoff; h.Phase != status.Succeeded || h.To != int32(target.id) {
-							t.Errorf("the handoff to %d ended as %+v", target.id, h)
+					c := &cluster{t: t, mayErr: true}
+					if strings.HasPrefix(row.place, "dial") {
+						c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+							if err := fail(); err != nil {
+								return nil, &net.OpError{Op: "dial", Net: network, Err: err}
+							}
+							return c.connect(ctx, network, address)
 						}
+						c.form(3, 0)
+						lost := c.leader()
+						if row.place == "dial" {
+							left.Store(3)
+							c.killMember(lost)
+						} else {
+							target := c.members[(slices.Index(c.members, lost)+1)%3]
+							c.post(lost, status.HandoffRequest{DryRun: true, Target: &status.ReplicaKey{NodeID: int32(target.id)}}) // waits until one may begin
+							left.Store(3)
+							c.post(lost, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(target.id)}})
+							c.await("the handoff to be over", func() bool { h := c.status(lost).Handoff; return h != nil && h.Done() })
+							if h := c.status(lost).Handoff; h.Phase != status.Succeeded || h.To != int32(target.id) {
+								t.Errorf("the handoff to %d ended as %+v", target.id, h)
+							}
+						}
+						if p, _ := c.produceRaw(c.leader(), build(t, -1, -1, -1, 1), -1); p.ErrorCode != 0 {
+							t.Errorf("an append to the next leader: %v", code(p.ErrorCode))
+						}
+						return
 					}
-					if p, _ := c.produceRaw(c.leader(), build(t, -1, -1, -1, 1), -1); p.ErrorCode != 0 {
-						t.Errorf("an append to the next leader: %v", code(p.ErrorCode))
+					c.form(1, 0)
+					m := c.leader()
+					c.killMember(m)
+					if row.place == "listen" {
+						left.Store(3)
+						m.listenError = fail
 					}
-					return
-				}
-				c.form(1, 0)
-				m := c.leader()
-				c.killMember(m)
-				if row.place == "listen" {
+					m.fs = vfs.WithFaults(c.disk, func(call vfs.Call) error {
+						if row.call != "" && call.Op == row.call && strings.HasSuffix(call.Path, row.file) {
+							return fail()
+						}
+						return nil
+					})
+					c.start(m)
+					if row.place == "listen" && row.outcome != goesOn {
+						c.ends(m, row.outcome)
+						return
+					}
+					c.leader()
 					left.Store(3)
-					m.listenError = fail
-				}
-				m.fs = vfs.WithFaults(vfs.OS, func(call vfs.Call) error {
-					if row.call != "" && call.Op == row.call && strings.HasSuffix(call.Path, row.file) {
-						return fail()
+					if strings.HasSuffix(row.place, "once") {
+						left.Store(1)
 					}
-					return nil
+					response, err := c.raw(m, produce(build(t, -1, -1, -1, 1), -1))
+					if err == nil {
+						err = code(response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
+					}
+					if row.outcome != goesOn {
+						c.ends(m, row.outcome)
+					} else if err != nil {
+						t.Errorf("an append: %v, want it to be taken", err)
+					}
 				})
-				c.start(m)
-				if row.place == "listen" && row.outcome != goesOn {
-					c.ends(m, row.outcome)
-					return
-				}
-				c.leader()
-				left.Store(3)
-				if strings.HasSuffix(row.place, "once") {
-					left.Store(1)
-				}
-				response, err := c.raw(m, produce(build(t, -1, -1, -1, 1), -1))
-				if err == nil {
-					err = code(response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
-				}
-				if row.outcome != goesOn {
-					c.ends(m, row.outcome)
-				} else if err != nil {
-					t.Errorf("an append: %v, want it to be taken", err)
-				}
 			})
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	mathrand "math/rand/v2"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -20,47 +19,47 @@ import (
 // A static voter whose volume is not mounted does not vote without what it has acknowledged: it ends if it is remembered, and
 // waits as long as the others have no leader. A new quorum begins by itself.
 func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
-	c := &cluster{t: t, static: true}
-	c.form(3, 0, "cluster.id="+testCluster)
-	empty := func(m *testMember) {
-		if err := os.RemoveAll(m.dir); err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{t: t, static: true}
+		c.form(3, 0, "cluster.id="+testCluster)
+		empty := func(m *testMember) {
+			c.removeAll(m.dir)
 		}
-	}
-	leader := c.leader()
-	c.append(c.client(), keyed("a", "1"))
-	unmounted, other := c.members[(leader.id+1)%3], c.members[(leader.id+2)%3]
+		leader := c.leader()
+		c.append(c.client(), keyed("a", "1"))
+		unmounted, other := c.members[(leader.id+1)%3], c.members[(leader.id+2)%3]
 
-	c.killMember(unmounted)
-	empty(unmounted)
-	c.start(unmounted)
-	var fatal *Fatal
-	if err := c.wait(unmounted); !errors.As(err, &fatal) || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "mounted") {
-		t.Fatalf("a voter that the leader knows from another directory ended with %v, want %s and what to look at", err, NotFormatted)
-	}
+		c.killMember(unmounted)
+		empty(unmounted)
+		c.start(unmounted)
+		var fatal *Fatal
+		if err := c.wait(unmounted); !errors.As(err, &fatal) || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "mounted") {
+			t.Fatalf("a voter that the leader knows from another directory ended with %v, want %s and what to look at", err, NotFormatted)
+		}
 
-	c.killMember(leader)
-	c.killMember(other)
-	c.start(other)
-	c.start(unmounted)
-	c.await("it to wait for a leader", func() bool {
-		_, why := c.health(unmounted, "/readyz")
-		return strings.Contains(why, "mounted") && strings.Contains(why, "no leader says")
+		c.killMember(leader)
+		c.killMember(other)
+		c.start(other)
+		c.start(unmounted)
+		c.await("it to wait for a leader", func() bool {
+			_, why := c.health(unmounted, "/readyz")
+			return strings.Contains(why, "mounted") && strings.Contains(why, "no leader says")
+		})
+		c.start(leader)
+		c.leader()
+		if got := c.readAll(1); string(got[0].Value) != "1" {
+			t.Errorf("read %q, want what was acknowledged", got[0].Value)
+		}
+
+		for _, m := range c.members {
+			c.killMember(m)
+			empty(m)
+		}
+		for _, m := range c.members {
+			c.start(m)
+		}
+		c.leader()
 	})
-	c.start(leader)
-	c.leader()
-	if got := c.readAll(1); string(got[0].Value) != "1" {
-		t.Errorf("read %q, want what was acknowledged", got[0].Value)
-	}
-
-	for _, m := range c.members {
-		c.killMember(m)
-		empty(m)
-	}
-	for _, m := range c.members {
-		c.start(m)
-	}
-	c.leader()
 }
 
 // After a power cut two of three come back without their volumes, and the third stays down for long.

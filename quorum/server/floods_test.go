@@ -165,7 +165,7 @@ func TestFloods(t *testing.T) {
 	if !lasts {
 		floodTime = 2 * time.Second
 	}
-	c, k := newSecureCluster(t, 3, 0)
+	c, k := newSecureSocketCluster(t, 3, 0)
 	for _, f := range floods(t) {
 		leader := c.leader()
 		follower := c.members[(leader.id+1)%3]
@@ -243,7 +243,7 @@ func BenchmarkAppendBesideFloods(b *testing.B) {
 	if _, err := exec.LookPath("chrt"); err != nil {
 		b.Skip(err)
 	}
-	c, k := newSecureCluster(b, 3, 0)
+	c, k := newSecureSocketCluster(b, 3, 0)
 	leader, client := c.leader(), c.appender(k)
 	c.append(client, keyed("warm", "up"))
 	for i, f := range floods(b) {

@@ -5,17 +5,13 @@ import (
 	"fmt"
 	"testing"
 	"time"
-
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // BenchmarkAppendBesideGroups is the latency of one writer's appends to three voters on this machine's disk, while a hundred groups
 // commit an offset every five seconds each, and while they do not: in turns of two seconds, as the machine is another at any moment.
 func BenchmarkAppendBesideGroups(b *testing.B) {
 	const groups, turn = 100, 2 * time.Second
-	c := newCluster(b, 3, 0)
+	c := newSocketCluster(b, 3, 0)
 	c.leader()
 	producer, committer := c.client(), c.client()
 	c.append(producer, keyed("warm", "up"))
@@ -48,18 +44,4 @@ func BenchmarkAppendBesideGroups(b *testing.B) {
 	commits := <-done
 	b.ReportMetric(2*float64(commits)/b.Elapsed().Seconds(), "commits/s")
 	took.report(b)
-}
-
-// commit commits an offset under the name of a group that has no members.
-func commit(ctx context.Context, client *kgo.Client, group string, offset int64) error {
-	request := kmsg.NewPtrOffsetCommitRequest()
-	request.Group = group
-	p := kmsg.NewOffsetCommitRequestTopicPartition()
-	p.Offset = offset
-	request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
-	response, err := request.RequestWith(ctx, client)
-	if err != nil {
-		return err
-	}
-	return kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
 }

@@ -8,6 +8,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -17,31 +18,32 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
-	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // Where there are no groups, whoever asks for one hears it at once, from any member, and the log says what to do instead.
 func TestGroupsAreRefusedAtOnce(t *testing.T) {
-	c := newCluster(t, 3, 0, "topic.mode=opaque")
-	c.leader()
-	for _, m := range c.members {
-		began := time.Now()
-		client := c.client(kgo.SeedBrokers(m.listeners[config.Client]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic))
-		if err := client.PollFetches(t.Context()).Err(); !errors.Is(err, kerr.UnsupportedVersion) {
-			t.Errorf("member %d: %v, want UNSUPPORTED_VERSION", m.id, err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, "topic.mode=opaque")
+		c.leader()
+		for _, m := range c.members {
+			began := time.Now()
+			client := c.client(kgo.SeedBrokers(m.listeners[config.Client]), kgo.ConsumerGroup("g"), kgo.ConsumeTopics(topic))
+			if err := client.PollFetches(t.Context()).Err(); !errors.Is(err, kerr.UnsupportedVersion) {
+				t.Errorf("member %d: %v, want UNSUPPORTED_VERSION", m.id, err)
+			}
+			if took := time.Since(began); took > 5*time.Second {
+				t.Errorf("member %d took %v to say so", m.id, took)
+			}
+			client.Close()
 		}
-		if took := time.Since(began); took > 5*time.Second {
-			t.Errorf("member %d took %v to say so", m.id, took)
+		said := 0
+		for _, m := range c.members {
+			said += len(m.said.with("Refused a consumer group"))
 		}
-		client.Close()
-	}
-	said := 0
-	for _, m := range c.members {
-		said += len(m.said.with("Refused a consumer group"))
-	}
-	if said == 0 || said > len(c.members) {
-		t.Errorf("logged %d times, want once at most each", said)
-	}
+		if said == 0 || said > len(c.members) {
+			t.Errorf("logged %d times, want once at most each", said)
+		}
+	})
 }
 
 // reader is a member of a group that commits each record once it has it, and says which.
@@ -61,7 +63,7 @@ func (c *cluster) subscribe(group string) *reader {
 		defer close(r.done)
 		for ctx.Err() == nil {
 			for _, record := range r.client.PollFetches(ctx).Records() {
-				if r.client.CommitRecords(ctx, record) == nil {
+				if commit(ctx, r.client, group, record.Offset+1) == nil {
 					r.heard <- record.Offset
 				}
 			}
@@ -92,69 +94,71 @@ func (r *reader) leave() {
 // One member of a group has the records. The next goes on where it stopped: after it has left, after a handoff, after the
 // leader was killed, and after all members of the quorum were.
 func TestGroupGoesOnWhereItStopped(t *testing.T) {
-	c := newCluster(t, 3, 0, small...)
-	c.leader()
-	producer := c.client()
-	written := int64(-1)
-	write := func() {
-		t.Helper()
-		r := keyed("k", "v")
-		c.append(producer, r)
-		written = r.Offset
-	}
-	expect := func(r *reader, when string) {
-		t.Helper()
-		if got := r.next(t); got != written {
-			t.Errorf("%s: got the record at offset %d, want %d", when, got, written)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, small...)
+		c.leader()
+		producer := c.client()
+		written := int64(-1)
+		write := func() {
+			t.Helper()
+			r := keyed("k", "v")
+			c.append(producer, r)
+			written = r.Offset
 		}
-	}
-	one := c.subscribe("g")
-	write()
-	expect(one, "at first")
-	for _, m := range c.members { // tools ask each of them
-		response, err := c.raw(m, kmsg.NewPtrListGroupsRequest())
-		if listed, ok := response.(*kmsg.ListGroupsResponse); err != nil || !ok || listed.ErrorCode != 0 || (len(listed.Groups) == 1) != (m == c.leader()) {
-			t.Errorf("member %d lists the groups %+v, %v", m.id, response, err)
+		expect := func(r *reader, when string) {
+			t.Helper()
+			if got := r.next(t); got != written {
+				t.Errorf("%s: got the record at offset %d, want %d", when, got, written)
+			}
 		}
-	}
-	two := c.subscribe("g")
-	write()
-	expect(one, "with a second member")
-	one.leave()
-	write()
-	expect(two, "after the first has left")
+		one := c.subscribe("g")
+		write()
+		expect(one, "at first")
+		for _, m := range c.members { // tools ask each of them
+			response, err := c.raw(m, kmsg.NewPtrListGroupsRequest())
+			if listed, ok := response.(*kmsg.ListGroupsResponse); err != nil || !ok || listed.ErrorCode != 0 || (len(listed.Groups) == 1) != (m == c.leader()) {
+				t.Errorf("member %d lists the groups %+v, %v", m.id, response, err)
+			}
+		}
+		two := c.subscribe("g")
+		write()
+		expect(one, "with a second member")
+		one.leave()
+		write()
+		expect(two, "after the first has left")
 
-	leader := c.leader()
-	if code, body, _ := c.post(leader, status.HandoffRequest{}); code != http.StatusAccepted {
-		t.Fatalf("handoff: %d %s", code, body)
-	}
-	c.await("the handoff", func() bool { return c.status(leader).Role != "Leader" })
-	write()
-	expect(two, "after a handoff")
-	leader = c.leader()
-	c.killMember(leader)
-	write()
-	expect(two, "after the leader was killed")
-	c.start(leader)
-	c.leader()
-	two.leave()
+		leader := c.leader()
+		if code, body, _ := c.post(leader, status.HandoffRequest{}); code != http.StatusAccepted {
+			t.Fatalf("handoff: %d %s", code, body)
+		}
+		c.await("the handoff", func() bool { return c.status(leader).Role != "Leader" })
+		write()
+		expect(two, "after a handoff")
+		leader = c.leader()
+		c.killMember(leader)
+		write()
+		expect(two, "after the leader was killed")
+		c.start(leader)
+		c.leader()
+		two.leave()
 
-	c.rewrite(written) // the log is cut, and the offset is in snapshots alone
-	end := written
-	for _, m := range c.members {
-		c.killMember(m)
-	}
-	for _, m := range c.members {
-		c.start(m)
-	}
-	c.leader()
-	three := c.subscribe("g")
-	if got := three.next(t); got <= end {
-		t.Errorf("after a restart of all members the group begins at offset %d again, and had read %d", got, end)
-	}
-	if position := c.committed("g"); position <= end {
-		t.Errorf("the group has committed offset %d, and had read %d", position, end)
-	}
+		c.rewrite(written) // the log is cut, and the offset is in snapshots alone
+		end := written
+		for _, m := range c.members {
+			c.killMember(m)
+		}
+		for _, m := range c.members {
+			c.start(m)
+		}
+		c.leader()
+		three := c.subscribe("g")
+		if got := three.next(t); got <= end {
+			t.Errorf("after a restart of all members the group begins at offset %d again, and had read %d", got, end)
+		}
+		if position := c.committed("g"); position <= end {
+			t.Errorf("the group has committed offset %d, and had read %d", position, end)
+		}
+	})
 }
 
 // committed is the committed offset of a group, as tools ask for it.
@@ -175,7 +179,7 @@ func (c *cluster) committed(group string) int64 {
 // forgetNotes makes a snapshot as a member of the first release does, which knows nothing of notes.
 func (c *cluster) forgetNotes(m *testMember) {
 	c.t.Helper()
-	d, err := storage.Open(vfs.OS, m.dir, storage.Options{NodeID: m.id})
+	d, err := storage.Open(c.disk, m.dir, storage.Options{NodeID: m.id})
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -193,71 +197,91 @@ func (c *cluster) forgetNotes(m *testMember) {
 func TestGroupsAfterSnapshotsWithoutNotes(t *testing.T) {
 	for forgetful := 1; forgetful <= 3; forgetful++ {
 		t.Run(fmt.Sprintf("%d of 3 members", forgetful), func(t *testing.T) {
-			c := newCluster(t, 3, 0)
-			c.leader()
-			one := c.subscribe("g")
-			written := keyed("k", "v")
-			c.append(c.client(), written)
-			one.next(t)
-			one.leave()
-			for _, m := range c.members {
-				c.stop(m)
-			}
-			for _, m := range c.members[:forgetful] {
-				c.forgetNotes(m)
-			}
-			for i, m := range c.members {
-				if forgetful == 2 && i == 2 { // the one that knows is late: the others must not do without it
-					c.leader()
-					time.Sleep(4 * beatEvery)
+			synctest.Test(t, func(t *testing.T) {
+				c := newCluster(t, 3, 0)
+				c.leader()
+				one := c.subscribe("g")
+				written := keyed("k", "v")
+				c.append(c.client(), written)
+				one.next(t)
+				one.leave()
+				for _, m := range c.members {
+					c.stop(m)
 				}
-				c.start(m)
-			}
-			two := c.subscribe("g")
-			next := keyed("k", "w")
-			c.append(c.client(), next)
-			want := next.Offset
-			if forgetful == 3 {
-				want = written.Offset
-			}
-			if got := two.next(t); got != want && (forgetful < 3 || got > next.Offset) {
-				t.Errorf("the group goes on with offset %d, want %d", got, want)
-			}
-			if forgetful == 3 {
-				return
-			}
-			for _, m := range c.members[:forgetful] { // each of them can lead by now, and knows the group
-				c.await("its notes", func() bool { return c.metric(m, "quorum_notes_complete") == 1 })
-			}
+				for _, m := range c.members[:forgetful] {
+					c.forgetNotes(m)
+				}
+				for i, m := range c.members {
+					if forgetful == 2 && i == 2 { // the one that knows is late: the others must not do without it
+						c.leader()
+						time.Sleep(4 * beatEvery)
+					}
+					c.start(m)
+				}
+				two := c.subscribe("g")
+				next := keyed("k", "w")
+				c.append(c.client(), next)
+				want := next.Offset
+				if forgetful == 3 {
+					want = written.Offset
+				}
+				if got := two.next(t); got != want && (forgetful < 3 || got > next.Offset) {
+					t.Errorf("the group goes on with offset %d, want %d", got, want)
+				}
+				if forgetful == 3 {
+					return
+				}
+				for _, m := range c.members[:forgetful] { // each of them can lead by now, and knows the group
+					c.await("its notes", func() bool { return c.metric(m, "quorum_notes_complete") == 1 })
+				}
+			})
 		})
 	}
 }
 
 // A few members cannot take the room of all groups, neither in the log nor in memory.
 func TestOversizedMembersAreRefused(t *testing.T) {
-	c := newCluster(t, 1, 0)
-	m := c.leader()
-	k := asker{}.open(t, m.listeners[config.Client])
-	for _, size := range []int{5 << 10, 60 << 10} {
-		much := strings.Repeat("x", size)
-		for _, request := range []kmsg.Request{
-			&kmsg.JoinGroupRequest{Group: "g", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte(much)}}},
-			&kmsg.SyncGroupRequest{Group: "g", GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberAssignment: []byte(much)}}},
-			&kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "m", RebalanceTimeoutMillis: 1000, SubscribedTopicNames: []string{much}},
-		} {
-			response := request.ResponseKind()
-			if !k.send(request, response) {
-				t.Fatalf("the connection was closed for %d bytes", size)
-			}
-			if code := reflect.ValueOf(response).Elem().FieldByName("ErrorCode").Int(); code != int64(kerr.UnknownServerError.Code) {
-				t.Errorf("%s of %d bytes is told error %d", kmsg.NameForKey(request.Key()), size, code)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		m := c.leader()
+		k := asker{}.open(c, m.listeners[config.Client])
+		for _, size := range []int{5 << 10, 60 << 10} {
+			much := strings.Repeat("x", size)
+			for _, request := range []kmsg.Request{
+				&kmsg.JoinGroupRequest{Group: "g", SessionTimeoutMillis: 10_000, ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range", Metadata: []byte(much)}}},
+				&kmsg.SyncGroupRequest{Group: "g", GroupAssignment: []kmsg.SyncGroupRequestGroupAssignment{{MemberAssignment: []byte(much)}}},
+				&kmsg.ConsumerGroupHeartbeatRequest{Group: "g", MemberID: "m", RebalanceTimeoutMillis: 1000, SubscribedTopicNames: []string{much}},
+			} {
+				response := request.ResponseKind()
+				if !k.send(request, response) {
+					t.Fatalf("the connection was closed for %d bytes", size)
+				}
+				if code := reflect.ValueOf(response).Elem().FieldByName("ErrorCode").Int(); code != int64(kerr.UnknownServerError.Code) {
+					t.Errorf("%s of %d bytes is told error %d", kmsg.NameForKey(request.Key()), size, code)
+				}
 			}
 		}
+		if err := commit(t.Context(), c.client(), "another", 1); err != nil {
+			t.Errorf("another group cannot commit: %v", err)
+		}
+		if lines := m.said.with("exceed 4 KiB"); len(lines) == 0 {
+			t.Error("the log does not say why")
+		}
+	})
+}
+
+// commit commits an offset, as a member of the group if the client is one. franz-go's own commit waits for a mutex during a
+// rebalance, which would stop a bubble's clock.
+func commit(ctx context.Context, client *kgo.Client, group string, offset int64) error {
+	request := kmsg.NewPtrOffsetCommitRequest()
+	request.Group = group
+	request.MemberID, request.Generation = client.GroupMetadata()
+	p := kmsg.NewOffsetCommitRequestTopicPartition()
+	p.Offset = offset
+	request.Topics = []kmsg.OffsetCommitRequestTopic{{Topic: topic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{p}}}
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return err
 	}
-	if err := commit(t.Context(), c.client(), "another", 1); err != nil {
-		t.Errorf("another group cannot commit: %v", err)
-	}
-	if lines := m.said.with("exceed 4 KiB"); len(lines) == 0 {
-		t.Error("the log does not say why")
-	}
+	return kerr.ErrorForCode(response.Topics[0].Partitions[0].ErrorCode)
 }

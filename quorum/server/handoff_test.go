@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -31,7 +32,7 @@ func (c *cluster) postOnce(m *testMember, request any) (int, []byte, http.Header
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	client := *httpClient
+	client := *c.http
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	r, err := client.Post("http://"+m.listeners[config.Admin]+status.HandoffPath, "application/json", bytes.NewReader(body))
 	if err != nil {
@@ -59,98 +60,104 @@ func (c *cluster) lead(m *testMember) {
 }
 
 func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	l := c.load(4)
-	c.appendsGoOn()
-	for i, target := range []*testMember{c.members[0], c.members[1], c.members[2], c.members[0]} {
-		if target == leader {
-			continue
-		}
-		before := c.status(leader)
-		code, body, _ := c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
-		var accepted status.HandoffAccepted
-		if err := json.Unmarshal(body, &accepted); code != http.StatusAccepted || err != nil || accepted.ID == "" {
-			t.Fatalf("handoff %d: %d %s", i, code, body)
-		}
-		var done *status.Handoff
-		c.await("the handoff to be over", func() bool {
-			s := c.status(leader)
-			if s == nil || s.Handoff == nil || s.Handoff.ID != accepted.ID || !s.Handoff.Done() {
-				return false
-			}
-			done = s.Handoff
-			return true
-		})
-		if done.Phase != status.Succeeded || done.To != int32(target.id) || done.ToEpoch != before.Epoch+1 {
-			t.Fatalf("handoff %d from epoch %d to node %d ended as %+v", i, before.Epoch, target.id, done)
-		}
-		if gap := done.WriteGap.Std(); gap <= 0 || gap > time.Second || done.MeasuredBy != "old-leader" {
-			t.Errorf("handoff %d: write gap %v measured by %q", i, gap, done.MeasuredBy)
-		}
-		t.Logf("handoff to %d: converge %v, write gap %v", target.id, done.Converge, done.WriteGap)
-		leader = target
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		l := c.load(4)
 		c.appendsGoOn()
-	}
-	t.Logf("longest gap %v", l.end())
+		for i, target := range []*testMember{c.members[0], c.members[1], c.members[2], c.members[0]} {
+			if target == leader {
+				continue
+			}
+			before := c.status(leader)
+			code, body, _ := c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
+			var accepted status.HandoffAccepted
+			if err := json.Unmarshal(body, &accepted); code != http.StatusAccepted || err != nil || accepted.ID == "" {
+				t.Fatalf("handoff %d: %d %s", i, code, body)
+			}
+			var done *status.Handoff
+			c.await("the handoff to be over", func() bool {
+				s := c.status(leader)
+				if s == nil || s.Handoff == nil || s.Handoff.ID != accepted.ID || !s.Handoff.Done() {
+					return false
+				}
+				done = s.Handoff
+				return true
+			})
+			if done.Phase != status.Succeeded || done.To != int32(target.id) || done.ToEpoch != before.Epoch+1 {
+				t.Fatalf("handoff %d from epoch %d to node %d ended as %+v", i, before.Epoch, target.id, done)
+			}
+			if gap := done.WriteGap.Std(); gap <= 0 || gap > time.Second || done.MeasuredBy != "old-leader" {
+				t.Errorf("handoff %d: write gap %v measured by %q", i, gap, done.MeasuredBy)
+			}
+			t.Logf("handoff to %d: converge %v, write gap %v", target.id, done.Converge, done.WriteGap)
+			leader = target
+			c.appendsGoOn()
+		}
+		t.Logf("longest gap %v", l.end())
+	})
 }
 
 func TestHandoffIsRefusedWithAReason(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	epoch := c.status(leader).Epoch
-	tests := []struct {
-		name    string
-		request any
-		code    int
-		says    string
-	}{
-		{"another epoch", status.HandoffRequest{ExpectEpoch: epoch + 1}, http.StatusConflict, "epoch"},
-		{"to an observer", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: 1000}}, http.StatusConflict, "1000"},
-		{"to itself", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(leader.id)}}, http.StatusConflict, fmt.Sprint(leader.id)},
-		{"to nobody", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: 77}}, http.StatusConflict, "77"},
-		{"a negative id", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: -4}}, http.StatusBadRequest, "-4"},
-		{"a field that is not known", map[string]any{"targt": 1}, http.StatusBadRequest, "targt"},
-	}
-	for _, test := range tests {
-		t.Run(test.name, func(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		epoch := c.status(leader).Epoch
+		tests := []struct {
+			name    string
+			request any
+			code    int
+			says    string
+		}{
+			{"another epoch", status.HandoffRequest{ExpectEpoch: epoch + 1}, http.StatusConflict, "epoch"},
+			{"to an observer", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: 1000}}, http.StatusConflict, "1000"},
+			{"to itself", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(leader.id)}}, http.StatusConflict, fmt.Sprint(leader.id)},
+			{"to nobody", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: 77}}, http.StatusConflict, "77"},
+			{"a negative id", status.HandoffRequest{Target: &status.ReplicaKey{NodeID: -4}}, http.StatusBadRequest, "-4"},
+			{"a field that is not known", map[string]any{"targt": 1}, http.StatusBadRequest, "targt"},
+		}
+		for _, test := range tests {
 			code, body, _ := c.post(leader, test.request)
 			var p status.Problem
 			if err := json.Unmarshal(body, &p); err != nil || code != test.code || !strings.Contains(p.Message, test.says) {
-				t.Errorf("answered %d %s, want %d and a message with %q", code, body, test.code, test.says)
+				t.Errorf("%s: answered %d %s, want %d and a message with %q", test.name, code, body, test.code, test.says)
 			}
-		})
-	}
-	if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch {
-		t.Errorf("after refusals: %s in epoch %d", s.Role, s.Epoch)
-	}
+		}
+		if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch {
+			t.Errorf("after refusals: %s in epoch %d", s.Role, s.Epoch)
+		}
+	})
 }
 
 func TestHandoffDryRunChangesNothing(t *testing.T) {
-	c := newCluster(t, 3, 0)
-	leader := c.leader()
-	epoch := c.status(leader).Epoch
-	code, body, _ := c.post(leader, status.HandoffRequest{DryRun: true})
-	var accepted status.HandoffAccepted
-	if err := json.Unmarshal(body, &accepted); err != nil || code != http.StatusOK || !accepted.DryRun || accepted.ID != "" || accepted.Target.NodeID == int32(leader.id) {
-		t.Fatalf("dry run: %d %s", code, body)
-	}
-	if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch || s.Handoff != nil {
-		t.Errorf("after a dry run: %s in epoch %d, handoff %+v", s.Role, s.Epoch, s.Handoff)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		leader := c.leader()
+		epoch := c.status(leader).Epoch
+		code, body, _ := c.post(leader, status.HandoffRequest{DryRun: true})
+		var accepted status.HandoffAccepted
+		if err := json.Unmarshal(body, &accepted); err != nil || code != http.StatusOK || !accepted.DryRun || accepted.ID != "" || accepted.Target.NodeID == int32(leader.id) {
+			t.Fatalf("dry run: %d %s", code, body)
+		}
+		if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch || s.Handoff != nil {
+			t.Errorf("after a dry run: %s in epoch %d, handoff %+v", s.Role, s.Epoch, s.Handoff)
+		}
+	})
 }
 
 func TestAdminRedirectsToTheLeader(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	for _, m := range c.members {
-		if m == leader {
-			continue
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		for _, m := range c.members {
+			if m == leader {
+				continue
+			}
+			code, body, header := c.post(m, status.HandoffRequest{DryRun: true})
+			want := "http://" + leader.listeners[config.Admin] + status.HandoffPath
+			if code != http.StatusTemporaryRedirect || header.Get("Location") != want {
+				t.Errorf("member %d answered %d to %q (%s), want a redirect to %s", m.id, code, header.Get("Location"), body, want)
+			}
 		}
-		code, body, header := c.post(m, status.HandoffRequest{DryRun: true})
-		want := "http://" + leader.listeners[config.Admin] + status.HandoffPath
-		if code != http.StatusTemporaryRedirect || header.Get("Location") != want {
-			t.Errorf("member %d answered %d to %q (%s), want a redirect to %s", m.id, code, header.Get("Location"), body, want)
-		}
-	}
+	})
 }

@@ -14,7 +14,7 @@ var idleFor = flags.Duration("idle", 3*time.Second, "how long TestPR20IdleMember
 // PR-20: who has nothing to do does next to nothing: leader, followers and observer, and then a voter and an observer that have
 // no leader.
 func TestPR20IdleMembersAreIdle(t *testing.T) {
-	c := newCluster(t, 3, 1)
+	c := newSocketCluster(t, 3, 1)
 	leader := c.leader()
 	idle := func(what string) {
 		t.Helper()

@@ -4,7 +4,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"os"
 	"path/filepath"
 	"testing"
 	"time"
@@ -22,7 +21,6 @@ type keeper struct {
 	authority *identity.Authority
 	access    identity.Access
 	believed  []byte // ca.crt
-	dir       string
 }
 
 // passwords of the users are their names.
@@ -32,7 +30,7 @@ func newKeeper(t testing.TB) *keeper {
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &keeper{t: t, authority: authority, dir: t.TempDir(), access: identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{}}}
+	k := &keeper{t: t, authority: authority, access: identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{}}}
 	k.believed = identity.CertificatePEM(authority.Certificate.Raw)
 	for _, role := range []identity.Role{identity.None, identity.Read, identity.Append, identity.Admin} {
 		keys, err := identity.KeysOf(string(role))
@@ -56,18 +54,13 @@ func (k *keeper) member(id raft.NodeID) identity.Name {
 func (k *keeper) write(m *testMember) {
 	k.t.Helper()
 	owner, _ := k.signed(k.member(m.id))
-	dir := filepath.Join(k.dir, fmt.Sprint(m.id))
+	dir := filepath.Join(m.cluster.root, "access", fmt.Sprint(m.id))
 	m.access = filepath.Join(dir, "access.properties")
-	if err := os.MkdirAll(dir, 0o700); err != nil {
-		k.t.Fatal(err)
-	}
 	for _, f := range []struct {
 		name string
 		text []byte
 	}{{MemberFile, owner}, {AuthorityFile, k.believed}, {"access.properties", k.access.Render()}} {
-		if err := os.WriteFile(filepath.Join(dir, f.name), f.text, 0o600); err != nil {
-			k.t.Fatal(err)
-		}
+		m.cluster.writeFile(filepath.Join(dir, f.name), f.text)
 	}
 }
 
@@ -123,7 +116,16 @@ func login(user, password string) kgo.Opt {
 
 func (c *cluster) appender(k *keeper, opts ...kgo.Opt) *kgo.Client {
 	if k != nil {
-		opts = append(opts, kgo.DialTLSConfig(k.tls(identity.Name{})), login("append", "append"))
+		opts = append(opts, c.withTLS(k.tls(identity.Name{})), login("append", "append"))
 	}
 	return c.client(append(opts, kgo.ProducerLinger(0), kgo.ProducerBatchCompression(kgo.NoCompression()))...)
+}
+
+// newSecureSocketCluster is newSecureCluster on loopback sockets and the real disk.
+func newSecureSocketCluster(t testing.TB, voters, observers int, extra ...string) (*cluster, *keeper) {
+	t.Helper()
+	k := newKeeper(t)
+	c := &cluster{t: t, sockets: true, prepare: k.write}
+	c.form(voters, observers, extra...)
+	return c, k
 }

@@ -4,44 +4,32 @@ import (
 	"fmt"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 )
 
-// PR-29: an append that nothing follows is answered when its linger is over. Were it left until something else wakes the loop,
-// it would take as long as that. The quicker ones of twenty are compared with those without a linger, beside the same
-// other processes; the best of three attempts counts.
+// PR-29: an append that no other follows is acknowledged when its linger ends, not when something else next wakes the loop.
 func TestPR29LoneAppendIsAnsweredAfterItsLinger(t *testing.T) {
-	const linger = 25 * time.Millisecond
-	for _, voters := range []int{1, 3} {
-		plain, lingering := newCluster(t, voters, 0), newCluster(t, voters, 0, fmt.Sprintf("controller.quorum.append.linger.ms=%d", linger.Milliseconds()))
-		for attempt := range 3 {
-			usual, took := lone(plain), lone(lingering)
-			t.Logf("%d voters: %v, without a linger %v", voters, took, usual)
-			if took < linger {
-				t.Errorf("%d voters: a lone append took %v, less than its linger", voters, took)
-			}
-			if took < usual+linger+20*time.Millisecond {
-				break
-			}
-			if attempt == 2 {
-				t.Errorf("%d voters: a lone append took %v, want its linger and what it takes without, %v", voters, took, usual)
+	synctest.Test(t, func(t *testing.T) {
+		const linger = 25 * time.Millisecond
+		for _, voters := range []int{1, 3} {
+			usual := loneAppends(newCluster(t, voters, 0))
+			took := loneAppends(newCluster(t, voters, 0, fmt.Sprintf("controller.quorum.append.linger.ms=%d", linger.Milliseconds())))
+			if slices.Min(took) < linger || slices.Max(took) > slices.Max(usual)+linger {
+				t.Errorf("%d voters: appends took %v, want the linger of %v plus what they take without it, %v", voters, took, linger, usual)
 			}
 		}
-	}
+	})
 }
 
-// lone appends twenty times, with silence in between, and returns how long the quickest quarter takes at most.
-func lone(c *cluster) time.Duration {
+// loneAppends returns the latencies of twenty appends with pauses between them.
+func loneAppends(c *cluster) (took []time.Duration) {
 	c.t.Helper()
-	w := newWire(c.t, c.leader())
+	w := newWire(c.t, c.settled())
 	request := produceOf(batchOf(c.t, 1, 10))
-	var all []time.Duration
 	for i := range 20 {
-		time.Sleep(time.Duration(i*7%50) * time.Millisecond) // the silence
-		began := time.Now()
-		w.ask(request)
-		all = append(all, time.Since(began))
+		time.Sleep(time.Duration(i*7%50) * time.Millisecond)
+		took = append(took, timed(func() { w.ask(request) }))
 	}
-	slices.Sort(all)
-	return all[len(all)/4]
+	return took
 }

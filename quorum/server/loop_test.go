@@ -5,6 +5,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -40,25 +41,27 @@ func TestRequestThatCameAsTheLoopEndedIsTurnedAway(t *testing.T) {
 
 // PR-36: who is woken late, by a disk that holds up the loop or for want of processor time, can be told from one that was not.
 func TestPR36LateTicksAreCounted(t *testing.T) {
-	c := newCluster(t, 1, 0)
-	m := c.leader()
-	c.stop(m)
-	var slow atomic.Bool
-	m.fs = vfs.WithFaults(vfs.OS, func(call vfs.Call) error {
-		if slow.Load() && call.Op == vfs.OpWrite && strings.HasSuffix(call.Path, ".log") {
-			time.Sleep(beatEvery + 2*lateAfter) // no deadline is later than that
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		m := c.leader()
+		c.stop(m)
+		var slow atomic.Bool
+		m.fs = vfs.WithFaults(c.disk, func(call vfs.Call) error {
+			if slow.Load() && call.Op == vfs.OpWrite && strings.HasSuffix(call.Path, ".log") {
+				time.Sleep(beatEvery + 2*lateAfter) // no deadline is later than that
+			}
+			return nil
+		})
+		c.start(m)
+		c.leader()
+		before := c.metric(m, "quorum_late_ticks_total")
+		if before < 0 {
+			t.Fatal("the metric is missing")
 		}
-		return nil
+		slow.Store(true)
+		c.append(c.client(), keyed("k", "v"))
+		c.await("the late tick to be counted", func() bool { return c.metric(m, "quorum_late_ticks_total") > before })
 	})
-	c.start(m)
-	c.leader()
-	before := c.metric(m, "quorum_late_ticks_total")
-	if before < 0 {
-		t.Fatal("the metric is missing")
-	}
-	slow.Store(true)
-	c.append(c.client(), keyed("k", "v"))
-	c.await("the late tick to be counted", func() bool { return c.metric(m, "quorum_late_ticks_total") > before })
 }
 
 // One deadline that was missed is one late tick, however often the loop comes round before it looks at its timers.

@@ -6,6 +6,7 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -15,11 +16,11 @@ import (
 // another address. Of the two other voters one is down, so that it takes the one that is left and the newcomer to go on: who
 // waits for an answer of the dead address has to look the name up again. Both lead and follow again within six seconds.
 func TestPR25ReplacedLeaderAtAnotherAddress(t *testing.T) {
-	withinBestOf3(t, 6*time.Second, func(t *testing.T) time.Duration {
-		var old hungHost
+	synctest.Test(t, func(t *testing.T) {
 		var moved atomic.Bool
 		var asked atomic.Int32 // for the name, after the move
 		c := &cluster{t: t}
+		old := &hungHost{cluster: c}
 		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			switch {
 			case address != c.members[0].listeners[config.Controller]:
@@ -28,7 +29,7 @@ func TestPR25ReplacedLeaderAtAnotherAddress(t *testing.T) {
 			default:
 				return old.dial(ctx, network, address)
 			}
-			return new(net.Dialer).DialContext(ctx, network, address)
+			return c.connect(ctx, network, address)
 		}
 		t.Cleanup(old.close)
 		c.form(3, 0)
@@ -56,33 +57,36 @@ func TestPR25ReplacedLeaderAtAnotherAddress(t *testing.T) {
 			t.Error("nobody looked the name up again")
 		}
 		c.await("the Fetch of the other voter to be given up", func() bool { return old.left.Load() > 0 })
-		return took
+		if took >= 6*time.Second {
+			t.Errorf("the quorum was back after %v, want less than 6 s", took)
+		}
 	})
 }
 
 // hungHost passes connections on until it hangs. Then nothing passes any more, and no end of a connection either.
 type hungHost struct {
-	hangs  atomic.Bool
-	left   atomic.Int32 // connections that were given up from outside since it hangs
-	mu     sync.Mutex
-	conns  []net.Conn
-	copies sync.WaitGroup
+	cluster *cluster
+	hangs   atomic.Bool
+	left    atomic.Int32 // connections that were given up from outside since it hangs
+	mu      sync.Mutex
+	conns   []net.Conn
+	copies  sync.WaitGroup
 }
 
 func (h *hungHost) dial(ctx context.Context, network, address string) (net.Conn, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
+	l, err := h.cluster.listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return nil, err
 	}
 	defer l.Close()
-	outside, err := new(net.Dialer).DialContext(ctx, network, l.Addr().String())
+	outside, err := h.cluster.connect(ctx, network, l.Addr().String())
 	if err != nil {
 		return nil, err
 	}
 	inside, err := l.Accept()
 	if err == nil && !h.hangs.Load() {
 		var host net.Conn
-		if host, err = new(net.Dialer).DialContext(ctx, network, address); err == nil {
+		if host, err = h.cluster.connect(ctx, network, address); err == nil {
 			h.keep(host)
 			h.copies.Go(func() { h.pass(inside, host) })
 			h.copies.Go(func() { h.pass(host, inside) })

@@ -45,7 +45,7 @@ func TestSC01FlappingObserversKeepNobodyBusy(t *testing.T) {
 	const observers, lives = 200, 4
 	// The observers run in this process, too. On a busy machine the system interrupts a thread that has worked for long: the
 	// leader's loop must not be interrupted for their work.
-	c := &cluster{t: t, threads: true}
+	c := &cluster{t: t, sockets: true, threads: true}
 	c.form(1, 0, fmt.Sprintf("quorum.max.observers=%d", 3*observers), fmt.Sprintf("max.connections.per.ip=%d", 2*observers))
 	m := c.leader()
 	before := c.status(m)

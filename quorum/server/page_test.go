@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -13,67 +14,69 @@ import (
 
 // What the page shows is tried in a browser (hack/browser). Here: what it is made of, and that a dead member is named.
 func TestThePageOfOneMemberShowsAll(t *testing.T) {
-	c := newCluster(t, 3, 1)
-	leader := c.leader()
-	observer := c.members[3]
-	get := func(path string) (code int, header http.Header, body []byte) {
-		t.Helper()
-		r, err := httpClient.Get("http://" + observer.listeners[config.Health] + path)
-		if err != nil {
-			t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 1)
+		leader := c.leader()
+		observer := c.members[3]
+		get := func(path string) (code int, header http.Header, body []byte) {
+			t.Helper()
+			r, err := c.http.Get("http://" + observer.listeners[config.Health] + path)
+			if err != nil {
+				t.Fatal(err)
+			}
+			defer r.Body.Close()
+			if body, err = io.ReadAll(r.Body); err != nil {
+				t.Fatal(err)
+			}
+			return r.StatusCode, r.Header, body
 		}
-		defer r.Body.Close()
-		if body, err = io.ReadAll(r.Body); err != nil {
-			t.Fatal(err)
+		code, header, body := get("/")
+		if code != http.StatusOK || !strings.HasPrefix(header.Get("Content-Type"), "text/html") || string(body) != page {
+			t.Errorf("GET / answers %d, %s, %d bytes", code, header.Get("Content-Type"), len(body))
 		}
-		return r.StatusCode, r.Header, body
-	}
-	code, header, body := get("/")
-	if code != http.StatusOK || !strings.HasPrefix(header.Get("Content-Type"), "text/html") || string(body) != page {
-		t.Errorf("GET / answers %d, %s, %d bytes", code, header.Get("Content-Type"), len(body))
-	}
-	if code, _, _ := get("/nothing"); code != http.StatusNotFound {
-		t.Errorf("GET /nothing answers %d, want 404", code)
-	}
+		if code, _, _ := get("/nothing"); code != http.StatusNotFound {
+			t.Errorf("GET /nothing answers %d, want 404", code)
+		}
 
-	members := func() map[int32]status.Answer {
-		t.Helper()
-		_, _, body := get(status.MembersPath)
-		var m status.Members
-		if err := json.Unmarshal(body, &m); err != nil {
-			t.Fatal(err)
+		members := func() map[int32]status.Answer {
+			t.Helper()
+			_, _, body := get(status.MembersPath)
+			var m status.Members
+			if err := json.Unmarshal(body, &m); err != nil {
+				t.Fatal(err)
+			}
+			if m.NodeID != int32(observer.id) {
+				t.Errorf("node %d was asked, and %d answers", observer.id, m.NodeID)
+			}
+			all := map[int32]status.Answer{}
+			for _, a := range m.Members {
+				all[a.NodeID] = a
+			}
+			return all
 		}
-		if m.NodeID != int32(observer.id) {
-			t.Errorf("node %d was asked, and %d answers", observer.id, m.NodeID)
+		all := members()
+		if len(all) != 4 {
+			t.Fatalf("%d members answer, want three voters and the observer that was asked: %+v", len(all), all)
 		}
-		all := map[int32]status.Answer{}
-		for _, a := range m.Members {
-			all[a.NodeID] = a
+		for id, a := range all {
+			if a.Status == nil || a.Status.NodeID != id || a.Error != "" {
+				t.Errorf("node %d: %+v", id, a)
+			}
 		}
-		return all
-	}
-	all := members()
-	if len(all) != 4 {
-		t.Fatalf("%d members answer, want three voters and the observer that was asked: %+v", len(all), all)
-	}
-	for id, a := range all {
-		if a.Status == nil || a.Status.NodeID != id || a.Error != "" {
-			t.Errorf("node %d: %+v", id, a)
+		if s := all[int32(leader.id)].Status; s == nil || s.Role != "Leader" || len(s.Observers) != 1 {
+			t.Errorf("the leader says %+v", s)
 		}
-	}
-	if s := all[int32(leader.id)].Status; s == nil || s.Role != "Leader" || len(s.Observers) != 1 {
-		t.Errorf("the leader says %+v", s)
-	}
 
-	c.killMember(leader)
-	c.await("an answer that names the dead member", func() bool { return members()[int32(leader.id)].Error != "" })
-	next := c.leader()
-	c.await("the election among the events", func() bool {
-		s := members()[int32(next.id)].Status
-		if s == nil || len(s.Recent) == 0 {
-			return false
-		}
-		e := s.Recent[len(s.Recent)-1]
-		return e.Kind == status.LeaderElected && e.NodeID == int32(next.id) && e.Epoch == s.Epoch && !e.At.IsZero()
+		c.killMember(leader)
+		c.await("an answer that names the dead member", func() bool { return members()[int32(leader.id)].Error != "" })
+		next := c.leader()
+		c.await("the election among the events", func() bool {
+			s := members()[int32(next.id)].Status
+			if s == nil || len(s.Recent) == 0 {
+				return false
+			}
+			e := s.Recent[len(s.Recent)-1]
+			return e.Kind == status.LeaderElected && e.NodeID == int32(next.id) && e.Epoch == s.Epoch && !e.At.IsZero()
+		})
 	})
 }

@@ -22,7 +22,7 @@ import (
 // TestLargeFetches: what is sent from the file arrives as it lies there, at a follower that has much to catch up with, and
 // at clients of both, whatever else they ask for in the same request.
 func TestLargeFetches(t *testing.T) {
-	c := newCluster(t, 3, 0)
+	c := newSocketCluster(t, 3, 0)
 	leader := c.leader()
 	follower := c.members[0]
 	if follower == leader {
@@ -69,7 +69,7 @@ func TestLargeFetches(t *testing.T) {
 // TestSnapshotsAreSentFromTheFile: a FetchSnapshot brings what lies there, also if the checkpoint is removed while a slow
 // reader is being served, and takes none of the heap for it.
 func TestSnapshotsAreSentFromTheFile(t *testing.T) {
-	c := newCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
+	c := newSocketCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
 	leader := c.leader()
 	file, id := snapshotOf(c, leader, 8<<20)
 	content, err := os.ReadFile(file)
@@ -140,7 +140,7 @@ func snapshotOf(c *cluster, leader *testMember, size int) (file string, id raft.
 func TestRecordsCostNoAllocation(t *testing.T) {
 	produce, fetch := map[int]float64{}, map[int]float64{}
 	for _, records := range []int{1, 1000} {
-		c := newCluster(t, 1, 0)
+		c := newSocketCluster(t, 1, 0)
 		w := newWire(t, c.leader())
 		raw := batchOf(t, records, 2000/records)
 		request := produceOf(raw)
@@ -231,7 +231,7 @@ func newWire(t testing.TB, m *testMember) *wireClient { return newWireTo(t, m, c
 
 func newWireTo(t testing.TB, m *testMember, listener string) *wireClient {
 	t.Helper()
-	conn, err := net.Dial("tcp", m.listeners[listener])
+	conn, err := m.cluster.connect(t.Context(), "tcp", m.listeners[listener])
 	if err != nil {
 		t.Fatal(err)
 	}

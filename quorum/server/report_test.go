@@ -14,74 +14,79 @@ import (
 	"sync"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // PR-24: a voter that takes every connection and reads nothing starves nobody: the others lead, follow and commit as before.
 func TestPR24SilentPeerStarvesNobody(t *testing.T) {
-	hole, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var taken []net.Conn
-	var swallowed atomic.Int32
-	var taking sync.WaitGroup
-	taking.Go(func() {
-		for {
-			conn, err := hole.Accept()
-			if err != nil {
-				return
+	synctest.Test(t, func(t *testing.T) {
+		memory := memnet.New(time.Millisecond)
+		hole, err := memory.Listen(t.Context(), "tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var taken []net.Conn
+		var swallowed atomic.Int32
+		var taking sync.WaitGroup
+		taking.Go(func() {
+			for {
+				conn, err := hole.Accept()
+				if err != nil {
+					return
+				}
+				taken = append(taken, conn)
+				swallowed.Add(1)
 			}
-			taken = append(taken, conn)
-			swallowed.Add(1)
+		})
+		var silent atomic.Pointer[string] // address
+		c := &cluster{t: t, net: memory, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			if s := silent.Load(); s != nil && *s == address {
+				address = hole.Addr().String()
+			}
+			return memory.Dial(ctx, network, address)
+		}}
+		t.Cleanup(func() {
+			hole.Close()
+			taking.Wait()
+			for _, conn := range taken {
+				conn.Close()
+			}
+		})
+		// Who waits for the silent voter waits for all of this: long enough that a busy machine is not mistaken for it.
+		const timeout = 4 * time.Second
+		c.form(3, 0, fmt.Sprintf("controller.quorum.request.timeout.ms=%d", timeout.Milliseconds()),
+			fmt.Sprintf("controller.quorum.fetch.timeout.ms=%d", timeout.Milliseconds()))
+		leader := c.leader()
+		before := c.status(leader)
+		m := c.members[0]
+		if m == leader {
+			m = c.members[1]
 		}
-	})
-	var silent atomic.Pointer[string] // address
-	c := &cluster{t: t, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-		if s := silent.Load(); s != nil && *s == address {
-			address = hole.Addr().String()
-		}
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}}
-	t.Cleanup(func() {
-		hole.Close()
-		taking.Wait()
-		for _, conn := range taken {
-			conn.Close()
-		}
-	})
-	// Who waits for the silent voter waits for all of this: long enough that a busy machine is not mistaken for it.
-	const timeout = 4 * time.Second
-	c.form(3, 0, fmt.Sprintf("controller.quorum.request.timeout.ms=%d", timeout.Milliseconds()),
-		fmt.Sprintf("controller.quorum.fetch.timeout.ms=%d", timeout.Milliseconds()))
-	leader := c.leader()
-	before := c.status(leader)
-	m := c.members[0]
-	if m == leader {
-		m = c.members[1]
-	}
-	silent.Store(new(m.listeners[config.Controller]))
-	c.killMember(m)
-	l := c.load(2)
-	c.appendsGoOn()
-	for until := time.Now().Add(2 * timeout); time.Now().Before(until); { // longer than any timeout, check-quorum's too
+		silent.Store(new(m.listeners[config.Controller]))
+		c.killMember(m)
+		l := c.load(2)
 		c.appendsGoOn()
-	}
-	gap := l.end()
-	if s := c.status(leader); s.Role != "Leader" || s.Epoch != before.Epoch {
-		t.Errorf("%s of epoch %d, was Leader of %d", s.Role, s.Epoch, before.Epoch)
-	}
-	if swallowed.Load() == 0 {
-		t.Error("nobody spoke to the silent voter: the test shows nothing")
-	}
-	if gap > timeout/2 {
-		t.Errorf("longest gap without an acknowledged append is %v: somebody waited for the silent voter", gap)
-	}
+		for until := time.Now().Add(2 * timeout); time.Now().Before(until); { // longer than any timeout, check-quorum's too
+			c.appendsGoOn()
+		}
+		gap := l.end()
+		if s := c.status(leader); s.Role != "Leader" || s.Epoch != before.Epoch {
+			t.Errorf("%s of epoch %d, was Leader of %d", s.Role, s.Epoch, before.Epoch)
+		}
+		if swallowed.Load() == 0 {
+			t.Error("nobody spoke to the silent voter: the test shows nothing")
+		}
+		if gap > timeout/2 {
+			t.Errorf("longest gap without an acknowledged append is %v: somebody waited for the silent voter", gap)
+		}
+	})
 }
 
 // PR-33: a panic in any goroutine of a member ends its process: nobody recovers, so there is never a live port with a dead loop
@@ -113,7 +118,7 @@ func TestPR33PanicEndsTheProcess(t *testing.T) {
 func panics(t *testing.T, where string) {
 	name, op, _ := strings.Cut(where, " ")
 	var armed atomic.Bool
-	c := newCluster(t, 1, 0)
+	c := newSocketCluster(t, 1, 0)
 	m := c.leader()
 	c.killMember(m)
 	m.fs = vfs.WithFaults(vfs.OS, func(call vfs.Call) error {
@@ -140,7 +145,7 @@ func TestPR33OthersGoOnAfterAPanic(t *testing.T) {
 	}
 	for _, role := range []string{"Leader", "Follower"} {
 		t.Run(role, func(t *testing.T) {
-			c := newCluster(t, 3, 0)
+			c := newSocketCluster(t, 3, 0)
 			c.leader()
 			m := c.members[0]
 			c.killMember(m)
@@ -228,34 +233,36 @@ func panicsOnWord(t *testing.T, path string) {
 // PR-35: a member asks nobody for anything before others can reach it: it would win and then be refused. Its listener is three
 // seconds late here; the others go on, and then it joins them.
 func TestPR35ListensBeforeItAsks(t *testing.T) {
-	c := newCluster(t, 3, 0)
-	m := c.leader()
-	c.killMember(m) // the one with the longest log
-	held := make(chan struct{})
-	var listening, early atomic.Int32
-	m.beforeListening = func(address string) {
-		if address == m.listeners[config.Controller] {
-			<-held
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		m := c.leader()
+		c.killMember(m) // the one with the longest log
+		held := make(chan struct{})
+		var listening, early atomic.Int32
+		m.beforeListening = func(address string) {
+			if address == m.listeners[config.Controller] {
+				<-held
+			}
+			listening.Add(1)
 		}
-		listening.Add(1)
-	}
-	m.beforeDialing = func(string) {
-		if int(listening.Load()) < len(m.listeners) {
-			early.Add(1)
+		m.beforeDialing = func(string) {
+			if int(listening.Load()) < len(m.listeners) {
+				early.Add(1)
+			}
 		}
-	}
-	c.start(m)
-	client := c.client()
-	for until := time.Now().Add(3 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+		c.start(m)
+		client := c.client()
+		for until := time.Now().Add(3 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+			c.append(client, keyed("k", "v"))
+			if early.Load() > 0 || c.status(m) != nil {
+				t.Fatalf("%d connections were made, status is served %v, before its listener was there", early.Load(), c.status(m) != nil)
+			}
+		}
+		before := c.status(c.members[(int(m.id)+1)%3])
+		close(held)
+		if after := c.status(c.leader()); early.Load() > 0 || after.Epoch != before.Epoch {
+			t.Errorf("%d connections were made before its listeners were there; epoch %d, %d before", early.Load(), after.Epoch, before.Epoch)
+		}
 		c.append(client, keyed("k", "v"))
-		if early.Load() > 0 || c.status(m) != nil {
-			t.Fatalf("%d connections were made, status is served %v, before its listener was there", early.Load(), c.status(m) != nil)
-		}
-	}
-	before := c.status(c.members[(int(m.id)+1)%3])
-	close(held)
-	if after := c.status(c.leader()); early.Load() > 0 || after.Epoch != before.Epoch {
-		t.Errorf("%d connections were made before its listeners were there; epoch %d, %d before", early.Load(), after.Epoch, before.Epoch)
-	}
-	c.append(client, keyed("k", "v"))
+	})
 }

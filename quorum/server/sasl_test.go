@@ -6,6 +6,7 @@ import (
 	"reflect"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -22,12 +23,12 @@ import (
 
 // TestClientsLogIn, append, read, and hear in plain words why they may not.
 func TestClientsLogIn(t *testing.T) {
-	c, k := newSecureCluster(t, 3, 1)
+	c, k := newSecureSocketCluster(t, 3, 1)
 	c.leader()
-	nobody := kgo.DialTLSConfig(k.tls(identity.Name{}))
+	nobody := c.withTLS(k.tls(identity.Name{}))
 	// large, since it may be the first thing after the login
 	c.append(c.client(nobody, login("append", "append"), kgo.ProducerBatchCompression(kgo.NoCompression())), keyed("a", strings.Repeat("1", 100<<10)))
-	c.append(c.client(kgo.DialTLSConfig(k.tls(identity.Name{Kind: identity.User, User: "admin"}))), keyed("b", "2"))
+	c.append(c.client(c.withTLS(k.tls(identity.Name{Kind: identity.User, User: "admin"}))), keyed("b", "2"))
 	if got := c.readAll(2, nobody, login("read", "read")); string(got[1].Value) != "2" {
 		t.Errorf("read %+v", got)
 	}
@@ -43,7 +44,7 @@ func TestClientsLogIn(t *testing.T) {
 		"a reader":       {[]kgo.Opt{nobody, login("read", "read"), kgo.DisableIdempotentWrite()}, kerr.TopicAuthorizationFailed},
 		"no role":        {[]kgo.Opt{nobody, login("none", "none")}, kerr.TopicAuthorizationFailed},
 		"no login":       {[]kgo.Opt{nobody}, kerr.TopicAuthorizationFailed},
-		"a member's key": {[]kgo.Opt{kgo.DialTLSConfig(k.tls(k.member(1000)))}, kerr.TopicAuthorizationFailed},
+		"a member's key": {[]kgo.Opt{c.withTLS(k.tls(k.member(1000)))}, kerr.TopicAuthorizationFailed},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
 		err := c.client(test.opts...).ProduceSync(ctx, keyed("c", "3")).FirstErr()
@@ -62,31 +63,33 @@ func TestClientsLogIn(t *testing.T) {
 
 // TestStrangersDoNotHearWhoIsAUser: a login goes as far with a name that nobody has as with a wrong password.
 func TestStrangersDoNotHearWhoIsAUser(t *testing.T) {
-	c, k := newSecureCluster(t, 1, 0)
-	m := c.leader()
-	salts := map[string]string{}
-	for _, user := range []string{"append", "append", "nobody", "nobody", "somebody"} {
-		to := asker{name: user, tls: k.tls(identity.Name{})}.open(t, m.listeners[config.Client])
-		to.send(of(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
-		first, resp := kmsg.NewPtrSASLAuthenticateRequest(), kmsg.NewPtrSASLAuthenticateResponse()
-		first.SASLAuthBytes = []byte("n,,n=" + user + ",r=abc")
-		to.send(first, resp)
-		_, salt, _ := strings.Cut(string(resp.SASLAuthBytes), ",s=")
-		if before, asked := salts[user]; salt == "" || asked && salt != before {
-			t.Errorf("%s is answered error %d, %q; before that with the salt %q", user, resp.ErrorCode, resp.SASLAuthBytes, before)
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		salts := map[string]string{}
+		for _, user := range []string{"append", "append", "nobody", "nobody", "somebody"} {
+			to := asker{name: user, tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
+			to.send(of(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
+			first, resp := kmsg.NewPtrSASLAuthenticateRequest(), kmsg.NewPtrSASLAuthenticateResponse()
+			first.SASLAuthBytes = []byte("n,,n=" + user + ",r=abc")
+			to.send(first, resp)
+			_, salt, _ := strings.Cut(string(resp.SASLAuthBytes), ",s=")
+			if before, asked := salts[user]; salt == "" || asked && salt != before {
+				t.Errorf("%s is answered error %d, %q; before that with the salt %q", user, resp.ErrorCode, resp.SASLAuthBytes, before)
+			}
+			salts[user] = salt
 		}
-		salts[user] = salt
-	}
-	if salts["nobody"] == salts["somebody"] || len(salts["nobody"]) != len(salts["append"]) {
-		t.Errorf("salts tell who is a user: %q", salts)
-	}
+		if salts["nobody"] == salts["somebody"] || len(salts["nobody"]) != len(salts["append"]) {
+			t.Errorf("salts tell who is a user: %q", salts)
+		}
+	})
 }
 
 // TestOldClientsLogIn: after version 0 of the handshake the tokens come without a request around them.
 func TestOldClientsLogIn(t *testing.T) {
-	c, k := newSecureCluster(t, 1, 0)
+	c, k := newSecureSocketCluster(t, 1, 0)
 	m := c.leader()
-	old := asker{name: "an old client", tls: k.tls(identity.Name{})}.open(t, m.listeners[config.Client])
+	old := asker{name: "an old client", tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
 	handshake.Mechanism = identity.Mechanism
 	_, _ = old.conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, handshake, 1)) // version 0

@@ -2,11 +2,11 @@ package server
 
 import (
 	"fmt"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -14,10 +14,10 @@ import (
 
 // files are the names in a member's log directory that end so.
 func (m *testMember) files(ending string) (names []string) {
-	entries, _ := os.ReadDir(filepath.Join(m.dir, topic+"-0"))
-	for _, e := range entries {
-		if strings.HasSuffix(e.Name(), ending) {
-			names = append(names, e.Name())
+	entries, _ := m.cluster.disk.List(filepath.Join(m.dir, topic+"-0"))
+	for _, name := range entries {
+		if strings.HasSuffix(name, ending) {
+			names = append(names, name)
 		}
 	}
 	return names
@@ -26,42 +26,42 @@ func (m *testMember) files(ending string) (names []string) {
 // ST-27: the configured age of a segment counts: each append that comes later than that goes to a new one. A stop right after
 // such a roll is a clean one, and indexes that lie there, of whatever content, matter to nobody.
 func TestST27SegmentsRollByTheConfiguredAge(t *testing.T) {
-	const age = 20 * time.Millisecond
-	c := newCluster(t, 1, 0, fmt.Sprintf("metadata.log.segment.ms=%d", age.Milliseconds()))
-	m := c.leader()
-	client := c.client()
-	const appends = 5
-	for n := range appends {
-		before := m.files(".log")
-		time.Sleep(age + time.Millisecond) // the segment has to grow old
-		c.append(client, keyed("k", fmt.Sprint(n)))
-		if after := m.files(".log"); len(after) != len(before)+1 {
-			t.Errorf("append %d: segments %v, then %v, want one more", n, before, after)
-		}
-	}
-	c.stop(m)
-	segments := m.files(".log")
-	for _, name := range segments {
-		for _, ending := range []string{".index", ".timeindex"} {
-			index := filepath.Join(m.dir, topic+"-0", strings.TrimSuffix(name, ".log")+ending)
-			if err := os.WriteFile(index, []byte("no index"), 0o600); err != nil {
-				t.Fatal(err)
+	synctest.Test(t, func(t *testing.T) {
+		const age = 20 * time.Millisecond
+		c := newCluster(t, 1, 0, fmt.Sprintf("metadata.log.segment.ms=%d", age.Milliseconds()))
+		m := c.leader()
+		client := c.client()
+		const appends = 5
+		for n := range appends {
+			before := m.files(".log")
+			time.Sleep(age + time.Millisecond) // the segment has to grow old
+			c.append(client, keyed("k", fmt.Sprint(n)))
+			if after := m.files(".log"); len(after) != len(before)+1 {
+				t.Errorf("append %d: segments %v, then %v, want one more", n, before, after)
 			}
 		}
-	}
-	c.start(m)
-	c.leader()
-	for n, r := range c.readAll(appends) {
-		if string(r.Value) != fmt.Sprint(n) {
-			t.Errorf("record %d is %s", n, r.Value)
+		c.stop(m)
+		segments := m.files(".log")
+		for _, name := range segments {
+			for _, ending := range []string{".index", ".timeindex"} {
+				index := filepath.Join(m.dir, topic+"-0", strings.TrimSuffix(name, ".log")+ending)
+				c.writeFile(index, []byte("no index"))
+			}
 		}
-	}
-	if warned := m.said.with("level=WARN"); len(warned) > 0 {
-		t.Errorf("after a clean stop: %s", warned)
-	}
-	if now := m.files(".log"); !slices.Equal(now[:len(segments)], segments) {
-		t.Errorf("segments %v, then %v", segments, now)
-	}
+		c.start(m)
+		c.leader()
+		for n, r := range c.readAll(appends) {
+			if string(r.Value) != fmt.Sprint(n) {
+				t.Errorf("record %d is %s", n, r.Value)
+			}
+		}
+		if warned := m.said.with("level=WARN"); len(warned) > 0 {
+			t.Errorf("after a clean stop: %s", warned)
+		}
+		if now := m.files(".log"); !slices.Equal(now[:len(segments)], segments) {
+			t.Errorf("segments %v, then %v", segments, now)
+		}
+	})
 }
 
 // ST-27: each setting of the log has its effect in a running member, and without it there is none.
@@ -89,26 +89,28 @@ func TestLogSettingsTakeEffect(t *testing.T) {
 		}},
 	} {
 		t.Run(tt.line, func(t *testing.T) {
-			run := func(appends int, lines ...string) (done int, effect bool) {
-				c := newCluster(t, 1, 0, lines...)
-				m := c.leader()
-				client := c.client(kgo.ProducerBatchCompression(kgo.NoCompression()))
-				c.append(client, &kgo.Record{Key: []byte("deleted")})
-				for deadline := time.Now().Add(20 * time.Second); (appends == 0 || done < appends) && time.Now().Before(deadline); done++ {
-					c.append(client, keyed("kept", strings.Repeat("x", 50_000)))
-					if effect = tt.effect(c, m); effect {
-						break
+			synctest.Test(t, func(t *testing.T) {
+				run := func(appends int, lines ...string) (done int, effect bool) {
+					c := newCluster(t, 1, 0, lines...)
+					m := c.leader()
+					client := c.client(kgo.ProducerBatchCompression(kgo.NoCompression()))
+					c.append(client, &kgo.Record{Key: []byte("deleted")})
+					for deadline := time.Now().Add(20 * time.Second); (appends == 0 || done < appends) && time.Now().Before(deadline); done++ {
+						c.append(client, keyed("kept", strings.Repeat("x", 50_000)))
+						if effect = tt.effect(c, m); effect {
+							break
+						}
 					}
+					return done, effect
 				}
-				return done, effect
-			}
-			n, ok := run(0, append(tt.also, tt.line)...)
-			if !ok {
-				t.Fatalf("no effect after %d appends", n)
-			}
-			if n, ok := run(n+1, tt.also...); ok {
-				t.Errorf("the same without it, after %d appends", n)
-			}
+				n, ok := run(0, append(tt.also, tt.line)...)
+				if !ok {
+					t.Fatalf("no effect after %d appends", n)
+				}
+				if n, ok := run(n+1, tt.also...); ok {
+					t.Errorf("the same without it, after %d appends", n)
+				}
+			})
 		})
 	}
 }

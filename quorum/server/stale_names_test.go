@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -52,7 +53,7 @@ func (c *cluster) named() {
 }
 
 // resolving dials names as long as they are not stale. Addresses always work.
-func resolving(stale func(host string) bool) func(ctx context.Context, network, address string) (net.Conn, error) {
+func (c *cluster) resolving(stale func(host string) bool) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, err := net.SplitHostPort(address)
 		if err != nil {
@@ -64,86 +65,91 @@ func resolving(stale func(host string) bool) func(ctx context.Context, network, 
 			}
 			host = "127.0.0.1"
 		}
-		return new(net.Dialer).DialContext(ctx, network, net.JoinHostPort(host, port))
+		return c.connect(ctx, network, net.JoinHostPort(host, port))
 	}
 }
 
 // Both followers were replaced, and have other addresses than resolvers still say. Their Fetches come from where they are: the
 // lead is handed over as if nothing were wrong, and the third member finds the new leader.
 func TestHandoffPastStaleNames(t *testing.T) {
-	var stale atomic.Bool
-	var late atomic.Int32
-	c := &cluster{t: t, dial: resolving(func(host string) bool {
-		if !stale.Load() || host == "member-0" {
-			return false
-		}
-		late.Add(1)
-		return true
-	})}
-	c.form(3, 0)
-	c.named()
-	leader, target := c.members[0], c.members[2]
-	c.lead(leader)
-	stale.Store(true)
-	for _, m := range c.members[1:] {
-		c.stop(m)
-		c.start(m)
-		c.leader()
-	}
-	l := c.load(4)
-	c.appendsGoOn()
-	before := c.status(leader)
-	began := time.Now()
-	c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
-	c.await("the handoff to be over", func() bool {
-		s := c.status(leader)
-		return s != nil && s.Handoff != nil && s.Handoff.FromEpoch == before.Epoch && s.Handoff.Done()
-	})
-	took := time.Since(began)
-	if h := c.status(leader).Handoff; h.Phase != status.Succeeded || h.To != int32(target.id) || h.ToEpoch != before.Epoch+1 {
-		t.Errorf("the handoff ended as %+v", h)
-	}
-	c.await("all to follow", func() bool {
-		for _, m := range c.members {
-			if s := c.status(m); s == nil || s.Leader == nil || s.Leader.NodeID != int32(target.id) || !s.Ready {
+	synctest.Test(t, func(t *testing.T) {
+		var stale atomic.Bool
+		var late atomic.Int32
+		c := &cluster{t: t}
+		c.dial = c.resolving(func(host string) bool {
+			if !stale.Load() || host == "member-0" {
 				return false
 			}
+			late.Add(1)
+			return true
+		})
+		c.form(3, 0)
+		c.named()
+		leader, target := c.members[0], c.members[2]
+		c.lead(leader)
+		stale.Store(true)
+		for _, m := range c.members[1:] {
+			c.stop(m)
+			c.start(m)
+			c.leader()
 		}
-		return true
+		l := c.load(4)
+		c.appendsGoOn()
+		before := c.status(leader)
+		began := time.Now()
+		c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
+		c.await("the handoff to be over", func() bool {
+			s := c.status(leader)
+			return s != nil && s.Handoff != nil && s.Handoff.FromEpoch == before.Epoch && s.Handoff.Done()
+		})
+		took := time.Since(began)
+		if h := c.status(leader).Handoff; h.Phase != status.Succeeded || h.To != int32(target.id) || h.ToEpoch != before.Epoch+1 {
+			t.Errorf("the handoff ended as %+v", h)
+		}
+		c.await("all to follow", func() bool {
+			for _, m := range c.members {
+				if s := c.status(m); s == nil || s.Leader == nil || s.Leader.NodeID != int32(target.id) || !s.Ready {
+					return false
+				}
+			}
+			return true
+		})
+		t.Logf("after %v, with %d dials of stale names; longest time without an acknowledged append: %v", took, late.Load(), l.end())
 	})
-	t.Logf("after %v, with %d dials of stale names; longest time without an acknowledged append: %v", took, late.Load(), l.end())
 }
 
 // Nobody resigns in favour of a member that does not answer, wherever it is said to be.
 func TestNoHandoffToWhoDoesNotAnswer(t *testing.T) {
-	var shut atomic.Bool
-	c := &cluster{t: t}
-	var deaf *testMember
-	c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-		if shut.Load() && address == deaf.listeners[config.Controller] {
-			return nil, &net.OpError{Op: "dial", Net: network, Err: errors.Join(syscall.ECONNREFUSED)}
+	synctest.Test(t, func(t *testing.T) {
+		var shut atomic.Bool
+		c := &cluster{t: t}
+		var deaf *testMember
+		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if shut.Load() && address == deaf.listeners[config.Controller] {
+				return nil, &net.OpError{Op: "dial", Net: network, Err: errors.Join(syscall.ECONNREFUSED)}
+			}
+			return c.connect(ctx, network, address)
 		}
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}
-	deaf = &testMember{}
-	c.form(3, 0)
-	leader := c.leader()
-	deaf = c.members[0]
-	if deaf == leader {
-		deaf = c.members[1]
-	}
-	shut.Store(true)
-	c.stop(deaf) // it reaches the others, and they do not reach it
-	c.start(deaf)
-	c.await("it to be ready", func() bool { s := c.status(deaf); return s != nil && s.Ready })
-	epoch := c.status(leader).Epoch
-	c.post(leader, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(deaf.id)}})
-	c.await("the handoff to be over", func() bool {
+		deaf = &testMember{}
+		c.form(3, 0)
+		leader := c.leader()
+		deaf = c.members[0]
+		if deaf == leader {
+			deaf = c.members[1]
+		}
+		shut.Store(true)
+		c.stop(deaf) // it reaches the others, and they do not reach it
+		c.start(deaf)
+		c.await("it to be ready", func() bool { s := c.status(deaf); return s != nil && s.Ready })
+		epoch := c.status(leader).Epoch
+		c.post(leader, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(deaf.id)}})
+		c.await("the handoff to be over", func() bool {
+			s := c.status(leader)
+			return s.Handoff != nil && s.Handoff.FromEpoch == epoch && s.Handoff.Done()
+		})
 		s := c.status(leader)
-		return s.Handoff != nil && s.Handoff.FromEpoch == epoch && s.Handoff.Done()
+		if s.Handoff.Phase != status.Aborted || !strings.Contains(s.Handoff.Message, "does not answer") || s.Role != raft.Leader.String() || s.Epoch != epoch {
+			t.Errorf("%s of epoch %d, was %d; the handoff ended as %+v", s.Role, s.Epoch, epoch, s.Handoff)
+		}
 	})
-	s := c.status(leader)
-	if s.Handoff.Phase != status.Aborted || !strings.Contains(s.Handoff.Message, "does not answer") || s.Role != raft.Leader.String() || s.Epoch != epoch {
-		t.Errorf("%s of epoch %d, was %d; the handoff ended as %+v", s.Role, s.Epoch, epoch, s.Handoff)
-	}
 }

@@ -10,9 +10,9 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -24,103 +24,107 @@ import (
 
 // TestAStolenKeyMovesNothing that is not its owner's: no vote, no voter, no high watermark, and no client goes elsewhere.
 func TestAStolenKeyMovesNothing(t *testing.T) {
-	c, k := &cluster{t: t}, newKeeper(t)
-	c.prepare = k.write
-	impostor := listenAs(t, k)
-	var leadersAddress atomic.Pointer[string] // which leads one follower to the impostor, if set
-	c.dial = (&net.Dialer{}).DialContext
-	astray := func(ctx context.Context, network, address string) (net.Conn, error) {
-		if at := leadersAddress.Load(); at != nil && *at == address {
-			address = impostor.address
+	synctest.Test(t, func(t *testing.T) {
+		c, k := &cluster{t: t}, newKeeper(t)
+		c.prepare = k.write
+		var leadersAddress atomic.Pointer[string] // which leads one follower to the impostor, if set
+		var impostor *impostor
+		astray := func(ctx context.Context, network, address string) (net.Conn, error) {
+			if at := leadersAddress.Load(); at != nil && *at == address {
+				address = impostor.address
+			}
+			return c.connect(ctx, network, address)
 		}
-		return (&net.Dialer{}).DialContext(ctx, network, address)
-	}
-	c.form(3, 1)
-	leader := c.leader()
-	client := c.client(kgo.DialTLSConfig(k.tls(identity.Name{})), login("append", "append"))
-	c.append(client, keyed("a", "1"))
-	before := c.status(leader)
+		c.form(3, 1)
+		impostor = listenAs(c, k)
+		leader := c.leader()
+		client := c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append"))
+		c.append(client, keyed("a", "1"))
+		before := c.status(leader)
 
-	const epoch = 1000 // far above the quorum's
-	other := newKeeper(t)
-	foreign := identity.Name{Cluster: "another", Kind: identity.Voter, Node: 0}
-	open := map[string]*talk{}
-	for _, thief := range []struct {
-		asker
-		as []raft.NodeID // whom it plays
-	}{
-		{asker{name: "the observer's key", tls: k.tls(k.member(1000))}, []raft.NodeID{0, 1, 2}},
-		{asker{name: "the key of voter 1", tls: k.tls(k.member(1))}, []raft.NodeID{0, 2, 1000}},
-		{asker{name: "a key of another authority", tls: insecure(other.tls(k.member(0)))}, []raft.NodeID{0, 1}},
-		{asker{name: "a key of another cluster", tls: k.tlsOf(foreign)}, []raft.NodeID{0, 1}},
-	} {
-		for _, id := range thief.as {
-			for _, key := range []int16{wire.Vote, wire.BeginQuorumEpoch, wire.EndQuorumEpoch, wire.Fetch, wire.FetchSnapshot, wire.UpdateRaftVoter, wire.AddRaftVoter, wire.RemoveRaftVoter} {
-				request := of(key, id)
-				switch r := request.(type) {
-				case *kmsg.VoteRequest:
-					r.Topics[0].Partitions[0].CandidateEpoch, r.Topics[0].Partitions[0].LastOffsetEpoch, r.Topics[0].Partitions[0].LastOffset = epoch, epoch, 1<<40
-				case *kmsg.BeginQuorumEpochRequest:
-					r.Topics[0].Partitions[0].LeaderEpoch = epoch
-				case *kmsg.EndQuorumEpochRequest:
-					r.Topics[0].Partitions[0].LeaderEpoch = before.Epoch
-				case *kmsg.AddRaftVoterRequest:
-					r.ClusterID = nil
-				case *kmsg.RemoveRaftVoterRequest:
-					r.ClusterID = nil
-				}
-				for _, m := range []*testMember{leader, c.members[3]} {
-					vouches := key == wire.UpdateRaftVoter && id == m.id // any member may say where it has found this one
-					if got := thief.ask(t, open, m.listeners[config.Controller], request); got != closed && !vouches {
-						t.Errorf("%s: %s as node %d was %s by member %d", thief.name, kmsg.NameForKey(key), id, got, m.id)
+		const epoch = 1000 // far above the quorum's
+		other := newKeeper(t)
+		foreign := identity.Name{Cluster: "another", Kind: identity.Voter, Node: 0}
+		open := map[string]*talk{}
+		for _, thief := range []struct {
+			asker
+			as []raft.NodeID // whom it plays
+		}{
+			{asker{name: "the observer's key", tls: k.tls(k.member(1000))}, []raft.NodeID{0, 1, 2}},
+			{asker{name: "the key of voter 1", tls: k.tls(k.member(1))}, []raft.NodeID{0, 2, 1000}},
+			{asker{name: "a key of another authority", tls: insecure(other.tls(k.member(0)))}, []raft.NodeID{0, 1}},
+			{asker{name: "a key of another cluster", tls: k.tlsOf(foreign)}, []raft.NodeID{0, 1}},
+		} {
+			for _, id := range thief.as {
+				for _, key := range []int16{wire.Vote, wire.BeginQuorumEpoch, wire.EndQuorumEpoch, wire.Fetch, wire.FetchSnapshot, wire.UpdateRaftVoter, wire.AddRaftVoter, wire.RemoveRaftVoter} {
+					request := of(key, id)
+					switch r := request.(type) {
+					case *kmsg.VoteRequest:
+						r.Topics[0].Partitions[0].CandidateEpoch, r.Topics[0].Partitions[0].LastOffsetEpoch, r.Topics[0].Partitions[0].LastOffset = epoch, epoch, 1<<40
+					case *kmsg.BeginQuorumEpochRequest:
+						r.Topics[0].Partitions[0].LeaderEpoch = epoch
+					case *kmsg.EndQuorumEpochRequest:
+						r.Topics[0].Partitions[0].LeaderEpoch = before.Epoch
+					case *kmsg.AddRaftVoterRequest:
+						r.ClusterID = nil
+					case *kmsg.RemoveRaftVoterRequest:
+						r.ClusterID = nil
+					}
+					for _, m := range []*testMember{leader, c.members[3]} {
+						vouches := key == wire.UpdateRaftVoter && id == m.id // any member may say where it has found this one
+						if got := thief.ask(c, open, m.listeners[config.Controller], request); got != closed && !vouches {
+							t.Errorf("%s: %s as node %d was %s by member %d", thief.name, kmsg.NameForKey(key), id, got, m.id)
+						}
 					}
 				}
 			}
 		}
-	}
 
-	// Somebody who has the observer's key listens where the leader did.
-	follower := c.members[0]
-	if follower == leader {
-		follower = c.members[1]
-	}
-	c.stop(follower)
-	leadersAddress.Store(new(leader.listeners[config.Controller]))
-	follower.dial = astray
-	c.start(follower)
-	c.await("the follower to see who listens there", func() bool { return len(follower.said.with("Could not speak TLS with a member")) > 0 })
-	if n := impostor.heard.Load(); n > 0 {
-		t.Errorf("the impostor was told %d bytes", n)
-	}
-	leadersAddress.Store(nil)
-	c.append(client, keyed("b", "2"))
-	c.leader()
-	after := c.status(leader)
-	same := func(a, b status.Replica) bool { return a.NodeID == b.NodeID && a.DirectoryID == b.DirectoryID }
-	if after == nil || after.Epoch >= epoch || !slices.EqualFunc(before.Voters, after.Voters, same) {
-		t.Errorf("the quorum has moved from\n%+v to\n%+v", before, after)
-	}
+		// Somebody who has the observer's key listens where the leader did.
+		follower := c.members[0]
+		if follower == leader {
+			follower = c.members[1]
+		}
+		c.stop(follower)
+		leadersAddress.Store(new(leader.listeners[config.Controller]))
+		follower.dial = astray
+		c.start(follower)
+		c.await("the follower to see who listens there", func() bool { return len(follower.said.with("Could not speak TLS with a member")) > 0 })
+		if n := impostor.heard.Load(); n > 0 {
+			t.Errorf("the impostor was told %d bytes", n)
+		}
+		leadersAddress.Store(nil)
+		c.append(client, keyed("b", "2"))
+		c.leader()
+		after := c.status(leader)
+		same := func(a, b status.Replica) bool { return a.NodeID == b.NodeID && a.DirectoryID == b.DirectoryID }
+		if after == nil || after.Epoch >= epoch || !slices.EqualFunc(before.Voters, after.Voters, same) {
+			t.Errorf("the quorum has moved from\n%+v to\n%+v", before, after)
+		}
+	})
 }
 
 // TestNobodyAsksAnObserver: the bootstrap name of the operator leads to observers, too. By its answers a thief could name a leader,
 // hand out records, or tell a voter that starts that it is a copy.
 func TestNobodyAsksAnObserver(t *testing.T) {
-	c, k := newSecureCluster(t, 3, 1)
-	c.leader()
-	for _, m := range c.members {
-		c.killMember(m)
-	}
-	for _, m := range []*testMember{c.members[0], c.members[3]} {
-		impostor := listenAs(t, k)
-		m.bootstrap = []string{impostor.address}
-		c.start(m)
-		c.await("some connections to the bootstrap server", func() bool { return impostor.met.Load() >= 3 })
-		if n := impostor.heard.Load(); n > 0 {
-			t.Fatalf("member %d told the impostor %d bytes", m.id, n)
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 3, 1)
+		c.leader()
+		for _, m := range c.members {
+			c.killMember(m)
 		}
-		c.await("the member to say why", func() bool { return len(m.said.with("want a voter")) > 0 })
-		c.killMember(m)
-	}
+		for _, m := range []*testMember{c.members[0], c.members[3]} {
+			impostor := listenAs(c, k)
+			m.bootstrap = []string{impostor.address}
+			c.start(m)
+			c.await("some connections to the bootstrap server", func() bool { return impostor.met.Load() >= 3 })
+			if n := impostor.heard.Load(); n > 0 {
+				t.Fatalf("member %d told the impostor %d bytes", m.id, n)
+			}
+			c.await("the member to say why", func() bool { return len(m.said.with("want a voter")) > 0 })
+			c.killMember(m)
+		}
+	})
 }
 
 // TestClientsAreSentToCertifiedHostsOnly: an observer that tells the leader another host is served, but no client hears of it.
@@ -147,16 +151,14 @@ type impostor struct {
 	met     atomic.Int64 // connections that have ended
 }
 
-func listenAs(t *testing.T, k *keeper) *impostor {
+func listenAs(c *cluster, k *keeper) *impostor {
+	t := c.t
 	t.Helper()
 	own, err := tls.X509KeyPair(k.signed(k.member(1000)))
 	if err != nil {
 		t.Fatal(err)
 	}
-	l, err := tls.Listen("tcp", "127.0.0.1:0", &tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert})
-	if err != nil {
-		t.Fatal(err)
-	}
+	l := tls.NewListener(c.mustListen("127.0.0.1:0"), &tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS13, ClientAuth: tls.RequestClientCert})
 	i, ended := &impostor{address: l.Addr().String()}, make(chan struct{})
 	go func() {
 		defer close(ended)

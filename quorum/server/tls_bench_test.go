@@ -40,9 +40,9 @@ func BenchmarkTLS(b *testing.B) {
 	} {
 		b.Run(test.name, func(b *testing.B) {
 			const unpaced = "max.connection.creation.rate=1000000"
-			c, k := newSecureCluster(b, 3, 0, unpaced)
+			c, k := newSecureSocketCluster(b, 3, 0, unpaced)
 			secure := test.prepare(compared{c, k, &client.Security{TLS: k.tls(identity.Name{Kind: identity.Operator})}})
-			plain := test.prepare(compared{cluster: newCluster(b, 3, 0, unpaced)})
+			plain := test.prepare(compared{cluster: newSocketCluster(b, 3, 0, unpaced)})
 			took := latencies{}
 			for b.Loop() {
 				took["plain"] = append(took["plain"], plain())

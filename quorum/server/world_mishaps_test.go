@@ -31,8 +31,8 @@ func (m *citizen) other() *citizen { return m.members[(m.id+1+m.dice.IntN(2))%3]
 
 // part cuts the network between two machines.
 func (w *world) part(a, b *citizen, reset bool) {
-	w.net.cut(a.ip, b.ip, true, reset)
-	w.net.cut(b.ip, a.ip, true, reset)
+	w.net.Cut(a.ip, b.ip, reset)
+	w.net.Cut(b.ip, a.ip, reset)
 }
 
 // double is a new machine with the member's node id. It advertises a name of its own, or the member's.
@@ -91,8 +91,8 @@ func (s *side) copyOutOfSight() {
 	for _, o := range s.members {
 		if s.part(c, o, false); o != m {
 			time.AfterFunc(late, func() {
-				s.net.cut(c.ip, o.ip, false, false)
-				s.net.cut(o.ip, c.ip, false, false)
+				s.net.Heal(c.ip, o.ip)
+				s.net.Heal(o.ip, c.ip)
 			})
 		}
 	}
@@ -151,7 +151,7 @@ func (s *side) campaignAtNeighbours() {
 	for _, o := range s.members {
 		if o != m {
 			s.part(m, o, true)
-			s.net.lead(o.at(peersPort), netip.AddrPortFrom(neighbours.members[o.id].ip, peersPort))
+			s.net.Redirect(o.at(peersPort), netip.AddrPortFrom(neighbours.members[o.id].ip, peersPort))
 		}
 	}
 	m.start()

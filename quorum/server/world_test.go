@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -75,7 +76,7 @@ func runWorld(t *testing.T, seed uint64) {
 type world struct {
 	t       *testing.T
 	dice    *mathrand.Rand
-	net     *network
+	net     *memnet.Network
 	began   time.Time
 	quorums []*side
 	log     lines
@@ -148,7 +149,7 @@ func (w *world) wrong(format string, args ...any) {
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, dice: mathrand.New(mathrand.NewPCG(seed, 1)), net: newNetwork(time.Millisecond), began: time.Now()}
+	w := &world{t: t, dice: mathrand.New(mathrand.NewPCG(seed, 1)), net: memnet.New(time.Millisecond), began: time.Now()}
 	oneID := w.dice.IntN(2) == 0
 	for i, name := range []string{"red", "blue"} {
 		s := &side{world: w, name: name, cluster: testCluster, static: w.dice.IntN(3) == 0, ids: map[int64]bool{}}
@@ -160,7 +161,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		for id := range 3 {
 			m := &citizen{side: s, id: id, ip: netip.AddrFrom4([4]byte{10, byte(i), 0, byte(id + 1)}), disk: vfs.NewMem()}
 			s.members = append(s.members, m)
-			w.net.names[m.host()] = m.ip
+			w.net.SetName(m.host(), m.ip)
 			voters = append(voters, raft.Voter{
 				Key: raft.ReplicaKey{ID: raft.NodeID(id), DirectoryID: raft.UUID{0: 0x10, 1: byte(i), 15: byte(id)}}, KRaft: kraftVersions,
 				Endpoints: []raft.Endpoint{{Name: config.Controller, Host: m.host(), Port: peersPort}},
@@ -215,7 +216,7 @@ func (m *citizen) start() {
 	m.stop, m.kill, m.ended = stop, make(chan struct{}), make(chan error, 1)
 	level := slog.LevelInfo
 	m.process = newProcess(Options{
-		Config: cfg, FS: m.disk, Listen: m.net.listen, Dial: m.net.dialler(m.ip), Kill: m.kill,
+		Config: cfg, FS: m.disk, Listen: m.net.Listen, Dial: m.net.DialFrom(m.ip), Kill: m.kill,
 		Log:  slog.New(slog.NewTextHandler(&m.log, &slog.HandlerOptions{Level: level})).With("member", m.String()),
 		Rand: mathrand.New(mathrand.NewPCG(m.dice.Uint64(), 2)),
 	})
@@ -353,7 +354,7 @@ func (w *world) act() {
 	case 3:
 		w.say("%v hears nothing from %v", o, m)
 		if m != o {
-			w.net.cut(m.ip, o.ip, true, false)
+			w.net.Cut(m.ip, o.ip, false)
 		}
 	case 4, 5:
 		w.say("the network works again")
@@ -363,7 +364,7 @@ func (w *world) act() {
 		elsewhere := pick(w, pick(w, w.quorums).members)
 		to := netip.AddrPortFrom(elsewhere.ip, uint16(pick(w, []int{peersPort, clientsPort, 1})))
 		w.say("%s leads to %v (%v)", m.at(port), to, elsewhere)
-		w.net.lead(m.at(port), to)
+		w.net.Redirect(m.at(port), to)
 	}
 }
 
@@ -371,11 +372,11 @@ func (w *world) act() {
 func (w *world) mend() {
 	for _, s := range w.quorums {
 		for _, m := range s.members {
-			w.net.lead(m.at(peersPort), netip.AddrPort{})
-			w.net.lead(m.at(clientsPort), netip.AddrPort{})
+			w.net.Redirect(m.at(peersPort), netip.AddrPort{})
+			w.net.Redirect(m.at(clientsPort), netip.AddrPort{})
 			for _, o := range s.members {
-				if !w.net.reaches(m.ip, o.ip) {
-					w.net.cut(m.ip, o.ip, false, false)
+				if !w.net.Reaches(m.ip, o.ip) {
+					w.net.Heal(m.ip, o.ip)
 				}
 			}
 		}
@@ -414,7 +415,7 @@ func (w *world) look() {
 				return
 			}
 			alone := !slices.ContainsFunc(s.members, func(o *citizen) bool {
-				return o != m && o.process != nil && w.net.reaches(m.ip, o.ip) && w.net.reaches(o.ip, m.ip)
+				return o != m && o.process != nil && w.net.Reaches(m.ip, o.ip) && w.net.Reaches(o.ip, m.ip)
 			})
 			if !alone {
 				m.lonely = time.Time{}
@@ -651,7 +652,7 @@ func (c *customer) ask(m *citizen, request kmsg.Request, response kmsg.Response)
 	address := netip.AddrPortFrom(m.ip, clientsPort).String()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()
-	conn, err := c.net.dialler(c.ip)(ctx, "tcp", address)
+	conn, err := c.net.DialFrom(c.ip)(ctx, "tcp", address)
 	if err != nil {
 		return err
 	}
