@@ -29,6 +29,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 func main() {
@@ -42,6 +43,10 @@ func run() error {
 	var o options
 	o.bind(flag.CommandLine)
 	flag.Parse()
+	if o.printVersion {
+		_, err := fmt.Fprintln(os.Stdout, "kraft-operator", version.Number)
+		return err
+	}
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: &o.logLevel})))
 	goruntime.MemProfileRate = 0 // nothing serves the profile, and it takes 2 MB
 	if os.Getenv("GOGC") == "" {
@@ -74,7 +79,7 @@ func run() error {
 	); err != nil {
 		return fmt.Errorf("set up the probes: %w", err)
 	}
-	ctrl.Log.Info("Started", "quorumImage", o.quorumImage)
+	ctrl.Log.Info("Started", "version", version.Number, "quorumImage", o.quorumImage)
 	return mgr.Start(ctx)
 }
 
@@ -105,6 +110,7 @@ type options struct {
 	probeAddress    string
 	watchNamespaces string
 	logLevel        slog.Level
+	printVersion    bool
 }
 
 func (o *options) bind(fs *flag.FlagSet) {
@@ -121,6 +127,7 @@ func (o *options) bind(fs *flag.FlagSet) {
 		"Address of /healthz and /readyz.")
 	fs.StringVar(&o.watchNamespaces, "watch-namespaces", os.Getenv("WATCH_NAMESPACES"),
 		"Namespaces to work in, separated by commas; empty means all.")
+	fs.BoolVar(&o.printVersion, "version", false, "Print the version and exit.")
 	fs.TextVar(&o.logLevel, "log-level", slog.LevelInfo,
 		"What is logged: INFO tells what changed, DEBUG each step.")
 }

@@ -5,6 +5,7 @@ package charts
 
 // The chart's copies of what lies in config/, since Helm reads nothing outside of a chart.
 //
+//go:generate ../hack/release/chart-version kraft-operator/Chart.yaml
 //go:generate cp ../config/crd/bases/kraft-operator.io_metadataquorums.yaml kraft-operator/files/crd.yaml
 //go:generate cp ../config/crd/bases/kraft-operator.io_quorumrecoveries.yaml kraft-operator/files/recoveries.yaml
 //go:generate cp ../config/rbac/role.yaml ../config/prometheus/podmonitors.yaml ../config/prometheus/alerts.yaml ../config/grafana/metadata-quorums.json kraft-operator/values.yaml kraft-operator/files/

@@ -7,6 +7,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 // The operator's own metrics are the reported status as numbers: what an alert
@@ -33,6 +34,10 @@ var (
 )
 
 func init() {
+	metrics.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "kraft_operator_build_info", Help: "Always 1; the version is a label.",
+		ConstLabels: prometheus.Labels{"version": version.Number},
+	}, func() float64 { return 1 }))
 	metrics.Registry.MustRegister(conditionGauge, leaderGauge, epochGauge, contributingGauge, writeGapGauge)
 }
 

@@ -3,6 +3,7 @@ package controllers
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/api/equality"
@@ -14,6 +15,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 // quietPeriod is how long offsets and lag may be old in status: they change
@@ -82,6 +84,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	o := s.obs
 	next := *s.mq.Status.DeepCopy()
 	next.ObservedGeneration = s.mq.Generation
+	next.OperatorVersion = version.Number
 	next.Effective = v1alpha1.Effective(&s.mq.Spec)
 	if o.Identity != nil && o.Identity.Baseline == nil {
 		next.Effective.Voters = o.Memory.SpecVoters // until it is noted what it meant
@@ -102,6 +105,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.Leader = leaderStatus(o)
 	next.Quorum = quorumStatus(o)
 	next.Members = memberStatuses(o, members, s.overQuota)
+	addVersions(next.Members, s.answers)
 	next.Membership = membershipStatus(o, next.Membership)
 	next.External = s.outside.status
 	next.Observers = observersStatus(o)
@@ -226,6 +230,15 @@ func memberStatuses(o plan.Observation, members []plan.Member, overQuota func(no
 		list = append(list, s)
 	}
 	return list
+}
+
+// addVersions fills in the version of each member that responded.
+func addVersions(members []v1alpha1.MemberStatus, responses []*status.Member) {
+	for i, m := range members {
+		if at := slices.IndexFunc(responses, func(r *status.Member) bool { return r.NodeID == m.NodeID }); at >= 0 {
+			members[i].Version = responses[at].Version
+		}
+	}
 }
 
 func memberMessage(o plan.Observation, p *plan.Pod) string {

@@ -9,6 +9,9 @@ type MetadataQuorumStatus struct {
 	// ObservedGeneration is the generation of the spec that this status describes.
 	// +optional
 	ObservedGeneration int64 `json:"observedGeneration,omitempty"`
+	// OperatorVersion is the version of the operator that wrote this status.
+	// +optional
+	OperatorVersion string `json:"operatorVersion,omitempty"`
 	// Summary holds the counts that kubectl get shows.
 	// +optional
 	Summary *SummaryStatus `json:"summary,omitempty"`
@@ -256,6 +259,9 @@ type MemberStatus struct {
 	// Zone is the zone of that node, if known.
 	// +optional
 	Zone string `json:"zone,omitempty"`
+	// Version is the version of the member's quorum binary. Members of 0.1.0 and 0.2.0 report "dev".
+	// +optional
+	Version string `json:"version,omitempty"`
 	// Revision is the ControllerRevision that the Pod was created from.
 	// +optional
 	Revision string `json:"revision,omitempty"`

@@ -2,6 +2,6 @@ apiVersion: v2
 name: kraft-operator
 description: Runs replicated metadata logs (KRaft quorums) that nobody notices being upgraded
 type: application
-version: 0.1.0
-appVersion: 0.1.0
+version: 0.3.0
+appVersion: 0.3.0
 kubeVersion: ">= 1.32.0-0"

@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // logins by OIDC
 )
@@ -35,6 +36,7 @@ func newRoot(c *cluster, env *cli.Env) *cobra.Command {
   kubectl quorum read orders
   kubectl quorum report orders             # all that a bug report needs, in one file`,
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl quorum"},
+		Version:           version.Number,
 		Args:              cobra.NoArgs,
 		SilenceErrors:     true,
 		SilenceUsage:      true,

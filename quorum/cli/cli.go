@@ -20,8 +20,8 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 // Env is all of the world that a command may touch.
@@ -111,7 +111,7 @@ Any Kafka client appends to the log and reads it; Kafka's own quorum tools descr
   quorum append greeting hello --bootstrap-server 127.0.0.1:9092
   quorum read --bootstrap-server 127.0.0.1:9092
   quorum describe status --bootstrap-controller 127.0.0.1:9093`,
-		Version:           server.Version,
+		Version:           version.Number,
 		Args:              cobra.NoArgs,
 		SilenceErrors:     true, // Run prints them, once, in one line
 		SilenceUsage:      true,

@@ -5,14 +5,12 @@ import (
 	"net"
 	"os"
 	"os/signal"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
-	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
@@ -24,8 +22,6 @@ func Main() int { return MainOf(newRoot) }
 func MainOf(root func(*Env) *cobra.Command) int {
 	ctx, stop := withSignals(context.Background())
 	defer stop()
-	info, _ := debug.ReadBuildInfo()
-	server.Version = recordedVersion(server.Version, info)
 	env := Env{
 		Called: called(os.Args[0]), Args: os.Args[1:], Stdin: os.Stdin, Stdout: os.Stdout, Stderr: os.Stderr, LookupEnv: os.LookupEnv, FS: vfs.OS,
 		Listen: (&net.ListenConfig{}).Listen, Dial: new(transport.Dialer).Dial,

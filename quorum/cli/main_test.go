@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"os/signal"
 	"path/filepath"
-	"runtime/debug"
 	"strings"
 	"syscall"
 	"testing"
@@ -137,27 +136,5 @@ func TestExitCodes(t *testing.T) {
 		if code := Run(t.Context(), env); code != want {
 			t.Errorf("quorum %s: code %d, want %d: %s", line, code, want, stderr)
 		}
-	}
-}
-
-func TestRecordedVersion(t *testing.T) {
-	commit := []debug.BuildSetting{{Key: "vcs.revision", Value: "47ad2c2"}}
-	for _, test := range []struct {
-		linked, module string
-		settings       []debug.BuildSetting
-		want           string
-	}{
-		{"dev", "v1.2.3", nil, "v1.2.3"},
-		{"dev", "(devel)", commit, "47ad2c2"},
-		{"dev", "(devel)", nil, "dev"},
-		{"v2.0.0", "v1.2.3", commit, "v2.0.0"},
-	} {
-		info := &debug.BuildInfo{Main: debug.Module{Version: test.module}, Settings: test.settings}
-		if got := recordedVersion(test.linked, info); got != test.want {
-			t.Errorf("%+v gives %s", test, got)
-		}
-	}
-	if got := recordedVersion("dev", nil); got != "dev" {
-		t.Errorf("without build information: %s", got)
 	}
 }

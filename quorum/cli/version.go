@@ -1,14 +1,13 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
-	"github.com/kraft-operator/kraft-operator/quorum/server"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 // versionInfo is what -o json prints.
@@ -28,7 +27,7 @@ func newVersion(e *Env) *cobra.Command {
 	}
 	o := outputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		v := versionInfo{Version: server.Version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+		v := versionInfo{Version: version.Number, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 		if info, ok := debug.ReadBuildInfo(); ok {
 			v.Revision = setting(info, "vcs.revision")
 		}
@@ -39,18 +38,6 @@ func newVersion(e *Env) *cobra.Command {
 		return err
 	}
 	return cmd
-}
-
-// recordedVersion is what Go wrote into the binary: the version of the module if `go install` made it, else that of the
-// commit. linked is what the linker was told, and goes before it.
-func recordedVersion(linked string, info *debug.BuildInfo) string {
-	if linked != "dev" || info == nil {
-		return linked
-	}
-	if info.Main.Version == "(devel)" {
-		info.Main.Version = ""
-	}
-	return cmp.Or(info.Main.Version, setting(info, "vcs.revision"), linked)
 }
 
 func setting(info *debug.BuildInfo, key string) string {

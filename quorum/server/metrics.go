@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -82,7 +83,7 @@ func (s *server) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	e := &exposition{w: w}
 	ready, _ := s.ready()
 	e.gauge("quorum_ready", "1 if /readyz says so.", flag(ready))
-	e.gauge("quorum_build_info", "Always 1; the version is a label.", 1, "version", Version)
+	e.gauge("quorum_build_info", "Always 1; the version is a label.", 1, "version", version.Number)
 	e.gauge("quorum_uptime_seconds", "Age of the process.", time.Since(s.began).Seconds())
 	e.gauge("go_goroutines", "Goroutines that exist.", float64(runtime.NumGoroutine()))
 	if v := s.view.Load(); v != nil {

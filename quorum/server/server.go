@@ -19,9 +19,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Version is the version of the binary, set by the linker.
-var Version = "dev"
-
 // Options configures Run.
 type Options struct {
 	Config *config.Config

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
 // status builds the response of /v1/status.
@@ -15,7 +16,7 @@ func (s *server) status(v *view) status.Member {
 		NodeID:       int32(v.Self.ID),
 		DirectoryID:  directoryID(v.Self.DirectoryID),
 		ClusterID:    s.codecs.controller.ClusterID,
-		Version:      Version,
+		Version:      version.Number,
 		Revision:     s.cfg.Revision,
 		ObserverOnly: s.cfg.ObserverOnly,
 
