@@ -2,7 +2,7 @@
 version: "2"
 run:
   timeout: 20m
-  build-tags: [e2e, interop] # tests that the machine decides on are looked at all the same
+  build-tags: [e2e, interop, realtime] # tests that the machine decides on are looked at all the same
 linters:
   default: none
   enable:

@@ -8,10 +8,10 @@ SHELL := /bin/bash -o pipefail
 # Tests are built with the same flags: one build cache then serves image, tests and demo.
 export CGO_ENABLED ?= 0
 export GOFLAGS := $(GOFLAGS) -trimpath
-VERSION ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
+VERSION := $(shell hack/release/version)
 ARCH ?= $(shell go env GOARCH)
 GO_BUILD = GOOS=linux GOARCH=$* go build -buildvcs=false -ldflags="-s -w"
-IMAGE ?= localhost/kraft-operator:$(VERSION)
+IMAGE ?= $(or $(IMG),localhost/kraft-operator:$(VERSION))
 
 LINT := go tool -modfile=hack/tools/lint.mod golangci-lint
 
@@ -61,8 +61,12 @@ push: ## Build the image for amd64 and arm64, push it to IMAGE=registry/name:tag
 	@go run ./hack/image --name $(IMAGE) --arch amd64,arm64 --compress --out dist/push.tar $(IMAGE_FLAGS) $(IMAGE_PROGRAMS)
 	@hack/image/push dist/push.tar $(IMAGE)
 
+.PHONY: release
+release: ## Build all files of a release into dist/release; REGISTRY=host/path is where its image and chart will be
+	@hack/release/build
+
 .PHONY: generate
-generate: ## Run all generators: deep copies, apply configurations, CRD, RBAC
+generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the reference
 	go generate ./...
 
 .PHONY: manifests
@@ -72,12 +76,52 @@ manifests: generate ## The same: the generators of CRD and RBAC are go:generate 
 fmt: ## Format all Go files as lint wants them
 	$(LINT) fmt
 
+##@ Deploy to the cluster of the current kubectl context
+
+.PHONY: install
+install: ## Install the CRDs
+	kubectl apply --server-side -k config/crd
+
+.PHONY: uninstall
+uninstall: ## Delete the CRDs, and with them every MetadataQuorum
+	kubectl delete --ignore-not-found -k config/crd
+
+.PHONY: run
+run: ## Run the operator on this machine, which must reach Pod IPs; members run IMAGE=name:tag
+	go run . --quorum-image=$(IMAGE) $(ARGS)
+
+.PHONY: deploy
+deploy: ## Install the CRDs and the operator, with the image IMAGE=name:tag
+	@mkdir -p dist/deploy
+	@echo 'resources: [../../config/default]' >dist/deploy/kustomization.yaml
+	@echo 'images: [{name: "controller:latest", newName: "$(IMAGE)"}]' >>dist/deploy/kustomization.yaml
+	kubectl apply --server-side -k dist/deploy
+
+.PHONY: undeploy
+undeploy: ## Remove the operator; the CRDs and the quorums stay
+	kubectl delete --ignore-not-found -k config/operator
+
 ##@ Test
 
 .PHONY: test
 test: ## Run all fast tests, envtest included; KUBERNETES=1.32 asks for that version of the API server
-	@assets=$$(hack/localkube/programs) && set -x && KUBEBUILDER_ASSETS=$$assets go test -shuffle=on -timeout=25m ./...
+	@$(MAKE) --no-print-directory test-unit test-envtest test-realtime
+
+WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
+
+.PHONY: test-unit
+test-unit: ## Run all tests but the operator's envtest suite and the real-time tests
+	$(WITH_ENVTEST) go test -shuffle=on -timeout=15m -skip '^TestControllers$$' ./...
 	go test -C hack/bench -shuffle=on .
+
+PROCS ?= 6
+.PHONY: test-envtest
+test-envtest: ## Run the operator's suite in PROCS=6 processes; FOCUS=regexp selects specs
+	$(WITH_ENVTEST) go tool ginkgo --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
+
+.PHONY: test-realtime
+test-realtime: ## Run the few tests that measure real time, one package at a time
+	go test -p=1 -count=1 -tags=realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 .PHONY: race
 race: ## Run the quorum's and the planner's tests with the race detector and costly assertions on
@@ -192,6 +236,10 @@ lint: ## Run the linters and the import rules
 .PHONY: verify
 verify: ## Check that generated files, go.mod, formatting, docs and import rules are up to date
 	@hack/verify/run
+
+.PHONY: vulncheck
+vulncheck: ## Check the linked modules against the Go vulnerability database; needs the internet
+	go run golang.org/x/vuln/cmd/govulncheck@latest . ./quorum ./controllers/kubectl-quorum
 
 .PHONY: hooks
 hooks: ## Have git check format and commit subjects from now on

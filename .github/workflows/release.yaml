@@ -1,0 +1,46 @@
+name: Release
+on:
+  push:
+    tags: ["v*"]
+permissions:
+  contents: read
+jobs:
+  ci:
+    uses: ./.github/workflows/ci.yaml
+  publish:
+    needs: ci
+    runs-on: ubuntu-24.04
+    permissions:
+      contents: write # the GitHub release
+      packages: write # the image and the chart
+      id-token: write # keyless signing
+    env:
+      REPOSITORY: ${{ github.repository }}
+      GH_TOKEN: ${{ github.token }}
+    steps:
+    - uses: actions/checkout@v4
+      with:
+        persist-credentials: false
+    - uses: actions/setup-go@v5
+      with:
+        go-version: "1.26"
+        check-latest: true
+        cache: false
+    - uses: mamba-org/setup-micromamba@v2
+    - uses: sigstore/cosign-installer@v3
+    - name: Check that the tag is the version of the source
+      run: test "$GITHUB_REF_NAME" = "v$(hack/release/version)"
+    - name: Build
+      run: make release REGISTRY="ghcr.io/${GITHUB_REPOSITORY_OWNER,,}"
+    - name: Push and sign the image and the chart
+      shell: bash # with pipefail
+      run: |
+        docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+        hack/release/publish | xargs cosign sign --yes
+    - name: Sign the checksums
+      working-directory: dist/release
+      run: cosign sign-blob --yes --bundle checksums.txt.sigstore.json checksums.txt
+    - name: Publish the files
+      run: |
+        awk -v version="${GITHUB_REF_NAME#v}" '/^## / {on = ($2 == version); next} on' CHANGELOG.md >dist/notes.md
+        gh release create "$GITHUB_REF_NAME" --verify-tag --notes-file dist/notes.md dist/release/*
