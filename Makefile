@@ -201,9 +201,11 @@ soak: ## Append TIMES=100 times the size of their volumes to a quorum with its d
 
 RUNS ?= 10
 .PHONY: e2e
-e2e: ## Do to real processes and real pods what happens to them: kills, a bad image, a power failure, lost disks (root)
+e2e: ## Do to real processes and real pods what happens to them: kills, power failures, lost disks, upgrades, an install of the release (root)
 	go test -tags=e2e -count=1 -timeout=30m -v ./quorum/e2e -runs=$(RUNS)
 	@hack/demo/run --faults
+	@hack/demo/upgrade
+	@hack/release/try
 
 .PHONY: e2e-quick
 e2e-quick: ## The same to processes alone, and briefly: three minutes

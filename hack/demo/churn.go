@@ -83,7 +83,7 @@ func (d *demo) doChores(ctx context.Context) (string, error) {
 		d.printf("   whole again; longest gap %d ms", gap.Milliseconds())
 		for _, i := range turn {
 			times[i]++
-			rows[i] = row{chores[i].name, rows[i].took + time.Since(begun), max(rows[i].gap, gap), fmt.Sprintf("%d times", times[i])}
+			rows[i] = row{chores[i].name, rows[i].took + time.Since(begun), max(rows[i].gap, gap), "-", fmt.Sprintf("%d times", times[i])}
 		}
 	}
 	for i, r := range rows {

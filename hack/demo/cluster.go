@@ -44,6 +44,7 @@ type demo struct {
 	started time.Time
 	printed time.Time // when the last line was
 	load    *load
+	readers readers
 
 	name      string            // of the MetadataQuorum that the sample holds
 	nodes     map[string]string // of the Pods, when the quorum was last whole
@@ -75,7 +76,10 @@ func newDemo(o options, out io.Writer) (*demo, error) {
 	return &demo{options: o, kube: kube, out: out, started: time.Now(), load: &load{pause: o.pause}}, nil
 }
 
-func (d *demo) close() { d.load.close() }
+func (d *demo) close() {
+	d.readers.close()
+	d.load.close()
+}
 
 // printf prints one line after the time since the start.
 func (d *demo) printf(format string, args ...any) {

@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -38,7 +39,7 @@ var faults = []step{
 	{"read everything back", (*demo).readBack},
 }
 
-// badImage (RL-01): one member is lost to an image that cannot be pulled, the roll
+// badImage: one member is lost to an image that cannot be pulled, the roll
 // stops and says so, and a corrected spec needs no other help.
 func (d *demo) badImage(ctx context.Context) (string, error) {
 	before, err := d.members(ctx)
@@ -97,7 +98,7 @@ func (d *demo) badImage(ctx context.Context) (string, error) {
 	return "one member touched, then: " + stalled, nil
 }
 
-// deleteAll (RL-10): nothing but the disks is left, three times.
+// deleteAll: nothing but the disks is left, three times.
 func (d *demo) deleteAll(ctx context.Context) (string, error) {
 	var took []string
 	for range 3 {
@@ -151,6 +152,11 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", file, err)
 	}
+	reconnect, err := d.dropPackets(ctx, pod.Status.PodIP)
+	if err != nil {
+		return "", err
+	}
+	defer reconnect()
 	d.printf("   $ kill -KILL %d   # %s, with all its pods", box, pod.Spec.NodeName)
 	if err := syscall.Kill(box, syscall.SIGKILL); err != nil {
 		return "", err
@@ -161,6 +167,7 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	}
 	gap := d.load.longestGap()
 	d.printf("     appends go on after %d ms, without the node", gap.Milliseconds())
+	reconnect()
 	d.printf("   $ hack/localkube/up")
 	if out, err := exec.CommandContext(ctx, "hack/localkube/up").CombinedOutput(); err != nil {
 		return "", fmt.Errorf("hack/localkube/up: %w: %s", err, out)
@@ -185,6 +192,23 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return fmt.Sprintf("%s failed with the leader; epoch %d → %d, gap %d ms; all are back", pod.Spec.NodeName, epoch, after.Status.Leader.Epoch, gap.Milliseconds()), nil
+}
+
+// dropPackets makes an address of the cluster's network silent, as a machine without power is. A kill alone would
+// close the connections of its processes, and their peers would notice at once.
+func (d *demo) dropPackets(ctx context.Context, ip string) (undo func(), err error) {
+	rules := fmt.Sprintf(`table ip power_failure {
+		chain bridged { type filter hook prerouting priority raw; ip saddr %[1]s drop; ip daddr %[1]s drop; }
+	}`, ip)
+	d.printf("   drop all packets of %s", ip)
+	if _, err := d.show(exec.CommandContext(ctx, "nft", rules)); err != nil { //nolint:gosec // the address is from a Pod's status
+		return nil, fmt.Errorf("nft: %w", err)
+	}
+	return sync.OnceFunc(func() {
+		if _, err := d.show(exec.CommandContext(context.WithoutCancel(ctx), "nft", "delete table ip power_failure")); err != nil {
+			d.printf("     nft: %v", err)
+		}
+	}), nil
 }
 
 func podReady(p *corev1.Pod) bool {

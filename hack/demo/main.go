@@ -41,7 +41,7 @@ type step struct {
 // story is that of `make demo`. It has about a minute: a first run compiles for the rest of its five.
 var story = []step{
 	{"install the operator", (*demo).install},
-	{"apply config/samples: the quorum forms", (*demo).formInHaste},
+	{"apply config/samples: the quorum forms", (*demo).formWithReaders},
 	{"see it in kubectl get mq", (*demo).look},
 	{"scale: only observers come and go", (*demo).scale},
 	{"roll: a new image", (*demo).rollImage},
@@ -49,6 +49,7 @@ var story = []step{
 	{"delete the leader's pod by hand", (*demo).deleteLeader},
 	{"SIGKILL the leader's process", (*demo).kill},
 	{"read everything back", (*demo).readBack},
+	{"check the readers", (*demo).checkReaders},
 }
 
 func run(ctx context.Context, args []string, out io.Writer) error {
@@ -58,6 +59,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.StringVar(&o.sample, "sample", "config/samples", "the kustomization `FOLDER` with the MetadataQuorum")
 	flags.StringVar(&o.newImage, "new-image", "", "the `IMAGE` that the quorum is rolled to")
 	faultStory := flags.Bool("faults", false, "tell the story of faults instead")
+	oldRelease := flags.String("upgrade-from", "", "instead, upgrade from the release in this `DIRECTORY`, and go back")
+	oldImage := flags.String("old-image", "", "the `IMAGE` of that release")
 	flags.DurationVar(&o.churnFor, "churn", 0, "instead, do what tools and people do to a quorum for this `TIME`")
 	flags.Uint64Var(&o.seed, "seed", 1, "the `NUMBER` that decides the order of --churn")
 	flags.DurationVar(&o.pause, "pause", 15*time.Millisecond, "the `TIME` that each of the client's writers waits after an append")
@@ -71,9 +74,12 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return errors.New("demo: needs --new-image")
 	}
 	steps, title := story, "demo"
-	if *faultStory {
+	switch {
+	case *faultStory:
 		steps, title = faults, "e2e"
-	} else if o.churnFor > 0 {
+	case *oldRelease != "":
+		steps, title = upgrade(*oldRelease, *oldImage), "upgrade"
+	case o.churnFor > 0:
 		steps, title = churn, "churn"
 	}
 	d, err := newDemo(o, out)
@@ -91,7 +97,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 			d.diagnose(context.WithoutCancel(ctx))
 			return fmt.Errorf("%s FAILED in step %d/%d (%s) after %s: %w", title, i+1, len(steps), s.name, seconds(time.Since(begun)), err)
 		}
-		d.rows = append(d.rows, row{s.name, time.Since(begun), d.load.longestGap(), result})
+		d.rows = append(d.rows, row{s.name, time.Since(begun), d.load.longestGap(), d.readers.source(), result})
 		d.printf("   %s", result)
 	}
 	if title == "demo" && d.encrypted {
@@ -111,6 +117,7 @@ type row struct {
 	name   string
 	took   time.Duration
 	gap    time.Duration // the longest time without an acknowledged append; 0 before the client started
+	readAt string        // the share of records that observers served to the readers
 	result string
 }
 
@@ -118,13 +125,13 @@ type row struct {
 func (d *demo) summary(title string) error {
 	d.printf("== all %d steps, %s", len(d.rows), seconds(time.Since(d.started)))
 	w := tabwriter.NewWriter(d.out, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(w, "\nSTEP\tTOOK\tLONGEST GAP\tSEEN")
+	fmt.Fprintln(w, "\nSTEP\tTOOK\tLONGEST GAP\tREAD AT OBSERVERS\tSEEN")
 	for _, r := range d.rows {
 		gap := "-"
 		if r.gap > 0 {
 			gap = fmt.Sprintf("%d ms", r.gap.Milliseconds())
 		}
-		fmt.Fprintf(w, "%s\t%s\t%s\t%s\n", r.name, seconds(r.took), gap, r.result)
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\n", r.name, seconds(r.took), gap, r.readAt, r.result)
 	}
 	if err := w.Flush(); err != nil {
 		return err

@@ -34,14 +34,13 @@ const (
 )
 
 // install removes the quorum of an earlier run, and installs the operator over its own.
-func (d *demo) install(ctx context.Context) (string, error) {
+func (d *demo) install(ctx context.Context) (string, error) { return d.installFrom(ctx, d.operator) }
+
+func (d *demo) installFrom(ctx context.Context, kustomization string) (string, error) {
 	if err := d.kubectl(ctx, "delete", "namespace", d.namespace, "--ignore-not-found", "--wait", "--timeout=120s"); err != nil {
 		return "", err
 	}
-	if err := d.kubectl(ctx, "apply", "--server-side", "-k", d.operator); err != nil {
-		return "", err
-	}
-	if err := d.kubectl(ctx, "-n", operatorNamespace, "rollout", "status", "deployment/"+operatorDeployment, "--timeout=120s"); err != nil {
+	if err := d.applyOperator(ctx, kustomization); err != nil {
 		return "", err
 	}
 	if err := d.kubectl(ctx, "create", "namespace", d.namespace); err != nil {
@@ -51,6 +50,13 @@ func (d *demo) install(ctx context.Context) (string, error) {
 		return "", err
 	}
 	return "the operator runs; namespace " + d.namespace + " enforces Pod Security restricted", nil
+}
+
+func (d *demo) applyOperator(ctx context.Context, kustomization string) error {
+	if err := d.kubectl(ctx, "apply", "--server-side", "-k", kustomization); err != nil {
+		return err
+	}
+	return d.kubectl(ctx, "-n", operatorNamespace, "rollout", "status", "deployment/"+operatorDeployment, "--timeout=120s")
 }
 
 func (d *demo) form(ctx context.Context) (string, error) { return d.formWith(ctx, hurry) }
@@ -205,9 +211,11 @@ func (d *demo) epoch(ctx context.Context) (int32, error) {
 	return mq.Status.Leader.Epoch, nil
 }
 
-func (d *demo) rollImage(ctx context.Context) (string, error) {
-	return d.roll(ctx, fmt.Sprintf(`{"spec":{"image":%q}}`, d.newImage), func(p *corev1.Pod) error {
-		if got := p.Spec.Containers[0].Image; got != d.newImage {
+func (d *demo) rollImage(ctx context.Context) (string, error) { return d.rollTo(ctx, d.newImage) }
+
+func (d *demo) rollTo(ctx context.Context, image string) (string, error) {
+	return d.roll(ctx, fmt.Sprintf(`{"spec":{"image":%q}}`, image), func(p *corev1.Pod) error {
+		if got := p.Spec.Containers[0].Image; got != image {
 			return fmt.Errorf("%s runs %s", p.Name, got)
 		}
 		return nil
