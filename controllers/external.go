@@ -32,10 +32,10 @@ import (
 
 // +kubebuilder:rbac:groups=gateway.networking.k8s.io,resources=tcproutes;tlsroutes,verbs=get;list;watch;create;patch;delete
 
-// outside is the part of a scene that serves clients outside the cluster.
+// outside is the state of one reconcile that concerns external access.
 type outside struct {
 	live, wanted map[objectName]client.Object
-	routeVersion string // that the cluster serves of the wanted routes; "": none is wanted, or can be had
+	routeVersion string // the served API version of the desired routes; "" if none are needed or the kind is unavailable
 	status       *v1alpha1.ExternalStatus
 }
 
@@ -44,7 +44,8 @@ type objectName struct {
 	name string
 }
 
-// observeExternal compares the Services and routes with spec.external, and reads the addresses off them.
+// observeExternal compares the Services and routes with spec.external, and reads the external
+// addresses from them.
 func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope) error {
 	if s.mq.Spec.External == nil && s.mq.Status.External == nil {
 		return nil
@@ -70,7 +71,7 @@ func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope
 	}
 	slices.SortFunc(s.obs.External.Surplus, func(a, b plan.Shared) int { return strings.Compare(string(a.Kind)+a.Name, string(b.Kind)+b.Name) })
 	if s.outside.status == nil && len(s.obs.External.Surplus) > 0 {
-		s.outside.status = &v1alpha1.ExternalStatus{} // so that the next pass looks again
+		s.outside.status = &v1alpha1.ExternalStatus{} // makes the next reconcile check again
 	}
 	return nil
 }
@@ -81,8 +82,9 @@ func (s *scope) foundExternal(kind plan.Kind, obj client.Object) {
 	}
 }
 
-// observeRoutes finds the routes of one kind. Those of a kind that is not wanted are left over from an earlier spec, so a quiet
-// pass does not look for them. An error here stops no repair.
+// observeRoutes lists the quorum's routes of one kind. Routes of a kind that the spec does not need
+// are leftovers of an earlier spec, so a cached reconcile skips them. An error here does not block
+// other repairs.
 func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scope, kind string) {
 	wanted := kind == resources.RouteKind(s.mq.Spec.External)
 	if !wanted && s.cached {
@@ -110,8 +112,9 @@ func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scope, 
 	}
 }
 
-// listRoutes begins to watch a kind when a quiet pass first needs it: most clusters have no Gateway API. The API server answers
-// until the cache can. When it refuses, as after the kind was removed, the watch ends.
+// listRoutes starts watching a kind when a cached reconcile first needs it, because most clusters have
+// no Gateway API. It reads from the API server until the cache has synced. It stops the watch if the
+// API server rejects the request, for example after the CRD was removed.
 func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scope, routes *unstructured.UnstructuredList) error {
 	kind, from := &unstructured.Unstructured{}, r.APIReader
 	kind.SetGroupVersionKind(routes.GroupVersionKind())
@@ -127,7 +130,7 @@ func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scope, rou
 	return err
 }
 
-// wantEndpoints works out the entrance of each member and the one for bootstrap, and their addresses.
+// wantEndpoints computes the bootstrap endpoint, the endpoint of each member, and their addresses.
 func (s *scope) wantEndpoints() {
 	s.obs.External.Wanted = true
 	status := &v1alpha1.ExternalStatus{Members: map[string]string{}}
@@ -146,7 +149,7 @@ func (s *scope) wantEndpoints() {
 		service, routed := s.wantEndpoint(entrance)
 		address := entrance.Address(service, node)
 		if betweenPods := address == "" && len(node) == 0; betweenPods || !routed {
-			address = cmp.Or(s.mq.Status.External, status).Members[id] // the last one, if there was one
+			address = cmp.Or(s.mq.Status.External, status).Members[id] // keep the previous address, if any
 		}
 		if address == "" {
 			s.awaitAddress(service)
@@ -162,7 +165,8 @@ func (s *scope) wantEndpoints() {
 	s.outside.status = status
 }
 
-// wantEndpoint returns its Service as it is, or as it is about to be. Routed: it needs no route, or has one that works.
+// wantEndpoint returns the endpoint's live Service, or the desired one if none exists. routed is true
+// if the endpoint needs no route or has a working one.
 func (s *scope) wantEndpoint(e resources.ExternalEndpoint) (service *corev1.Service, routed bool) {
 	service = s.wantExternal(e.Service()).(*corev1.Service)
 	if s.outside.routeVersion == "" {
@@ -176,7 +180,8 @@ func (s *scope) wantEndpoint(e resources.ExternalEndpoint) (service *corev1.Serv
 	return service, why == ""
 }
 
-// wantExternal notes how an object differs from the live one. It returns the live one, if there is one.
+// wantExternal records how a desired object differs from the live one. It returns the live object if
+// there is one.
 func (s *scope) wantExternal(want client.Object) client.Object {
 	key := objectName{resources.SharedKind(want), want.GetName()}
 	s.outside.wanted[key] = want
@@ -186,26 +191,27 @@ func (s *scope) wantExternal(want client.Object) client.Object {
 		live, state = want, plan.SharedAbsent
 	case live.GetDeletionTimestamp() != nil:
 		state = plan.SharedDeleting
-		s.externalPending(live.GetDeletionTimestamp().Time, "%s %s is being deleted, and is made again when it is gone", key.kind, key.name)
+		s.externalPending(live.GetDeletionTimestamp().Time, "%s %s is being deleted, and will be recreated", key.kind, key.name)
 	case !resources.Current(live, want):
 		state = plan.SharedOutdated
 	}
 	if state != plan.SharedCurrent && opensTooSoon(s.mq) {
-		s.externalPending(s.awaitedSince(s.mq), "load balancers without sourceRanges wait until all members insist on TLS: see the condition Secured")
+		s.externalPending(s.awaitedSince(s.mq), "load balancers without sourceRanges wait until all members require TLS: see the condition Secured")
 		return live
 	}
 	s.obs.External.Objects = append(s.obs.External.Objects, plan.Shared{Kind: key.kind, Name: key.name, UID: live.GetUID(), State: state})
 	return live
 }
 
-// opensTooSoon: the spec lets everybody reach the members since it asks for TLS, and some may still let plain clients in.
+// opensTooSoon reports whether the spec relies on TLS to protect a public load balancer while some
+// members may still accept plaintext clients.
 func opensTooSoon(mq *v1alpha1.MetadataQuorum) bool {
 	e, seen := mq.Spec.External, mq.Status.Security
 	secured := seen != nil && seen.Step == string(identity.StepTLS) && seen.UpToDate && mq.Status.ObservedGeneration == mq.Generation
 	return e.Type == v1alpha1.ExternalLoadBalancer && len(e.SourceRanges) == 0 && !secured
 }
 
-// notAccepted is what the Gateway's controller has against a route, "" for nothing.
+// notAccepted returns the reason why the Gateway controller has not accepted a route, or "" if it has.
 func notAccepted(route *unstructured.Unstructured) string {
 	var read struct {
 		Status struct {
@@ -217,7 +223,7 @@ func notAccepted(route *unstructured.Unstructured) string {
 	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(route.Object, &read); err != nil {
 		return err.Error()
 	}
-	why := "its controller has said nothing yet"
+	why := "its controller has not reported a status yet"
 	for _, parent := range read.Status.Parents {
 		switch c := meta.FindStatusCondition(parent.Conditions, "Accepted"); {
 		case c == nil, c.ObservedGeneration != 0 && c.ObservedGeneration < route.GetGeneration():
@@ -231,10 +237,11 @@ func notAccepted(route *unstructured.Unstructured) string {
 }
 
 func (s *scope) awaitAddress(service *corev1.Service) {
-	s.externalPending(s.awaitedSince(service), "Service %s has no address for clients outside yet; its events may say why: kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
+	s.externalPending(s.awaitedSince(service), "Service %s has no external address yet; its events may say why: kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
 }
 
-// awaitedSince is when the wait for an object began: when it was made, or when the quorum was last ready, whichever is later.
+// awaitedSince returns when the wait for an object began: at its creation or when the quorum was last
+// ready, whichever is later.
 func (s *scope) awaitedSince(obj client.Object) time.Time {
 	ready := meta.FindStatusCondition(s.mq.Status.Conditions, v1alpha1.ConditionReady)
 	if obj.GetUID() == "" || ready == nil || ready.Status == metav1.ConditionTrue {
@@ -243,15 +250,15 @@ func (s *scope) awaitedSince(obj client.Object) time.Time {
 	return slices.MaxFunc([]time.Time{obj.GetCreationTimestamp().Time, ready.LastTransitionTime.Time}, time.Time.Compare)
 }
 
-// externalPending notes the first reason why clients outside do not get in.
+// externalPending records the first reason why external clients cannot connect.
 func (s *scope) externalPending(since time.Time, format string, args ...any) {
 	if e := &s.obs.External; e.Pending == "" {
 		e.Pending, e.Since = fmt.Sprintf(format, args...), since
 	}
 }
 
-// applyExternal makes an object, or brings it in line. An apply takes off only what was applied before, so what Create wrote
-// is first declared as applied.
+// applyExternal creates or updates an object. Server-side apply only removes fields that were applied
+// before, so the fields that Create wrote are first converted to applied fields.
 func (r *MetadataQuorumReconciler) applyExternal(ctx context.Context, s *scope, a plan.ApplyExternal) error {
 	key := objectName{a.Kind, a.Name}
 	if a.UID == "" {

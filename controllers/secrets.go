@@ -20,12 +20,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// Secrets are read by name. They are never listed or watched, so the operator holds none but those of its quorums, and it starts
-// without this right.
-//
+// The operator reads Secrets by name and never lists or watches them. So it holds only the Secrets of
+// its quorums in memory, and it can start without this permission.
 // +kubebuilder:rbac:groups="",resources=secrets,verbs=get;create;update;delete
 
-// cachedSecrets are a quorum's as they were read last. They stand in for the cache: nothing is done on their word.
+// cachedSecrets holds a quorum's Secrets as they were last read. Like the informer cache, it is never
+// the basis of a write.
 type cachedSecrets struct {
 	at   time.Time
 	live map[string]*corev1.Secret
@@ -36,7 +36,7 @@ const (
 	clockSkewMax    = 5 * time.Minute
 )
 
-// readSecrets fills in Secrets, passwords and the record.
+// readSecrets reads the quorum's Secrets, the users' passwords and the record.
 func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (err error) {
 	sec, key := s.security, client.ObjectKeyFromObject(s.mq)
 	read := cachedSecrets{s.obs.Now, map[string]*corev1.Secret{}}
@@ -80,7 +80,7 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, nam
 		case apierrors.IsNotFound(err):
 			secret = nil
 		case apierrors.IsForbidden(err):
-			return &refusal{Reason: v1alpha1.ReasonForbidden, Stalled: true, Message: fmt.Sprintf("the operator may not read Secret %s: install the role of its release, which lets it get, create, update and delete Secrets", name)}
+			return &refusal{Reason: v1alpha1.ReasonForbidden, Stalled: true, Message: fmt.Sprintf("the operator may not read Secret %s: apply the RBAC role of this release, which allows it to get, create, update and delete Secrets", name)}
 		case err != nil:
 			return fmt.Errorf("get Secret %s: %w", name, err)
 		}
@@ -92,13 +92,13 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, nam
 	return nil
 }
 
-// secretsDue reports whether there is something to write, or to say why not.
+// secretsDue reports whether there are Secrets to write, or a problem with them to report.
 func (s *scope) secretsDue(step plan.Step) bool {
 	return s.security != nil && (len(s.security.plan.Writes) > 0 || s.security.problem != nil) &&
 		!s.obs.Want.Paused && !s.obs.Want.Deleting && step.Reason != v1alpha1.ReasonIdentityConflict
 }
 
-// writeSecrets makes the writes of the plan. Each is fenced by the version that was read.
+// writeSecrets carries out the plan's writes. Each one is conditional on the version that was read.
 func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scope) (err error) {
 	sec := s.security
 	if sec.problem != nil {
@@ -131,8 +131,9 @@ func (r *MetadataQuorumReconciler) writeSecrets(ctx context.Context, s *scope) (
 	return errors.Join(errs...)
 }
 
-// refreshSecretVolumes changes an annotation of the Pods of those members whose Secrets are written by now. A kubelet then refreshes
-// the Pod's volumes at once. If that fails, it does so within two minutes anyway.
+// refreshSecretVolumes changes an annotation on the Pods of the members whose Secrets were written.
+// This makes the kubelet refresh the Pod's volumes immediately. If it fails, the kubelet still does so
+// within two minutes.
 func (r *MetadataQuorumReconciler) refreshSecretVolumes(ctx context.Context, s *scope, members []int32) {
 	for _, p := range s.obs.Pods {
 		if slices.Contains(members, p.NodeID) && !s.security.unwritten(p.NodeID) {
@@ -141,8 +142,8 @@ func (r *MetadataQuorumReconciler) refreshSecretVolumes(ctx context.Context, s *
 	}
 }
 
-// checkClock keeps a wrong clock from making certificates that clients refuse. The API server tells its own time by how it
-// stamps the dry run of a write.
+// checkClock prevents an operator with a wrong clock from issuing certificates that clients reject. It
+// learns the API server's time from the managed fields of a dry run.
 func (r *MetadataQuorumReconciler) checkClock(ctx context.Context, s *scope, w access.Write) error {
 	tried, err := r.writeSecret(ctx, client.NewDryRunClient(r.Client), s, w)
 	if err != nil {
@@ -151,7 +152,7 @@ func (r *MetadataQuorumReconciler) checkClock(ctx context.Context, s *scope, w a
 	if slices.ContainsFunc(tried.ManagedFields, func(f metav1.ManagedFieldsEntry) bool {
 		return f.Manager == string(fieldOwner) && f.Time != nil && f.Time.Sub(s.security.facts.Now).Abs() > clockSkewMax
 	}) {
-		return &refusal{Reason: v1alpha1.ReasonClockWrong, Stalled: true, Message: fmt.Sprintf("the clocks of the operator and of the API server differ by more than %s, so no Secret is written: correct the one that is wrong", clockSkewMax)}
+		return &refusal{Reason: v1alpha1.ReasonClockWrong, Stalled: true, Message: fmt.Sprintf("the clocks of the operator and of the API server differ by more than %s, so the operator writes no Secrets: correct the wrong clock", clockSkewMax)}
 	}
 	return nil
 }
@@ -161,7 +162,7 @@ func (r *MetadataQuorumReconciler) writeSecret(ctx context.Context, c client.Cli
 	if live != nil && ownership(s.mq, live) != ours {
 		return nil, ownershipConflict(s.mq, "Secret", live)
 	}
-	// A copy of the data: the answer is read into it, and several Secrets share their bytes.
+	// Copy the data: the response is decoded into it, and several Secrets share the same byte slices.
 	secret := resources.Secret(s.mq, live, w, s.security.facts.Now).DeepCopy()
 	own(s.mq, secret, w.Owned)
 	var err error

@@ -21,18 +21,18 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// security is the part of a pass that is about certificates and users. A quorum that never had any has none, and no Secret is
-// read for it.
+// security is the state of one reconcile that concerns certificates and users. It is nil for a quorum
+// that has only ever been in mode Plain, and the operator then reads no Secrets.
 type security struct {
 	facts   access.Facts
 	record  *access.Record
-	step    identity.Step             // in force before this pass
-	live    map[string]*corev1.Secret // all that were asked for, also those of others; nil: there is none
-	plan    access.Plan               // after writeSecrets its writes are those that were not made
+	step    identity.Step             // the step at the start of this reconcile
+	live    map[string]*corev1.Secret // every Secret that was read, including unrelated ones; a nil value means not found
+	plan    access.Plan               // after writeSecrets, plan.Writes holds the writes that failed
 	problem *refusal                  // why Secrets cannot be read or written
 }
 
-// observeSecurity reads the Secrets, and says how the members are to be asked.
+// observeSecurity reads the Secrets and sets the TLS configuration for requests to the members.
 func (r *MetadataQuorumReconciler) observeSecurity(ctx context.Context, s *scope) error {
 	if s.obs.Identity == nil || s.mq.Spec.Security.ModeOrDefault() == v1alpha1.ModePlain && s.mq.Status.Security == nil && len(s.mounting) == 0 {
 		return nil
@@ -61,7 +61,7 @@ func (r *MetadataQuorumReconciler) observeSecurity(ctx context.Context, s *scope
 	return nil
 }
 
-// accessFacts are those that are known before Secrets are read and members asked.
+// accessFacts returns the facts that are known before reading Secrets and polling members.
 func accessFacts(s *scope) access.Facts {
 	mq := s.mq
 	f := access.Facts{
@@ -95,7 +95,7 @@ func accessFacts(s *scope) access.Facts {
 	return f
 }
 
-// planSecurity decides what the Secrets should hold, once the members have answered.
+// planSecurity computes the desired Secrets. It runs after the members were polled.
 func (s *scope) planSecurity() (err error) {
 	sec := s.security
 	if sec == nil || sec.problem != nil {
@@ -115,15 +115,15 @@ func (s *scope) planSecurity() (err error) {
 		}
 	}
 	if sec.plan, err = access.Next(sec.facts, sec.record); err != nil {
-		return fmt.Errorf("decide what the Secrets hold: %w", err)
+		return fmt.Errorf("plan the Secrets: %w", err)
 	}
-	for i, p := range s.obs.Pods { // none goes before there is something to mount
+	for i, p := range s.obs.Pods { // do not restart a member before its Secret exists
 		s.obs.Pods[i].LacksSecret = p.LacksSecret && !sec.unwritten(p.NodeID)
 	}
 	return nil
 }
 
-// externalHosts are the names and IP addresses at which clients outside the cluster may reach a member.
+// externalHosts returns the host names and IP addresses at which external clients can reach a member.
 func externalHosts(e *v1alpha1.ExternalStatus, nodeID int32) []string {
 	if e == nil {
 		return nil
@@ -137,24 +137,25 @@ func externalHosts(e *v1alpha1.ExternalStatus, nodeID int32) []string {
 	return hosts
 }
 
-// unwritten reports whether a member's Secret is not as it should be.
+// unwritten reports whether a member's Secret has a pending write.
 func (sec *security) unwritten(nodeID int32) bool {
 	name := access.MemberSecret(sec.facts.Quorum, nodeID)
 	return slices.ContainsFunc(sec.plan.Writes, func(w access.Write) bool { return w.Name == name })
 }
 
-// staysPlain: members speak plain, and a person has to see to the Secrets. Until then it is looked after as a plain quorum. A
-// call that merely failed is no reason for that: a member would be replaced twice.
+// staysPlain reports whether the members use plaintext and a problem with the Secrets needs manual
+// action. Until it is fixed, the operator manages the quorum as a plaintext one. A transient error
+// does not count, because members would then be restarted twice.
 func (sec *security) staysPlain() bool { return sec.step == identity.StepPlain && sec.problem != nil }
 
-// blocksDisruption reports whether no member may be taken away, since one might not come back for want of its Secret. One that is
-// broken has nothing to lose.
+// blocksDisruption reports whether restarts must wait, because a member might not start again without
+// its Secret. Replacing a member that is already broken is still allowed.
 func (sec *security) blocksDisruption(step plan.Step) bool {
 	return step.Reason != v1alpha1.ReasonReplacingBroken && !sec.staysPlain() &&
 		(!sec.planned() || slices.ContainsFunc(sec.facts.Members, func(m access.Member) bool { return m.HasPod && sec.unwritten(m.NodeID) }))
 }
 
-// mount gives a member's new Pod its Secret.
+// mount adds the member's Secret to a new Pod.
 func (sec *security) mount(pod *corev1.Pod) error {
 	if sec == nil || pod.Labels[v1alpha1.LabelFormat] != "" {
 		return nil
@@ -175,7 +176,7 @@ func (sec *security) mount(pod *corev1.Pod) error {
 	return nil
 }
 
-// planned: the Secrets could be read.
+// planned reports whether the Secrets could be read and a plan was computed.
 func (sec *security) planned() bool { return sec.plan.Reason != "" }
 
 // reportSecurity sets status.security and the condition Secured.
@@ -191,7 +192,7 @@ func reportSecurity(next *v1alpha1.MetadataQuorumStatus, s *scope) {
 	}
 	switch {
 	case sec.staysPlain() && sec.facts.Spec.ModeOrDefault() == v1alpha1.ModePlain && len(s.mounting) == 0:
-		next.Security = nil // the wish was taken back before anything came of it
+		next.Security = nil // the mode was set back to Plain before anything changed
 		meta.RemoveStatusCondition(&next.Conditions, c.Type)
 		return
 	case sec.problem != nil:

@@ -1,14 +1,14 @@
-# One image holds both programs: the operator, and what members run unless their resource says otherwise.
-# `make push IMAGE=registry.example.com/kraft-operator:v1` makes it, and dist/install/values.yaml with these values.
+# The image contains both programs. Members use it too, unless their MetadataQuorum sets spec.image.
+# `make push IMAGE=registry.example.com/kraft-operator:v1` builds it and writes these values to dist/install/values.yaml.
 image:
   repository: controller
   tag: latest
-  digest: "" # sha256:…; wins over the tag
+  digest: "" # sha256:…; takes precedence over the tag
   pullPolicy: "" # Kubernetes' own default: Always for tag latest, else IfNotPresent
-# With these Secrets the operator's image is pulled, and the members'. Each namespace with a quorum needs its own copy.
+# Pull Secrets for the operator and the members. Each namespace with a quorum needs its own copy.
 imagePullSecrets: [] # - name: registry-login
 
-# One replica works, the others wait for its lease. With more than one, a budget keeps a drain from taking two at once.
+# One replica is the leader and the others stand by. With more than one, a PDB keeps a drain from evicting two at once.
 replicas: 1
 podDisruptionBudget:
   enabled: true
@@ -26,41 +26,40 @@ resources:
   limits:
     memory: 256Mi
 
-# Where the operator runs. Where members run is said by each quorum's podTemplate.
+# Scheduling of the operator. For members, use each quorum's podTemplate.
 nodeSelector: {}
 tolerations: []
 affinity: {}
 topologySpreadConstraints: []
 priorityClassName: "" # such as system-cluster-critical
 
-# On every object of this chart, and on the operator's Pods alone. Objects of quorums don't get them.
+# common* apply to every object of this chart, pod* only to the operator's Pods. Neither applies to the objects of quorums.
 commonLabels: {}
 commonAnnotations: {}
 podLabels: {}
 podAnnotations: {}
 
-# Names of objects begin with the release's name, or with this.
+# The prefix of object names. Default: the release name.
 fullnameOverride: ""
 
 serviceAccount:
   create: true
-  name: "" # of one that is there already, with create: false
+  name: "" # an existing ServiceAccount, with create: false
   annotations: {}
 
 rbac:
-  # The operator's own rights.
+  # Create the operator's roles and bindings.
   create: true
-  # Whoever may edit, or view, a namespace may do so with the MetadataQuorums in it.
+  # Add MetadataQuorums to the built-in roles view, edit and admin.
   aggregateClusterRoles: true
 
 crds:
-  # The definition is an ordinary object of the release, so that `helm upgrade` upgrades it, and it's kept when the
-  # release is removed: with it every MetadataQuorum would go. One that is there already and belongs to somebody else is
-  # left alone.
+  # The CRDs are ordinary objects of the release, so `helm upgrade` upgrades them. They are kept on uninstall, because
+  # deleting them would delete every MetadataQuorum. Existing CRDs that the release does not own are left unchanged.
   install: true
 
-# The first two need the Prometheus Operator, the third Grafana's sidecar. Each looks for labels of its own: yours may
-# want `release: prometheus`.
+# podMonitors and alerts need the Prometheus Operator, and dashboard needs Grafana's sidecar. Set the labels that they
+# select by, such as `release: prometheus`.
 monitoring:
   podMonitors: # for the operator and for all members
     enabled: false

@@ -1,11 +1,11 @@
-# The operator with everything it needs, in namespace kraft-operator-system. `make push` makes an image and a
-# kustomization that names it. One of your own names it like this; members run the same image:
+# The operator with everything it needs, in namespace kraft-operator-system. `make push` builds an image and
+# a kustomization that uses it. To set the image of the operator and the members in your own overlay:
 #
 #   resources: [config/default]
 #   images: [{name: controller, newName: registry.example.com/kraft-operator, newTag: v1}]
 #
-# To remove the operator and keep the quorums, delete config/operator and not this: with the definition, which is here,
-# every MetadataQuorum would go.
+# To remove the operator but keep the quorums, delete config/operator instead. This kustomization includes the CRDs, and
+# deleting them deletes every MetadataQuorum.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 labels:

@@ -1,4 +1,4 @@
-# The operator's own metrics: docs/metrics.md. Only the replica that holds the lease tells of quorums.
+# The operator's own metrics: docs/metrics.md. Only the replica that holds the lease reports quorum metrics.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
-# The operator without the definition of MetadataQuorum and without its namespace: what can be deleted while quorums
-# run. `kubectl delete -k config/operator` stops the operator; quorums, their claims and their clients go on.
+# The operator without the CRDs and the namespace. `kubectl delete -k config/operator` removes the operator, while
+# quorums keep running and keep their PVCs.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kraft-operator-system

@@ -1,12 +1,12 @@
-# Each alert has a section of its own name in docs/troubleshooting.md. hack/monitoring tests that each fires on what it
-# is for, and none on a quorum that is well.
+# Each alert has a section with its name in docs/troubleshooting.md. hack/monitoring tests that each one fires on its
+# failure, and that none fires on a healthy quorum.
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
   name: alerts
 spec:
   groups:
-  - name: kraft-quorums # as the operator sees them
+  - name: kraft-quorums # from the operator's metrics
     rules:
     - alert: KraftQuorumUnavailable
       expr: kraft_operator_quorum_condition{type="QuorumAvailable"} == 0
@@ -14,8 +14,8 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} takes no appends.
-        description: No majority of its voters agrees on a leader that commits.
+        summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} cannot accept appends.
+        description: No leader is followed by a majority of the voters and committing records.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumunavailable
     - alert: KraftQuorumStalled
       expr: kraft_operator_quorum_condition{type="Stalled"} == 1
@@ -23,8 +23,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The operator waits for a person to decide about quorum {{ $labels.namespace }}/{{ $labels.name }}.
-        description: The condition Stalled says what is wrong and what helps.
+        summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} is stalled and needs manual action.
+        description: The condition Stalled gives the cause and the fix.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumstalled
     - alert: KraftQuorumNotReady
       expr: |-
@@ -35,9 +35,9 @@ spec:
         severity: warning
       annotations:
         summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} has not been ready for half an hour.
-        description: A member is missing or not caught up, or a change of the spec does not get through.
+        description: A member is missing or not caught up, or a change of the spec has not completed.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumnotready
-  - name: kraft-members # as the members see themselves
+  - name: kraft-members # from the members' metrics
     rules:
     - alert: KraftVoterMissing
       expr: |-
@@ -48,7 +48,7 @@ spec:
         severity: warning
       annotations:
         summary: '{{ $value }} of the voters of {{ $labels.namespace }}/{{ $labels.quorum }} do not follow their leader.'
-        description: The quorum takes appends as long as a majority of its voters is left.
+        description: The quorum accepts appends as long as a majority of its voters is available.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftvotermissing
     - alert: KraftMemberCutOff
       expr: quorum_leader_contact_seconds < 0 or quorum_leader_contact_seconds > 60
@@ -56,8 +56,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: '{{ $labels.namespace }}/{{ $labels.pod }} does not reach its leader.'
-        description: It runs, and does not get what is appended.
+        summary: '{{ $labels.namespace }}/{{ $labels.pod }} cannot reach the leader.'
+        description: The member is running, but does not receive new records.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftmembercutoff
     - alert: KraftMemberTwice
       expr: increase(quorum_replica_key_conflicts_total[10m]) > 0
@@ -72,8 +72,8 @@ spec:
       labels:
         severity: critical
       annotations:
-        summary: A voter of {{ $labels.namespace }}/{{ $labels.quorum }} came back with less than it had acknowledged.
-        description: Its disk was set back, or loses what it has flushed. Acknowledged records are at risk.
+        summary: A voter of {{ $labels.namespace }}/{{ $labels.quorum }} restarted without records that it had acknowledged.
+        description: Its disk was rolled back, or loses flushed writes. Acknowledged records are at risk.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdiskwentback
     - alert: KraftLeadershipUnstable
       expr: max by (namespace, quorum) (changes(kafka_server_raft_metrics_current_epoch[15m])) > 4
@@ -81,7 +81,7 @@ spec:
         severity: warning
       annotations:
         summary: The leader of {{ $labels.namespace }}/{{ $labels.quorum }} changed {{ $value }} times in 15 minutes.
-        description: Appends stop for a moment each time. A slow disk, a busy node or the network is the usual cause.
+        description: Each election pauses appends briefly. A slow disk, a busy node or the network is the usual cause.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftleadershipunstable
     - alert: KraftDiskBelowReserve
       expr: quorum_disk_below_reserve == 1
@@ -90,7 +90,7 @@ spec:
         severity: critical
       annotations:
         summary: The disk of {{ $labels.namespace }}/{{ $labels.pod }} is almost full.
-        description: The member stores nothing more. When a majority is in this state, the quorum takes no appends.
+        description: The member has stopped storing records. If this affects a majority, the quorum rejects appends.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdiskbelowreserve
     - alert: KraftDiskSlow
       expr: |-
@@ -100,7 +100,7 @@ spec:
         severity: warning
       annotations:
         summary: The disk of {{ $labels.namespace }}/{{ $labels.pod }} is slow.
-        description: One in a hundred writes takes longer than half a second to reach it, and appends wait for that.
+        description: The 99th percentile of fsync latency is above 500 ms, which delays appends.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdiskslow
   - name: kraft-operator
     rules:
@@ -110,8 +110,8 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The operator of MetadataQuorums does not run.
-        description: Quorums go on, but nobody replaces a lost member or carries out a change.
+        summary: The MetadataQuorum operator is not running.
+        description: Quorums keep running, but lost members are not replaced and spec changes are not applied.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftoperatordown
     - alert: KraftOperatorFailing
       expr: rate(controller_runtime_reconcile_errors_total{controller="metadataquorum"}[5m]) > 0
@@ -119,6 +119,6 @@ spec:
       labels:
         severity: warning
       annotations:
-        summary: The operator of MetadataQuorums has failed again and again for 15 minutes.
+        summary: The MetadataQuorum operator has had reconcile errors for 15 minutes.
         description: Its log names the quorum and the error.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftoperatorfailing

@@ -2,7 +2,7 @@
 #
 #   kubectl apply -k config/prometheus
 #
-# Many a Prometheus takes only objects with a label of its own, often `release`: add it with an overlay's `labels`.
+# If your Prometheus selects objects by a label, such as `release`, add it with an overlay's `labels`.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: kraft-operator-system

@@ -1,4 +1,4 @@
-# What the operator may do (role.yaml, generated from the markers in controllers/), and what users may.
+# The permissions of the operator (role.yaml, generated from the markers in controllers/) and of users.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 resources:

@@ -1,5 +1,5 @@
-# These add our kinds to the built-in roles edit and view, so that whoever may edit a namespace may have a quorum in it,
-# scale its observers, and recover it.
+# These add our kinds to the built-in roles edit and view, so that users who can edit a namespace can create, scale and
+# recover quorums in it.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

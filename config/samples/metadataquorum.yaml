@@ -1,5 +1,6 @@
 # Three voters that agree on the log, two observers that serve reads.
-# All connections are encrypted. Clients log in as app, and administrators as ops: see the Secrets orders-user-app and orders-user-ops.
+# All connections are encrypted. Clients authenticate as app, and administrators as ops.
+# Their credentials are in the Secrets orders-user-app and orders-user-ops.
 apiVersion: kraft-operator.io/v1alpha1
 kind: MetadataQuorum
 metadata:

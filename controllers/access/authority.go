@@ -14,31 +14,32 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// phase is how far a new authority has come. The next one begins when the members have the files of this one.
+// phase is the stage of a CA rotation. The next phase starts once the members have loaded the files of
+// the current one.
 type phase string
 
 const (
-	introducing phase = "introduce" // members believe the old and the new authority, and show certificates of the old
-	switching   phase = "switch"    // they show those of the new
-	settled     phase = ""          // they believe the newest alone
+	introducing phase = "introduce" // members trust the old and the new CA, and present certificates of the old one
+	switching   phase = "switch"    // members present certificates of the new CA
+	settled     phase = ""          // members trust only the newest CA
 )
 
 const (
-	// authoritiesMax bounds the chain that a member shows to clients who know only the first authority.
+	// authoritiesMax limits the certificate chain that a member presents, which links it to older CAs.
 	authoritiesMax = 8
-	// lostKeyGrace is how long clients have to take a new authority that the old one could not vouch for. Certificates are
-	// renewed earlier than that before their end.
+	// lostKeyGrace is how long clients have to load a new CA that could not be cross-signed because the
+	// old key was lost. Certificates always have at least this much validity left.
 	lostKeyGrace = 30 * 24 * time.Hour
 )
 
-// authority is one that members or clients may still believe.
+// authority is a CA that members or clients may still trust.
 type authority struct {
-	PEM         string `json:"pem"`               // its certificate, behind its key for as long as that is needed
-	CrossSigned string `json:"vouched,omitempty"` // a second certificate, signed by the authority before it
-	Retired     bool   `json:"retired,omitempty"` // members no longer believe it
+	PEM         string `json:"pem"`               // the CA's key, while it is needed, followed by its certificate
+	CrossSigned string `json:"vouched,omitempty"` // the CA's certificate as signed by the previous CA
+	Retired     bool   `json:"retired,omitempty"` // members no longer trust the CA
 
 	certificate *x509.Certificate
-	signs       *identity.Authority // nil: there is no key
+	signs       *identity.Authority // nil if the key is gone
 }
 
 func keyless(c *x509.Certificate) *authority {
@@ -57,7 +58,7 @@ func (a *authority) parse() error {
 	return err
 }
 
-// madeBefore reports whether a time of the spec has come, and is meant for this authority.
+// madeBefore reports whether the time t from the spec has passed and the CA was created before it.
 func (a *authority) madeBefore(t *metav1.Time, now time.Time) bool {
 	return t != nil && !t.After(now) && identity.Made(a.certificate).Before(t.Truncate(time.Second))
 }
@@ -66,10 +67,10 @@ func (f Facts) distrusts(a *authority) bool {
 	return f.Spec.Authority != nil && a.madeBefore(f.Spec.Authority.DistrustBefore, f.Now)
 }
 
-// authoritiesIn are those of this cluster in a Secret's ca.crt.
+// authoritiesIn returns this cluster's CAs from a Secret's ca.crt.
 func authoritiesIn(f Facts, s Secret) []*authority {
 	var found []*authority
-	all, _ := identity.ReadCertificates(s.Data[identity.AuthorityFile]) // what cannot be read holds none
+	all, _ := identity.ReadCertificates(s.Data[identity.AuthorityFile]) // an unreadable file counts as empty
 	for _, c := range all {
 		if (&identity.Authority{Certificate: c}).Cluster() == f.Cluster {
 			found = append(found, keyless(c))
@@ -80,25 +81,26 @@ func authoritiesIn(f Facts, s Secret) []*authority {
 
 func (r *Record) newest() *authority { return r.Authorities[len(r.Authorities)-1] }
 
-// lostKey: members show certificates of an authority that can sign nothing any more.
+// lostKey reports whether members still present certificates of a CA whose key is lost.
 func (r *Record) lostKey() bool {
 	return r.Phase == introducing && r.Authorities[len(r.Authorities)-2].signs == nil
 }
 
-// graceEnds is when members stop doing that.
+// graceEnds is the time when members switch away from a CA whose key is lost.
 func (r *Record) graceEnds() time.Time {
 	return identity.Made(r.newest().certificate).Add(lostKeyGrace)
 }
 
-// urgent: a stolen key is good until the new authority is through.
+// urgent reports whether a CA is distrusted. Its stolen key remains usable until the rotation
+// completes.
 func (r *Record) urgent(f Facts) bool { return slices.ContainsFunc(r.Authorities, f.distrusts) }
 
-// inGrace: the new authority waits for clients, not for members.
+// inGrace reports whether the rotation is waiting for clients to load the new CA.
 func (r *Record) inGrace(f Facts) bool {
 	return r.lostKey() && !r.urgent(f) && f.Now.Before(r.graceEnds())
 }
 
-// signer makes new certificates.
+// signer returns the CA that issues new certificates.
 func (r *Record) signer() *authority {
 	if r.Phase == introducing && !r.lostKey() {
 		return r.Authorities[len(r.Authorities)-2]
@@ -106,12 +108,13 @@ func (r *Record) signer() *authority {
 	return r.newest()
 }
 
-// due: less than a third of a certificate's time is left, or it was made by a clock that was ahead.
+// due reports whether a certificate needs renewal: less than a third of its lifetime remains, or it
+// was issued by a clock that was ahead.
 func due(c *x509.Certificate, now time.Time) bool {
 	return now.Before(c.NotBefore) || c.NotAfter.Sub(now) < c.NotAfter.Sub(c.NotBefore)/3
 }
 
-// updateAuthorities drops those that nobody should believe any more, and begins a new one when it is time.
+// updateAuthorities drops distrusted and expired CAs, and starts a rotation if one is due.
 func (r *Record) updateAuthorities(f Facts) error {
 	if r.Phase != settled {
 		return nil
@@ -157,7 +160,8 @@ func (r *Record) addAuthority(now time.Time) error {
 	return nil
 }
 
-// nextPhase is for when the members have the files of this one.
+// nextPhase advances the rotation. Call it once the members have loaded the files of the current
+// phase.
 func (r *Record) nextPhase(f Facts) error {
 	if r.Phase == introducing {
 		r.Phase = switching
@@ -170,7 +174,7 @@ func (r *Record) nextPhase(f Facts) error {
 	return r.updateAuthorities(f)
 }
 
-// trust is whom members and the operator believe.
+// trust returns the CAs that the members and the operator trust.
 func (r *Record) trust() identity.Trust {
 	t := identity.Trust{Cluster: r.Cluster}
 	for _, a := range r.Authorities {
@@ -181,7 +185,7 @@ func (r *Record) trust() identity.Trust {
 	return t
 }
 
-// caBundle is the same as a ca.crt.
+// caBundle returns the trusted CAs as the content of ca.crt.
 func (r *Record) caBundle() []byte {
 	var text []byte
 	for _, c := range r.trust().Authorities {
@@ -190,8 +194,9 @@ func (r *Record) caBundle() []byte {
 	return text
 }
 
-// certify is somebody's key and certificates: those that it has, if they will do. Behind a member's own stand those that lead
-// a client from it to any older authority.
+// certify returns the key and certificate for name. It keeps the existing ones in has if they are
+// still suitable. A member's certificate is followed by the cross-signed certificates that link it to
+// older CAs.
 func (r *Record) certify(has []byte, name identity.Name, hosts []string, now time.Time) ([]byte, error) {
 	signer := r.signer()
 	var own []byte
@@ -200,7 +205,7 @@ func (r *Record) certify(has []byte, name identity.Name, hosts []string, now tim
 		if r.lostKey() && now.Before(c.NotAfter) {
 			return has, nil
 		}
-		// None can outlast its authority, so one that ends with it is not worth renewing.
+		// A certificate cannot outlive its CA, so renewing one that expires with the CA gains nothing.
 		if bytes.Equal(c.AuthorityKeyId, signer.certificate.SubjectKeyId) && (!due(c, now) || c.NotAfter.Equal(signer.certificate.NotAfter)) {
 			key, _ := identity.SplitOwner(has)
 			own = slices.Concat(key, identity.CertificatePEM(c.Raw))
@@ -218,8 +223,8 @@ func (r *Record) certify(has []byte, name identity.Name, hosts []string, now tim
 	return own, nil
 }
 
-// Operator returns how the operator speaks with each member. Its key is new each time, and is stored nowhere. Without a
-// record it believes nobody.
+// Operator returns the operator's TLS configuration for each member. The key is generated on each call
+// and never stored. Without a record, the configuration trusts no member.
 func Operator(r *Record, now time.Time) (func(nodeID int32) *tls.Config, error) {
 	var own tls.Certificate
 	var trust identity.Trust
@@ -229,7 +234,7 @@ func Operator(r *Record, now time.Time) (func(nodeID int32) *tls.Config, error) 
 			own, err = tls.X509KeyPair(text, text)
 		}
 		if err != nil {
-			return nil, fmt.Errorf("make the operator's certificate: %w", err)
+			return nil, fmt.Errorf("create the operator's certificate: %w", err)
 		}
 		trust = r.trust()
 	}
@@ -241,7 +246,7 @@ func Operator(r *Record, now time.Time) (func(nodeID int32) *tls.Config, error) 
 			VerifyConnection: func(c tls.ConnectionState) error {
 				name, err := trust.Verify(c.PeerCertificates, now)
 				if err == nil && (!name.IsMember() || name.Node != nodeID) {
-					return errors.New("another one answers than the member that was meant: " + name.String())
+					return errors.New("the certificate belongs to another member or user: " + name.String())
 				}
 				return err
 			},

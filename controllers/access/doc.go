@@ -1,11 +1,12 @@
-// Package access decides what the Secrets of a quorum with certificates hold. It does no I/O and reads no clock; only keys
-// and passwords are random.
+// Package access computes the Secrets of a quorum that uses TLS. It does no I/O and reads no clock. Only keys and
+// passwords are random.
 //
-// One Secret holds the [Record]: the authorities, the users, and how far a change has come. The Secrets of members and users
-// follow from it. [Next] moves the record on when the members have the files of its last state, and returns the writes. The
-// record is written first, so an operator may die between any two of them. No Pod is ever replaced from here.
+// One Secret holds the [Record]: the CAs, the users and the progress of any migration or rotation. The Secrets of
+// members and users are derived from it. [Next] advances the record once the members have loaded the files of its
+// previous state, and returns the writes. The record is written first, so the operator can crash between any two
+// writes. This package never restarts a Pod.
 //
-// Read facts.go, plan.go, and then record.go, authority.go and users.go.
+// Read facts.go and plan.go first, then record.go, authority.go and users.go.
 //
 // Do not rely on this package: it may change with any release.
 package access

@@ -10,60 +10,60 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// Facts are one look at a quorum.
+// Facts is the observed state of a quorum.
 type Facts struct {
 	Now       time.Time
-	Quorum    string // its name
-	Cluster   string // its id
-	Bootstrap string // where clients come in
+	Quorum    string // name of the MetadataQuorum
+	Cluster   string // cluster ID
+	Bootstrap string // bootstrap address for clients
 	Spec      v1alpha1.SecuritySpec
-	Retain    bool          // the Secrets of the authority and of users outlive the resource, as its claims do
-	Formatted bool          // a claim is formatted
-	LastStep  identity.Step // as the status says; it counts only when no Secret tells
-	Confirmed bool          // the status says that the members have their files, so one that misses a look is not behind
+	Retain    bool          // the CA's and the users' Secrets outlive the resource, like its PVCs
+	Formatted bool          // at least one PVC is formatted
+	LastStep  identity.Step // from the status; used only if no Secret records the step
+	Confirmed bool          // the status says that the members are up to date, so one missed poll does not make a member outdated
 
-	Members   []Member            // that have a claim or a Pod, by node id
-	Voters    []int32             // the voter set; empty: nobody tells
-	Secrets   map[string]Secret   // those of SecretNames that exist, and the record's
-	Passwords map[string]Password // what each passwordSecretName leads to, by user
+	Members   []Member            // the members that have a PVC or a Pod, by node ID
+	Voters    []int32             // the voter set; empty if unknown
+	Secrets   map[string]Secret   // the record's Secret and those of SecretNames, if they exist
+	Passwords map[string]Password // the content of each passwordSecretName, by user
 }
 
-// Member is one that needs a Secret.
+// Member is a member that needs a Secret.
 type Member struct {
 	NodeID   int32
 	Hosts    []string // names and addresses for its certificate
 	HasPod   bool
 	Mounts   bool           // its Pod mounts its Secret
-	Responds bool           // to the operator
-	Follows  bool           // its leader hears from it
-	Access   *status.Access // what it says of its files; nil: nothing
+	Responds bool           // it responds to the operator
+	Follows  bool           // the leader reports it as caught up
+	Access   *status.Access // the files that it reports as loaded; nil if it reports none
 }
 
-// Secret is one of the quorum's.
+// Secret is one of the quorum's Secrets.
 type Secret struct {
 	Data    map[string][]byte
-	Owned   bool // it goes with the resource
+	Owned   bool // it is deleted with the resource
 	Written time.Time
 }
 
-// Password is one that a user has chosen.
+// Password is a password from a passwordSecretName.
 type Password struct {
 	Text    string
-	Version string // of its Secret
+	Version string // resourceVersion of that Secret
 }
 
-// AuthoritySecret holds the record.
+// AuthoritySecret returns the name of the Secret that holds the record.
 func AuthoritySecret(quorum string) string { return quorum + "-authority" }
 
-// MemberSecret holds a member's files.
+// MemberSecret returns the name of the Secret that holds a member's files.
 func MemberSecret(quorum string, nodeID int32) string {
 	return fmt.Sprintf("%s-member-%d", quorum, nodeID)
 }
 
-// UserSecret holds what a client needs.
+// UserSecret returns the name of the Secret that holds a user's credentials and client configuration.
 func UserSecret(quorum, user string) string { return quorum + "-user-" + user }
 
-// SecretNames are the Secrets that should exist beside the record's, and those that the record knows of.
+// SecretNames returns the member and user Secrets that should exist, and those that the record lists.
 func SecretNames(f Facts, r *Record) []string {
 	names := wantedSecrets(f)
 	if r != nil {
@@ -88,7 +88,7 @@ func (f Facts) hasPods() bool {
 	return slices.ContainsFunc(f.Members, func(m Member) bool { return m.HasPod })
 }
 
-// members are the node ids of those that something is true of.
+// members returns the node IDs of the members for which is returns true.
 func (f Facts) members(is func(Member) bool) []int32 {
 	var ids []int32
 	for _, m := range f.Members {
@@ -99,7 +99,7 @@ func (f Facts) members(is func(Member) bool) []int32 {
 	return ids
 }
 
-// unmounted are the members whose Pods were made without their Secrets.
+// unmounted returns the members whose Pods were created without their Secrets.
 func (f Facts) unmounted() []int32 {
 	return f.members(func(m Member) bool { return m.HasPod && !m.Mounts })
 }

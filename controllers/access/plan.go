@@ -11,25 +11,27 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// Plan is what one pass does about Secrets, and what it says of them.
+// Plan holds the Secret writes and the status of one reconcile.
 type Plan struct {
-	// Writes begin with the record's, if that changes. When that one fails, no other may be made.
+	// Writes starts with the record, if it changes. If that write fails, the caller must skip the others.
 	Writes          []Write
 	Status          v1alpha1.SecurityStatus
 	Reason, Message string // of the condition Secured
 }
 
-// Write makes, changes or deletes a Secret.
+// Write creates, updates or deletes a Secret.
 type Write struct {
 	Name  string
 	Data  map[string][]byte // nil: delete it
 	Owned bool
 }
 
-// propagationTimeout is how long a member is given for new files. Its kubelet takes two minutes at most.
+// propagationTimeout is how long a member may take to load new files. The kubelet needs at most two
+// minutes.
 const propagationTimeout = 5 * time.Minute
 
-// propagationTimeout is halved while a stolen key is good. It may take three stages to end one, and ten minutes are promised.
+// propagationTimeout is halved while a stolen key is usable. Revoking it can take three stages, and
+// the API promises ten minutes.
 func (r *Record) propagationTimeout(f Facts) time.Duration {
 	if r.urgent(f) {
 		return propagationTimeout / 2
@@ -37,7 +39,7 @@ func (r *Record) propagationTimeout(f Facts) time.Duration {
 	return propagationTimeout
 }
 
-// Next decides. r is what ReadRecord gave for these facts, and is changed.
+// Next computes the plan. r is the result of ReadRecord for these facts, and Next modifies it.
 func Next(f Facts, r *Record) (Plan, error) {
 	if r == nil {
 		r = &Record{}
@@ -78,7 +80,7 @@ func (f Facts) alreadyWritten(w Write) bool {
 	return exists && w.Data != nil && s.Owned == w.Owned && maps.EqualFunc(s.Data, w.Data, bytes.Equal)
 }
 
-// update makes the changes that wait for nobody.
+// update makes the changes to the record that do not depend on what the members have loaded.
 func (r *Record) update(f Facts) error {
 	r.Step = StepOf(f, r)
 	if r.Step == identity.StepTLS && f.goal() == identity.StepPlain {
@@ -95,7 +97,7 @@ func (r *Record) update(f Facts) error {
 	return r.updateAuthorities(f)
 }
 
-// goal is the step that the mode leads to.
+// goal returns the final step for the specified mode.
 func (f Facts) goal() identity.Step {
 	if f.Spec.ModeOrDefault() == v1alpha1.ModePlain {
 		return identity.StepPlain
@@ -103,13 +105,14 @@ func (f Facts) goal() identity.Step {
 	return identity.StepTLS
 }
 
-// advance makes the changes that would cut a member off if it lacked the files before them.
+// advance makes the changes to the record that would disconnect a member which has not loaded the
+// previous files.
 func (r *Record) advance(f Facts, s propagation) (moved bool, err error) {
 	before := r.Step
 	switch {
 	case r.Step == f.goal():
 	case f.goal() == identity.StepPlain:
-		if len(s.awaited) == 0 && len(s.late) == 0 { // no majority is asked for: it may be TLS that keeps it from answering
+		if len(s.awaited) == 0 && len(s.late) == 0 { // do not require a majority: TLS may be the reason why it is unreachable
 			r.Step = identity.StepPlain
 		}
 	case !s.all() || len(f.unmounted()) > 0:
@@ -124,28 +127,29 @@ func (r *Record) advance(f Facts, s propagation) (moved bool, err error) {
 	return r.Step != before, nil
 }
 
-// propagation is how far the newest files have come. A member that nobody hears from is in neither list once its time is over:
-// its kubelet gives it the newest files when it is back.
+// propagation says which members have loaded the current files. After the timeout, an unreachable
+// member is in neither list: its kubelet gives it the current files when it returns.
 type propagation struct {
-	majority bool    // of the voters has them
-	awaited  []int32 // these may get them any moment
-	late     []int32 // these run, and should have them by now
-	behind   bool    // somebody in these lists has not confirmed them
+	majority bool    // a majority of the voters has loaded them
+	awaited  []int32 // members that have not loaded them yet, within the timeout
+	late     []int32 // running members that have not loaded them after the timeout
+	behind   bool    // a member in these lists is known or assumed to be outdated
 }
 
-// enough: whoever will get them in time has them.
+// enough reports whether a majority has the files and no other member is still expected to load them.
 func (s propagation) enough() bool { return s.majority && len(s.awaited) == 0 }
 
 func (s propagation) all() bool { return s.enough() && len(s.late) == 0 }
 
-// propagationOf takes the members' Secrets as they should be, in the order of the members.
+// propagationOf compares the desired member Secrets, in the order of f.Members, with what the members
+// report.
 func propagationOf(f Facts, secrets []Write, patience time.Duration) propagation {
 	var s propagation
 	votes := 0
 	for i, m := range f.Members {
 		w := secrets[i]
 		switch {
-		case !m.HasPod: // its Secret is written before its Pod is made
+		case !m.HasPod: // its Secret is written before its Pod is created
 		case !f.alreadyWritten(w):
 			s.awaited, s.behind = append(s.awaited, m.NodeID), true
 		case m.Access != nil && m.Access.Generation == generation(w.Data):
@@ -154,7 +158,7 @@ func propagationOf(f Facts, secrets []Write, patience time.Duration) propagation
 			}
 		case f.Now.Sub(f.Secrets[w.Name].Written).Abs() < patience:
 			s.awaited, s.behind = append(s.awaited, m.NodeID), s.behind || m.Responds || !f.Confirmed
-		case m.Responds, m.Follows && f.goal() == identity.StepTLS: // on the way back an old image follows, and cannot be asked
+		case m.Responds, m.Follows && f.goal() == identity.StepTLS: // when returning to Plain, an old image follows the leader but cannot respond over TLS
 			s.late, s.behind = append(s.late, m.NodeID), s.behind || m.Responds || !f.Confirmed
 		}
 	}
@@ -184,7 +188,8 @@ func (r *Record) memberSecrets(f Facts) ([]Write, error) {
 	return all, nil
 }
 
-// userSecrets holds a new password back until the members know it: clients do not try a login again that has failed.
+// userSecrets withholds a new password until the members have loaded it, because clients do not retry
+// failed authentication.
 func (r *Record) userSecrets(f Facts, s propagation) ([]Write, error) {
 	var all []Write
 	for _, spec := range Users(&f.Spec) {
@@ -200,7 +205,8 @@ func (r *Record) userSecrets(f Facts, s propagation) ([]Write, error) {
 	return all, nil
 }
 
-// trackSecrets writes down which Secrets may exist, and returns the deletion of those that nobody needs.
+// trackSecrets records which Secrets may exist, and returns deletions for those that are no longer
+// needed.
 func (r *Record) trackSecrets(f Facts) []Write {
 	var unwanted []Write
 	names := wantedSecrets(f)

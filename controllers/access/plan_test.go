@@ -179,7 +179,7 @@ func TestDeadKubelet(t *testing.T) {
 	w.await("the Secret of billing", propagationTimeout+tick, func() bool { return w.user("billing") != nil })
 
 	w.rotate()
-	if w.run(time.Hour); !speaks(stolen, w.pods[0]) || !strings.Contains(w.plan.Message, "member 2 got no new files") {
+	if w.run(time.Hour); !speaks(stolen, w.pods[0]) || !strings.Contains(w.plan.Message, "member 2 did not load the new files") {
 		t.Fatalf("rotateBefore must wait for a member that runs, and name it: %s", w.plan.Message)
 	}
 	w.distrust()

@@ -10,19 +10,20 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// Record is all that the other Secrets are made from.
+// Record is the state from which all member and user Secrets are derived.
 type Record struct {
 	Cluster     string           `json:"cluster"`
 	Step        identity.Step    `json:"step"`
 	Phase       phase            `json:"phase,omitempty"`
 	Authorities []*authority     `json:"authorities"` // the oldest first
 	Users       map[string]*user `json:"users"`
-	Secrets     []string         `json:"secrets"` // that may exist: the operator has no right to list them
+	Secrets     []string         `json:"secrets"` // the Secrets that may exist; the operator is not allowed to list Secrets
 }
 
 const recordKey = "record.json"
 
-// ReadRecord reads the record among the facts' Secrets. It is nil if there is none. The error quotes nothing of it.
+// ReadRecord parses the record from f.Secrets. It returns nil if there is none. The error never quotes
+// the Secret.
 func ReadRecord(f Facts) (*Record, error) {
 	secret, ok := f.Secrets[AuthoritySecret(f.Quorum)]
 	if !ok {
@@ -30,15 +31,15 @@ func ReadRecord(f Facts) (*Record, error) {
 	}
 	r := &Record{}
 	if json.Unmarshal(secret.Data[recordKey], r) != nil || !r.valid() {
-		return nil, fmt.Errorf("Secret %s is not as the operator wrote it: put back what it held, or delete it to get a new authority", AuthoritySecret(f.Quorum))
+		return nil, fmt.Errorf("Secret %s was modified: restore its content, or delete it to create a new CA", AuthoritySecret(f.Quorum))
 	}
-	if r.Cluster != f.Cluster { // left by a quorum of this name whose claims were deleted
+	if r.Cluster != f.Cluster { // left behind by an earlier quorum with this name whose PVCs were deleted
 		return &Record{Secrets: r.Secrets}, nil
 	}
 	return r, nil
 }
 
-// valid parses the authorities, and reports whether the rest of this package can work with the record.
+// valid parses the CAs and reports whether the record is consistent.
 func (r *Record) valid() bool {
 	for _, u := range r.Users {
 		if u == nil {
@@ -53,14 +54,15 @@ func (r *Record) valid() bool {
 
 func (r *Record) empty() bool { return r == nil || len(r.Authorities) == 0 }
 
-// StepOf is the step in force. It never depends on what members answer: nobody can talk the operator into plain.
+// StepOf returns the current step. It never depends on the members' responses, so a forged response
+// cannot downgrade the operator to plaintext.
 func StepOf(f Facts, r *Record) identity.Step {
 	mode := f.Spec.ModeOrDefault()
 	switch {
 	case !f.hasPods() && (mode == v1alpha1.ModeTLS || mode == v1alpha1.ModeMixed && !f.Formatted):
-		return identity.StepTLS // nobody has to be taken along
+		return identity.StepTLS // no running member needs a migration
 	case f.hasPods() && !slices.ContainsFunc(f.Members, func(m Member) bool { return m.Mounts }):
-		return identity.StepPlain // whatever an old record says
+		return identity.StepPlain // even if an old record says otherwise
 	case !r.empty():
 		return r.Step
 	}
@@ -76,7 +78,7 @@ func StepOf(f Facts, r *Record) identity.Step {
 	return identity.StepPlain
 }
 
-// survivingRules are step and users as a member's Secret has them; nil: none has.
+// survivingRules returns the step and the users from any member's Secret, or nil if there is none.
 func survivingRules(f Facts) *identity.Access {
 	for _, m := range f.Members {
 		secret := f.Secrets[MemberSecret(f.Quorum, m.NodeID)]
@@ -91,7 +93,8 @@ func survivingRules(f Facts) *identity.Access {
 	return nil
 }
 
-// begin fills an empty record. If there was one before, the other Secrets tell all of it but the authorities' keys.
+// begin initializes an empty record. If the previous record was lost, it restores everything except
+// the CA keys from the other Secrets.
 func (r *Record) begin(f Facts) error {
 	r.Cluster = f.Cluster
 	for _, m := range f.Members {

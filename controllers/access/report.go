@@ -12,10 +12,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// listedMax bounds lists in the status and in messages.
+// listedMax limits lists in the status and in messages.
 const listedMax = 10
 
-// report is a plan without its writes.
+// report returns a plan with the status and condition, but no writes.
 func (r *Record) report(f Facts, s propagation) Plan {
 	st := v1alpha1.SecurityStatus{
 		Step: string(r.Step), UpToDate: s.majority && !s.behind, Passwords: map[string]string{},
@@ -31,7 +31,7 @@ func (r *Record) report(f Facts, s propagation) Plan {
 			st.CertificateEnds = new(metav1.NewTime(m.Access.CertificateEnds))
 		}
 	}
-	if r.Step == identity.StepTLS && st.CertificateEnds != nil { // somebody has answered
+	if r.Step == identity.StepTLS && st.CertificateEnds != nil { // at least one member has responded
 		slices.Sort(plain)
 		plain = slices.Compact(plain)
 		st.PlainCallers, st.PlainAddresses = new(int32(len(plain))), plain[:min(len(plain), listedMax)]
@@ -45,12 +45,12 @@ func (r *Record) report(f Facts, s propagation) Plan {
 	return Plan{Status: st, Reason: reason, Message: message}
 }
 
-// condition is the first thing that keeps the quorum from being secured.
+// condition returns the most important reason why the quorum is not secured.
 func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	given := true
 	for _, u := range Users(&f.Spec) {
 		if u.PasswordSecretName != nil && f.chosen(u.Name) == "" {
-			return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s has no password for user %s: want the key %s with 1 to 512 printable ASCII characters and no space", *u.PasswordSecretName, u.Name, PasswordKey)
+			return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s has no valid password for user %s: its key %s must hold 1 to 512 printable ASCII characters without spaces", *u.PasswordSecretName, u.Name, PasswordKey)
 		}
 		given = given && r.Users[u.Name].Delivered
 	}
@@ -58,36 +58,36 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	expired := f.members(func(m Member) bool { return m.Access != nil && f.Now.After(m.Access.CertificateEnds) })
 	switch {
 	case f.goal() == identity.StepPlain && r.Step == identity.StepPlain && (!s.behind || len(tooOld)+len(f.unmounted()) > 0):
-		return v1alpha1.ReasonPlain, "security.mode is Plain: whoever reaches a member may do everything"
+		return v1alpha1.ReasonPlain, "security.mode is Plain: connections are neither encrypted nor authenticated"
 	case len(tooOld) > 0:
-		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not know TLS, so everything stays plain: set spec.image to a newer one", named(tooOld))
+		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support TLS, so all connections stay in plaintext: set spec.image to 0.2.0 or later", named(tooOld))
 	case len(expired) > 0:
-		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate of %s has ended; clients refuse it until the kubelet has brought the new one", named(expired))
+		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", named(expired))
 	case len(f.unmounted()) > 0:
-		return v1alpha1.ReasonMoving, fmt.Sprintf("%s must be replaced once, to mount a Secret", named(f.unmounted()))
+		return v1alpha1.ReasonMoving, fmt.Sprintf("%s must be restarted once to mount a Secret", named(f.unmounted()))
 	case r.Step != f.goal():
-		return v1alpha1.ReasonMoving, fmt.Sprintf("the members are on their way from step %s to %s%s", r.Step, f.goal(), s.waiting())
+		return v1alpha1.ReasonMoving, fmt.Sprintf("the members are migrating from step %s to %s%s", r.Step, f.goal(), s.waiting())
 	case r.Phase != settled && !r.inGrace(f):
-		return v1alpha1.ReasonMoving, "a new authority is on its way" + s.waiting()
+		return v1alpha1.ReasonMoving, "the CA is being rotated" + s.waiting()
 	case s.behind || !s.majority || !given:
-		return v1alpha1.ReasonMoving, "the members have not all confirmed their newest files" + s.waiting()
+		return v1alpha1.ReasonMoving, "not all members have loaded the current certificates and users" + s.waiting()
 	case r.inGrace(f):
-		return v1alpha1.ReasonNewAuthority, fmt.Sprintf("Secret %s was lost, so there is a new authority: clients must read the ca.crt of their Secrets again before %s",
+		return v1alpha1.ReasonNewAuthority, fmt.Sprintf("Secret %s was lost, so the operator created a new CA: clients must reload ca.crt from their Secrets before %s, and the password immediately if their Secret was deleted too",
 			AuthoritySecret(f.Quorum), r.graceEnds().UTC().Format(time.RFC3339))
 	case f.Spec.ModeOrDefault() == v1alpha1.ModeMixed:
-		return v1alpha1.ReasonPlainAllowed, "clients may come in plain: set security.mode to TLS when status.security.plainCallers has been 0 for long enough"
+		return v1alpha1.ReasonPlainAllowed, "plaintext clients are allowed: set security.mode to TLS once status.security.plainCallers has been 0 for long enough"
 	}
-	return v1alpha1.ReasonSecured, "nothing is plain but probes and metrics"
+	return v1alpha1.ReasonSecured, "all listeners except probes and metrics require TLS"
 }
 
 func (s propagation) waiting() string {
 	switch {
 	case len(s.late) > 0:
-		return fmt.Sprintf("; %s got no new files for %s: look at the kubelet there, or delete the Pod", named(s.late), propagationTimeout)
+		return fmt.Sprintf("; %s did not load the new files within %s: check the kubelet, or delete the Pod", named(s.late), propagationTimeout)
 	case len(s.awaited) > 0:
 		return "; waiting for " + named(s.awaited)
 	case !s.majority:
-		return "; no majority of the voters answers the operator"
+		return "; less than a majority of the voters responds to the operator"
 	}
 	return ""
 }

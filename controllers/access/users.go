@@ -10,22 +10,23 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// previousPasswordTTL is how long a password is good after it was replaced: clients read theirs when they start.
+// previousPasswordTTL is how long a replaced password stays valid. Clients read their password only
+// when they start.
 const previousPasswordTTL = 7 * 24 * time.Hour
 
-// PasswordKey is where the password stands in a user's Secret, and in that of a passwordSecretName.
+// PasswordKey is the key of the password in a user's Secret and in a passwordSecretName.
 const PasswordKey = identity.PasswordFile
 
-// user is somebody with a password.
+// user is a user's state in the record.
 type user struct {
 	Password    string        `json:"password"`
 	Keys        identity.Keys `json:"keys"`
-	FormerUntil time.Time     `json:"formerUntil,omitzero"` // when Keys.Former ends
-	Delivered   bool          `json:"given,omitempty"`      // the password was seen in the user's Secret
-	Version     string        `json:"version,omitempty"`    // of the passwordSecretName whose password was given last
+	FormerUntil time.Time     `json:"formerUntil,omitzero"` // expiry of Keys.Former
+	Delivered   bool          `json:"given,omitempty"`      // the password has been seen in the user's Secret
+	Version     string        `json:"version,omitempty"`    // resourceVersion of the passwordSecretName that was last delivered
 }
 
-// Users are those who may do something.
+// Users returns the users that can authenticate, including the default user.
 func Users(spec *v1alpha1.SecuritySpec) []v1alpha1.UserSpec {
 	var users []v1alpha1.UserSpec
 	if spec != nil {
@@ -37,15 +38,15 @@ func Users(spec *v1alpha1.SecuritySpec) []v1alpha1.UserSpec {
 	return slices.DeleteFunc(users, func(u v1alpha1.UserSpec) bool { return u.Role == v1alpha1.UserNone })
 }
 
-// Clients disagree on what other characters mean in a password, and in their files.
+// Clients and their configuration files treat other characters in a password inconsistently.
 var printable = regexp.MustCompile(`^[!-~]{1,512}$`)
 
-// chosen is the password of a passwordSecretName; empty: there is none that can be used.
+// chosen returns the password from a user's passwordSecretName, or "" if it is missing or invalid.
 func (f Facts) chosen(name string) string {
 	return printable.FindString(strings.TrimRight(f.Passwords[name].Text, "\r\n"))
 }
 
-// updateUsers gives each user a password. Of one that may do nothing any more, nothing is kept.
+// updateUsers gives each user a password, and forgets the users that were removed.
 func (r *Record) updateUsers(f Facts) error {
 	before := r.Users
 	r.Users = map[string]*user{}
@@ -80,7 +81,8 @@ func (r *Record) updateUsers(f Facts) error {
 	return nil
 }
 
-// change keeps the last password that clients were given good for a while.
+// change sets a new password. The last password that clients received stays valid for
+// previousPasswordTTL.
 func (u *user) change(password string, now time.Time) error {
 	keys, err := u.Keys.For(password)
 	if err != nil {
@@ -93,7 +95,8 @@ func (u *user) change(password string, now time.Time) error {
 	return nil
 }
 
-// resalt ends what the thief of a member's files has learned from logins.
+// resalt derives new SCRAM keys, so that keys which an attacker learned with a member's stolen files
+// become useless.
 func (r *Record) resalt() (err error) {
 	for _, u := range r.Users {
 		if u.Keys, err = identity.KeysOf(u.Password); err != nil {
@@ -103,7 +106,7 @@ func (r *Record) resalt() (err error) {
 	return nil
 }
 
-// recoverUsers takes the passwords from the users' Secrets, and their salts from a member's.
+// recoverUsers restores the passwords from the users' Secrets, and their salts from a member's Secret.
 func (r *Record) recoverUsers(f Facts) error {
 	r.Users = map[string]*user{}
 	rules := survivingRules(f)
@@ -124,7 +127,7 @@ func (r *Record) recoverUsers(f Facts) error {
 	return nil
 }
 
-// rules is the access.properties of all members.
+// rules renders the access.properties file that all members share.
 func (r *Record) rules(f Facts) []byte {
 	a := identity.Access{Step: r.Step, PlainClients: f.Spec.ModeOrDefault() != v1alpha1.ModeTLS, Users: map[string]identity.Account{}}
 	for _, spec := range Users(&f.Spec) {
@@ -135,7 +138,7 @@ func (r *Record) rules(f Facts) []byte {
 	return a.Render()
 }
 
-// userData is what a user's Secret should hold.
+// userData returns the desired content of a user's Secret.
 func (r *Record) userData(f Facts, spec v1alpha1.UserSpec) (map[string][]byte, error) {
 	files := identity.UserFiles{
 		Name: spec.Name, Password: r.Users[spec.Name].Password,

@@ -34,7 +34,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 )
 
-// cluster is where the flags say: the API server, a namespace, and the way to the members in it.
+// cluster is the API server and namespace that the flags select, and the connections to the members
+// there.
 type cluster struct {
 	client.Client
 	kube      kubernetes.Interface
@@ -43,26 +44,26 @@ type cluster struct {
 	progress  io.Writer
 	config    *rest.Config
 	namespace string
-	dialPod   func(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error) // nil: through the API server
+	dialPod   func(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error) // nil: forward ports through the API server
 
 	kubeconfig string
 	overrides  clientcmd.ConfigOverrides
 
-	members []corev1.Pod // of the quorum that is asked
+	members []corev1.Pod // Pods of the selected quorum
 	mu      sync.Mutex
 	tunnels map[string]func() (local int, err error) // by Pod and port
-	refused error                                    // why no tunnel may be made
+	refused error                                    // why port forwarding is forbidden
 }
 
 func (c *cluster) bind(flags *pflag.FlagSet) {
 	flags.StringVar(&c.kubeconfig, "kubeconfig", "", "path of the kubeconfig file")
 	clientcmd.BindOverrideFlags(&c.overrides, flags, clientcmd.RecommendedConfigOverrideFlags(""))
-	flags.VisitAll(func(f *pflag.Flag) { // all of kubectl's work; help shows those that people use
+	flags.VisitAll(func(f *pflag.Flag) { // all of kubectl's flags work, but help shows only the common ones
 		f.Hidden = !slices.Contains([]string{"kubeconfig", clientcmd.FlagContext, clientcmd.FlagNamespace}, f.Name)
 	})
 }
 
-// connect reads the kubeconfig. Tests have connected already.
+// connect reads the kubeconfig, unless a test has already set the client.
 func (c *cluster) connect() error {
 	if c.Client != nil {
 		return nil
@@ -74,7 +75,7 @@ func (c *cluster) connect() error {
 	if c.config, err = loaded.ClientConfig(); err != nil {
 		return err
 	}
-	c.config.QPS = -1 // a few requests, and a person who waits
+	c.config.QPS = -1 // no rate limit: there are few requests, and the user is waiting
 	if c.namespace, _, err = loaded.Namespace(); err != nil {
 		return err
 	}
@@ -89,7 +90,8 @@ func (c *cluster) connect() error {
 	return err
 }
 
-// quorum reads the MetadataQuorum that args name, or the only one of the namespace, and its members' Pods.
+// quorum reads the MetadataQuorum that args names, or the only one in the namespace, and its member
+// Pods.
 func (c *cluster) quorum(ctx context.Context, args []string) (*v1alpha1.MetadataQuorum, error) {
 	if err := c.connect(); err != nil {
 		return nil, err
@@ -133,7 +135,7 @@ func nodeID(pod *corev1.Pod) int32 {
 	return id
 }
 
-// locate is where cli.Remote finds a quorum: the members' own addresses, which dial knows.
+// locate returns the addresses of the running members for cli.Remote. dial can connect to them.
 func (c *cluster) locate(cmd *cobra.Command, name, listener string) ([]string, error) {
 	mq, err := c.quorum(cmd.Context(), []string{name})
 	if err != nil {
@@ -150,12 +152,12 @@ func (c *cluster) locate(cmd *cobra.Command, name, listener string) ([]string, e
 		}
 	}
 	if len(addresses) == 0 {
-		return nil, fmt.Errorf("no member of %s runs: kubectl quorum explain %s says why", name, name)
+		return nil, fmt.Errorf("no member of %s is running: kubectl quorum explain %s says why", name, name)
 	}
 	return addresses, c.logIn(cmd, mq, listener)
 }
 
-// dial connects to a member by its Pod's address, or by its name in the cluster's DNS.
+// dial connects to a member by its Pod's IP address or its DNS name.
 func (c *cluster) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	host, portText, err := net.SplitHostPort(address)
 	if err != nil {
@@ -176,10 +178,11 @@ func (c *cluster) dial(ctx context.Context, _, address string) (net.Conn, error)
 		}
 		return c.tunnel(ctx, pod, port)
 	}
-	return nil, fmt.Errorf("%s is no member's address", host)
+	return nil, fmt.Errorf("%s is not the address of a member", host)
 }
 
-// tunnel connects to a port of a Pod by one of this machine, which is forwarded there until the Pod goes.
+// tunnel connects to a Pod's port through a local port, which stays forwarded until the Pod is
+// deleted.
 func (c *cluster) tunnel(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error) {
 	key := fmt.Sprintf("%s:%d", pod.Name, port)
 	c.mu.Lock()
@@ -194,7 +197,7 @@ func (c *cluster) tunnel(ctx context.Context, pod *corev1.Pod, port int) (net.Co
 	}
 	c.mu.Unlock()
 	opened := make(chan struct{})
-	go func() { // the API server may wait long for the kubelet of a dead node
+	go func() { // the API server can wait a long time for the kubelet of a dead node
 		defer close(opened)
 		_, _ = open()
 	}()
@@ -203,14 +206,14 @@ func (c *cluster) tunnel(ctx context.Context, pod *corev1.Pod, port int) (net.Co
 		return nil, ctx.Err()
 	case <-opened:
 	}
-	local, err := open() // the same answer again
+	local, err := open() // returns the memoized result
 	if err != nil {
 		return nil, err
 	}
 	return (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort("127.0.0.1", strconv.Itoa(local)))
 }
 
-// forwardingDenied is why there is no way to any member, if the user lacks the right.
+// forwardingDenied returns an error if the user lacks the permission to forward ports.
 func (c *cluster) forwardingDenied() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -223,7 +226,8 @@ func (c *cluster) forget(key string) {
 	delete(c.tunnels, key)
 }
 
-// forward is `kubectl port-forward`: by WebSocket, or by SPDY where a server or a proxy is old.
+// forward works like `kubectl port-forward`. It uses WebSocket, and falls back to SPDY for an old
+// server or proxy.
 func (c *cluster) forward(pod *corev1.Pod, port int, ended func()) (local int, err error) {
 	target := c.kube.CoreV1().RESTClient().Post().Resource("pods").Namespace(pod.Namespace).Name(pod.Name).SubResource("portforward").URL()
 	dialer, err := newDialer(c.config, target)
@@ -231,7 +235,8 @@ func (c *cluster) forward(pod *corev1.Pod, port int, ended func()) (local int, e
 		return 0, err
 	}
 	ready := make(chan struct{})
-	// Whoever uses the connection is told what is wrong with it. The log would tell it again, in the midst of the answer.
+	// The caller gets connection errors anyway. Logging would repeat them in the middle of the command's
+	// output.
 	quiet := logr.NewContext(context.Background(), logr.Discard())
 	f, err := portforward.NewOnAddressesWithContext(quiet, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", port)}, ready, io.Discard, io.Discard)
 	if err != nil {
@@ -244,9 +249,9 @@ func (c *cluster) forward(pod *corev1.Pod, port int, ended func()) (local int, e
 	}()
 	select {
 	case err := <-failed:
-		if strings.Contains(err.Error(), "forbidden") { // no typed error: it comes as the text of a failed upgrade
+		if strings.Contains(err.Error(), "forbidden") { // there is no typed error, only the text of a failed upgrade
 			c.mu.Lock()
-			c.refused = fmt.Errorf("no way to the members without the right to create pods/portforward: %w", err)
+			c.refused = fmt.Errorf("connecting to members needs the RBAC permission to create pods/portforward: %w", err)
 			c.mu.Unlock()
 		}
 		return 0, err

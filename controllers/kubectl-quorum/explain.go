@@ -27,10 +27,10 @@ import (
 func newExplain(c *cluster) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "explain [NAME]",
-		Short: "Say why a quorum waits, and what the operator does next",
-		Long: `Look at a quorum as the operator does, now, and decide as it does, by the same code. Nothing is changed.
+		Short: "Explain why a quorum is waiting, and what the operator does next",
+		Long: `Observe a quorum and run the operator's planner on it, without changing anything.
 
-It takes the rights to read the quorum's objects and to create pods/portforward.`,
+It needs RBAC permissions to read the quorum's objects and to create pods/portforward.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	asJSON := cli.JSONFlag(cmd)
@@ -55,13 +55,13 @@ It takes the rights to read the quorum's objects and to create pods/portforward.
 type explanation struct {
 	Name     string   `json:"name"`
 	Reason   string   `json:"reason"`             // a condition reason
-	Message  string   `json:"message"`            // the sentence that goes with it
-	Stalled  bool     `json:"stalled"`            // a person has to do something
-	Refused  bool     `json:"refused,omitempty"`  // the operator has tried the next steps, and the message tells what came of it
-	Next     []string `json:"next"`               // what the operator does in its next pass
-	Outdated []int32  `json:"outdated,omitempty"` // members that are to be replaced, one after the other
+	Message  string   `json:"message"`            // the condition's message
+	Stalled  bool     `json:"stalled"`            // manual action is needed
+	Refused  bool     `json:"refused,omitempty"`  // the operator tried the next steps, and the message says why they failed
+	Next     []string `json:"next"`               // the actions of the operator's next reconcile
+	Outdated []int32  `json:"outdated,omitempty"` // members that the rolling update will restart
 	Gate     string   `json:"gate,omitempty"`     // why no member may be restarted now
-	Reported string   `json:"reported,omitempty"` // what the operator wrote last, if that is something else
+	Reported string   `json:"reported,omitempty"` // the operator's last status, if it differs
 
 	namespace string
 }
@@ -69,7 +69,7 @@ type explanation struct {
 func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*explanation, error) {
 	r := &controllers.MetadataQuorumReconciler{
 		Client: c.Client, APIReader: c.Client, Admin: remoteMembers{quorum.Client{Dial: c.dial, Timeout: 10 * time.Second}},
-		DefaultImage: mq.Status.Image, // of all that an operator knows, this alone is not in the cluster
+		DefaultImage: mq.Status.Image, // the operator's default image is the only input that is not stored in the cluster
 	}
 	seen, step, err := r.Explain(ctx, mq)
 	if err := errors.Join(err, c.forwardingDenied()); err != nil {
@@ -91,7 +91,8 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 	return e, nil
 }
 
-// compareWith adds what the operator has reported. Only the operator knows that a step is refused, since only it tries one.
+// compareWith adds what the operator has reported. Only the operator knows that an action is rejected,
+// because explain does not try it.
 func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
 	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
 	refusals := []string{
@@ -121,26 +122,26 @@ func (e *explanation) show(w io.Writer) error {
 			fmt.Fprintf(w, "  %s\n", a)
 		}
 	case e.Reason == v1alpha1.ReasonPaused:
-		fmt.Fprintf(w, "\nThe operator does nothing until you take that back: kubectl patch mq -n %s %s --type merge -p '{\"spec\":{\"paused\":false}}'\n", e.namespace, e.Name)
+		fmt.Fprintf(w, "\nThe operator does nothing until you resume it: kubectl patch mq -n %s %s --type merge -p '{\"spec\":{\"paused\":false}}'\n", e.namespace, e.Name)
 	case e.Stalled:
-		fmt.Fprintln(w, "\nThe operator does nothing until somebody has dealt with this.")
+		fmt.Fprintln(w, "\nThe operator does nothing until you fix this.")
 	case e.Reason != v1alpha1.ReasonUpToDate:
-		fmt.Fprintln(w, "\nThe operator waits, and looks again soon.")
+		fmt.Fprintln(w, "\nThe operator is waiting, and checks again soon.")
 	}
 	if len(e.Outdated) > 0 {
-		fmt.Fprintf(w, "\nMembers that do not run yet what the spec asks for: %s. They are replaced one after the other, the leader last.\n",
+		fmt.Fprintf(w, "\nOutdated members: %s. They are restarted one at a time, the leader last.\n",
 			strings.Trim(strings.ReplaceAll(fmt.Sprint(e.Outdated), " ", ", "), "[]"))
 	}
 	if e.Gate != "" {
 		fmt.Fprintf(w, "\nNo member may be restarted now. %s\n", e.Gate)
 	}
 	if e.Reported != "" {
-		fmt.Fprintf(w, "\nWhat the operator has reported last is another state:\n  %s\n", e.Reported)
+		fmt.Fprintf(w, "\nThe operator last reported a different state:\n  %s\n", e.Reported)
 	}
 	return nil
 }
 
-// remoteMembers asks members with more patience than the operator has, who sits beside them.
+// remoteMembers polls members with a longer timeout than the operator, which runs in the same cluster.
 type remoteMembers struct{ quorum.Client }
 
 func (m remoteMembers) Look(ctx context.Context, targets []controllers.Target) []*status.Member {
@@ -159,4 +160,4 @@ func (remoteMembers) ChangeVoters(context.Context, controllers.Target, status.Vo
 	return errNoAct
 }
 
-var errNoAct = errors.New("to explain is not to act")
+var errNoAct = errors.New("explain does not change the quorum")

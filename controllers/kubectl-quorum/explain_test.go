@@ -27,7 +27,7 @@ func TestExplainLeadsWithARefusal(t *testing.T) {
 		e := &explanation{Name: "q", Reason: v1alpha1.ReasonResizingStorage, Next: c.next}
 		e.compareWith(mq)
 		var out strings.Builder
-		if err := e.show(&out); err != nil || !strings.HasPrefix(out.String(), c.want) || e.Refused == strings.Contains(out.String(), "another state") {
+		if err := e.show(&out); err != nil || !strings.HasPrefix(out.String(), c.want) || e.Refused == strings.Contains(out.String(), "a different state") {
 			t.Errorf("%s: %v\n%s\nwant it to begin with\n%s", name, err, &out, c.want)
 		}
 	}

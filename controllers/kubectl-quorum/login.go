@@ -16,7 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// logIn gives a command the file of a user, from that user's Secret, where the quorum wants one and the person has named none.
+// logIn sets --command-config from a user's Secret, if the quorum uses TLS and the flag was not given.
 func (c *cluster) logIn(cmd *cobra.Command, mq *v1alpha1.MetadataQuorum, listener string) error {
 	const flag = "command-config"
 	if s := mq.Status.Security; s == nil || s.Step != string(identity.StepTLS) || cmd.Flags().Changed(flag) {
@@ -32,9 +32,9 @@ func (c *cluster) logIn(cmd *cobra.Command, mq *v1alpha1.MetadataQuorum, listene
 	text, err := c.userFile(cmd.Context(), mq, file, roles)
 	if err != nil {
 		if mq.Spec.Security.ModeOrDefault() != v1alpha1.ModeTLS {
-			return nil // in plain, then
+			return nil // fall back to plaintext
 		}
-		return fmt.Errorf("%s lets only its users in: %w; or give --%s a user's %s", mq.Name, err, flag, file)
+		return fmt.Errorf("%s requires authentication: %w; or set --%s to a user's %s", mq.Name, err, flag, file)
 	}
 	memory := withLogin{c.env.FS, vfs.NewMem()}
 	if err := vfs.WriteFile(memory.login, loginFile, text); err != nil {
@@ -44,7 +44,8 @@ func (c *cluster) logIn(cmd *cobra.Command, mq *v1alpha1.MetadataQuorum, listene
 	return cmd.Flags().Set(flag, loginFile)
 }
 
-// userFile is that of the first user with one of these roles whose Secret the person may read.
+// userFile returns a file from the Secret of the first user that has one of these roles and whose
+// Secret is readable.
 func (c *cluster) userFile(ctx context.Context, mq *v1alpha1.MetadataQuorum, file string, roles []v1alpha1.UserRole) ([]byte, error) {
 	err := fmt.Errorf("add one with the role %s to spec.security.users", roles[len(roles)-1])
 	for _, u := range access.Users(mq.Spec.Security) {
@@ -65,7 +66,7 @@ func (c *cluster) userFile(ctx context.Context, mq *v1alpha1.MetadataQuorum, fil
 
 const loginFile = "/the user's Secret"
 
-// withLogin keeps loginFile in memory: no password is written to the person's disk.
+// withLogin keeps loginFile in memory, so that no password is written to disk.
 type withLogin struct {
 	vfs.FS
 	login vfs.FS

@@ -1,8 +1,8 @@
-// Command kubectl-quorum is `kubectl quorum`: what a MetadataQuorum does and why, from wherever kubectl works. kubectl
-// finds it on PATH by its name.
+// Command kubectl-quorum is the kubectl plugin `kubectl quorum`. It shows the state of a
+// MetadataQuorum and administers it. kubectl finds it on PATH by its name.
 //
-// It reaches members as `kubectl port-forward` does, and asks them with the commands of quorum/cli. Why a quorum waits,
-// and what comes next, is decided by the operator's own code.
+// It reaches members through port forwarding and reuses the commands of quorum/cli. To explain why a
+// quorum is waiting, it runs the operator's own planner.
 //
 // Do not rely on the Go code of this command: it may change with any release.
 package main
@@ -16,7 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 
-	_ "k8s.io/client-go/plugin/pkg/client/auth" // logins by OIDC
+	_ "k8s.io/client-go/plugin/pkg/client/auth" // OIDC authentication
 )
 
 func main() {
@@ -28,13 +28,13 @@ func newRoot(c *cluster, env *cli.Env) *cobra.Command {
 	c.out, c.progress = env.Stdout, env.Stderr
 	root := &cobra.Command{
 		Use:   "kubectl-quorum",
-		Short: "Look at metadata quorums, and tell them things",
-		Example: `  kubectl quorum status orders             # the members, who leads, and what is wrong
-  kubectl quorum explain orders            # why it waits, and what the operator does next
-  kubectl quorum handoff orders --to 1     # move the leader
+		Short: "Inspect and administer MetadataQuorums",
+		Example: `  kubectl quorum status orders             # show the members, the leader and any problems
+  kubectl quorum explain orders            # show why it is waiting, and the operator's next step
+  kubectl quorum handoff orders --to 1     # move leadership to member 1
   kubectl quorum append orders greeting hello
   kubectl quorum read orders
-  kubectl quorum report orders             # all that a bug report needs, in one file`,
+  kubectl quorum report orders             # collect state and logs for a bug report`,
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl quorum"},
 		Version:           version.Number,
 		Args:              cobra.NoArgs,

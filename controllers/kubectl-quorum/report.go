@@ -55,13 +55,14 @@ leaves out what may be secret: the values of environment variables, arguments, a
 		if err := os.WriteFile(file, content.Bytes(), 0o600); err != nil {
 			return err
 		}
-		_, err = fmt.Fprintf(c.out, "%s (%d KB). Look at it before you hand it to others.\n", file, (content.Len()+1023)/1024)
+		_, err = fmt.Fprintf(c.out, "%s (%d KB). Review it before you share it.\n", file, (content.Len()+1023)/1024)
 		return err
 	}
 	return cmd
 }
 
-// report writes one. What can't be had is noted in the file missing.txt: a report is made when things are broken.
+// report writes the ZIP file. It lists what it could not collect in missing.txt, because reports are
+// made when things are broken.
 type report struct {
 	*cluster
 	zip     *zip.Writer
@@ -114,7 +115,7 @@ func (r *report) collect(ctx context.Context, mq *v1alpha1.MetadataQuorum) error
 	return r.zip.Close()
 }
 
-// add writes a file, or notes why there is none.
+// add writes a file, or records why its content is missing.
 func (r *report) add(name string, content func() ([]byte, error)) {
 	data, err := content()
 	if err == nil {
@@ -161,7 +162,7 @@ func (r *report) events(ctx context.Context, mq *v1alpha1.MetadataQuorum) ([]byt
 	return b.Bytes(), nil
 }
 
-// get asks a member's HEALTH listener.
+// get sends a request to a member's HEALTH listener.
 func (r *report) get(ctx context.Context, pod *corev1.Pod, path string) ([]byte, error) {
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
@@ -178,10 +179,11 @@ func (r *report) get(ctx context.Context, pod *corev1.Pod, path string) ([]byte,
 	return io.ReadAll(io.LimitReader(response.Body, maxLog))
 }
 
-// maxLog bounds each log, from its end.
+// maxLog limits each log to its last 16 MiB.
 const maxLog = 16 << 20
 
-// log asks for no LimitBytes: the kubelet counts them from the first of the TailLines, and cuts off the newest lines.
+// log does not set LimitBytes, because the kubelet counts from the first of the TailLines and would
+// cut off the newest lines.
 func (r *report) log(ctx context.Context, pod *corev1.Pod, container string, previous bool) ([]byte, error) {
 	lines, err := r.kube.CoreV1().Pods(pod.Namespace).GetLogs(pod.Name, &corev1.PodLogOptions{
 		Container: container, Previous: previous, Timestamps: true, TailLines: new(int64(50_000)),
@@ -208,7 +210,7 @@ func lastLines(r io.Reader, maxBytes int) ([]byte, error) {
 			return kept, nil
 		case err != nil:
 			return nil, err
-		case len(kept) > 2*maxBytes: // one byte more than fits tells whether a line begins there
+		case len(kept) > 2*maxBytes: // keep one extra byte to see whether a line starts at the cut
 			kept = append(kept[:0], kept[len(kept)-maxBytes-1:]...)
 		}
 	}
@@ -223,7 +225,7 @@ func restarted(pod *corev1.Pod) bool {
 	return false
 }
 
-// operator adds the log of every operator that can be seen.
+// operator adds the log of every operator Pod that the user can read.
 func (r *report) operator(ctx context.Context) {
 	var pods corev1.PodList
 	err := r.List(ctx, &pods, client.MatchingLabels{"app.kubernetes.io/name": "kraft-operator"})
@@ -239,7 +241,7 @@ func (r *report) operator(ctx context.Context) {
 	}
 }
 
-// visibleQuorum is the resource as a stranger may see it.
+// visibleQuorum returns a copy of the resource without potentially secret values.
 func visibleQuorum(mq *v1alpha1.MetadataQuorum) *v1alpha1.MetadataQuorum {
 	out := mq.DeepCopy()
 	out.ObjectMeta = visibleMeta(&mq.ObjectMeta)
@@ -254,7 +256,7 @@ func visibleQuorum(mq *v1alpha1.MetadataQuorum) *v1alpha1.MetadataQuorum {
 func visibleTemplate(raw *runtime.RawExtension) *runtime.RawExtension {
 	var t corev1.PodTemplateSpec
 	if err := yaml.Unmarshal(raw.Raw, &t); err != nil {
-		t = corev1.PodTemplateSpec{} // the operator says what is wrong with it
+		t = corev1.PodTemplateSpec{} // the status already says what is wrong with it
 	}
 	t.ObjectMeta, t.Spec = visibleMeta(&t.ObjectMeta), visibleSpec(&t.Spec)
 	data, err := yaml.Marshal(t)
@@ -267,7 +269,8 @@ func visibleTemplate(raw *runtime.RawExtension) *runtime.RawExtension {
 	return &runtime.RawExtension{Raw: data}
 }
 
-// visiblePod leaves out the last words of other containers: they can be the end of their logs.
+// visiblePod removes the termination messages of other containers, which can contain the end of their
+// logs.
 func visiblePod(pod *corev1.Pod) corev1.Pod {
 	out := corev1.Pod{ObjectMeta: visibleMeta(&pod.ObjectMeta), Spec: visibleSpec(&pod.Spec), Status: *pod.Status.DeepCopy()}
 	for _, statuses := range [][]corev1.ContainerStatus{out.Status.InitContainerStatuses, out.Status.ContainerStatuses, out.Status.EphemeralContainerStatuses} {
@@ -282,7 +285,7 @@ func visiblePod(pod *corev1.Pod) corev1.Pod {
 	return out
 }
 
-// visibleMeta leaves out annotations that are not ours: kubectl keeps whole manifests there.
+// visibleMeta keeps only the operator's annotations. Others can contain whole manifests.
 func visibleMeta(m *metav1.ObjectMeta) metav1.ObjectMeta {
 	out := metav1.ObjectMeta{
 		Name: m.Name, Namespace: m.Namespace, UID: m.UID, ResourceVersion: m.ResourceVersion, Generation: m.Generation,
@@ -297,7 +300,7 @@ func visibleMeta(m *metav1.ObjectMeta) metav1.ObjectMeta {
 	return out
 }
 
-// visibleSpec names what may be seen, so that a field nobody thought of is left out.
+// visibleSpec copies only known harmless fields, so that new fields are left out by default.
 func visibleSpec(s *corev1.PodSpec) corev1.PodSpec {
 	out := corev1.PodSpec{
 		NodeName: s.NodeName, NodeSelector: s.NodeSelector, Affinity: s.Affinity, Tolerations: s.Tolerations,

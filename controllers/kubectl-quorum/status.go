@@ -17,8 +17,8 @@ import (
 func newStatus(c *cluster) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [NAME]",
-		Short: "Show the members of a quorum, who leads, and what is wrong",
-		Long:  "Show what the operator last wrote of a quorum: its members, who leads, and what is wrong.",
+		Short: "Show a quorum's members, its leader and any problems",
+		Long:  "Show the status that the operator last reported for a quorum: its members, its leader and any problems.",
 		Args:  cobra.MaximumNArgs(1),
 	}
 	asJSON := cli.JSONFlag(cmd)
@@ -41,7 +41,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum) error {
 	if l := s.Leader; l != nil {
 		fmt.Fprintf(w, "Member %d leads epoch %d, and %d voters confirm it.", l.NodeID, l.Epoch, l.ConfirmedBy)
 		if s.Quorum != nil {
-			fmt.Fprintf(w, " All below offset %d is committed.", s.Quorum.HighWatermark)
+			fmt.Fprintf(w, " The high watermark is %d.", s.Quorum.HighWatermark)
 		}
 		fmt.Fprintln(w)
 	}
@@ -62,7 +62,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum) error {
 	}
 	said := map[string]bool{}
 	if ready := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionReady); ready != nil {
-		said[ready.Message] = true // by the headline
+		said[ready.Message] = true // the headline already shows it
 	}
 	for _, c := range s.Conditions {
 		normal := metav1.ConditionTrue
@@ -78,14 +78,14 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum) error {
 	return nil
 }
 
-// headline says in a line whether all is well, as the operator saw it last.
+// headline summarizes the quorum's last reported status in one line.
 func headline(mq *v1alpha1.MetadataQuorum) string {
 	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
 	switch {
 	case ready == nil:
-		return fmt.Sprintf("%s/%s: the operator has not looked at it yet. Does it run? kubectl get pods --all-namespaces --selector app.kubernetes.io/name=kraft-operator", mq.Namespace, mq.Name)
+		return fmt.Sprintf("%s/%s: the operator has not reconciled it yet. Check that the operator is running: kubectl get pods --all-namespaces --selector app.kubernetes.io/name=kraft-operator", mq.Namespace, mq.Name)
 	case mq.Status.ObservedGeneration != mq.Generation:
-		return fmt.Sprintf("%s/%s: the operator has not seen the newest spec yet; this is of the one before", mq.Namespace, mq.Name)
+		return fmt.Sprintf("%s/%s: the operator has not seen the newest spec yet; this status describes the previous one", mq.Namespace, mq.Name)
 	case ready.Status == metav1.ConditionTrue:
 		return fmt.Sprintf("%s/%s is ready: %s", mq.Namespace, mq.Name, ready.Message)
 	}

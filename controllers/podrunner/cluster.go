@@ -16,18 +16,17 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// This file plays the controllers of a cluster that envtest does not run: the
-// disruption controller, the volume binder and the garbage collector.
+// This file simulates the controllers that envtest does not run: the disruption controller, the volume
+// binder and the garbage collector.
 
-// evictionTimeout is how long an evicted pod counts as disrupted though it was
-// never seen to go; the disruption controller waits two minutes.
+// evictionTimeout is how long an evicted pod counts as disrupted if its deletion is never observed.
+// The real disruption controller waits two minutes.
 const evictionTimeout = 3 * time.Second
 
-// conflictDelay is when a status is computed again that met a newer object.
+// conflictDelay is the delay before a conflicting status update is retried.
 const conflictDelay = 20 * time.Millisecond
 
-// reconcileBudget keeps a budget's status, from which the API server decides
-// whether an eviction may pass.
+// reconcileBudget updates a PDB's status, which the API server uses to allow or deny evictions.
 func (r *Runner) reconcileBudget(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	var pdb policyv1.PodDisruptionBudget
 	if err := r.client.Get(ctx, req.NamespacedName, &pdb); err != nil {
@@ -44,7 +43,7 @@ func (r *Runner) reconcileBudget(ctx context.Context, req ctrl.Request) (ctrl.Re
 	status := budgetStatus(&pdb, pods.Items, time.Now())
 	var again ctrl.Result
 	if len(status.DisruptedPods) > 0 {
-		again.RequeueAfter = evictionTimeout // time alone may end it
+		again.RequeueAfter = evictionTimeout // the entry expires without any event
 	}
 	if equality.Semantic.DeepEqual(status, pdb.Status) {
 		return again, nil
@@ -58,9 +57,8 @@ func (r *Runner) reconcileBudget(ctx context.Context, req ctrl.Request) (ctrl.Re
 	return again, nil
 }
 
-// budgetStatus counts as the disruption controller does for an integer
-// minAvailable: a pod that is terminating, or was evicted and is not yet seen
-// to go, is not healthy.
+// budgetStatus counts pods as the disruption controller does for an integer minAvailable. A pod that
+// is terminating or was just evicted is not healthy.
 func budgetStatus(pdb *policyv1.PodDisruptionBudget, pods []corev1.Pod, now time.Time) policyv1.PodDisruptionBudgetStatus {
 	s := *pdb.Status.DeepCopy()
 	s.ObservedGeneration = pdb.Generation
@@ -99,8 +97,8 @@ func budgetStatus(pdb *policyv1.PodDisruptionBudget, pods []corev1.Pod, now time
 	return s
 }
 
-// reconcileClaim binds a claim at once: its volume is a directory that is made
-// at first use and outlives every pod.
+// reconcileClaim binds a PVC immediately. Its volume is a directory that is created on first use and
+// outlives every pod.
 func (r *Runner) reconcileClaim(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	var pvc corev1.PersistentVolumeClaim
 	if err := r.client.Get(ctx, req.NamespacedName, &pvc); err != nil {
@@ -123,7 +121,7 @@ func (r *Runner) reconcileClaim(ctx context.Context, req ctrl.Request) (ctrl.Res
 	return ctrl.Result{}, nil
 }
 
-// releaseClaim lets a deleted claim go once no pod mounts it.
+// releaseClaim removes the finalizer of a deleted PVC once no pod mounts it.
 func (r *Runner) releaseClaim(ctx context.Context, pvc *corev1.PersistentVolumeClaim) (ctrl.Result, error) {
 	const protection = "kubernetes.io/pvc-protection"
 	if len(pvc.Finalizers) == 0 {
@@ -150,9 +148,8 @@ func (r *Runner) releaseClaim(ctx context.Context, pvc *corev1.PersistentVolumeC
 	return ctrl.Result{}, client.IgnoreNotFound(r.client.Update(ctx, pvc))
 }
 
-// CollectGarbage removes what the garbage collector would: the objects of a
-// namespace whose controlling owner, by UID, is not there any more. It is a
-// call and not a loop so that a test decides when the collector runs.
+// CollectGarbage deletes the objects in a namespace whose controlling owner no longer exists, as the
+// garbage collector would. It is a method rather than a loop, so that a test decides when it runs.
 func (r *Runner) CollectGarbage(ctx context.Context, namespace string) error {
 	for _, kind := range collectedKinds {
 		var list metav1.PartialObjectMetadataList

@@ -21,7 +21,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 )
 
-// runContainer runs the container once, with its readiness reported meanwhile.
+// runContainer runs the container once, and reports its readiness while it runs.
 func (p *pod) runContainer(ctx context.Context, root *rootFS, restarts int32) (*corev1.ContainerStateTerminated, error) {
 	spec := p.obj.Spec.Containers[0]
 	if err := p.pull(ctx, spec.Image); err != nil {
@@ -91,7 +91,7 @@ func (p *pod) runContainer(ctx context.Context, root *rootFS, restarts int32) (*
 	}, err
 }
 
-// pull waits while the image is one that a test has declared bad.
+// pull blocks while a test has marked the image as broken.
 func (p *pod) pull(ctx context.Context, image string) error {
 	for shown := false; p.runner.faults.badImage(image); {
 		if !shown {
@@ -114,7 +114,7 @@ func (p *pod) pull(ctx context.Context, image string) error {
 	return nil
 }
 
-// probe asks the readiness probe until the process ends and returns its exit code.
+// probe runs the readiness probe until the process exits, and returns its exit code.
 func (p *pod) probe(ctx context.Context, spec corev1.Container, done <-chan int) int {
 	tick := time.NewTicker(probePeriod)
 	defer tick.Stop()
@@ -199,7 +199,7 @@ func (p *pod) field(path string) string {
 	if key, ok := strings.CutPrefix(path, "metadata.annotations['"); ok {
 		return p.obj.Annotations[strings.TrimSuffix(key, "']")]
 	}
-	panic(fmt.Sprintf("podrunner: field %s of pod %s is not played", path, p.key))
+	panic(fmt.Sprintf("podrunner: field %s of pod %s is not supported", path, p.key))
 }
 
 func expand(s string, env map[string]string) string {
@@ -232,13 +232,12 @@ func (t *tail) String() string {
 	return t.buf.String()
 }
 
-// Log is what the pods of this name have written to standard error.
+// Log returns what the pods with this name have written to standard error.
 func (r *Runner) Log(pod types.NamespacedName) ([]byte, error) {
 	return os.ReadFile(filepath.Join(r.options.Dir, "logs", pod.Namespace, pod.Name+".log"))
 }
 
-// logs is where a pod's standard error goes: one file per pod name, so that
-// the logs of a pod and its successors stand together.
+// logs opens the file for a pod's standard error. Pods with the same name share a file.
 func (r *Runner) logs(pod types.NamespacedName) io.WriteCloser {
 	dir := filepath.Join(r.options.Dir, "logs", pod.Namespace)
 	if err := os.MkdirAll(dir, 0o700); err != nil {

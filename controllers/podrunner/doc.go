@@ -1,18 +1,17 @@
-// Package podrunner plays a Kubernetes node for tests against an API server
-// that has none (envtest): it takes the pods that the operator makes, runs the
-// program of their image in this process with the rendered configuration
-// unchanged, and reports as kubelet does. It also plays the controllers that
-// the operator counts on: the disruption controller, the volume binder and, on
-// demand, the garbage collector.
+// Package podrunner simulates a Kubernetes node for tests against an API server without nodes
+// (envtest). It runs the operator's pods in this process, with their rendered configuration unchanged,
+// and reports their status as the kubelet does. It also simulates the disruption controller, the
+// volume binder and, on demand, the garbage collector.
 //
-// What is real: the pod's command, arguments, environment, ConfigMap, Secret,
-// volume, ports, readiness probe, grace period and termination message; the
-// protocol on loopback sockets; the API server's admission and its Eviction
-// API. What is played: the process is a function ([cli.Run]), SIGTERM is its
-// context's end, SIGKILL is [cli.Env.Kill], probes and back-offs count in
-// milliseconds, and init containers, sidecars and liveness probes do not exist.
+// These parts are real: the pod's command, arguments, environment, ConfigMap, Secret, volume, ports,
+// readiness probe, grace period and termination message; the protocol on loopback sockets; and the API
+// server's admission and Eviction API.
 //
-// Each pod has a loopback address of its own, so all members use the same ports.
+// These are simulated: the process is a function ([cli.Run]), SIGTERM cancels its context, SIGKILL is
+// [cli.Env.Kill], and probes and back-offs take milliseconds. Init containers, sidecars and liveness
+// probes are not supported.
+//
+// Each pod has its own loopback address, so all members can use the same ports.
 //
 // Do not rely on this package: it may change with any release.
 package podrunner

@@ -11,7 +11,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// downwardVolume shows fields of the pod as files, and keeps them current until the pod ends.
+// downwardVolume exposes fields of the pod as files, and updates them until the pod stops.
 func (p *pod) downwardVolume(ctx context.Context, volume string, source *corev1.DownwardAPIVolumeSource) (string, error) {
 	dir := p.configDir(volume)
 	if err := os.MkdirAll(dir, 0o700); err != nil {
@@ -43,7 +43,7 @@ func (p *pod) downwardVolume(ctx context.Context, volume string, source *corev1.
 			}
 			var live corev1.Pod
 			if p.runner.reader.Get(ctx, p.key, &live) == nil && live.UID == p.uid {
-				_ = write(&live) // the next look tries again
+				_ = write(&live) // the next iteration retries
 			}
 		}
 	})

@@ -10,14 +10,14 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// faults are what a test does to the node on purpose.
+// faults holds the failures that a test has injected.
 type faults struct {
 	mu        sync.Mutex
 	badImages map[string]bool
 	pods      map[podFault]bool
 }
 
-// podFault is what is wrong with every pod of a name.
+// podFault is a failure that affects every pod with a given name.
 type podFault struct {
 	kind faultKind
 	pod  types.NamespacedName
@@ -29,7 +29,7 @@ const (
 	unready faultKind = iota
 	down
 	fullDisk
-	stranded // by the name of the claim that the pod mounts
+	stranded // keyed by the name of the PVC that the pod mounts
 )
 
 func (f *faults) badImage(image string) bool {
@@ -50,32 +50,29 @@ func (f *faults) set(kind faultKind, pod types.NamespacedName, on bool) {
 	f.pods[podFault{kind, pod}] = on
 }
 
-// BreakImage makes an image impossible to pull, until it is mended.
+// BreakImage makes pulls of an image fail while broken is true.
 func (r *Runner) BreakImage(image string, broken bool) {
 	r.faults.mu.Lock()
 	defer r.faults.mu.Unlock()
 	r.faults.badImages[image] = broken
 }
 
-// HoldUnready keeps every pod of this name from being reported Ready while its
-// process runs on, until it is let go.
+// HoldUnready keeps every pod with this name unready while hold is true. Its process keeps running.
 func (r *Runner) HoldUnready(pod types.NamespacedName, hold bool) { r.faults.set(unready, pod, hold) }
 
-// HoldDown keeps the containers of every Pod of this name from being started,
-// in a crash loop as it were, until it is let go. With KillProcess it makes a
-// member that is down and stays down.
+// HoldDown keeps the containers of every pod with this name from starting while hold is true, as in a
+// crash loop. Use it with KillProcess to keep a member down.
 func (r *Runner) HoldDown(pod types.NamespacedName, hold bool) { r.faults.set(down, pod, hold) }
 
-// FillDisk has every Pod of this name find no free byte on its volumes, until
-// they are emptied again.
+// FillDisk makes the volumes of every pod with this name report no free space while full is true.
 func (r *Runner) FillDisk(pod types.NamespacedName, full bool) { r.faults.set(fullDisk, pod, full) }
 
-// StrandClaim leaves new Pods that mount this claim without a node, as if the
-// only node that has its volume were gone. Pods that have a node run on.
+// StrandClaim leaves new pods that mount this PVC unscheduled, as if the only node with its volume
+// were gone. Scheduled pods keep running.
 func (r *Runner) StrandClaim(claim types.NamespacedName) { r.faults.set(stranded, claim, true) }
 
-// KillProcess ends the pod's running process as SIGKILL would; the pod stays
-// and its container is restarted. It reports whether there was a process.
+// KillProcess kills the pod's process as SIGKILL would, and its container is then restarted. It
+// reports whether a process was running.
 func (r *Runner) KillProcess(name types.NamespacedName) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -94,8 +91,8 @@ func (r *Runner) KillProcess(name types.NamespacedName) bool {
 	return false
 }
 
-// WipeClaim empties a claim's volume, as a replaced disk would be. The pod that
-// mounts it should be dead or killed right after.
+// WipeClaim empties a PVC's volume, as if the disk were replaced. The pod that mounts it should be
+// stopped, or killed right afterwards.
 func (r *Runner) WipeClaim(ctx context.Context, name types.NamespacedName) error {
 	var pvc corev1.PersistentVolumeClaim
 	if err := r.reader.Get(ctx, name, &pvc); err != nil {
@@ -106,7 +103,7 @@ func (r *Runner) WipeClaim(ctx context.Context, name types.NamespacedName) error
 	if err != nil {
 		return fmt.Errorf("wipe claim %s: %w", name, err)
 	}
-	// A folder cannot be removed while a member makes files in it, but it can be moved.
+	// A directory cannot be removed while a member creates files in it, but it can be moved.
 	aside, err := os.MkdirTemp(r.options.Dir, "wiped")
 	if err != nil {
 		return fmt.Errorf("wipe claim %s: %w", name, err)
@@ -119,17 +116,16 @@ func (r *Runner) WipeClaim(ctx context.Context, name types.NamespacedName) error
 	return nil
 }
 
-// CopyVolume gives a new claim the data of another, as a restored snapshot does.
+// CopyVolume copies the data of one PVC to a new one, like restoring a snapshot.
 func (r *Runner) CopyVolume(from, to *corev1.PersistentVolumeClaim) error {
 	return os.CopyFS(r.VolumeDir(to), os.DirFS(r.VolumeDir(from)))
 }
 
-// VolumeDir is where the volume of a claim lies on this machine. It belongs to
-// the claim's UID: a new claim of the same name has a new volume.
+// VolumeDir returns the local directory of a PVC's volume. It depends on the UID, so a new PVC with
+// the same name gets a new volume.
 func (r *Runner) VolumeDir(pvc *corev1.PersistentVolumeClaim) string {
 	return fmt.Sprintf("%s/volumes/%s", r.options.Dir, pvc.UID)
 }
 
-// running reports whether the node itself is still up: a pod that ends with it
-// stays in the API.
+// running reports whether the node is still up. Pods that stop with the node stay in the API.
 func (r *Runner) running() bool { return r.ctx.Err() == nil }

@@ -16,9 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// network is the pods' network: every pod has a loopback address of its own,
-// so that all of them listen on the ports of the rendered configuration, and
-// the names of pods and Services resolve as the cluster's DNS would.
+// network simulates the pod network. Every pod has its own loopback address, so all pods can listen on
+// the configured ports. Names of pods and Services resolve as in the cluster's DNS.
 type network struct {
 	reader client.Reader
 	subnet byte         // second octet of 127.0.0.0/8
@@ -51,8 +50,8 @@ func newNetwork(reader client.Reader, stable bool) (*network, error) {
 
 func (n *network) close() error { return n.lock.Close() }
 
-// assign gives a pod its address: never one that another pod has had, unless
-// addresses are stable and the pod had it itself under the same name.
+// assign gives a pod an unused address. With stable addresses, a pod gets the address of its
+// predecessor with the same name.
 func (n *network) assign(pod types.NamespacedName) netip.Addr {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -68,8 +67,8 @@ func (n *network) assign(pod types.NamespacedName) netip.Addr {
 	return addr
 }
 
-// listen opens a pod's listener: the wildcard address and the pod's own names
-// mean its own address and nothing else.
+// listen opens a listener for a pod. The wildcard address and the pod's own names bind only the pod's
+// address.
 func (n *network) listen(pod *corev1.Pod, own netip.Addr) func(context.Context, string, string) (net.Listener, error) {
 	return func(ctx context.Context, netw, addr string) (net.Listener, error) {
 		host, port, err := net.SplitHostPort(addr)
@@ -112,9 +111,9 @@ func (n *network) dial(own netip.Addr) func(context.Context, string, string) (ne
 	}
 }
 
-// resolve answers as the cluster's DNS: <service>.<namespace>.svc has the
-// addresses of the Service's endpoints, <hostname>.<service>.<namespace>.svc
-// that of one pod. Not-ready pods count only where the Service publishes them.
+// resolve simulates the cluster's DNS. <service>.<namespace>.svc resolves to the Service's endpoints,
+// and <hostname>.<service>.<namespace>.svc to one pod. Pods that are not ready are included only if
+// the Service publishes them.
 func (n *network) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	if addr, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{addr}, nil
@@ -173,5 +172,5 @@ func ready(p *corev1.Pod) bool {
 	return false
 }
 
-// gateway is the source address of clients that are no pod.
+// gateway is the source address of clients that do not run in a pod.
 func (n *network) gateway() netip.Addr { return netip.AddrFrom4([4]byte{127, n.subnet, 0, 1}) }

@@ -18,13 +18,13 @@ import (
 
 const (
 	probePeriod     = 40 * time.Millisecond // instead of the probe's own whole seconds
-	mountPeriod     = 50 * time.Millisecond // between looks for claims and ConfigMaps that are not there yet
+	mountPeriod     = 50 * time.Millisecond // poll interval for missing PVCs and ConfigMaps
 	restartDelay    = 100 * time.Millisecond
 	restartDelayMax = 2 * time.Second // kubelet: 10 s doubling to 5 min
 	apiTimeout      = 10 * time.Second
 )
 
-// pod is one pod on the node, from its start to the end of its process.
+// pod is a pod on the node, from its start until its process exits.
 type pod struct {
 	runner *Runner
 	key    types.NamespacedName
@@ -32,7 +32,7 @@ type pod struct {
 	obj    *corev1.Pod // as of the last status written
 	dir    string      // termination message, rendered ConfigMaps
 	addr   netip.Addr
-	cancel context.CancelFunc // ends the pod, gracefully
+	cancel context.CancelFunc // stops the pod gracefully
 
 	killOnce sync.Once
 	killed   chan struct{} // closed: the grace period is over
@@ -40,11 +40,11 @@ type pod struct {
 	mu       sync.Mutex
 	stopping bool   // the object is being deleted
 	over     bool   // run has returned
-	process  func() // ends the running process as SIGKILL would; nil between two runs
+	process  func() // kills the running process; nil between runs
 }
 
-// stop begins the graceful end: SIGTERM now, SIGKILL when the grace is over.
-// It reports whether the pod has ended already.
+// stop starts a graceful shutdown: SIGTERM now, and SIGKILL after the grace period. It reports whether
+// the pod has already stopped.
 func (p *pod) stop(grace time.Duration) (ended bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,8 +56,8 @@ func (p *pod) stop(grace time.Duration) (ended bool) {
 	return p.over
 }
 
-// end marks the pod as ended and reports whether its end was asked for, so
-// that the object has to go, too.
+// end marks the pod as stopped. It reports whether the pod was being deleted, in which case the caller
+// must remove the object.
 func (p *pod) end() (stopping bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -72,8 +72,7 @@ func (p *pod) kill() {
 	})
 }
 
-// run is kubelet's work for one pod. It returns when the pod's process has
-// ended for good.
+// run does the kubelet's work for one pod. It returns when the pod's process will not be restarted.
 func (p *pod) run(ctx context.Context) {
 	logger := log.Log.WithName("podrunner").WithValues("pod", p.key)
 	p.addr = p.runner.network.assign(p.key)
@@ -105,7 +104,7 @@ func (p *pod) run(ctx context.Context) {
 	}
 }
 
-// backOff shows the crash and waits before the next start.
+// backOff reports the crash in the pod's status and waits before the next start.
 func (p *pod) backOff(ctx context.Context, ended *corev1.ContainerStateTerminated, restarts int32) error {
 	err := p.setStatus(ctx, func(s *corev1.PodStatus) {
 		c := &s.ContainerStatuses[0]
@@ -127,7 +126,7 @@ func (p *pod) backOff(ctx context.Context, ended *corev1.ContainerStateTerminate
 }
 
 func (p *pod) setReady(ctx context.Context, ready bool) error {
-	// A pod that is being stopped still tells that it is no longer ready.
+	// A terminating pod must still be able to report that it is not ready.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), apiTimeout)
 	defer cancel()
 	return p.setStatus(ctx, func(s *corev1.PodStatus) {
@@ -137,9 +136,8 @@ func (p *pod) setReady(ctx context.Context, ready bool) error {
 	})
 }
 
-// setStatus writes what change makes of the last status. Only this pod's own
-// object is ever hit, for the patch carries the uid; conditions of others,
-// such as DisruptionTarget, stay.
+// setStatus applies change to the last written status. The patch includes the UID, so it never hits a
+// newer pod with the same name. Conditions that others set, such as DisruptionTarget, are kept.
 func (p *pod) setStatus(ctx context.Context, change func(*corev1.PodStatus)) error {
 	next := p.obj.DeepCopy()
 	s := &next.Status

@@ -30,7 +30,7 @@ import (
 // Options configure a Runner. Only Config and Dir are required.
 type Options struct {
 	Config *rest.Config
-	// Dir holds the claims' volumes and the pods' files.
+	// Dir holds the volumes and the pods' files.
 	Dir string
 	// StableAddresses gives a recreated pod the address it had before, as some
 	// networks do; otherwise no address is ever used by a second pod.
@@ -42,8 +42,8 @@ type Options struct {
 	Run func(context.Context, cli.Env) int
 }
 
-// Runner plays one node for all pods of the API server that carry the quorum
-// label, and the cluster's controllers around them.
+// Runner simulates one node for all pods that have the quorum label, and the controllers that they
+// depend on.
 type Runner struct {
 	options Options
 	mgr     ctrl.Manager
@@ -52,13 +52,13 @@ type Runner struct {
 	network *network
 	faults  faults
 
-	ctx  context.Context // lives as long as Start and ends every pod with it
+	ctx  context.Context // canceled when Start returns, which stops every pod
 	wg   sync.WaitGroup
 	mu   sync.Mutex
 	pods map[types.UID]*pod
 }
 
-// New makes a Runner; nothing runs before Start.
+// New creates a Runner. Nothing runs until Start is called.
 func New(o Options) (*Runner, error) {
 	if o.Run == nil {
 		o.Run = cli.Run
@@ -111,9 +111,8 @@ func (r *Runner) Start(ctx context.Context) error {
 	return errors.Join(err, r.network.close())
 }
 
-// Dial connects as a client does that runs in the cluster but in none of the
-// pods, such as a test's own producer: it resolves the names of pods and
-// Services.
+// Dial connects like a client inside the cluster, such as a test's producer. It resolves the names of
+// pods and Services.
 func (r *Runner) Dial(ctx context.Context, network, address string) (net.Conn, error) {
 	return r.network.dial(r.network.gateway())(ctx, network, address)
 }
@@ -143,22 +142,21 @@ func (r *Runner) reconcilePod(ctx context.Context, req ctrl.Request) (ctrl.Resul
 		return ctrl.Result{}, nil //nolint:nilerr // not found: its process has just been killed
 	}
 	switch {
-	case obj.Labels[v1alpha1.LabelQuorum] == "": // not made by the operator, nothing is known of its program
+	case obj.Labels[v1alpha1.LabelQuorum] == "": // not one of the operator's pods
 	case obj.DeletionTimestamp != nil && (p == nil || p.stop(time.Duration(*obj.DeletionGracePeriodSeconds)*time.Second)):
 		return ctrl.Result{}, r.remove(ctx, &obj)
 	case obj.DeletionTimestamp != nil, p != nil, finished(&obj):
 	case obj.Spec.NodeName == "":
 		return ctrl.Result{}, r.bind(ctx, &obj)
 	default:
-		r.start(&obj) // the pod outlives this pass
+		r.start(&obj) // the pod outlives this reconcile
 	}
 	return ctrl.Result{}, nil
 }
 
-// known returns the pod of this name and UID, nil if it was not started.
-// Others of the name were removed without grace: their processes die with the
-// objects. A pod stays known after its end, so that a late look at the object
-// doesn't start it again.
+// known returns the pod with this name and UID, or nil if it was not started. It kills other pods with
+// the same name, which were force-deleted. A pod stays known after it stops, so that a stale read does
+// not start it again.
 func (r *Runner) known(name types.NamespacedName, uid types.UID) *pod {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -171,8 +169,7 @@ func (r *Runner) known(name types.NamespacedName, uid types.UID) *pod {
 	return r.pods[uid]
 }
 
-// bind plays the scheduler. The pod must be bound, for the API server deletes
-// unbound pods without any grace.
+// bind simulates the scheduler. The API server deletes unbound pods without a grace period.
 func (r *Runner) bind(ctx context.Context, obj *corev1.Pod) error {
 	for _, v := range obj.Spec.Volumes {
 		if claim := v.PersistentVolumeClaim; claim != nil && r.faults.has(stranded, types.NamespacedName{Namespace: obj.Namespace, Name: claim.ClaimName}) {
@@ -185,7 +182,7 @@ func (r *Runner) bind(ctx context.Context, obj *corev1.Pod) error {
 	return client.IgnoreNotFound(client.IgnoreAlreadyExists(err))
 }
 
-// leaveUnplaced says what the scheduler says of a pod whose volume no node can mount.
+// leaveUnplaced sets the scheduler's condition for a pod whose volume no node can mount.
 func (r *Runner) leaveUnplaced(ctx context.Context, obj *corev1.Pod) error {
 	if len(obj.Status.Conditions) > 0 {
 		return nil
@@ -199,10 +196,10 @@ func (r *Runner) leaveUnplaced(ctx context.Context, obj *corev1.Pod) error {
 
 const nodeName = "podrunner"
 
-// remove takes the object out of the API once its process has ended.
+// remove deletes the pod's object after its process has exited.
 func (r *Runner) remove(ctx context.Context, obj *corev1.Pod) error {
 	err := r.client.Delete(ctx, obj, client.GracePeriodSeconds(0), client.Preconditions{UID: &obj.UID})
-	if apierrors.IsConflict(err) { // a successor has the name
+	if apierrors.IsConflict(err) { // a newer pod has the name
 		return nil
 	}
 	return client.IgnoreNotFound(err)

@@ -13,7 +13,8 @@ import (
 // secretPeriod is how long a change of a Secret may take to reach a pod; kubelet: a minute or two.
 const secretPeriod = 300 * time.Millisecond
 
-// secretVolume waits for a Secret, and keeps its files up to date while the pod lives. They stay when the Secret is deleted.
+// secretVolume waits for a Secret and keeps its files up to date while the pod runs. The files remain
+// if the Secret is deleted.
 func (p *pod) secretVolume(ctx context.Context, volume, name string) (string, error) {
 	dir, version := p.configDir(volume), ""
 	update := func() (bool, error) {
@@ -35,14 +36,14 @@ func (p *pod) secretVolume(ctx context.Context, volume, name string) (string, er
 			case <-ctx.Done():
 				return
 			case <-time.After(secretPeriod):
-				_, _ = update() // the next look mends it
+				_, _ = update() // the next iteration retries
 			}
 		}
 	})
 	return dir, nil
 }
 
-// swapFiles changes all files at once, by a link, as kubelet does.
+// swapFiles replaces all files atomically through a symbolic link, as the kubelet does.
 func swapFiles(link string, s *corev1.Secret) error {
 	dir := link + "." + s.ResourceVersion
 	if err := os.MkdirAll(dir, 0o700); err != nil {

@@ -18,16 +18,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// rootFS is what the container sees: its volume mounts and the termination log,
-// on a root file system that has nothing else.
+// rootFS is the container's file system. It has only the volume mounts and the termination log.
 type rootFS struct {
 	vfs.FS
 	terminationLog string      // path on this machine
 	full           func() bool // the volumes have no free byte
 }
 
-// FreeSpace implements vfs.FS. What is written finds room all the same: the
-// member has to look.
+// FreeSpace implements vfs.FS. Writes succeed even on a full volume, so the member must check the free
+// space itself.
 func (f *rootFS) FreeSpace(dir string) (int64, error) {
 	if f.full() {
 		return 0, nil
@@ -35,11 +34,11 @@ func (f *rootFS) FreeSpace(dir string) (int64, error) {
 	return f.FS.FreeSpace(dir)
 }
 
-// reset gives the next container an empty termination log, as kubelet does: the
-// program writes it only where it is mounted.
+// reset creates an empty termination log for the next container, as the kubelet does. The program only
+// writes to it if it exists.
 func (f *rootFS) reset() error { return os.WriteFile(f.terminationLog, nil, 0o600) }
 
-// terminationMessage is what the container has written before it ended.
+// terminationMessage returns what the container wrote to its termination log.
 func (f *rootFS) terminationMessage() string {
 	b, err := os.ReadFile(f.terminationLog)
 	if err != nil {
@@ -48,11 +47,11 @@ func (f *rootFS) terminationMessage() string {
 	return strings.TrimSpace(string(b))
 }
 
-// mount makes the container's file system. Claims and ConfigMaps that are not
-// there yet are waited for, as kubelet does.
+// mount builds the container's file system. Like the kubelet, it waits for missing PVCs and
+// ConfigMaps.
 func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 	if len(p.obj.Spec.Containers) != 1 || len(p.obj.Spec.InitContainers) != 0 {
-		return nil, fmt.Errorf("pod %s has %d containers and %d init containers: only one container is played",
+		return nil, fmt.Errorf("pod %s has %d containers and %d init containers: only one container is supported",
 			p.key, len(p.obj.Spec.Containers), len(p.obj.Spec.InitContainers))
 	}
 	container := p.obj.Spec.Containers[0]
@@ -99,7 +98,7 @@ func (p *pod) volume(ctx context.Context, name string) (string, error) {
 		case v.ConfigMap != nil:
 			return p.configVolume(ctx, name, v.ConfigMap)
 		default:
-			return "", fmt.Errorf("a volume of this kind is not played: %v", v.VolumeSource)
+			return "", fmt.Errorf("a volume of this kind is not supported: %v", v.VolumeSource)
 		}
 	}
 	return "", errors.New("no such volume")
@@ -151,8 +150,8 @@ func (p *pod) configVolume(ctx context.Context, volume string, source *corev1.Co
 	return dir, nil
 }
 
-// wait asks until the answer is yes; errors of the API server but "not found"
-// are asked again, too: the node outlives an API server that is away.
+// wait polls until ask returns true. It retries API errors except for denied requests, because a node
+// survives an outage of the API server.
 func (p *pod) wait(ctx context.Context, ask func() (bool, error)) error {
 	for {
 		ok, err := ask()

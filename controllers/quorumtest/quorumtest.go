@@ -8,7 +8,7 @@
 //	}
 //	cluster.AwaitReady(t, orders)
 //
-// It takes the programs kube-apiserver and etcd, in the folder that KUBEBUILDER_ASSETS names. Others may rely on this
+// It needs the programs kube-apiserver and etcd in the directory that KUBEBUILDER_ASSETS names. Others may rely on this
 // package.
 package quorumtest
 
@@ -46,11 +46,11 @@ type Cluster struct {
 	Node   *podrunner.Runner // its Dial reaches Pods and Services by name
 }
 
-// Start starts a cluster that ends with the test.
+// Start starts a cluster that stops when the test ends.
 func Start(t testing.TB) *Cluster {
 	t.Helper()
 	if os.Getenv("KUBEBUILDER_ASSETS") == "" {
-		t.Skip("KUBEBUILDER_ASSETS is not set: it names the folder with kube-apiserver and etcd")
+		t.Skip("KUBEBUILDER_ASSETS is not set: it names the directory with kube-apiserver and etcd")
 	}
 	if !testing.Verbose() {
 		ctrl.SetLogger(logr.Discard())
@@ -83,7 +83,7 @@ func Start(t testing.TB) *Cluster {
 		ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 		done := make(chan error, 1)
 		go func() { done <- start(ctx) }()
-		t.Cleanup(func() { // the operator ends before its node, and both before the API server
+		t.Cleanup(func() { // the operator stops before the node, and both before the API server
 			cancel()
 			must(t, <-done)
 		})
@@ -91,7 +91,7 @@ func Start(t testing.TB) *Cluster {
 	return c
 }
 
-// AwaitReady waits until a quorum is ready as its newest spec wants it, and reads it into mq.
+// AwaitReady waits until a quorum is ready with its newest spec, and reads it into mq.
 func (c *Cluster) AwaitReady(t testing.TB, mq *v1alpha1.MetadataQuorum) {
 	t.Helper()
 	deadline := time.Now().Add(2 * time.Minute)
@@ -107,7 +107,7 @@ func (c *Cluster) AwaitReady(t testing.TB, mq *v1alpha1.MetadataQuorum) {
 	}
 }
 
-// definitions is the folder of the custom resource definition, also where this module is another one's dependency.
+// definitions returns the directory of the CRDs. It also works if this module is a dependency.
 func definitions(t testing.TB) string {
 	t.Helper()
 	dir, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}", "github.com/kraft-operator/kraft-operator").Output()

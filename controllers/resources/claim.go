@@ -14,8 +14,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Claim is a member's PersistentVolumeClaim. It outlives the quorum unless storage.whenDeleted says otherwise, so it
-// carries all that is needed to rebuild the identity record. size is in bytes.
+// Claim builds a member's PVC. size is in bytes. The PVC outlives the quorum unless
+// storage.whenDeleted is Delete, so it carries everything needed to rebuild the identity ConfigMap.
 func Claim(mq *v1alpha1.MetadataQuorum, a plan.CreateClaim, size int64) *corev1.PersistentVolumeClaim {
 	storage := v1alpha1.Resolve(&mq.Spec).Storage
 	pvc := &corev1.PersistentVolumeClaim{
@@ -46,7 +46,8 @@ func Claim(mq *v1alpha1.MetadataQuorum, a plan.CreateClaim, size int64) *corev1.
 	return pvc
 }
 
-// ReadClaim reads a claim with this quorum's label. owner is the UID of the MetadataQuorum.
+// ReadClaim converts a PVC with this quorum's label for the planner. owner is the UID of the
+// MetadataQuorum.
 func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, error) {
 	id, ok := NodeID(pvc.Labels)
 	if !ok {
@@ -92,7 +93,7 @@ func classOf(pvc *corev1.PersistentVolumeClaim) string {
 	return *pvc.Spec.StorageClassName
 }
 
-// resize is what storage driver and kubelet say of a volume that is to become larger.
+// resize returns the state of a volume expansion, as the storage driver and the kubelet report it.
 func resize(pvc *corev1.PersistentVolumeClaim) plan.Resize {
 	var r plan.Resize
 	for _, c := range pvc.Status.Conditions {
@@ -120,12 +121,13 @@ func resize(pvc *corev1.PersistentVolumeClaim) plan.Resize {
 	return r
 }
 
-// Parked is the value of the annotation that parks a claim.
+// Parked returns the value of the annotation that marks a PVC as retained.
 func Parked(as plan.ParkReason, at time.Time) string {
 	return string(as) + " " + at.UTC().Format(time.RFC3339)
 }
 
-// parkedAs reads it. Whatever isn't understood may be the only copy of a voter's data, so only a person deletes it.
+// parkedAs parses that annotation. A voter's PVC with an unknown value may hold the only copy of some
+// data, so it counts as replaced, and the operator never deletes it.
 func parkedAs(nodeID int32, value string) (plan.ParkReason, time.Time) {
 	as, since, _ := strings.Cut(value, " ")
 	at, err := time.Parse(time.RFC3339, since)

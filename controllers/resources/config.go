@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-// What differs by member stands in its Pod's environment, so that one file serves all.
+// Values that differ by member are environment variables of the Pod, so that all members can share one
+// file.
 const (
 	envNodeID       = "NODE_ID"
 	envHost         = "MEMBER_HOST"
@@ -18,8 +19,8 @@ const (
 	envObserverOnly = "OBSERVER_ONLY"
 )
 
-// properties is a member's configuration file. All values are written out, also those that are the server's defaults:
-// another server version doesn't change what is stored.
+// properties renders the members' configuration file. It also writes values that equal the server's
+// defaults, so that a server with other defaults behaves the same.
 func properties(mq *v1alpha1.MetadataQuorum, clusterID, revision string) (string, error) {
 	spec := v1alpha1.Resolve(&mq.Spec)
 	host := config.Reference(envHost)
@@ -41,7 +42,7 @@ func properties(mq *v1alpha1.MetadataQuorum, clusterID, revision string) (string
 	}
 	file, err := config.Render(with(optional, map[string]string{
 		"node.id":         config.Reference(envNodeID),
-		"cluster.id":      clusterID, // an empty disk becomes an observer's: quorum run never makes a voter of it
+		"cluster.id":      clusterID, // an empty disk starts as an observer's: quorum run never formats a voter
 		"observer.only":   config.Reference(envObserverOnly),
 		"process.roles":   "controller",
 		"broker.rack":     config.Reference(envRack),
@@ -50,7 +51,7 @@ func properties(mq *v1alpha1.MetadataQuorum, clusterID, revision string) (string
 		"listeners":                 strings.Join(listeners, ","),
 		"advertised.listeners":      strings.Join(advertised, ","),
 		"controller.listener.names": config.Controller,
-		// Always the Service: members come and go without a change of configuration.
+		// The Service, not a list of members: the configuration stays the same when members come and go.
 		"controller.quorum.bootstrap.servers": fmt.Sprintf("%s.%s.svc:%d", PeersService(mq.Name), mq.Namespace, ControllerPort),
 
 		"metadata.log.dir":           dataDir,

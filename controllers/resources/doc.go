@@ -1,9 +1,13 @@
-// Package resources builds the Kubernetes objects of one quorum. It is pure: the custom resource and the planner's
-// decisions go in, objects come out, the same bytes for the same input.
+// Package resources builds the Kubernetes objects of one quorum. It is pure: it takes the custom resource and the
+// planner's decisions, and returns the same objects for the same input.
 //
-// Reading order: names.go (labels, ports, hosts), identity.go and claim.go (who the quorum is), shared.go (Services,
-// budgets, account), config.go, template.go and revision.go (what a member is made from, rendered once and stored),
-// pod.go (a member or a one-shot Pod, made from stored bytes).
+// Suggested reading order:
+//
+//   - names.go: labels, ports and host names
+//   - identity.go, claim.go: the identity ConfigMap and the PVCs
+//   - shared.go: Services, PDBs and the ServiceAccount
+//   - config.go, template.go, revision.go: the configuration and Pod templates, which are rendered once and stored
+//   - pod.go: member Pods and one-shot Pods, built from a stored revision
 //
 // Do not rely on this package: it may change with any release.
 package resources

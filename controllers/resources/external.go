@@ -14,10 +14,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// ExternalPort is that of the EXTERNAL listener, which members have with spec.external.
+// ExternalPort is the port of the EXTERNAL listener, which members have if spec.external is set.
 const ExternalPort = 9094
 
-// The routes of the Gateway API.
+// The API group and route kinds of the Gateway API.
 const (
 	GatewayGroup = "gateway.networking.k8s.io"
 	TLSRoute     = "TLSRoute"
@@ -25,26 +25,27 @@ const (
 )
 
 const (
-	externalName      = "external" // of the port, and of the component
+	externalName      = "external" // name of the port, and value of the component label
 	externalVolume    = "kraft-operator-external"
 	externalDir       = "/run/kraft-operator/external"
 	externalFile      = "addresses"
 	memberPlaceholder = "{member}"
 )
 
-// AnyMember is the node id of the Entrance for a client's first connection.
+// AnyMember is the node ID of the ExternalEndpoint that clients bootstrap from.
 const AnyMember int32 = -1
 
-// ExternalEndpoint is the way from outside the cluster to one member of a quorum with spec.external.
+// ExternalEndpoint builds the Service and the route that expose one member outside the Kubernetes
+// cluster.
 type ExternalEndpoint struct {
 	Quorum *v1alpha1.MetadataQuorum
 	NodeID int32
 }
 
-// IsExternal reports whether an object was made for an Entrance.
+// IsExternal reports whether an object belongs to an ExternalEndpoint.
 func IsExternal(o metav1.Object) bool { return o.GetLabels()[componentLabel] == externalName }
 
-// RouteKind is the kind of the routes that a spec asks for, "" for none.
+// RouteKind returns the kind of route that a spec needs, or "" for none.
 func RouteKind(spec *v1alpha1.ExternalSpec) string {
 	switch {
 	case spec == nil || spec.Type != v1alpha1.ExternalGateway:
@@ -60,12 +61,13 @@ func hostByMember(spec *v1alpha1.ExternalSpec) bool {
 	return spec.Host == nil || strings.Contains(*spec.Host, memberPlaceholder)
 }
 
-// Name is that of its Service, and of its route.
+// Name returns the name of the endpoint's Service and route.
 func (e ExternalEndpoint) Name() string {
 	return e.fill(e.Quorum.Name + "-external-" + memberPlaceholder)
 }
 
-// Service leads to the member. It does so while the member is not ready, too: a new leader is needed before its probe says so.
+// Service builds the endpoint's Service. It also selects a member that is not ready, because clients
+// need a new leader before its readiness probe passes.
 func (e ExternalEndpoint) Service() *corev1.Service {
 	spec := e.Quorum.Spec.External
 	s := &corev1.Service{
@@ -103,7 +105,8 @@ func (e ExternalEndpoint) Service() *corev1.Service {
 	return s
 }
 
-// Route attaches the Service to the Gateway. These fields are the same in all versions of the Gateway API.
+// Route builds the route that attaches the Service to the Gateway. Its fields are the same in all
+// versions of the Gateway API.
 func (e ExternalEndpoint) Route(version string) *unstructured.Unstructured {
 	spec := e.Quorum.Spec.External
 	parent := map[string]any{"name": spec.Gateway.Name, "port": int64(e.port())}
@@ -125,7 +128,8 @@ func (e ExternalEndpoint) Route(version string) *unstructured.Unstructured {
 	return route
 }
 
-// Address is what clients dial, "" while it is not known. Live is its Service, and node are the addresses of a node.
+// Address returns the address that clients connect to, or "" if it is not known yet. live is the
+// endpoint's Service, and node lists the addresses of a Kubernetes node.
 func (e ExternalEndpoint) Address(live *corev1.Service, node []string) string {
 	spec := e.Quorum.Spec.External
 	hosts, port := node, e.port()
@@ -139,7 +143,7 @@ func (e ExternalEndpoint) Address(live *corev1.Service, node []string) string {
 	case v1alpha1.ExternalLoadBalancer:
 		hosts = nil
 		for _, in := range live.Status.LoadBalancer.Ingress {
-			hosts = append(hosts, in.Hostname, in.IP) // a name outlasts an address
+			hosts = append(hosts, in.Hostname, in.IP) // prefer the host name: it is more stable than the IP address
 		}
 		if len(hosts) == 0 {
 			return ""
@@ -157,7 +161,7 @@ func (e ExternalEndpoint) Address(live *corev1.Service, node []string) string {
 	return ""
 }
 
-// serves reports whether a host is a name, or an address of that family.
+// serves reports whether host is a host name, or an IP address of the given family.
 func serves(host string, family corev1.IPFamily) bool {
 	if family == corev1.IPv4Protocol {
 		return !strings.Contains(host, ":")
@@ -172,7 +176,8 @@ func hostPort(host string, port int32) string {
 	return host + ":" + strconv.Itoa(int(port))
 }
 
-// meta holds a hash of the spec. Without it a live object would count as current after something was taken out of the spec.
+// meta includes a hash of the spec. Without it, a live object would still count as current after a
+// field was removed from the spec.
 func (e ExternalEndpoint) meta() metav1.ObjectMeta {
 	m := meta(e.Quorum, e.Name(), with(Labels(e.Quorum), map[string]string{componentLabel: externalName}))
 	m.Annotations = map[string]string{}
@@ -193,7 +198,7 @@ func (e ExternalEndpoint) fill(text string) string {
 	return strings.ReplaceAll(text, memberPlaceholder, strconv.Itoa(int(e.NodeID)))
 }
 
-// port tells members apart where the host does not.
+// port returns the endpoint's external port. Members that share a host get different ports.
 func (e ExternalEndpoint) port() int32 {
 	const firstObserver = 100
 	spec := e.Quorum.Spec.External
@@ -211,8 +216,9 @@ func (e ExternalEndpoint) port() int32 {
 	}
 }
 
-// addExternalListener gives a member its port, and the file of addresses. The file shows an annotation of the Pod: a kubelet hands
-// that on at once, and a ConfigMap only after a minute.
+// addExternalListener adds the EXTERNAL port and the file of external addresses to a member's Pod. The
+// file comes from a Pod annotation, because the kubelet propagates annotations immediately, but
+// ConfigMaps only after a minute.
 func addExternalListener(s *corev1.PodSpec) {
 	s.Volumes = append(s.Volumes, corev1.Volume{Name: externalVolume, VolumeSource: corev1.VolumeSource{
 		DownwardAPI: &corev1.DownwardAPIVolumeSource{Items: []corev1.DownwardAPIVolumeFile{{

@@ -12,34 +12,34 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Keys of the identity record.
+// Keys of the identity ConfigMap.
 const (
 	keyClusterID     = "cluster-id"
 	keyImage         = "image"
 	keyInitialVoters = "initial-voters"
 )
 
-// voterRecord is one initial voter as it's written in the record and on claims.
+// voterRecord is an initial voter, as stored in the identity ConfigMap and on PVCs.
 type voterRecord struct {
 	NodeID      int32  `json:"nodeID"`
 	Claim       string `json:"claim"`
 	DirectoryID string `json:"directoryID"`
 }
 
-// sealRecord is one entry of the seal.
+// sealRecord is one entry of AnnotationSeal.
 type sealRecord struct {
 	NodeID   int32     `json:"nodeID"`
 	ClaimUID types.UID `json:"claimUID,omitempty"`
 }
 
-// replacementRecord is one line of the latch.
+// replacementRecord is one entry of AnnotationReplaced.
 type replacementRecord struct {
 	NodeID      int32     `json:"nodeID"`
 	DirectoryID string    `json:"directoryID"`
 	At          time.Time `json:"at"`
 }
 
-// EncodeReplacements is the value of the annotation that holds it.
+// EncodeReplacements returns the value of AnnotationReplaced.
 func EncodeReplacements(lines []plan.Replacement) string {
 	latch := make([]replacementRecord, 0, len(lines))
 	for _, r := range lines {
@@ -49,7 +49,8 @@ func EncodeReplacements(lines []plan.Replacement) string {
 	return encode(latch)
 }
 
-// Identity is the immutable ConfigMap that says who the quorum is.
+// Identity builds the immutable ConfigMap that holds the cluster ID, the first image and the initial
+// voters.
 func Identity(mq *v1alpha1.MetadataQuorum, id plan.Identity) *corev1.ConfigMap {
 	cm := &corev1.ConfigMap{
 		TypeMeta:   typeMeta("v1", "ConfigMap"),
@@ -70,7 +71,7 @@ func Identity(mq *v1alpha1.MetadataQuorum, id plan.Identity) *corev1.ConfigMap {
 	return cm
 }
 
-// EncodeBaseline is the value of the annotation that says what the spec's numbers meant.
+// EncodeBaseline returns the value of AnnotationFound.
 func EncodeBaseline(f plan.Baseline) string {
 	text := fmt.Sprintf("spec=%d set=%d", f.Spec, f.Set)
 	if f.Size > 0 {
@@ -79,7 +80,7 @@ func EncodeBaseline(f plan.Baseline) string {
 	return text
 }
 
-// Seal is the value of the annotation that seals the record.
+// Seal returns the value of AnnotationSeal.
 func Seal(voters []plan.InitialVoter) string {
 	seal := make([]sealRecord, 0, len(voters))
 	for _, v := range voters {
@@ -88,7 +89,7 @@ func Seal(voters []plan.InitialVoter) string {
 	return encode(seal)
 }
 
-// ReadIdentity reads the record. An error means that a person has edited what can't be edited.
+// ReadIdentity parses the identity ConfigMap. An error means that it was edited by hand.
 func ReadIdentity(cm *corev1.ConfigMap) (*plan.Identity, error) {
 	voters, err := decodeVoters(cm.Data[keyInitialVoters])
 	if err != nil {
@@ -100,10 +101,10 @@ func ReadIdentity(cm *corev1.ConfigMap) (*plan.Identity, error) {
 	}
 	var found plan.Baseline
 	if n, _ := fmt.Sscanf(cm.Annotations[v1alpha1.AnnotationFound], "spec=%d set=%d size=%d", &found.Spec, &found.Set, &found.Size); n >= 2 {
-		id.Baseline = &found // anything else is noted anew
+		id.Baseline = &found // if the annotation is invalid, the planner records it again
 	}
 	var latch []replacementRecord
-	if json.Unmarshal([]byte(cm.Annotations[v1alpha1.AnnotationReplaced]), &latch) == nil { // what can't be read costs one more copy at most
+	if json.Unmarshal([]byte(cm.Annotations[v1alpha1.AnnotationReplaced]), &latch) == nil { // an invalid value allows at most one extra replacement
 		for _, r := range latch {
 			id.Replacements = append(id.Replacements, plan.Replacement(r))
 		}
@@ -150,7 +151,7 @@ func decodeVoters(s string) ([]plan.InitialVoter, error) {
 	return out, nil
 }
 
-// encode writes one of our own types, which can't fail.
+// encode marshals one of our own types, which cannot fail.
 func encode(v any) string {
 	b, err := json.Marshal(v)
 	if err != nil {

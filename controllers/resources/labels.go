@@ -13,7 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Relabel gives an object these labels of ours, and reports whether that changed it. Labels of others stay.
+// Relabel sets the operator's labels on an object and reports whether that changed it. Other labels
+// are kept.
 func Relabel(o metav1.Object, ours map[string]string) bool {
 	if len(ours) == 0 {
 		return false
@@ -27,7 +28,8 @@ func Relabel(o metav1.Object, ours map[string]string) bool {
 	return !maps.Equal(before, labels)
 }
 
-// LabelsOfPod are those that a Pod of this name is made with; nil for a name that no Pod of ours has.
+// LabelsOfPod returns the labels that the operator gives a Pod with this name, or nil if it creates no
+// such Pod.
 func LabelsOfPod(mq *v1alpha1.MetadataQuorum, name string) map[string]string {
 	switch id := nodeIDIn(mq, name); name {
 	case plan.PodName(mq.Name, id):
@@ -40,8 +42,9 @@ func LabelsOfPod(mq *v1alpha1.MetadataQuorum, name string) map[string]string {
 	return nil
 }
 
-// LabelsOfClaim are those that a claim should have; nil if nothing tells whose it is. last is the member that had it last,
-// if that is known. Its name counts least: a recovery can give a claim to another node id.
+// LabelsOfClaim returns the labels that a PVC should have, or nil if its member is unknown. last is
+// the member that last used it, if known. The PVC's name is the last resort, because a recovery can
+// assign a PVC to another node ID.
 func LabelsOfClaim(mq *v1alpha1.MetadataQuorum, claim metav1.Object, last *int32) map[string]string {
 	id, labelled := NodeID(claim.GetLabels())
 	switch r := recovery(claim); {
@@ -58,7 +61,7 @@ func LabelsOfClaim(mq *v1alpha1.MetadataQuorum, claim metav1.Object, last *int32
 	return claimLabels(mq, id)
 }
 
-// nodeIDIn reads the name of a Pod or a claim; -1 if it holds none.
+// nodeIDIn returns the node ID in the name of a Pod or PVC, or -1 if there is none.
 func nodeIDIn(mq *v1alpha1.MetadataQuorum, name string) int32 {
 	rest, ok := strings.CutPrefix(name, mq.Name+"-")
 	number, _, _ := strings.Cut(rest, "-")
@@ -69,7 +72,7 @@ func nodeIDIn(mq *v1alpha1.MetadataQuorum, name string) int32 {
 	return int32(id)
 }
 
-// ClaimMatches reports whether a claim was made under this record, and is no copy.
+// ClaimMatches reports whether a PVC was created for this identity, and is not a copy.
 func ClaimMatches(pvc *corev1.PersistentVolumeClaim, id *plan.Identity) bool {
 	formatted := pvc.Annotations[v1alpha1.AnnotationFormatted]
 	return pvc.Annotations[v1alpha1.AnnotationClusterID] == id.ClusterID &&

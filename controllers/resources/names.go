@@ -13,7 +13,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Object is any object that a builder returns; apiVersion and kind are filled in.
+// Object is an object that a builder returns. Its apiVersion and kind are set.
 type Object interface {
 	metav1.Object
 	runtime.Object
@@ -30,14 +30,14 @@ const (
 	HealthPort     = 8080 // HTTP: /livez /readyz /metrics /v1/status
 )
 
-// Where things are in a member's container.
+// Paths in a member's container.
 const (
 	configDir  = "/etc/quorum"
 	configFile = "quorum.properties"
 	dataDir    = "/var/lib/quorum"
 )
 
-// User runs the members' processes and owns their files.
+// User is the user ID that runs the members and owns their files.
 const User int64 = 65532
 
 // PeersService is the headless Service through which members find each other.
@@ -46,19 +46,19 @@ func PeersService(quorum string) string { return quorum + "-peers" }
 // BootstrapService is the Service for clients.
 func BootstrapService(quorum string) string { return quorum + "-bootstrap" }
 
-// AccountName is the members' ServiceAccount, which has no rights and no token.
+// AccountName is the members' ServiceAccount, which has no permissions and no token.
 func AccountName(quorum string) string { return quorum + "-member" }
 
 // BudgetName is the PodDisruptionBudget of a pool.
 func BudgetName(quorum, pool string) string { return quorum + "-" + pool }
 
-// Host is a member's name in DNS and in TLS. It ends in "svc": what comes after it differs by cluster, and resolvers
-// complete it.
+// Host is a member's name in DNS and in its certificate. It ends in "svc", because the cluster domain
+// varies and resolvers append it.
 func Host(mq *v1alpha1.MetadataQuorum, nodeID int32) string {
 	return plan.PodName(mq.Name, nodeID) + "." + PeersService(mq.Name) + "." + mq.Namespace + ".svc"
 }
 
-// Labels of everything that belongs to a quorum.
+// Labels returns the labels of every object of a quorum.
 func Labels(mq *v1alpha1.MetadataQuorum) map[string]string {
 	return map[string]string{
 		"app.kubernetes.io/name":    "metadataquorum",
@@ -69,18 +69,18 @@ func Labels(mq *v1alpha1.MetadataQuorum) map[string]string {
 	}
 }
 
-// Labelled reports whether an object has the labels that we give all of a quorum's.
+// Labelled reports whether an object has the labels that mark it as this quorum's.
 func Labelled(mq *v1alpha1.MetadataQuorum, o metav1.Object) bool {
 	l := o.GetLabels()
 	return l[v1alpha1.LabelQuorum] == mq.Name && l[managedByLabel] == managedBy
 }
 
-// memberSelector selects the member Pods of a quorum, and not those that format a claim.
+// memberSelector selects the member Pods of a quorum, but not its format Pods.
 func memberSelector(quorum string) map[string]string {
 	return map[string]string{v1alpha1.LabelQuorum: quorum, componentLabel: componentMember}
 }
 
-// poolSelector selects the Pods of one pool, those that format a claim included: for placement.
+// poolSelector selects the Pods of one pool, including format Pods. It is used for scheduling.
 func poolSelector(quorum, pool string) map[string]string {
 	return map[string]string{v1alpha1.LabelQuorum: quorum, v1alpha1.LabelPool: pool}
 }
@@ -90,7 +90,8 @@ func poolMembers(quorum, pool string) map[string]string {
 	return map[string]string{v1alpha1.LabelQuorum: quorum, v1alpha1.LabelPool: pool, componentLabel: componentMember}
 }
 
-// ObserverSelector is what the scale subresource reports: an autoscaler finds the observers by it.
+// ObserverSelector is the selector of the scale subresource, which autoscalers use to find the
+// observers.
 func ObserverSelector(quorum string) string {
 	return metav1.FormatLabelSelector(&metav1.LabelSelector{MatchLabels: poolSelector(quorum, v1alpha1.PoolObservers)})
 }
@@ -104,7 +105,7 @@ const (
 	componentFormat = "format"
 )
 
-// podLabels carry the pool, which budgets select by: the node id fixes it for ever.
+// podLabels includes the pool, which the PDBs select by. The pool of a node ID never changes.
 func podLabels(mq *v1alpha1.MetadataQuorum, nodeID int32, component string) map[string]string {
 	l := Labels(mq)
 	l[v1alpha1.LabelNodeID] = strconv.Itoa(int(nodeID))
@@ -117,7 +118,7 @@ func memberLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	return podLabels(mq, nodeID, componentMember)
 }
 
-// claimLabels lack the instance: see protect.go.
+// claimLabels omits the instance label: see protect.go.
 func claimLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	l := podLabels(mq, nodeID, "")
 	delete(l, componentLabel)
@@ -125,28 +126,29 @@ func claimLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	return l
 }
 
-// formatLabels carry the pool, too: a volume that is bound at first use ties the member to the node of its format Pod, so
-// that one has to be placed by the same rules, the user's among them.
+// formatLabels includes the pool. A volume that is bound on first use ties the member to the node of
+// its format Pod, so that Pod must be scheduled by the same rules as the member, including the user's.
 func formatLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	l := podLabels(mq, nodeID, componentFormat)
 	l[v1alpha1.LabelFormat] = "true"
-	l["sidecar.istio.io/inject"] = "false" // it talks to nobody, and has to end
+	l["sidecar.istio.io/inject"] = "false" // the Pod needs no network, and a sidecar would keep it from exiting
 	return l
 }
 
-// NodeID reads the label; ok is false on an object that isn't a member's.
+// NodeID parses the node ID label. ok is false if the object does not belong to a member.
 func NodeID(labels map[string]string) (id int32, ok bool) {
 	n, err := strconv.ParseInt(labels[v1alpha1.LabelNodeID], 10, 32)
 	return int32(n), err == nil && n >= 0
 }
 
-// meta is the metadata of an object that goes when the quorum goes.
+// meta returns the metadata of an object that is deleted with the quorum.
 func meta(mq *v1alpha1.MetadataQuorum, name string, labels map[string]string) metav1.ObjectMeta {
 	return metav1.ObjectMeta{Name: name, Namespace: mq.Namespace, Labels: labels, OwnerReferences: []metav1.OwnerReference{Owner(mq)}}
 }
 
-// Owner is the controller reference to a quorum. It doesn't block the owner's deletion: on clusters that guard owner
-// references that would take a right the operator has no other use for.
+// Owner returns the controller reference to a quorum. It does not set blockOwnerDeletion: on clusters
+// that enforce owner reference permissions, that needs an RBAC permission which the operator has no
+// other use for.
 func Owner(mq *v1alpha1.MetadataQuorum) metav1.OwnerReference {
 	return metav1.OwnerReference{
 		APIVersion: v1alpha1.GroupVersion.String(), Kind: "MetadataQuorum",
@@ -167,7 +169,7 @@ func typeMeta(apiVersion, kind string) metav1.TypeMeta {
 	return metav1.TypeMeta{APIVersion: apiVersion, Kind: kind}
 }
 
-// initialControllers is the argument of the same name of `quorum format`.
+// initialControllers returns the value of --initial-controllers for `quorum format`.
 func initialControllers(mq *v1alpha1.MetadataQuorum, voters []plan.InitialVoter) string {
 	list := make([]string, 0, len(voters))
 	for _, v := range voters {

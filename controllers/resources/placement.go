@@ -9,16 +9,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Where members run is decided when their Pod is made, also from a revision that an earlier operator stored: a Pod that
-// runs is never moved for it.
+// Scheduling rules are applied when a Pod is created, even from a revision that an older operator
+// stored. A change of these rules never moves a running Pod.
 
-// spread wishes for one member of a pool a node, and for few in a zone, where the user says nothing of either. It wishes
-// only: a strict rule would keep a voter from coming back to the crowded zone in which its disk is.
+// spread makes the scheduler prefer one member of a pool per node, and few per zone, unless the user
+// has set spread constraints or anti-affinity. These are only preferences: a strict rule could keep a
+// voter out of the zone that holds its volume.
 //
-// The scheduler gives no score for spreading to a node that lacks the key of any one constraint. So the one constraint
-// here is by host name, which every node has. Zones come in by anti-affinity: to it a node without a zone is as good as
-// a zone of its own. Host names stand there, too, so that an empty zone with one node doesn't get two voters while
-// another zone has free nodes.
+// The scheduler gives no spread score to a node that lacks the topology key of any constraint. So the
+// only constraint uses the host name, which every node has. Zones use anti-affinity, which treats a
+// node without a zone as a zone of its own. Anti-affinity also covers host names, so that an empty
+// zone with a single node does not get two voters while another zone has free nodes.
 func spread(s *corev1.PodSpec, quorum, pool string) {
 	selector := labelSelector(poolSelector(quorum, pool))
 	constraint := func(key string) corev1.TopologySpreadConstraint {
@@ -42,15 +43,15 @@ func spread(s *corev1.PodSpec, quorum, pool string) {
 	}
 }
 
-// PlacedAlike reports whether two revisions ask the scheduler for the same, for members of one pool: if Pods of one find no node,
-// those of the other would not either.
+// PlacedAlike reports whether two revisions have the same scheduling requirements for a pool. If so,
+// and Pods of one are unschedulable, Pods of the other would be too.
 func PlacedAlike(quorum, pool string, a, b *Stored) bool {
 	asks := func(s *Stored) any {
 		spec := s.Observer.Spec.DeepCopy()
 		if pool == v1alpha1.PoolVoters {
 			spec = s.Voter.Spec.DeepCopy()
 		}
-		spread(spec, quorum, pool) // earlier operators wished otherwise
+		spread(spec, quorum, pool) // older operators stored other preferences
 		var resources []corev1.ResourceList
 		for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
 			resources = append(resources, c.Resources.Requests, c.Resources.Limits)
@@ -63,8 +64,8 @@ func PlacedAlike(quorum, pool string, a, b *Stored) bool {
 	return equality.Semantic.DeepEqual(asks(a), asks(b))
 }
 
-// tolerations keep a voter on a node that no longer answers: moving it helps nobody, for its disk stays there. Who says
-// how long a voter is to stay there has his way.
+// tolerations adds tolerations that keep a voter on an unreachable node. Evicting it would not help,
+// because its volume stays there. The user's own tolerations for these taints take precedence.
 func tolerations(users []corev1.Toleration, pool string) []corev1.Toleration {
 	all := slices.Clone(users)
 	if pool != v1alpha1.PoolVoters {
@@ -78,7 +79,7 @@ func tolerations(users []corev1.Toleration, pool string) []corev1.Toleration {
 	return all
 }
 
-// tolerates: the toleration fits a taint with this key, no value, and the effect that ends Pods.
+// tolerates reports whether t matches a NoExecute taint with this key and no value.
 func tolerates(t corev1.Toleration, key string) bool {
 	return (t.Key == key || t.Key == "" && t.Operator == corev1.TolerationOpExists) &&
 		(t.Effect == "" || t.Effect == corev1.TaintEffectNoExecute) &&

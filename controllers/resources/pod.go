@@ -12,7 +12,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// MemberPod is the Pod of a member, from stored bytes and what differs by member. It has one spec for life.
+// MemberPod builds a member's Pod from a stored revision and the values that differ by member. Its
+// spec is never updated.
 func MemberPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateMemberPod) *corev1.Pod {
 	pod := basePod(mq, s, a.Revision, a.NodeID, a.Claim, plan.PodName(mq.Name, a.NodeID))
 	pod.Labels = with(pod.Labels, memberLabels(mq, a.NodeID))
@@ -24,23 +25,24 @@ func MemberPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateMemberPod) *
 	return pod
 }
 
-// delayShutdown has a member serve on for a moment after its Pod was told to end. The kubelet learns of that when the proxies of
-// Services do; a member that stopped at once would refuse the connections that they still send.
+// delayShutdown adds a preStop sleep, so that a terminating member keeps serving for a few seconds.
+// The kubelet and the Service proxies learn of the termination at the same time. A member that stopped
+// immediately would refuse connections that the proxies still route to it.
 func delayShutdown(s *corev1.PodSpec) {
-	const proxies = 5 // seconds, more than they usually take
+	const proxies = 5 // seconds, more than the proxies usually need
 	c := &s.Containers[0]
 	setDefault(&c.Lifecycle, corev1.Lifecycle{})
 	setDefault(&c.Lifecycle.PreStop, corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: min(proxies, *s.TerminationGracePeriodSeconds/4)}})
 }
 
-// CheckedPod is a member's Pod under a name that is free, for a dry run beside the living one.
+// CheckedPod is a member's Pod under an unused name, for a dry run while the real Pod exists.
 func CheckedPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CheckPod) *corev1.Pod {
 	pod := MemberPod(mq, s, plan.CreateMemberPod{NodeID: a.NodeID, Claim: a.Claim, Revision: a.Revision})
 	pod.Name += "-check"
 	return pod
 }
 
-// FormatPod is the one-shot Pod that formats a claim as an initial voter's.
+// FormatPod builds the one-shot Pod that formats an initial voter's PVC.
 func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *corev1.Pod {
 	pod := basePod(mq, s, a.Revision, a.NodeID, a.Claim, plan.FormatPodName(mq.Name, a.NodeID))
 	pod.Labels = with(pod.Labels, formatLabels(mq, a.NodeID))
@@ -50,7 +52,7 @@ func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *
 		"linkerd.io/inject":         "disabled",
 	})
 	pod.Spec.RestartPolicy = corev1.RestartPolicyNever
-	// A sidecar or an init container of the user's would keep it from ending, or has no work here.
+	// The user's sidecars would keep the Pod from exiting, and init containers are not needed.
 	pod.Spec.InitContainers = nil
 	pod.Spec.Containers = pod.Spec.Containers[:1]
 	c := &pod.Spec.Containers[0]
@@ -62,11 +64,13 @@ func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *
 	return pod
 }
 
-// noID says what null says, and survives kubectl apply, which drops nulls. No Pod may have it.
+// noID means the same as null, but survives kubectl apply, which drops nulls. It is not a valid ID in
+// a Pod.
 const noID = -1
 
-// UnsetAssignedIDs leaves user and groups of a Pod to the cluster, where the user of the operator has set them to -1 or null, and
-// where the cluster assigns them, as OpenShift does: it refuses all others.
+// UnsetAssignedIDs removes runAsUser, runAsGroup and fsGroup from a Pod, so that the cluster can
+// assign them. It removes those that the podTemplate sets to -1 or null. If assigned is true, as on
+// OpenShift, which rejects other IDs, it also removes those that the podTemplate does not set.
 func UnsetAssignedIDs(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod, assigned bool) {
 	sc := pod.Spec.SecurityContext
 	ids := map[string]**int64{"runAsUser": &sc.RunAsUser, "runAsGroup": &sc.RunAsGroup, "fsGroup": &sc.FSGroup}
@@ -81,7 +85,7 @@ func UnsetAssignedIDs(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod, assigned boo
 		} `json:"spec"`
 	}
 	if raw, _ := templateOf(mq, pod.Labels[v1alpha1.LabelPool]); raw != nil && len(raw.Raw) > 0 && json.Unmarshal(raw.Raw, &t) != nil {
-		return // an older revision runs on, and this one is refused
+		return // the template is invalid, so the Pod is from an older revision
 	}
 	for field, value := range ids {
 		if given, ok := t.Spec.SecurityContext[field]; string(given) == "null" || (!ok && assigned) {
@@ -101,7 +105,7 @@ func basePod(mq *v1alpha1.MetadataQuorum, s *Stored, revision string, nodeID int
 	pod.Spec.Hostname = name
 	spread(&pod.Spec, mq.Name, v1alpha1.Pool(nodeID))
 	if user, err := userTemplate(mq, v1alpha1.Pool(nodeID)); err == nil && revision == RevisionName(mq, s.Image) {
-		// Earlier operators dropped the user's word on nodes that no longer answer.
+		// Older operators dropped the user's tolerations for unreachable nodes.
 		pod.Spec.Tolerations = tolerations(user.Spec.Tolerations, v1alpha1.Pool(nodeID))
 	}
 	for i := range pod.Spec.Volumes {
@@ -114,13 +118,14 @@ func basePod(mq *v1alpha1.MetadataQuorum, s *Stored, revision string, nodeID int
 		{Name: envNodeID, Value: strconv.Itoa(int(nodeID))},
 		{Name: envHost, Value: Host(mq, nodeID)},
 		{Name: envObserverOnly, Value: strconv.FormatBool(observer)},
-		// Kubernetes copies the node's zone to its Pods' labels (1.35); before that, or without zones, it's empty.
+		// Since 1.35, Kubernetes copies a node's zone label to its Pods. On older versions, or without zones,
+		// this is empty.
 		{Name: envRack, ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: "metadata.labels['" + corev1.LabelTopologyZone + "']"}}},
 	}, c.Env...)
 	return pod
 }
 
-// ClaimOf is the claim that a member's Pod mounts, "" if none.
+// ClaimOf returns the PVC that a member's Pod mounts, or "" if there is none.
 func ClaimOf(pod *corev1.Pod) string {
 	for _, v := range pod.Spec.Volumes {
 		if v.Name == "data" && v.PersistentVolumeClaim != nil {
@@ -130,7 +135,7 @@ func ClaimOf(pod *corev1.Pod) string {
 	return ""
 }
 
-// RestartedAt reads a Pod's annotation, zero if there is none.
+// RestartedAt returns the time in a Pod's AnnotationRestartedAt, or zero if there is none.
 func RestartedAt(o metav1.Object) time.Time {
 	t, err := time.Parse(time.RFC3339, o.GetAnnotations()[v1alpha1.AnnotationRestartedAt])
 	if err != nil {

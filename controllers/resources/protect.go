@@ -9,28 +9,28 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Claims hold the data, and outlive the resource without an owner. To a tool that deletes what is not in its repository
-// they can look like leftovers of its own:
+// PVCs hold the data and outlive the resource, so they have no owner. A GitOps tool that prunes could
+// mistake them for its own leftovers:
 //
-//   - Argo CD, where it tracks by label, takes everything without an owner for its own that carries the instance label
-//     with the name of an Application. People name both alike. So claims have no such label.
-//   - It can be told to track by another label. So claims also say that they are not to be pruned, nor deleted with an
-//     Application.
-//   - Flux, Helm, and kubectl with --prune delete only what they have applied themselves.
+//   - With label tracking, Argo CD claims every unowned object whose instance label is the name of an
+//     Application. Quorum and Application often have the same name, so PVCs do not get that label.
+//   - Argo CD can also track by another label, so PVCs have sync options that forbid pruning and
+//     deletion.
+//   - Flux, Helm and kubectl --prune only delete objects that they applied.
 const (
 	syncOptions  = "argocd.argoproj.io/sync-options"
 	neverPruned  = "Prune=false"
 	neverDeleted = "Delete=false"
 )
 
-// Protected reports whether a claim has what keeps tools from deleting it. Those of earlier operators lack it.
+// Protected reports whether a PVC is protected from pruning. PVCs of older operators are not.
 func Protected(claim metav1.Object) bool {
 	options := optionsOf(claim)
 	return claim.GetLabels()[instanceLabel] != claim.GetLabels()[v1alpha1.LabelQuorum] &&
 		slices.Contains(options, neverPruned) && slices.Contains(options, neverDeleted)
 }
 
-// Protect makes a claim so. Sync options of somebody else stay.
+// Protect protects a PVC from pruning. Existing sync options are kept.
 func Protect(claim metav1.Object) {
 	labels := claim.GetLabels()
 	if labels[instanceLabel] == labels[v1alpha1.LabelQuorum] {

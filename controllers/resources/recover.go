@@ -11,14 +11,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// recoverLabel is the value of LabelFormat on Pods that change a disk for a recovery.
+// recoverLabel is the value of LabelFormat on Pods that modify a disk for a recovery.
 const recoverLabel = "recover"
 
-// Recovers reports whether a one-shot Pod is one that RecoverPod makes.
+// Recovers reports whether a one-shot Pod was built by RecoverPod.
 func Recovers(pod *corev1.Pod) bool { return pod.Labels[v1alpha1.LabelFormat] == recoverLabel }
 
-// RecoverPod is the one-shot Pod that makes the member of a claim the only voter. It runs the operator's image: that of the
-// wanted revision may be what does not work.
+// RecoverPod builds the one-shot Pod that makes the member on a PVC the only voter. It runs the
+// operator's image, because the image of the desired revision may be broken.
 func RecoverPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateRecoverPod, image string) *corev1.Pod {
 	pod := FormatPod(mq, s, plan.CreateFormatPod{NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID, Revision: a.Revision})
 	pod.Name = plan.RecoverPodName(mq.Name, a.NodeID)
@@ -33,15 +33,15 @@ func RecoverPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateRecoverPod,
 	return pod
 }
 
-// Recovery marks a claim whose log is kept, or takes the mark off. Once it is done the claim is that of the node id with which
-// its member goes on.
+// Recovery marks the PVC whose log a recovery keeps, or removes the mark if r is nil. When the
+// recovery is done, it also labels the PVC with the member's new node ID.
 func Recovery(mq *v1alpha1.MetadataQuorum, claim metav1.Object, r *plan.Recovery) {
 	annotations := claim.GetAnnotations()
 	delete(annotations, v1alpha1.AnnotationRecovery)
 	if r != nil {
 		text, err := json.Marshal(r)
 		if err != nil {
-			panic(err) // strings and numbers
+			panic(err) // cannot happen: r holds only strings and numbers
 		}
 		annotations = with(annotations, map[string]string{v1alpha1.AnnotationRecovery: string(text)})
 		if r.Done {
@@ -51,7 +51,7 @@ func Recovery(mq *v1alpha1.MetadataQuorum, claim metav1.Object, r *plan.Recovery
 	claim.SetAnnotations(annotations)
 }
 
-// recovery reads the mark; nil for none, and for one that only another release understands.
+// recovery parses the mark. It returns nil if there is none, or if it is in another release's format.
 func recovery(claim metav1.Object) *plan.Recovery {
 	var r plan.Recovery
 	if json.Unmarshal([]byte(claim.GetAnnotations()[v1alpha1.AnnotationRecovery]), &r) != nil {

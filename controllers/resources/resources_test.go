@@ -166,8 +166,8 @@ func TestPropertiesAreWhatTheServerReads(t *testing.T) {
 	}
 }
 
-// TestRL08RevisionFollowsTheUsersInputs: what reaches a Pod makes another revision, all else makes none.
-func TestRL08RevisionFollowsTheUsersInputs(t *testing.T) {
+// TestRevisionFollowsTheUsersInputs: what reaches a Pod makes another revision, all else makes none.
+func TestRevisionFollowsTheUsersInputs(t *testing.T) {
 	base := RevisionName(orders(`{}`), "image")
 	for spec, same := range map[string]bool{
 		`{raft: {}}`:        true,
@@ -379,8 +379,8 @@ func TestIdentityAndClaimsReadBack(t *testing.T) {
 	}
 }
 
-// TestRL13Budgets: an absolute number, whatever the number of observers; broken members may always go.
-func TestRL13Budgets(t *testing.T) {
+// TestPDBsHaveAnAbsoluteMinimum: an absolute number, whatever the number of observers; broken members may always go.
+func TestPDBsHaveAnAbsoluteMinimum(t *testing.T) {
 	for voters, want := range map[int]int32{0: 0, 2: 2, 4: 4} {
 		for _, observers := range []int{0, 1, 2, 10} {
 			mq := orders(fmt.Sprintf(`{observers: {replicas: %d}}`, observers))
@@ -402,8 +402,8 @@ func TestRL13Budgets(t *testing.T) {
 	}
 }
 
-// TestDN01PeersArePublishedBeforeTheyAreReady, and clients' members only after.
-func TestDN01PeersArePublishedBeforeTheyAreReady(t *testing.T) {
+// TestPeersArePublishedBeforeTheyAreReady, and clients' members only after.
+func TestPeersArePublishedBeforeTheyAreReady(t *testing.T) {
 	for _, o := range Shared(orders(`{}`), 3) {
 		if s, ok := o.(*corev1.Service); ok {
 			if isPeers := s.Name == "orders-peers"; s.Spec.PublishNotReadyAddresses != isPeers || (s.Spec.ClusterIP == corev1.ClusterIPNone) != isPeers {
@@ -413,8 +413,8 @@ func TestDN01PeersArePublishedBeforeTheyAreReady(t *testing.T) {
 	}
 }
 
-// TestCV01LongestName: with the longest name that the schema admits every derived name is one.
-func TestCV01LongestName(t *testing.T) {
+// TestLongestName: with the longest name that the schema admits every derived name is one.
+func TestLongestName(t *testing.T) {
 	mq := orders(`{}`)
 	mq.Name = strings.Repeat("a", 40)
 	for _, o := range objects(t, mq) {
@@ -432,8 +432,8 @@ func TestCV01LongestName(t *testing.T) {
 	}
 }
 
-// TestOP02DefaultsAreNoDrift: what the API server and others add is not ours to fight.
-func TestOP02DefaultsAreNoDrift(t *testing.T) {
+// TestDefaultsAreNoDrift: what the API server and others add is not ours to fight.
+func TestDefaultsAreNoDrift(t *testing.T) {
 	mq := orders(`{observers: {replicas: 2}}`)
 	for _, want := range Shared(mq, 3) {
 		live := want.DeepCopyObject().(Object)
@@ -457,7 +457,7 @@ func TestOP02DefaultsAreNoDrift(t *testing.T) {
 	edited := peers(mq)
 	edited.Spec.Ports = edited.Spec.Ports[:2]
 	if Current(edited, peers(mq)) {
-		t.Error("RL-15: a Service that lost a port is taken for current")
+		t.Error("a Service that lost a port is taken for current")
 	}
 }
 
@@ -510,8 +510,8 @@ func TestForeignPortOfAService(t *testing.T) {
 	}
 }
 
-// TestLeaveUser: clusters that assign users refuse others, and null says the same by hand.
-func TestLeaveUser(t *testing.T) {
+// TestUnsetAssignedIDs: clusters that assign users refuse others, and null says the same by hand.
+func TestUnsetAssignedIDs(t *testing.T) {
 	for spec, want := range map[string][2]string{ // user and group, where they are not assigned and where they are
 		`{}`: {"65532 65532", "- -"},
 		`{podTemplate: {spec: {securityContext: {runAsUser: null}}}}`: {"- 65532", "- -"},
@@ -536,8 +536,8 @@ func TestLeaveUser(t *testing.T) {
 	}
 }
 
-// TestStopLast: a member serves until Services send nobody to it any more, and the time that it needs to hand over stays.
-func TestStopLast(t *testing.T) {
+// TestPreStopSleep: a member serves until Services send nobody to it any more, and the time that it needs to hand over stays.
+func TestPreStopSleep(t *testing.T) {
 	for spec, want := range map[string]int64{
 		`{}`: 5,
 		`{podTemplate: {spec: {terminationGracePeriodSeconds: 10}}}`:                                                   2,

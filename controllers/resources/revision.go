@@ -17,27 +17,28 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Stored is what a ControllerRevision holds: what members are made from, rendered once. Another version of the operator
-// would perhaps render it otherwise; it uses the stored bytes all the same, so that its arrival restarts nobody.
+// Stored is the content of a ControllerRevision: the members' configuration and Pod templates,
+// rendered once. A newer operator might render them differently, but uses the stored form, so that an
+// operator upgrade restarts no member.
 type Stored struct {
 	Image      string                 `json:"image"`
-	Properties string                 `json:"properties"` // also in the ConfigMap of the revision's name
+	Properties string                 `json:"properties"` // also in the ConfigMap that is named after the revision
 	Voter      corev1.PodTemplateSpec `json:"voter"`
 	Observer   corev1.PodTemplateSpec `json:"observer"`
 }
 
-// RevisionName names the revision of the user's inputs that reach a Pod: image is the resolved one. Defaults are not
-// hashed, they may differ between versions of the operator; nor is what doesn't reach a Pod, such as replicas.
+// RevisionName hashes the fields of the spec that affect Pods into the name of a revision. image is
+// the resolved image. Defaults are not hashed, because they may differ between operator versions.
 func RevisionName(mq *v1alpha1.MetadataQuorum, image string) string {
 	return revisionName(mq, image, map[string]any{"observers.podTemplate": mq.Spec.Observers.PodTemplate})
 }
 
-// VotersRevisionName names the revision of those inputs that reach a voter's Pod.
+// VotersRevisionName is like RevisionName, but leaves out the fields that affect only observers.
 func VotersRevisionName(mq *v1alpha1.MetadataQuorum, image string) string {
 	return revisionName(mq, image, map[string]any{})
 }
 
-// VotersRevision is what VotersRevisionName was when the revision was made.
+// VotersRevision returns the VotersRevisionName of a stored revision.
 func VotersRevision(r *appsv1.ControllerRevision) string {
 	return cmp.Or(r.Annotations[v1alpha1.AnnotationVotersRevision], r.Name)
 }
@@ -57,7 +58,7 @@ func revisionName(mq *v1alpha1.MetadataQuorum, image string, more map[string]any
 	return mq.Name + "-" + hex.EncodeToString(sum[:5])
 }
 
-// pruned is a value without its empty parts, so that `raft: {}` is the same as nothing.
+// pruned returns v without its empty parts, so that `raft: {}` hashes like an unset field.
 func pruned(v any) any {
 	var out any
 	if err := json.Unmarshal([]byte(encode(v)), &out); err != nil {
@@ -81,7 +82,7 @@ func pruned(v any) any {
 			if len(v) == 0 {
 				return nil
 			}
-			for i, x := range v { // an empty element still counts as one
+			for i, x := range v { // empty elements of a list are kept
 				if x = prune(x); x != nil {
 					v[i] = x
 				}
@@ -92,7 +93,8 @@ func pruned(v any) any {
 	return prune(out)
 }
 
-// Render makes what a revision stores. A *InvalidTemplateError is the user's to mend.
+// Render builds the content of a revision. An *InvalidTemplateError means that the user must fix the
+// spec.
 func Render(mq *v1alpha1.MetadataQuorum, clusterID, image string) (*Stored, error) {
 	name := RevisionName(mq, image)
 	s := &Stored{Image: image}
@@ -109,7 +111,7 @@ func Render(mq *v1alpha1.MetadataQuorum, clusterID, image string) (*Stored, erro
 	return s, nil
 }
 
-// Revision is the ControllerRevision that stores s under the given number.
+// Revision builds the ControllerRevision that stores s, with the given revision number.
 func Revision(mq *v1alpha1.MetadataQuorum, s *Stored, number int64) *appsv1.ControllerRevision {
 	r := &appsv1.ControllerRevision{
 		TypeMeta:   typeMeta("apps/v1", "ControllerRevision"),
@@ -123,7 +125,7 @@ func Revision(mq *v1alpha1.MetadataQuorum, s *Stored, number int64) *appsv1.Cont
 	return r
 }
 
-// ReadRevision reads what a ControllerRevision stores.
+// ReadRevision parses the content of a ControllerRevision.
 func ReadRevision(r *appsv1.ControllerRevision) (*Stored, error) {
 	s := &Stored{}
 	if err := json.Unmarshal(r.Data.Raw, s); err != nil {
@@ -135,7 +137,7 @@ func ReadRevision(r *appsv1.ControllerRevision) (*Stored, error) {
 	return s, nil
 }
 
-// Config is the immutable ConfigMap with the properties of a stored revision.
+// Config builds the immutable ConfigMap with the configuration file of a stored revision.
 func Config(mq *v1alpha1.MetadataQuorum, revision string, s *Stored) *corev1.ConfigMap {
 	return &corev1.ConfigMap{
 		TypeMeta:   typeMeta("v1", "ConfigMap"),
@@ -145,7 +147,7 @@ func Config(mq *v1alpha1.MetadataQuorum, revision string, s *Stored) *corev1.Con
 	}
 }
 
-// Configures reports whether a revision, or its ConfigMap, is for members of this cluster.
+// Configures reports whether a revision, or its ConfigMap, belongs to this cluster ID.
 func Configures(o Object, clusterID string) bool {
 	file := ""
 	switch o := o.(type) {

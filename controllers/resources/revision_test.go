@@ -2,9 +2,9 @@ package resources
 
 import "testing"
 
-// TestK06RevisionNamesStay: a Pod is outdated if its revision has another name. So an operator that computes another name for
+// TestRevisionNamesStay: a Pod is outdated if its revision has another name. So an operator that computes another name for
 // the same spec restarts all members. Never change a name here; add a row for each new input.
-func TestK06RevisionNamesStay(t *testing.T) {
+func TestRevisionNamesStay(t *testing.T) {
 	const (
 		raft     = "raft: {electionTimeout: 500ms, fetchTimeout: 1500ms, electionBackoffMax: 1s, requestTimeout: 90s, appendLinger: 2ms}\n"
 		log      = "log: {segmentBytes: 64Mi}\n"

@@ -13,14 +13,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// Where a member finds its Secret.
+// Where a member's Secret is mounted.
 const (
 	accessVolume = "kraft-operator-access"
 	accessDir    = "/run/kraft-operator/access"
 	accessPath   = accessDir + "/" + identity.AccessFile
 )
 
-// Secret is what a write makes of the live Secret, which is nil if there is none. Metadata of others stays.
+// Secret applies a write to the live Secret, which is nil if there is none. Metadata that others have
+// added is kept.
 func Secret(mq *v1alpha1.MetadataQuorum, live *corev1.Secret, w access.Write, now time.Time) *corev1.Secret {
 	s := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: w.Name}}
 	if live != nil {
@@ -30,18 +31,18 @@ func Secret(mq *v1alpha1.MetadataQuorum, live *corev1.Secret, w access.Write, no
 	s.Labels = with(s.Labels, Labels(mq))
 	s.Annotations = with(s.Annotations, map[string]string{v1alpha1.AnnotationWritten: now.UTC().Format(time.RFC3339Nano)})
 	if !w.Owned {
-		Protect(s) // as a claim, and for the same reason
+		Protect(s) // it outlives the quorum, like a PVC
 	}
 	return s
 }
 
-// ReadSecret reads one of the quorum's Secrets.
+// ReadSecret converts one of the quorum's Secrets for package access.
 func ReadSecret(mq *v1alpha1.MetadataQuorum, s *corev1.Secret) access.Secret {
-	written, _ := time.Parse(time.RFC3339Nano, s.Annotations[v1alpha1.AnnotationWritten]) // long ago, if it does not say
+	written, _ := time.Parse(time.RFC3339Nano, s.Annotations[v1alpha1.AnnotationWritten]) // a missing annotation counts as long ago
 	return access.Secret{Data: s.Data, Owned: metav1.IsControlledBy(s, mq), Written: written}
 }
 
-// CertificateHosts are the names under which a member is reached. more are further names and IP addresses of this member.
+// CertificateHosts returns the host names and IP addresses for a member's certificate, including more.
 func CertificateHosts(mq *v1alpha1.MetadataQuorum, nodeID int32, more ...string) []string {
 	hosts := []string{"localhost", "127.0.0.1"} // for kubectl port-forward
 	for _, name := range []string{plan.PodName(mq.Name, nodeID) + "." + PeersService(mq.Name), PeersService(mq.Name), BootstrapService(mq.Name)} {
@@ -56,8 +57,8 @@ func CertificateHosts(mq *v1alpha1.MetadataQuorum, nodeID int32, more ...string)
 	return slices.Compact(hosts)
 }
 
-// MountSecret gives a member's Pod its Secret. This is no part of a revision, so a Pod from an older one gets it, too. An image
-// that does not know TLS passes over the variable, and runs in plain.
+// MountSecret mounts a member's Secret in its Pod. The mount is not part of a revision, so Pods from
+// older revisions get it too. An image without TLS support ignores the variable and runs in plaintext.
 func MountSecret(pod *corev1.Pod, secret string) {
 	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{
 		Name: accessVolume, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: secret}},
@@ -67,13 +68,14 @@ func MountSecret(pod *corev1.Pod, secret string) {
 	c.Env = append(c.Env, corev1.EnvVar{Name: "QUORUM_ACCESS_FILE", Value: accessPath})
 }
 
-// RequireTLS keeps such an image from starting, by a flag that it does not know: it would be open to everybody.
+// RequireTLS adds a flag that an image without TLS support rejects. Such a member then fails to start,
+// instead of accepting unauthenticated clients.
 func RequireTLS(pod *corev1.Pod) {
 	c := &pod.Spec.Containers[0]
 	c.Args = append(c.Args, "--access-file", accessPath)
 }
 
-// MountsSecret reports whether a Pod has its member's Secret.
+// MountsSecret reports whether a Pod mounts its member's Secret.
 func MountsSecret(pod *corev1.Pod) bool {
 	return slices.ContainsFunc(pod.Spec.Volumes, func(v corev1.Volume) bool { return v.Name == accessVolume })
 }

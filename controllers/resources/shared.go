@@ -15,8 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Shared is every object that belongs to the quorum rather than to a member, by kind, then name. voters is how many of the
-// voters' Pods a drain has to leave ready.
+// Shared builds the objects that belong to the quorum as a whole, sorted by kind and name. voters is
+// the number of voter Pods that must stay ready during a drain.
 func Shared(mq *v1alpha1.MetadataQuorum, voters int) []Object {
 	observers := int(*v1alpha1.Resolve(&mq.Spec).Observers.Replicas)
 	return []Object{
@@ -28,10 +28,11 @@ func Shared(mq *v1alpha1.MetadataQuorum, voters int) []Object {
 	}
 }
 
-// SharedKind is the planner's word for a shared object.
+// SharedKind returns an object's kind as the planner's type.
 func SharedKind(o Object) plan.Kind { return plan.Kind(o.GetObjectKind().GroupVersionKind().Kind) }
 
-// peers publishes members before they are ready: they need each other's names to become so.
+// peers builds the headless Service. It publishes members that are not ready, because they must reach
+// each other to become ready.
 func peers(mq *v1alpha1.MetadataQuorum) *corev1.Service {
 	return &corev1.Service{
 		TypeMeta:   typeMeta("v1", "Service"),
@@ -48,7 +49,8 @@ func peers(mq *v1alpha1.MetadataQuorum) *corev1.Service {
 	}
 }
 
-// bootstrap is where clients come in; from there they learn the members' own addresses.
+// bootstrap builds the Service that clients connect to first. They learn the members' addresses from
+// it.
 func bootstrap(mq *v1alpha1.MetadataQuorum) *corev1.Service {
 	return &corev1.Service{
 		TypeMeta:   typeMeta("v1", "Service"),
@@ -73,10 +75,11 @@ func account(mq *v1alpha1.MetadataQuorum) *corev1.ServiceAccount {
 	}
 }
 
-// budget keeps so many members of a pool ready while nodes are drained. The number is an absolute minimum: for maxUnavailable or a percentage
-// the disruption controller would ask the scale subresource how many there should be, and that speaks of observers
-// only. Members that are not ready may always go, so that a broken one never blocks the drain of its node; the price is
-// that a quorum of which nothing is ready is not protected.
+// budget builds the PDB that keeps the given number of a pool's members ready during a drain. It uses
+// an absolute minAvailable. For maxUnavailable or a percentage, the disruption controller would read
+// the scale subresource, which counts only observers. Members that are not ready can always be
+// evicted, so that a broken member never blocks a drain. As a result, a quorum with no ready member is
+// not protected.
 func budget(mq *v1alpha1.MetadataQuorum, pool string, ready int) *policyv1.PodDisruptionBudget {
 	return &policyv1.PodDisruptionBudget{
 		TypeMeta:   typeMeta("policy/v1", "PodDisruptionBudget"),
@@ -89,18 +92,19 @@ func budget(mq *v1alpha1.MetadataQuorum, pool string, ready int) *policyv1.PodDi
 	}
 }
 
-// Looser reports whether a budget lets more Pods go than the live one does.
+// Looser reports whether want is a PDB that allows more evictions than live.
 func Looser(want, live Object) bool {
 	w, ok := want.(*policyv1.PodDisruptionBudget)
 	l, also := live.(*policyv1.PodDisruptionBudget)
 	return ok && also && l.Spec.MinAvailable != nil && w.Spec.MinAvailable.IntVal < l.Spec.MinAvailable.IntVal
 }
 
-// PrepareForApply changes a live Service so that the wanted one can be applied. An apply tells ports apart by number and protocol: it
-// would add ours beside one of the same name whose number was changed, and be refused for that. A port of somebody else stays
-// unless it collides with one of ours.
+// PrepareForApply edits a live Service so that want can be applied to it. Server-side apply identifies
+// ports by number and protocol. If a port's number was changed, it would add a second port with the
+// same name, which the API server rejects. Ports that others added are kept unless they collide with
+// ours.
 func PrepareForApply(live, want *corev1.Service) {
-	if live.Spec.Type == corev1.ServiceTypeExternalName { // it can't be headless
+	if live.Spec.Type == corev1.ServiceTypeExternalName { // an ExternalName Service cannot become headless
 		live.Spec = *want.Spec.DeepCopy()
 		return
 	}
@@ -110,7 +114,7 @@ func PrepareForApply(live, want *corev1.Service) {
 		like := slices.IndexFunc(want.Spec.Ports, func(w corev1.ServicePort) bool {
 			return w.Protocol == p.Protocol && (w.Port == p.Port || w.NodePort != 0 && w.NodePort == p.NodePort)
 		})
-		if named < 0 && like < 0 && p.Name != "" { // one without a name is valid only alone
+		if named < 0 && like < 0 && p.Name != "" { // an unnamed port is only valid as the only port
 			ports = append(ports, p)
 			continue
 		}
@@ -120,14 +124,14 @@ func PrepareForApply(live, want *corev1.Service) {
 		} else if slices.ContainsFunc(slices.Concat(live.Spec.Ports, ports), func(l corev1.ServicePort) bool { return l.Name == w.Name }) {
 			continue
 		}
-		p.Name, p.Port, p.Protocol = w.Name, w.Port, w.Protocol // it keeps its node port, which clients know
+		p.Name, p.Port, p.Protocol = w.Name, w.Port, w.Protocol // keep the node port, which clients already use
 		ports = append(ports, p)
 	}
 	live.Spec.Ports = ports
 }
 
-// Current reports whether a live object holds all that is rendered. What others have added, and what the API server has
-// defaulted, is no drift.
+// Current reports whether a live object contains everything that was rendered. Fields that others or
+// the API server added do not count as drift.
 func Current(live, rendered Object) bool { return contains(generic(live), generic(rendered)) }
 
 func generic(o Object) any {
@@ -142,7 +146,7 @@ func generic(o Object) any {
 	delete(out, "status")
 	delete(out, "apiVersion") // a typed client drops both
 	delete(out, "kind")
-	// Others may own it, too; a list of owners is compared as a set.
+	// The object may have other owners too, so owners are compared as a set.
 	if m, ok := out["metadata"].(map[string]any); ok {
 		owners, _ := m["ownerReferences"].([]any)
 		delete(m, "ownerReferences")
@@ -167,7 +171,7 @@ func contains(live, want any) bool {
 			return len(want) == 0
 		}
 		for k, v := range want {
-			if k == "selector" { // one more label selects other Pods
+			if k == "selector" { // an additional label would select other Pods
 				if !reflect.DeepEqual(live[k], v) {
 					return false
 				}
@@ -176,7 +180,7 @@ func contains(live, want any) bool {
 			}
 		}
 		return true
-	case []any: // lists of ours are sets: others may add a port to a Service, and applying ours would not remove it
+	case []any: // lists are compared as sets: applying ours would not remove a port that others added to a Service
 		live, ok := live.([]any)
 		return ok && !slices.ContainsFunc(want, func(w any) bool {
 			return !slices.ContainsFunc(live, func(l any) bool { return contains(l, w) })

@@ -15,7 +15,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// InvalidTemplateError is a template that can't be used: the user's to mend.
+// InvalidTemplateError says why a field of the spec cannot be rendered. The user must fix it.
 type InvalidTemplateError struct {
 	Field    string
 	Problems []string
@@ -25,8 +25,8 @@ func (e *InvalidTemplateError) Error() string {
 	return e.Field + ": " + strings.Join(e.Problems, "; ")
 }
 
-// userTemplate reads what the user wants of a pool's Pods. The schema leaves it open, so that the custom resource definition
-// stays small; hence a misspelt field is found here.
+// userTemplate parses the user's Pod template for a pool. The CRD has no schema for it, to stay small,
+// so misspelled fields are detected here.
 func userTemplate(mq *v1alpha1.MetadataQuorum, pool string) (corev1.PodTemplateSpec, error) {
 	raw, field := templateOf(mq, pool)
 	var t corev1.PodTemplateSpec
@@ -41,7 +41,7 @@ func userTemplate(mq *v1alpha1.MetadataQuorum, pool string) (corev1.PodTemplateS
 	return t, nil
 }
 
-// templateOf is the template that the user has for a pool, and the field that holds it.
+// templateOf returns the user's template for a pool, and the path of the field that holds it.
 func templateOf(mq *v1alpha1.MetadataQuorum, pool string) (*runtime.RawExtension, string) {
 	if pool == v1alpha1.PoolObservers && pruned(mq.Spec.Observers.PodTemplate) != nil {
 		return mq.Spec.Observers.PodTemplate, observersTemplateField
@@ -49,11 +49,11 @@ func templateOf(mq *v1alpha1.MetadataQuorum, pool string) (*runtime.RawExtension
 	return mq.Spec.PodTemplate, podTemplateField
 }
 
-// merge lays what members need over what the user wants. Where both set a field to different values it's a conflict,
-// not a silent win: the user would wait for an effect that never comes.
+// merge adds the fields that members need to the user's template. It reports a conflict if both set a
+// field to different values, because silently overriding the user's value would hide the mistake.
 type merge struct{ problems []string }
 
-// The fields that hold templates.
+// The paths of the fields that hold templates.
 const (
 	podTemplateField       = "spec.podTemplate"
 	observersTemplateField = "spec.observers.podTemplate"
@@ -63,46 +63,47 @@ func (m *merge) addProblem(format string, args ...any) {
 	m.problems = append(m.problems, fmt.Sprintf(format, args...))
 }
 
-// enforce sets a field that is not the user's to choose.
+// enforce sets a field that the user must not set to another value.
 func enforce[T comparable](m *merge, path string, field *T, value T) {
 	var zero T
 	if *field != zero && *field != value {
-		m.addProblem("%s is %v; the operator sets it to %v, leave it out", path, *field, value)
+		m.addProblem("%s is %v, but the operator sets it to %v; remove it", path, *field, value)
 	}
 	*field = value
 }
 
-// enforcePtr is ours for a pointer.
+// enforcePtr is enforce for a pointer field.
 func enforcePtr[T comparable](m *merge, path string, field **T, value T) {
 	if *field != nil && **field != value {
-		m.addProblem("%s is %v; the operator sets it to %v, leave it out", path, **field, value)
+		m.addProblem("%s is %v, but the operator sets it to %v; remove it", path, **field, value)
 	}
 	*field = &value
 }
 
-// forbid refuses a field that would take the member's identity or the security floor away.
+// forbid rejects a field that would break the member's identity or its minimum security context.
 func forbid[T comparable](m *merge, path string, field T) {
 	var zero T
 	if field != zero {
-		m.addProblem("%s is %v; leave it out", path, field)
+		m.addProblem("%s is %v; remove it", path, field)
 	}
 }
 
-// setDefault is a default: the user's value stands.
+// setDefault sets a field unless the user has set it.
 func setDefault[T any](field **T, value T) {
 	if *field == nil {
 		*field = &value
 	}
 }
 
-// template is the Pod template of a pool: everything but what differs by member.
+// template builds the Pod template of a pool. It has everything except the values that differ by
+// member.
 func template(mq *v1alpha1.MetadataQuorum, image, pool, configMap string) (corev1.PodTemplateSpec, error) {
 	t, err := userTemplate(mq, pool)
 	if err != nil {
 		return t, err
 	}
 	field := podTemplateField
-	if pool == v1alpha1.PoolObservers { // what voters share with them was found to be good
+	if pool == v1alpha1.PoolObservers { // a template that is shared with the voters has already passed
 		field = observersTemplateField
 	}
 	m := &merge{}
@@ -134,16 +135,16 @@ func (m *merge) metadata(t *corev1.PodTemplateSpec) {
 	}
 	for k := range t.Labels {
 		if reserved(k) {
-			m.addProblem("metadata.labels[%s] is the operator's, leave it out", k)
+			m.addProblem("metadata.labels[%s] is set by the operator; remove it", k)
 		}
 	}
 	for k := range t.Annotations {
 		if reserved(k) {
-			m.addProblem("metadata.annotations[%s] is the operator's, leave it out", k)
+			m.addProblem("metadata.annotations[%s] is set by the operator; remove it", k)
 		}
 	}
-	// Without it the cluster autoscaler takes a Pod with a local claim, or none of a controller it knows, for one that
-	// can't be moved, and never removes its node. The budget guards the quorum already.
+	// Without this annotation, the cluster autoscaler never removes a node whose Pod has a local volume or
+	// an unknown controller. The PDB already protects the quorum.
 	t.Annotations = with(map[string]string{"cluster-autoscaler.kubernetes.io/safe-to-evict": "true"}, t.Annotations)
 }
 
@@ -155,7 +156,7 @@ func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, co
 	forbid(m, "spec.hostIPC", s.HostIPC)
 	forbid(m, "spec.serviceAccount", s.DeprecatedServiceAccount)
 	if s.ActiveDeadlineSeconds != nil {
-		m.addProblem("spec.activeDeadlineSeconds is %d; members have no deadline, leave it out", *s.ActiveDeadlineSeconds)
+		m.addProblem("spec.activeDeadlineSeconds is %d; members have no deadline, remove it", *s.ActiveDeadlineSeconds)
 	}
 	enforce(m, "spec.subdomain", &s.Subdomain, PeersService(mq.Name))
 	enforce(m, "spec.serviceAccountName", &s.ServiceAccountName, AccountName(mq.Name))
@@ -164,7 +165,7 @@ func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, co
 	setDefault(&s.EnableServiceLinks, false)
 	setDefault(&s.TerminationGracePeriodSeconds, 60)
 	if *s.TerminationGracePeriodSeconds < 10 {
-		m.addProblem("spec.terminationGracePeriodSeconds is %d; a leader needs at least 10 to hand over", *s.TerminationGracePeriodSeconds)
+		m.addProblem("spec.terminationGracePeriodSeconds is %d; a leader needs at least 10 seconds for the handoff", *s.TerminationGracePeriodSeconds)
 	}
 
 	setDefault(&s.SecurityContext, corev1.PodSecurityContext{})
@@ -177,7 +178,7 @@ func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, co
 	setDefault(&sc.SeccompProfile, corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
 	m.seccomp("spec.securityContext", sc.SeccompProfile)
 	if *sc.RunAsUser == 0 {
-		m.addProblem("spec.securityContext.runAsUser is 0; members don't run as root")
+		m.addProblem("spec.securityContext.runAsUser is 0; members must not run as root")
 	}
 
 	s.Tolerations = tolerations(s.Tolerations, pool)
@@ -185,7 +186,7 @@ func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, co
 
 	for _, v := range s.Volumes {
 		if v.Name == "data" || v.Name == "config" {
-			m.addProblem("spec.volumes[%s] is the operator's, choose another name", v.Name)
+			m.addProblem("spec.volumes[%s] is reserved by the operator; choose another name", v.Name)
 		}
 	}
 	s.Volumes = append([]corev1.Volume{
@@ -208,12 +209,12 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 	}
 	c.Image = image
 	if len(c.Command) > 0 || len(c.Args) > 0 {
-		m.addProblem("%s and args are the operator's, leave them out", path("command"))
+		m.addProblem("%s and args are set by the operator; remove them", path("command"))
 	}
 	c.Command, c.Args = []string{"/quorum"}, []string{"run", "--config", configDir + "/" + configFile}
 	forbid(m, path("workingDir"), c.WorkingDir)
 	if len(c.Ports) > 0 {
-		m.addProblem("%s are the operator's, leave them out", path("ports"))
+		m.addProblem("%s are set by the operator; remove them", path("ports"))
 	}
 	c.Ports = []corev1.ContainerPort{
 		{Name: "controller", ContainerPort: ControllerPort},
@@ -226,12 +227,12 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 	}
 	for _, e := range c.Env {
 		if slices.Contains([]string{envNodeID, envHost, envRack, envObserverOnly}, e.Name) {
-			m.addProblem("%s is the operator's, leave it out", path("env["+e.Name+"]"))
+			m.addProblem("%s is set by the operator; remove it", path("env["+e.Name+"]"))
 		}
 	}
 	for _, v := range c.VolumeMounts {
 		if within(v.MountPath, dataDir) || within(v.MountPath, configDir) {
-			m.addProblem("%s lies in a directory of the operator's, choose another", path("volumeMounts["+v.MountPath+"]"))
+			m.addProblem("%s overlaps a directory that the operator mounts; choose another path", path("volumeMounts["+v.MountPath+"]"))
 		}
 	}
 	c.VolumeMounts = append([]corev1.VolumeMount{
@@ -247,10 +248,10 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 	c.TerminationMessagePath = "/dev/termination-log"
 	c.TerminationMessagePolicy = corev1.TerminationMessageReadFile
 	if c.LivenessProbe != nil || c.ReadinessProbe != nil || c.StartupProbe != nil {
-		m.addProblem("%s and its kin are the operator's, leave them out", path("readinessProbe"))
+		m.addProblem("%s, livenessProbe and startupProbe are set by the operator; remove them", path("readinessProbe"))
 	}
-	// Alive is the process alone; ready is a member that knows its leader and the high watermark. A quorum that is
-	// lost must not have its members restarted.
+	// Liveness only checks the process, so that members are not restarted when the quorum loses its
+	// majority. Readiness requires a known leader and high watermark.
 	c.LivenessProbe = probe("/livez", 10, 6)
 	c.ReadinessProbe = probe("/readyz", 2, 2)
 	m.containerSecurity(&c, path)
@@ -263,26 +264,26 @@ func (m *merge) containerSecurity(c *corev1.Container, path func(string) string)
 	enforcePtr(m, path("securityContext.allowPrivilegeEscalation"), &sc.AllowPrivilegeEscalation, false)
 	enforcePtr(m, path("securityContext.readOnlyRootFilesystem"), &sc.ReadOnlyRootFilesystem, true)
 	if sc.Privileged != nil && *sc.Privileged {
-		m.addProblem("%s is true; leave it out", path("securityContext.privileged"))
+		m.addProblem("%s is true; remove it", path("securityContext.privileged"))
 	}
 	if sc.RunAsNonRoot != nil && !*sc.RunAsNonRoot || sc.RunAsUser != nil && *sc.RunAsUser == 0 {
-		m.addProblem("%s asks for root; members don't run as root", path("securityContext"))
+		m.addProblem("%s asks for root; members must not run as root", path("securityContext"))
 	}
 	m.seccomp(path("securityContext"), sc.SeccompProfile)
 	if sc.ProcMount != nil && *sc.ProcMount != corev1.DefaultProcMount {
-		m.addProblem("%s is %s; leave it out", path("securityContext.procMount"), *sc.ProcMount)
+		m.addProblem("%s is %s; remove it", path("securityContext.procMount"), *sc.ProcMount)
 	}
 	setDefault(&sc.Capabilities, corev1.Capabilities{})
 	if len(sc.Capabilities.Add) > 0 {
-		m.addProblem("%s is %v; members need no capability, leave it out", path("securityContext.capabilities.add"), sc.Capabilities.Add)
+		m.addProblem("%s is %v; members need no capability, remove it", path("securityContext.capabilities.add"), sc.Capabilities.Add)
 	}
 	sc.Capabilities.Drop = []corev1.Capability{"ALL"}
 }
 
-// seccomp: the runtime's profile or one of the node's, as Pod Security's restricted level asks.
+// seccomp rejects the Unconfined profile, as Pod Security's restricted level does.
 func (m *merge) seccomp(path string, p *corev1.SeccompProfile) {
 	if p != nil && p.Type == corev1.SeccompProfileTypeUnconfined {
-		m.addProblem("%s.seccompProfile.type is %s; leave it out, or name a profile of the node", path, p.Type)
+		m.addProblem("%s.seccompProfile.type is %s; remove it, or use a Localhost profile", path, p.Type)
 	}
 }
 

@@ -1,5 +1,5 @@
-{{/* `helm upgrade --reuse-values` brings the values of the chart before, which lacked some of today's: they get their
-defaults here. resources was always there, and who set it to null wants none. */}}
+{{/* `helm upgrade --reuse-values` passes the previous chart's values, which may lack newer keys. This fills in their
+defaults. resources has always existed, so if it is missing, the user set it to null on purpose. */}}
 {{- define "kraft.defaults" -}}
 {{- range $key, $default := omit (fromYaml (.Files.Get "files/values.yaml")) "resources" }}
   {{- if not (hasKey $.Values $key) }}
@@ -8,7 +8,7 @@ defaults here. resources was always there, and who set it to null wants none. */
 {{- end }}
 {{- end }}
 
-{{/* What the names of all objects begin with. */}}
+{{/* The prefix of all object names. */}}
 {{- define "kraft.name" -}}
 {{ .Values.fullnameOverride | default .Release.Name }}
 {{- end }}

@@ -2,8 +2,8 @@
 {{- if .Values.crds.install }}
 {{- range list "files/crd.yaml" "files/recoveries.yaml" }}
 {{- $crd := fromYaml ($.Files.Get .) }}
-{{- /* A definition that kubectl, or another release, has brought is left to whom it belongs: Helm refuses to touch it, and
-the whole installation with it. docs/install.md tells how to hand it over. */}}
+{{- /* Skip a CRD that kubectl or another release owns. Helm would refuse to change it and fail the installation.
+docs/install.md explains how to transfer it to this release. */}}
 {{- $owner := (lookup $crd.apiVersion $crd.kind "" $crd.metadata.name).metadata | default dict }}
 {{- $release := list (index ($owner.annotations | default dict) "meta.helm.sh/release-name") (index ($owner.annotations | default dict) "meta.helm.sh/release-namespace") }}
 {{- if or (not $owner) (eq (toString $release) (toString (list $.Release.Name $.Release.Namespace))) }}
