@@ -2,24 +2,24 @@ package raft
 
 import "slices"
 
-// Kafka's requests to change the voters expect no state. Two operators that look at the same five voters could each remove
-// one too many, and whoever decides on what it saw a second ago may remove a voter just after another one died. So there is
-// one more request. It names the epoch and the voters that it was decided on, and the leader checks that a majority has all of
-// the log.
+// Kafka's requests to change the voters are unconditional. Two administrators who both see five voters
+// could together remove too many, and one who acts on an old view could remove a voter just after
+// another has died. ChangeVoters is conditional: it names the epoch and the voter set that the
+// decision was based on, and the leader checks that a majority is caught up.
 
-// ChangeVoters asks the leader to add or remove one voter, as Kafka's requests do. Its answer is ChangeVotersResult, sent
-// once the change is committed, or when it is refused or given up.
+// ChangeVoters asks the leader to add or remove one voter. Its answer is a ChangeVotersResult, sent
+// when the change is committed, is rejected or times out.
 type ChangeVoters struct {
 	ID           RequestID
 	Kind         ChangeKind // ChangeAdd or ChangeRemove
-	Voter        Voter      // of a removal only the key counts
+	Voter        Voter      // a removal uses only the key
 	ExpectEpoch  Epoch
 	ExpectVoters int64 // Status.VotersOffset
 }
 
 func (ChangeVoters) event() {}
 
-// ChangeVotersResult answers ChangeVoters. REQUEST_TIMED_OUT leaves open whether the change will be committed.
+// ChangeVotersResult answers ChangeVoters. After REQUEST_TIMED_OUT the change may still commit.
 type ChangeVotersResult struct {
 	Error   ErrorCode
 	Message string
@@ -44,8 +44,9 @@ func (n *Node) onChangeVoters(r ChangeVoters) {
 	n.onChange(nil, c)
 }
 
-// refuseWithoutMajority counts those of the voters to be who have all of the log. They must be a majority without a
-// newcomer, for it may be gone the moment it is in. From one voter to two that cannot be had.
+// refuseWithoutMajority checks that a majority of the resulting voter set is caught up. An added voter
+// does not count, because it may fail right after joining. Growing from one voter to two is exempt,
+// since it could never pass.
 func (n *Node) refuseWithoutMajority(c *change) refusal {
 	next := n.voters.current()
 	size := len(next) + 1
@@ -65,13 +66,13 @@ func (n *Node) refuseWithoutMajority(c *change) refusal {
 	return refusal{}
 }
 
-// hasAll: the voter had all of the log within the fetch timeout, or waits for more at this moment.
+// hasAll reports whether the voter was caught up within the last fetch timeout, or is caught up now.
 func (n *Node) hasAll(key ReplicaKey) bool {
 	p := n.leader.voter(key)
 	return p != nil && (n.waitsForMore(key) || p.lastCaughtUp != Instant(Unknown) && n.now <= p.lastCaughtUp.Add(n.cfg.FetchTimeout))
 }
 
-// waitsForMore: the replica has all, and asked to be told of more.
+// waitsForMore reports whether the replica has a parked fetch at the end of the log.
 func (n *Node) waitsForMore(key ReplicaKey) bool {
 	return slices.ContainsFunc(n.leader.parked, func(f parkedFetch) bool { return f.replica == key && f.offset == n.log.end && n.now < f.deadline })
 }

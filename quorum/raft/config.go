@@ -7,36 +7,36 @@ import (
 	"time"
 )
 
-// Config is all that a Node is told at birth.
+// Config holds everything that a Node needs to start.
 type Config struct {
-	Self         ReplicaKey // ID None: a reader without identity
+	Self         ReplicaKey // ID None: an anonymous reader
 	ClusterID    string
 	RequireID    bool       // refuse a null cluster id in peers' requests (cluster.id.optional=false)
 	Endpoints    []Endpoint // own advertised listeners
 	Listener     string     // name of the controller listener, e.g. CONTROLLER
 	KRaft        VersionRange
-	ObserverOnly bool // never a voter: its Fetch need not wait for the flush
-	AutoJoin     bool // an observer asks to be made a voter by itself, in the place of its lost disk if there was one
+	ObserverOnly bool // never becomes a voter, so its Fetch need not wait for the flush
+	AutoJoin     bool // an observer asks to become a voter, replacing the entry of its lost disk if there is one
 
 	StaticVoters VoterSet      // controller.quorum.voters; used until the log or checkpoint has a voter set
 	Bootstrap    []Destination // controller.quorum.bootstrap.servers, ids -2, -3, …; if empty, the static voters
 
-	ElectionTimeout    time.Duration // each timer draws from [T, 2T)
-	FetchTimeout       time.Duration // a follower's patience; also the base of check-quorum (1.5 F) and heartbeats (F/2)
+	ElectionTimeout    time.Duration // each election timer is drawn from [T, 2T)
+	FetchTimeout       time.Duration // how long a follower waits for its leader; timeouts.go derives other timeouts from it
 	ElectionBackoffMax time.Duration // orders the successors that EndQuorumEpoch names
 	RequestTimeout     time.Duration
-	RetryBackoff       time.Duration // after a failed request; doubles up to ten times that while a destination keeps failing
-	AppendLinger       time.Duration // how long a proposal may wait for company; 0: it does not
+	RetryBackoff       time.Duration // delay after a failed request; doubles, up to ten times this value, while a destination keeps failing
+	AppendLinger       time.Duration // how long a proposal may wait to be batched with others; 0: no wait
 	FetchMaxWait       time.Duration
-	FetchLinger        time.Duration // how long a leader gathers news for a Fetch that no commit waits for; 0: it does not
+	FetchLinger        time.Duration // how long the leader batches Fetch responses that no commit waits for; 0: no wait
 	FetchMaxBytes      int
 	SnapshotMaxBytes   int // of one FetchSnapshot; 0: FetchMaxBytes
-	MaxPending         int // proposals waiting; beyond it they are refused with NotEnoughReplicas
+	MaxPending         int // limit of waiting proposals; further ones are rejected with NotEnoughReplicas
 
 	Rand    *rand.Rand
 	State   ElectionState // from quorum-state; Epoch 0, Leader None, Voted NoReplica if the directory is new
 	Log     LogState
-	Reserve Reserve // of the disk, as it was found
+	Reserve Reserve // the disk's free space at start-up
 }
 
 // LogState describes the log as storage recovered it. All of it is durable.
@@ -46,16 +46,17 @@ type LogState struct {
 	Epochs   []OffsetAndEpoch // epoch → its first offset, ascending (Offset is the start)
 	Snapshot *OffsetAndEpoch  // newest checkpoint other than 0-0
 	Earliest *OffsetAndEpoch  // oldest kept one
-	// Committed is an offset below which all was committed before the start; 0: not known.
+	// Committed is an offset below which all records were committed before this start; 0 if unknown.
 	Committed int64
-	// Lacks is what the last Ready.Lacks said.
+	// Lacks is the value of the last Ready.Lacks.
 	Lacks OffsetAndEpoch
-	// Control records in force, oldest first: from the bootstrap checkpoint or newest snapshot (Offset -1, or the last that
-	// the snapshot covers) and from the log.
+	// Control holds the control records in effect, oldest first. They come from the log, and from the
+	// bootstrap checkpoint (Offset -1) or the newest snapshot (the last offset that it covers).
 	Control []ControlAt
 }
 
-// ControlAt is a KRaftVersion or Voters record and where it stands; Offset -1: bootstrap checkpoint 0-0.
+// ControlAt is a KRaftVersion or Voters record with its offset. Offset -1 means the bootstrap
+// checkpoint 0-0.
 type ControlAt struct {
 	Offset int64
 	Record ControlRecord

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// conn is what the core remembers of its requests to one destination. At most one is in flight. Every change of role
-// forgets all of it, so that late outcomes find no correlation and are ignored.
+// conn tracks the requests to one destination. At most one is in flight. A role change discards all
+// conns, so that late outcomes match no correlation and are ignored.
 type conn struct {
 	id           NodeID
 	to           Endpoint    // where the newest request went
@@ -15,7 +15,7 @@ type conn struct {
 	correlation  Correlation // of the request in flight; 0: none
 	request      Request     // in flight
 	timeout      Instant     // of the request in flight
-	notBefore    Instant     // backing off
+	notBefore    Instant     // the end of the back-off
 	failures     int         // in a row
 	emptyFetches int         // fetches of this role that were answered and told nothing
 }
@@ -43,7 +43,7 @@ func (n *Node) conn(id NodeID) *conn {
 	return &n.conns[len(n.conns)-1]
 }
 
-// idle reports whether a request may be sent now. If not, it sees to it that the node wakes up when one may.
+// idle reports whether a request may be sent now. If not, it schedules a wake-up for when one may.
 func (n *Node) idle(c *conn) bool {
 	if c.correlation != 0 {
 		if n.now < c.timeout {
@@ -54,7 +54,7 @@ func (n *Node) idle(c *conn) bool {
 			c.failures++
 		}
 		n.missed(c)
-		c.correlation, c.request = 0, nil // an outcome that comes now is late
+		c.correlation, c.request = 0, nil // a later outcome is ignored
 	}
 	if n.now < c.notBefore {
 		n.wake(c.notBefore)
@@ -77,7 +77,8 @@ func (n *Node) backOff(c *conn) {
 	c.notBefore = n.now.Add(n.backoff(c.failures))
 }
 
-// onOutcome finds the request that an outcome belongs to; unknown correlations are late.
+// onOutcome dispatches an outcome to its request's handler. An unknown correlation belongs to a
+// request that has timed out.
 func (n *Node) onOutcome(o Outcome) {
 	i := slices.IndexFunc(n.conns, func(c conn) bool { return c.correlation == o.Correlation })
 	if i < 0 || o.Correlation == 0 {
@@ -120,15 +121,15 @@ func (n *Node) onOutcome(o Outcome) {
 	case EndQuorumEpochResponse:
 		n.onEndResponse(c, r)
 	case UpdateRaftVoterResponse:
-		if n.role == Follower && c.id == n.state.Leader { // which was asked for no records meanwhile
+		if n.role == Follower && c.id == n.state.Leader { // no Fetch could be sent meanwhile, so do not count that time
 			n.follower.timeout = n.follower.timeout.Add(time.Duration(n.now - c.sent))
 		}
 		n.onUpdateVoterResponse(c, r)
 	case AddRaftVoterResponse, RemoveRaftVoterResponse:
-		// How it went shows in the log. If nothing does, the request is repeated, no matter why.
+		// The log shows the result. If it does not change, the request is retried, whatever the error was.
 	case ApiVersionsResponse:
 		n.onApiVersions(c, o.From, &r, NoFailure)
-	default: // requests of these kinds are never sent yet
+	default: // the core sends no other requests
 		n.backOff(c)
 	}
 }
@@ -166,15 +167,15 @@ func (n *Node) onFailure(c *conn, request Request, f Failure) {
 		n.onTargetProbed(c, false)
 	case UpdateRaftVoterRequest, AddRaftVoterRequest, RemoveRaftVoterRequest:
 		if f == UnsupportedByPeer {
-			n.follower.updated = true // an older leader: it will never want to know
+			n.follower.updated = true // an older leader does not support these requests
 			c.failures, c.notBefore = 0, 0
 		}
-	default: // the back-off is all
+	default: // the back-off is enough
 	}
 }
 
-// onCommon applies the rules that hold for every response, and reports whether its own handler should look at it: the
-// response is of our epoch and carries no error that was dealt with here.
+// onCommon applies the rules for all responses. It returns true if the specific handler should run:
+// the response is of the current epoch, and has no error that was handled here.
 func (n *Node) onCommon(c *conn, h *Header) bool {
 	switch {
 	case h.TopError == ClusterAuthorization, h.Error == ClusterAuthorization: // UpdateRaftVoter has one code for both levels
@@ -196,7 +197,7 @@ func (n *Node) onCommon(c *conn, h *Header) bool {
 		endpoints = n.endpointsOf(h.Leader)
 	}
 	if n.misinformed(c, h) && n.mayElect() {
-		n.becomeUnattached(h.Epoch+1, None) // nobody follows two leaders in one epoch, so the quorum needs another
+		n.becomeUnattached(h.Epoch+1, None) // a replica cannot change leaders within an epoch, so force a new one
 		return false
 	}
 	inTime := h.Epoch == n.state.Epoch && h.Error != FencedLeaderEpoch && h.Error != NotLeaderOrFollower
@@ -216,22 +217,24 @@ func (n *Node) onCommon(c *conn, h *Header) bool {
 	return false
 }
 
-// misinformed reports whether our leader says itself that another one leads this epoch. Then its name came from another quorum
-// with this cluster id. But if the log has records of the epoch, it is the answer that comes from there.
+// misinformed reports whether the supposed leader names a different leader for this epoch. The replica
+// must then have learned the wrong leader from another quorum with the same cluster id. If the log
+// already has records of the epoch, it is this response that comes from the other quorum.
 func (n *Node) misinformed(c *conn, h *Header) bool {
 	return n.role == Follower && c.id == n.state.Leader && h.Epoch == n.state.Epoch && n.log.lastEpoch() < h.Epoch &&
 		h.Leader != None && h.Leader != c.id && h.Leader != n.cfg.Self.ID
 }
 
-// refused takes in a refusal that would be the same the next time. It may come from a stranger, for an address can lead to
-// anybody. So it ends this process only if our leader refuses each request for a whole fetch timeout, at all of its addresses.
+// refused handles a rejection that a retry would not change. The address may have led to an unrelated
+// server, so the process exits only if the leader rejects every request for a whole fetch timeout, at
+// all of its addresses.
 func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	n.backOff(c)
 	if c.id != n.state.Leader {
 		return
 	}
-	// Between two requests to the leader lie a back-off and the turn of a bootstrap server. Of a longer pause we know nothing,
-	// so it does not count.
+	// Two requests to the leader are normally a back-off and one bootstrap request apart. A longer pause
+	// proves nothing, so it does not count.
 	usual := max(n.cfg.FetchTimeout/2, 3*backoffSteps*n.cfg.RetryBackoff)
 	if pause := time.Duration(n.now - n.refusedLast); pause > usual && n.refusedSince != Instant(Unknown) {
 		n.refusedSince = n.refusedSince.Add(pause)
@@ -247,8 +250,9 @@ func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	}
 }
 
-// acceptResponse is onCommon for requests that are repeated until they are answered: who changes nothing by its answer, since it knows
-// of less than we, or is another replica by now, would say the same at once.
+// acceptResponse is onCommon for requests that are retried until they succeed. It backs off after a
+// response that changes nothing, for example from a peer in an older epoch, because an immediate retry
+// would get the same response.
 func (n *Node) acceptResponse(c *conn, h *Header) bool {
 	role, epoch := n.role, n.state.Epoch
 	if n.onCommon(c, h) {
@@ -260,7 +264,7 @@ func (n *Node) acceptResponse(c *conn, h *Header) bool {
 	return false
 }
 
-// sendToVoter sends to another voter, if the voter set names an endpoint.
+// sendToVoter sends a request to another voter, if the voter set has an endpoint for it.
 func (n *Node) sendToVoter(v Voter, r Request) {
 	e, ok := Find(v.Endpoints, n.cfg.Listener)
 	if c := n.conn(v.Key.ID); ok && n.idle(c) {

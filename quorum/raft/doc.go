@@ -1,109 +1,114 @@
-// Package raft is KRaft, Kafka's pull-based Raft (KIP-595, 630, 853, 996, 1166), as a state machine without I/O.
+// Package raft implements KRaft, Kafka's pull-based Raft (KIP-595, 630, 853, 996, 1166), as a state machine without I/O.
 //
 // # Contract of the driver
 //
-// One goroutine owns a Node. For everything that happens it calls Step(now, event), then Ready, does the work in the
-// order of the fields, and calls Advance. It calls Step with Deadline when the instant of Node.Deadline has come.
+// One goroutine owns a Node. For each event it calls Step(now, event) and Ready, does the work in the order of Ready's
+// fields, and calls Advance. When the instant returned by Node.Deadline has come, it calls Step with Deadline.
 //
-//  1. Persist is durable before anything else of the same Ready is done: a vote is never forgotten. If that took a while,
-//     Persisted is the next event, as soon as the Ready is done.
-//  2. Truncate before Appends; Appends before Flush; Flush runs beside the rest and is answered by the event Flushed. So
-//     does Verify, answered by SnapshotVerified.
-//  3. Answers and Sends leave only after 1, Install, and the writes (not the fsync) of 2. What must wait for the fsync
-//     waits in the core.
-//  4. A Fatal ends the process; nothing else in that Ready is done.
-//  5. Fetched bytes are validated before the core hears of them, and kept until the Ready that follows; what that Ready does
-//     not name is dropped.
-//  6. Before a Send goes to a destination whose earlier request has no outcome yet, that connection is closed: a sender has at
-//     most one request outstanding on a connection, and answers come in order. ApiVersions asks who is at an address now, so it
-//     always gets a new connection.
-//  7. The driver makes snapshots of what is below Settled, ending between two batches, and cleans the log behind them, when
-//     it likes: it tells by SnapshotCreated and Cleaned.
-//  8. Messages that have already arrived are given before a Deadline that is due: a late wake-up is not a silent leader. Only
-//     who leads looks at its time first, whatever it is given.
+//  1. Persist must be durable before any other work of the same Ready is done, so that a vote is never forgotten. If the
+//     write was slow, Persisted must be the next event.
+//  2. Truncate comes before Appends, and Appends before Flush. Flush and Verify run in the background, and the driver
+//     reports their results with Flushed and SnapshotVerified.
+//  3. Answers and Sends leave only after Persist, Install and the writes of rule 2. They need not wait for the fsync: the
+//     core holds back whatever depends on it.
+//  4. After a Fatal the process exits without doing the other work of that Ready.
+//  5. The driver validates fetched bytes before it tells the core about them, and keeps them until the next Ready. It drops
+//     the bytes that this Ready does not refer to.
+//  6. Before sending to a destination whose previous request has no outcome yet, the driver closes that connection. So a
+//     connection has at most one outstanding request, and responses arrive in order. ApiVersions checks which member is at
+//     an address now, so it always uses a new connection.
+//  7. The driver may at any time snapshot records below Settled, ending at a batch boundary, and delete the log that a
+//     snapshot covers. It reports both, with SnapshotCreated and Cleaned.
+//  8. Messages that have already arrived are delivered before a Deadline that is due, so that a late wake-up does not look
+//     like a silent leader. A leader checks its check-quorum timer before any event by itself.
 //
-// The core knows positions (offset, epoch, size), never payload bytes; it has no clock, socket, disk, goroutine or logger.
-// The same events give the same effects: randomness comes from Config.Rand alone, and no map is ever iterated.
+// The core knows positions (offset, epoch, size), never payload bytes. It has no clock, socket, disk, goroutine or logger.
+// It is deterministic: all randomness comes from Config.Rand, and it never iterates over a map.
 //
-// # What always holds
+// # Guarantees
 //
-//   - An epoch has at most one leader; a replica votes once an epoch, and remembers it before it says so.
-//   - Committed is what a majority of the newest voter set, appended or committed, has on disk, once that includes the first
-//     record of the leader's epoch. It is never truncated: a leader that asks for it is left.
-//   - Nothing counts that is not flushed: no share of the leader's own in the high watermark, no offset in a Fetch
-//     (observer-only replicas, which never count, excepted), no answer to a write.
-//   - At most one batch group (8 MiB) is unsynced, so that recovery can tell a torn tail from damage.
-//   - A write is acknowledged only if it stands in the log, in its epoch, below the high watermark; also across a change of
-//     leader. Whatever is unsure is answered with NOT_LEADER_OR_FOLLOWER.
-//   - Observers fetch and learn; they never count, never vote for themselves, and keep no leader in office.
-//   - The voters change by one at a time, and the next change waits until the last is committed. Who joins has caught up
-//     and has answered at its address. A leader that is removed commits that without counting itself, hands over, and goes.
-//   - A snapshot never takes away what is committed. Where the log begins, one ends.
-//   - No request and no answer ends a replica, whoever sends it, but for a leader that refuses it for good. Who contradicts what
-//     is known of an epoch, or what is committed, is not believed.
-//   - No message uses up the epochs or the offsets, and neither ever wraps (limits.go).
-//   - Others are asked where they were last found. What somebody says of an address counts until it is tried (ways.go).
-//   - A timer that has no action is no deadline: nobody spins.
+//   - An epoch has at most one leader. A replica votes once per epoch, and persists the vote before it responds.
+//   - A record is committed when it is on the disks of a majority of the newest voter set, together with the first record
+//     of the leader's epoch. Committed records are never truncated: a follower leaves a leader that asks for that.
+//   - Only flushed records count: for the leader's share in the high watermark, for the offset in a Fetch (except on
+//     observer-only replicas, which never count), and for acknowledging a write.
+//   - At most one batch group (8 MiB) is unsynced, so that recovery can tell a torn tail from corruption.
+//   - A write is acknowledged only if it is in the log, with its epoch, below the high watermark, even across a change of
+//     leader. A write with an unknown result gets NOT_LEADER_OR_FOLLOWER.
+//   - Observers only replicate. They never count for a commit or for check-quorum, and never campaign.
+//   - The voter set changes by one voter at a time, and each change waits for the previous one to commit. A new voter must
+//     be caught up and reachable. A leader commits its own removal without counting itself, and then hands off.
+//   - A snapshot never replaces committed records. A log that does not start at 0 starts at the end of a snapshot.
+//   - No message makes a replica exit, except permanent rejections by its leader. A message that contradicts a known
+//     leader or committed records is ignored.
+//   - No message can exhaust the epochs or the offsets, and neither wraps around (limits.go).
+//   - A request goes to the address where its receiver last responded (internal/addrbook).
+//   - A timer whose expiry would do nothing sets no deadline, so the driver never spins.
 //
-// invariants.go checks after each step what one replica can check by itself.
+// After each step, invariants.go checks what a single replica can check.
 //
-// # Where this is not Kafka, though no Kafka peer can tell
+// # Differences from Kafka
 //
-//   - The high watermark waits for the leader's own fsync; the fsync runs beside replication.
-//   - A follower whose fsync takes long asks meanwhile for what it has already: both stay sure of each other. It does not
-//     campaign before it is done.
-//   - EndQuorumEpoch makes followers grant pre-votes, and its first successor skips its own: the best one wins at once.
-//   - A handoff makes sure that the target answers, pauses writes, and waits for the target's last fetch before it resigns.
-//   - A refused connection to the leader starts an election by rank (fast failover). Of three voters, one that is asked by
-//     a shorter log does not wait for its rank.
-//   - After a Fetch that met silence all bootstrap servers get an ApiVersions, and the next Fetch goes to one that answers.
-//   - Who was long in writing down a vote, or who leads, begins its patience after that, and gives others as much time.
-//   - A leader hands over by itself if its disk is nearly full, or far slower than the others'.
-//   - Fetch timers are set apart by rank; back-off doubles while a destination keeps failing.
-//   - A follower whose Fetch went to a bootstrap server goes back to its leader when that announces itself.
-//   - A new leader does not write another address of its own into the voter set. A follower does, which has found it there.
-//   - Another leader of a known epoch, a lowered high watermark and a cut of committed records end no process.
-//   - Above epoch 2^30 a request that is far ahead gets UNKNOWN_LEADER_EPOCH, and an answer that is very far ahead is ignored.
-//   - Parked fetches fail whenever the leader leaves office; a Fetch with the leader's own id gets INVALID_REQUEST.
-//   - A follower takes a snapshot whose end is behind its log's in the order of votes, if what it loses is not committed; a
-//     whole log is never replaced for want of an epoch in it; while a snapshot is checked its last byte is asked for again.
-//   - A process gives no new vote in the epoch that it found on its disk, which may have forgotten one.
-//   - A replica that voted for itself and then learnt of a leader restarts as its follower, not as a candidate.
-//   - A newcomer must have caught up within the last fetch timeout, not once in its life; a voter that was removed does not
-//     join again by itself, unless it restarts when only a snapshot tells of the voters; a voter's own update makes way for
-//     an addition or a removal.
-//   - A removed leader goes whenever it sees that its removal is committed, also if the request timed out (KIP-853 forgets).
-//     Unless it is stopped, it stays while a voter's disk has gone back and no majority has what is committed.
-//   - A replica whose own removal may stand nowhere but in its log campaigns on, without counting itself: without it, a
-//     quorum of KIP-853 could be left with nobody who can win (see electable in voters.go).
-//   - A follower whose leader is silent for a fetch timeout grants pre-votes even if it has not heard that it is a voter.
-//   - An observer does not enter a later epoch that has no leader, except to give a vote: it could be locked out there. It
-//     answers the asker in the asker's epoch, naming no leader.
-//   - Who campaigns or has resigned looks for a leader at the bootstrap servers, too, when none announces itself.
-//   - A leader that has resigned names its next successor first when it has heard of none for 150 ms.
-//   - After a change of voters the leader has a whole fetch timeout to hear from a majority of the new set.
-//   - A leader's time without a majority begins when it last heard one, not when it last counted one.
-//   - An UpdateRaftVoter that is refused as INVALID_REQUEST does not end the process; it is sent again later.
-//   - A voter's first Fetch from below what it has acknowledged is answered without records.
-//   - At most 1024 fetches are parked, and a replica's next Fetch completes the one before. EndQuorumEpoch tells endpoints.
+// All of these are compatible with Kafka peers.
+//
+// Replication:
+//
+//   - The high watermark waits for the leader's own fsync, which runs in parallel with replication.
+//   - During a slow fsync a follower sends keep-alive fetches, and does not campaign.
+//   - A voter's first Fetch from below what it has acknowledged gets no records (rollback.go).
+//   - At most 1024 fetches are parked, and a replica's new Fetch completes its previous one. Parked fetches fail whenever
+//     the leader steps down. A Fetch with the leader's own id gets INVALID_REQUEST.
+//   - A follower accepts a snapshot that is behind its log in vote order, if it loses no committed record. A log that
+//     starts at 0 is never replaced because an epoch is missing from it. While a snapshot is verified, the follower
+//     requests its last byte as a keep-alive.
+//   - A second leader for an epoch, a lower high watermark or a truncation of committed records is rejected, not fatal.
+//   - Above epoch 2^30, a request that is far ahead gets UNKNOWN_LEADER_EPOCH, and a response that is very far ahead is
+//     ignored.
+//
+// Elections:
+//
+//   - When the leader is silent, refuses connections or resigns, voters campaign in rank order (timeouts.go).
+//   - EndQuorumEpoch carries endpoints and makes followers grant pre-votes. The first successor skips its pre-vote. If no
+//     election follows within 150 ms, the resigned leader names the next successor first.
+//   - A handoff checks that the target is reachable, pauses writes, and waits for the target to catch up. A leader hands
+//     off by itself if its disk is nearly full or much slower than the others'.
+//   - After a slow write of quorum-state, timers restart and are lengthened by that delay.
+//   - A process grants no new vote in the epoch that it read from disk, since a rollback may have erased one.
+//   - A replica that voted for itself and then learned of a leader restarts as a follower, not as a candidate.
+//   - A follower whose leader is silent for a fetch timeout grants pre-votes even if it does not know that it is a voter.
+//   - An observer enters a later epoch without a leader only to grant a vote. Otherwise it responds in the candidate's
+//     epoch and names no leader.
+//   - The check-quorum window starts when a majority was last seen, and restarts after a change of voters.
+//
+// Finding peers:
+//
+//   - The back-off doubles while a destination keeps failing.
+//   - After a Fetch times out, all bootstrap servers are probed with ApiVersions, and the next Fetch goes to one that
+//     responds. A follower returns to its leader when that sends BeginQuorumEpoch.
+//   - A candidate or a resigned leader also asks the bootstrap servers for the leader if none announces itself.
+//   - A new leader does not write its own new address into the voter set. A follower that reached it there asks for that.
+//
+// Membership:
+//
+//   - A new voter must have been caught up within the last fetch timeout. A removed voter does not rejoin by itself,
+//     unless it restarts after a snapshot has replaced its removal. A voter's own update gives way to an addition or removal.
+//   - A removed leader steps down when its removal commits, even if the request has timed out. Unless it is shutting down,
+//     it stays while a disk rollback leaves no majority with all committed records.
+//   - A replica whose removal may exist only in its own log still campaigns, without counting itself. Otherwise a quorum
+//     could be left without an electable replica (see electable in voters.go).
+//   - An UpdateRaftVoter that gets INVALID_REQUEST is retried later, and is not fatal.
 //
 // # Reading order
 //
-// types.go, event.go, ready.go and config.go are the contract; node.go is the frame; roles.go has every transition. Then
-// election.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch, Resigned), fetch.go (follower), replicate.go and linger.go (leader),
-// history.go (where logs part), snapshot.go, watermark.go (what is committed), propose.go (writes), voters.go (voter sets
-// and what follows from them), membership.go (their changes, on the leader), join.go (on followers), handoff.go, leave.go,
-// conn.go, ways.go (where the others are), setback.go (disks that go back), limits.go (numbers that are too large).
+// types.go, event.go, ready.go and config.go are the API. node.go is the main loop, and roles.go has every role
+// transition. Then read timeouts.go, election.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch), fetch.go (follower),
+// replicate.go and linger.go (leader), history.go (log divergence), snapshot.go, watermark.go (commit rule), propose.go
+// (writes), voters.go (voter sets), membership.go and changevoters.go (their changes on the leader), join.go (on
+// followers), handoff.go, leave.go, conn.go (requests in flight), discovery.go (where requests go), rollback.go (disk
+// rollbacks) and limits.go.
 //
-// # Stories
+// testdata/scripts holds golden scripts, each with one scenario. Start with election, prevote, fast_failover,
+// divergence_two_epochs and handoff_three_voters. docs/conformance.md explains the ids in their names.
 //
-// testdata/scripts holds golden scripts, one scenario each, named after what happens in it (PR-nn and MB-nn are public bug
-// reports retold): election, prevote, divergence_two_epochs, figure8_pr02, pr01 to pr13, single_voter, static_voters,
-// check_quorum_observers_pr14, observer_discovery, observer_cut_off_server, barrier, update_voter,
-// mb02_leader_removes_itself, mb02_self_removal_survives_on_one_disk, mb07_newcomers, mb08_changes_at_once,
-// mb09_removed_voter_stays_out, pr12_removed_voter, pr31_new_voter_grants, upgrade_kraft_version, reserve, slow_fsync_st14,
-// shutdown, the handoff_… and snapshot_… families, writes_over_a_handoff, parked_write_truncated, fast_failover,
-// fast_failover_once, candidate_restarts, leader_lost_by_turns.
-//
-// Others may rely on this package: what it exports goes on to work with later releases.
+// This package is public: its exported names stay compatible in later releases.
 package raft

@@ -10,14 +10,16 @@ const (
 	rejected
 )
 
-// tally counts the answers of one round, one for each voter of the set that was in force when it began.
+// tally counts the responses of one election round. It has one ballot for each voter at the start of
+// the round.
 type tally struct {
 	voters  VoterSet
 	ballots []ballot
 	gone    []bool // the last attempt to reach that voter failed
 }
 
-// newTally begins with our own vote, if it counts: one that is on its way out of the voters needs a majority of the others.
+// newTally starts with this replica's own vote, if it is a voter. A replica that is being removed
+// needs a majority of the others.
 func newTally(voters VoterSet, self ReplicaKey) tally {
 	t := tally{voters: voters, ballots: make([]ballot, len(voters)), gone: make([]bool, len(voters))}
 	if voters.Contains(self) {
@@ -42,7 +44,7 @@ func (t *tally) count(b ballot) int {
 
 func (t *tally) won() bool { return t.count(granted) >= t.voters.Majority() }
 
-// lost reports whether those that may still grant are too few for a majority.
+// lost reports whether too many voters have rejected for a majority to be possible.
 func (t *tally) lost() bool { return len(t.voters)-t.count(rejected) < t.voters.Majority() }
 
 // hopeless is lost, with voters that cannot be reached right now counted as rejecting.
@@ -66,7 +68,8 @@ func (t *tally) granting() []NodeID {
 	return ids
 }
 
-// maybeWin moves on as soon as a majority said yes. A sole voter passes from Prospective to Leader without any message.
+// maybeWin advances to the next role once a majority has granted. A sole voter goes from Prospective
+// to Leader without any message.
 func (n *Node) maybeWin() {
 	if !n.tally.won() {
 		return
@@ -93,7 +96,7 @@ func (n *Node) refuseVoterRPC(epoch Epoch, sender NodeID) ErrorCode {
 	return NoError
 }
 
-// isMe reports whether the receiver that a request names is this replica. Old versions name none.
+// isMe reports whether a request's receiver is this replica. Old protocol versions name no receiver.
 func (n *Node) isMe(k ReplicaKey) bool {
 	return k.ID < 0 || k.ID == n.cfg.Self.ID && (k.DirectoryID.IsZero() || k.DirectoryID == n.cfg.Self.DirectoryID)
 }
@@ -139,9 +142,10 @@ func (n *Node) onlyHeir(r VoteRequest) bool {
 		r.Replica.ID != n.state.Leader && r.Last.Compare(n.log.position()) < 0
 }
 
-// voteAsObserver answers an observer's word on a later epoch without entering it. Only a vote that it gives takes it there: if
-// the candidate then failed for good, the quorum might never hear of that epoch, and while a voter can lead it there, an
-// observer is locked out (UNKNOWN_LEADER_EPOCH). The answer is of the asker's epoch, so that it counts.
+// voteAsObserver responds to a Vote of a later epoch without entering that epoch. An observer enters
+// it only to grant a real vote. If the candidate failed, the quorum might never reach the epoch, and
+// the leader would reject the observer's fetches (UNKNOWN_LEADER_EPOCH). The response carries the
+// candidate's epoch, so that the candidate counts it.
 func (n *Node) voteAsObserver(r VoteRequest) VoteResponse {
 	h := Header{Epoch: r.Epoch, Leader: None}
 	if !n.isMe(r.Voter) {
@@ -151,10 +155,11 @@ func (n *Node) voteAsObserver(r VoteRequest) VoteResponse {
 	return VoteResponse{Header: h, Granted: r.PreVote && n.grants(r)}
 }
 
-// grants decides on a vote of our own epoch. Nothing changes here: a pre-vote leaves no trace, not even in a timer.
+// grants decides whether to grant a vote or pre-vote. It changes no state: a pre-vote must not even
+// reset a timer.
 func (n *Node) grants(r VoteRequest) bool {
 	if n.cfg.Self.ID == None {
-		return false // a reader without identity could not remember whom it voted for
+		return false // an anonymous reader cannot persist a vote
 	}
 	upToDate := r.Last.Compare(n.log.position()) >= 0 && r.Last.Compare(n.missingCommitted) >= 0
 	if r.PreVote {
@@ -162,8 +167,8 @@ func (n *Node) grants(r VoteRequest) bool {
 		case Leader:
 			return false
 		case Follower:
-			// A silent leader has no protection either: a replica without timers, since it has not heard that it is a voter by
-			// now, must not be the one that keeps it in office.
+			// Grant once the leader has been silent for a fetch timeout. A replica that does not know yet that it
+			// is a voter never campaigns, and must not keep a dead leader in place.
 			return (!n.follower.hasFetched || n.now >= n.follower.timeout) && upToDate
 		case Unattached, Prospective, Candidate, Resigned:
 			return upToDate
@@ -173,7 +178,8 @@ func (n *Node) grants(r VoteRequest) bool {
 	case n.role != Unattached && n.role != Prospective:
 		return false
 	case voted.ID != None:
-		// The log is looked at again, unlike in Kafka: a candidate that lost power since may ask again with less.
+		// Unlike Kafka, compare the logs again: a candidate that has lost power since may ask with a shorter
+		// one.
 		return voted.ID == r.Replica.ID && (voted.DirectoryID.IsZero() || voted.DirectoryID == r.Replica.DirectoryID) && upToDate
 	case n.state.Leader != None, n.mayHaveVoted():
 		return false
@@ -181,15 +187,15 @@ func (n *Node) grants(r VoteRequest) bool {
 	return upToDate
 }
 
-// sendVotes asks every voter that has not answered yet, until the round is decided.
+// sendVotes sends Vote to every voter that has not responded yet, until the round is decided.
 func (n *Node) sendVotes() {
 	if n.role == Candidate && n.tally.lost() {
-		return // it waits out its timer
+		return // wait for the election timer
 	}
 	pre := n.role == Prospective
 	if !pre && n.flushed < n.log.end {
-		// Flushed comes. Votes are given to a log, and this candidacy survives a restart: if its tail did not, it would win
-		// with the votes that the longer log got, and committed records would be lost.
+		// Wait for Flushed. A candidacy survives a restart. If the log's tail did not, the candidate could win
+		// with votes that were granted to the longer log, and committed records would be lost.
 		return
 	}
 	epoch := n.state.Epoch
@@ -202,7 +208,7 @@ func (n *Node) sendVotes() {
 
 func (n *Node) onVoteResponse(c *conn, r VoteResponse) {
 	if r.TopError == UnsupportedVersion && n.role == Prospective {
-		n.becomeCandidate() // that peer knows no pre-vote (KIP-996): do without
+		n.becomeCandidate() // that peer does not support pre-vote (KIP-996), so skip it
 		return
 	}
 	if !n.acceptResponse(c, &r.Header) || n.role != Prospective && n.role != Candidate {
@@ -210,7 +216,7 @@ func (n *Node) onVoteResponse(c *conn, r VoteResponse) {
 	}
 	i := n.tally.index(c.id)
 	if i < 0 || r.Error != NoError {
-		n.backOff(c) // an error is no rejection: ask again
+		n.backOff(c) // an error is not a rejection: retry
 		return
 	}
 	n.tally.gone[i] = false

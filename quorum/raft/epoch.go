@@ -5,14 +5,15 @@ import (
 	"time"
 )
 
-// resignedState is what a leader that left office still does: it tells the other voters.
+// resignedState tracks the EndQuorumEpoch requests of a leader that has resigned.
 type resignedState struct {
 	successors []ReplicaKey
-	told       []NodeID // voters that answered
-	again      Instant  // when to name the next successor, if nobody has been heard of
+	told       []NodeID // voters that have responded
+	again      Instant  // when to name the next successor first, if no new epoch has started by then
 }
 
-// successorTimeout is how long a resigned leader waits for a sign of its successor before it names the next one first.
+// successorTimeout is how long a resigned leader waits for its successor's election before it names
+// the next one first.
 const successorTimeout = 150 * time.Millisecond
 
 func newResignedState(n *Node, successors []ReplicaKey) resignedState {
@@ -23,7 +24,8 @@ func newResignedState(n *Node, successors []ReplicaKey) resignedState {
 	return r
 }
 
-// checkLeaderRequest checks a message of a leader to a voter, and takes in that it leads.
+// checkLeaderRequest validates a BeginQuorumEpoch or EndQuorumEpoch request and adopts its leader. If
+// it rejects the request, it returns the response header and true.
 func (n *Node) checkLeaderRequest(cluster *string, epoch Epoch, leader NodeID, endpoints []Endpoint) (Header, bool) {
 	if code := n.refuseCluster(cluster); code != NoError {
 		return topError(code), true
@@ -35,7 +37,7 @@ func (n *Node) checkLeaderRequest(cluster *string, epoch Epoch, leader NodeID, e
 		endpoints = n.endpointsOf(leader)
 	}
 	if !n.observe(epoch, leader, endpoints) {
-		return n.header(UnknownLeaderEpoch), true // the one error that ends nobody who gets it
+		return n.header(UnknownLeaderEpoch), true // the only error that no receiver treats as fatal
 	}
 	return Header{}, false
 }
@@ -47,7 +49,7 @@ func (n *Node) onBegin(r BeginQuorumEpochRequest) Header {
 	switch {
 	case n.ready.Fatal != nil || n.state.Leader != r.Leader:
 	case n.role == Prospective && len(n.leaderEndpoints) > 0:
-		n.becomeFollower(n.state.Epoch, r.Leader, n.leaderEndpoints) // it is there after all: no need to wait out the timer
+		n.becomeFollower(n.state.Epoch, r.Leader, n.leaderEndpoints) // the leader is alive after all
 	case n.role == Follower:
 		n.leaderHeard()
 	}
@@ -57,8 +59,8 @@ func (n *Node) onBegin(r BeginQuorumEpochRequest) Header {
 	return n.header(NoError)
 }
 
-// onEnd hears that the leader resigns. Leader id and vote of the epoch stay as they are; what changes is only that
-// pre-votes are not refused any more, and when this replica campaigns.
+// onEnd handles the leader's resignation. The epoch's leader id and vote stay unchanged. The replica
+// stops rejecting pre-votes and brings its election timer forward.
 func (n *Node) onEnd(r EndQuorumEpochRequest) Header {
 	if h, refused := n.checkLeaderRequest(r.ClusterID, r.Epoch, r.Leader, r.Endpoints); refused {
 		return h
@@ -72,7 +74,7 @@ func (n *Node) onEnd(r EndQuorumEpochRequest) Header {
 	}
 	switch {
 	case place == 0 && n.mayElect() && (n.role == Follower || n.role == Prospective):
-		// The resigning leader vouches for our log, so a pre-vote could only cost a round trip.
+		// The resigning leader has chosen this log as the best, so a pre-vote would only cost a round trip.
 		if n.role == Follower {
 			n.becomeProspective(causeResign)
 		}
@@ -122,8 +124,8 @@ func (n *Node) rank() int {
 	return rank
 }
 
-// sendBegin announces the leader, and later reminds voters that have not fetched for half a fetch timeout: a voter that
-// restarted may know the leader's id but not where it is.
+// sendBegin announces the leader. Later it reminds voters that have not fetched for half a fetch
+// timeout, because a restarted voter may know the leader's id but not its address.
 func (l *leaderState) sendBegin(n *Node) {
 	if n.now < l.begin {
 		return
@@ -142,14 +144,14 @@ func (l *leaderState) sendBegin(n *Node) {
 	l.forgetObservers(n.now)
 }
 
-// sendEnd tells the other voters that the leader resigned, until each has answered.
+// sendEnd sends EndQuorumEpoch to the other voters until each has responded.
 func (n *Node) sendEnd() {
 	r := &n.resigned
 	if n.now >= r.again {
 		r.successors = append(slices.Clone(r.successors[1:]), r.successors[0])
 		r.told = nil
 		r.again = n.now.Add(successorTimeout)
-		n.forgetConns() // what was sent with the old order in mind is over
+		n.forgetConns() // ignore responses to the old successor order
 	}
 	for _, v := range n.voters.current() {
 		if v.Key.ID == n.cfg.Self.ID || slices.Contains(r.told, v.Key.ID) {
@@ -175,7 +177,7 @@ func (n *Node) onEndResponse(c *conn, r EndQuorumEpochResponse) {
 	n.resigned.told = append(n.resigned.told, c.id)
 }
 
-// send lets the current role send what is due.
+// send queues the requests that are due in the current role.
 func (n *Node) send() {
 	switch n.role {
 	case Unattached, Follower:
@@ -187,6 +189,6 @@ func (n *Node) send() {
 		n.leader.sendBegin(n)
 	case Resigned:
 		n.sendEnd()
-		n.sendFetch() // who is no voter any more is not told who leads
+		n.sendFetch() // a removed voter receives no BeginQuorumEpoch, so it searches for the leader
 	}
 }

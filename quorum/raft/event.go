@@ -2,15 +2,15 @@ package raft
 
 import "time"
 
-// RequestID is the driver's name for something it wants an Answer to: a peer's request, a proposal, a barrier, a
-// handoff, an upgrade.
+// RequestID is the driver's identifier for an event that gets an Answer: a peer's request, a proposal,
+// a barrier, a handoff or an upgrade.
 type RequestID uint64
 
-// ConnID names one inbound connection for its lifetime; answers on it arrive in order (Barrier relies on it, and on a
-// sender that never has two Fetches outstanding on one connection: doc.go, rule 6).
+// ConnID identifies one inbound connection. Responses on a connection arrive in order, and a sender
+// never has two Fetches outstanding on it (doc.go, rule 6). Barrier relies on both.
 type ConnID uint64
 
-// Correlation is the core's name for a request it sent.
+// Correlation is the core's identifier for a request that it sent.
 type Correlation uint64
 
 // Event is everything that can happen to a Node. One type per RPC; the driver has decoded and size-checked the bytes.
@@ -18,33 +18,33 @@ type Correlation uint64
 //sumtype:decl
 type Event interface{ event() }
 
-// Peer is who is at the other end of a connection, by what it said when the connection was made.
+// Peer is the other end of a connection, as it identified itself in the handshake.
 type Peer struct {
 	Key ReplicaKey
-	// Address is where it can be reached, whatever names say: the address that it came from, with the port of its listener.
-	// Without a host it is not known.
+	// Address reaches the peer without DNS: it is the connection's source address with the port of the
+	// peer's listener. An empty host means unknown.
 	Address Endpoint
 }
 
-// Inbound is a request of a peer. The Answer to ID carries the matching response type.
+// Inbound is a request from a peer. The Answer for ID carries the matching response type.
 type Inbound struct {
 	ID      RequestID
 	Conn    ConnID
-	From    *Peer // nil: it does not say who it is, as Kafka's members do not
+	From    *Peer // nil if the peer does not identify itself, like Kafka's members
 	Request Request
 }
 
-// Outcome is what became of a request that the core sent: exactly one of Response and Failure is set.
-// A driver reports at most one outcome for each Correlation; unknown ones are ignored.
+// Outcome is the result of a request that the core sent. Exactly one of Response and Failure is set. A
+// driver reports at most one outcome for each Correlation, and the core ignores unknown ones.
 type Outcome struct {
 	Correlation Correlation
 	Response    Response // nil on failure
 	Failure     Failure
-	From        *Peer // who answered; nil: it does not say
+	From        *Peer // the responder; nil if it does not identify itself
 }
 
-// Stranger reports whether who answered wants nothing to do with this replica. Its connection is not worth keeping: the address
-// may lead to somebody else by now.
+// Stranger reports whether the responder belongs to another cluster or denies this replica access. The
+// driver should close that connection, because a new one may reach a different process.
 func (o Outcome) Stranger() bool {
 	h := headerOf(o.Response)
 	return h.TopError == InconsistentClusterID || h.TopError == ClusterAuthorization
@@ -53,55 +53,57 @@ func (o Outcome) Stranger() bool {
 // Failure says why no response came.
 type Failure uint8
 
-// The failures a driver can report. Timeouts are the core's own (RequestTimeout); of a late response only the high
-// watermark can count.
+// The failures that a driver can report. The core detects timeouts itself (RequestTimeout), and uses
+// only the high watermark of a late response.
 const (
 	NoFailure         Failure = iota
-	Disconnected              // the connection ended (EOF, reset) or could not be made: BROKER_NOT_AVAILABLE
-	Refused                   // connecting was refused at once: the process is gone (fast failover: design 3.3)
-	UnsupportedByPeer         // the peer does not speak a version that can carry the request
-	Misdirected               // what listens there is another member, or none; such a connection is not kept
+	Disconnected              // the connection was closed or reset, or could not be established: BROKER_NOT_AVAILABLE
+	Refused                   // the connection was refused: the process has exited, which starts a fast failover
+	UnsupportedByPeer         // the peer supports no protocol version that can carry the request
+	Misdirected               // the address belongs to a different member, or to no member; the driver closes the connection
 )
 
-// ConnectionLost tells that an idle or busy connection to a peer ended, and whether the re-dial was refused.
-// It only serves fast failover; all else follows from Outcome.
+// ConnectionLost reports that a connection to a peer was closed, and whether the attempt to reconnect
+// was refused. It is used only for fast failover; everything else follows from Outcome.
 type ConnectionLost struct {
 	Peer    NodeID
 	Refused bool
 }
 
-// Located tells where members are, by what another member has seen of them: their addresses as in Peer.
+// Located reports the addresses from which another member has seen members connect. See Peer.Address.
 type Located struct{ Members []Peer }
 
-// Deadline tells that the instant returned by Node.Deadline has come. Harmless at any other time.
+// Deadline reports that the instant returned by Node.Deadline has come. It is harmless at any other
+// time.
 type Deadline struct{}
 
 // Propose asks the leader to append one client batch. Its answer is ProposeResult, sent once the batch is below the
 // high watermark, or at once with an error. The batch is stored as sent: one proposal, one batch.
 type Propose struct {
 	ID      RequestID
-	Records int32 // offsets it takes
+	Records int32 // the number of offsets that it occupies
 	Bytes   int
 }
 
-// Await asks to hear when records that were appended before are committed: a duplicate of an idempotent producer waits for
-// its original. Its answer is ProposeResult with BaseOffset, under the same rules as the original's.
+// Await waits until records that are already in the log are committed. It lets an idempotent
+// producer's retry wait for the original batch. Its answer is a ProposeResult with BaseOffset, under
+// the same rules as the original's.
 type Await struct {
 	ID         RequestID
 	BaseOffset int64
 	LastOffset int64
 }
 
-// Flushed reports that the local log is durable up to End (exclusive). Every Ready.Flush is answered by exactly one.
-// Generation is the value of the newest Truncate effect when the flush began (0 before any); the End of an older one is
-// ignored, and the core then asks for another flush.
+// Flushed reports that the local log is durable up to End (exclusive). The driver sends exactly one
+// for each Ready.Flush. Generation is that of the newest Truncate when the flush began (0 before any).
+// If the log was truncated since, the core ignores End and asks for another flush.
 type Flushed struct {
 	End        int64
 	Generation uint64
 }
 
-// Persisted tells that the Persist of the last Ready is done. It is the first event after one that took a while, given as
-// soon as it is over.
+// Persisted reports that the Persist of the last Ready is done. After a slow write it must be the next
+// event, so that the core can measure the delay.
 type Persisted struct{}
 
 // Barrier asks for proof of leadership that is newer than the barrier itself (linearizable ListOffsets(latest)).
@@ -120,35 +122,38 @@ type Handoff struct {
 	DryRun         bool
 }
 
-// Shutdown asks for a graceful stop: a leader hands over first; Ready.Stopped is set when the process may exit.
+// Shutdown asks for a graceful stop. A leader hands off first. Ready.Stopped is set when the process
+// may exit.
 type Shutdown struct{ Timeout time.Duration }
 
-// SnapshotCreated tells that the driver has made a snapshot, of what is below Node.Settled.
+// SnapshotCreated reports that the driver has created a snapshot of records below Node.Settled.
 type SnapshotCreated struct{ Snapshot OffsetAndEpoch }
 
-// Cleaned tells that the driver has cut the log at its start: it begins where the oldest snapshot that is left ends.
+// Cleaned reports that the driver has deleted the start of the log. The log now begins where the
+// oldest remaining snapshot ends.
 type Cleaned struct{ Earliest OffsetAndEpoch }
 
-// LearnSnapshot asks a follower to find out the leader's newest snapshot, and to download it if the log can be cleaned
-// behind it: for those that make none themselves (topic.mode=opaque). It is forgotten with the role.
+// LearnSnapshot asks a follower to look up the leader's newest snapshot, and to download it if that
+// allows deleting older records. It is for replicas that create no snapshots themselves
+// (topic.mode=opaque). A role change cancels it.
 type LearnSnapshot struct{}
 
-// SnapshotVerified reports what became of Ready.Verify, or that a Chunk could not be stored. It is ignored if the download
-// was given up since.
+// SnapshotVerified reports the result of Ready.Verify, or that a Chunk could not be stored. It is
+// ignored if the download has been abandoned.
 type SnapshotVerified struct {
 	Snapshot OffsetAndEpoch
 	Failed   bool
 	Control  []ControlAt // KRaftVersion and Voters in it, at the last offset that it covers
 }
 
-// Reserve reports how much room the disk has.
+// Reserve reports the disk's free space.
 type Reserve struct {
-	Below bool // its reserve: appends are refused, the leader hands over if it can
-	Full  bool // no room for the record that opens an epoch: it does not campaign, it only votes
+	Below bool // free space is below the reserve: appends are rejected, and a leader hands off if it can
+	Full  bool // no space for the first record of an epoch: the replica votes but does not campaign
 }
 
-// UpgradeKRaft asks the leader to raise kraft.version, from which on voters can be added and removed (KIP-853). Its answer
-// is UpgradeResult, sent once the change is committed, or at once if it is refused.
+// UpgradeKRaft asks the leader to raise kraft.version, which enables adding and removing voters
+// (KIP-853). Its answer is an UpgradeResult, sent when the change is committed or rejected.
 type UpgradeKRaft struct {
 	ID          RequestID
 	ExpectEpoch Epoch // compare-and-set; 0: any
@@ -186,9 +191,9 @@ type (
 	VoteRequest struct {
 		ClusterID *string
 		Voter     ReplicaKey // the receiver as the sender knows it; None if the version has no field for it
-		Replica   ReplicaKey // the asker
+		Replica   ReplicaKey // the candidate
 		Epoch     Epoch
-		Last      OffsetAndEpoch // the asker's log end
+		Last      OffsetAndEpoch // the end of the candidate's log
 		PreVote   bool
 	}
 	// BeginQuorumEpochRequest announces a leader; it carries no data.
@@ -207,7 +212,7 @@ type (
 		Successors []ReplicaKey
 		Endpoints  []Endpoint
 	}
-	// FetchRequest pulls records and acknowledges all before Offset.
+	// FetchRequest pulls records and acknowledges all records before Offset.
 	FetchRequest struct {
 		ClusterID        *string
 		Replica          ReplicaKey // None: a reader that is never tracked
@@ -228,14 +233,15 @@ type (
 		Position  int64
 		MaxBytes  int
 	}
-	// UpdateRaftVoterRequest tells the leader a voter's endpoints and kraft.version range (KIP-853).
+	// UpdateRaftVoterRequest sends a voter's endpoints and kraft.version range to the leader (KIP-853).
 	UpdateRaftVoterRequest struct {
 		ClusterID *string
 		Epoch     Epoch
 		Voter     Voter
 	}
-	// AddRaftVoterRequest and RemoveRaftVoterRequest change the voter set (KIP-853). Their responses come when the change
-	// is committed (with AckWhenCommitted false: appended), or when it has failed; REQUEST_TIMED_OUT leaves open which.
+	// AddRaftVoterRequest and RemoveRaftVoterRequest change the voter set (KIP-853). The response is sent
+	// when the change has failed or is committed (appended, if AckWhenCommitted is false). After
+	// REQUEST_TIMED_OUT the result is unknown.
 	AddRaftVoterRequest struct {
 		ClusterID        *string
 		Voter            ReplicaKey
@@ -246,13 +252,16 @@ type (
 		ClusterID *string
 		Voter     ReplicaKey
 	}
-	// ApiVersionsRequest probes an endpoint before it may enter the voter set (design 3.3.5). Only ever sent.
+	// ApiVersionsRequest probes an endpoint, for example before it enters the voter set. The core only
+	// sends it.
 	ApiVersionsRequest struct{}
-	// DescribeQuorumRequest asks the leader for every replica's progress (KIP-836). Only ever received.
+	// DescribeQuorumRequest asks the leader for every replica's progress (KIP-836). The core only receives
+	// it.
 	DescribeQuorumRequest struct{}
 )
 
-// NoHighWatermark in a FetchRequest says that the sender's version cannot tell its high watermark.
+// NoHighWatermark in a FetchRequest means that the sender's protocol version has no field for the high
+// watermark.
 const NoHighWatermark int64 = 1<<63 - 1
 
 func (VoteRequest) request()             {}
@@ -266,7 +275,8 @@ func (RemoveRaftVoterRequest) request()  {}
 func (ApiVersionsRequest) request()      {}
 func (DescribeQuorumRequest) request()   {}
 
-// Header is common to the responses between replicas: how it went, and who leads as far as the answerer knows.
+// Header is common to responses between replicas. It holds the error, and the epoch and leader that
+// the responder knows.
 type Header struct {
 	TopError        ErrorCode // top-level error; the rest is then empty
 	Error           ErrorCode // partition-level error
@@ -287,9 +297,10 @@ type (
 	}
 	BeginQuorumEpochResponse struct{ Header }
 	EndQuorumEpochResponse   struct{ Header }
-	// FetchResponse tells what to send. On the leader, the driver fills the records from its log: whole batches from
-	// Offset, at most MaxBytes but at least one batch, none at or beyond End. On the follower, Batches are the validated
-	// leading batches of the response in order (the driver keeps their bytes under the Correlation).
+	// FetchResponse describes records without containing them. On the leader, the driver reads whole
+	// batches from its log: starting at Offset, at most MaxBytes but at least one batch, and none at or
+	// beyond End. On the follower, Batches are the leading batches of the response that passed validation;
+	// the driver keeps their bytes under the Correlation.
 	FetchResponse struct {
 		Header
 		HighWatermark int64
@@ -301,12 +312,13 @@ type (
 		Offset, End int64 // End <= Offset: no records
 		MaxBytes    int
 
-		// follower side: what came
+		// follower side: what was received
 		Batches []Batch
 	}
-	// FetchSnapshotResponse tells what to send. On the leader, the driver reads at most Bytes of the snapshot's file from
-	// Position on and fills in its Size, or puts SNAPSHOT_NOT_FOUND or POSITION_OUT_OF_RANGE in place of all that. On the
-	// follower, Bytes is how many came, which the driver keeps under the Correlation.
+	// FetchSnapshotResponse describes snapshot bytes without containing them. On the leader, the driver
+	// reads at most Bytes of the snapshot file from Position and fills in Size, or responds with
+	// SNAPSHOT_NOT_FOUND or POSITION_OUT_OF_RANGE instead. On the follower, Bytes is the number of bytes
+	// received, which the driver keeps under the Correlation.
 	FetchSnapshotResponse struct {
 		Header
 		Snapshot OffsetAndEpoch

@@ -5,36 +5,38 @@ import (
 	"time"
 )
 
-// followerState is what a replica keeps while it follows one leader.
+// followerState is the state of following one leader.
 type followerState struct {
 	epoch       Epoch
 	timeout     Instant       // fetch timer: voters campaign when it ends
 	keepAliveAt Instant       // with a flush still running: when to tell the leader that we are there
 	cause       electionCause // what a campaign started by it would be called
-	// hasFetched: the leader answered us, so we refuse pre-votes (KIP-996). A sign that it is gone clears it.
+	// hasFetched means that the leader has served a Fetch, so pre-votes are rejected (KIP-996). Any sign
+	// that the leader is gone clears it.
 	hasFetched bool
 	began      Instant // when it was first followed
 	failover   bool    // fast failover was used up in this epoch
-	update     Instant // when a request about the voter set may be sent (again)
-	updated    bool    // this leader knows our endpoints and directory
-	probeAt    Instant // when the address that the leader advertises may be looked at (again)
+	update     Instant // when the next request about the voter set may be sent
+	updated    bool    // this leader knows the replica's endpoints and directory id
+	probeAt    Instant // when the leader's advertised address may be probed again
 }
 
-// fetchState paces fetching, whoever it goes to. At most one Fetch is in flight in total.
+// fetchState paces fetching from the leader and the bootstrap servers. At most one Fetch is in flight
+// in total.
 type fetchState struct {
 	to          NodeID
 	correlation Correlation // in flight; 0: none
 	epoch       Epoch       // of the request in flight
-	misses      int         // fetches in a row that brought nothing
+	misses      int         // consecutive fetches that failed or were rejected
 	notBefore   Instant
 	recall      Instant // if the misses go on until then, the bootstrap servers that have failed are called again
 	asking      Instant // until then others are asked who leads: the leader has let a whole request timeout pass
-	stalled     bool    // observer only: the next batch does not fit beside what is unsynced
-	hurried     Instant // observer only: until then it counts as catching up, and no flush lingers
-	probe       bool    // the next one is to find out the leader's newest snapshot
-	probing     bool    // the one in flight is
-	keepAlive   bool    // the one in flight was sent beside a flush, from the durable end
-	durable     int64   // … as it was then
+	stalled     bool    // observer only: the next batch would exceed the limit of unsynced bytes
+	hurried     Instant // observer only: it is catching up until then, so flushes are not delayed
+	probe       bool    // the next Fetch asks for the leader's newest snapshot
+	probing     bool    // the Fetch in flight asks for it
+	keepAlive   bool    // the Fetch in flight is a keep-alive, sent during a flush
+	durable     int64   // the durable log end when that Fetch was sent
 }
 
 // fetchTimeout is when a silent leader is given up. All followers of an idle leader hear from it last at nearly the same
@@ -51,11 +53,11 @@ func (n *Node) fetchTimeout() Instant {
 	return n.now.Add(t)
 }
 
-// sendFetch sends the next Fetch as soon as it may: a Fetch offset is an acknowledgement, so the log must be durable up to
-// it, unless this replica can never be a voter.
+// sendFetch sends the next Fetch as soon as possible. A Fetch offset is an acknowledgement, so the log
+// must be durable up to it, unless this replica can never be a voter.
 //
-// A disk may take longer for a flush than leader and follower wait for one another. So meanwhile a follower asks now and
-// then for what it has already, from its durable end: that acknowledges nothing new, and tells both that the other is there.
+// A flush may take longer than the leader and the follower wait for each other. So during a flush the
+// follower periodically sends a keep-alive Fetch from its durable end, which acknowledges nothing new.
 func (n *Node) sendFetch() {
 	f := &n.fetch
 	if f.correlation != 0 {
@@ -80,7 +82,7 @@ func (n *Node) sendFetch() {
 	keepAlive := n.flushed < n.log.end && n.download == nil && (!n.cfg.ObserverOnly || n.isVoter || f.stalled)
 	switch {
 	case keepAlive && n.role != Follower:
-		return // Flushed comes
+		return // wait for Flushed
 	case keepAlive && n.now < n.follower.keepAliveAt:
 		n.wake(n.follower.keepAliveAt)
 		return
@@ -234,8 +236,8 @@ func (n *Node) against(s *Destination) int64 {
 	return int64(failed)
 }
 
-// fetchMissed paces a replica whose fetch brought nothing new. The first failure of the leader is followed by a try at a
-// bootstrap server at once; after that each miss waits a little longer.
+// fetchMissed backs off after a Fetch that failed or was rejected. After the leader's first failure a
+// bootstrap server is tried at once; each further miss waits longer.
 func (n *Node) fetchMissed(wait bool) {
 	f := &n.fetch
 	if f.misses++; f.misses == 1 {
@@ -246,9 +248,10 @@ func (n *Node) fetchMissed(wait bool) {
 	}
 }
 
-// leaderHeard ends a follower's turn at the bootstrap servers: the leader is there, and misses our fetches. One that is in
-// flight to a server is given up. Its machine may be gone, and until the request timeout says so the leader would have
-// lost its majority. But if the leader was not found again and again wherever it is said to be, the server is the better way.
+// leaderHeard returns a follower to its leader after a BeginQuorumEpoch, which shows that the leader
+// is alive and misses its fetches. A Fetch in flight to a bootstrap server is abandoned: that server
+// may be down, and the leader could lose its majority before the request times out. The follower stays
+// with the bootstrap servers if all of the leader's addresses keep failing.
 func (n *Node) leaderHeard() {
 	f := &n.fetch
 	if len(n.cfg.Bootstrap) > 0 && n.lost(n.state.Leader) {
@@ -268,9 +271,9 @@ func (n *Node) onFetchFailure(c *conn, failure Failure) {
 	w := n.wayTo(c.id, c.to)
 	gone := failure == Refused && n.role == Follower && c.id == n.state.Leader && (n.only(c) || w != nil && w.answered)
 	if !gone && n.elsewhere(c, failure) {
-		return // an address that never answered says nothing of the process
+		return // a refusal at an address that never worked does not show that the leader has exited
 	}
-	if n.now >= c.sent.Add(n.cfg.RequestTimeout/2) { // it has cost as much as a silence
+	if n.now >= c.sent.Add(n.cfg.RequestTimeout/2) { // this failure was nearly as slow as a timeout
 		if c.id == n.state.Leader {
 			n.fetch.asking = n.now.Add(n.cfg.ElectionTimeout)
 		}
@@ -282,7 +285,7 @@ func (n *Node) onFetchFailure(c *conn, failure Failure) {
 	}
 }
 
-// onConnectionLost serves fast failover only.
+// onConnectionLost starts a fast failover if the leader refuses connections.
 func (n *Node) onConnectionLost(l ConnectionLost) {
 	if w := n.wayTo(l.Peer, n.conn(l.Peer).to); w != nil && w.missed != 0 && l.Refused {
 		w.refused = true
@@ -312,8 +315,8 @@ func (n *Node) leaderGone() {
 	}
 }
 
-// fetchAnswered ends the Fetch or FetchSnapshot in flight, and reports whether its answer is one of the leader that we
-// follow.
+// fetchAnswered completes the Fetch or FetchSnapshot in flight. It reports whether the response comes
+// from the leader that this replica follows.
 func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 	if n.fetch.correlation != correlation {
 		return false
@@ -322,11 +325,11 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 	role, epoch, leader := n.role, n.state.Epoch, n.state.Leader
 	if !n.onCommon(c, h) {
 		if n.role != role || n.state.Epoch != epoch || n.ready.Fatal != nil {
-			return false // it brought news
+			return false // the response changed the role or epoch
 		}
 		c.emptyFetches++
 		if h.Error == NotLeaderOrFollower && role == Follower && c.id == leader && h.Epoch == epoch {
-			// Our leader serves this epoch no more. We stop trusting it, and do not run after it.
+			// The leader has resigned. Grant pre-votes from now on, and do not retry at once.
 			n.follower.hasFetched = false
 			n.follower.cause = causeResign
 			n.backOff(c)
@@ -336,14 +339,14 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		return false
 	}
 	if c.id < 0 && h.Error == NoError && n.state.Leader != None {
-		n.found(n.state.Leader, c.to, true) // nobody else answers so: the next Fetch goes there under the leader's own id
+		n.found(n.state.Leader, c.to, true) // only the leader responds without an error, so this is one of its addresses
 		c = n.conn(c.id)
 	}
 	switch {
 	case n.role != role || n.state.Epoch != epoch:
 		return false
 	case n.role == Prospective && h.Error == NoError && n.state.Leader != None && len(n.leaderEndpoints) > 0:
-		n.becomeFollower(n.state.Epoch, n.state.Leader, n.leaderEndpoints) // it is there after all
+		n.becomeFollower(n.state.Epoch, n.state.Leader, n.leaderEndpoints) // the leader is alive after all
 		return false
 	case n.role != Follower:
 		c.emptyFetches++
@@ -353,7 +356,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 	return true
 }
 
-// leaderAnswered restarts the patience with a leader that has given a good answer.
+// leaderAnswered restarts the fetch timer after a successful response from the leader.
 func (n *Node) leaderAnswered() {
 	n.follower.timeout = n.fetchTimeout()
 	n.follower.keepAliveAt = n.now.Add(n.cfg.FetchTimeout / 4)
@@ -366,7 +369,7 @@ func (n *Node) leaderAnswered() {
 func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse) {
 	followed := n.role == Follower
 	if !n.fetchAnswered(c, correlation, &r.Header) {
-		// The answer by which the leader was found may be the only one that it gives.
+		// The response that revealed the leader may be the only one that this process gets from it.
 		found := !followed && n.role == Follower && r.TopError == NoError && r.Error == NoError
 		if found && r.HighWatermark > n.log.end {
 			n.learnCommitted(r.HighWatermark, r.Diverging != nil)
@@ -384,11 +387,11 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 		n.onSnapshotFound(r.Snapshot)
 	case r.Snapshot != nil:
 		if n.fetch.keepAlive && n.log.holds(*r.Snapshot) {
-			n.fetch.misses = 0 // the leader has cleaned up to a point between the durable end and the end
+			n.fetch.misses = 0 // the leader's log now starts between the durable end and the end of this log
 			break
 		}
 		if !n.acceptSnapshot(*r.Snapshot) {
-			n.fetchMissed(true) // it makes no sense, and a leader that says such things shall not be trusted for ever
+			n.fetchMissed(true) // the snapshot is implausible: let the fetch timer run
 			return
 		}
 		n.fetch.misses = 0
@@ -396,13 +399,13 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 		before := n.log.position()
 		n.truncate(n.log.cut(*r.Diverging))
 		if n.log.position() == before {
-			n.fetchMissed(true) // it makes no sense; at least it must not spin
+			n.fetchMissed(true) // the response is implausible: back off instead of spinning
 		} else {
 			n.fetch.misses = 0
 		}
 	case n.fetch.keepAlive:
-		// The records are here already. The leader has the same as we up to the offset that it was asked for. What is beyond
-		// may be another leader's, also if it has been flushed since.
+		// The follower already has these records. The response confirms only that the logs match up to the
+		// requested offset. Later records may be from another leader, even if they have been flushed since.
 		n.fetch.misses = 0
 		if r.HighWatermark >= 0 {
 			n.follow(min(r.HighWatermark, max(n.fetch.durable, n.highWatermark)))
@@ -423,14 +426,14 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 			n.learnCommitted(r.HighWatermark, r.Diverging != nil)
 		}
 		if r.HighWatermark < 0 && !n.electable() && n.now >= n.follower.began.Add(n.cfg.FetchTimeout) {
-			n.fetch.misses++ // it may be cut off from the voters, and others know the next leader
+			n.fetch.misses++ // this leader may be cut off from the voters: ask a bootstrap server for a newer one
 		}
 	}
 }
 
-// foreignLog reports whether a log is not the one that this member was formatted for. The first leader of a quorum begins
-// the log with the voters that it was formatted with. If those are others than ours, but one of them is ours, somebody made a
-// mistake in formatting one quorum (MB-12), and who leads it is followed.
+// foreignLog reports whether the batches start the log of a different quorum. A quorum's first leader
+// begins the log with its initial voters. If they differ from this member's initial voters but share
+// at least one, a single quorum was formatted inconsistently, and its leader is followed anyway.
 func (n *Node) foreignLog(batches []Batch) bool {
 	sets := n.voters.sets
 	if n.log.end > 0 || len(sets) != 1 || sets[0].offset >= 0 || !sets[0].set.Contains(n.cfg.Self) {
@@ -446,14 +449,14 @@ func (n *Node) foreignLog(batches []Batch) bool {
 	return false
 }
 
-// appendFetched takes the leading batches that continue the log. It stops at the first that does not: bytes that the
-// leader was just overwriting, or that a newer leader wrote, must not be believed.
+// appendFetched appends the leading batches that continue the log. It stops at the first that does
+// not: the leader may have been overwriting those bytes, or a newer leader may have written them.
 func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 	if len(batches) == 0 {
 		return
 	}
 	if n.belowReserve {
-		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 2) // still there, but cannot store anything
+		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 2) // keep the leader informed, but store nothing
 		return
 	}
 	a := Append{Fetched: correlation, Base: n.log.end}
@@ -463,7 +466,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 			break
 		}
 		if n.unsynced+size+b.Bytes > maxGroup && n.unsynced+size > 0 {
-			n.fetch.stalled = true // observer only: nobody else fetches with anything unsynced
+			n.fetch.stalled = true // only an observer fetches while it has unsynced records
 			break
 		}
 		if !n.controlAppended(b) {

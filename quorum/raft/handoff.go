@@ -7,10 +7,12 @@ import (
 	"time"
 )
 
-// A handoff converges first: the target catches up while writes go on, and the leader makes sure that it answers. Then the
-// leader pauses writes, waits until the target has the whole log, and resigns in its favour. Up to the resignation it can be
-// called off and nothing has happened: paused writes are appended as if they had just come. Waiting for the high watermark is
-// not needed: the tail is on the target's disk and commits with the first record of its epoch.
+// A handoff has three steps. First the target catches up while writes continue, and the leader checks
+// that it can reach the target. Then the leader pauses writes until the target has the whole log.
+// Finally it resigns and names the target as its successor. Before the resignation a handoff can be
+// aborted without any effect: the paused writes are then appended. The leader need not wait for the
+// high watermark, because the log's tail is on the target's disk and commits with the first record of
+// the next epoch.
 
 // Defaults for a Handoff event that leaves them out, and for handoffs begun by Shutdown or Reserve.
 const (
@@ -18,17 +20,17 @@ const (
 	defaultCatchUpTimeout = 10 * time.Second
 )
 
-// handoffState is the newest handoff seen here: as the leader that leaves, or as its successor.
+// handoffState is the newest handoff in which this replica was the old leader or the successor.
 type handoffState struct {
 	status     HandoffStatus
 	candidates []ReplicaKey
 	began      Instant
-	gapStart   Instant // where the write gap begins: the pause, or on the successor the arrival of EndQuorumEpoch
-	deadline   Instant // of the phase
+	gapStart   Instant // start of the write gap: the pause or, on the successor, the arrival of EndQuorumEpoch
+	deadline   Instant // of the current phase
 	maxPause   time.Duration
-	fetches    uint64 // of the target when it began: a fresh one must come, or it may be dead
-	reached    bool   // the target has answered since: it will hear of the resignation
-	misses     int    // … and how often it has not
+	fetches    uint64 // the target's fetch count at the start; a new Fetch must show that it is alive
+	reached    bool   // the target has responded to a probe, so it will receive the resignation
+	misses     int    // failed probes
 }
 
 func (t *handoffState) active() bool {
@@ -49,14 +51,14 @@ func (n *Node) onHandoff(h Handoff) {
 	n.answer(h.ID, HandoffAccepted{Refusal: why, Target: target, Epoch: n.state.Epoch})
 }
 
-// refuseHandoff notes a handoff that ended before it began.
+// refuseHandoff records a handoff that could not start.
 func (n *Node) refuseHandoff(id RequestID, target ReplicaKey, why string) {
 	n.handoff = handoffState{status: HandoffStatus{
 		ID: id, Phase: HandoffAborted, From: n.cfg.Self.ID, Target: target, To: None, FromEpoch: n.state.Epoch, Message: why,
 	}}
 }
 
-// pickTarget judges whether a handoff may begin, and to whom.
+// pickTarget returns the target of a handoff, or the reason why none can start.
 func (n *Node) pickTarget(h Handoff) (ReplicaKey, string) {
 	switch {
 	case n.role != Leader:
@@ -105,7 +107,7 @@ func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, 
 	return NoReplica, strings.Join(refusals, "; ")
 }
 
-// whyIneligible says why a voter cannot take over now.
+// whyIneligible returns why a voter cannot take over now, or "" if it can.
 func (l *leaderState) whyIneligible(n *Node, i int) string {
 	p := &l.voters[i]
 	switch {
@@ -121,7 +123,7 @@ func (l *leaderState) whyIneligible(n *Node, i int) string {
 	return ""
 }
 
-// compareForSuccession puts the voters with room on their disk first, then those with more of the log.
+// compareForSuccession orders voters with free disk space first, then by log length.
 func compareForSuccession(a, b *progress) int {
 	switch {
 	case a.belowReserve != b.belowReserve:
@@ -156,7 +158,8 @@ func (n *Node) beginHandoff(h Handoff, target ReplicaKey) {
 	n.leader.wakeFetches(n, p)
 }
 
-// driveHandoff moves a handoff on: the old leader's phases, then, on both sides, the measurement.
+// driveHandoff advances a handoff through the old leader's phases, and then measures the write gap on
+// both sides.
 func (n *Node) driveHandoff() {
 	t := &n.handoff
 	if n.role == Leader && !t.active() && n.now >= n.leader.diskHandoffAt(n) && n.now >= n.leader.handoffRetry {
@@ -181,7 +184,7 @@ func (n *Node) convergeOrPause() {
 		n.abortHandoff(fmt.Sprintf("node %d is not a voter any more", t.status.Target.ID))
 		return
 	}
-	if p.belowReserve { // as it says since; with all disks full at once, it is better to stay
+	if p.belowReserve { // reported since the handoff began; if all disks are full, staying is better
 		n.abortHandoff(fmt.Sprintf("the disk of node %d is below its reserve", p.key.ID))
 		return
 	}
@@ -192,7 +195,7 @@ func (n *Node) convergeOrPause() {
 			n.abortHandoff(fmt.Sprintf("node %d does not answer at %s", p.key.ID, n.addressesOf(p.key.ID)))
 			return
 		}
-		// Close enough to pause: all but the newest group, which is on its way.
+		// The target is close enough to pause: it lacks at most the newest batch group.
 		if t.reached && p.fetches > t.fetches && p.end >= l.groupStart {
 			t.status.Phase = HandoffPausing
 			t.status.Converge = time.Duration(n.now - t.began)
@@ -216,19 +219,20 @@ func (n *Node) convergeOrPause() {
 	}
 }
 
-// maxTargetProbes is how often a target is asked in vain, with a growing pause between, before it is given up: a third of a second
-// where it refuses, and all that the handoff has where nothing answers.
+// maxTargetProbes is how many probes of the target may fail before the handoff is aborted. With
+// back-off that takes a third of a second if connections are refused, and the handoff's whole timeout
+// if packets are dropped.
 const maxTargetProbes = 4
 
-// probeTarget makes sure that the target can be asked, before anybody resigns in its favour: that it fetches shows only that it
-// reaches us.
+// probeTarget checks that the leader can reach the target before resigning. The target's fetches prove
+// only the opposite direction.
 func (n *Node) probeTarget(t *handoffState) {
 	if v, ok := n.leader.set.ByID(t.status.Target.ID); ok && !t.reached {
 		n.sendToVoter(v, BeginQuorumEpochRequest{ClusterID: n.clusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Endpoints: n.cfg.Endpoints})
 	}
 }
 
-// onTargetProbed notes whether the target has answered.
+// onTargetProbed records whether the target responded.
 func (n *Node) onTargetProbed(c *conn, answered bool) {
 	t := &n.handoff
 	switch {
@@ -240,7 +244,7 @@ func (n *Node) onTargetProbed(c *conn, answered bool) {
 	}
 }
 
-// abortHandoff restores service. A leader whose office ends resigns all the same.
+// abortHandoff resumes writes. A leader that has to step down tries another target or resigns anyway.
 func (n *Node) abortHandoff(why string) {
 	t := &n.handoff
 	t.status.Phase, t.status.Message = HandoffAborted, why
@@ -254,7 +258,7 @@ func (n *Node) abortHandoff(why string) {
 	}
 }
 
-// lostLeadership ends a handoff whose leader lost the lead by other means.
+// lostLeadership aborts a handoff whose leader was deposed by something else.
 func (t *handoffState) lostLeadership(n *Node) {
 	if t.active() {
 		t.status.Phase = HandoffAborted
@@ -262,7 +266,7 @@ func (t *handoffState) lostLeadership(n *Node) {
 	}
 }
 
-// succeed notes that a resigning leader names this replica first.
+// succeed records that a resigning leader has named this replica as its first successor.
 func (t *handoffState) succeed(n *Node, r EndQuorumEpochRequest) {
 	if t.status.Phase == HandoffResigned && t.status.FromEpoch == r.Epoch {
 		return // repeated
@@ -280,7 +284,7 @@ func (n *Node) measureGap() {
 		return
 	}
 	if t.status.From != n.cfg.Self.ID && t.status.Target.ID != n.state.Leader {
-		*t = handoffState{} // whether a handoff was meant, or the leader just lost its majority, only that leader knows
+		*t = handoffState{} // only the old leader knows whether this was a handoff or a lost majority
 		return
 	}
 	t.status.To, t.status.ToEpoch = n.state.Leader, n.state.Epoch

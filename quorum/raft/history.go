@@ -5,7 +5,8 @@ import (
 	"slices"
 )
 
-// logHistory is the shape of a log: its bounds and which epoch wrote what. It decides where two logs part.
+// logHistory is the shape of a log: its bounds, and which epoch wrote which offsets. It finds where
+// two logs diverge.
 type logHistory struct {
 	start, end int64
 	// epochs holds, ascending, each epoch with its first offset. The last one may start at end: a leader's epoch exists
@@ -26,7 +27,7 @@ func newLogHistory(l LogState) (logHistory, error) {
 		h.earliest = h.latest
 	}
 	if h.start > 0 {
-		// The files of a log may begin somewhat earlier, but what epoch ended there only the snapshot tells.
+		// The segments may begin earlier, but only a snapshot records the epoch before its end offset.
 		h.start = max(h.start, h.earliest.Offset)
 	}
 	if h.latest != nil && h.latest.Offset > h.end {
@@ -40,7 +41,7 @@ func newLogHistory(l LogState) (logHistory, error) {
 	return h, nil
 }
 
-// lastEpoch is the newest epoch; of the snapshot if the log is empty; 0 if there is nothing at all.
+// lastEpoch returns the newest epoch of the log, or of the snapshot if the log is empty, or 0.
 func (h *logHistory) lastEpoch() Epoch {
 	if len(h.epochs) > 0 {
 		return h.epochs[len(h.epochs)-1].Epoch
@@ -51,12 +52,13 @@ func (h *logHistory) lastEpoch() Epoch {
 	return 0
 }
 
-// position is the end of the log as votes and fetches tell it.
+// position returns the log's end, as Vote and Fetch requests report it.
 func (h *logHistory) position() OffsetAndEpoch {
 	return OffsetAndEpoch{Offset: h.end, Epoch: h.lastEpoch()}
 }
 
-// assign lets epoch begin at start. What a later truncation of another epoch left behind at or after it goes away.
+// assign records that epoch begins at start. It drops entries with a later epoch or offset, which a
+// truncation can leave behind.
 func (h *logHistory) assign(epoch Epoch, start int64) {
 	if n := len(h.epochs); n > 0 && h.epochs[n-1].Epoch == epoch && h.epochs[n-1].Offset <= start {
 		return
@@ -126,16 +128,17 @@ func (h *logHistory) endOf(epoch Epoch) OffsetAndEpoch {
 	}
 }
 
-// validate judges the position of a fetcher. Both results nil: its log is a prefix of ours.
+// validate checks a follower's position. Both results are nil if the follower's log is a prefix of
+// this one.
 func (h *logHistory) validate(offset int64, epoch Epoch) (diverging, snapshot *OffsetAndEpoch) {
 	switch {
-	case offset == 0 && h.latest != nil: // how a reader learns of it, and shorter than the log for one that has nothing
+	case offset == 0 && h.latest != nil: // LearnSnapshot relies on this, and an empty replica catches up faster from a snapshot
 		return nil, h.latest
 	case h.start == 0 && offset == 0:
 		return nil, nil
 	}
-	// A whole log can judge every position. Kafka would send a snapshot even then, to whoever missed the epoch in which it
-	// was made.
+	// A log that starts at 0 can check every position. Kafka would send a snapshot even then to a follower
+	// that missed the snapshot's epoch.
 	if s := h.earliest; h.start > 0 && (offset < h.start || offset == h.start && epoch != s.Epoch || epoch < s.Epoch) {
 		return nil, h.latest
 	}
@@ -149,8 +152,9 @@ func (h *logHistory) validate(offset int64, epoch Epoch) (diverging, snapshot *O
 	return nil, nil
 }
 
-// cut answers where to truncate when the leader says that its log parts from ours: d is the leader's end of the newest
-// epoch not above ours. Several rounds may be needed; each lowers (end, last epoch).
+// cut returns where a follower truncates when the leader reports a divergence. d is the end, in the
+// leader's log, of the newest epoch not above the follower's last epoch. Several rounds may be needed;
+// each lowers the follower's end or last epoch.
 func (h *logHistory) cut(d OffsetAndEpoch) int64 {
 	if d.Epoch == 0 {
 		return min(d.Offset, h.end)

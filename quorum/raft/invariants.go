@@ -2,7 +2,7 @@ package raft
 
 import "fmt"
 
-// before is what a step is compared with.
+// before is the state at the start of a step, for comparison with its end.
 type before struct {
 	state         ElectionState
 	role          Role
@@ -14,14 +14,14 @@ func (n *Node) observeState() before {
 	return before{state: n.state, role: n.role, highWatermark: n.highWatermark, committed: n.committed}
 }
 
-// broken ends everything over a bug: here or in the driver.
+// broken panics because of a bug in the core or in the driver.
 func (n *Node) broken(format string, args ...any) {
 	panic(fmt.Sprintf("raft invariant: "+format+" (node %s, %s, %+v, log end %d, flushed %d, high watermark %d)",
 		append(args, n.cfg.Self, n.role, n.state, n.log.end, n.flushed, n.highWatermark)...))
 }
 
-// check panics if a step did what no step may do: a bug here, never the world's fault. It is cheap and always on; what
-// costs more stands behind the build tag "invariants".
+// check panics if a step broke an invariant, which is always a bug and never caused by input. The
+// cheap checks are always on; the expensive ones need the build tag "invariants".
 func (n *Node) check(b before) {
 	if n.ready.Fatal != nil {
 		return

@@ -2,23 +2,25 @@ package raft
 
 import "slices"
 
-// What a follower does for the voter set: a voter tells the leader when its own entry is wrong, an observer with AutoJoin
-// asks to be made a voter, and all tell the leader when they have found it where its entry does not say. That goes before a
-// Fetch, one at a time, and not more often than every two fetch timeouts.
+// This file has the follower's side of voter set changes. A voter asks the leader to correct its own
+// entry. An observer with AutoJoin asks to become a voter. Any follower that reaches the leader at a
+// new address asks it to update its entry. These requests go before the next Fetch, one at a time, and
+// at most once in two fetch timeouts.
 
-// sendMembership sends what is due, if anything.
+// sendMembership sends a request about the voter set if one is due, and reports whether it did.
 func (n *Node) sendMembership() bool {
 	if n.role != Follower || !n.follower.hasFetched || n.cfg.Self.ID == None {
 		return false
 	}
 	if n.fetch.misses > 0 {
-		return false // the leader may be gone, and the search for the next one must not wait for this request
+		return false // the leader may be gone, and this request must not delay the search for the next one
 	}
 	r := n.membershipRequest()
 	if r == nil && !n.leaderMoved() {
 		return false
 	}
-	// Before the leader's epoch is committed it could only refuse, and our voter set may be an old one.
+	// Until the first record of its epoch commits, the leader would reject the request, and the local
+	// voter set may be outdated.
 	start, ok := n.log.startOf(n.state.Epoch)
 	if !ok || n.highWatermark <= start {
 		return false
@@ -43,12 +45,13 @@ func (n *Node) sendMembership() bool {
 	return true
 }
 
-// membershipRequest is what the leader should hear from this follower; nil if nothing.
+// membershipRequest returns the request that this follower has about its own entry, or nil.
 func (n *Node) membershipRequest() Request {
 	entry, known := n.voters.current().ByID(n.cfg.Self.ID)
 	switch version := n.voters.version(); {
 	case n.isVoter && version == 0:
-		// Static voters have no entry to correct. But the leader must know who we are before kraft.version can be raised.
+		// Static voters have no entry to correct, but the leader must know their directory ids before
+		// kraft.version can be raised.
 		if n.follower.updated || n.cfg.Self.DirectoryID.IsZero() {
 			return nil
 		}
@@ -57,19 +60,21 @@ func (n *Node) membershipRequest() Request {
 			return nil
 		}
 	case version == 0 || !n.cfg.AutoJoin || n.cfg.ObserverOnly || n.voters.had(n.cfg.Self):
-		// One that was a voter with this directory was removed by somebody, who would not like to see it back (KAFKA-19850).
+		// A replica that was a voter with this directory id was removed on purpose, and must not rejoin by
+		// itself (KAFKA-19850).
 		return nil
 	case known:
-		// Our place, under the directory of a disk that we lost.
+		// The voter set has this node id with the directory id of a lost disk. Remove that entry first.
 		return RemoveRaftVoterRequest{ClusterID: n.clusterID, Voter: entry.Key}
 	default:
-		// The answer comes when the record is appended: our next Fetch may be what commits it.
+		// Ask for the response at append time, because this replica's next Fetch may be needed for the commit.
 		return AddRaftVoterRequest{ClusterID: n.clusterID, Voter: n.cfg.Self, Endpoints: n.cfg.Endpoints}
 	}
 	return UpdateRaftVoterRequest{ClusterID: n.clusterID, Epoch: n.state.Epoch, Voter: n.ownEntry()}
 }
 
-// leaderMoved reports whether the leader says that it is elsewhere than its entry in the voter set does.
+// leaderMoved reports whether the leader advertises a different address than its entry in the voter
+// set has.
 func (n *Node) leaderMoved() bool {
 	entry, voter := n.voters.current().ByID(n.state.Leader)
 	said, ok := Find(n.leaderEndpoints, n.cfg.Listener)
@@ -77,11 +82,12 @@ func (n *Node) leaderMoved() bool {
 	return voter && ok && !said.same(known) && n.voters.version() > 0
 }
 
-// endpointProbe is the connection that is only used to find out who answers at an address.
+// endpointProbe is the destination id of the connection that only checks which member is at an
+// address.
 const endpointProbe NodeID = -1 << 30
 
-// confirmEndpoint is the leader's entry as it should be, once the leader has been found at the address that it advertises. Until then
-// that address is looked at, beside the one where the leader answers.
+// confirmEndpoint returns a request that updates the leader's entry, once the leader has responded at
+// its advertised address. Until then it probes that address on a separate connection and returns nil.
 func (n *Node) confirmEndpoint() Request {
 	entry, _ := n.voters.current().ByID(n.state.Leader)
 	said, _ := Find(n.leaderEndpoints, n.cfg.Listener)
@@ -96,7 +102,7 @@ func (n *Node) confirmEndpoint() Request {
 	return nil
 }
 
-// moved is a member's endpoints with another address for one listener.
+// moved returns a copy of endpoints with a new address for one listener.
 func moved(endpoints []Endpoint, to Endpoint) []Endpoint {
 	endpoints = slices.Clone(endpoints)
 	for i := range endpoints {
@@ -112,22 +118,23 @@ func (n *Node) onUpdateVoterResponse(c *conn, r UpdateRaftVoterResponse) {
 		r.Error, r.TopError = r.TopError, NoError // this RPC has one error code for both levels
 	}
 	if r.Error == InvalidRequest {
-		return // our endpoints are not to the leader's liking: no reason to die
+		return // the leader rejects these endpoints, which is not fatal
 	}
 	if !n.onCommon(c, &r.Header) || n.role != Follower {
 		return
 	}
 	switch r.Error {
 	case NoError:
-		// The record comes with the next fetches; if it is lost with its leader, the next one is told.
+		// The record arrives with a later Fetch. If the leader fails before that, the request is sent to the
+		// next leader.
 		n.follower.updated = true
 		n.follower.hasFetched = true
 		n.follower.timeout = n.fetchTimeout()
 	case UnsupportedVersion:
 		n.follower.updated = true
 		n.follower.timeout = n.fetchTimeout()
-	case RequestTimedOut: // another change is under way, which takes a moment
+	case RequestTimedOut: // another change is in progress: retry soon
 		n.follower.update = min(n.follower.update, n.now.Add(n.cfg.FetchTimeout/4))
-	default: // again when it is time; the next Fetch need not wait for that
+	default: // retry at the usual interval, without delaying the next Fetch
 	}
 }

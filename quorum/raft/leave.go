@@ -5,15 +5,17 @@ import (
 	"time"
 )
 
-// A leader leaves office by itself for four reasons besides a silent majority: its process is asked to stop, its disk is
-// nearly full, or far slower than the others', or the voters have committed a set without it. All begin a handoff. One
-// whose disk is full before its epoch is open resigns.
+// Apart from losing its majority, a leader steps down for four reasons: a shutdown, a nearly full
+// disk, a disk that is much slower than the others', or a committed voter set without it. Each starts
+// a handoff. A leader whose disk fills up before it has written the first record of its epoch resigns
+// at once.
 
-// defaultShutdownTimeout bounds a Shutdown that names no time.
+// defaultShutdownTimeout applies to a Shutdown without a timeout.
 const defaultShutdownTimeout = 5 * time.Second
 
-// onReserve: a full leader refuses appends and hands over to a voter that has room; a full follower drops what it gets and
-// campaigns last. Space back means service back.
+// onReserve handles a change of free disk space. Below the reserve, a leader rejects appends and hands
+// off to a voter that has space, and a follower drops fetched records and campaigns last. Both recover
+// as soon as there is space again.
 func (n *Node) onReserve(r Reserve) {
 	was := n.belowReserve
 	n.belowReserve, n.full = r.Below || r.Full, r.Full
@@ -52,13 +54,14 @@ func (n *Node) shortenElectionTimer() {
 	}
 }
 
-// diskHandoffAt is from when on the leader's disk makes it hand over to anybody fit; Never if it does not. A disk is slow if a
-// flush has run for a fetch timeout, while a majority of the others had all of it on disk in a third of the time. Without
-// such a majority nobody would be better; and of disks that are all slow one is rarely three times as slow as the rest.
+// diskHandoffAt returns when the leader should hand off because of its disk, or Never. A disk is slow
+// if a flush has run for a fetch timeout while a majority of the other voters stored the same records
+// in a third of that time. Without such a majority no voter would do better; and when all disks are
+// slow, one is rarely three times as slow as the rest.
 func (l *leaderState) diskHandoffAt(n *Node) Instant {
 	switch {
-	case n.highWatermark == Unknown || n.voters.offset() >= n.highWatermark: // no handoff begins before that is committed
-	case l.change != nil && !n.full: // the reserve is there for its record
+	case n.highWatermark == Unknown || n.voters.offset() >= n.highWatermark: // a handoff cannot start before the epoch and the voter set are committed
+	case l.change != nil && !n.full: // finish the voter change: its record fits into the reserve
 	case n.belowReserve:
 		return n.now
 	case n.flushing && n.flushed < n.log.end && n.highWatermark == n.log.end:
@@ -67,7 +70,8 @@ func (l *leaderState) diskHandoffAt(n *Node) Instant {
 	return Never
 }
 
-// leaveForDisk hands over if somebody is fit. It calls off a voter change whose record has no room.
+// leaveForDisk starts a handoff if a voter is eligible. It cancels a voter change whose record does
+// not fit on the disk.
 func (n *Node) leaveForDisk() {
 	l := n.leader
 	l.handoffRetry = n.now.Add(n.cfg.FetchTimeout)
@@ -78,14 +82,17 @@ func (n *Node) leaveForDisk() {
 	if l.change != nil {
 		n.endChange(refuseForHandoff(target))
 	}
-	// Not for long: the disk may be well again, or another the better target, when the next is due.
+	// Use a short timeout: by the next attempt the disk may have recovered, or another voter may be a
+	// better target.
 	n.beginHandoff(Handoff{CatchUpTimeout: n.cfg.FetchTimeout}, target)
 }
 
-// slowFactor is how many times as long as the others' a leader's flush must take before it hands over.
+// slowFactor is how many times slower than the other voters' a leader's flush must be to cause a
+// handoff.
 const slowFactor = 3
 
-// stopCampaign ends a candidacy that could not be used: the winner opens its epoch by a record. The vote stays given.
+// stopCampaign abandons a campaign on a full disk, since the winner must write a record to start its
+// epoch. The vote stays recorded.
 func (n *Node) stopCampaign() {
 	switch n.role {
 	case Prospective:
@@ -96,7 +103,7 @@ func (n *Node) stopCampaign() {
 	}
 }
 
-// onShutdown begins a graceful stop. Only a leader has anything to do first.
+// onShutdown starts a graceful stop. Only a leader has work to do first.
 func (n *Node) onShutdown(s Shutdown) {
 	timeout := s.Timeout
 	if timeout <= 0 {
@@ -119,8 +126,9 @@ func (n *Node) onShutdown(s Shutdown) {
 	}
 }
 
-// mustLeave reports whether the leader's office ends. A stopping leader waits until its epoch is settled: its votes may have
-// been under way when it was asked to stop, and a voter change that is under way is its to finish.
+// mustLeave reports whether the leader has to step down. A leader that is shutting down first commits
+// its epoch's first record, since it may have been elected after the shutdown began, and finishes any
+// voter change in progress.
 func (n *Node) mustLeave() bool {
 	switch {
 	case n.removed():
@@ -132,7 +140,7 @@ func (n *Node) mustLeave() bool {
 	return unopened || n.stopping && n.leader.change == nil && n.voters.offset() < n.highWatermark
 }
 
-// leave hands over, or resigns at once if nobody is fit to take over.
+// leave starts a handoff, or resigns at once if no voter is eligible.
 func (n *Node) leave() {
 	limit := n.cfg.FetchTimeout
 	if n.stopping {
@@ -147,8 +155,9 @@ func (n *Node) leave() {
 	n.becomeResigned(n.leader.successors(n, nil))
 }
 
-// maybeStop lets the process exit: an observer, a follower or a sole voter at once; a former leader when its last parked
-// write is answered and the gap is measured; anybody when time is up.
+// maybeStop lets the process exit. An observer, a follower or a sole voter exits at once. A former
+// leader exits when its parked writes are answered and the write gap is measured. Every replica exits
+// at the shutdown deadline.
 func (n *Node) maybeStop() {
 	if !n.stopping || n.stopped {
 		return
@@ -159,7 +168,7 @@ func (n *Node) maybeStop() {
 		case n.role == Leader && !n.alone():
 			return
 		case n.electable() && !n.alone() && n.role != Follower:
-			return // nobody leads yet: our vote may be needed
+			return // there is no leader yet, and this vote may be needed
 		case len(n.proposals.held) > 0 || len(n.proposals.appended) > 0:
 			return
 		case n.handoff.status.Phase == HandoffResigned && n.handoff.status.From == n.cfg.Self.ID && n.role == Follower:
@@ -167,7 +176,7 @@ func (n *Node) maybeStop() {
 		}
 	}
 	if n.role == Leader && !n.alone() {
-		n.becomeResigned(n.leader.successors(n, nil)) // out of time, but not without a word
+		n.becomeResigned(n.leader.successors(n, nil)) // out of time: at least notify the voters
 		n.sendEnd()
 	}
 	n.proposals.failAll(n)

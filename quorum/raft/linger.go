@@ -2,11 +2,12 @@ package raft
 
 import "slices"
 
-// A commit waits for one kind of answer only: new records for a voter. All other news may wait for Config.FetchLinger, so that
-// one answer carries much of it. A voter then learns the high watermark with the next records, which saves every second Fetch.
-// Observers are answered together, once in each interval.
+// Commits depend on only one kind of Fetch response: new records for a voter. All other updates may be
+// delayed by Config.FetchLinger, so that one response carries several. A voter then learns the high
+// watermark with the next records, which saves every second Fetch. All observers are served together,
+// once per interval.
 
-// serveParked tells every parked fetch that there are new records, or that the high watermark rose.
+// serveParked notifies every parked fetch of new records or a higher high watermark.
 func (l *leaderState) serveParked(n *Node) {
 	l.parked, l.scratch = l.scratch[:0], l.parked
 	for _, f := range l.scratch {
@@ -14,7 +15,7 @@ func (l *leaderState) serveParked(n *Node) {
 	}
 }
 
-// notify answers a fetch for which there is news, or parks it for as long as the news can wait.
+// notify responds to a fetch that has an update, or parks it for as long as the update can wait.
 func (l *leaderState) notify(n *Node, f parkedFetch) {
 	f.lingers, f.deadline = true, min(f.deadline, l.notifyAt(n, &f))
 	if n.now >= f.deadline {
@@ -24,14 +25,14 @@ func (l *leaderState) notify(n *Node, f parkedFetch) {
 	l.parked = append(l.parked, f)
 }
 
-// notifyAt is when a fetch must get its news.
+// notifyAt returns when a fetch must receive its update.
 func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 	linger := Instant(n.cfg.FetchLinger)
 	switch {
 	case linger == 0, l.change != nil, n.handoff.active(), n.stopping:
 		return n.now
 	case f.highWatermark <= max(l.epochStart, n.voters.offset()):
-		return n.now // the last leader's clients wait for the first commit, and a voter for that of its own removal
+		return n.now // the previous leader's clients wait for the first commit, and a removed voter for the commit of its removal
 	}
 	if p := l.voter(f.replica); p != nil {
 		if f.offset < n.log.end {
@@ -47,13 +48,14 @@ func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 	return (l.observers[i].served/interval + 1) * interval
 }
 
-// The interval grows with the number of observers, so that the answers of a second do not.
+// The interval grows with the number of observers, which keeps the number of responses per second
+// constant.
 const (
 	observersALinger = 20
 	lingersMax       = 10
 )
 
-// endLinger answers the fetches whose news waits. The leader may be gone before their time is over.
+// endLinger sends all delayed updates, because the leader may exit before they are due.
 func (l *leaderState) endLinger(n *Node) {
 	l.parked = slices.DeleteFunc(l.parked, func(f parkedFetch) bool {
 		if f.lingers {
@@ -63,11 +65,11 @@ func (l *leaderState) endLinger(n *Node) {
 	})
 }
 
-// lingersAFlush is how many lingers lie between two flushes that nobody waits for.
+// lingersAFlush is the interval between flushes that no commit waits for, in multiples of FetchLinger.
 const lingersAFlush = 20
 
-// flushLingers reports whether the next flush can wait. No commit counts on the disk of a replica that can never vote, and voters
-// may share that disk.
+// flushLingers reports whether the next flush can be delayed. No commit depends on the disk of a
+// replica that can never vote, and voters may share that disk.
 func (n *Node) flushLingers() bool {
 	due := n.flushBegan.Add(lingersAFlush * n.cfg.FetchLinger)
 	if !n.cfg.ObserverOnly || n.electable() || n.role != Follower || len(n.proposals.appended) > 0 ||

@@ -6,22 +6,23 @@ import (
 	"time"
 )
 
-// Changes of the voter set, on the leader (KIP-853). Each adds, removes or rewrites one voter, so that the majorities of the
-// old set and the new one overlap; and there is one at a time, since two such steps together may not.
+// This file has the leader's side of voter set changes (KIP-853). Each change adds, removes or updates
+// one voter, so that any majority of the old set overlaps any majority of the new one. Only one change
+// runs at a time, because two such steps together may not overlap.
 
-// change is the one change of the voter set that may be under way.
+// change is the voter set change in progress.
 type change struct {
 	id          RequestID
 	kind        ChangeKind
-	voter       Voter    // of a removal only the key, of an upgrade nothing
-	voters      VoterSet // of an upgrade: the set that the static voters become
-	early       bool     // answered when it is appended
-	conditional bool     // of ChangeVoters
-	replaces    bool     // a removal: asked for by one that wants the voter's place
+	voter       Voter    // only the key for a removal; empty for an upgrade
+	voters      VoterSet // for an upgrade: the set that the static voters become
+	early       bool     // respond when the record is appended, not when it commits
+	conditional bool     // requested by ChangeVoters
+	replaces    bool     // a removal requested by a replica that wants to replace the voter
 	offset      int64    // of its record; Unknown before it has one
-	held        bool     // the record waits for a place in the log
+	held        bool     // the record waits to be appended
 	deadline    Instant
-	limit       Instant // of the request, while deadline ends the wait for a voter's silence
+	limit       Instant // the request's deadline, while the field deadline is used by awaitsSilence
 }
 
 // refusal says why a request cannot be granted; the zero refusal is none.
@@ -44,13 +45,15 @@ func (n *Node) onRemoveVoter(in Inbound, r RemoveRaftVoterRequest) {
 	n.onChange(r.ClusterID, c)
 }
 
-// awaitsSilence waits, before a voter makes way for one that has its node id on another disk, until it has been silent for a fetch
-// timeout. If it fetches it is alive, and somebody has copied its node id. Of the time before its office a leader knows nothing.
+// awaitsSilence delays the removal of a voter by a replica with the same node id and another disk,
+// until the voter has been silent for a fetch timeout. If the voter fetches meanwhile, it is alive and
+// its node id was copied. Silence counts from the leader's election at the earliest. It returns true
+// if it has taken over the request.
 func (n *Node) awaitsSilence(c *change) bool {
 	p := n.leader.voter(c.voter.Key)
 	last := n.leader.began
 	if p != nil {
-		last = max(last, p.lastFetch, p.heard) // it may be at a snapshot
+		last = max(last, p.lastFetch, p.heard) // heard also covers snapshot downloads
 	}
 	switch {
 	case !c.replaces:
@@ -67,7 +70,7 @@ func (n *Node) awaitsSilence(c *change) bool {
 	return true
 }
 
-// alive ends the wait for a voter to be silent.
+// alive rejects a pending replacement of a voter that has just sent a request.
 func (n *Node) alive(p *progress) {
 	if c := n.leader.change; c != nil && c.replaces && c.probing() && c.voter.Key == p.key {
 		n.endChange(refuseRunningVoter(c))
@@ -78,8 +81,8 @@ func refuseRunningVoter(c *change) refusal {
 	return refuse(RequestTimedOut, "node %s is a voter and runs: a process on another disk cannot take its place", c.voter.Key)
 }
 
-// sentByReplacement reports whether a request comes from a replica that has this node id and is no voter. One whose disk was lost
-// asks so for its old place; one that was started with a copied node.id does, too.
+// sentByReplacement reports whether a request comes from a non-voter with this node id. That is either
+// a member that lost its disk and wants its old place, or a process started with a copied node.id.
 func (l *leaderState) sentByReplacement(in Inbound, id NodeID) bool {
 	if in.From != nil {
 		return in.From.Key.ID == id && l.voter(in.From.Key) == nil
@@ -101,7 +104,7 @@ func (n *Node) onUpdateVoter(id RequestID, r UpdateRaftVoterRequest) {
 	n.onChange(r.ClusterID, c)
 }
 
-// onChange begins a change of one voter, or says why not.
+// onChange starts a change of one voter, or rejects it.
 func (n *Node) onChange(cluster *string, c *change) {
 	why := n.refuseChange(cluster, c)
 	switch {
@@ -127,8 +130,9 @@ func (n *Node) onChange(cluster *string, c *change) {
 	}
 }
 
-// onEndpointConfirmed lets a follower say where it has found this leader. The voter set then says so, too. The leader's own word is not
-// enough: others may find somebody else at the address that it advertises.
+// onEndpointConfirmed updates the leader's own entry after a follower has reached it at its advertised
+// address. The leader cannot confirm that itself: for other members the address may lead to a
+// different process.
 func (n *Node) onEndpointConfirmed(c *change) {
 	found, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 	own, _ := Find(n.cfg.Endpoints, n.cfg.Listener)
@@ -141,8 +145,8 @@ func (n *Node) onEndpointConfirmed(c *change) {
 	n.hold(c)
 }
 
-// updated counts a voter's word on itself for check-quorum, as Kafka does. One that gets into the log starts a new window
-// anyway.
+// updated counts a voter's UpdateRaftVoter for check-quorum, as Kafka does. An update that is appended
+// restarts the window anyway.
 func (n *Node) updated(c *change) {
 	if p := n.leader.voter(c.voter.Key); p != nil {
 		n.leader.markSeen(n, p)
@@ -153,14 +157,14 @@ func (n *Node) updated(c *change) {
 func (n *Node) upToDate(v Voter) bool {
 	if n.voters.version() == 0 {
 		known, ok := n.leader.known.ByID(v.Key.ID)
-		return v.Key.DirectoryID.IsZero() || ok && sameVoter(known, v) // one without a directory cannot be upgraded anyway
+		return v.Key.DirectoryID.IsZero() || ok && sameVoter(known, v) // a voter without a directory id cannot be upgraded anyway
 	}
 	current, _ := n.voters.current().ByID(v.Key.ID)
 	return sameVoter(current, v)
 }
 
-// refuseChange judges a change of one voter before anything is done for it. Kafka's tools send no cluster id, which is
-// accepted here.
+// refuseChange validates a change of one voter. It accepts a missing cluster id, because Kafka's tools
+// send none.
 func (n *Node) refuseChange(cluster *string, c *change) refusal {
 	if cluster != nil && *cluster != n.cfg.ClusterID {
 		return refuse(InconsistentClusterID, "cluster id %s: this is cluster %s", *cluster, n.cfg.ClusterID)
@@ -193,7 +197,7 @@ func (n *Node) refuseChange(cluster *string, c *change) refusal {
 	return n.refuseVoter(c)
 }
 
-// refuseVoter compares a change with the voters in force.
+// refuseVoter checks a change against the current voter set.
 func (n *Node) refuseVoter(c *change) refusal {
 	key, set := c.voter.Key, n.voters.current()
 	switch current, known := set.ByID(key.ID); {
@@ -223,7 +227,7 @@ func (n *Node) refuseNonLeader() refusal {
 	return refuse(NotLeaderOrFollower, "node %d does not lead, nor does it know who does: ask again when a leader is elected", n.cfg.Self.ID)
 }
 
-// refuseNow says why the leader can begin no change at this moment; a later request may succeed.
+// refuseNow returns why the leader cannot start a change at this moment. A later request may succeed.
 func (n *Node) refuseNow(kind ChangeKind) refusal {
 	switch c := n.leader.change; {
 	case c != nil && !c.yields(kind):
@@ -243,9 +247,9 @@ func refuseForHandoff(target ReplicaKey) refusal {
 	return refuse(RequestTimedOut, "the lead is being handed over to node %d: ask it", target.ID)
 }
 
-// refuseNewcomer says why a replica is not fit to become a voter. A new voter counts at once, and until it has caught up
-// every commit may have to wait for it. So it must have had all of the log a fetch timeout ago or later, unlike in Kafka,
-// where once in its life is enough.
+// refuseNewcomer returns why a replica cannot become a voter. A new voter counts at once, and commits
+// may have to wait until it has caught up. So it must have been caught up within the last fetch
+// timeout. In Kafka it is enough to have been caught up once.
 func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 	i, known := n.leader.observer(key)
 	if !known {
@@ -261,8 +265,9 @@ func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 	return refusal{}
 }
 
-// probe asks the voter's endpoint for its kraft.version range. Only what answers may enter a voter set, which is in force
-// at once: an address nobody can reach would make the next election impossible (KAFKA-20661).
+// probe requests the kraft.version range from the voter's endpoint. An endpoint must respond before it
+// enters the voter set, which takes effect at once: an unreachable address could make the next
+// election impossible (KAFKA-20661).
 func (n *Node) probe(c *change) refusal {
 	e, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 	to := n.conn(c.voter.Key.ID)
@@ -271,13 +276,13 @@ func (n *Node) probe(c *change) refusal {
 	}
 	n.beginChange(c)
 	if c.kind == ChangeUpdate {
-		c.deadline = min(c.deadline, n.now.Add(n.cfg.FetchTimeout/2)) // the voter's next Fetch waits behind its request
+		c.deadline = min(c.deadline, n.now.Add(n.cfg.FetchTimeout/2)) // the voter sends no Fetch until it has the response
 	}
 	n.transmit(to, e, ApiVersionsRequest{})
 	return refusal{}
 }
 
-// onApiVersions ends the probe of an endpoint; r is nil if it failed.
+// onApiVersions completes the probe of an endpoint. r is nil if the probe failed.
 func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Failure) {
 	if n.role != Leader || n.leader.change == nil {
 		return
@@ -325,8 +330,9 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	}
 }
 
-// yields reports whether the change makes way for one of another kind. What a person asks for goes before a voter's own
-// correction that is still being probed: one with an unreachable address comes again and again.
+// yields reports whether the change gives way to one of another kind. An administrator's request
+// overrides a voter's own update that is still being probed, because a voter with an unreachable
+// address keeps retrying.
 func (c *change) yields(to ChangeKind) bool {
 	return c.kind == ChangeUpdate && to != ChangeUpdate && c.probing()
 }
@@ -342,8 +348,8 @@ func (n *Node) beginChange(c *change) {
 	n.leader.change = c
 }
 
-// hold puts the record of the change before the writes that wait for a place in the log. The flush of the last group may
-// keep it waiting.
+// hold queues the change's record ahead of the waiting proposals. It may still have to wait for the
+// running flush.
 func (n *Node) hold(c *change) {
 	set := n.voters.current()
 	var records []ControlRecord
@@ -359,8 +365,8 @@ func (n *Node) hold(c *change) {
 	n.proposals.jump(records)
 }
 
-// changeAppended notes that the record of the change stands in the log, and answers those who need not wait for the commit:
-// a voter's next Fetch may be what commits its update.
+// changeAppended records that the change is in the log, and responds if the requester does not wait
+// for the commit. A voter's next Fetch may be needed to commit its own update.
 func (n *Node) changeAppended() {
 	c := n.leader.change
 	if c == nil || !c.held {
@@ -379,8 +385,8 @@ func (n *Node) changeCommitted() {
 	}
 }
 
-// endChange forgets the change and says how it went. A record without a place in the log is withdrawn, so that nothing
-// comes of a change that was called off; one that has its place stays there, and may be committed later.
+// endChange finishes the change and responds to its request. A record that is not appended yet is
+// withdrawn, so that a cancelled change has no effect. An appended record stays, and may still commit.
 func (n *Node) endChange(why refusal) {
 	c := n.leader.change
 	n.leader.change = nil
@@ -396,7 +402,7 @@ func (n *Node) endChange(why refusal) {
 // changeTimedOut ends the change at its deadline.
 func (n *Node) changeTimedOut() {
 	switch c := n.leader.change; {
-	case c.replaces && c.probing(): // the voter is gone
+	case c.replaces && c.probing(): // the voter has stayed silent
 		c.deadline = max(c.limit, n.now.Add(n.cfg.RetryBackoff))
 		n.hold(c)
 	case c.offset != Unknown:
@@ -409,7 +415,7 @@ func (n *Node) changeTimedOut() {
 	}
 }
 
-// abandonChange answers for the change of a leader that has left office.
+// abandonChange responds to the pending change of a replica that is no longer the leader.
 func (n *Node) abandonChange(c *change) {
 	switch {
 	case c == nil || c.offset != Unknown && c.early:
@@ -450,8 +456,9 @@ func (c *change) String() string {
 	return "the upgrade of kraft.version"
 }
 
-// onUpgrade raises kraft.version from 0 to 1. The static voters have told this leader who they are; from then on the set
-// is what the log says, and what the configuration says is ignored on every node.
+// onUpgrade raises kraft.version from 0 to 1, once all static voters have reported their directory ids
+// to this leader. From then on the log defines the voter set, and every node ignores the configured
+// one.
 func (n *Node) onUpgrade(u UpgradeKRaft) {
 	c := &change{id: u.ID, kind: ChangeUpgrade, voter: Voter{Key: NoReplica}}
 	current := n.voters.version()
@@ -480,7 +487,8 @@ func (n *Node) onUpgrade(u UpgradeKRaft) {
 	n.hold(c)
 }
 
-// upgradedVoters is the voter set that the static voters become: each with what it told this leader of itself.
+// upgradedVoters builds the voter set from the entries that the static voters have reported to this
+// leader.
 func (n *Node) upgradedVoters(version int16) (VoterSet, refusal) {
 	var set VoterSet
 	for _, v := range n.voters.current() {

@@ -9,15 +9,16 @@ import (
 )
 
 const (
-	// maxGroup bounds what may lie in the log unsynced: one batch group (also Kafka's largest batch).
+	// maxGroup limits the unsynced bytes in the log to one batch group. It is also Kafka's largest batch.
 	maxGroup = 8 << 20
-	// maxHeld bounds the bytes that wait for a place in the log, whether anybody still waits for their answer or not.
+	// maxHeld limits the bytes of proposals waiting to be appended, including those whose clients have
+	// timed out.
 	maxHeld = 8 * maxGroup
 	// observerSession is how long the leader remembers an observer that does not fetch.
 	observerSession = 5 * time.Minute
-	// parkTime is how long writes wait for the next leader once this one has left office.
+	// parkTime is how long a former leader keeps pending writes while it waits for the next leader.
 	parkTime = 3 * time.Second
-	// maxParkedFetches bounds readers without an identity; a replica has at most one fetch parked.
+	// maxParkedFetches limits parked fetches of anonymous readers. A replica has at most one parked fetch.
 	maxParkedFetches = 1024
 )
 
@@ -29,7 +30,7 @@ type Node struct {
 
 	role    Role
 	state   ElectionState // what quorum-state holds once the pending Persist is done
-	saved   ElectionState // what the last Persist said
+	saved   ElectionState // the value of the last Ready.Persist
 	isVoter bool          // by the newest voter set, committed or not
 
 	log        logHistory
@@ -38,30 +39,31 @@ type Node struct {
 	flushing   bool
 	flushBegan Instant
 	unsynced   int // bytes appended since the last flush ended
-	inFlush    int // of them, those that the flush in flight covers
+	inFlush    int // the part of unsynced that the running flush covers
 
 	persistBegan Instant
 	persistTook  time.Duration // the last one; 0: no time to speak of
 
 	voters        voterHistory
-	highWatermark int64 // Unknown on a new leader until its epoch start commits
-	committed     int64 // the largest high watermark ever known here; what lies below is never truncated
-	// missingCommitted is the end of what the leader says is committed, if this log does not reach it; else zero. Each log that may win an
-	// election has all of that: who has less is not voted for, and does not campaign. It matters where a disk has gone back, for
-	// then those who lack committed records could be a majority.
+	highWatermark int64 // Unknown on a new leader until the first record of its epoch commits
+	committed     int64 // the largest high watermark that this process has known; records below it are never truncated
+	// missingCommitted is the leader's high watermark if this log does not reach it, else zero. The
+	// replica neither votes for a shorter log nor campaigns with one. This matters after a disk rollback,
+	// when the voters that lack committed records could be a majority.
 	missingCommitted OffsetAndEpoch
-	savedMissing     OffsetAndEpoch // what the last Ready.Lacks said
-	learnedCommitted bool           // a leader has told this process its high watermark
+	savedMissing     OffsetAndEpoch // the value of the last Ready.Lacks
+	learnedCommitted bool           // this process has received a high watermark from a leader
 	ownEpochs        ownEpochs
 
-	// Leader as others reach it: what messages told, else its entry in the voter set. Empty if only its id is known.
+	// leaderEndpoints come from messages, else from the leader's entry in the voter set. They are empty if
+	// only the leader's id is known.
 	leaderEndpoints []Endpoint
-	distrustUntil   Instant   // the leader of this epoch is not followed before
-	contradiction   string    // … since it contradicts what is committed here
-	foreignLeader   string    // whose claim to lead was refused last
-	rollback        *WentBack // the last voter that came back with less than it had: a follower of this replica, or this replica
-	refusedSince    Instant   // our leader has refused all requests since, long pauses left out; Unknown
-	refusedLast     Instant   // when it refused last
+	distrustUntil   Instant   // this epoch's leader is not followed before this instant
+	contradiction   string    // how that leader contradicts locally committed records
+	foreignLeader   string    // the last leadership claim that was rejected
+	rollback        *WentBack // the last voter whose disk was rolled back: a follower of this replica, or this replica
+	refusedSince    Instant   // the leader has rejected every request since then, not counting long pauses; Unknown if it has not
+	refusedLast     Instant   // the time of the last rejection
 	election        Instant   // election timer of Unattached, Prospective, Candidate, Resigned; Never for observers
 
 	follower  followerState // Follower
@@ -81,8 +83,8 @@ type Node struct {
 	lastCorrelation Correlation
 
 	belowReserve bool
-	full         bool    // and without room even to open an epoch
-	shutdown     Instant // when to stop at the latest; Never if nobody asked
+	full         bool    // there is no space even for the first record of an epoch
+	shutdown     Instant // the deadline of a graceful stop; Never if none was requested
 	stopping     bool
 	stopped      bool
 	elections    ElectionCounts
@@ -90,10 +92,11 @@ type Node struct {
 	deadline Instant
 	ready    Ready
 	taken    bool // Ready was handed out and not yet advanced
-	dead     bool // a Fatal was handed out: the node does nothing any more
+	dead     bool // a Fatal was handed out: the node ignores all further events
 }
 
-// New returns a Node that has just started with what storage recovered. The first Ready holds the start-up work.
+// New returns a Node that starts from the state that storage recovered. The first Ready holds the
+// start-up work.
 func New(cfg Config, now Instant) (*Node, error) {
 	history, err := newLogHistory(cfg.Log)
 	if err != nil {
@@ -135,7 +138,7 @@ func New(cfg Config, now Instant) (*Node, error) {
 		}
 		n.cfg.Bootstrap = slices.DeleteFunc(slices.Clone(n.cfg.Bootstrap), named)
 	}
-	n.saved.Epoch = -1 // write the start-up state back, whatever it is
+	n.saved.Epoch = -1 // force a Persist of the start-up state
 	n.start()
 	n.settle()
 	if n.ready.Fatal != nil {
@@ -144,8 +147,8 @@ func New(cfg Config, now Instant) (*Node, error) {
 	return n, nil
 }
 
-// Step tells the node what happened. The driver calls Ready, does its work and calls Advance before the next Step. Of
-// several events at one moment all are known before anything is done about them.
+// Step applies events to the node. The driver must call Ready, do its work and call Advance before the
+// next Step. If there are several events, the node applies all of them before it sends anything.
 func (n *Node) Step(now Instant, events ...Event) {
 	if n.taken {
 		panic("raft: Step before Advance: the work of the last Ready is not done")
@@ -210,8 +213,8 @@ func (n *Node) happen(ev Event) {
 	}
 }
 
-// settle brings everything that follows from an event to rest: what waits for an offset, a flush or a moment, then what
-// must be sent, then the instant of the next wake-up.
+// settle finishes a step. It completes whatever waited for an offset, a flush or a time, queues the
+// requests that are due, and computes the next deadline.
 func (n *Node) settle() {
 	if n.ready.Fatal != nil {
 		n.dead, n.deadline = true, Never
@@ -239,7 +242,8 @@ func (n *Node) settle() {
 // wake makes sure that the next Deadline is not later than at.
 func (n *Node) wake(at Instant) { n.deadline = min(n.deadline, at) }
 
-// wakeForTimers adds the timers of the current role. A timer without an action here must not count: it would spin.
+// wakeForTimers adds the timers of the current role to the deadline. A timer whose expiry would do
+// nothing must be left out, or the driver would spin.
 func (n *Node) wakeForTimers() {
 	switch n.role {
 	case Unattached, Prospective, Candidate, Resigned:
@@ -257,10 +261,10 @@ func (n *Node) wakeForTimers() {
 	n.wake(n.shutdown)
 }
 
-// mayElect reports whether an expired timer may start an election: not one of an observer, not while stopping, not without
-// room to open an epoch, not while the log's tail is not on disk, which no vote is asked for (sendVotes), not without all
-// that is known to be committed, and not in the last epoch. Its timers run on meanwhile, so once nothing is in the way it goes
-// at once.
+// mayElect reports whether an expired timer may start an election. It may not on an observer, during
+// shutdown, on a full disk, before the log is flushed (see sendVotes), while committed records are
+// missing, or in the last epoch. Timers keep running meanwhile, so the election starts as soon as the
+// obstacle is gone.
 func (n *Node) mayElect() bool {
 	return n.electable() && !n.stopping && !n.full && n.flushed == n.log.end && n.reaches(n.missingCommitted) && n.state.Epoch < maxEpoch
 }
@@ -290,7 +294,7 @@ func (n *Node) onDeadline() {
 			n.becomeUnattached(n.state.Epoch+1, None)
 			n.becomeProspective(causeTimer)
 		case !n.electable():
-			n.becomeUnattached(n.state.Epoch, n.state.Leader) // removed: whoever leads next is found by fetching
+			n.becomeUnattached(n.state.Epoch, n.state.Leader) // no longer a voter: find the next leader by fetching
 		}
 	case Follower:
 		if n.mayElect() && n.now >= n.follower.timeout {
@@ -301,7 +305,7 @@ func (n *Node) onDeadline() {
 	}
 }
 
-// onInbound serves a request of a peer, by any role.
+// onInbound serves a peer's request in any role.
 func (n *Node) onInbound(in Inbound) {
 	if p := in.From; p != nil && p.Address.Host != "" {
 		n.onLocated(Located{Members: []Peer{*p}})
@@ -325,7 +329,7 @@ func (n *Node) onInbound(in Inbound) {
 		n.onRemoveVoter(in, r)
 	case DescribeQuorumRequest:
 		n.answer(in.ID, n.describe())
-	case ApiVersionsRequest: // only ever sent; a driver answers it without the core
+	case ApiVersionsRequest: // the driver normally responds to it without the core
 		n.answer(in.ID, ApiVersionsResponse{Error: UnsupportedVersion})
 	default:
 		panic(fmt.Sprintf("raft: unknown request %T", r))
@@ -336,13 +340,14 @@ func (n *Node) answer(id RequestID, result any) {
 	n.ready.Answers = append(n.ready.Answers, Answer{ID: id, Result: result})
 }
 
-// header fills what all responses to peers carry. A resigned replica names itself here, as Kafka does: it is the leader
-// of its epoch for ever, though it serves nothing.
+// header builds the header of a response to a peer. A resigned replica still names itself as leader,
+// as in Kafka: it remains the leader of that epoch although it serves no requests.
 func (n *Node) header(code ErrorCode) Header {
 	return Header{Error: code, Epoch: n.state.Epoch, Leader: n.state.Leader, LeaderEndpoints: n.knownEndpoints()}
 }
 
-// knownEndpoints are all listeners known of the leader. A message may have told fewer than the voter set holds.
+// knownEndpoints returns the leader's listeners from the last message or from the voter set, whichever
+// lists more.
 func (n *Node) knownEndpoints() []Endpoint {
 	switch n.state.Leader {
 	case None:
@@ -357,7 +362,7 @@ func (n *Node) knownEndpoints() []Endpoint {
 	return n.leaderEndpoints
 }
 
-// refuseCluster judges the cluster id of a peer's request.
+// refuseCluster checks the cluster id of a peer's request.
 func (n *Node) refuseCluster(id *string) ErrorCode {
 	switch {
 	case id == nil && n.cfg.RequireID:
@@ -368,7 +373,7 @@ func (n *Node) refuseCluster(id *string) ErrorCode {
 	return NoError
 }
 
-// topError is the header of an answer that says nothing else.
+// topError is the header of a response that contains only a top-level error.
 func topError(code ErrorCode) Header { return Header{TopError: code, Leader: None} }
 
 func (n *Node) fatal(reason FatalReason, format string, args ...any) {
@@ -377,15 +382,16 @@ func (n *Node) fatal(reason FatalReason, format string, args ...any) {
 	}
 }
 
-// onFlushed takes note of what is durable. Votes for the high watermark, fetches and acknowledgements wait for it.
+// onFlushed records how much of the log is durable. The high watermark, fetches and acknowledgements
+// wait for it.
 func (n *Node) onFlushed(f Flushed) {
 	if n.flushing {
 		n.flushing = false
-		n.persistTook = min(n.persistTook, 2*time.Duration(n.now-n.flushBegan)) // it is two fsyncs, and the disk may be faster by now
+		n.persistTook = min(n.persistTook, 2*time.Duration(n.now-n.flushBegan)) // a Persist is two fsyncs, and the disk may be faster now
 		n.unsynced, n.inFlush = n.unsynced-n.inFlush, 0
 	}
 	if f.Generation != n.generation {
-		return // the log was cut since: its end then says nothing about the log of now
+		return // the log was truncated during the flush, so End refers to records that are gone
 	}
 	if end := min(f.End, n.log.end); end > n.flushed {
 		n.flushed = end
@@ -398,13 +404,13 @@ func (n *Node) onFlushed(f Flushed) {
 	}
 }
 
-// longestPersist bounds what is believed of how long a Persist took, two fsyncs: the machine may have slept meanwhile.
+// longestPersist caps the measured duration of a Persist, in case the machine was suspended during it.
 const longestPersist = 10 * time.Second
 
-// onPersisted restarts the patience with others that began before a vote, or who leads, was on disk. Nobody could be asked
-// or heard until then; and what took us a while to write down takes others as long (randomElectionTimeout,
-// resetCheckQuorum), or each candidate would give up before it could be answered, for ever. Once the disk is quick again
-// that is over.
+// onPersisted restarts the timers after a slow write of quorum-state, during which the node could
+// neither send nor receive. It also assumes that the other voters' disks are as slow, and lengthens
+// the election and check-quorum timeouts. Otherwise every candidate would time out before a vote could
+// reach it. A fast write ends the extension.
 func (n *Node) onPersisted() {
 	before := n.persistTook
 	n.persistTook = min(time.Duration(n.now-n.persistBegan), longestPersist)
@@ -431,7 +437,7 @@ func (n *Node) onPersisted() {
 	}
 }
 
-// startFlush asks for a flush if there is something to flush and none is running. It runs beside everything else.
+// startFlush requests a background flush if there are unsynced records and no flush is running.
 func (n *Node) startFlush() {
 	if !n.flushing && n.flushed < n.log.end && !n.flushLingers() {
 		n.flushing, n.inFlush, n.flushBegan = true, n.unsynced, n.now
@@ -439,14 +445,14 @@ func (n *Node) startFlush() {
 	}
 }
 
-// append books batches that the Ready will write. Their epochs are assigned already.
+// append records batches that the Ready will write. Their epochs are already assigned.
 func (n *Node) append(a Append, bytes int) {
 	n.log.end = a.Last + 1
 	n.unsynced += bytes
 	n.ready.Appends = append(n.ready.Appends, a)
 }
 
-// truncate cuts the log, and the voter sets learnt from what is cut.
+// truncate cuts the log and drops the voter sets in the removed records.
 func (n *Node) truncate(end int64) {
 	if len(n.ready.Appends) > 0 {
 		panic("raft: Truncate after Appends in one Ready: the driver must call Ready after each Step")
@@ -457,7 +463,7 @@ func (n *Node) truncate(end int64) {
 		return
 	}
 	if before := n.log.position(); end >= before.Offset {
-		n.log.truncate(end) // at most an epoch whose leader never wrote goes: the checkpoint must forget it as well
+		n.log.truncate(end) // may only drop an epoch without records, which the driver must drop too
 		if n.log.position() == before {
 			return
 		}
@@ -475,8 +481,8 @@ func (n *Node) truncate(end int64) {
 	n.failTruncated(end)
 }
 
-// everCommitted is the offset below which all was committed, as far as this process or those before it knew. Nobody may take
-// that away.
+// everCommitted is the highest high watermark known to this process or an earlier one on this disk.
+// Records below it must never be removed.
 func (n *Node) everCommitted() int64 { return max(n.committed, n.cfg.Log.Committed) }
 
 // raiseHighWatermark publishes a new high watermark.
@@ -499,7 +505,7 @@ func (n *Node) Ready() Ready {
 	return n.ready
 }
 
-// Advance tells that the work of the last Ready is done; its flush need only have begun.
+// Advance reports that the work of the last Ready is done. Its flush only needs to have started.
 func (n *Node) Advance() {
 	n.taken = false
 	r := &n.ready

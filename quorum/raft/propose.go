@@ -2,7 +2,7 @@ package raft
 
 import "slices"
 
-// proposal is a batch that has no place in the log yet: of a client, or a control batch of our own.
+// proposal is a batch that is not in the log yet: a client's batch, or the leader's own control batch.
 type proposal struct {
 	id      RequestID
 	records int32
@@ -10,31 +10,34 @@ type proposal struct {
 	control []ControlRecord // set for a control batch
 }
 
-// pendingAppend is a batch of a client in the log that is not committed yet, or a duplicate waiting for its original.
+// pendingAppend is a client's batch that is appended but not committed, or a retry that waits for such
+// a batch.
 type pendingAppend struct {
 	id         RequestID
 	base, last int64
 	epoch      Epoch
 }
 
-// proposals holds what clients wait for. It outlives the lead: what was appended under it may still be committed by the
-// next leader, and then its sender must hear of success. Whatever is unsure is answered with NOT_LEADER_OR_FOLLOWER, which
-// an idempotent producer answers with a retry.
+// proposals holds the writes that clients wait for. It outlives leadership: the next leader may still
+// commit a batch that this one appended, and the client must then be told that it succeeded. Writes
+// with an unknown result get NOT_LEADER_OR_FOLLOWER, which an idempotent producer retries.
 type proposals struct {
 	held        []proposal
 	heldBytes   int
 	lingerUntil Instant
 	appended    []pendingAppend // by last offset
-	parkUntil   Instant         // Never, or when those of a former leader are given up
+	parkUntil   Instant         // when a former leader gives up its pending writes; Never otherwise
 }
 
+// onPropose queues a client's batch for releaseHeld, or rejects it. A replica that has just lost leadership still queues
+// batches (see parking), and redirects them when it knows its successor.
 func (n *Node) onPropose(p Propose) {
 	code := NoError
 	switch {
 	case n.role != Leader && !n.parking():
 		code = NotLeaderOrFollower
 	case n.stopping && n.role == Leader && n.alone():
-		code = NotLeaderOrFollower // it answers what it has and goes
+		code = NotLeaderOrFollower // it only finishes its pending writes before it exits
 	case n.belowReserve:
 		code = KafkaStorageError
 	case p.Records < 1 || p.Bytes < 0:
@@ -58,13 +61,13 @@ func (n *Node) onPropose(p Propose) {
 
 func (q *proposals) full(n *Node) bool { return len(q.held)+len(q.appended) >= n.cfg.MaxPending }
 
-// parking reports whether this replica has just left office and no successor is known: clients wait for the successor's
-// name rather than being sent round in circles.
+// parking reports whether this replica has just lost leadership and knows no successor. Clients then
+// wait until it can name the new leader, instead of being redirected in circles.
 func (n *Node) parking() bool {
 	return n.proposals.parkUntil != Never && n.role != Follower && n.role != Leader
 }
 
-// onAwait lets a duplicate wait for its original.
+// onAwait lets a producer's retry wait for the original batch to commit.
 func (n *Node) onAwait(a Await) {
 	q := &n.proposals
 	epoch, stored := n.log.at(a.LastOffset)
@@ -85,17 +88,18 @@ func (n *Node) onAwait(a Await) {
 	n.answer(a.ID, ProposeResult{Header: n.clientHeader(NotLeaderOrFollower), BaseOffset: Unknown})
 }
 
-// acknowledged is the offset below which writes may be answered: committed, and on our own disk too.
+// acknowledged is the offset below which writes may be acknowledged: they are committed and on the
+// local disk.
 func (n *Node) acknowledged() int64 { return min(n.highWatermark, n.flushed) }
 
-// open puts the control batch that opens an epoch before everything else.
+// open queues the control batch that starts an epoch ahead of all proposals.
 func (q *proposals) open(n *Node, records []ControlRecord) {
 	q.jump(records)
 	q.parkUntil = Never
 	q.lingerUntil = n.now
 }
 
-// jump lets a control batch go before everything that waits, and without waiting for company.
+// jump queues a control batch ahead of all proposals. It does not wait for AppendLinger.
 func (q *proposals) jump(records []ControlRecord) {
 	q.held = slices.Insert(q.held, 0, proposal{control: records})
 }
@@ -105,8 +109,9 @@ func (q *proposals) withdraw() {
 	q.held = slices.DeleteFunc(q.held, func(p proposal) bool { return p.control != nil })
 }
 
-// releaseHeld appends the next group. One group at most is unsynced, so it waits for the flush of the last; and it runs
-// beside the replication: parked fetches are woken at once.
+// releaseHeld appends the next batch group. At most one group may be unsynced, so it waits for the
+// previous flush. Parked fetches are served at once, so replication runs in parallel with the new
+// flush.
 func (n *Node) releaseHeld() {
 	q := &n.proposals
 	if n.role != Leader || len(q.held) == 0 || n.full || n.flushing || n.flushed < n.log.end || n.handoff.pausing() {
@@ -147,7 +152,8 @@ func (n *Node) releaseHeld() {
 	n.advance()
 }
 
-// finishProposals answers the writes that are safe now. One that was appended in an earlier epoch must still stand there.
+// finishProposals acknowledges the writes that are committed and flushed. A write from an earlier
+// epoch succeeds only if the log still has that epoch at its offset.
 func (n *Node) finishProposals() {
 	q := &n.proposals
 	limit, done := n.acknowledged(), 0
@@ -170,13 +176,14 @@ func (n *Node) finishProposals() {
 	}
 }
 
-// park keeps everything for the next leader to decide.
+// park keeps the pending writes until the next leader decides their fate.
 func (q *proposals) park(n *Node) {
 	q.withdraw()
 	q.parkUntil = n.now.Add(parkTime)
 }
 
-// redirect sends the writes that were never appended to the leader that is known now. Nobody waits for a control batch.
+// redirect rejects the writes that were never appended, naming the current leader. Queued control
+// batches are dropped.
 func (q *proposals) redirect(n *Node) {
 	q.withdraw()
 	for _, p := range q.held {
@@ -186,7 +193,7 @@ func (q *proposals) redirect(n *Node) {
 	q.held, q.heldBytes = q.held[:0], 0
 }
 
-// failAll gives up on all writes: their fate is not known here.
+// failAll fails all pending writes. Their result is unknown to this replica.
 func (q *proposals) failAll(n *Node) {
 	q.redirect(n)
 	for _, p := range q.appended {
@@ -198,7 +205,7 @@ func (q *proposals) failAll(n *Node) {
 
 func (n *Node) giveUpParked() { n.proposals.failAll(n) }
 
-// failTruncated answers the writes that a new leader does not have: they will never be committed.
+// failTruncated fails the writes that the new leader does not have. They will never be committed.
 func (n *Node) failTruncated(end int64) {
 	q := &n.proposals
 	q.appended = slices.DeleteFunc(q.appended, func(p pendingAppend) bool {

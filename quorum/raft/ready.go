@@ -2,24 +2,25 @@ package raft
 
 import "time"
 
-// Ready is the work a Node asks of its driver, to be done in the order of the fields: make Persist durable, truncate,
-// append, start the flush, and only then send and answer. The core itself never lets a message out that needs an
-// unfinished flush: it waits for Flushed. So a driver that keeps this order needs no rule of its own.
+// Ready is the work that a Node asks of its driver, to be done in the order of the fields: make
+// Persist durable, truncate, append, start the flush, and only then send. The core holds back any
+// message that depends on an unfinished flush until it receives Flushed, so a driver only has to keep
+// this order.
 type Ready struct {
 	Persist    *ElectionState  // must be durable before anything below happens
-	Discard    bool            // give the download of a snapshot up, whatever became of it
+	Discard    bool            // abandon the snapshot download, in whatever state
 	Chunk      *Chunk          // add to the download
-	Verify     bool            // check the download and fsync it beside everything else, and report SnapshotVerified
-	Install    *Install        // put the verified download into place
+	Verify     bool            // verify and fsync the download in the background, then report SnapshotVerified
+	Install    *Install        // install the verified download
 	Truncate   *Truncate       // cut the log
-	EpochStart *OffsetAndEpoch // a new leader's epoch begins here: the log's epochs take note
+	EpochStart *OffsetAndEpoch // record in the log's epoch index that a new leader's epoch begins here
 	Appends    []Append        // in order
-	Lacks      *OffsetAndEpoch // a committed position that the log does not reach, or zero: keep it durably, for LogState.Lacks
-	Flush      bool            // fsync the log beside everything else and report Flushed; at most one is outstanding
+	Lacks      *OffsetAndEpoch // a committed position beyond the log's end, or zero: store it durably for LogState.Lacks
+	Flush      bool            // fsync the log in the background, then report Flushed; at most one flush is outstanding
 	Answers    []Answer
 	Sends      []Send
 
-	HighWatermark int64 // Unknown, or the newest; tell readers if it grew
+	HighWatermark int64 // the newest high watermark, or Unknown; notify readers if it grew
 	Stopped       bool  // after Shutdown: the process may exit
 	Fatal         *Fatal
 }
@@ -30,16 +31,16 @@ type Truncate struct {
 	Generation uint64
 }
 
-// Chunk is the bytes of a FetchSnapshot response, to be added to the download of that snapshot; at position 0 it begins.
-// If there is no room the driver reports SnapshotVerified with Failed.
+// Chunk is the bytes of a FetchSnapshot response, to be added to the download of that snapshot.
+// Position 0 starts a download. If the disk is full, the driver reports SnapshotVerified with Failed.
 type Chunk struct {
 	Snapshot OffsetAndEpoch
 	Position int64
 	Fetched  Correlation
 }
 
-// Install makes the download one of the snapshots, durably. One that Replaces the log leaves an empty log behind that
-// begins where the snapshot ends; Generation grows by one with each, as with Truncate.
+// Install durably turns the download into a local snapshot. If Replaces is set, the log is replaced by
+// an empty one that begins where the snapshot ends, and Generation grows by one, as with Truncate.
 type Install struct {
 	Snapshot   OffsetAndEpoch
 	Replaces   bool
@@ -75,7 +76,8 @@ type BarrierResult struct {
 	HighWatermark int64
 }
 
-// HandoffAccepted answers Handoff; Refusal is empty if it began (or, for a dry run, could).
+// HandoffAccepted answers Handoff. Refusal is empty if the handoff started or, in a dry run, could
+// have started.
 type HandoffAccepted struct {
 	Refusal string
 	Target  ReplicaKey
@@ -102,17 +104,18 @@ type Destination struct {
 	Port uint16
 }
 
-// FatalReason is the process token of a fault that no retry mends.
+// FatalReason is the error token of a fault that a retry cannot fix.
 type FatalReason string
 
 // The core's own fatal reasons.
 const (
-	TruncationBelowHW FatalReason = "TRUNCATION_BELOW_HW" // of package storage; a leader that asks for it is not followed
+	TruncationBelowHW FatalReason = "TRUNCATION_BELOW_HW" // used by package storage; the core stops following a leader that asks for such a truncation
 	InconsistentState FatalReason = "INCONSISTENT_STATE"
 	NotAuthorized     FatalReason = "NOT_AUTHORIZED"
 )
 
-// Fatal asks the driver to end the process with this token and sentence. Nothing else in that Ready may be done.
+// Fatal asks the driver to exit with this token and message. No other work in the same Ready may be
+// done.
 type Fatal struct {
 	Reason  FatalReason
 	Message string
@@ -135,8 +138,8 @@ func (r Role) String() string {
 	return [...]string{"Unattached", "Prospective", "Candidate", "Leader", "Follower", "Resigned"}[r]
 }
 
-// Status is a read-only view for humans, metrics and the driver. It stays as it is when the Node goes on: what it shares
-// (voter sets, endpoints) is never changed once built.
+// Status is a read-only view for people, metrics and the driver. It does not change when the Node
+// does: the voter sets and endpoints that it shares are immutable.
 type Status struct {
 	Role            Role
 	Self            ReplicaKey
@@ -152,29 +155,29 @@ type Status struct {
 	Voters          VoterSet
 	VotersOffset    int64 // offset of the record Voters came from; -1: bootstrap checkpoint or static
 	KRaftVersion    int16
-	VoterChange     *VoterChange      // leader: the change under way; nil if none
+	VoterChange     *VoterChange      // leader: the change in progress; nil if none
 	Progress        []ReplicaProgress // leader only; voters, then observers
 	Handoff         HandoffStatus
 	Snapshot        *OffsetAndEpoch // newest one, other than the bootstrap checkpoint
-	Download        *DownloadStatus // follower: a snapshot is on its way
+	Download        *DownloadStatus // follower: the snapshot download in progress; nil if none
 	BelowReserve    bool            // the disk is below its reserve: appends are refused
-	Full            bool            // the disk has no room to open an epoch: it does not campaign
-	Stopping        bool            // a Shutdown was asked for
-	Contradiction   string          // how the leader of this epoch contradicts what is committed here: it is not followed
-	Stranger        string          // who has last claimed a leadership that cannot be: of another quorum, or with an id that is not its own
-	WentBack        *WentBack       // the last voter that came back with less than it had: one that this replica leads, or itself; nil: none has
-	Lacks           OffsetAndEpoch  // a committed position that the log does not reach, or zero: it votes for no log that ends before
+	Full            bool            // the disk has no space to start an epoch, so the replica does not campaign
+	Stopping        bool            // Shutdown was requested
+	Contradiction   string          // how this epoch's leader contradicts locally committed records; that leader is not followed
+	Stranger        string          // the last impossible leadership claim: by a member of another quorum, or by a process with a duplicate id
+	WentBack        *WentBack       // the last voter whose disk was rolled back: a follower of this leader, or this replica; nil if none
+	Lacks           OffsetAndEpoch  // a committed position beyond the log's end, or zero; the replica votes only for logs that reach it
 	ParkedFetches   int
 	PendingAppends  int
 	Elections       ElectionCounts
 }
 
-// WentBack tells of a voter whose disk was set back to an older state, or has lost what it had flushed. Each time it is another
-// pointer.
+// WentBack describes a voter whose disk was rolled back to an older state, or lost flushed records.
+// Each incident has a new pointer.
 type WentBack struct {
 	Voter        ReplicaKey
-	Acknowledged int64 // the end of what it had acknowledged to this leader; Unknown if it tells of itself
-	End          int64 // … and of what it has left
+	Acknowledged int64 // the log end that it had acknowledged to this leader; Unknown if the voter reports on itself
+	End          int64 // its log end after the rollback
 }
 
 // ChangeKind is what a change of the voter set does.
@@ -192,14 +195,14 @@ const (
 type VoterChange struct {
 	Kind   ChangeKind
 	Voter  ReplicaKey // NoReplica for an upgrade
-	Offset int64      // of its record; Unknown while the voter is being probed or the record waits for a place in the log
+	Offset int64      // of its record; Unknown while the voter is being probed or the record waits to be appended
 }
 
-// DownloadStatus is how far the download of a snapshot is.
+// DownloadStatus is the progress of a snapshot download.
 type DownloadStatus struct {
 	Snapshot OffsetAndEpoch
-	Position int64 // bytes that have come
-	Size     int64 // of all; Unknown before the first have come
+	Position int64 // bytes received
+	Size     int64 // total bytes; Unknown before the first response
 }
 
 // ElectionCounts counts elections this replica started, by cause.
@@ -207,7 +210,7 @@ type ElectionCounts struct {
 	Timer, Resign, FastFailover uint64
 }
 
-// HandoffPhase is where a handoff stands.
+// HandoffPhase is the state of a handoff.
 type HandoffPhase string
 
 // The phases of a handoff, in order; the last three are final.
@@ -218,7 +221,7 @@ const (
 	HandoffResigned   HandoffPhase = "Resigned"
 	HandoffSucceeded  HandoffPhase = "Succeeded"
 	HandoffAborted    HandoffPhase = "Aborted"
-	HandoffFailed     HandoffPhase = "Failed" // resigned, but another than the target leads
+	HandoffFailed     HandoffPhase = "Failed" // the leader resigned, but a voter other than the target was elected
 )
 
 // HandoffStatus is the newest handoff this replica took part in, as old leader or as successor.
@@ -227,7 +230,7 @@ type HandoffStatus struct {
 	Phase      HandoffPhase
 	From       NodeID
 	Target     ReplicaKey
-	To         NodeID // who leads now; None if not known
+	To         NodeID // the new leader; None if unknown
 	FromEpoch  Epoch
 	ToEpoch    Epoch
 	Message    string        // why it was aborted

@@ -5,27 +5,27 @@ import (
 	"time"
 )
 
-// progress is what the leader knows of one replica.
+// progress is what the leader knows about one replica.
 type progress struct {
 	key              ReplicaKey
-	end              int64 // its fetch offset: all before it is on its disk; Unknown if it has not fetched
+	end              int64 // its fetch offset: all earlier records are on its disk; Unknown if it has not fetched
 	lastFetch        Instant
-	leaderEnd        int64   // our log end when it first asked for that offset
-	asked            Instant // … which was then
+	leaderEnd        int64   // the leader's log end when the replica first fetched from that offset
+	asked            Instant // the time of that Fetch
 	lastCaughtUp     Instant
 	fetches          uint64  // valid ones
-	heard            Instant // its last sign of life as a voter; Unknown if there was none
+	heard            Instant // its last request as a voter; Unknown if there was none
 	belowReserve     bool
-	identified       bool           // it says who it is
+	identified       bool           // it identifies itself on its connections
 	lastConn         ConnID         // the connection of its last Fetch
-	maxAcked         int64          // a voter's largest end
-	suspects         []suspectFetch // its last fetches from below that
-	unreachableUntil Instant        // it did not answer when it was to take over; until then others are preferred
-	served           Instant        // when its last Fetch was answered
-	servedEnd        int64          // … and our log end then
+	maxAcked         int64          // the largest end that a voter has acknowledged
+	suspects         []suspectFetch // its recent fetches from below maxAcked
+	unreachableUntil Instant        // it did not respond as a handoff target, so others are preferred until then
+	served           Instant        // when its last Fetch was served
+	servedEnd        int64          // the leader's log end at that time
 
-	// For barriers: the newest answer's connection and the barrier clock at that moment, and the clock that a later Fetch
-	// on that connection confirmed.
+	// For barriers: the connection of the last response, the barrier clock when it was sent, and the clock
+	// value that a later Fetch on the same connection confirmed.
 	conn      ConnID
 	answered  uint64
 	confirmed uint64
@@ -44,8 +44,8 @@ type parkedFetch struct {
 	maxBytes int
 	deadline Instant
 
-	highWatermark int64 // that its sender knows
-	lingers       bool  // there is news for it, which waits until the deadline
+	highWatermark int64 // as known to the sender
+	lingers       bool  // there is an update for it, which is delayed until the deadline
 }
 
 type waitingBarrier struct {
@@ -53,18 +53,18 @@ type waitingBarrier struct {
 	clock uint64
 }
 
-// leaderState is what only a leader has.
+// leaderState is the state that only a leader has.
 type leaderState struct {
 	epochStart int64 // offset of the first record of its epoch
 	groupStart int64 // where the newest batch group begins
 	set        VoterSet
 	voters     []progress // in the order of set
-	own        int        // our place among them; -1 for a leader on its way out
+	own        int        // the leader's index in voters; -1 if it is being removed
 	observers  []progress // by key
 
-	began       Instant // its office
-	checkQuorum Instant // resign then, unless a majority fetches before
-	grace       Instant // … and not before this, whoever fetches
+	began       Instant // when it was elected
+	checkQuorum Instant // resign at this time, unless a majority fetches first
+	grace       Instant // the earliest value of checkQuorum
 	begin       Instant // next round of BeginQuorumEpoch
 
 	parked   []parkedFetch
@@ -72,10 +72,10 @@ type leaderState struct {
 	barriers []waitingBarrier // by clock
 	clock    uint64           // counts barriers
 	change   *change
-	known    VoterSet // at kraft.version 0: what the voters told of themselves
+	known    VoterSet // at kraft.version 0: the entries that the voters have reported for themselves
 
-	overtaken    Instant // when a majority without us had all of the log on disk; it means nothing unless we have not
-	handoffRetry Instant // below the disk reserve, or on a slow disk: when to try a handoff again
+	overtaken    Instant // when the high watermark last rose; used only while the leader's own flush lags behind it
+	handoffRetry Instant // on a full or slow disk: when to try a handoff again
 	values       []int64
 }
 
@@ -85,7 +85,8 @@ func newLeaderState(n *Node, epochStart int64) *leaderState {
 	return l
 }
 
-// track follows the newest voter set: replicas keep their progress when they become voters or stop being such.
+// track adopts the newest voter set. Replicas keep their progress when they become voters or
+// observers.
 func (l *leaderState) track(n *Node) {
 	old, voters := slices.Concat(l.voters, l.observers), len(l.voters)
 	l.set = n.voters.current()
@@ -96,7 +97,7 @@ func (l *leaderState) track(n *Node) {
 	for i, p := range old {
 		if v := l.voterIndex(p.key); v >= 0 {
 			if i >= voters {
-				p.end, p.maxAcked = Unknown, Unknown // what it acknowledged as an observer need not be on its disk (observer.only)
+				p.end, p.maxAcked = Unknown, Unknown // what it acknowledged as an observer may not be on its disk (observer.only)
 			}
 			l.voters[v] = p
 		} else if p.lastFetch != Instant(Unknown) {
@@ -109,7 +110,7 @@ func (l *leaderState) track(n *Node) {
 		l.own = l.voterIndex(n.cfg.Self)
 	}
 	l.values = make([]int64, len(l.set))
-	l.resetCheckQuorum(n) // those who count are others now; a sole voter may have got company, or has lost it
+	l.resetCheckQuorum(n) // the majority has changed, possibly to or from a sole voter
 }
 
 // voterIndex finds a voter by key; an entry without a directory id matches by id alone.
@@ -126,7 +127,8 @@ func (l *leaderState) voter(k ReplicaKey) *progress {
 	return nil
 }
 
-// replica finds or starts the progress of a fetching replica; nil for a reader without an id.
+// replica returns the progress of a fetching replica, creating it if necessary. It returns nil for an
+// anonymous reader.
 func (l *leaderState) replica(n *Node, k ReplicaKey) (p *progress, voter bool) {
 	if p := l.voter(k); p != nil {
 		return p, true
@@ -136,7 +138,8 @@ func (l *leaderState) replica(n *Node, k ReplicaKey) (p *progress, voter bool) {
 	}
 	i, known := l.observer(k)
 	if !known {
-		// One that comes with a new directory at each restart would fill the books with its own ghosts.
+		// Drop idle entries with this node id, or an observer that gets a new directory at each restart would
+		// leave one behind each time.
 		l.observers = slices.DeleteFunc(l.observers, func(p progress) bool { return p.key.ID == k.ID && n.now >= p.lastFetch.Add(n.cfg.FetchTimeout) })
 		i, _ = l.observer(k)
 		l.observers = slices.Insert(l.observers, i, newProgress(k))
@@ -144,7 +147,8 @@ func (l *leaderState) replica(n *Node, k ReplicaKey) (p *progress, voter bool) {
 	return &l.observers[i], false
 }
 
-// identified reports whether a replica says who it is: what answers at its address must do so, too.
+// identified reports whether a replica identifies itself on its connections. If so, it must also do
+// that when the leader probes its address.
 func (l *leaderState) identified(k ReplicaKey) bool {
 	if p := l.voter(k); p != nil {
 		return p.identified
@@ -153,7 +157,7 @@ func (l *leaderState) identified(k ReplicaKey) bool {
 	return known && l.observers[i].identified
 }
 
-// observer finds an observer's place, where it is or would be.
+// observer returns the index at which an observer is, or would be inserted.
 func (l *leaderState) observer(k ReplicaKey) (place int, known bool) {
 	return slices.BinarySearchFunc(l.observers, k, func(p progress, k ReplicaKey) int { return p.key.Compare(k) })
 }
@@ -162,7 +166,7 @@ func (l *leaderState) forgetObservers(now Instant) {
 	l.observers = slices.DeleteFunc(l.observers, func(p progress) bool { return now >= p.lastFetch.Add(observerSession) })
 }
 
-// resetCheckQuorum gives the voters a whole window to be heard.
+// resetCheckQuorum gives the voters a full check-quorum window.
 func (l *leaderState) resetCheckQuorum(n *Node) {
 	l.checkQuorum = Never
 	if !n.alone() {
@@ -171,17 +175,18 @@ func (l *leaderState) resetCheckQuorum(n *Node) {
 	}
 }
 
-// window is how long a leader stays in office without a majority.
+// window is how long a leader keeps leading without requests from a majority.
 func (l *leaderState) window(n *Node) time.Duration {
 	w := n.cfg.FetchTimeout * 3 / 2
 	if n.highWatermark == Unknown {
-		w += 2 * n.persistTook // they write down who leads before they fetch
+		w += 2 * n.persistTook // followers persist the new leader before they fetch
 	}
 	return w
 }
 
-// markSeen counts a voter's sign of life. The window begins when a majority, the leader included, had last given one. Unlike in
-// Kafka, no sign counts for two windows: one from before a cut would keep a leader in office for longer.
+// markSeen records a voter's request for check-quorum. The window starts at the last time that a
+// majority, including the leader, had been seen. Unlike in Kafka, a request never counts for two
+// windows, which would keep a partitioned leader in place for longer.
 func (l *leaderState) markSeen(n *Node, p *progress) {
 	p.heard = n.now
 	if l.checkQuorum == Never {
@@ -198,11 +203,11 @@ func (l *leaderState) markSeen(n *Node, p *progress) {
 	}
 }
 
-// resign ends the office of a leader that has not heard a majority in time, before anything else is done. What has waited in
-// its sockets while its process was frozen, or its machine, is not answered by a leader.
+// resign steps down when check-quorum fails. It runs before any other event is handled, so that
+// requests that queued up while the process or machine was frozen are not served by a stale leader.
 func (l *leaderState) resign(n *Node) {
 	n.becomeResigned(l.successors(n, nil))
-	n.proposals.failAll(n) // no successor is to be expected on this side of the cut, so nothing waits for one
+	n.proposals.failAll(n) // no successor can be elected on this side of the partition, so do not wait for one
 }
 
 func (l *leaderState) wake(n *Node) {
@@ -241,7 +246,7 @@ func (l *leaderState) onDeadline(n *Node) {
 	}
 }
 
-// successors orders the other voters for EndQuorumEpoch: those asked for first, the rest by how much of the log they have.
+// successors orders the other voters for EndQuorumEpoch: those in first, then the rest by log length.
 func (l *leaderState) successors(n *Node, first []ReplicaKey) []ReplicaKey {
 	rest := make([]*progress, 0, len(l.voters))
 	for i := range l.voters {
@@ -264,7 +269,7 @@ func (l *leaderState) successors(n *Node, first []ReplicaKey) []ReplicaKey {
 	return keys
 }
 
-// onFetch serves a Fetch. A valid one acknowledges all before its offset.
+// onFetch serves a Fetch. A valid one acknowledges all records before its offset.
 func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	id := in.ID
 	if code := n.refuseCluster(r.ClusterID); code != NoError {
@@ -276,7 +281,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 		code = InvalidRequest
 	}
 	if code == NoError && r.Replica.ID == n.cfg.Self.ID {
-		code = InvalidRequest // a twin with our node id, whatever its directory
+		code = InvalidRequest // another process with the leader's node id, whatever its directory id
 	}
 	if code != NoError {
 		n.answer(id, FetchResponse{Header: n.header(code), HighWatermark: Unknown})
@@ -287,7 +292,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	if p := l.voter(r.Replica); p != nil && diverging == nil && (snapshot == nil || r.Offset < p.maxAcked) && n.checkRollback(p, r.Offset, in.Conn) {
 		empty := FetchResponse{Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start}
 		if snapshot != nil {
-			empty.HighWatermark = Unknown // its log could not be compared with ours, so none of it may pass for committed
+			empty.HighWatermark = Unknown // the logs could not be compared, so the follower must not treat any record as committed
 		}
 		n.answer(id, empty)
 		return
@@ -322,7 +327,8 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	}
 }
 
-// refuseLeaderRPC is the check of requests that only a leader serves. Unlike votes they move nobody to a higher epoch.
+// refuseLeaderRPC checks a request that only a leader serves. Unlike Vote, such a request never raises
+// the receiver's epoch.
 func (n *Node) refuseLeaderRPC(epoch Epoch) ErrorCode {
 	switch {
 	case epoch < n.state.Epoch:
@@ -335,7 +341,8 @@ func (n *Node) refuseLeaderRPC(epoch Epoch) ErrorCode {
 	return NoError
 }
 
-// supersede answers an older parked fetch of a replica that comes again, perhaps on another connection.
+// supersede responds to a replica's parked fetch when the replica sends a new one, possibly on another
+// connection.
 func (l *leaderState) supersede(n *Node, k ReplicaKey) {
 	if i := slices.IndexFunc(l.parked, func(f parkedFetch) bool { return f.replica == k }); i >= 0 {
 		f := l.parked[i]
@@ -344,7 +351,8 @@ func (l *leaderState) supersede(n *Node, k ReplicaKey) {
 	}
 }
 
-// recordFetch notes what a valid fetch tells about a replica. Its offset may go back: disks get lost.
+// recordFetch updates a replica's progress from a valid Fetch. The offset may decrease, because disks
+// can lose data.
 func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbound) {
 	switch {
 	case r.Offset >= n.log.end:
@@ -352,7 +360,7 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 	case p.lastFetch != Instant(Unknown) && r.Offset >= p.leaderEnd:
 		p.lastCaughtUp = max(p.lastCaughtUp, p.asked)
 	}
-	if r.Offset != p.end { // who asks again, since it is not done with its flush, has come as far as it first asked for
+	if r.Offset != p.end { // a keep-alive repeats the offset, and must not move the point that the replica has to reach
 		p.leaderEnd, p.asked = n.log.end, n.now
 	}
 	p.key = r.Replica
@@ -365,7 +373,7 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 	}
 }
 
-// serve answers a fetch with what there is now.
+// serve responds to a fetch with the records that are available now.
 func (l *leaderState) serve(n *Node, f parkedFetch) {
 	if p := l.voter(f.replica); p != nil {
 		p.conn, p.answered, p.served = f.conn, l.clock, n.now
@@ -374,7 +382,7 @@ func (l *leaderState) serve(n *Node, f parkedFetch) {
 	}
 	end := n.log.end
 	if f.offset < n.log.start {
-		end = f.offset // its records were cleaned away while it lingered: the next Fetch is offered the snapshot
+		end = f.offset // the records were deleted while the fetch was parked: the next Fetch gets the snapshot
 	}
 	n.answer(f.id, FetchResponse{
 		Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start,
@@ -401,7 +409,8 @@ func (n *Node) advance() {
 	l.serveParked(n)
 }
 
-// endLeadership fails what waits for a leader. The role and the election state are already those of after.
+// endLeadership fails the requests that wait for this leader. The caller has already changed the role
+// and the election state.
 func (n *Node) endLeadership() {
 	l := n.leader
 	n.leader, n.rollback = nil, nil
@@ -417,8 +426,9 @@ func (n *Node) endLeadership() {
 	n.handoff.lostLeadership(n)
 }
 
-// onBarrier asks for proof of leadership. A Fetch counts only if it follows, on the same connection, an answer that left
-// after the barrier came: one that merely arrives later may have been sent before its sender voted for another.
+// onBarrier starts confirming leadership. A Fetch confirms it only if it follows, on the same
+// connection, a response that was sent after the barrier arrived. A Fetch that merely arrives later
+// may have been sent before its sender voted for another candidate.
 func (n *Node) onBarrier(b Barrier) {
 	switch {
 	case n.role != Leader:
@@ -435,7 +445,8 @@ func (n *Node) onBarrier(b Barrier) {
 	l.finishBarriers(n)
 }
 
-// wakeFetches completes the parked fetches of the voters, or of one of them, so that they fetch again at once.
+// wakeFetches completes the parked fetches of all voters, or of only one, so that they fetch again at
+// once.
 func (l *leaderState) wakeFetches(n *Node, only *progress) {
 	for i := 0; i < len(l.parked); {
 		if p := l.voter(l.parked[i].replica); p == nil || only != nil && p != only {
@@ -474,7 +485,8 @@ func (l *leaderState) finishBarriers(n *Node) {
 	l.barriers = slices.Delete(l.barriers, 0, done)
 }
 
-// clientHeader is the header of an answer to a client: a replica that does not lead never names itself.
+// clientHeader is the header of a response to a client. A replica that has resigned does not name
+// itself as leader there.
 func (n *Node) clientHeader(code ErrorCode) Header {
 	h := n.header(code)
 	if h.Leader == n.cfg.Self.ID && n.role != Leader {
@@ -495,7 +507,8 @@ func (n *Node) describe() DescribeQuorumResponse {
 	}
 }
 
-// describe lists the replicas: the voters, whose number it returns, then the observers by key. One of them is the leader.
+// describe lists the voters, then the observers by key, and returns the number of voters. The list
+// includes the leader.
 func (l *leaderState) describe(n *Node) (replicas []ReplicaProgress, voters int) {
 	own := ReplicaProgress{Key: n.cfg.Self, LogEnd: n.log.end, LastFetch: n.now, LastCaughtUp: n.now, BelowReserve: n.belowReserve}
 	replicas = make([]ReplicaProgress, 0, len(l.voters)+len(l.observers)+1)

@@ -2,7 +2,7 @@ package raft
 
 import "fmt"
 
-// The become… functions are the only place where the role changes. Transitions (KIP-595, KIP-996):
+// Only the become… functions change the role. The transitions are (KIP-595, KIP-996):
 //
 //	any         --higher epoch, leader unknown-->            Unattached
 //	any         --higher epoch or same without a leader-->   Follower
@@ -11,7 +11,7 @@ import "fmt"
 //	Candidate   --election timer-->  Prospective
 //	Follower    --fetch timer, or the leader resigned or died-->  Prospective
 //	Leader      --silent majority, handoff, shutdown, own removal-->  Resigned
-//	Resigned    --election timer-->  Unattached of the next epoch, or of the same if it is no voter any more
+//	Resigned    --election timer-->  Unattached of the next epoch, or of the same if it is no longer a voter
 
 // electionCause is why a campaign began.
 type electionCause uint8
@@ -50,8 +50,9 @@ func (n *Node) start() {
 		n.state = ElectionState{Epoch: n.log.lastEpoch(), Leader: None, Voted: NoReplica}
 		n.role, n.election = Unattached, n.unattachedTimer()
 	case s.Leader == n.cfg.Self.ID && s.Leader != None:
-		// It must not lead on in that epoch: unflushed records may be gone, and their offsets must not be used twice. Nor
-		// may it forget that it led: it voted for itself, and must vote for nobody else there.
+		// A restarted leader must not continue its epoch: it may have lost unflushed records, and their
+		// offsets must not be reused. It must also remember that it led, so that it votes for no other
+		// candidate in that epoch.
 		n.role, n.election = Unattached, Never
 		if n.electable() {
 			n.becomeResigned(nil)
@@ -76,7 +77,8 @@ func (n *Node) start() {
 	}
 }
 
-// setRole changes the role and forgets what belonged to the old one. The election state is already that of the new.
+// setRole changes the role and discards the old role's state. The caller has already updated the
+// election state.
 func (n *Node) setRole(r Role) {
 	old := n.role
 	n.role = r
@@ -96,23 +98,23 @@ func (n *Node) unattachedTimer() Instant {
 	return n.randomElectionTimeout()
 }
 
-// observe takes in an epoch, and perhaps its leader, that a message told. Lower epochs are not news. It reports whether the
-// message can be true: who contradicts what is known of an epoch is of another quorum, or runs with an id that is not its
-// own, and nothing else that it says is believed.
+// observe applies the epoch, and the leader if any, that a message names. Lower epochs are ignored. It
+// returns false if the message contradicts what is known about the epoch. Its sender then belongs to
+// another quorum or uses a duplicate id, and the caller must ignore the whole message.
 func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 	leaderless := leader == None
 	if leader != None && leader == n.cfg.Self.ID && (epoch > n.state.Epoch || epoch == n.state.Epoch && n.state.Leader != leader) {
 		if n.electable() {
 			return n.onNamedLeader(epoch)
 		}
-		leader, endpoints = None, nil // it means our predecessor, whose directory is gone
+		leader, endpoints = None, nil // the message refers to an earlier replica with this id, whose disk is gone
 	}
 	switch {
 	case epoch > n.state.Epoch && leaderless && !n.electable():
-		// An observer elects nobody, so an epoch without a leader is no news to it. And it could be locked out: a candidate
-		// that is cut off for good, but not from us, would leave us in an epoch that the quorum's leader does not know
-		// (UNKNOWN_LEADER_EPOCH), and unlike a voter we cannot bring the quorum there. One that is a voter and does not know
-		// it yet goes to that epoch when it is asked for its vote.
+		// An observer ignores an epoch without a leader. If it followed a candidate that is cut off from the
+		// other voters into that epoch, the real leader would reject its fetches (UNKNOWN_LEADER_EPOCH), and
+		// an observer cannot move the quorum to a new epoch. A replica that does not know yet that it is a
+		// voter enters the epoch when it is asked for its vote.
 	case epoch > n.state.Epoch && leader != None && len(endpoints) > 0:
 		n.becomeFollower(epoch, leader, endpoints)
 	case epoch > n.state.Epoch:
@@ -121,7 +123,8 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 	case n.state.Leader == None && len(endpoints) > 0:
 		n.becomeFollower(epoch, leader, endpoints)
 	case n.state.Leader == None:
-		// Only its id is known: remember it, so that nobody else is believed to lead this epoch, and look for it.
+		// Only the leader's id is known. Remember it, so that no other node is accepted as leader of this
+		// epoch, and look for its address.
 		n.state.Leader = leader
 		if n.role == Prospective || n.role == Candidate {
 			n.becomeUnattached(epoch, leader)
@@ -140,9 +143,10 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 	return true
 }
 
-// onNamedLeader takes in that a peer believes this replica to lead an epoch, though it does not. If that epoch is later than
-// ours, our disk may have gone back to an older state: we count as resigned, as after any restart. That is no alarm yet, for the
-// peer may mean another disk with our id; the log will tell (recognize). If it is our own epoch, the peer is wrong.
+// onNamedLeader handles a peer that names this replica as the leader of an epoch that it does not
+// lead. If that is the current epoch, the peer is wrong. If it is a later one, this disk may have been
+// rolled back, so the replica resigns as after any restart. It reports no rollback yet, because the
+// peer may mean another disk with the same node id; detectOwnRollback finds out from the log.
 func (n *Node) onNamedLeader(epoch Epoch) bool {
 	if epoch == n.state.Epoch {
 		n.foreignLeader = fmt.Sprintf("node %d is said to lead epoch %d, and this node %d does not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
@@ -155,15 +159,16 @@ func (n *Node) onNamedLeader(epoch Epoch) bool {
 	return true
 }
 
-// distrust leaves a leader that contradicts what is committed here. It is of another quorum, or committed records are lost, and
-// its word must not cost the rest of them. Now and then it is asked again.
+// distrust stops following a leader that contradicts locally committed records. Either it leads
+// another quorum or committed records were lost, and obeying it would lose more. The replica tries it
+// again later.
 func (n *Node) distrust(format string, args ...any) {
 	n.contradiction = fmt.Sprintf(format, args...)
 	n.distrustUntil = n.now.Add(2 * n.cfg.FetchTimeout)
 	n.becomeUnattached(n.state.Epoch, n.state.Leader)
 }
 
-// enter begins a later epoch. What the leader of the last one did wrong is not held against the next.
+// enter starts a later epoch, and forgets any distrust of the previous epoch's leader.
 func (n *Node) enter(s ElectionState) {
 	n.state = s
 	n.distrustUntil, n.contradiction, n.refusedSince = 0, "", Instant(Unknown)
@@ -176,7 +181,7 @@ func (n *Node) becomeUnattached(epoch Epoch, leader NodeID) {
 		n.campaign = campaign{}
 	}
 	switch n.role {
-	case Unattached, Prospective, Candidate, Resigned: // the patience already used up counts
+	case Unattached, Prospective, Candidate, Resigned: // the running timer continues
 	case Leader, Follower:
 		n.election = n.randomElectionTimeout()
 	}
@@ -186,7 +191,8 @@ func (n *Node) becomeUnattached(epoch Epoch, leader NodeID) {
 	n.setRole(Unattached)
 	n.leaderEndpoints = nil
 	if n.electable() {
-		// An election is under way and its winner will announce itself: look for a leader only if none does.
+		// An election is in progress and its winner will announce itself. Search for a leader only if none
+		// does.
 		n.fetch.notBefore = n.now.Add(discoveryDelay * n.cfg.RetryBackoff)
 	}
 	n.onLeaderKnown()
@@ -222,8 +228,9 @@ func (n *Node) becomeCandidate() {
 	n.maybeWin()
 }
 
-// standForElection asks for votes in the epoch that is its own. Its patience may be long, on a disk that is slow or nearly
-// full; once elections usually end it looks for a leader beside: one that it is no voter of will never announce itself.
+// standForElection requests votes in the current epoch. On a slow or nearly full disk the election
+// timer can be long, so after the usual duration of an election the candidate also searches for a
+// leader. A leader whose voter set lacks this replica never announces itself to it.
 func (n *Node) standForElection() {
 	n.setRole(Candidate)
 	n.tally = newTally(n.voters.current(), n.cfg.Self)
@@ -231,8 +238,8 @@ func (n *Node) standForElection() {
 	n.fetch.notBefore = n.now.Add(2 * n.cfg.ElectionTimeout)
 }
 
-// becomeLeader opens its epoch in the log. Its first batch is a control batch; until that is committed the high watermark
-// is unknown, whatever was known before.
+// becomeLeader starts the epoch in the log with a control batch. Until that batch commits, the high
+// watermark is Unknown.
 func (n *Node) becomeLeader() {
 	granting := n.tally.granting()
 	n.state = ElectionState{Epoch: n.state.Epoch, Leader: n.cfg.Self.ID, Voted: NoReplica}
@@ -270,7 +277,8 @@ func (n *Node) becomeFollower(epoch Epoch, leader NodeID, endpoints []Endpoint) 
 	n.onLeaderKnown()
 }
 
-// becomeResigned ends an office without opening an epoch. The epoch still counts as led by this node.
+// becomeResigned gives up leadership without starting a new epoch. This node remains the recorded
+// leader of the epoch.
 func (n *Node) becomeResigned(successors []ReplicaKey) {
 	n.setRole(Resigned)
 	n.election = n.randomElectionTimeout()
@@ -282,7 +290,7 @@ func (n *Node) becomeResigned(successors []ReplicaKey) {
 	n.onLeaderKnown()
 }
 
-// losePreVote gives up a pre-vote round: back to the leader if there is one to go to.
+// losePreVote ends a pre-vote round, and returns to the leader if its address is known.
 func (n *Node) losePreVote(timedOut bool) {
 	if n.state.Leader != None && len(n.leaderEndpoints) > 0 {
 		n.becomeFollower(n.state.Epoch, n.state.Leader, n.leaderEndpoints)
@@ -296,7 +304,7 @@ func (n *Node) losePreVote(timedOut bool) {
 	n.election = n.randomElectionTimeout()
 }
 
-// onLeaderKnown acts on a leader becoming known: writes that were never appended go there.
+// onLeaderKnown redirects proposals that were never appended to the new leader.
 func (n *Node) onLeaderKnown() {
 	if n.role == Follower {
 		n.proposals.redirect(n)

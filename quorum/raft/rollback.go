@@ -2,23 +2,27 @@ package raft
 
 import "slices"
 
-// A voter's disk may be set back to an older state, or lose what it had flushed. Then those who lack committed records can be a
-// majority. The leader sees that and says so. The voter learns what it lacks, and helps nobody to lead without it. The disk of a
-// leader has nobody to watch it: that member says so itself, once it fetches what it must have had.
+// A voter's disk may be rolled back to an older state, or lose flushed records. The voters that lack
+// committed records can then be a majority. The leader detects and reports the rollback. The voter
+// learns which committed records it lacks, and votes only for logs that have them. No other member can
+// detect a rollback of the leader's disk, so that member reports it itself when it fetches records
+// that it must have written.
 
-// suspectFetch is a Fetch from below what its voter had acknowledged.
+// suspectFetch is a Fetch from an offset below what its voter had acknowledged.
 type suspectFetch struct {
 	conn     ConnID
-	maxAcked int64 // what the voter had acknowledged when that Fetch was answered
+	maxAcked int64 // the voter's largest acknowledged offset when that Fetch was served
 }
 
-// maxSuspects bounds the connections of a voter that are doubted at once. One is too few: a voter may take turns between its
-// connection to the leader and new ones to a bootstrap server, which is the leader, too.
+// maxSuspects limits the suspect fetches kept for one voter. One is not enough: a voter may alternate
+// between its connection to the leader and new connections to a bootstrap server that is also the
+// leader.
 const maxSuspects = 16
 
-// checkRollback compares a voter's Fetch with what the voter has acknowledged to this leader, and reports whether it must be
-// answered without records. A Fetch from further back may only have been on its way for long. The next one on that connection
-// is sent after our answer (doc.go, rule 6). If that one comes from further back too, the voter has lost records.
+// checkRollback compares a voter's Fetch offset with what the voter has acknowledged before. It
+// returns true if the leader must respond without records. A Fetch from a lower offset may just have
+// been delayed in the network. But the next Fetch on that connection is sent after the response
+// (doc.go, rule 6), so if its offset is also lower, the voter has lost records.
 func (n *Node) checkRollback(p *progress, offset int64, conn ConnID) bool {
 	if offset >= p.maxAcked {
 		p.maxAcked = offset
@@ -26,7 +30,7 @@ func (n *Node) checkRollback(p *progress, offset int64, conn ConnID) bool {
 	}
 	p.end = min(p.end, offset)
 	if conn == p.lastConn {
-		return false // the process that has acknowledged more is still there
+		return false // this is the connection, and so the process, that acknowledged the higher offset
 	}
 	i := slices.IndexFunc(p.suspects, func(d suspectFetch) bool { return d.conn == conn && offset < d.maxAcked })
 	if i < 0 {
@@ -38,7 +42,7 @@ func (n *Node) checkRollback(p *progress, offset int64, conn ConnID) bool {
 	return false
 }
 
-// majorityHas reports whether a majority of the voters has last fetched from that offset, or from beyond it.
+// majorityHas reports whether the last Fetch of a majority of the voters was at or beyond offset.
 func (l *leaderState) majorityHas(offset int64) bool {
 	have := 0
 	for i := range l.voters {
@@ -49,28 +53,29 @@ func (l *leaderState) majorityHas(offset int64) bool {
 	return have >= l.set.Majority()
 }
 
-// ownEpochs is what a replica knows of its own offices.
+// ownEpochs is what a replica knows about the epochs that it has led.
 type ownEpochs struct {
-	epoch  Epoch // it has led no later one
-	offset int64 // if it led when its last process ended: how far it has fetched what it wrote then
-	bytes  int   // … and how much that is
+	epoch  Epoch // it has led no later epoch
+	offset int64 // if the previous process was leader: how far this one has fetched records that the previous one wrote
+	bytes  int   // the size of those records
 	told   bool
 }
 
-// detectOwnRollback looks whether a fetched batch proves that our own disk has gone back.
+// detectOwnRollback checks whether a fetched batch proves that this replica's disk was rolled back.
 func (n *Node) detectOwnRollback(b Batch) {
 	m, was := &n.ownEpochs, n.cfg.State
 	if was.Leader != None && was.Leader == n.cfg.Self.ID && b.Epoch == was.Epoch && b.BaseOffset >= m.offset {
 		m.offset, m.bytes = b.LastOffset+1, m.bytes+b.Bytes
 	}
-	// A leader sends a group before it has flushed it, so a power cut may cost it one. Twice that leaves no doubt.
+	// A leader replicates a batch group before flushing it, so a power failure can lose one group. Losing
+	// more than two proves a rollback.
 	if !m.told && (m.bytes > 2*maxGroup || b.Epoch > m.epoch && n.opensOwnEpoch(b)) {
 		m.told, n.rollback = true, &WentBack{Voter: n.cfg.Self, Acknowledged: Unknown, End: n.cfg.Log.End}
 	}
 }
 
-// opensOwnEpoch reports whether the batch that was just appended says that this very directory was elected. Of static voters the
-// log has only node ids, which may mean another disk.
+// opensOwnEpoch reports whether the batch just appended records the election of this replica, with
+// this directory id. With static voters the log has only node ids, which could refer to another disk.
 func (n *Node) opensOwnEpoch(b Batch) bool {
 	if len(b.Control) == 0 || n.voters.offset() < 0 {
 		return false
@@ -81,10 +86,10 @@ func (n *Node) opensOwnEpoch(b Batch) bool {
 	return ok && change.Leader == self.ID && slices.Contains(change.Granting, self.ID) && entry.Key == self && !self.DirectoryID.IsZero()
 }
 
-// learnCommitted takes in the leader's high watermark. The record before it is of the leader's epoch.
+// learnCommitted records the leader's high watermark. The record before it is of the leader's epoch.
 //
-// A disk goes back between two processes. So the first high watermark that a process hears covers all that the disk may have
-// lost, and only that one is written down.
+// A disk can only be rolled back while no process runs on it. So the first high watermark that a
+// process receives covers everything that the disk may have lost, and only that one is persisted.
 func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	committed := OffsetAndEpoch{Offset: highWatermark, Epoch: n.state.Epoch}
 	if n.missingCommitted = committed; highWatermark <= n.log.end && !diverges {
@@ -92,13 +97,15 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	}
 	first := !n.learnedCommitted && (n.isVoter || !n.cfg.ObserverOnly)
 	n.learnedCommitted = true
-	// If less is committed than was written down, that was the word of another quorum's leader.
+	// A persisted position beyond this leader's high watermark came from the leader of another quorum, and
+	// is replaced.
 	if first && !n.reaches(n.missingCommitted) || committed.Compare(n.savedMissing) < 0 {
 		n.savedMissing, n.ready.Lacks = n.missingCommitted, new(n.missingCommitted)
 	}
 }
 
-// onLateFetch takes in the answer to a Fetch that was given up. It may be the only one that this process gets from its leader.
+// onLateFetch handles the response to a Fetch that has timed out. It may be the only response that
+// this process gets from its leader.
 func (n *Node) onLateFetch(r FetchResponse) {
 	ours := r.TopError == NoError && r.Error == NoError && r.Epoch == n.state.Epoch && r.Leader == n.state.Leader
 	if !ours || n.learnedCommitted || r.HighWatermark <= n.log.end || n.role != Follower && n.role != Prospective {
@@ -109,16 +116,17 @@ func (n *Node) onLateFetch(r FetchResponse) {
 	}
 }
 
-// clearMissing takes back what was written down, once those records are on disk.
+// clearMissing removes the persisted position once the missing records are on disk.
 func (n *Node) clearMissing() {
 	if n.savedMissing.Offset > 0 && n.flushed == n.log.end && n.reaches(n.savedMissing) {
 		n.savedMissing, n.ready.Lacks = OffsetAndEpoch{}, &OffsetAndEpoch{}
 	}
 }
 
-// reaches reports whether the log ends at that position or later, as votes compare them.
+// reaches reports whether the log ends at or after p, in the order that votes use.
 func (n *Node) reaches(p OffsetAndEpoch) bool { return n.log.position().Compare(p) >= 0 }
 
-// mayHaveVoted reports whether the replica is still in the epoch that it found on its disk. That disk may have gone back to before
-// a vote in it. So this process gives none there; a candidate that needs it gets it in the next epoch.
+// mayHaveVoted reports whether the replica is still in the epoch that it read from disk. A rollback
+// may have erased a vote in that epoch, so this process grants no new vote in it. A candidate that
+// needs the vote gets it in the next epoch.
 func (n *Node) mayHaveVoted() bool { return n.state.Epoch == n.cfg.State.Epoch }

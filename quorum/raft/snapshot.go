@@ -2,20 +2,20 @@ package raft
 
 import "slices"
 
-// Snapshots (KIP-630). The driver makes them, of what is committed, and cleans the log behind them; the core learns of it
-// by SnapshotCreated and Cleaned. A replica whose end the leader's log does not reach back to, or that is new, downloads
-// one in place of the records that are gone.
+// Snapshots (KIP-630). The driver creates them from committed records and deletes the log that they
+// cover; it informs the core by SnapshotCreated and Cleaned. A replica that is new, or whose log ends
+// before the leader's log starts, downloads a snapshot instead of the deleted records.
 
-// download is a snapshot on its way from the leader. It is part of following that leader: any change of role drops it.
+// download is a snapshot being fetched from the leader. Any role change cancels it.
 type download struct {
 	id       OffsetAndEpoch
 	size     int64 // Unknown before the first chunk
-	position int64 // what has come
-	whole    bool  // all has come, and the driver checks it
+	position int64 // bytes received
+	whole    bool  // all bytes are received, and the driver is verifying them
 }
 
-// onFetchSnapshot grants bytes of a snapshot. The driver knows which snapshots there are and how large; that a voter is
-// alive counts whatever it gets, what is committed does not depend on it.
+// onFetchSnapshot serves a request for snapshot bytes. Only the driver knows which snapshots exist and
+// their sizes. Any valid request counts for check-quorum, and none affects the high watermark.
 func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 	if code := n.refuseCluster(r.ClusterID); code != NoError {
 		return FetchSnapshotResponse{Header: topError(code)}
@@ -30,7 +30,7 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 			n.alive(p)
 		}
 		switch {
-		case r.Snapshot.Offset <= 0: // the bootstrap checkpoint is nobody else's
+		case r.Snapshot.Offset <= 0: // the bootstrap checkpoint is never served
 			code = SnapshotNotFound
 		case r.Position < 0:
 			code = PositionOutOfRange
@@ -42,12 +42,13 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 	return FetchSnapshotResponse{Header: n.header(NoError), Snapshot: r.Snapshot, Position: r.Position, Bytes: r.MaxBytes}
 }
 
-// acceptSnapshot begins to download the snapshot that the leader names in place of records, and reports whether it makes sense.
+// acceptSnapshot starts downloading the snapshot that the leader offers instead of records. It returns
+// false if the offer is implausible.
 //
-// A snapshot must not take away what is committed. So one that ends at or below our high watermark, or that of the process
-// before, is not believed: the leader has our committed records, or it would not lead. Beyond that it need not be ahead of
-// the log in the order of votes, as Kafka insists: the tail of a leader that was deposed may have a higher epoch and fewer
-// records than what was committed in its stead. But a log that has the snapshot's end in it needs no snapshot.
+// A snapshot must not replace committed records. So one that ends at or below any high watermark known
+// on this disk is rejected: a real leader has those records. Unlike in Kafka, the snapshot need not be
+// ahead of the log in vote order, because a deposed leader's tail may have a higher epoch but fewer
+// records than what was committed instead. A log that contains the snapshot's end needs no snapshot.
 func (n *Node) acceptSnapshot(id OffsetAndEpoch) bool {
 	possible := id.Offset > 0 && id.Offset <= maxOffset && id.Epoch >= 0 && id.Epoch <= n.state.Epoch
 	if !possible || id.Offset <= n.everCommitted() || n.log.holds(id) {
@@ -57,7 +58,8 @@ func (n *Node) acceptSnapshot(id OffsetAndEpoch) bool {
 	return true
 }
 
-// onSnapshotFound begins to download the snapshot that a probe found, if the log can be cleaned behind it.
+// onSnapshotFound starts downloading the snapshot that LearnSnapshot found, if that allows deleting
+// older records.
 func (n *Node) onSnapshotFound(id *OffsetAndEpoch) {
 	if id == nil || id.Offset > n.committed || n.log.latest != nil && id.Offset <= n.log.latest.Offset || !n.log.holds(*id) {
 		return
@@ -65,14 +67,15 @@ func (n *Node) onSnapshotFound(id *OffsetAndEpoch) {
 	n.download = &download{id: *id, size: Unknown}
 }
 
-// onLearnSnapshot lets the next Fetch ask for offset 0, which a leader answers with its newest snapshot.
+// onLearnSnapshot makes the next Fetch ask for offset 0, to which a leader responds with its newest
+// snapshot.
 func (n *Node) onLearnSnapshot() {
 	if n.role == Follower && n.download == nil {
 		n.fetch.probe = true
 	}
 }
 
-// nextFetch is the request that a fetching replica has for the leader.
+// nextFetch builds the next Fetch or FetchSnapshot request.
 func (n *Node) nextFetch() Request {
 	if d := n.download; d != nil {
 		r := FetchSnapshotRequest{
@@ -80,8 +83,8 @@ func (n *Node) nextFetch() Request {
 			Snapshot: d.id, Position: d.position, MaxBytes: n.cfg.SnapshotMaxBytes,
 		}
 		if d.whole {
-			// Checking a large one may take longer than leaders and followers wait for one another. So the last byte is
-			// asked for again now and then: it tells both that the other is there.
+			// Verifying a large snapshot may take longer than the fetch timeout. Request the last byte again as a
+			// keep-alive.
 			r.Position, r.MaxBytes = d.size-1, 1
 		}
 		return r
@@ -96,7 +99,7 @@ func (n *Node) nextFetch() Request {
 		r.LastFetchedEpoch = n.log.epochBefore(n.fetch.durable)
 	}
 	if n.fetch.probing {
-		// As a reader without identity, whose offset the leader does not book.
+		// Fetch anonymously, so that the leader does not record this offset.
 		r.Replica, r.Offset, r.LastFetchedEpoch, r.MaxWait, r.MaxBytes = NoReplica, 0, 0, 0, 1
 	}
 	return r
@@ -108,10 +111,10 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 		return
 	}
 	switch {
-	case d.whole: // whatever it says of the snapshot: the leader is there
+	case d.whole: // any response to a keep-alive shows that the leader is alive
 		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 4)
 	case r.Error == SnapshotNotFound, r.Error == NoError && (r.Snapshot.Offset < 0 || r.Snapshot.Epoch < 0):
-		n.dropDownload() // it was cleaned away: the next Fetch tells of a newer one
+		n.dropDownload() // the leader has deleted it: the next Fetch names a newer one
 	case r.Error == PositionOutOfRange, r.Error == NoError && d.size != Unknown && r.Size != d.size && r.Snapshot == d.id:
 		n.dropDownload() // not the same file as before
 		n.fetchMissed(true)
@@ -135,16 +138,16 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 	n.leaderAnswered()
 }
 
-// onSnapshotVerified puts a whole snapshot into place, or gives it up.
+// onSnapshotVerified installs a completely downloaded snapshot, or discards it.
 func (n *Node) onSnapshotVerified(v SnapshotVerified) {
 	d := n.download
 	if d == nil || d.id != v.Snapshot {
-		return // given up since
+		return // the download was abandoned meanwhile
 	}
 	if v.Failed {
 		n.dropDownload()
 		n.fetchMissed(true)
-		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 2) // a full disk here, or a damaged one at the leader
+		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 2) // this disk is full, or the leader's copy is damaged
 		return
 	}
 	n.download = nil
@@ -169,7 +172,7 @@ func (n *Node) onSnapshotVerified(v SnapshotVerified) {
 	n.failTruncated(d.id.Offset)
 }
 
-// dropDownload gives a download up. What the Ready under way would have added to it is not worth adding.
+// dropDownload abandons a download, including any chunk in the pending Ready.
 func (n *Node) dropDownload() {
 	if n.download == nil {
 		return
@@ -178,13 +181,14 @@ func (n *Node) dropDownload() {
 	n.ready.Discard, n.ready.Chunk, n.ready.Verify = true, nil, false
 }
 
-// Settled is the offset below which the log is committed, and on our own disk: what a snapshot may cover.
+// Settled is the offset below which the log is committed and on the local disk. A snapshot may cover
+// records up to it.
 func (n *Node) Settled() int64 { return min(n.committed, n.flushed) }
 
-// onSnapshotCreated takes note of a snapshot that the driver has made.
+// onSnapshotCreated records a snapshot that the driver has created.
 func (n *Node) onSnapshotCreated(c SnapshotCreated) {
 	if latest := n.log.latest; latest != nil && c.Snapshot.Offset <= latest.Offset {
-		return // overtaken by one from the leader
+		return // a newer one from the leader was installed meanwhile
 	}
 	if c.Snapshot.Offset > n.committed || !n.log.holds(c.Snapshot) {
 		n.broken("a snapshot ends at %+v, which is not committed here", c.Snapshot)
@@ -194,7 +198,7 @@ func (n *Node) onSnapshotCreated(c SnapshotCreated) {
 	n.voters.trim(c.Snapshot.Offset, n.cfg.Self)
 }
 
-// onCleaned takes note of where the log begins now.
+// onCleaned records the log's new start.
 func (n *Node) onCleaned(c Cleaned) {
 	h := &n.log
 	if h.latest == nil || c.Earliest.Offset > h.latest.Offset || c.Earliest.Offset < h.start {
@@ -213,7 +217,7 @@ func (h *logHistory) forget() {
 	h.epochs = slices.Delete(h.epochs, 0, first)
 }
 
-// holds reports whether a position is one of this log: whether the record before it is ours.
+// holds reports whether the log contains the record before p.Offset, with epoch p.Epoch.
 func (h *logHistory) holds(p OffsetAndEpoch) bool {
 	if p.Offset == h.start && h.earliest != nil {
 		return *h.earliest == p
@@ -222,7 +226,8 @@ func (h *logHistory) holds(p OffsetAndEpoch) bool {
 	return ok && epoch == p.Epoch
 }
 
-// trim forgets what no truncation can bring back: all but the last set and version below an offset that is committed.
+// trim drops the voter sets and versions that no truncation can restore: all but the last below a
+// committed offset.
 func (h *voterHistory) trim(below int64, self ReplicaKey) {
 	sets, versions := 0, 0
 	for sets+1 < len(h.sets) && h.sets[sets+1].offset < below {

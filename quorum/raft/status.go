@@ -1,7 +1,7 @@
 package raft
 
-// Status returns what humans, metrics and the driver may want to know. It is cheap enough for every step: voter sets and
-// endpoints are never changed once built, so it shares them.
+// Status returns the node's state for people, metrics and the driver. It is cheap enough to call after
+// every step, because it shares the immutable voter sets and endpoints.
 func (n *Node) Status() Status {
 	s := Status{
 		Role: n.role, Self: n.cfg.Self, IsVoter: n.isVoter, Election: n.state,
@@ -15,7 +15,7 @@ func (n *Node) Status() Status {
 		BelowReserve:   n.belowReserve, Full: n.full, Stopping: n.stopping, Contradiction: n.contradiction, Stranger: n.foreignLeader, WentBack: n.rollback,
 	}
 	if n.state.Leader == n.cfg.Self.ID && n.role != Leader {
-		s.Leader, s.LeaderEndpoints = None, nil // nobody serves this epoch any more
+		s.Leader, s.LeaderEndpoints = None, nil // this replica has resigned, so the epoch has no active leader
 	}
 	if !n.reaches(n.missingCommitted) {
 		s.Lacks = n.missingCommitted

@@ -20,10 +20,11 @@ const None NodeID = -1
 // Unknown is an offset or high watermark that is not known yet, as -1 on Kafka's wire.
 const Unknown int64 = -1
 
-// Instant is monotonic time since an arbitrary start, the same for all calls on one Node. The core never asks for the time.
+// Instant is monotonic time since an arbitrary origin, which must be the same for all calls on one
+// Node. The core never reads a clock.
 type Instant time.Duration
 
-// Never is a deadline that does not come.
+// Never is a deadline that never expires.
 const Never Instant = 1<<63 - 1
 
 // Add returns i moved by d; Never stays Never.
@@ -58,7 +59,7 @@ type ReplicaKey struct {
 	DirectoryID UUID
 }
 
-// NoReplica is the key of nobody.
+// NoReplica is the key that identifies no replica.
 var NoReplica = ReplicaKey{ID: None}
 
 // Compare orders keys by id, then by directory id.
@@ -113,7 +114,7 @@ type Voter struct {
 // VoterSet holds the voters sorted by id; ids are unique. It is immutable once built: share it freely.
 type VoterSet []Voter
 
-// NewVoterSet sorts the voters and refuses double ids.
+// NewVoterSet sorts the voters and rejects duplicate ids.
 func NewVoterSet(voters ...Voter) (VoterSet, error) {
 	s := slices.Clone(voters)
 	slices.SortFunc(s, func(a, b Voter) int { return cmp.Compare(a.Key.ID, b.Key.ID) })
@@ -140,7 +141,7 @@ func (s VoterSet) Contains(key ReplicaKey) bool {
 	return ok && (v.Key.DirectoryID.IsZero() || v.Key.DirectoryID == key.DirectoryID)
 }
 
-// with returns the set with that entry in the place of the one with its id, or beside the others.
+// with returns a copy of the set that contains entry, replacing any voter with the same id.
 func (s VoterSet) with(entry Voter) VoterSet {
 	set := append(s.without(entry.Key.ID), entry)
 	slices.SortFunc(set, func(a, b Voter) int { return cmp.Compare(a.Key.ID, b.Key.ID) })
@@ -152,7 +153,7 @@ func (s VoterSet) without(id NodeID) VoterSet {
 	return slices.DeleteFunc(slices.Clone(s), func(v Voter) bool { return v.Key.ID == id })
 }
 
-// Majority is the number of voters that decides.
+// Majority is the number of voters needed to elect a leader or commit a record.
 func (s VoterSet) Majority() int { return len(s)/2 + 1 }
 
 // ElectionState is what a replica must remember across restarts: the content of quorum-state.
@@ -196,7 +197,7 @@ type Batch struct {
 // ErrorCode is a Kafka protocol error code.
 type ErrorCode int16
 
-// The error codes that the quorum answers with.
+// The error codes that the quorum uses.
 const (
 	UnknownServerError      ErrorCode = -1
 	NoError                 ErrorCode = 0

@@ -5,13 +5,13 @@ import (
 	"slices"
 )
 
-// voterHistory holds every voter set and kraft.version that the log teaches, with its offset, so that a truncation undoes
-// them. A set is in force as soon as it is appended, committed or not (KIP-853).
+// voterHistory holds every voter set and kraft.version in the log with its offset, so that a
+// truncation can undo them. A set takes effect when it is appended, committed or not (KIP-853).
 type voterHistory struct {
 	static   VoterSet
 	sets     []votersAt
 	versions []versionAt
-	past     bool // a set that was forgotten had this replica
+	past     bool // a set that has been trimmed contained this replica
 }
 
 type votersAt struct {
@@ -52,8 +52,8 @@ func (h *voterHistory) truncate(end int64) {
 	h.versions = slices.DeleteFunc(h.versions, func(v versionAt) bool { return v.offset >= end })
 }
 
-// current is the set in force. Static voters count at kraft.version 0 only: their entries have no directory id, so from
-// version 1 on they would make a voter of a replica that lost its disk.
+// current returns the voter set in effect. Static voters apply only at kraft.version 0: their entries
+// have no directory id, so at a later version they would make a voter of a replica that lost its disk.
 func (h *voterHistory) current() VoterSet {
 	if len(h.sets) == 0 {
 		if h.version() > 0 {
@@ -64,7 +64,8 @@ func (h *voterHistory) current() VoterSet {
 	return h.sets[len(h.sets)-1].set
 }
 
-// offset is where the current set stands in the log; -1 for one of the bootstrap checkpoint or the configuration.
+// offset returns the log offset of the current set; -1 if it comes from the bootstrap checkpoint or
+// the configuration.
 func (h *voterHistory) offset() int64 {
 	if len(h.sets) == 0 {
 		return -1
@@ -72,8 +73,8 @@ func (h *voterHistory) offset() int64 {
 	return h.sets[len(h.sets)-1].offset
 }
 
-// mayCount reports whether key is in a set that may be in force on some replica: the newest of those known to be committed
-// and all later ones.
+// mayCount reports whether key is in a set that some replica may be using: the newest set known to be
+// committed, or a later one.
 func (h *voterHistory) mayCount(key ReplicaKey, committed int64) bool {
 	for _, s := range slices.Backward(h.sets) {
 		if s.set.Contains(key) {
@@ -86,8 +87,8 @@ func (h *voterHistory) mayCount(key ReplicaKey, committed int64) bool {
 	return false
 }
 
-// had reports whether a set before the one in force had this replica. One that this process has forgotten since, because a
-// snapshot covers it, counts; those from before its start do not.
+// had reports whether an earlier voter set contained this replica. Sets that this process has trimmed
+// count; sets trimmed before it started do not.
 func (h *voterHistory) had(self ReplicaKey) bool {
 	return h.past || holdsVoter(h.sets[:max(len(h.sets)-1, 0)], self)
 }
@@ -103,7 +104,8 @@ func (h *voterHistory) version() int16 {
 	return h.versions[len(h.versions)-1].version
 }
 
-// controlAppended learns from a control batch that is being appended.
+// controlAppended applies the records of a control batch that is being appended. It returns false
+// after a fatal error.
 func (n *Node) controlAppended(b Batch) bool {
 	for i, r := range b.Control {
 		if v, ok := r.(KRaftVersion); ok && (v.Version < n.cfg.KRaft.Min || v.Version > n.cfg.KRaft.Max) {
@@ -116,7 +118,7 @@ func (n *Node) controlAppended(b Batch) bool {
 	return true
 }
 
-// votersChanged follows the newest voter set after an append or a truncation.
+// votersChanged adopts the newest voter set after an append or a truncation.
 func (n *Node) votersChanged() {
 	set := n.voters.current()
 	n.isVoter = set.Contains(n.cfg.Self)
@@ -125,10 +127,10 @@ func (n *Node) votersChanged() {
 	}
 }
 
-// electable reports whether this replica takes part in elections: a voter does, and so does one that was a voter until a
-// record that may not be committed yet. That record may stand nowhere else but here, and then the others cannot do without
-// this log: their set still asks for our vote, and we must refuse it to their shorter logs. So we campaign under the newest
-// set, whose majority we are no part of, to bring them the record (Ongaro's thesis, 4.2.2).
+// electable reports whether this replica takes part in elections. A voter does, and so does a former
+// voter whose removal may not be committed. The removal may exist only in this log. The other voters
+// then still need this replica's vote, which it must deny to their shorter logs. So it campaigns under
+// the newest set, without counting itself, in order to replicate the removal (Ongaro's thesis, 4.2.2).
 func (n *Node) electable() bool {
 	return n.isVoter || n.voters.mayCount(n.cfg.Self, n.committed)
 }
@@ -136,17 +138,19 @@ func (n *Node) electable() bool {
 // alone reports whether this replica is the only voter.
 func (n *Node) alone() bool { return n.isVoter && len(n.voters.current()) == 1 }
 
-// removed reports whether this leader has committed a voter set without itself, so that its office ends. Nobody can elect it
-// again. So it stays while the voters lack what is committed, which they can after a disk has gone back.
+// removed reports whether this leader has committed a voter set without itself and must step down. It
+// can never be elected again, so it stays while no majority has all committed records, which can
+// happen after a disk rollback.
 func (n *Node) removed() bool {
 	return n.role == Leader && !n.isVoter && n.voters.offset() < n.highWatermark && n.leader.majorityHas(n.highWatermark)
 }
 
+// sameSlice reports whether a and b share their backing array. Voter sets are immutable, so that is a cheap test for "unchanged".
 func sameSlice(a, b VoterSet) bool {
 	return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0])
 }
 
-// sameVoter reports whether two entries say the same; the order of endpoints means nothing.
+// sameVoter reports whether two entries are equal, ignoring the order of endpoints.
 func sameVoter(a, b Voter) bool {
 	if a.Key != b.Key || a.KRaft != b.KRaft || len(a.Endpoints) != len(b.Endpoints) {
 		return false
@@ -159,13 +163,13 @@ func sameVoter(a, b Voter) bool {
 	return true
 }
 
-// ownEntry is what this replica's entry in the voter set should say.
+// ownEntry returns this replica's correct entry for the voter set.
 func (n *Node) ownEntry() Voter {
 	return Voter{Key: n.cfg.Self, Endpoints: n.cfg.Endpoints, KRaft: n.cfg.KRaft}
 }
 
-// entryInPlaceOf is this leader's own entry, but for the address at which voters reach it: that stays until one of them has
-// found the leader elsewhere (vouch).
+// entryInPlaceOf returns the leader's own entry with the controller address of old. That address
+// changes only after a follower has reached the leader at the new one (see confirmEndpoint).
 func (n *Node) entryInPlaceOf(old Voter) Voter {
 	own := n.ownEntry()
 	if known, ok := Find(old.Endpoints, n.cfg.Listener); ok {
@@ -189,7 +193,7 @@ func (n *Node) openingRecords(granting []NodeID) []ControlRecord {
 	old, _ := set.ByID(n.cfg.Self.ID)
 	own := n.entryInPlaceOf(old)
 	if n.voters.offset() >= 0 && (!n.isVoter || sameVoter(old, own)) {
-		return records // one that is on its way out must not put itself back
+		return records // a leader that is being removed must not add itself back
 	}
 	return append(records, KRaftVersion{n.voters.version()}, Voters{set.with(own)})
 }

@@ -2,9 +2,9 @@ package raft
 
 import "slices"
 
-// quorumValue returns the largest value that a majority of the voters has reached, given one value of each voter
-// (Unknown for a voter that was not heard of). It sorts its argument. 1 voter: its own; 2: the lower; 3: the middle;
-// 4: the third; 5: the third.
+// quorumValue returns the largest value that a majority of the voters has reached, given one value for
+// each voter (Unknown if there is none). It sorts its argument. With 1 voter the result is that
+// voter's value; with 2, the lower; with 3, the middle; with 4 or 5, the third largest.
 func quorumValue(voters []int64) int64 {
 	if len(voters) == 0 {
 		return Unknown
