@@ -134,7 +134,7 @@ SIM = GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
 .PHONY: sim
 sim: ## Simulate SEEDS=n quorums under faults, fresh ones (and worlds of whole members) or FROM=n on, or one with a trace: SEED=n
 	$(SIM) -run 'TestSimulation$$' $(if $(SEED),-seed=$(SEED),-seeds=$(SEEDS) $(if $(FROM),-from=$(FROM)))
-	$(if $(SEED),,$(SIM) -run 'TestEverythingHappens$$|TestLogsThatElectNobody$$|TestGroupsUnderFaults$$' -long)
+	$(if $(SEED),,$(SIM) -skip 'TestSimulation$$' -long)
 	$(if $(SEED)$(FROM),,go test ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
 
 HOURS ?= 8

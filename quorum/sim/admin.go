@@ -8,14 +8,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// admin changes voters, as a person or an operator does: by request, over the network, to whom it believes to lead. One
-// that is careful does one thing at a time and reads the quorum again after each. One that is rash fires at anybody.
+// admin changes the voters like a person or an operator: by requests over the network. A careful admin
+// makes one change at a time and rereads the quorum after each. A rash one sends several to random
+// members.
 type admin struct {
 	w     *world
 	host  int
 	dice  dice
 	peers []*caller
-	busy  bool // the careful one waits for an answer
+	busy  bool // the careful admin waits for a response
 }
 
 func newAdmin(w *world, host int) *admin {
@@ -26,7 +27,7 @@ func newAdmin(w *world, host int) *admin {
 	return a
 }
 
-// careful does the next thing that would bring the quorum back to its size on disks that exist.
+// careful makes the next change toward the planned number of voters, all with intact disks.
 func (a *admin) careful() bool {
 	leader := a.w.leader()
 	if leader == nil || a.busy {
@@ -41,8 +42,8 @@ func (a *admin) careful() bool {
 	return true
 }
 
-// next is what a careful admin would do: remove who lost its disk, add who can stand in, and now and then replace somebody
-// for no reason, the leader too.
+// next chooses a careful change: remove a voter that lost its disk, add a spare, or replace a random
+// voter, possibly the leader.
 func (a *admin) next(leader *member) raft.Request {
 	set := a.w.votersOf(leader)
 	for _, v := range set {
@@ -59,8 +60,8 @@ func (a *admin) next(leader *member) raft.Request {
 	return a.addition(set)
 }
 
-// sensible is a change that a healed quorum can make: without somebody who is gone, with somebody who waits, or without a
-// follower.
+// sensible chooses a change that a healed quorum must be able to make: remove an unhealed voter, add a
+// healed spare, or remove a follower.
 func (a *admin) sensible(leader *member, healed []bool) raft.Request {
 	set := a.w.votersOf(leader)
 	if len(set) > 1 {
@@ -83,7 +84,7 @@ func (a *admin) sensible(leader *member, healed []bool) raft.Request {
 	return nil
 }
 
-// addition asks to make a voter of somebody who runs and might be one; nil if there is nobody.
+// addition returns a request to add a running, eligible member, or nil if there is none.
 func (a *admin) addition(set raft.VoterSet) raft.Request {
 	for _, i := range a.dice.Perm(len(a.w.members)) {
 		if m := a.w.members[i]; m.voter && m.up && !has(set, m.key) {
@@ -96,7 +97,7 @@ func (a *admin) addition(set raft.VoterSet) raft.Request {
 
 func (a *admin) removal(v raft.Voter) raft.Request { return raft.RemoveRaftVoterRequest{Voter: v.Key} } // as Kafka's tool: no cluster id
 
-// rash asks several members at once for several things at once.
+// rash sends several changes to random members at once.
 func (a *admin) rash() bool {
 	for range 1 + a.dice.IntN(3) {
 		m := a.w.members[a.dice.IntN(len(a.w.members))]
@@ -113,7 +114,8 @@ func (a *admin) rash() bool {
 	return true
 }
 
-// ask sends a change, and tells what became of it: an error code, or UnknownServerError if nobody answered.
+// ask sends a change, and calls done with the error code, or with UnknownServerError if there was no
+// response.
 func (a *admin) ask(to *member, change raft.Request, done func(raft.ErrorCode)) {
 	a.w.trace.note(a.w, "asked of %d: %s", to.id, about{change})
 	a.peers[to.host].call(change, func(answer any, _ raft.Failure) {
@@ -134,7 +136,7 @@ func (a *admin) ask(to *member, change raft.Request, done func(raft.ErrorCode)) 
 	})
 }
 
-// claim tells a member that somebody else leads, or led, the epoch whose leader it knows.
+// claim sends a member a request that names a wrong leader for its current epoch.
 func (a *admin) claim(d dice, to *member) bool {
 	leader := a.w.members[d.IntN(len(a.w.members))].id
 	if !to.up || to.seen.leader == raft.None || to.seen.leader == leader {
@@ -150,7 +152,8 @@ func (a *admin) claim(d dice, to *member) bool {
 	return true
 }
 
-// misleads reports whether such a claim has come to a member that cannot know better, since it has lost its disk meanwhile.
+// misleads reports whether such a request has reached a member that cannot detect it, because it has
+// lost its disk meanwhile.
 func (m *member) misleads(x *exchange) bool {
 	var epoch raft.Epoch
 	switch r := x.payload.(type) {
@@ -164,15 +167,16 @@ func (m *member) misleads(x *exchange) bool {
 	return x.conn.dialer >= len(m.w.members) && (m.seen.epoch < epoch || m.seen.epoch == epoch && m.seen.leader == raft.None)
 }
 
-// asked is a voter set that somebody asked a leader for: it may come to stand in its log for a while.
+// asked is a voter set that was requested from a leader, and that may appear in its log until the
+// given time.
 type asked struct {
 	set   raft.VoterSet
 	until time.Duration
 }
 
-// strands judges a change that arrives at a leader. One that would leave a quorum which cannot commit, for want of disks
-// that exist, or in the healed world of members that are healed, nobody may ask for, and no quorum can know: it is refused
-// here, in the place of the person who should have known. What else is asked for is remembered.
+// strands checks a voter change that arrives at a leader. A change is the administrator's mistake if
+// it would leave no majority with intact disks or, after healing, no healed majority. The quorum
+// cannot detect that, so the simulation rejects it. Other changes are recorded.
 func (w *world) strands(m *member, change raft.Request) (refusal raft.Response) {
 	set := w.votersOf(m)
 	switch r := change.(type) {
@@ -181,7 +185,7 @@ func (w *world) strands(m *member, change raft.Request) (refusal raft.Response) 
 	case raft.RemoveRaftVoterRequest:
 		set, refusal = without(set, r.Voter), raft.RemoveRaftVoterResponse{Error: raft.RequestTimedOut}
 		if w.healed != nil && r.Voter == m.key {
-			return refusal // asked in the chaos, and come late: at rest no epoch may end
+			return refusal // a delayed request from the fault phase; at rest the leader must not change
 		}
 	default:
 		return nil
@@ -216,7 +220,7 @@ func without(set raft.VoterSet, key raft.ReplicaKey) raft.VoterSet {
 	return rest
 }
 
-// differences is how many voters one set has and the other has not.
+// differences counts the voters that are in only one of the two sets.
 func differences(a, b raft.VoterSet) int {
 	n := 0
 	for _, pair := range [][2]raft.VoterSet{{a, b}, {b, a}} {

@@ -7,41 +7,41 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// faultKind is one way in which the world is unkind.
+// faultKind is a kind of injected fault.
 type faultKind int
 
-// The faults. All of them can be survived: no majority ever loses what it has synced.
+// The faults. A correct quorum survives all of them, because no majority ever loses synced data.
 const (
-	kill         faultKind = iota // a process drops dead; what it wrote is in the page cache
-	powerCut                      // a machine loses power, and what was not synced
-	powerCutAll                   // all of them do, at once
+	kill         faultKind = iota // a process is killed; its unsynced writes stay in the page cache
+	powerCut                      // a machine loses power and its unsynced writes
+	powerCutAll                   // all machines lose power at once
 	stop                          // a process is asked to stop
 	handoff                       // the leader is asked to hand over
 	pause                         // a process does not run for a while
-	cutOneWay                     // one direction between two members
-	cutPair                       // both directions: with three voters, a chain
-	isolate                       // one member from all
-	deafen                        // one member hears nothing, but is heard
-	split                         // members in two halves
-	slowLink                      // one direction between two members
-	reset                         // connections end
+	cutOneWay                     // one direction between two members is cut
+	cutPair                       // both directions between two members are cut
+	isolate                       // one member is cut off from all others
+	deafen                        // one member can send but not receive
+	split                         // the members are partitioned into two groups
+	slowLink                      // one direction between two members is slow
+	reset                         // connections are reset
 	crashAtDisk                   // a process dies, or its machine loses power, between two calls on its disk
 	failSync                      // an fsync fails
 	slowDisk                      // fsyncs of one member take long
 	loseObserver                  // an observer loses its disk and comes back under a new directory id
-	cutClient                     // a client from one member
-	fullDisk                      // a disk has little room, or none
-	clockJump                     // the calendar of a machine jumps
+	cutClient                     // a client is cut off from one member
+	fullDisk                      // a disk has little or no free space
+	clockJump                     // a machine's wall clock jumps
 	loseVoter                     // a voter loses its disk and comes back under a new directory id; never a majority
-	changeVoters                  // somebody adds or removes a voter, one thing at a time
-	changeRashly                  // somebody asks for several changes at once
-	upgrade                       // kraft.version goes from 0 to 1: voters by record from now on
-	slowDisks                     // all fsyncs of most members take long, also those that the process waits for
-	misroute                      // a name leads elsewhere for a while, for everybody or for one
-	readdress                     // a member is restarted and advertises another address, perhaps one that is not its own
-	falseClaim                    // somebody says that he leads an epoch whose leader is known
-	rollBack                      // a voter's disk goes back to an older state, as when a backup is restored
-	skipped                       // (not drawn: a fault found nobody to happen to)
+	changeVoters                  // an administrator adds or removes one voter at a time
+	changeRashly                  // an administrator requests several changes at once
+	upgrade                       // kraft.version is raised from 0 to 1
+	slowDisks                     // all fsyncs of most members are slow, including blocking ones
+	misroute                      // a host name resolves wrongly for a while, on one host or on all
+	readdress                     // a member restarts and advertises a different, possibly wrong address
+	falseClaim                    // a request names a second leader for an epoch
+	rollBack                      // a voter's disk is rolled back, as when a backup is restored
+	skipped                       // never drawn; marks the end of the list
 	faultKinds   = int(skipped)
 )
 
@@ -53,7 +53,7 @@ func (k faultKind) String() string {
 	}[k]
 }
 
-// startChaos begins all kinds of faults that the plan has.
+// startChaos starts injecting every kind of fault in the plan.
 func (w *world) startChaos() {
 	w.chaotic = true
 	if w.plant != nil && w.plant.script != nil {
@@ -78,13 +78,13 @@ func (w *world) again(d dice, k faultKind, every time.Duration) {
 	w.in(d.about(every), func() { w.again(d, k, every) })
 }
 
-// strike lets one fault happen, if there is somebody to happen to.
+// strike injects one fault. It returns false if no member is in a suitable state.
 func (w *world) strike(d dice, k faultKind) bool {
 	m := w.members[d.IntN(len(w.members))]
 	o := w.members[d.IntN(len(w.members))]
 	long := d.about(oneOf(d, 200*time.Millisecond, time.Second, 4*time.Second))
 	if leader := w.leader(); leader != nil && d.chance(0.4) {
-		m = leader // most of what can go wrong goes wrong at the leader
+		m = leader // faults at the leader are the most interesting
 	}
 	if w.rollback.shields(k, m) {
 		return false
@@ -270,7 +270,7 @@ func (m *member) gracefulStop(downFor time.Duration) bool {
 
 const stopTimeout = 5 * time.Second
 
-// handOver asks the leader to hand over, to anybody or to somebody.
+// handOver asks the leader to hand off, with or without a target.
 func (w *world) handOver(d dice) bool {
 	m := w.leader()
 	if m == nil || m.paused() {

@@ -7,15 +7,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// checkQuorum is what keeps a leader where it is: the signs of life of its voters.
+// checkQuorum is the oracle's own record of when a leader last received requests from its voters.
 type checkQuorum struct {
-	voters *batch         // the set that they are voters of
-	heard  []raft.Instant // by place in that set
-	since  raft.Instant   // when a majority was last heard, as of before the event under way
-	next   raft.Instant   // … and with it
+	voters *batch         // the voter set that heard refers to
+	heard  []raft.Instant // by index in that set
+	since  raft.Instant   // when a majority was last seen, excluding the current event
+	next   raft.Instant   // the same, including the current event
 }
 
-// begin gives a new leader, or a new set, a whole window.
+// begin starts a full window for a new leader or a new voter set.
 func (f *checkQuorum) begin(m *member, set raft.VoterSet) {
 	now := m.clock.read(m.w.now)
 	*f = checkQuorum{voters: m.disk.log.newestSet(), heard: make([]raft.Instant, len(set)), since: now, next: now}
@@ -24,7 +24,7 @@ func (f *checkQuorum) begin(m *member, set raft.VoterSet) {
 	}
 }
 
-// hears notes a voter's sign of life on its way to a leader.
+// hears records a voter's request to the leader.
 func (f *checkQuorum) hears(m *member, from raft.ReplicaKey) {
 	set := m.w.votersOf(m)
 	if len(f.heard) != len(set) {
@@ -44,7 +44,8 @@ func (f *checkQuorum) hears(m *member, from raft.ReplicaKey) {
 	f.next = max(f.next, last[len(last)-set.Majority()])
 }
 
-// checkLeadership looks for a leader that goes on without a majority. Where votes are slow to write down it has more time.
+// checkLeadership detects a leader that keeps leading without a majority. Slow disks lengthen the
+// limit.
 func (o *oracle) checkLeadership(m *member) {
 	f := &m.seen.checkQuorum
 	if f.heard == nil || f.voters != m.disk.log.newestSet() {

@@ -11,9 +11,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// client behaves as an ordinary Kafka client does: it looks for the leader, appends with a producer id and repeats what
-// was not acknowledged, in order, until it is. Every fourth client has no producer id and never repeats anything. Now and
-// then it reads a key: it asks the leader for the latest offset, which is a barrier, and catches up to there at any member.
+// client behaves like an ordinary Kafka client. It finds the leader, appends with a producer id, and
+// retries unacknowledged appends in order. Every fourth client has no producer id and never retries.
+// Sometimes it reads a key: it asks the leader for the latest offset, which is a barrier, and reads up
+// to that offset from any member.
 type client struct {
 	w    *world
 	id   int
@@ -21,26 +22,26 @@ type client struct {
 	dice dice
 
 	peers      []*caller
-	leader     search // by where appends went
-	asked      search // by where reads went: a reader that only reads hears later of a new leader
+	leader     search // for appends
+	asked      search // for reads; a client that only reads learns of a new leader later
 	idempotent bool
 	producer   int64 // -1: none yet
 	sequence   int32
 	asking     bool // for a producer id
 	next       int  // number of the next append
 	window     []*appendOp
-	round      int  // of sending the window; what comes of older rounds can only be good news
+	round      int  // counts the times that the window was sent; only successes of older rounds are used
 	resending  bool // a round is about to begin
 	reading    *readOp
-	closed     bool      // nothing new is begun
+	closed     bool      // it starts no new operations
 	probe      *appendOp // the append that shows that the healed quorum is live
 
-	// what it has read
+	// Its read position and the values read so far.
 	position int64
 	view     map[string]string
 }
 
-// clientCall is a client's request on its way.
+// clientCall is a client's request in flight.
 type clientCall struct {
 	what      string
 	operation any   // *appendOp or *readOp, if it serves one
@@ -57,8 +58,8 @@ type appendOp struct {
 	sequence int32
 	raw      []byte // as the client made it
 	called   time.Duration
-	floor    int64 // what had been acknowledged to anybody before it began: its offset must be beyond
-	acked    int   // positive answers on their way
+	floor    int64 // the highest offset that any client had seen when it began; its own must be higher
+	acked    int   // acknowledgements sent by members
 }
 
 func (op *appendOp) String() string {
@@ -87,7 +88,7 @@ func newClient(w *world, id int) *client {
 	return c
 }
 
-// turn begins something new if there is room, and comes again after a while.
+// turn starts a new operation if possible, and schedules the next turn.
 func (c *client) turn() {
 	if c.closed || c.next >= c.w.plan.operations {
 		return
@@ -105,13 +106,14 @@ func (c *client) turn() {
 	c.w.in(c.dice.about(c.w.plan.think), c.turn)
 }
 
-// mayAppend reports whether one more append may be in flight. The oldest without an acknowledgement counts, not their
-// number: a leader remembers the last five batches of a producer, and a repetition must find its own among them.
+// mayAppend reports whether one more append may be in flight. The limit counts from the oldest
+// unacknowledged append, because a leader remembers only a producer's last five batches, and a retry
+// must be among them.
 func (c *client) mayAppend() bool {
 	return len(c.window) == 0 || c.idempotent && c.next-c.window[0].number < c.w.plan.window
 }
 
-// call sends a request to a member; the answer is nil if none came.
+// call sends a request to a member. then gets nil if there was no response.
 func (c *client) call(to int, call clientCall, then func(answer any)) {
 	c.peers[to].call(call, func(answer any, _ raft.Failure) { then(answer) })
 }
@@ -206,7 +208,7 @@ func (c *client) appended(op *appendOp, round int, answer any) {
 		c.leader.redirect(nil)
 	}
 	if !c.idempotent {
-		c.window = nil // nobody knows, and a repetition might double it
+		c.window = nil // the result is unknown, and a retry might duplicate it
 		return
 	}
 	c.resending = true
@@ -255,7 +257,7 @@ func (c *client) askLatest(op *readOp) {
 	})
 }
 
-// catchUp reads at any member, observers too, until the barrier's offset.
+// catchUp reads from any member, including observers, up to the barrier's offset.
 func (c *client) catchUp(op *readOp) {
 	if c.position >= op.latest {
 		c.reading = nil
@@ -279,7 +281,7 @@ func (c *client) catchUp(op *readOp) {
 				c.view[kv.key] = kv.value
 			}
 			if b.BaseOffset > c.position || int64(b.Count) < b.NextOffset()-b.BaseOffset {
-				// A record that is left out has a newer one, but that may stand behind the offset that was to be read up to.
+				// A compacted record has a newer one, which may be beyond the barrier's offset.
 				op.latest = max(op.latest, r.HighWatermark)
 			}
 			c.position = b.NextOffset()
@@ -288,7 +290,7 @@ func (c *client) catchUp(op *readOp) {
 	})
 }
 
-// keys is how many keys there are: few, so that clients meet.
+// keys is the number of keys. It is small, so that clients conflict.
 const keys = 3
 
 // batchesOf walks the whole batches of a client's Fetch answer.

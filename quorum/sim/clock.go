@@ -11,7 +11,7 @@ import (
 type clock struct {
 	origin time.Duration // world's time when the process started
 	base   raft.Instant  // what the clock showed then
-	ppm    int64         // a million if it is right
+	ppm    int64         // its rate; 1,000,000 is exact
 }
 
 // read is what the clock shows at that time of the world.

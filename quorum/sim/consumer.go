@@ -9,35 +9,36 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// team is a consumer group: what its members have been told, and what they must never be.
+// team is a consumer group, with the history needed to check the coordinator.
 type team struct {
 	w       *world
 	members []*consumer
-	// owners is who was told to read, by generation. A generation has one, whatever becomes of the quorum's leader.
+	// owners maps each generation to the member that was assigned the partition. There must be only one,
+	// even across leader changes.
 	owners map[int32]string
-	names  map[string]bool // ids that were given out. None is given out twice
-	// acked is the highest offset whose commit was acknowledged; -1: none. Nobody may begin before it.
+	names  map[string]bool // the member ids assigned so far; each must be unique
+	// acked is the highest offset whose commit was acknowledged, or -1. No consumer may resume before it.
 	acked   int64
-	told    int32 // the newest generation that somebody was told to read in. Nobody may commit for an older one
+	told    int32 // the newest generation with an assigned owner; commits of older generations must fail
 	commits int
 	moves   int
 }
 
-// consumer is a member of the team, as clients are. It does not read: that it goes on from the committed offset, and
-// commits some more, is all that matters to the coordinator.
+// consumer is a member of the group. It reads no records: the coordinator only sees it resume from the
+// committed offset and commit higher ones.
 type consumer struct {
 	team       *team
 	dice       dice
-	quick      []*caller // by place of the member: for what is answered at once
-	patient    []*caller // … and for what waits for other consumers
-	at         int       // place of the member that is thought to coordinate
+	quick      []*caller // by member index: for requests with an immediate response
+	patient    []*caller // for requests that wait for other consumers
+	at         int       // index of the member that it believes to be the coordinator
 	id         string
-	generation int32 // of the newer protocol: its epoch
+	generation int32 // the member epoch in the newer protocol
 	owns       bool
-	returns    bool  // of the newer protocol: it has yet to say that it owns no more
+	returns    bool  // newer protocol: it has yet to report that it released the partition
 	position   int64 // -1: not known yet
 	closed     bool
-	turns      int // ends the turns of a life before
+	turns      int // incremented on each rejoin, to cancel older callbacks
 }
 
 const (
@@ -61,7 +62,8 @@ func newTeam(w *world, consumers int) *team {
 	return t
 }
 
-// ask sends a request to the coordinator. Without an answer, or where there is none, the next member is tried, from the beginning.
+// ask sends a request to the coordinator. If there is no response, or that member is not the
+// coordinator, it tries the next member.
 func (c *consumer) ask(r group.Request, then func(group.Response)) {
 	turn := c.turns
 	call := clientCall{what: fmt.Sprintf("%T", r), event: func(id raft.RequestID) replica.Event { return replica.Group{ID: id, Request: r} }}
@@ -133,7 +135,7 @@ func (c *consumer) join() {
 	})
 }
 
-// again joins anew after an error that says so.
+// again rejoins after an error that requires it.
 func (c *consumer) again(code raft.ErrorCode) {
 	if code != group.RebalanceInProgress && !c.team.w.plan.newer {
 		c.id = ""
@@ -168,7 +170,7 @@ func (c *consumer) sync(joined group.Joined) {
 	})
 }
 
-// named notes that somebody was given an id.
+// named records an assigned member id.
 func (t *team) named(id string) {
 	if t.names[id] {
 		t.w.violate("OneName", "two consumers were named %s", id)
@@ -176,7 +178,7 @@ func (t *team) named(id string) {
 	t.names[id] = true
 }
 
-// owned notes who was told to read.
+// owned records that a consumer was assigned the partition.
 func (t *team) owned(c *consumer) {
 	if before, known := t.owners[c.generation]; known && before != c.id {
 		t.w.violate("OneOwner", "%s and %s were both told to read in generation %d", before, c.id, c.generation)
@@ -187,7 +189,8 @@ func (t *team) owned(c *consumer) {
 	t.told = max(t.told, c.generation)
 }
 
-// joinNewer begins as a member of the newer protocol. Those have ids of their own making, and keep them when they join again.
+// joinNewer joins with the newer protocol, in which a member chooses its own id and keeps it when it
+// rejoins.
 func (c *consumer) joinNewer() {
 	if c.id == "" {
 		c.id = fmt.Sprintf("%016x", c.dice.Uint64())
@@ -196,7 +199,8 @@ func (c *consumer) joinNewer() {
 	c.beat()
 }
 
-// beat is all that a member of the newer protocol does to read: it says what is new, and is told what is.
+// beat sends a heartbeat of the newer protocol, which carries both subscription changes and
+// assignments.
 func (c *consumer) beat() {
 	r := group.ConsumerHeartbeat{Group: "team", Member: c.id, Epoch: c.generation}
 	switch {
@@ -204,7 +208,7 @@ func (c *consumer) beat() {
 		r.RebalanceTimeout, r.Topics, r.Has = rebalanceTimeout, []string{"topic"}, new(false)
 	case c.returns:
 		r.Topics, r.Has = []string{"topic"}, new(false)
-	case c.owns && c.dice.chance(0.05): // it wants to read something else for a moment
+	case c.owns && c.dice.chance(0.05): // briefly subscribe to another topic
 		r.Topics = []string{"another"}
 	}
 	c.ask(r, func(response group.Response) {
@@ -247,11 +251,11 @@ func (c *consumer) turn() {
 // proceed is what follows a heartbeat.
 func (c *consumer) proceed() {
 	leaves := 0.02
-	if c.team.w.plan.newer { // where the partition moves only if its owner goes
+	if c.team.w.plan.newer { // in this protocol the partition moves only when its owner leaves
 		leaves = 0.06
 	}
 	switch {
-	case c.dice.chance(leaves): // it closes, and comes back as somebody else
+	case c.dice.chance(leaves): // leave, and rejoin with a new member id
 		leave := group.Request(group.Leave{Group: "team", Members: []group.Leaver{{Member: c.id}}})
 		if c.team.w.plan.newer {
 			leave = group.ConsumerHeartbeat{Group: "team", Member: c.id, Epoch: group.LeaveEpoch}
@@ -269,7 +273,7 @@ func (c *consumer) proceed() {
 
 func (c *consumer) rest() { c.later(c.dice.about(300*time.Millisecond), c.turn) }
 
-// later does something if the consumer still lives the same life then.
+// later schedules do, but skips it if the consumer has rejoined or closed by then.
 func (c *consumer) later(after time.Duration, do func()) {
 	turn := c.turns
 	c.team.w.in(after, func() {
@@ -279,7 +283,7 @@ func (c *consumer) later(after time.Duration, do func()) {
 	})
 }
 
-// work goes on from the committed offset, or commits a little more.
+// work fetches the committed offset, or commits a higher one.
 func (c *consumer) work() {
 	if c.position < 0 {
 		floor := c.team.acked

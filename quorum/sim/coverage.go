@@ -1,57 +1,57 @@
 package sim
 
-// coveragePoint is something that a run may come across. A simulation that never gets there tests nothing of it, however many
-// seeds are clean: TestEverythingHappens insists.
+// coveragePoint is a situation that a run may reach. Clean seeds prove nothing about a situation that
+// they never reach, so TestEverythingHappens requires each of them.
 type coveragePoint int
 
 const (
-	truncated          coveragePoint = iota // a follower cut its log
-	diverging                               // a leader told a follower where their logs part
-	preVoteRefused                          // …
-	voteRefused                             //
-	votedTwiceAsked                         // a second candidate of an epoch was refused by a voter that had voted
-	candidateRestarted                      // a process found its own vote in quorum-state
-	leaderRestarted                         // a process found itself as leader in quorum-state
-	tornTail                                // recovery cut a torn tail
-	handoffSucceeded                        //
-	handoffAborted                          //
-	handoffRefused                          //
-	ackedByOldLeader                        // an append was acknowledged by a member that did not lead any more
-	barrierAnswered                         //
-	barrierRefused                          // the leader lost its office while a barrier waited
-	notAvailable                            // a client came with an offset that is not known to be committed yet
-	appendRepeated                          // a retry found its original in the log
-	appendTimedOut                          // REQUEST_TIMED_OUT
-	diedInside                              // a process died between two calls on its disk
-	fsyncFailed                             //
-	stoppedGracefully                       //
-	segmentRolled                           //
-	belowReserve                            // a member has less room than it wants to keep
-	appendWithoutRoom                       // an append is refused for that
-	flushedTooLate                          // the replica heard of an fsync after it had cut the log
-	changeGranted                           // a voter was added or removed
-	changeRefused                           //
-	leaderRemoved                           // … the leader
-	ledAsNonVoter                           // a leader led on that is no voter any more
-	upgraded                                // kraft.version went to 1
-	setUndone                               // a truncation took a voter set back
-	snapshotMade                            //
-	logCleaned                              // … and the log cut behind it
-	snapshotOffered                         // a download begins
-	downloadDropped                         // … and comes to nothing
-	snapshotInstalled                       // … or into its place
-	compactedRead                           // a client is shown less than was appended
-	votedInAgain                            // a node that lost its disk is a voter with the new one
-	keepAliveSent                           // one that may vote asked beside a flush for what it has already
-	noRoomForEpoch                          // a member has no room to open an epoch
-	votedWithoutRoom                        // … and votes
-	voteNotSynced                           // an fsync of quorum-state failed
-	upgradeUndone                           // a truncation took kraft.version back
-	ballastReleased                         // a write found room in the ballast
-	nobodyElectable                         // a disk was lost in the midst of a change of voters, and the logs that are left elect nobody
-	notAuthorized                           // a member ended since its leader's name led to a listener that authorizes nobody
-	rolledBack                              // a voter's disk lacks what it had
-	coveragePoints     = int(rolledBack) + 1
+	truncated coveragePoint = iota // a follower cut its log
+	diverging                      // a leader told a follower where their logs diverge
+	preVoteRefused
+	voteRefused
+	votedTwiceAsked    // a second candidate of an epoch was refused by a voter that had voted
+	candidateRestarted // a process found its own vote in quorum-state
+	leaderRestarted    // a process found itself as leader in quorum-state
+	tornTail           // recovery cut a torn tail
+	handoffSucceeded
+	handoffAborted
+	handoffRefused
+	ackedByOldLeader // an append was acknowledged by a member that did not lead any more
+	barrierAnswered
+	barrierRefused // the leader was deposed while a barrier waited
+	notAvailable   // a client came with an offset that is not known to be committed yet
+	appendRepeated // a retry found its original in the log
+	appendTimedOut // REQUEST_TIMED_OUT
+	diedInside     // a process died between two calls on its disk
+	fsyncFailed
+	stoppedGracefully
+	segmentRolled
+	belowReserve      // a member's free space is below its reserve
+	appendWithoutRoom // an append is rejected for that reason
+	flushedTooLate    // an fsync was reported after a truncation
+	changeGranted     // a voter was added or removed
+	changeRefused
+	leaderRemoved // the removed voter was the leader
+	ledAsNonVoter // a leader continued after its own removal was appended
+	upgraded      // kraft.version went to 1
+	setUndone     // a truncation undid a voter set
+	snapshotMade
+	logCleaned        // the log was deleted up to a snapshot
+	snapshotOffered   // a download begins
+	downloadDropped   // a download was abandoned
+	snapshotInstalled // a download was installed
+	compactedRead     // a client read compacted records
+	votedInAgain      // a node that lost its disk is a voter with the new one
+	keepAliveSent     // a voter sent a keep-alive Fetch during a flush
+	noRoomForEpoch    // a member has no space to start an epoch
+	votedWithoutRoom  // such a member voted
+	voteNotSynced     // an fsync of quorum-state failed
+	upgradeUndone     // a truncation undid a kraft.version upgrade
+	ballastReleased   // a write used the ballast's space
+	nobodyElectable   // a disk was lost during a voter change, and no remaining log can win an election
+	notAuthorized     // a member exited because its leader's name led to a listener that denies access
+	rolledBack        // a voter's disk lost records in a rollback
+	coveragePoints    = int(rolledBack) + 1
 )
 
 func (k coveragePoint) String() string {

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// dice is chance for one purpose. Purposes never share one: an additional draw in the network must not change what the
-// clients do, or a seed that failed would no longer say anything after the smallest change.
+// dice is a random source for one purpose. Purposes never share one: an extra draw in the network must
+// not change what the clients do, or the smallest code change would invalidate every recorded seed.
 type dice struct{ *rand.Rand }
 
 func newDice(seed uint64, purpose string) dice {

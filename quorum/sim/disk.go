@@ -15,8 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// disk is the file system of one member. It watches the calls that package storage makes and so knows, without asking
-// anybody, what the log holds, what of it would survive a power cut, and what quorum-state says.
+// disk is one member's file system. It observes the calls of package storage, and so knows
+// independently what the log contains, what would survive a power failure, and what quorum-state says.
 type disk struct {
 	vfs.FS
 	mem *vfs.Mem
@@ -24,28 +24,28 @@ type disk struct {
 
 	// quorum-state as it was last renamed into place, and as a power cut would leave it.
 	state, durableState *raft.ElectionState
-	stateSynced         bool                     // the bytes of state are on disk, if perhaps not yet under its name
-	spareSynced         bool                     // … and those of what is to become quorum-state next
-	onState             func(raft.ElectionState) // hears of each new durable content
+	stateSynced         bool                     // the bytes of state are durable, though its directory entry may not be
+	spareSynced         bool                     // the bytes of quorum-state.tmp are durable
+	onState             func(raft.ElectionState) // called with each new durable content
 
-	checkpoints  []raft.OffsetAndEpoch // with their names, the bootstrap checkpoint not among them
-	onCheckpoint func(name string)     // hears of each that gets its name
+	checkpoints  []raft.OffsetAndEpoch // the completed checkpoints, except the bootstrap checkpoint
+	onCheckpoint func(name string)     // called when a checkpoint is renamed into place
 	covered      func(offset int64) []*batch
 
-	lock io.Closer // the process has it
-	cuts int       // batches truncated since the oracle looked last
-	cut  int       // truncations of this process's time
+	lock io.Closer // held by the running process
+	cuts int       // batches truncated since the oracle's last check
+	cut  int       // number of truncations
 
 	// Faults that are about to happen.
-	crashIn       int    // the process dies at this many changing calls from now; 0: it does not
-	failSync      syncOf // the next fsync of that fails
-	failed        syncOf // one has failed: the process must end
-	full          bool   // there is little room, or none
-	hidesFullDisk bool   // … and nobody is told
+	crashIn       int    // the process crashes at this many modifying calls from now; 0: never
+	failSync      syncOf // the next fsync of this kind fails
+	failed        syncOf // an fsync has failed, so the process must exit
+	full          bool   // there is little or no free space
+	hidesFullDisk bool   // FreeSpace reports plenty anyway
 
-	syncs int // fsyncs that went well
-	// poison holds, for each file whose fsync failed, the position from which on the kernel believes the pages to be
-	// clean: another fsync succeeds and does nothing, until they are written again.
+	syncs int // successful fsyncs
+	// poison holds, for each file whose fsync failed, the position from which the kernel has marked the
+	// pages clean. Another fsync succeeds without writing them, until they are modified again.
 	poison map[string]int64
 
 	plant *plant
@@ -61,14 +61,14 @@ type syncOf int
 const (
 	nothing    syncOf = iota
 	aSegment          // of the log
-	aVote             // what is to become quorum-state
-	aVotesName        // the directory, in which quorum-state has just got its name
+	aVote             // quorum-state.tmp
+	aVotesName        // the directory, after quorum-state was renamed into it
 )
 
-// died is the panic by which a process dies in the midst of a step, between two calls on its disk.
+// died is the panic value that crashes a process between two file system calls.
 type died struct{ d *disk }
 
-// change is about to be made to the disk.
+// change is called before each modifying call, and crashes the process if that is due.
 func (d *disk) change() {
 	if d.crashIn > 0 {
 		if d.crashIn--; d.crashIn == 0 {
@@ -77,7 +77,7 @@ func (d *disk) change() {
 	}
 }
 
-// fill leaves room for that many bytes, until drain.
+// fill limits the free space to room bytes, until drain is called.
 func (d *disk) fill(room int64) {
 	const plenty = 1 << 40
 	d.mem.SetCapacity(plenty)
@@ -94,7 +94,7 @@ func (d *disk) drain() {
 	d.full = false
 }
 
-// FreeSpace may not know of a quota.
+// FreeSpace can overstate the free space, as under a quota.
 func (d *disk) FreeSpace(name string) (int64, error) {
 	free, err := d.FS.FreeSpace(name)
 	if d.full && d.hidesFullDisk {
@@ -103,10 +103,10 @@ func (d *disk) FreeSpace(name string) (int64, error) {
 	return free, err
 }
 
-// diskReserve is how much room a member wants to keep free.
+// diskReserve is the free space that a member wants to keep.
 const diskReserve = 4 << 10
 
-// release lets go of what a process that died held.
+// release frees the lock and the pending faults of a process that has exited.
 func (d *disk) release() {
 	if d.lock != nil {
 		_ = d.lock.Close()
@@ -120,14 +120,15 @@ func (d *disk) Lock(name string) (io.Closer, error) {
 	return l, err
 }
 
-// powerCut replaces the disk by what is left of it: each unsynced sector or directory entry with that probability.
+// powerCut simulates a power failure. Each unsynced sector or directory entry survives with the given
+// probability.
 func (d *disk) powerCut(dice dice, survives float64) {
 	d.mem = d.mem.CrashClone(dice.Rand, survives)
 	d.FS = d.mem
 	d.rescan()
 }
 
-// rescan reads what a disk holds that nobody writes to: all of it counts as durable.
+// rescan rereads the disk while no process runs. Everything on it counts as durable.
 func (d *disk) rescan() {
 	d.log = shadow{}
 	d.state, d.durableState, d.checkpoints = nil, nil, nil
@@ -252,7 +253,7 @@ func (d *disk) Exchange(a, b string) error {
 	return nil
 }
 
-// replaceState sees what was the spare get the name quorum-state.
+// replaceState records that quorum-state.tmp has become quorum-state.
 func (d *disk) replaceState(name string) {
 	d.readState(name)
 	d.stateSynced, d.spareSynced = d.spareSynced, d.stateSynced
@@ -318,8 +319,8 @@ func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// holds reports whether the file has these bytes there. Recovery writes its last group again as it is, in pieces of any
-// size: that changes nothing, nor what of it is durable.
+// holds reports whether the file already has these bytes at off. Recovery rewrites the last batch
+// group unchanged, in pieces of any size, which affects neither the content nor its durability.
 func (f *watchedFile) holds(p []byte, off int64) bool {
 	if size, err := f.Size(); err != nil || off+int64(len(p)) > size {
 		return false
@@ -390,7 +391,7 @@ func (f *watchedFile) Sync() error {
 // dataDir is where every member keeps its directory.
 const dataDir = "/data"
 
-// where names a batch for people.
+// where describes a batch for error messages.
 func (b *batch) where() string {
 	return fmt.Sprintf("batch %d..%d of epoch %d", b.base, b.last, b.epoch)
 }

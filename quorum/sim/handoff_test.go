@@ -22,7 +22,7 @@ func TestHandoffsAreShort(t *testing.T) {
 		for _, how := range []string{"handoff", "stop"} {
 			t.Run(fmt.Sprintf("%d voters, %s", voters, how), func(t *testing.T) {
 				rounds := 30
-				if testing.Short() {
+				if !*flagLong {
 					rounds = 10
 				}
 				testHandoffs(t, voters, rounds, how == "stop")

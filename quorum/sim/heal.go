@@ -9,16 +9,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// The time that a healed quorum has, by the world's clock.
+// Time limits for a healed quorum, by the world's clock.
 const (
 	commitWithin      = 10 * time.Second // a new append commits
-	slowDiskAllowance = 30 * time.Second // … longer where votes took long to write down: that is remembered until the next
+	slowDiskAllowance = 30 * time.Second // added after slow disks: timers stay long until the next fast write of quorum-state
 	convergeWithin    = 10 * time.Second // all logs are equal, and all clients have their answers
-	restFor           = 10 * time.Second // then nothing happens
+	restFor           = 10 * time.Second // how long the epoch must then stay unchanged
 )
 
-// heal ends the chaos for a random majority of the voters, and everybody may be in it. The rest stays dead, cut off, or
-// able to send but not to receive: none of that may disturb the others. Then the quorum must be live.
+// heal ends the faults for a random majority of the voters, possibly all. The others stay dead,
+// partitioned, or able to send but not to receive, which must not disturb the majority. Then it checks
+// that the quorum is live.
 func (w *world) heal() {
 	if w.failure != nil {
 		return
@@ -26,12 +27,12 @@ func (w *world) heal() {
 	d := newDice(w.plan.seed, "calm")
 	w.chaotic = false
 	w.loss, w.duplicate = 0, 0
-	p := &w.plan // a healed world is also quick: who is far behind must have a chance
+	p := &w.plan // a healed world is also fast, so that a member that is far behind can catch up
 	p.delayMean, p.flushMean, p.flushLate = min(p.delayMean, 2*time.Millisecond), min(p.flushMean, 2*time.Millisecond), min(p.flushLate, 2*time.Millisecond)
-	p.down = min(p.down, 200*time.Millisecond) // who yet dies of an fsync that failed before is started again soon
+	p.down = min(p.down, 200*time.Millisecond) // a process that still crashes from an earlier fsync failure restarts soon
 	healed := w.chooseHealed(d)
 	w.healed = healed
-	late := w.now // when the last has arrived that anybody sent who is not healed
+	late := w.now // when the last message from an unhealed member arrives
 	for i := range w.members {
 		if !healed[i] {
 			late = max(late, w.net.sent[i])
@@ -51,12 +52,12 @@ func (w *world) heal() {
 		}
 		how := d.IntN(3)
 		if how == 2 && !w.allPreVote() {
-			how = 1 // without pre-votes, who is deaf topples leaders (PR-22): that is what KIP-996 is for
+			how = 1 // without pre-vote (KIP-996), a member that cannot receive keeps deposing leaders
 		}
 		w.trace.note(w, "node %d is left %s", m.id, [...]string{"dead", "cut off", "deaf"}[how])
 		if how == 0 {
 			m.die(true)
-			m.life++ // no restart that was under way
+			m.life++ // cancel any pending restart
 			m.barred = true
 			continue
 		}
@@ -86,15 +87,15 @@ func (w *world) heal() {
 	}
 	probe, limit := w.clients[0], commitWithin
 	if w.plan.every[changeVoters] > 0 && !w.allPreVote() {
-		// One that was removed and does not know it campaigns, too, and needs the votes of more than a voter does. Without
-		// pre-votes each campaign that cannot succeed costs an epoch and the others' patience.
+		// A removed voter that does not know of its removal also campaigns. Without pre-vote, each of its
+		// failed campaigns costs an epoch and restarts the others' timers.
 		limit *= 2
 	}
 	if w.plan.misnamed && !w.allIdentify() {
-		limit *= 2 // who does not say where it is must be looked for longer
+		limit *= 2 // members that do not identify themselves take longer to find
 	}
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && m.stopping }) {
-		limit += stopTimeout // it was asked to before, and until it has it may be the one whose log is needed
+		limit += stopTimeout // a member is still stopping, and its log may be needed
 	}
 	if w.plan.every[slowDisks] > 0 {
 		limit += slowDiskAllowance
@@ -127,7 +128,7 @@ func (w *world) heal() {
 	}
 	leader := w.leader()
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && w.lockedOut(m, leader) }) {
-		return // it campaigns on, and the next that is made a voter brings the quorum to its epoch
+		return // it keeps campaigning, and will raise the quorum's epoch if it is added again
 	}
 	epoch := leader.seen.epoch
 	w.until(w.now + restFor)
@@ -141,7 +142,8 @@ func (w *world) heal() {
 	}
 }
 
-// reconfigures changes the voters of the healed quorum once more: that must be possible, whatever changes were under way.
+// reconfigures changes the voters of the healed quorum once more. That must succeed, whatever changes
+// were in progress before.
 func (w *world) reconfigures(healed []bool) bool {
 	var change raft.Request
 	var asking bool
@@ -151,15 +153,15 @@ func (w *world) reconfigures(healed []bool) bool {
 		if leader == nil || asking || done {
 			return done
 		}
-		if r, ok := change.(raft.RemoveRaftVoterRequest); change == nil || ok && r.Voter == leader.key { // it follows no more
+		if r, ok := change.(raft.RemoveRaftVoterRequest); change == nil || ok && r.Voter == leader.key { // that voter has become the leader
 			if change = w.admin.sensible(leader, healed); change == nil {
-				done = true // a sole voter, and nobody to add
+				done = true // a sole voter, and no member to add
 				return true
 			}
 		}
 		asking = true
 		w.admin.ask(leader, change, func(code raft.ErrorCode) {
-			// Both say that it is so, perhaps by an earlier answer that got lost.
+			// The two errors mean that an earlier attempt succeeded and its response was lost.
 			done = code == raft.NoError || code == raft.DuplicateVoter || code == raft.VoterNotFound
 			w.in(200*time.Millisecond, func() { asking = false })
 		})
@@ -178,17 +180,18 @@ func (w *world) allPreVote() bool {
 	return !slices.ContainsFunc(w.members, func(m *member) bool { return m.voter && m.release < kip996 })
 }
 
-// lockedOut reports whether a member was removed as a voter, does not know it, and has campaigned beyond the leader's epoch. No
-// leader answers it (UNKNOWN_LEADER_EPOCH) until the quorum's epoch has passed its own. Where all know pre-votes a campaign
-// that cannot succeed opens no epoch, and this is a failure like any other.
+// lockedOut reports whether a removed voter, unaware of its removal, has campaigned beyond the
+// leader's epoch. The leader rejects its fetches (UNKNOWN_LEADER_EPOCH) until the quorum's epoch
+// passes its own. This is accepted only if some voter lacks pre-vote, because with pre-vote a hopeless
+// campaign starts no epoch.
 func (w *world) lockedOut(m, leader *member) bool {
 	return !w.allPreVote() && m.seen.epoch > leader.seen.epoch && !has(w.votersOf(leader), m.key)
 }
 
-// chooseHealed picks a majority of the voters, of each set that may be in force, and all observers but some.
+// chooseHealed picks a majority of every voter set that may be in effect, and most observers.
 func (w *world) chooseHealed(d dice) []bool {
 	healed := make([]bool, len(w.members))
-	if w.rollback != nil { // who has what it lacks may be one member alone
+	if w.rollback != nil { // only one member may have the records that the rolled-back disk lacks
 		for i := range healed {
 			healed[i] = true
 		}
@@ -206,7 +209,8 @@ func (w *world) chooseHealed(d dice) []bool {
 	return healed
 }
 
-// backToWork starts a process that is down, and one that is stopping as soon as it is.
+// backToWork starts a process that is down. A process that is stopping restarts as soon as it has
+// stopped.
 func (m *member) backToWork() {
 	m.downFor = 0
 	if !m.up {
@@ -238,7 +242,7 @@ func (w *world) converged(healed []bool) bool {
 	}
 	switch leader.replica.Status().Handoff.Phase {
 	case raft.HandoffConverging, raft.HandoffPausing, raft.HandoffResigned:
-		return false // asked for in the chaos
+		return false // requested during the fault phase
 	case raft.HandoffNone, raft.HandoffSucceeded, raft.HandoffAborted, raft.HandoffFailed:
 	}
 	for _, c := range w.clients {
@@ -258,7 +262,7 @@ func (w *world) converged(healed []bool) bool {
 	return true
 }
 
-// situation tells where everybody is, for a liveness failure.
+// situation describes all members and clients, for the report of a liveness failure.
 func (w *world) situation() string {
 	var b strings.Builder
 	for _, m := range w.members {

@@ -11,22 +11,23 @@ import (
 // history is what all clients did and saw. It must be linearizable: as if each append and each read had happened at one
 // moment between its call and its return.
 type history struct {
-	// floor is the highest offset that any finished operation has seen. What begins later must be beyond it.
+	// floor is the highest offset that any completed operation has seen. Later operations must be beyond
+	// it.
 	floor      int64
 	operations []porcupine.Operation
 	open       []*appendOp // without an outcome
 	numbers    map[string]int
 }
 
-// operation is one put or get of one key. Values stand for themselves by number: comparing them is most of the checker's
-// work.
+// operation is one put or get of one key. Values are numbered, because comparing them is most of the
+// checker's work.
 type operation struct {
 	put   bool
 	key   string
 	value int
 }
 
-// number is the same for the same value, and 0 for none.
+// number returns a unique number for a value, and 0 for no value.
 func (h *history) number(value string) int {
 	if value == "" {
 		return 0
@@ -89,8 +90,8 @@ var register = porcupine.Model{
 	},
 }
 
-// check looks for an order of all operations that explains what the clients saw. An append without an outcome took place
-// if the committed log has it, and at the latest when it was committed; else it did not.
+// check searches for an order of all operations that explains what the clients saw. An append without
+// a response took effect if and only if it was committed, and no later than its commit.
 func (h *history) check(w *world) {
 	for _, op := range h.open {
 		if p, ok := w.oracle.values[op.values[0]]; ok {

@@ -19,37 +19,37 @@ const (
 	port      = 9093
 )
 
-// member is one machine with its disk, and the process on it while it runs.
+// member is one machine with its disk and, while it runs, its process.
 type member struct {
 	w       *world
 	id      raft.NodeID
 	host    int
-	voter   bool // it is one, was one, or may become one; else it is configured as an observer for good
-	founder bool // its bootstrap checkpoint names the first voters
+	voter   bool // it is, was or may become a voter; otherwise it is observer-only
+	founder bool // its bootstrap checkpoint lists the initial voters
 	release release
-	name    string // by which others reach it
-	says    string // … and what its configuration advertises
+	name    string // the host name by which others reach it
+	says    string // the host name that it advertises
 	key     raft.ReplicaKey
 	disk    *disk
-	dice    dice // of the processes; each start takes a seed from it
+	dice    dice // each start draws the new process's seed from it
 	io      dice // of the disk
 
 	powered     bool // the machine is on
-	restored    bool // its disk has been set back
-	barred      bool // for good
+	restored    bool // its disk has been rolled back
+	barred      bool // it is never started again
 	up          bool // the process runs
 	life        int  // number of the process
 	pausedUntil time.Duration
-	held        []event       // what would have happened in the pause
+	held        []event       // events that wait for the end of the pause
 	downFor     time.Duration // after a graceful stop
 	slowUntil   time.Duration // fsyncs of the log take longer
-	fsync       time.Duration // … and so much longer all fsyncs, also those that the process waits for
-	uneven      bool          // … or only on average
-	wallOff     time.Duration // how wrong its calendar is
+	fsync       time.Duration // extra duration of every fsync, including those that block the process
+	uneven      bool          // fsync is only the mean of that duration
+	wallOff     time.Duration // the error of its wall clock
 
-	// of the process that runs
+	// State of the running process.
 	replica  *replica.Replica
-	self     *raft.Peer // as it says to others
+	self     *raft.Peer // how it identifies itself to peers
 	clock    clock
 	tickAt   time.Duration
 	ticks    int // of this second
@@ -58,10 +58,10 @@ type member struct {
 	requests map[raft.RequestID]*exchange
 	lastID   raft.RequestID
 	jobs     []*replica.Job
-	flushing bool          // an fsync runs, or its outcome is on the way
-	waits    func()        // what it does when the fsyncs that it waits for are done; nil: it waits for none
-	stepped  time.Duration // when its last step was
-	beside   bool          // the last event was the end of a job beside the loop, of which the core hears nothing
+	flushing bool          // an fsync is running, or its result is not reported yet
+	waits    func()        // continues the process after a blocking fsync; nil if it is not blocked
+	stepped  time.Duration // the time of its last step
+	beside   bool          // the last event was the end of a background job, which the core does not see
 	stopping bool          // it was asked to stop
 	ended    bool          // the replica has stopped; the process only waits for that fsync
 	seen     seen
@@ -100,7 +100,7 @@ func (m *member) endpoints() []raft.Endpoint {
 	return []raft.Endpoint{{Name: listener, Host: m.says, Port: port}}
 }
 
-// plannedVoters is the first voter set.
+// plannedVoters returns the initial voter set.
 func (w *world) plannedVoters() raft.VoterSet {
 	var voters []raft.Voter
 	for _, m := range w.members {
@@ -119,7 +119,8 @@ func (w *world) plannedVoters() raft.VoterSet {
 	return set
 }
 
-// format makes an empty disk a member's directory. Who comes later than the first voters learns from the log who votes.
+// format gives the member a new, formatted disk. A member that is not an initial voter learns the
+// voter set from the log.
 func (m *member) format() {
 	m.disk = newDisk(vfs.NewMem(), m.w.plant)
 	m.disk.onState = func(s raft.ElectionState) { m.w.oracle.persisted(m, s) }
@@ -140,7 +141,7 @@ func (m *member) format() {
 	}
 }
 
-// config is what the process is told at birth.
+// config returns the configuration of a new process.
 func (m *member) config() replica.Config {
 	p := &m.w.plan
 	c := replica.Config{
@@ -224,8 +225,8 @@ func (m *member) start() {
 	m.finish(0, r.Start(m.clock.read(m.w.now)), "starts, process %d", m.life)
 }
 
-// peer is the connection to a destination of the core, as package transport keeps them: one for each id. One that moves is
-// dialed anew.
+// peer returns the connection to a destination. Like package transport, it keeps one for each id, and
+// reconnects if the address changes.
 func (m *member) peer(to raft.Destination) *caller {
 	k := m.peers[to.ID]
 	if k != nil && k.address == to {
@@ -248,7 +249,7 @@ func (m *member) peer(to raft.Destination) *caller {
 	return k
 }
 
-// die ends the process at once. Power says whether the machine goes down with it.
+// die kills the process. If power is true, the machine also loses power.
 func (m *member) die(power bool) {
 	if !m.up {
 		return
@@ -269,7 +270,7 @@ func (m *member) die(power bool) {
 	}
 }
 
-// end forgets the process.
+// end discards the process's state.
 func (m *member) end() {
 	m.up = false
 	m.replica, m.waits = nil, nil
@@ -278,13 +279,13 @@ func (m *member) end() {
 	}
 }
 
-// stopped is a process that has done all that a graceful stop asks for.
+// stopped completes a graceful stop.
 func (m *member) stopped() {
 	m.ended = true
 	for _, job := range m.jobs {
 		job.Cancel()
 	}
-	if m.flushing || len(m.jobs) > 0 { // it must not be closed under an fsync, or a job
+	if m.flushing || len(m.jobs) > 0 { // the replica must not be closed during an fsync or a job
 		m.alone(m.w.now+time.Millisecond, m.stopped)
 		return
 	}
@@ -299,7 +300,7 @@ func (m *member) stopped() {
 	m.w.in(m.downFor, m.start)
 }
 
-// hostName is the node id of a member's host; clients are counted on from 2000.
+// hostName returns the node id on a host. Clients are numbered from 2000.
 func (w *world) hostName(host int) int {
 	if host < len(w.members) {
 		return int(w.members[host].id)

@@ -25,7 +25,7 @@ func TestThirtyQuietDaysLeaveLittle(t *testing.T) {
 		keys     = 3
 	)
 	days := 30
-	if testing.Short() {
+	if !*flagLong {
 		days = 10
 	}
 	p := quiet(15, 3)

@@ -10,11 +10,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// names leads from addresses to who is there, as resolvers, routes, port mappings and people's configuration do together.
+// names resolves addresses. It models DNS, routes, port mappings and configuration mistakes together.
 //
-// Each member has two names, q-… and b-…, as one with two networks has: where a plan says so, the bootstrap servers are
-// known by the second. Localhost is the dialer itself, and any other name is nobody's. A detour lets a name lead elsewhere
-// for a while: for everybody, or for one host whose resolver or route is at fault.
+// Each member has two host names, q-… and b-…, as if it were on two networks. Some plans use the
+// second for bootstrap servers. localhost is the dialer itself, and other names do not resolve. A
+// detour makes a name resolve wrongly for a while, on one host or on all.
 type names struct {
 	w       *world
 	detours []detour
@@ -22,31 +22,31 @@ type names struct {
 
 type detour struct {
 	name  string
-	from  int // host of the dialer that it is for; everybody: for all
+	from  int // the dialing host that it affects, or everybody
 	since time.Duration
 	until time.Duration
 	to    site
-	used  time.Duration // when a request last came there: a connection outlasts the detour that it was made by
+	used  time.Duration // when a request last arrived through it; a connection can outlast the detour
 }
 
 const everybody = -1
 
-// site is what answers at an address.
+// site is what an address leads to.
 type site struct {
-	m    *member // whose machine it is; nil: nobody's
+	m    *member // the machine; nil if there is none
 	kind listenerKind
 }
 
-// listenerKind is what a dialer finds at a machine.
+// listenerKind is what a dialer finds at a site.
 type listenerKind int
 
 const (
-	controller listenerKind = iota // the listener on which members speak with each other
-	clients                        // the same member's listener for clients: Kafka's protocol, but no votes
-	guarded                        // a listener of some Kafka that authorizes nobody
+	controller listenerKind = iota // the listener for requests between members
+	clients                        // the same member's client listener: Kafka's protocol, but no Vote
+	guarded                        // a Kafka listener that denies all access
 	foreign                        // a member of another quorum, which has another cluster id
 	shut                           // nothing listens there: refused
-	silent                         // packets are swallowed
+	silent                         // packets are dropped
 	unknown                        // the name cannot be resolved
 )
 
@@ -71,7 +71,7 @@ func (n *names) find(from int, name string) site {
 	return n.home(from, name)
 }
 
-// home is where a name leads when nothing is wrong.
+// home resolves a name without detours.
 func (n *names) home(from int, name string) site {
 	if name == "localhost" && from < len(n.w.members) {
 		return site{m: n.w.members[from]}
@@ -87,7 +87,7 @@ func (n *names) home(from int, name string) site {
 	return site{kind: unknown}
 }
 
-// detour lets a name lead elsewhere.
+// detour makes a name resolve to another site.
 func (n *names) detour(d dice, name string, long time.Duration, to site) {
 	from := everybody
 	if d.chance(0.5) {
@@ -97,19 +97,19 @@ func (n *names) detour(d dice, name string, long time.Duration, to site) {
 	n.w.trace.note(n.w, "%s leads to %v for %v, for host %d", name, to, long, from)
 }
 
-// otherName is a second way to a member.
+// otherName is a member's second host name.
 func (m *member) otherName() string { return "b" + m.name[1:] }
 
-// address is where a member's connections come from.
+// address is the source address of a member's connections.
 func (m *member) address() string { return "ip" + m.name[1:] }
 
-// owns reports whether an address is that member's, for others than itself.
+// owns reports whether other members reach m at an address.
 func (w *world) owns(m *member, e raft.Endpoint) bool {
 	return e.Port == port && (e.Host == m.name || e.Host == m.otherName())
 }
 
-// readdress is a name that a member's configuration may come to advertise: its own, another of its own, one of nobody, or
-// another member's.
+// readdress draws a name for a member to advertise: one of its own, one that leads nowhere, or another
+// member's.
 func (m *member) readdress(d dice) string {
 	other := m.w.members[d.IntN(len(m.w.members))]
 	if l := m.w.leader(); l != nil && d.chance(0.5) {
@@ -122,12 +122,13 @@ func (m *member) readdress(d dice) string {
 	return oneOf(d, names...)
 }
 
-// allIdentify reports whether all members say who they are. One that does not may be taken for another for good.
+// allIdentify reports whether all members identify themselves. One that does not can be mistaken for
+// another permanently.
 func (w *world) allIdentify() bool {
 	return !slices.ContainsFunc(w.members, func(m *member) bool { return m.release < ours })
 }
 
-// elsewhere is where a name may lead by mistake.
+// elsewhere draws a wrong site for a member's name.
 func (w *world) elsewhere(d dice, m *member) site {
 	other := w.members[d.IntN(len(w.members))]
 	sites := []site{{m: m, kind: shut}, {m: m, kind: silent}, {kind: unknown}, {m: m, kind: clients}, {m: m, kind: guarded}}
@@ -140,17 +141,18 @@ func (w *world) elsewhere(d dice, m *member) site {
 	return oneOf(d, sites...)
 }
 
-// serves reports whether a listener knows such a request at all.
+// serves reports whether a listener supports this type of request.
 func (d listenerKind) serves(r raft.Request) bool { return d == controller || d.answer(r) != nil }
 
-// refuses reports whether a listener turns down all of a member's requests that name a cluster.
+// refuses reports whether a listener rejects every request that carries this cluster's id.
 func (d listenerKind) refuses() bool { return d == foreign || d == guarded }
 
-// answer is what a listener that is not a member's own says to a member's request; nil: it does not know such a request.
+// answer returns the response of a wrong listener to a member's request, or nil if it does not support
+// the request.
 func (d listenerKind) answer(r raft.Request) any {
 	top := raft.Header{TopError: raft.ClusterAuthorization, Leader: raft.None}
 	if d == clients {
-		top.TopError = raft.InvalidRequest // a replica has no business there
+		top.TopError = raft.InvalidRequest // replicas may not use the client listener
 	}
 	if d == foreign {
 		top.TopError = raft.InconsistentClusterID
@@ -185,9 +187,9 @@ func (d listenerKind) answer(r raft.Request) any {
 	}
 }
 
-// guarded reports whether a member has come to a guarded listener for a fetch timeout, by its own clock, whenever it asked for
-// its leader by name. What that listener says then is all that it can know. The name may be another member's, if the leader
-// advertises that.
+// guarded reports whether a member's requests to its leader have reached a listener that denies access
+// for a whole fetch timeout, by the member's clock. The member cannot tell that from a real rejection.
+// The name may be another member's, if the leader advertises that.
 func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
 	return slices.ContainsFunc(n.detours, func(d detour) bool {
@@ -196,7 +198,7 @@ func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	})
 }
 
-// strayed notes a request that has come to another listener than a member's own.
+// strayed records that a request reached a wrong listener.
 func (n *names) strayed(c *conn) {
 	for i := range n.detours {
 		if d := &n.detours[i]; d.to == (site{c.listener, c.kind}) && d.since <= c.dialed && c.dialed < d.until {
@@ -205,13 +207,13 @@ func (n *names) strayed(c *conn) {
 	}
 }
 
-// led reports whether a name has ever led to that member by a detour.
+// led reports whether a detour has ever resolved a name to that member.
 func (n *names) led(name string, m *member) bool {
 	return slices.ContainsFunc(n.detours, func(d detour) bool { return d.name == name && d.to == site{m: m} })
 }
 
-// heal ends all detours. In half of the worlds people also correct what members advertise; in the others the bootstrap
-// servers have to do.
+// heal ends all detours. In half of the runs the advertised addresses are also corrected; in the
+// others the members must find each other through the bootstrap servers.
 func (n *names) heal(d dice) {
 	if !n.w.plan.misnamed {
 		return
@@ -225,7 +227,7 @@ func (n *names) heal(d dice) {
 	for _, m := range n.w.members {
 		if m.says != m.name && m.says != m.otherName() {
 			m.says = m.name
-			m.die(false) // started again with the others
+			m.die(false) // restarted with the others
 		}
 	}
 }

@@ -8,16 +8,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// network carries requests and answers over simulated TCP connections between hosts: members first, then clients.
+// network carries requests and responses over simulated TCP connections between hosts: members first,
+// then clients.
 //
-// Within a connection nothing is lost, doubled or reordered, as TCP has it: a message that gets lost on the wire comes
-// later, and so does all behind it. Between connections everything may be reordered. A cut link holds messages back until
-// it heals, or swallows them for good, and neither side is told.
+// As in TCP, a connection never loses, duplicates or reorders messages. A lost packet delays its
+// message and all later ones. Messages on different connections may be reordered. A cut link either
+// delays messages until it heals or drops them permanently, and neither side is notified.
 type network struct {
 	w     *world
 	dice  dice
 	links [][]link        // from, to
-	sent  []time.Duration // by sender: when the last of what it has sent arrives
+	sent  []time.Duration // by sender: when its last message arrives
 	conns []*conn
 	last  raft.ConnID
 }
@@ -45,7 +46,7 @@ func (n *network) cut(from, to int, d time.Duration) {
 
 func (n *network) isCut(from, to int) bool { return n.links[from][to].cutUntil > n.w.now }
 
-// heal mends every link between the chosen hosts.
+// heal repairs every link between the chosen hosts.
 func (n *network) heal(chosen func(host int) bool) {
 	for from := range n.links {
 		for to := range n.links[from] {
@@ -56,7 +57,7 @@ func (n *network) heal(chosen func(host int) bool) {
 	}
 }
 
-// delay is how long one message takes, cuts aside.
+// delay draws the transit time of one message, ignoring cuts.
 func (n *network) delay(from, to int) time.Duration {
 	p, l := &n.w.plan, &n.links[from][to]
 	d := p.delayMin + n.dice.about(p.delayMean)
@@ -80,10 +81,10 @@ type conn struct {
 	life     int // of the listener's process
 	closed   bool
 	arrives  [2]time.Duration // when the last message of each direction arrives
-	lost     [2]bool          // a message of this direction is lost for good: nothing after it arrives either
+	lost     [2]bool          // a message in this direction was dropped, so no later one arrives either
 	lossy    bool             // what is in flight when it is closed is lost
-	queue    []*exchange      // requests at the listener, in order: so are their answers
-	asked    int              // requests whose answers have not come back
+	queue    []*exchange      // requests at the listener; responses leave in this order
+	asked    int              // requests without a response yet
 }
 
 // The directions of a conn.
@@ -92,7 +93,7 @@ const (
 	toDialer   = 1
 )
 
-// transmit lets deliver happen when a message that is sent now arrives, if it does.
+// transmit calls deliver when a message sent now arrives, unless it is dropped.
 func (n *network) transmit(c *conn, direction int, deliver func()) {
 	from, to := c.dialer, c.listener.host
 	if direction == toDialer {
@@ -113,8 +114,8 @@ func (n *network) transmit(c *conn, direction int, deliver func()) {
 	n.w.at(at, deliver)
 }
 
-// dial tries to connect and tells the outcome: a connection, or why there is none. A dead or unreachable machine does not
-// answer at all.
+// dial tries to connect, and calls done with the connection or the failure. If the machine is off or
+// unreachable, done is never called.
 func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
 	from, at, dialed := k.from, k.site(), n.w.now
 	to := at.m
@@ -141,7 +142,8 @@ func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
 	})
 }
 
-// gone tells the dialers of a process that ended, unless the whole machine did: then nobody is left to tell them.
+// gone resets the connections of a process that has exited. If the machine lost power, its peers are
+// not notified.
 func (n *network) gone(m *member) {
 	kept := n.conns[:0]
 	for _, c := range n.conns {
@@ -160,7 +162,7 @@ func (n *network) gone(m *member) {
 	n.conns = kept
 }
 
-// reset ends a connection; the dialer hears of it unless the way is cut.
+// reset closes a connection. The dialer is notified unless the link is cut.
 func (n *network) reset(c *conn) {
 	if !n.isCut(c.listener.host, c.dialer) {
 		n.transmit(c, toDialer, func() { n.ended(c) })
@@ -175,37 +177,38 @@ func (n *network) ended(c *conn) {
 	c.caller.ended(c)
 }
 
-// exchange is one request and what becomes of it.
+// exchange is one request and its response.
 type exchange struct {
 	conn    *conn
 	payload any
-	spoken  *spoken       // if it goes over the wire as bytes
-	served  time.Duration // when the listener took it in
+	spoken  *spoken       // set if the request is encoded on the wire
+	served  time.Duration // when the listener received it
 	open    bool          // the dialer waits for the outcome
-	done    bool          // answered by the listener
-	waited  bool          // … not at once
+	done    bool          // the listener has responded
+	waited  bool          // the response was not immediate
 	answer  any
 	outcome func(answer any, f raft.Failure)
 }
 
-// caller is a host's side of its connection to one address: dialed when first needed, dialed again once when it ends.
+// caller is a host's connection to one address. It connects on first use, and reconnects once when the
+// connection is closed.
 type caller struct {
 	n       *network
 	from    int
-	to      *member          // fixed, or
-	address raft.Destination // to be looked up with each dial
+	to      *member          // a fixed member, or nil
+	address raft.Destination // resolved on each dial if to is nil
 	conn    *conn
 	dialing bool
 	open    []*exchange
 	timeout time.Duration
-	// lost hears of connections that ended, and whether dialing again was refused. May be nil.
+	// lost is called when the connection was closed, with whether reconnecting was refused. It may be nil.
 	lost func(refused bool)
 	// single closes the connection before a request goes out while an earlier one has no outcome (rule 6 of package raft).
 	single bool
 	dead   bool // its process has ended
 }
 
-// site is who is at the other end, or would be.
+// site returns the other end of the connection, or where a new connection would lead.
 func (k *caller) site() site {
 	switch {
 	case k.to != nil:
@@ -227,12 +230,12 @@ func (k *caller) exchange(x *exchange) {
 		k.fail(raft.Disconnected)
 	}
 	if k.address.ID < 0 && k.n.w.plan.release >= ours {
-		k.close() // a bootstrap server's name may stand for many members: the next may know more
+		k.close() // a bootstrap name may resolve to many members, and the next one may know more
 	}
 	x.open = true
 	k.open = append(k.open, x)
 	k.n.w.in(k.timeout, func() {
-		if x.open && !k.dead { // a connection with a request as old as this is closed
+		if x.open && !k.dead { // the request has timed out: close its connection
 			k.close()
 			k.fail(raft.Disconnected)
 		}
@@ -259,7 +262,7 @@ func (k *caller) dial(done func(refused bool)) {
 		}
 		attempt, k.dialing = false, false
 		if done != nil {
-			defer done(why == raft.Refused) // what it sends goes over this connection, or dials anew if there is none
+			defer done(why == raft.Refused) // requests that it sends use this connection, or dial again if there is none
 		}
 		if c == nil {
 			k.fail(why)
@@ -283,8 +286,8 @@ func (k *caller) dial(done func(refused bool)) {
 	k.n.w.in(k.timeout, func() { finish(nil, raft.Disconnected) })
 }
 
-// misdirected reports whether a connection has led to somebody else, or to no listener for members. Package transport learns
-// that when the connection is made, and keeps no such one.
+// misdirected reports whether a connection has reached the wrong member or the wrong listener. Package
+// transport detects that in the handshake and closes the connection.
 func (k *caller) misdirected(c *conn) bool {
 	if b := k.n.w.plant; k.to != nil || k.n.w.plan.release < ours || b != nil && b.trusting {
 		return false
@@ -296,7 +299,8 @@ func (k *caller) misdirected(c *conn) bool {
 	return c.kind == controller && k.address.ID >= 0 && who != nil && who.Key.ID != k.address.ID
 }
 
-// transmit puts a request on the connection, and perhaps a copy of it on another one that nobody listens to.
+// transmit sends a request on the connection. It may also send a duplicate on another connection,
+// whose response is dropped.
 func (k *caller) transmit(x *exchange) {
 	c := k.conn
 	x.conn = c
@@ -319,14 +323,14 @@ func (k *caller) transmit(x *exchange) {
 	}
 }
 
-// arrived is a request that has come in at the listener.
+// arrived handles a request that has reached the listener.
 func (c *conn) arrived(x *exchange) {
 	m := c.listener
 	if c.closed && c.lossy {
 		return
 	}
 	if !m.up || m.life != c.life {
-		// The process that had the connection is gone; the machine, once it is up, says so.
+		// The process that accepted the connection has exited. If the machine is on, it sends a reset.
 		if m.powered {
 			m.w.net.reset(c)
 		}
@@ -342,7 +346,7 @@ func (c *conn) arrived(x *exchange) {
 	m.whenAwake(func() { m.serve(x) })
 }
 
-// reply hands the listener's answer over. Answers leave in the order of the requests.
+// reply queues the listener's response. Responses leave in the order of the requests.
 func (x *exchange) reply(answer any) {
 	if x.spoken != nil {
 		answer = x.spoken.answer(x.conn.listener.w, answer)
@@ -369,7 +373,8 @@ func (k *caller) close() {
 	}
 }
 
-// fail gives up all open requests. Their senders hear of it as of any other event, not in the midst of one.
+// fail fails all open requests. Each outcome is a separate event, so that it is not delivered in the
+// middle of a step.
 func (k *caller) fail(f raft.Failure) {
 	for _, x := range k.open {
 		x.open = false
@@ -378,7 +383,8 @@ func (k *caller) fail(f raft.Failure) {
 	k.open = nil
 }
 
-// ended is a connection that the other side closed: what is open on it failed, and one new attempt tells more.
+// ended handles a connection that the other side closed. Open requests fail, and one reconnect shows
+// whether the process is gone.
 func (k *caller) ended(c *conn) {
 	if k.conn != c || k.dead {
 		return
@@ -390,7 +396,7 @@ func (k *caller) ended(c *conn) {
 	}
 }
 
-// bare is an answer to a member without what comes beside it.
+// bare strips the records from a response to a member.
 func bare(answer any) any {
 	switch r := answer.(type) {
 	case replica.FetchResult:
@@ -401,7 +407,7 @@ func bare(answer any) any {
 	return answer
 }
 
-// answered takes an answer in.
+// answered delivers a response.
 func (k *caller) answered(x *exchange) {
 	kept := k.open[:0]
 	for _, o := range k.open {

@@ -15,7 +15,7 @@ import (
 // as long. (What a hundred observers cost in processor time is for the benchmarks.)
 func TestObserversCostNoLatency(t *testing.T) {
 	seeds := uint64(2)
-	if testing.Short() {
+	if !*flagLong {
 		seeds = 1
 	}
 	for seed := range seeds {

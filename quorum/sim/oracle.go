@@ -10,47 +10,47 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// oracle checks the invariants after every event. It knows everything and forgets nothing.
+// oracle checks the invariants after every event. It sees all members and keeps the whole history.
 //
-//	SingleLeader            an epoch never has two leaders, by quorum-state files, roles and messages, nor one leader twice
-//	MonotonicEpoch          a member's epoch never falls, restarts included
-//	OneVotePerEpoch         a vote, once given or written, is never given to another in that epoch, restarts included
-//	PersistedBeforeSent     no message tells an epoch, vote or leadership that a power cut could take back
-//	UniquePosition          (offset, epoch) names one batch for ever, and the same batches before it
-//	MonotonicHighWatermark  it never falls within a process, nor what clients are shown
-//	MajorityReachedHighWatermark  what is committed stands durably on a majority of the voters in force where it was committed
-//	EpochStartFirst         a new leader takes nothing for committed before the first record of its epoch is
-//	NoLogDivergence         below their high watermarks all logs are equal, for ever
+//	SingleLeader            an epoch has at most one leader, elected once, according to quorum-state, roles and messages
+//	MonotonicEpoch          a member's epoch never decreases, even across restarts
+//	OneVotePerEpoch         a member never votes for two candidates in one epoch, even across restarts
+//	PersistedBeforeSent     no message reveals an epoch, vote or leadership that a power failure could undo
+//	UniquePosition          (offset, epoch) always identifies the same batch, with the same batches before it
+//	MonotonicHighWatermark  it never decreases within a process, nor does the one that clients see
+//	MajorityReachedHighWatermark  a committed batch is durable on a majority of the voters at the time of the commit
+//	EpochStartFirst         a new leader commits nothing before the first record of its epoch
+//	NoLogDivergence         all logs are equal below their high watermarks
 //	NoTruncationBelowHW     no log ends below its own high watermark
-//	LeaderHasAllAckedValues a new leader has all that was committed by earlier ones
-//	FlushedIsDurable        no fetch offset of a voter, no log end that a vote is asked for, and no flushed end, exceeds what is durable
-//	OneFetchInFlight        a follower waits for one Fetch at a time; one to another server it gives up for its leader
-//	AckedOnce               an acknowledged append stands where the answer said; none is doubled, or out of its producer's order
-//	CommittedPrefix         clients read what is committed, and nothing else
-//	PreVotesFirst           who opens an epoch has the pre-votes of a majority, or its leader has resigned in his favour
+//	LeaderHasAllAckedValues a new leader has everything that earlier leaders committed
+//	FlushedIsDurable        a voter's fetch offset, a candidate's log end and the flushed end are all durable
+//	OneFetchInFlight        a follower has one Fetch in flight; it may abandon one to a bootstrap server for its leader
+//	AckedOnce               an acknowledged append is at the reported offset; none is duplicated or reordered
+//	CommittedPrefix         clients read only committed records
+//	PreVotesFirst           a candidate has the pre-votes of a majority, or was named by the resigning leader
 //	StatesMatchRoles        an observer never campaigns or leads
-//	OneChangeAtATime        voter sets that follow each other in a log differ by one voter; a leader appends one only when the
-//	                        one before, and its own epoch's first record, are committed
-//	VotersCanBeReached      a leader writes no address into a voter set at which that voter has never been
-//	VotersFollowLog         the voters and the kraft.version a member goes by are those of the newest such records in its log
-//	CheckQuorum              who leads has heard a majority of its voters within one and a half fetch timeouts of its own clock
-//	EveryRequestAnswered    what one member asks another is answered, if only to say no, in the time that was allowed for it
+//	OneChangeAtATime        consecutive voter sets differ by one voter; a leader appends one only after the previous
+//	                        one and the first record of its epoch are committed
+//	VotersCanBeReached      a leader writes only addresses at which the voter has been reachable into a voter set
+//	VotersFollowLog         a member uses the newest voter set and kraft.version in its log
+//	CheckQuorum             a leader has seen a majority within 1.5 fetch timeouts of its own clock
+//	EveryRequestAnswered    every request between members gets a response within its time limit
 type oracle struct {
 	w         *world
-	ignored   []string // invariants that are not looked at (planted_test.go)
+	ignored   []string // invariants that are not checked (planted_test.go)
 	leaders   map[raft.Epoch]raft.NodeID
-	ledEpochs map[raft.Epoch]bool // epochs that had a leader in office
+	ledEpochs map[raft.Epoch]bool // epochs in which a member was seen in the role Leader
 	votes     map[ballot]raft.NodeID
-	// chains holds the chain of every batch that ever stood in any log, by base offset and epoch.
+	// chains holds the chain hash of every batch that was ever in any log, by base offset and epoch.
 	chains map[raft.OffsetAndEpoch]uint64
-	// committed is every batch that was ever below a high watermark, and committedIn the epoch whose leader brought it
-	// there: often a later one than its own.
+	// committed is every batch that was ever below a high watermark. committedIn is the epoch in which it
+	// was committed, which is often later than its own.
 	committed   []*batch
 	committedIn []raft.Epoch
 	producers   map[int64]int32 // next sequence of each producer among the committed
 	values      map[string]place
-	offsets     map[string][]int64 // where the committed records of each key stand
-	// For statistics: who won, and who had resigned in whose favour.
+	offsets     map[string][]int64 // the offsets of each key's committed records
+	// For statistics: the elections, and the successors that resigning leaders named.
 	elections    []election
 	resignations map[raft.Epoch]resignation
 }
@@ -90,7 +90,7 @@ func newOracle(w *world) *oracle {
 type seen struct {
 	role          raft.Role
 	voter         bool
-	voters        raft.VoterSet // by its own word, as compared with its log last
+	voters        raft.VoterSet // the voter set that it reported when that was last compared with its log
 	known         int64         // the largest high watermark it ever knew
 	sets          int
 	versions      int
@@ -110,14 +110,14 @@ type seen struct {
 	checked       int // batches below the high watermark that were compared
 	second        time.Duration
 	fetch         fetchSeen
-	granted       []raft.NodeID // pre-votes of the round under way
-	named         raft.Epoch    // a leader of that epoch has resigned in its favour
-	looked        bool          // once
+	granted       []raft.NodeID // pre-votes received in the current round
+	named         raft.Epoch    // the leader of that epoch has named it as first successor
+	looked        bool          // the oracle has checked this process at least once
 	checkQuorum   checkQuorum
 }
 
-// fetchSeen is the Fetch that a process waits for. Every change of role forgets it; a replica that looks for a leader may
-// pass through several roles in one step, so only a follower's is believed.
+// fetchSeen is the Fetch that a process has in flight. A role change discards it. A replica that
+// searches for a leader may pass through several roles in one step, so only a follower's is checked.
 type fetchSeen struct {
 	correlation raft.Correlation // 0: none
 	to          raft.NodeID
@@ -134,7 +134,7 @@ func (s *seen) outcome(c raft.Correlation) {
 	}
 }
 
-// local takes an answer to something that the simulation asked without a connection.
+// local receives the answer to an event that the simulation injected without a connection.
 func (o *oracle) local(a replica.Answer) {
 	if h, ok := a.Result.(raft.HandoffAccepted); ok && h.Refusal != "" {
 		o.w.saw(handoffRefused)
@@ -149,7 +149,7 @@ func (o *oracle) committedEnd() int64 {
 	return 0
 }
 
-// started looks at a process that has just read its directory.
+// started checks a process that has just opened its directory.
 func (o *oracle) started(m *member) {
 	m.disk.log.grown, m.disk.cuts = 0, 0
 	if torn := m.replica.Dir().Recovery().Torn; torn.Bytes > 0 && !torn.Zeros {
@@ -168,7 +168,7 @@ func (o *oracle) started(m *member) {
 	}
 }
 
-// look checks a member after something happened to it.
+// look checks a member after each event.
 func (o *oracle) look(m *member) {
 	st := m.replica.Status()
 	before := m.seen
@@ -240,8 +240,8 @@ func (o *oracle) look(m *member) {
 	}
 }
 
-// campaigns looks at who opens an epoch. It costs the others their leader, so a majority must have said before that they can
-// do without him (KIP-996), or he himself.
+// campaigns checks a member that starts a new epoch. That deposes the leader, so it needs the
+// pre-votes of a majority (KIP-996) or the leader's nomination.
 func (o *oracle) campaigns(m *member, before seen) {
 	s := &m.seen
 	opens := before.looked && s.epoch == before.epoch+1 && (s.role == raft.Candidate || s.role == raft.Leader)
@@ -259,8 +259,9 @@ func (o *oracle) campaigns(m *member, before seen) {
 	}
 }
 
-// leaving reports whether a member may act as a voter though its log's newest set lacks it: an earlier one has it, and it
-// does not know that the newest is committed; or it led, and its office has an end.
+// leaving reports whether a member may act as a voter although its newest voter set lacks it. That
+// requires an earlier set with it, and either that it does not know that the removal is committed, or
+// that it is the outgoing leader.
 func (o *oracle) leaving(m *member) bool {
 	l := &m.disk.log
 	n := len(l.sets)
@@ -274,7 +275,7 @@ func (o *oracle) leaving(m *member) bool {
 	return had && (l.sets[n-1].last >= m.seen.known || m.seen.role == raft.Leader || m.seen.role == raft.Resigned)
 }
 
-// leads notes who leads an epoch.
+// leads records the leader of an epoch.
 func (o *oracle) leads(m *member, leader raft.NodeID, epoch raft.Epoch, how string) {
 	known, ok := o.leaders[epoch]
 	if !ok {
@@ -293,7 +294,7 @@ func (o *oracle) elected(m *member) {
 		o.w.violate("SingleLeader", "node %d takes office in epoch %d again", m.id, m.seen.epoch)
 	}
 	o.ledEpochs[m.seen.epoch] = true
-	// A candidate may win belatedly, when a later epoch has committed already: only what earlier ones did counts.
+	// A candidate may win after a later epoch has already committed records, so only earlier epochs count.
 	n := sort.Search(len(o.committed), func(i int) bool { return o.committedIn[i] >= m.seen.epoch })
 	if n == 0 {
 		return
@@ -308,7 +309,7 @@ func held(m *member, b *batch) bool {
 	return ok
 }
 
-// lookAtLog takes in what was appended, and checks what the replica says about its log.
+// lookAtLog records newly appended batches, and compares the replica's view of its log with the disk.
 func (o *oracle) lookAtLog(m *member, st *raft.Status) {
 	l := &m.disk.log
 	if m.disk.cuts > 0 {
@@ -346,7 +347,7 @@ func (o *oracle) lookAtLog(m *member, st *raft.Status) {
 	}
 }
 
-// changes checks a batch that changes the voters on its way into a log.
+// changes checks a newly appended batch that changes the voters.
 func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
 	l := &m.disk.log
 	i := slices.Index(l.sets, b)
@@ -359,7 +360,7 @@ func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
 	case m.founder || o.w.plan.kraftVersion == 0:
 		set = o.w.initial
 	default:
-		return // the first that it hears of
+		return // the first voter set that this member learns
 	}
 	if n := differences(set, b.voters); n > 1 {
 		o.w.violate("OneChangeAtATime", "node %d has voters %v after %v in %s", m.id, b.voters, set, b.where())
@@ -386,8 +387,8 @@ func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
 	}
 }
 
-// reachable looks at the addresses that a leader writes into a voter set: each must be one at which that voter was found.
-// Who does not say who it is may be taken for another.
+// reachable checks that each address that a leader writes into a voter set has led to that voter. It
+// applies only if all members identify themselves.
 func (o *oracle) reachable(m *member, before raft.VoterSet, b *batch) {
 	if !o.w.allIdentify() {
 		return
@@ -402,7 +403,7 @@ func (o *oracle) reachable(m *member, before raft.VoterSet, b *batch) {
 	}
 }
 
-// lookAtVoters compares the voters, and the kraft.version, that a member goes by with the log that it goes by.
+// lookAtVoters compares the voter set and kraft.version that a member uses with its log.
 func (o *oracle) lookAtVoters(m *member, st *raft.Status) {
 	s, newest := &m.seen, m.disk.log.newestSet()
 	if version := o.w.versionOf(m); st.KRaftVersion != version {
@@ -423,10 +424,11 @@ func (o *oracle) lookAtVoters(m *member, st *raft.Status) {
 
 func sameSet(a, b raft.VoterSet) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
-// lookAtHighWatermark compares what became committed with what was committed before anywhere.
+// lookAtHighWatermark compares newly committed batches with what any member committed before.
 func (o *oracle) lookAtHighWatermark(m *member, before seen) {
 	s := &m.seen
-	// A new leader forgets the high watermark until its epoch commits (PR-02), and remembers it again as a follower.
+	// A new leader's high watermark is Unknown until its epoch commits, or until it becomes a follower
+	// again.
 	lost := s.highWatermark == raft.Unknown && s.role == raft.Leader
 	if s.highWatermark < before.highWatermark && !lost {
 		o.w.violate("MonotonicHighWatermark", "node %d, a %v of epoch %d: from %d to %d", m.id, s.role, s.epoch, before.highWatermark, s.highWatermark)
@@ -453,8 +455,9 @@ func (o *oracle) lookAtHighWatermark(m *member, before seen) {
 	}
 }
 
-// commit is the n-th batch of a log passing below a high watermark. It counts under the newest voters, or under those before
-// the step: it may append new ones after it has counted.
+// commit checks the n-th batch of a log when it passes below the high watermark. A majority of the
+// newest voter set or of the set before the step must have it, because one step can commit and then
+// append a new set.
 func (o *oracle) commit(m *member, earlier raft.VoterSet, n int, b *batch) {
 	if n < len(o.committed) {
 		if c := o.committed[n]; c.chain != b.chain {
@@ -489,7 +492,7 @@ func (o *oracle) commit(m *member, earlier raft.VoterSet, n int, b *batch) {
 	}
 }
 
-// persisted hears of every durable content of quorum-state.
+// persisted is called with every durable content of quorum-state.
 func (o *oracle) persisted(m *member, s raft.ElectionState) {
 	if s.Leader != raft.None {
 		o.leads(m, s.Leader, s.Epoch, "wrote down")
@@ -521,7 +524,7 @@ func (o *oracle) sends(m *member, s raft.Send) {
 		if durable == nil || durable.Epoch != r.Epoch || durable.Voted.ID != m.id {
 			o.w.violate("PersistedBeforeSent", "node %d campaigns in epoch %d, its quorum-state says %+v", m.id, r.Epoch, durable)
 		}
-		// The candidacy survives a power cut: so must the log that it is based on.
+		// A candidacy survives a power failure, so the log that it is based on must too.
 		if end := m.disk.log.durableEnd(); r.Last.Offset > end {
 			o.w.violate("FlushedIsDurable", "node %d campaigns in epoch %d with a log that ends at %d, durable is %d", m.id, r.Epoch, r.Last.Offset, end)
 		}
@@ -535,7 +538,7 @@ func (o *oracle) sends(m *member, s raft.Send) {
 		}
 	case raft.FetchRequest:
 		o.fetches(m, s, r)
-	case raft.UpdateRaftVoterRequest, raft.AddRaftVoterRequest, raft.RemoveRaftVoterRequest, raft.ApiVersionsRequest: // promise nothing
+	case raft.UpdateRaftVoterRequest, raft.AddRaftVoterRequest, raft.RemoveRaftVoterRequest, raft.ApiVersionsRequest: // nothing to check
 	case raft.FetchSnapshotRequest:
 		o.waits(m, s)
 	case raft.DescribeQuorumRequest:
@@ -556,17 +559,18 @@ func (o *oracle) fetches(m *member, send raft.Send, r raft.FetchRequest) {
 	o.waits(m, send)
 }
 
-// waits notes that a member waits for the answer to a Fetch or FetchSnapshot.
+// waits records that a member has a Fetch or FetchSnapshot in flight.
 func (o *oracle) waits(m *member, send raft.Send) {
 	s, f := &m.seen, m.seen.fetch
-	now := m.clock.read(m.stepped) // it may have waited for its disk since, which the core knows only of some waits
+	now := m.clock.read(m.stepped) // not the current time: the process may have been blocked on its disk since that step
 	if f.correlation != 0 && now < f.until && s.role == raft.Follower {
 		o.w.violate("OneFetchInFlight", "node %d sends Fetch %d, it still waits for %d", m.id, send.Correlation, f.correlation)
 	}
 	s.fetch = fetchSeen{correlation: send.Correlation, to: send.To.ID, until: now.Add(o.w.plan.requestTimeout)}
 }
 
-// heard is a request that a member takes in. Its leader's announcement ends its wait for another server.
+// heard records a request that a member receives. BeginQuorumEpoch from its leader cancels a Fetch to
+// a bootstrap server.
 func (o *oracle) heard(m *member, r raft.Request) {
 	s := &m.seen
 	if s.role == raft.Leader {
@@ -577,7 +581,7 @@ func (o *oracle) heard(m *member, r raft.Request) {
 			s.checkQuorum.hears(m, r.Replica)
 		case raft.UpdateRaftVoterRequest:
 			s.checkQuorum.hears(m, r.Voter.Key)
-		default: // no sign that a voter follows
+		default: // does not count for check-quorum
 		}
 	}
 	if e, ok := r.(raft.EndQuorumEpochRequest); ok && len(e.Successors) > 0 && e.Successors[0].ID == m.id {
@@ -588,7 +592,7 @@ func (o *oracle) heard(m *member, r raft.Request) {
 	}
 }
 
-// hears is an answer that a member takes in.
+// hears records a response that a member receives.
 func (o *oracle) hears(m *member, request raft.Request, answer raft.Response) {
 	asked, vote := request.(raft.VoteRequest)
 	if given, ok := answer.(raft.VoteResponse); ok && vote && asked.PreVote && given.Granted && asked.Epoch == m.seen.epoch && !slices.Contains(m.seen.granted, asked.Voter.ID) {
@@ -596,7 +600,7 @@ func (o *oracle) hears(m *member, request raft.Request, answer raft.Response) {
 	}
 }
 
-// checkUnanswered finds requests of other members that wait for their answers longer than they may.
+// checkUnanswered finds requests from other members that have waited too long for a response.
 func (o *oracle) checkUnanswered(m *member) {
 	if !m.up || m.paused() || m.ended {
 		return
@@ -604,7 +608,7 @@ func (o *oracle) checkUnanswered(m *member) {
 	for id, x := range m.requests {
 		r, ok := x.payload.(raft.Request)
 		if !ok {
-			continue // clients are patient
+			continue // client requests have no such limit
 		}
 		var patience time.Duration
 		switch r := r.(type) {
@@ -621,7 +625,7 @@ func (o *oracle) checkUnanswered(m *member) {
 	}
 }
 
-// answers checks an answer on its way out.
+// answers checks a response before it is sent.
 func (o *oracle) answers(m *member, x *exchange, result any) {
 	switch r := result.(type) {
 	case raft.VoteResponse:
@@ -647,7 +651,7 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 			o.w.saw(appendTimedOut)
 		case raft.KafkaStorageError:
 			o.w.saw(appendWithoutRoom)
-		default: // promises nothing
+		default: // nothing to check
 		}
 	case replica.ReadResult:
 		if r.Error == raft.OffsetNotAvailable {
@@ -679,7 +683,7 @@ func (o *oracle) coverVote(m *member, request raft.VoteRequest, r raft.VoteRespo
 	}
 }
 
-// acked is a positive answer to an append.
+// acked checks the acknowledgement of an append.
 func (o *oracle) acked(m *member, op *appendOp, base int64) {
 	if m.seen.role != raft.Leader {
 		o.w.saw(ackedByOldLeader)
@@ -696,7 +700,7 @@ func (o *oracle) acked(m *member, op *appendOp, base int64) {
 	}
 }
 
-// reads checks what a client gets to see.
+// reads checks the records that a client receives.
 func (o *oracle) reads(m *member, offset int64, r replica.ReadResult) {
 	if r.Error != raft.NoError {
 		return

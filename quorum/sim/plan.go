@@ -6,21 +6,22 @@ import (
 	"time"
 )
 
-// plan is all that a seed draws before the world begins: the quorum's shape, its timers, and how bad things will be.
+// plan is everything that a seed decides before the run starts: the quorum's shape, its timeouts and
+// the faults.
 type plan struct {
 	seed   uint64
 	voters int
 	// observers have ids from 1000, as the operator gives them.
 	observers int
-	// spares are members that are no voters at first and may become some.
+	// spares are members that start as non-voters and may be added as voters.
 	spares       int
 	clients      int
 	consumers    int   // of one group; 0: there are no groups. Not drawn: see TestGroupsUnderFaults
-	newer        bool  // they speak the newer protocol (KIP-848)
-	busy         bool  // else: who reads may say nothing for longer than a session, and then commit at once
+	newer        bool  // the consumers use the newer protocol (KIP-848)
+	busy         bool  // classic protocol only: the partition's owner may be silent for longer than a session, and then commit
 	kraftVersion int16 // 1: voters by record, 0: static
 
-	chaos time.Duration // how long
+	chaos time.Duration // duration of the fault phase
 
 	electionTimeout, fetchTimeout, requestTimeout time.Duration
 	retryBackoff, linger, fetchMaxWait            time.Duration
@@ -29,43 +30,43 @@ type plan struct {
 	segmentBytes, fillAhead                       int64
 
 	delayMin, delayMean time.Duration // of one message, one way
-	loss                float64       // share of messages that TCP has to send again
-	duplicate           float64       // share of peers' requests that arrive a second time, some time later
-	release             release       // the newest that members speak
-	wire                bool          // messages between members pass as bytes, in versions old and new
+	loss                float64       // fraction of messages that TCP has to retransmit
+	duplicate           float64       // fraction of peer requests that arrive a second time, later
+	release             release       // the newest protocol release that members support
+	wire                bool          // messages between members are encoded and decoded, in old and new versions
 	driftPPM            int           // clocks run up to this much too fast or too slow
 
 	flushMean time.Duration // how long an fsync takes
-	flushLate time.Duration // how much later the replica hears of it, at most
+	flushLate time.Duration // the longest delay before the replica learns that an fsync is done
 	stall     time.Duration // how much longer an fsync takes on a slow disk
-	stallTold bool          // … in the telling: the fsync is done, the process is slow to hear of it
+	stallTold bool          // the stall delays the report of the fsync, not the fsync itself
 
 	window int           // appends that an idempotent client has in flight
 	think  time.Duration // mean time between a client's operations
-	// operations bounds the appends of a client, and with them the time that checking its history takes.
+	// operations limits a client's appends, and so the time needed to check its history.
 	operations   int
-	tracksEpochs bool // clients tell a newer leader from an older one, and remember who did not answer
-	dialsAll     bool // … and dial all members at once while they look for the leader
+	tracksEpochs bool // clients compare leader epochs, and avoid members that did not respond
+	dialsAll     bool // clients connect to all members at once while they search for the leader
 
 	snapshots snapshotPlan
-	votesFail bool // an fsync that fails may be one of quorum-state
+	votesFail bool // a failing fsync may be that of quorum-state
 
-	ballast       int64 // bytes that a directory keeps for when a disk is full
-	hidesFullDisk bool  // a full disk says that it has plenty of room
+	ballast       int64 // bytes that a directory reserves for when the disk is full
+	hidesFullDisk bool  // a full disk reports plenty of free space
 
-	misnamed bool // addresses go wrong
-	apart    bool // … and bootstrap servers are known by other names than voters
-	// neighbours: some of the addresses are another quorum's.
+	misnamed bool // addresses may lead to the wrong place
+	apart    bool // bootstrap servers have different host names than the voters
+	// neighbours means that some addresses lead to another quorum.
 	neighbours bool
 
-	aside    bool                      // who is cut off at the end is cut off from the other voters only
-	autoJoin bool                      // who is no voter but might be asks to be made one
+	aside    bool                      // a member that stays partitioned after healing can still reach the observers
+	autoJoin bool                      // eligible non-voters ask to become voters
 	down     time.Duration             // mean time until a dead process is started again
 	every    [faultKinds]time.Duration // mean time between faults of a kind; 0: never
 }
 
-// generation counts the ways in which plans have been drawn. What is new is drawn last, faults are added last, and both
-// stay out of older generations: else the seeds in testdata would not mean any more what they meant when they failed.
+// generation is the version of the plan generator. New choices and faults are drawn last, and only for
+// new generations, so that the seeds in testdata keep producing the plans with which they failed.
 const generation = 15
 
 // draw makes the plan of a seed.
@@ -106,11 +107,11 @@ func drawAs(seed uint64, generation int) plan {
 
 		down: oneOf(d, 20*time.Millisecond, 200*time.Millisecond, time.Second, 4*time.Second),
 	}
-	if d.chance(0.15) { // impatient timers: more elections in the same time
+	if d.chance(0.15) { // short timeouts: more elections in the same time
 		p.electionTimeout, p.fetchTimeout, p.requestTimeout = 300*time.Millisecond, 700*time.Millisecond, 700*time.Millisecond
-		p.fetchMaxWait = 200 * time.Millisecond // even by a slow clock well below the follower's patience by a fast one
+		p.fetchMaxWait = 200 * time.Millisecond // well below the fetch timeout, even with the largest clock drift
 	}
-	for k := range fullDisk { // what came later is drawn later, and never into a quiet world
+	for k := range fullDisk { // newer faults are drawn further down
 		if d.chance(0.45) {
 			p.every[k] = d.between(700*time.Millisecond, 10*time.Second)
 		}
@@ -122,7 +123,7 @@ func drawAs(seed uint64, generation int) plan {
 	}
 	quiet := d.chance(0.05)
 	if quiet {
-		p.every = [faultKinds]time.Duration{} // a quiet world must be quiet
+		p.every = [faultKinds]time.Duration{} // no faults at all
 	}
 	p.wire = d.chance(0.3)
 	if p.release = ours; generation < 10 {
@@ -135,7 +136,7 @@ func drawAs(seed uint64, generation int) plan {
 		if d.chance(0.25) && !quiet {
 			p.every[clockJump] = d.between(time.Second, 8*time.Second)
 		}
-		if d.chance(0.2) && !quiet && p.kraftVersion > 0 { // static voters have no directory ids: there a lost disk is a lost vote
+		if d.chance(0.2) && !quiet && p.kraftVersion > 0 { // static voters have no directory ids, so they cannot survive a lost disk
 			p.every[loseVoter] = d.between(2*time.Second, 10*time.Second)
 		}
 		p.aside = d.chance(0.5)
@@ -160,7 +161,7 @@ func drawAs(seed uint64, generation int) plan {
 			p.segmentBytes = 2000 // else there is nothing to clean
 		}
 	}
-	if generation >= 5 && p.every[changeVoters] > 0 && d.chance(0.5) { // where voters can be replaced, they had better be
+	if generation >= 5 && p.every[changeVoters] > 0 && d.chance(0.5) { // if voters can be replaced, give a reason to replace them
 		p.every[loseVoter] = d.between(2*time.Second, 8*time.Second)
 	}
 	p.tracksEpochs = generation >= 6
@@ -196,7 +197,7 @@ func drawAs(seed uint64, generation int) plan {
 	return p
 }
 
-// String tells what a failing seed was about.
+// String describes the plan for the report of a failing seed.
 func (p plan) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed %d: %d voters (kraft.version %d) and %d spares, auto-join %v, %d observers, %d clients with window %d thinking %v; chaos for %v\n",

@@ -6,24 +6,24 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/state"
 )
 
-// plant is a bug put into the driver or the disk on purpose, to see whether the oracle finds it (planted_border_test.go).
-// A nil plant, and a nil field, does nothing.
+// plant is a deliberate bug in the driver or the disk, which the oracle must find
+// (planted_driver_test.go). A nil plant or a nil field does nothing.
 type plant struct {
 	dirUnsynced  func(dir string, newState bool) bool        // true: SyncDir does nothing
 	noSync       func(name string) bool                      // true: Sync does nothing
 	noTruncate   func(name string) bool                      // true: Truncate does nothing
-	afterCrash   func(m *member, before *raft.ElectionState) // spoils the disk of a dead process
+	afterCrash   func(m *member, before *raft.ElectionState) // corrupts the disk of a dead process
 	send         func(m *member, s *raft.Send)
-	swallows     func(m *member, s *raft.Send) bool // true: it gets lost on its way
+	swallows     func(m *member, s *raft.Send) bool // true: the request is dropped
 	receive      func(m *member, r raft.Request) raft.Request
 	answer       func(m *member, a *replica.Answer)
-	clientAnswer func(m *member, request replica.Event) any // an answer made up at once; nil: none
+	clientAnswer func(m *member, request replica.Event) any // an invented immediate response; nil: none
 	fetched      func(m *member, f *replica.Fetched)
-	chunk        func(data []byte) // of a snapshot, on its way
+	chunk        func(data []byte) // modifies snapshot bytes in transit
 	producers    func(*state.Options)
 	clientBatch  func(raw []byte) []byte
-	script       func(w *world) // faults of its own
-	trusting     bool           // connections are kept whoever answers there
+	script       func(w *world) // injects additional faults
+	trusting     bool           // keep connections that reach the wrong member
 	pipelined    bool           // several requests on one connection to a peer (against rule 6 of package raft)
 }
 

@@ -8,7 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// step lets one event happen to the process.
+// step delivers one event to the process.
 func (m *member) step(e replica.Event, format string, args ...any) {
 	if m.ended {
 		return
@@ -19,7 +19,8 @@ func (m *member) step(e replica.Event, format string, args ...any) {
 	m.finish(m.disk.syncs-before, out, format, args...)
 }
 
-// finish checks what a step has done, which waited for some fsyncs, and carries out what it asks for.
+// finish checks the result of a step and carries out its output. syncs is the number of blocking
+// fsyncs in the step.
 func (m *member) finish(syncs int, out replica.Output, format string, args ...any) {
 	if out.Fatal != nil && m.disk.failed != nothing && out.Fatal.Reason == raft.FatalReason(storage.DiskIOError) {
 		m.w.trace.member(m, "ends with %s", out.Fatal.Reason)
@@ -68,7 +69,8 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 	m.carryOut(out)
 }
 
-// longestFsync is less than what a healed world has to come to rest: one that began before is not cut short.
+// longestFsync is shorter than the time allowed for recovery, because healing does not cut a running
+// fsync short.
 const longestFsync = 5 * time.Second
 
 // slowness draws how much longer than usual an fsync takes.
@@ -82,7 +84,7 @@ func (m *member) slowness() time.Duration {
 	return m.io.between(m.fsync*9/10, m.fsync*11/10)
 }
 
-// waited goes on with what the process was about to do when it began to wait for its disk.
+// waited resumes a process that was blocked on its disk.
 func (m *member) waited() {
 	if goOn := m.waits; goOn != nil {
 		m.waits, m.pausedUntil = nil, max(m.pausedUntil, m.w.now)
@@ -91,7 +93,7 @@ func (m *member) waited() {
 	}
 }
 
-// carryOut does what a step asks for.
+// carryOut sends a step's messages and starts its background work.
 func (m *member) carryOut(out replica.Output) {
 	for _, a := range out.Answers {
 		if b := m.w.plant; b != nil && b.answer != nil {
@@ -115,7 +117,7 @@ func (m *member) carryOut(out replica.Output) {
 	m.schedule()
 }
 
-// schedule sees to the next tick.
+// schedule queues the next tick.
 func (m *member) schedule() {
 	deadline := m.replica.Deadline()
 	if deadline == raft.Never {
@@ -138,7 +140,7 @@ func (m *member) schedule() {
 	}})
 }
 
-// countTick finds timers that expire without effect (PR-20).
+// countTick detects timers that keep expiring without effect.
 func (m *member) countTick(at time.Duration) {
 	m.allTicks++
 	if second := at / time.Second; second != m.seen.second {
@@ -149,7 +151,7 @@ func (m *member) countTick(at time.Duration) {
 	}
 }
 
-// alone lets something happen to this process, if it is still the same by then.
+// alone schedules do, but skips it if the process has exited by then.
 func (m *member) alone(at time.Duration, do func()) {
 	m.w.seq++
 	m.w.queue.push(event{at: max(at, m.w.now), seq: m.w.seq, do: do, to: m, life: m.life})
@@ -168,13 +170,13 @@ func (m *member) whenAwake(do func()) {
 
 func (m *member) paused() bool { return m.pausedUntil > m.w.now || m.waits != nil }
 
-// pause stops the process for a while; what happens to it meanwhile waits.
+// pause freezes the process for d. Its events wait meanwhile.
 func (m *member) pause(d time.Duration) {
 	m.pausedUntil = max(m.pausedUntil, m.w.now+d)
 	m.w.in(d, m.resume)
 }
 
-// resume lets happen what waited, in order, but deadlines last.
+// resume delivers the events that waited, in order, but deadlines last.
 func (m *member) resume() {
 	if m.paused() {
 		return
@@ -192,7 +194,7 @@ func (m *member) resume() {
 	}
 }
 
-// flush runs an fsync that takes its time, and lets the process hear of it later still.
+// flush runs an fsync after a delay, and reports it to the process after a further delay.
 func (m *member) flush(f *replica.Flush) {
 	p := &m.w.plan
 	took, told := m.io.about(p.flushMean)+m.slowness(), time.Duration(0)
@@ -218,7 +220,7 @@ func (m *member) flush(f *replica.Flush) {
 	})
 }
 
-// serve takes in a request that came over a connection.
+// serve handles a request that arrived on a connection.
 func (m *member) serve(x *exchange) {
 	if m.misleads(x) {
 		return
@@ -263,7 +265,7 @@ func (m *member) serve(x *exchange) {
 	}
 }
 
-// answer sends an answer back over the connection that the request came on.
+// answer sends a response on the connection that the request arrived on.
 func (m *member) answer(a replica.Answer) {
 	x := m.requests[a.ID]
 	if x == nil {
@@ -318,7 +320,8 @@ func (m *member) send(s raft.Send) {
 	peer.exchange(x)
 }
 
-// named is the node id that a destination is meant for: of a bootstrap server, that of the member with its name.
+// named returns the node id that a destination refers to. For a bootstrap server, that is the member
+// with its host name.
 func (w *world) named(d raft.Destination) raft.NodeID {
 	if m := w.names.home(0, d.Host).m; d.ID < 0 && m != nil {
 		return m.id
@@ -326,7 +329,7 @@ func (w *world) named(d raft.Destination) raft.NodeID {
 	return d.ID
 }
 
-// bootstrap marks what goes to a bootstrap server in the trace.
+// bootstrap labels requests to bootstrap servers in the trace.
 func bootstrap(d raft.Destination) string {
 	if d.ID < 0 {
 		return " by bootstrap"
@@ -334,7 +337,7 @@ func bootstrap(d raft.Destination) string {
 	return ""
 }
 
-// outcome tells the core what became of its request.
+// outcome reports the result of a request to the core.
 func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure, who *raft.Peer) {
 	w := m.w
 	m.seen.outcome(s.Correlation)
@@ -359,7 +362,7 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 		m.w.oracle.hears(m, s.Request, r)
 		if v, known := m.w.votersOf(m).ByID(to); known && m.seen.role == raft.Leader {
 			if _, probe := r.(raft.ApiVersionsResponse); probe {
-				m.seen.checkQuorum.hears(m, v.Key) // it ends an update of that voter, which counts from here
+				m.seen.checkQuorum.hears(m, v.Key) // the probe completes an update of that voter, which counts for check-quorum
 			}
 		}
 		m.step(replica.Core{Event: raft.Outcome{Correlation: s.Correlation, From: who, Response: r}}, "<- %d: %s", to, about{r})

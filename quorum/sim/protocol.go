@@ -10,8 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// release is how new the protocol is that a member speaks. What an old version has no field for gets lost on the way, as
-// between a member of ours and an older Kafka, or during an upgrade of either.
+// release is the newest protocol that a member supports. Fields that an old version lacks are lost in
+// encoding, as with an older Kafka peer or during an upgrade.
 type release int
 
 const (
@@ -19,10 +19,11 @@ const (
 	kip853                 // 3.9: dynamic voters
 	kip996                 // 4.0: pre-vote
 	kip1166                // 4.1: the high watermark in Fetch
-	ours                   // the same, and members say who they are when a connection is made
+	ours                   // the same, and members identify themselves in the handshake
 )
 
-// version is the newest of a request that a release has; false: it has none.
+// version returns the newest version of a request in a release, or false if the release lacks the
+// request.
 func (r release) version(key int16) (int16, bool) {
 	switch key {
 	case wire.Vote:
@@ -41,8 +42,8 @@ func (r release) version(key int16) (int16, bool) {
 	return 0, false
 }
 
-// introduced is who a member is, as another one knows it by their connection: nil unless both of them say. They all know
-// themselves.
+// introduced returns the identity that m shows to another member. It is nil unless both support the
+// handshake. A member always recognizes itself.
 func (m *member) introduced(to *member) *raft.Peer {
 	if min(m.release, to.release) < ours && (m != to || m.w.plan.release < ours) {
 		return nil
@@ -50,7 +51,7 @@ func (m *member) introduced(to *member) *raft.Peer {
 	return m.self
 }
 
-// spoken is a request that went over the wire, for the answer's way back.
+// spoken keeps an encoded request, which is needed to encode its response.
 type spoken struct {
 	codec   *wire.Codec
 	request *wire.Request
@@ -63,8 +64,8 @@ func (m *member) codec() *wire.Codec {
 	}
 }
 
-// speak turns a request into bytes and back, in the newest version that both members have. It is nil if they have none in
-// common that can carry it.
+// speak encodes and decodes a request in the newest version that both members support. It returns nil
+// if no common version can carry the request.
 func (m *member) speak(to *member, r raft.Request) (raft.Request, *spoken) {
 	version, ok := min(m.release, to.release).version(wire.KeyOf(r))
 	if !ok {
@@ -92,7 +93,7 @@ func (m *member) speak(to *member, r raft.Request) (raft.Request, *spoken) {
 	return body, &spoken{c, request}
 }
 
-// answer turns an answer into bytes and back.
+// answer encodes and decodes a response.
 func (s *spoken) answer(w *world, result any) any {
 	var records []byte
 	switch r := result.(type) {

@@ -2,16 +2,17 @@ package sim
 
 import "time"
 
-// event is something that will happen at a time of the world. Events of one instant happen in the order of their making.
+// event is something scheduled at a time of the world. Events of the same instant run in the order in
+// which they were scheduled.
 type event struct {
 	at  time.Duration
 	seq uint64
 	do  func()
-	// to and life name the process that it happens to: if that one has died by then, it does not happen; while it is
-	// paused, it waits.
+	// to and life identify the process that the event is for. The event is dropped if that process has
+	// exited, and waits while it is paused.
 	to   *member
 	life int
-	tick bool // a deadline: what has arrived in a pause comes before it (rule 7 of package raft)
+	tick bool // a deadline; messages that arrived during a pause go first (rule 8 of package raft)
 }
 
 // queue is a heap of events.

@@ -85,7 +85,7 @@ var flagLoadedHandoffs = flag.Int("loaded-handoffs", 200, "how often TestHandoff
 // wins unless it died, and whoever leads takes appends.
 func TestHandoffsUnderLoad(t *testing.T) {
 	rounds := *flagLoadedHandoffs
-	if testing.Short() {
+	if !*flagLong {
 		rounds = min(rounds, 20)
 	}
 	p := quiet(30, 3)

@@ -8,27 +8,29 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// rollback is a voter whose disk was set back to an older state, until it has again what it had.
+// rollback tracks a voter whose disk was rolled back, until it has recovered the lost records.
 //
-// Some of what may follow nobody can prevent: the disk has forgotten its acknowledgements and votes, and until the member hears
-// of its leader it cannot know. So a disk goes back within an epoch only, while the leader has all that the disk had, and no other
-// fault comes before the member has heard of that leader. From then on it knows what it lacks: it may restart, the leader may
-// die, and the others may have less. If the member or the leader dies too early, the run is over.
+// Some consequences of a rollback cannot be prevented: the disk has forgotten acknowledgements and
+// votes, and the member cannot know that before its leader responds. So the simulation rolls a disk
+// back only within an epoch, while the leader has everything that the disk had, and injects no other
+// fault until the leader has responded. From then on the member knows what it lacks: it may restart,
+// the leader may die, and the other voters may have less. If the member or the leader dies too early,
+// the run ends without a verdict.
 type rollback struct {
 	w      *world
 	m      *member
 	leader *member
 	epoch  raft.Epoch
-	end    int64 // of the log that it had
-	left   int64 // … and has
-	acked  int64 // … and had acknowledged to the leader
+	end    int64 // the log end before the rollback
+	left   int64 // the log end after it
+	acked  int64 // the offset that the member had acknowledged to the leader
 	voters int64 // the offset of the leader's voter set
-	heard  int   // good answers to its fetches
-	told   bool  // one of them has told it of records that it lacks, and its disk had room to note that
-	since  int   // … since it has again what it had
+	heard  int   // successful responses to its fetches
+	told   bool  // it has learned which records it lacks, and had the disk space to persist that
+	since  int   // successful responses since it recovered those records
 }
 
-// backUp copies a voter's disk, and puts the copy in its place a while later.
+// backUp copies a voter's disk, and restores the copy a while later.
 func (w *world) backUp(m *member, after time.Duration) bool {
 	if !m.voter || !m.up || m.disk.durableState == nil {
 		return false
@@ -70,7 +72,7 @@ func (w *world) restore(m *member, copied *vfs.Mem) {
 		}
 	}
 	if w.net.sent[m.host] > w.now {
-		acked = raft.Unknown // what still comes from the process before makes it look as if nothing had happened
+		acked = raft.Unknown // a late Fetch from the previous process may hide the rollback from the leader
 	}
 	m.die(true)
 	m.disk.mem, m.disk.FS = copied, copied
@@ -86,7 +88,7 @@ func (w *world) restore(m *member, copied *vfs.Mem) {
 	m.start()
 }
 
-// shields reports whether a fault must wait.
+// shields reports whether a fault must be skipped.
 func (b *rollback) shields(k faultKind, m *member) bool {
 	if b == nil {
 		return false
@@ -95,7 +97,7 @@ func (b *rollback) shields(k faultKind, m *member) bool {
 	return b.heard == 0 || m == b.m && !b.told || !slices.Contains(harmless, k)
 }
 
-// hears notes an answer to a Fetch.
+// hears records a Fetch response.
 func (b *rollback) hears(m *member, r raft.FetchResponse) {
 	if b == nil || m != b.m || r.Error != raft.NoError || r.HighWatermark < 0 || !m.up {
 		return
@@ -105,33 +107,34 @@ func (b *rollback) hears(m *member, r raft.FetchResponse) {
 		b.told = b.told || !m.disk.full && m.replica.Status().Lacks.Offset >= b.end
 		return
 	}
-	if b.since++; b.since < 3 || m.disk.log.durableEnd() < b.end { // the leader has not heard from it since
+	if b.since++; b.since < 3 || m.disk.log.durableEnd() < b.end { // the leader may not have seen its fetches yet
 		return
 	}
 	b.w.rollback = nil
 	if l := b.leader; l.up && l.seen.role == raft.Leader && l.seen.epoch == b.epoch && m.seen.epoch == b.epoch && b.acked > b.left {
-		// It names the last one: that may be another by now. And it watches no member that has been removed meanwhile.
+		// The leader reports only the last rollback, which may be another member's, and does not track a
+		// member that was removed meanwhile.
 		if st := l.replica.Status(); st.WentBack == nil && st.VotersOffset == b.voters {
 			b.w.violate("RollbackIsReported", "node %d leads epoch %d, in which node %d came back with offset %d in the place of %d, and says nothing", l.id, b.epoch, m.id, b.left, b.end)
 		}
 	}
 }
 
-// blames checks whom a leader names.
+// blames checks that a reported rollback really happened.
 func (w *world) blames(leader *member, b *raft.WentBack) {
 	if b != nil && !slices.ContainsFunc(w.members, func(m *member) bool { return m.id == b.Voter.ID && m.restored }) {
 		w.violate("RollbackIsReported", "node %d says %+v, and that disk has never gone back", leader.id, *b)
 	}
 }
 
-// votes ends the run if the member has left the epoch before it heard of its leader.
+// votes ends the run if the member has left the epoch before its leader responded.
 func (b *rollback) votes(m *member) {
 	if b != nil && m == b.m && b.heard == 0 && m.seen.epoch != b.epoch {
 		b.w.over = true
 	}
 }
 
-// dies ends the run if what the member lacks is forgotten with a process.
+// dies ends the run if the only process that knows what the member lacks exits.
 func (b *rollback) dies(m *member) {
 	if b != nil && (m == b.m && !b.told || b.heard == 0 && m == b.leader) {
 		b.w.over = true

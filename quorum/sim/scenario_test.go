@@ -104,7 +104,7 @@ var flagStarts = flag.Int("starts", 200, "how many quorums TestElectionsEnd star
 func TestElectionsEnd(t *testing.T) {
 	worst := raft.Epoch(0)
 	seeds := *flagStarts
-	if testing.Short() {
+	if !*flagLong {
 		seeds = min(seeds, 20)
 	}
 	for seed := range uint64(seeds) {
@@ -220,7 +220,7 @@ var flagPowerCuts = flag.Int("powercuts", 60, "how many quorums TestPowerCutsLos
 // Meanwhile members become voters and cease to be: a Fetch of one that was none a moment ago counts, too.
 func TestPowerCutsLoseNothing(t *testing.T) {
 	seeds := *flagPowerCuts
-	if testing.Short() {
+	if !*flagLong {
 		seeds = min(seeds, 5)
 	}
 	total := runAll(t, func(i int) (plan, bool) {
@@ -361,7 +361,7 @@ func TestFollowerRestartsKeepTheLeader(t *testing.T) {
 	w := settled(t, p)
 	leader, epoch := w.leader(), w.leader().seen.epoch
 	restarts := 100
-	if testing.Short() {
+	if !*flagLong {
 		restarts = 10
 	}
 	d := newDice(34, "restarts")

@@ -7,25 +7,26 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// search is a client's search for the leader, as Kafka's clients go about it: of two members that name one the newer epoch
-// is believed (KIP-320), and who does not answer is left alone for a while (reconnect.backoff.ms). They ask members that they have a
-// connection to, and do not wait for each dead one in turn: that time would be held against the quorum.
+// search is a client's search for the leader, modelled on Kafka's clients. It prefers the leader of
+// the newer epoch (KIP-320), and avoids an unresponsive member for a while (reconnect.backoff.ms). It
+// does not wait for each dead member in turn, because that time would count against the quorum's
+// recovery.
 type search struct {
 	c     *client
-	at    int             // place of the member that is thought to lead
-	epoch raft.Epoch      // the newest that anybody has named a leader of
-	quiet []time.Duration // by place: until when that member is left alone
+	at    int             // index of the presumed leader
+	epoch raft.Epoch      // the newest epoch for which a leader was named
+	quiet []time.Duration // by member index: avoid that member until then
 
 	dialed time.Duration   // when all members were dialed last
-	absent []time.Duration // by place: since when that member has taken no connection; 0: it took the last
+	absent []time.Duration // by member index: since when it has accepted no connection; 0 if it accepted the last
 }
 
 func newSearch(c *client, at int) search {
 	return search{c: c, at: at, quiet: make([]time.Duration, len(c.w.members)), absent: make([]time.Duration, len(c.w.members))}
 }
 
-// call sends a request to the leader; the answer is nil if none came. Who kept the client waiting for nothing is left
-// alone for twice as long.
+// call sends a request to the presumed leader. then gets nil if there was no response, and that member
+// is avoided for twice the time that the client waited.
 func (s *search) call(call clientCall, then func(answer any)) {
 	to, asked := s.at, s.c.w.now
 	s.c.call(to, call, func(answer any) {
@@ -36,7 +37,8 @@ func (s *search) call(call clientCall, then func(answer any)) {
 	})
 }
 
-// redirect looks for the leader where an answer says, or at the next member. A nil header means that none came.
+// redirect switches to the leader that a response names, or to the next member. A nil header means
+// that there was no response.
 func (s *search) redirect(h *raft.Header) {
 	s.dialAll()
 	if i := s.named(h); i >= 0 {
@@ -46,7 +48,7 @@ func (s *search) redirect(h *raft.Header) {
 	s.at = s.next()
 }
 
-// named is the place of the leader that an answer names; -1 if it names none, or nobody to go to.
+// named returns the index of the leader that a response names, or -1 if it names no usable leader.
 func (s *search) named(h *raft.Header) int {
 	if h == nil {
 		return -1
@@ -83,15 +85,15 @@ func (s *search) willing(i int) bool {
 	return !s.c.w.plan.tracksEpochs || now >= s.quiet[i] && (s.absent[i] == 0 || now < s.absent[i]+dialEvery)
 }
 
-// next goes round the members: past those that are left alone, if there are others.
+// next returns the next member, skipping those that are being avoided if possible.
 func (s *search) next() int {
 	candidates := s.c.w.plan.voters
 	if s.c.w.plan.spares > 0 {
-		candidates = len(s.c.w.members) // who votes may change; anybody knows who leads
+		candidates = len(s.c.w.members) // the voters may change, and any member can name the leader
 	}
 	last := candidates - 1
 	if s.c.w.plan.dialsAll {
-		last++ // it may be the only one that is there
+		last++ // the current member may be the only one that is up
 	}
 	for step := 1; step <= last; step++ {
 		if i := (s.at + step) % candidates; s.willing(i) {

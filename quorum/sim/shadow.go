@@ -10,34 +10,34 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// batch is one batch in some log. It never changes, so logs that hold the same share it in effect by its chain.
+// batch is one immutable batch in some log.
 type batch struct {
 	record.Header
 	base, last int64
 	epoch      raft.Epoch
 	raw        []byte
-	// chain stands for this batch and all before it: logs with equal chains are equal up to here.
+	// chain is a hash of this batch and all before it. Logs with equal chains are equal up to here.
 	chain uint64
-	// voters is the set that it puts in force; nil for most.
+	// voters is the voter set in the batch, or nil.
 	voters raft.VoterSet
-	// version is the kraft.version that it puts in force; unchanged for most.
+	// version is the kraft.version in the batch, or unchanged.
 	version int16
 
 	segment  string
 	position int64
 }
 
-// unchanged is no kraft.version.
+// unchanged means that a batch does not set kraft.version.
 const unchanged = -1
 
-// shadow is a log as the calls on the file system tell it.
+// shadow is a log as reconstructed from the file system calls.
 type shadow struct {
 	segments []*shadowSegment
 	batches  []*batch
-	sets     []*batch // those of them that change the voter set
-	versions []*batch // … and kraft.version
+	sets     []*batch // the batches that change the voter set
+	versions []*batch // the batches that change kraft.version
 	durable  int      // this many batches, from the first, would survive a power cut
-	grown    int      // batches from here on were appended since the oracle looked last
+	grown    int      // batches from this index on were appended since the oracle's last check
 	end      int64
 }
 
@@ -45,7 +45,7 @@ type shadowSegment struct {
 	name   string
 	linked bool  // its directory entry is durable
 	synced int64 // bytes
-	padded bool  // a power cut has left nothing but zeros behind its last batch
+	padded bool  // after a power failure, only zeros follow its last batch
 }
 
 func (l *shadow) segment(name string) *shadowSegment {
@@ -72,7 +72,7 @@ func (l *shadow) remove(name string) {
 	l.segments = slices.DeleteFunc(l.segments, func(s *shadowSegment) bool { return s.name == name })
 }
 
-// write takes in whole batches; storage writes nothing else to a segment, but zeros behind them.
+// write records written batches. Storage writes only whole batches and zero padding to a segment.
 func (l *shadow) write(name string, position int64, p []byte) {
 	s := l.segment(name)
 	l.cut(name, position)
@@ -103,7 +103,7 @@ func (l *shadow) add(name string, position int64, h record.Header, raw []byte) {
 	l.learn(b)
 }
 
-// learn notes what a batch that has got into the log puts in force.
+// learn records the voter set and kraft.version of an appended batch.
 func (l *shadow) learn(b *batch) {
 	if b.voters != nil {
 		l.sets = append(l.sets, b)
@@ -113,14 +113,14 @@ func (l *shadow) learn(b *batch) {
 	}
 }
 
-// inForce are the voter set and the kraft.version that a batch puts in force; nil and unchanged if it leaves them as they are.
+// inForce returns the voter set and kraft.version in a batch, or nil and unchanged.
 func inForce(b *batch) (set raft.VoterSet, version int16) {
 	if !b.IsControl() {
 		return nil, unchanged
 	}
 	parsed, err := record.Parse(b.raw)
 	if err != nil {
-		return nil, unchanged // the checksum is the replica's business
+		return nil, unchanged // the replica has to detect a bad checksum
 	}
 	records, err := record.DecodeControl(parsed)
 	if err != nil {
@@ -211,7 +211,7 @@ func (l *shadow) durableEnd() int64 {
 	return l.batches[l.durable-1].last + 1
 }
 
-// position is how far the log goes, as votes compare it.
+// position returns the log's end, as votes compare it.
 func (l *shadow) position() raft.OffsetAndEpoch {
 	if len(l.batches) == 0 {
 		return raft.OffsetAndEpoch{Offset: l.end}
@@ -219,7 +219,8 @@ func (l *shadow) position() raft.OffsetAndEpoch {
 	return raft.OffsetAndEpoch{Offset: l.end, Epoch: l.batches[len(l.batches)-1].epoch}
 }
 
-// holds reports whether the log holds that batch and the same before it, and whether durably so.
+// holds reports whether the log contains that batch with the same predecessors, and whether it is
+// durable.
 func (l *shadow) holds(b *batch) (held, durably bool) {
 	own := find(l.batches, b.base)
 	if own == nil || own.chain != b.chain {
@@ -228,7 +229,7 @@ func (l *shadow) holds(b *batch) (held, durably bool) {
 	return true, b.last < l.durableEnd()
 }
 
-// rescan takes in the content of a segment after a power cut, as far as it is whole.
+// rescan reads the intact batches of a segment after a power failure.
 func (l *shadow) rescan(name string, content []byte) {
 	s := l.segment(name)
 	s.linked, s.synced = true, int64(len(content))
@@ -250,8 +251,8 @@ func (l *shadow) rescan(name string, content []byte) {
 	l.durable, l.grown = len(l.batches), 0
 }
 
-// torn reports whether an earlier segment ended before its file did: what comes behind is cut by recovery. Zeros before a segment
-// that goes on without a gap do not count.
+// torn reports whether the previous segment has a torn tail, in which case recovery drops all later
+// segments. Zero padding does not count if the next segment continues without a gap.
 func (l *shadow) torn() bool {
 	before, last := l.segments[len(l.segments)-2], l.segments[len(l.segments)-1]
 	if before.padded && segmentBase(last.name) == l.end {

@@ -19,7 +19,7 @@ var (
 	flagFrom  = flag.Uint64("from", 0, "the first of those seeds; 0: a random one")
 	flagPlans = flag.Int("generation", generation, "draw plans as that generation did, without the faults that came later")
 	flagHours = flag.Float64("hours", 0, "run fresh seeds for so long instead, or until one fails")
-	flagLong  = flag.Bool("long", false, "also run the tests that need many seeds")
+	flagLong  = flag.Bool("long", false, "run the scenarios with many seeds, and the tests that need many")
 	flagBugs  = flag.Bool("bugs", false, "plant bugs and check that the simulation finds them")
 )
 
@@ -60,7 +60,10 @@ func TestSimulation(t *testing.T) {
 		runAll(t, func(i int) (plan, bool) { return draw(first + uint64(i)), time.Now().Before(end) && !t.Failed() })
 		return
 	}
-	n := cmp.Or(*flagSeeds, 30)
+	n := cmp.Or(*flagSeeds, 200)
+	if testing.Short() {
+		n = min(n, 30)
+	}
 	t.Logf("%d seeds from %d", n, first)
 	runAll(t, drawn(first, n))
 }

@@ -18,21 +18,21 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Snapshots in the simulation. A log that was cleaned, or replaced by a snapshot, keeps its shadow: what a snapshot covers
-// counts as held, and durably so, since nothing but a checkpoint that has its name may take the place of segments. In
-// return each checkpoint is compared with what is committed, at the moment it gets its name, made here or fetched:
+// A shadow log keeps the batches that a snapshot has replaced, and treats them as durable, because
+// only a completed checkpoint may replace segments. In return, the oracle compares each checkpoint,
+// created or downloaded, with the committed records when it is renamed into place:
 //
-//	ConsistentCommittedData  a checkpoint holds the newest committed record of each key below its end, in its place, and
-//	                         nothing that is not committed
-//	SnapshotAtLogStart       where a log does not begin at 0, a checkpoint ends where its member says that it begins, and
-//	                         none of what is behind that is gone
-//	LeaderNeverLoadSnapshot  nobody puts a download into place while it leads
+//	ConsistentCommittedData  a checkpoint has the newest committed record of each key below its end, at its offset,
+//	                         and no uncommitted record
+//	SnapshotAtLogStart       if a log does not start at 0, a checkpoint ends at its reported start, and no later
+//	                         record is missing
+//	LeaderNeverLoadSnapshot  a leader never installs a downloaded snapshot
 
-// snapshotPlan is how often snapshots are made, and how little is kept beside them.
+// snapshotPlan says how often snapshots are created and how much log is retained.
 type snapshotPlan struct {
 	bytes    int64 // 0: none
 	retained int64
-	interval time.Duration // 0: none for their age
+	interval time.Duration // 0: no snapshots by age
 	maxBytes int           // of one FetchSnapshot
 	job      time.Duration // how long it takes to make, check or remove one
 }
@@ -57,8 +57,8 @@ func (p snapshotPlan) options() replica.Snapshots {
 	return replica.Snapshots{Bytes: p.bytes, Interval: p.interval, DeleteRetention: 24 * time.Hour, RetentionBytes: p.retained}
 }
 
-// run lets a job take its time, and the replica hear of it later still. If the process dies meanwhile, nothing of it
-// happens, or all but the telling; crashAtDisk kills it in between.
+// run runs a background job after a delay, and reports it after a further delay. If the process dies
+// meanwhile, the job is either skipped or not reported; crashAtDisk interrupts it in the middle.
 func (m *member) run(job *replica.Job) {
 	m.jobs = append(m.jobs, job)
 	m.alone(m.w.now+m.io.about(m.w.plan.snapshots.job), func() {
@@ -85,11 +85,11 @@ func checkpointID(name string) (id raft.OffsetAndEpoch) {
 // segmentBase reads a segment's name.
 func segmentBase(name string) (base int64) {
 	digits, _, _ := strings.Cut(path.Base(name), ".")
-	base, _ = strconv.ParseInt(digits, 10, 64) // often: not by fmt
+	base, _ = strconv.ParseInt(digits, 10, 64) // called often, so it avoids fmt
 	return base
 }
 
-// adopt begins a log with what a checkpoint covers, in place of whatever it held: the committed batches below base.
+// adopt replaces the log's content with the committed batches that a checkpoint covers.
 func (l *shadow) adopt(covered []*batch) {
 	l.batches = slices.Clone(covered)
 	l.sets, l.versions = nil, nil
@@ -102,13 +102,14 @@ func (l *shadow) adopt(covered []*batch) {
 	}
 }
 
-// first reports whether a segment is the first of several: it goes because a checkpoint covers it, not because the log is
-// cut at its end.
+// first reports whether a segment is the first of several. Its removal is then a cleanup after a
+// checkpoint, not a truncation.
 func (l *shadow) first(name string) bool {
 	return !slices.ContainsFunc(l.segments, func(s *shadowSegment) bool { return s.name < name }) && len(l.segments) > 1
 }
 
-// copyEnd follows the end of a segment into a copy of its own, which stays when the segment goes.
+// copyEnd records that the tail of a segment was copied into a new segment, which outlives the
+// original.
 func (l *shadow) copyEnd(name string, size int64) {
 	l.segment(name).synced = size
 	slices.SortFunc(l.segments, func(a, b *shadowSegment) int { return strings.Compare(a.name, b.name) })
@@ -138,7 +139,7 @@ func (o *oracle) covered(offset int64) []*batch {
 	return o.committed[:sort.Search(len(o.committed), func(i int) bool { return o.committed[i].last >= offset })]
 }
 
-// recordAt notes where a key got a new value.
+// recordAt records the offset of a key's new value.
 func (o *oracle) recordAt(key string, offset int64) { o.offsets[key] = append(o.offsets[key], offset) }
 
 // newestBelow is the offset of the newest committed record of a key below an offset; -1: there is none.
@@ -151,7 +152,7 @@ func (o *oracle) newestBelow(key string, end int64) int64 {
 	return all[n-1]
 }
 
-// named looks at a checkpoint that has just got its name.
+// named checks a checkpoint that has just been renamed into place.
 func (o *oracle) named(m *member, name string) {
 	id := checkpointID(name)
 	if id.Offset == 0 {
@@ -197,8 +198,8 @@ func (o *oracle) named(m *member, name string) {
 	}
 }
 
-// unlike says in what a batch is not what compaction up to an offset may leave of the committed one; empty: in nothing. An
-// empty batch may stand for the end of what was left out.
+// unlike returns how b differs from what compaction up to end may leave of the committed batch, or "".
+// An empty batch may mark the end of a compacted range.
 func (o *oracle) unlike(b record.Batch, end int64) string {
 	c := find(o.committed, b.BaseOffset)
 	switch {
@@ -221,7 +222,8 @@ func (o *oracle) unlike(b record.Batch, end int64) string {
 	return o.missed(c.base, left, end)
 }
 
-// missed says which of the records that are not shown is the newest of its key below end.
+// missed describes a record in left that compaction must not drop, being the newest of its key below
+// end. It returns "" if there is none.
 func (o *oracle) missed(base int64, left map[int]keyValue, end int64) string {
 	for delta, r := range left {
 		if at := base + int64(delta); o.newestBelow(r.key, end) == at {
@@ -231,7 +233,7 @@ func (o *oracle) missed(base int64, left map[int]keyValue, end int64) string {
 	return ""
 }
 
-// skipped says what is missing, of what is the newest below end, if nothing is shown from one offset to another.
+// skipped is like missed for all records from one offset to another.
 func (o *oracle) skipped(from, to, end int64) string {
 	for from < to {
 		c := find(o.committed, from)
@@ -252,7 +254,7 @@ func (o *oracle) skipped(from, to, end int64) string {
 	return ""
 }
 
-// lookAtLogStart holds a log's start against the checkpoints beside it.
+// lookAtLogStart compares a log's start with its checkpoints.
 func (o *oracle) lookAtLogStart(m *member, st *raft.Status, before raft.Role) {
 	l := &m.disk.log
 	if len(l.segments) == 0 {

@@ -65,7 +65,7 @@ func (m *member) letter() string {
 	return m.seen.role.String()[:1]
 }
 
-// about names a request or answer in a few words, if anybody reads them.
+// about formats a message lazily, only when a trace is written.
 type about struct{ message any }
 
 func (a about) String() string { return describe(a.message) }

@@ -6,7 +6,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// lostDisk is the log of a voter that lost its disk: what it held when it did.
+// lostDisk is the log that a voter had when it lost its disk.
 type lostDisk struct {
 	key raft.ReplicaKey
 	log shadow
@@ -17,12 +17,13 @@ func is(v raft.Voter, key raft.ReplicaKey) bool {
 	return v.Key.ID == key.ID && (v.Key.DirectoryID.IsZero() || v.Key.DirectoryID == key.DirectoryID)
 }
 
-// has reports whether a set has that replica. It looks for itself: this file is part of what watches package raft.
+// has reports whether a set contains that replica. It does not use VoterSet.Contains, which is under
+// test.
 func has(set raft.VoterSet, key raft.ReplicaKey) bool {
 	return slices.ContainsFunc(set, func(v raft.Voter) bool { return is(v, key) })
 }
 
-// newestSet is the batch that holds the voters in force, nil if none does.
+// newestSet returns the batch with the newest voter set, or nil.
 func (l *shadow) newestSet() *batch {
 	if n := len(l.sets); n > 0 {
 		return l.sets[n-1]
@@ -30,7 +31,7 @@ func (l *shadow) newestSet() *batch {
 	return nil
 }
 
-// votersOf is the set that a member's log puts in force.
+// votersOf returns the voter set in effect according to a member's log.
 func (w *world) votersOf(m *member) raft.VoterSet {
 	switch newest := m.disk.log.newestSet(); {
 	case newest != nil:
@@ -41,7 +42,7 @@ func (w *world) votersOf(m *member) raft.VoterSet {
 	return nil
 }
 
-// versionOf is the kraft.version that a member's log puts in force.
+// versionOf returns the kraft.version in effect according to a member's log.
 func (w *world) versionOf(m *member) int16 {
 	if n := len(m.disk.log.versions); n > 0 {
 		return m.disk.log.versions[n-1].version
@@ -49,8 +50,9 @@ func (w *world) versionOf(m *member) int16 {
 	return w.plan.kraftVersion // of the bootstrap checkpoint
 }
 
-// setsInForce are all sets by which some member may act: the newest of each log, what lies before an uncommitted one, what
-// was asked for a moment ago, and what a leader is about to append because a replica asked it to (auto-join).
+// setsInForce returns all voter sets that some member may use: the newest of each log, the
+// predecessors of uncommitted sets, recently requested sets, and those that a leader is about to
+// append for an auto-join.
 func (w *world) setsInForce() []raft.VoterSet {
 	sets := []raft.VoterSet{}
 	for _, a := range w.asked {
@@ -72,7 +74,7 @@ func (w *world) setsInForce() []raft.VoterSet {
 	return slices.DeleteFunc(sets, func(s raft.VoterSet) bool { return len(s) == 0 })
 }
 
-// pendingSet is the set that a leader's change under way would put in force; nil if there is none.
+// pendingSet returns the voter set that a leader's change in progress would create, or nil.
 func (m *member) pendingSet() raft.VoterSet {
 	if !m.up {
 		return nil
@@ -123,7 +125,7 @@ func (w *world) copies(voters raft.VoterSet, b *batch) (n int) {
 	return n
 }
 
-// majority reports whether in each set that may be in force those who are chosen are one.
+// majority reports whether the chosen members are a majority of every voter set that may be in effect.
 func (w *world) majority(chosen func(*member) bool) bool {
 	for _, set := range w.setsInForce() {
 		n := 0
@@ -139,10 +141,10 @@ func (w *world) majority(chosen func(*member) bool) bool {
 	return true
 }
 
-// leaderless reports whether the logs that are left let nobody be elected, however long anybody tries. It takes a disk that
-// was lost in the midst of a change of voters: what only its voter had appended stands with members that are no voters by
-// their own logs, and who stands for election needs the vote of one of those, since its newer set has them, and has less
-// than they. A majority of each set is there, and still no rule of Raft makes a leader of it: that is for people to repair.
+// leaderless reports whether the remaining logs make an election impossible. That takes a disk lost
+// during a voter change. The newest records are then only on members that are non-voters by their own
+// logs, while every candidate needs the vote of one of those members and has a shorter log. A majority
+// of each set is alive, but no rule of Raft can elect a leader, so the quorum needs manual recovery.
 func (w *world) leaderless() bool {
 	if len(w.lostDisks) == 0 {
 		return false
@@ -169,12 +171,12 @@ func (w *world) canElect(healed []bool) bool {
 	return w.majority(func(m *member) bool { return healed[m.host] })
 }
 
-// canLose reports whether a majority would still have its disks without that one's.
+// canLose reports whether a majority would still have its disks if m lost its own.
 func (w *world) canLose(m *member) bool {
 	return w.majority(func(o *member) bool { return o != m })
 }
 
-// loseDisk takes a member's disk away: it comes back empty, under a new directory id.
+// loseDisk replaces a member's disk with an empty one that has a new directory id.
 func (m *member) loseDisk() {
 	m.w.lostDisks = append(m.w.lostDisks, lostDisk{m.key, m.disk.log})
 	m.die(true)

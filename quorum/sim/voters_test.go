@@ -94,7 +94,7 @@ func TestEvenNumbersOfVoters(t *testing.T) {
 // offset is told that is not durable.
 func TestPowerCutAsAnObserverBecomesVoter(t *testing.T) {
 	rounds := 60
-	if testing.Short() {
+	if !*flagLong {
 		rounds = 6
 	}
 	p := quiet(1300, 3)
@@ -160,7 +160,7 @@ func TestObserverBecomesVoterAndBack(t *testing.T) {
 	leader, epoch, spare := w.leader(), w.leader().seen.epoch, w.members[3]
 	lag := func() int64 { return leader.disk.log.end - spare.disk.log.end }
 	rounds, asked := 50, 0
-	if testing.Short() {
+	if !*flagLong {
 		rounds = 5
 	}
 	d := newDice(p.seed, "rounds")
@@ -210,7 +210,7 @@ func TestObserverBecomesVoterAndBack(t *testing.T) {
 	if even == 0 || few == 0 || many == 0 {
 		t.Errorf("nothing behind %d times, one record %d, 10,000 %d: want each", even, few, many)
 	}
-	if asked == rounds && !testing.Short() {
+	if asked == rounds && *flagLong {
 		t.Error("no addition was refused for a spare that was behind: the test shows nothing about that")
 	}
 	w.history.check(w)

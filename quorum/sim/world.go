@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// world is one run: its time, and everything in it.
+// world is one simulated run: its clock, members, clients and network.
 type world struct {
 	plan  plan
 	plant *plant
@@ -17,22 +17,22 @@ type world struct {
 	queue queue
 	seq   uint64
 
-	members   []*member // voters, observers, spares; a member's place is its host number
+	members   []*member // voters, observers, spares; the index is the host number
 	admin     *admin
 	asked     []asked
-	healed    []bool // by host, once the world is
+	healed    []bool // by host; nil until the fault phase ends
 	initial   raft.VoterSet
 	lostDisks []lostDisk
 	clients   []*client
 	net       *network
 	names     *names
-	rollback  *rollback // a disk that has gone back; nil: none lacks anything
-	over      bool      // nothing more is asked of this run
+	rollback  *rollback // the disk rollback in progress; nil if none
+	over      bool      // the run has ended early, without a verdict
 	oracle    *oracle
 	history   history
-	trace     *trace // nil: nobody reads it
+	trace     *trace // nil: no trace is written
 
-	// The faults of now; a healed world has none.
+	// The current fault settings. They are cleared when the world heals.
 	loss, duplicate float64
 	chaotic         bool
 
@@ -41,7 +41,7 @@ type world struct {
 	failure *violation
 }
 
-// counts tell what a run has seen, so that a test can say that something was tested.
+// counts records what happened in a run, so that tests can check their own coverage.
 type counts struct {
 	faults    [faultKinds]int
 	coverage  [coveragePoints]int
@@ -50,7 +50,7 @@ type counts struct {
 	acked     int
 	reads     int
 
-	operations int // that histories held
+	operations int // operations in the clients' histories
 	unknown    int // histories that porcupine gave up on
 
 	commitAfter time.Duration // the longest that a healed quorum took to commit a new append
@@ -105,7 +105,8 @@ func newWorld(p plan, bug *plant, t *trace) *world {
 	return w
 }
 
-// run is the whole of it: chaos, then the healed world's duty.
+// run injects faults, heals the world, and checks that the quorum recovers and that the history is
+// linearizable.
 func (w *world) run() *violation {
 	w.boot()
 	w.startChaos()
@@ -117,7 +118,7 @@ func (w *world) run() *violation {
 	return w.failure
 }
 
-// boot formats all directories and starts all processes, not quite at once.
+// boot formats all directories and starts all processes at slightly different times.
 func (w *world) boot() {
 	d := newDice(w.plan.seed, "boot")
 	for _, m := range w.members {
@@ -130,7 +131,7 @@ func (w *world) boot() {
 	w.in(time.Second, w.sweep)
 }
 
-// sweep looks once a second for what should have happened and has not.
+// sweep checks once a second for requests that were never answered.
 func (w *world) sweep() {
 	for _, m := range w.members {
 		w.oracle.checkUnanswered(m)
@@ -138,7 +139,7 @@ func (w *world) sweep() {
 	w.in(time.Second, w.sweep)
 }
 
-// at lets something happen at that time.
+// at schedules do for time t.
 func (w *world) at(t time.Duration, do func()) {
 	w.seq++
 	w.queue.push(event{at: max(t, w.now), seq: w.seq, do: do})
@@ -146,12 +147,13 @@ func (w *world) at(t time.Duration, do func()) {
 
 func (w *world) in(d time.Duration, do func()) { w.at(w.now+d, do) }
 
-// until lets time pass.
+// until runs all events up to time t.
 func (w *world) until(t time.Duration) {
 	w.untilIs(t, func() bool { return false })
 }
 
-// untilIs lets time pass until a condition holds, but not beyond t.
+// untilIs runs events until done returns true or time t is reached. It reports whether done returned
+// true.
 func (w *world) untilIs(t time.Duration, done func() bool) bool {
 	for w.failure == nil && !w.over && !done() {
 		if len(w.queue) == 0 || w.queue[0].at > t {
@@ -174,7 +176,8 @@ func (w *world) untilIs(t time.Duration, done func() bool) bool {
 	return w.failure == nil && !w.over
 }
 
-// happen runs one event. A panic is the assertion of some package: also a finding.
+// happen runs one event. A panic is a failed assertion in the code under test, and counts as a
+// violation.
 func (w *world) happen(e event) {
 	defer func() {
 		p := recover()
@@ -188,7 +191,7 @@ func (w *world) happen(e event) {
 	e.do()
 }
 
-// diedAtDisk is a process that died between two calls on its disk.
+// diedAtDisk handles a process that crashed between two file system calls.
 func (w *world) diedAtDisk(d *disk) {
 	for _, m := range w.members {
 		if m.disk == d {
