@@ -10,6 +10,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
@@ -32,7 +33,7 @@ func (s *server) guard(h *http.Server, l net.Listener) net.Listener {
 			panic(http.ErrAbortHandler)
 		}
 		if (r.TLS != nil || a.Step == identity.StepTLS) && identity.Decide(identity.Administration, identity.HTTP, by) != identity.Okay {
-			problem(w, http.StatusForbidden, status.Problem{Code: status.Forbidden, Message: "this wants the certificate of a user with the role admin"})
+			admin.WriteProblem(w, http.StatusForbidden, status.Problem{Code: status.Forbidden, Message: "this wants the certificate of a user with the role admin"})
 			return
 		}
 		if r.TLS == nil && a.Step == identity.StepTLS {

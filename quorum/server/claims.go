@@ -111,7 +111,7 @@ func (l *Loop) claimed(conn *transport.Conn, key raft.ReplicaKey, tag *wire.Fetc
 	if rival == nil {
 		return
 	}
-	l.metrics.keyConflicts.Add(1)
+	l.metrics.KeyConflicts.Add(1)
 	if mine.rival == rival || rival.rival == mine {
 		return // said already
 	}
@@ -141,7 +141,7 @@ func (l *Loop) doubled(conn *transport.Conn, tag *wire.FetchTag) raft.ErrorCode 
 	case first == nil:
 		return raft.NoError
 	}
-	l.metrics.keyConflicts.Add(1)
+	l.metrics.KeyConflicts.Add(1)
 	told := first.refused == from.Address
 	first.refused = from.Address
 	if first.key == from.Key {

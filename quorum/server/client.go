@@ -75,7 +75,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 		return nil
 	}
 	if p.Size > s.cfg.MaxBatchBytes {
-		s.metrics.rejectedBatches.Add(1)
+		s.metrics.RejectedBatches.Add(1)
 		r.reply(&wire.ProduceResponse{
 			Error:   record.MessageTooLarge,
 			Message: fmt.Sprintf("a batch of %d bytes, message.max.bytes is %d", p.Size, s.cfg.MaxBatchBytes), Hint: noHint,
@@ -86,7 +86,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 	batch, err := replica.CheckProduce(p.Records, s.topicMode(), s.cfg.MaxBatchBytes)
 	<-s.checks
 	if rejected, ok := errors.AsType[*record.Rejection](err); ok {
-		s.metrics.rejectedBatches.Add(1)
+		s.metrics.RejectedBatches.Add(1)
 		r.reply(&wire.ProduceResponse{Error: rejected.Code, Message: rejected.Error(), Records: rejected.Records, Hint: noHint})
 		return nil
 	}
@@ -95,15 +95,15 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 		began := l.now()
 		ask(l, r, event, func(done replica.ProduceResult) {
 			if took := time.Duration(l.now() - began); done.Error == raft.NoError {
-				l.metrics.commit.observe(took)
-				l.metrics.commits.add(float64(took.Microseconds()) / 1000)
+				l.metrics.Append.Observe(took)
+				l.metrics.CommitLatency.Add(float64(took.Microseconds()) / 1000)
 			}
 			r.reply(&wire.ProduceResponse{
 				Error: done.Error, Message: cmp.Or(done.Message, l.refusal(done.Error)), BaseOffset: done.BaseOffset, LogStart: done.LogStart,
 				Hint: l.hintFor(done.Header),
 			})
 			if done.Error == raft.NoError {
-				l.trace.appends.add(tracedAppend{offset: done.BaseOffset, bytes: p.Size, arrived: arrived, checked: began, answered: l.now()})
+				l.trace.AddAppend(done.BaseOffset, p.Size, arrived, began, l.now())
 				r.recycle() // not after an error: the batch may still be queued for appending
 			}
 		})
@@ -135,18 +135,18 @@ func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 	// Use the live member table. The published view dates from the last round, and this may be the first
 	// response of a new epoch.
 	st := l.replica.Status()
-	v := &view{Status: st, table: l.members.table(st.Voters)}
-	return v.hint(config.Client)
+	v := &view{Status: st, Table: l.members.table(st.Voters)}
+	return v.Hint(config.Client)
 }
 
 // clientFetch serves records below the high watermark, or redirects the consumer to another member.
 func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	v := s.view.Load()
 	if id := readReplica(s.cfg.ReadReplicas, v, f.Rack, f.Offset, r.conn.ID); id != raft.None && r.Version >= preferredReadReplicaSince && r.route.reaches(id) {
-		r.reply(&wire.ClientFetchResponse{HighWatermark: v.topicEnd, LogStart: v.LogStart, ReadReplica: id, Hint: noHint})
+		r.reply(&wire.ClientFetchResponse{HighWatermark: v.TopicEnd, LogStart: v.LogStart, ReadReplica: id, Hint: noHint})
 		return nil
 	}
-	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.topicEnd && v.stalled() {
+	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.TopicEnd && v.Stalled() {
 		// Clients that predate preferred replicas would never leave a follower. Among newer clients, some look
 		// up the leader after this error, and others (franz-go) move only if the response names a preferred
 		// replica.
@@ -154,7 +154,7 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		if v.Election.Leader != v.Self.ID && (f.LeaderEpoch < 0 || f.LeaderEpoch == v.Election.Epoch) {
 			elsewhere = v.Election.Leader
 		}
-		r.reply(&wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: elsewhere, Hint: v.hint(config.Client)})
+		r.reply(&wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: elsewhere, Hint: v.Hint(config.Client)})
 		return nil
 	}
 	read := replica.Read{
@@ -266,15 +266,15 @@ func (s *server) offsetForLeaderEpoch(r *request, o *wire.OffsetForLeaderEpochRe
 func (s *server) metadata() *wire.MetadataResponse {
 	v := s.view.Load()
 	m := &wire.MetadataResponse{
-		Brokers:    nodes(v.table, config.Client),
-		Controller: v.leaderForClients(),
-		Leader:     v.leaderForClients(),
+		Brokers:    v.Nodes(config.Client),
+		Controller: v.LeaderForClients(),
+		Leader:     v.LeaderForClients(),
 		Epoch:      v.Election.Epoch,
 	}
-	if _, reachable := node(v.table, m.Leader, config.Client); !reachable {
+	if _, reachable := v.Node(m.Leader, config.Client); !reachable {
 		m.Error, m.Leader, m.Controller = wire.LeaderNotAvailable, raft.None, raft.None
 	}
-	for _, e := range v.table.Members {
+	for _, e := range v.Table.Members {
 		if _, serves := raft.Find(e.Listeners, config.Client); serves {
 			m.Replicas = append(m.Replicas, e.Key.ID) // includes silent voters, so that dashboards show them as out of sync
 		}

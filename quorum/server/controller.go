@@ -111,7 +111,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	}
 	if l.leads && f.Replica.ID >= 0 && f.Replica.ID != st.Self.ID {
 		if l.tooManyObservers(st, f.Replica) {
-			l.metrics.refusedObservers.Add(1)
+			l.metrics.RefusedObservers.Add(1)
 			r.reply(raft.FetchResponse{Header: raft.Header{TopError: raft.ThrottlingQuotaExceeded, Leader: raft.None}})
 			return
 		}
@@ -130,8 +130,8 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 			extra.Table = l.members.table(l.view.Load().Voters)
 		}
 		r.replyRecords(fetched.FetchResponse, extra, storage.Records{Bytes: fetched.Records, Section: fetched.Section})
-		if l.leads && st.Voters.Contains(f.Replica) && f.Offset >= min(l.trace.sent.end, l.trace.committed.end) {
-			l.trace.sent.reach(fetched.End, l.now())
+		if l.leads && st.Voters.Contains(f.Replica) {
+			l.trace.AddSent(l.now(), f.Offset, fetched.End)
 		}
 	})
 	l.repairGroupRecords()
@@ -169,7 +169,7 @@ func (s *server) tooManyObservers(v *view, key raft.ReplicaKey) bool {
 		if p.Key == key {
 			break
 		}
-		if !v.Voters.Contains(p.Key) && p.LastFetch.Add(forgetAfter) > v.now {
+		if !v.Voters.Contains(p.Key) && p.LastFetch.Add(forgetAfter) > v.Now {
 			observers++
 		}
 	}
@@ -179,5 +179,5 @@ func (s *server) tooManyObservers(v *view, key raft.ReplicaKey) bool {
 // describeCluster lists the members with their addresses on the given listener.
 func (s *server) describeCluster(listener string) *wire.DescribeClusterResponse {
 	v := s.view.Load()
-	return &wire.DescribeClusterResponse{Controller: v.leaderForClients(), Nodes: nodes(v.table, listener)}
+	return &wire.DescribeClusterResponse{Controller: v.LeaderForClients(), Nodes: v.Nodes(listener)}
 }

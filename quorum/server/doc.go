@@ -1,41 +1,38 @@
-// Package server is one member of the quorum as a process: the requests that it answers, and the goroutines, sockets and
-// clock around a replica.
+// Package server runs one member of the quorum as a process. It adds request handlers, goroutines, sockets and the clock
+// to a replica.
 //
-// # Who runs what
+// # Concurrency
 //
-// Three types tell on which goroutine a line runs:
+// The receiver of a method shows where it runs:
 //
-//   - [Loop] is what one goroutine at a time owns: the replica, the member table, the requests that wait for the replica. Its
-//     methods run in that goroutine's turn (turns.go), and so does every function that is given a *Loop. Nobody else has one.
-//   - server is what all goroutines share: configuration, codecs, counters, the published view. Its methods may run on any
-//     goroutine. They reach the loop by one way only, Host.Post(func(l *Loop) { … }).
-//   - process is the [Host] of a real member: it starts the goroutines, binds the sockets and reads the clock. Only [Run]
-//     makes one. The package's tests have another, which plays a whole quorum on one goroutine (driven_test.go).
+//   - [Loop] holds the replica, the member table and the requests that wait for the replica. One goroutine at a time owns
+//     it (ownership.go), and only functions that run on the loop are given a *Loop.
+//   - server holds what all goroutines share: configuration, codecs, counters and the published view. Its methods may run
+//     on any goroutine, and reach the loop only through Host.Post.
+//   - process is the [Host]. It starts the goroutines, binds the sockets and reads the clock.
 //
-// So a request goes this way:
+// A request takes this path:
 //
-//	connection's goroutine   server.Handle      decodes it; answers from the view, or checks what takes a while
-//	the loop                 func(l *Loop)      ask(l, request, event, then): the replica gets the event
-//	the loop                 then(result)       runs once the replica has its answer, at once or much later
-//	any goroutine            request.reply      encodes the answer and hands it to the connection
+//	connection's goroutine   server.Handle      decodes it; responds from the view, or does slow validation
+//	the loop                 func(l *Loop)      ask(l, request, event, then) passes the event to the replica
+//	the loop                 then(result)       runs when the replica has the result, immediately or later
+//	any goroutine            request.reply      encodes the response and hands it to the connection
 //
-// Beside the loop run the flushes of the log, the replica's jobs (making, checking and removing snapshots), clients' reads
-// of the log, and the senders of package transport, one for each peer, so that a silent peer holds up nobody else. All of
-// them report with Host.Post.
+// Log flushes, snapshot jobs, clients' reads of the log and the senders to peers run in the background, and report their
+// results with Host.Post. Each peer has its own sender, so a silent peer does not delay the others.
 //
-// What others see of a member without asking its loop, such as health, metrics and the member table, is a view that the loop
-// publishes after each round. So /livez can tell a hung loop, and reading costs the loop nothing.
+// After each round the loop publishes a view (package published). Probes, metrics and status (package admin) read only
+// that, so they cost the loop nothing and /livez can detect a stuck loop.
 //
-// # Start and end
+// # Startup and shutdown
 //
-// All listeners are bound before the replica may send its first vote: a winner that nobody can reach helps nobody. They are
-// closed last, when the leadership is handed over and the last parked answer is out.
+// All listeners are bound before the replica may request a vote, since a leader must be reachable. They are closed last,
+// after the handoff and the last response.
 //
 // # Reading order
 //
-// host.go (what a member needs of the world), loop.go, request.go (a request and its way back), client.go and controller.go
-// (what the listeners CLIENT and CONTROLLER serve), members.go, claims.go and forward.go; view.go, status.go, metrics.go and
-// http.go for what people and monitoring see; open.go, process.go, listeners.go and original.go for how a process begins and ends.
+// host.go, loop.go and request.go are the frame. client.go and controller.go handle the requests of the CLIENT and
+// CONTROLLER listeners. open.go, process.go and listeners.go start and stop the process.
 //
 // Do not rely on this package: it may change with any release.
 package server

@@ -21,7 +21,7 @@ type route func(wire.Node) (wire.Node, bool)
 // fromOutside is the route for clients on EXTERNAL: the member's entry in external.addresses.file if
 // that is configured, otherwise its advertised address.
 func (s *server) fromOutside(n wire.Node) (wire.Node, bool) {
-	outside, listens := node(s.view.Load().table, n.ID, config.External)
+	outside, listens := s.view.Load().Node(n.ID, config.External)
 	if file := s.external.Load(); file != nil && listens {
 		e, listed := (*file)[n.ID]
 		outside.Host, outside.Port = e.Host, e.Port

@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
 )
 
 // connectionsForFiles returns a listener's share of the open-file limit. A quarter of the limit is
@@ -35,7 +36,7 @@ func (s *server) connectionLimit(listener string) int {
 
 // fileRetryTimeout is how long the log retries opening a file. It is shorter than the liveness
 // timeout.
-const fileRetryTimeout = hungAfter / 2
+const fileRetryTimeout = admin.HungAfter / 2
 
 // waitForFiles is called when the log cannot open a file for lack of file descriptors or memory. It
 // closes the longest idle connection of each listener and then sleeps.

@@ -24,11 +24,11 @@ func (s *server) groupRetention() time.Duration {
 // client gets the error without delay.
 func (s *server) findCoordinator() *wire.FindCoordinatorResponse {
 	v := s.view.Load()
-	coordinator := v.leaderForClients()
+	coordinator := v.LeaderForClients()
 	if s.groupRetention() == 0 {
 		coordinator = v.Self.ID
 	}
-	n, reachable := node(v.table, coordinator, config.Client)
+	n, reachable := v.Node(coordinator, config.Client)
 	if !reachable {
 		return &wire.FindCoordinatorResponse{Error: wire.CoordinatorNotAvailable, Coordinator: wire.Node{ID: raft.None}}
 	}
@@ -76,7 +76,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 // listElsewhere handles ListGroups on a member that is not the coordinator. Tools query every member
 // and merge the results, so the list is empty as long as a coordinator is known.
 func (s *server) listElsewhere() group.Listed {
-	if leader := s.view.Load().leaderForClients(); leader == raft.None || leader == s.cfg.NodeID {
+	if leader := s.view.Load().LeaderForClients(); leader == raft.None || leader == s.cfg.NodeID {
 		return group.Listed{Error: wire.CoordinatorNotAvailable}
 	}
 	return group.Listed{}

@@ -59,7 +59,7 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 
 // rejectCaller counts a failed authentication or authorization, and logs at most one per minute.
 func (s *server) rejectCaller(c *transport.Conn, why string, facts ...any) {
-	s.metrics.refusedCallers.Add(1)
+	s.metrics.RefusedCallers.Add(1)
 	if s.callerLog.allow(s.now()) {
 		s.Log.Warn("Rejected a caller", append(facts, "peer", c.Remote.String(), "reason", why)...)
 	}
@@ -70,7 +70,7 @@ func (s *server) rejectCaller(c *transport.Conn, why string, facts ...any) {
 func (s *server) refusalReporter(listener string) func(remote net.Addr, why string) {
 	var told logLimiter
 	return func(remote net.Addr, why string) {
-		s.metrics.refusedConnections.Add(1)
+		s.metrics.RefusedConnections.Add(1)
 		if told.allow(s.now()) {
 			s.Log.Warn("Refused connection", "listener", listener, "peer", remote.String(), "reason", why)
 		}

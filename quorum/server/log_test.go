@@ -4,10 +4,8 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
-	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
 // MB-15: a member starts whatever its list of servers says, and says once how that differs from the voters.
@@ -86,17 +84,6 @@ func TestB20SilentVotersAreNamed(t *testing.T) {
 			t.Errorf("the leader said %q, want %s", said, want)
 		}
 	})
-}
-
-func TestNobodyIsSilentToALeaderThatHasJustBegun(t *testing.T) {
-	key, began := raft.ReplicaKey{ID: 2}, raft.Instant(time.Hour)
-	v := &view{fetchTimeout: int64(2 * time.Second)}
-	v.Voters, v.Progress = raft.VoterSet{{Key: key}}, []raft.ReplicaProgress{{Key: key, LastFetch: raft.Instant(raft.Unknown)}}
-	for led, want := range map[time.Duration]int{time.Second: 0, 3 * time.Second: 1} {
-		if got := v.silent(began, began.Add(led)); len(got) != want {
-			t.Errorf("after %v in office %v are silent, want %d", led, got, want)
-		}
-	}
 }
 
 func TestASoleVoterSaysThatItLeads(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -28,7 +29,7 @@ type Loop struct {
 	members *members
 	claims  claims
 	lookout lookout
-	trace   trace
+	trace   admin.Trace
 
 	waiting map[raft.RequestID]waiter // requests that await a result from the replica
 	jobs    map[*replica.Job]struct{} // running jobs
@@ -154,10 +155,10 @@ func (l *Loop) apply(out replica.Output) {
 	}
 	l.syncLeadership()
 	if l.leads {
-		l.traceLog()
+		l.trace.AddLog(l.now(), l.dir.Log.End(), l.dir.Log.FlushedEnd(), l.replica.HighWatermark())
 	}
 	for _, err := range out.Dropped {
-		l.metrics.droppedBatches.Add(1)
+		l.metrics.DroppedBatches.Add(1)
 		l.Log.Warn("Dropped fetched records", "err", err)
 	}
 	if out.Flush != nil {
@@ -207,7 +208,7 @@ func (l *Loop) syncLeadership() {
 		l.lastLeaderSeen = l.now()
 		if !l.leads || l.epoch != epoch {
 			l.members.lead(l.now(), epoch)
-			l.trace = trace{} // these offsets may hold different records now
+			l.trace = admin.Trace{} // these offsets may hold different records now
 			l.ledSince, l.nextPrune = l.now(), l.now().Add(forgetAfter)
 			l.groupRecords, l.nextGroupRepair = map[raft.NodeID]wire.GroupRecords{}, 0
 		}
@@ -225,7 +226,7 @@ func (l *Loop) syncLeadership() {
 
 // Flushed handles the result of a flush.
 func (l *Loop) Flushed(f *replica.Flush, err error, took time.Duration) {
-	l.metrics.fsync.observe(took)
+	l.metrics.Fsync.Observe(took)
 	l.step(replica.Flushed{Flush: f, Err: err})
 }
 

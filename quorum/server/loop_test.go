@@ -73,7 +73,7 @@ func TestLateTickCountsOnce(t *testing.T) {
 	for _, late := range []time.Duration{lateAfter / 2, 2 * lateAfter, 2 * lateAfter, 3 * lateAfter} {
 		l.recordWakeup(now, now.Add(-late))
 	}
-	if got := p.metrics.lateTicks.Load(); got != 2 {
+	if got := p.metrics.LateTicks.Load(); got != 2 {
 		t.Errorf("counted %d late ticks, want 2", got)
 	}
 }

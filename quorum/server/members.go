@@ -130,26 +130,6 @@ func same(a, b wire.Member) bool {
 	return a.Key == b.Key && a.Rack == b.Rack && a.BelowReserve == b.BelowReserve && a.Silent == b.Silent && a.Address == b.Address && slices.Equal(a.Listeners, b.Listeners)
 }
 
-// nodes lists the members that have the given listener. Silent members are omitted for CLIENT.
-func nodes(t *wire.MemberTable, listener string) []wire.Node {
-	var all []wire.Node
-	for _, e := range t.Members {
-		if p, ok := raft.Find(e.Listeners, listener); ok && !(e.Silent && listener == config.Client) {
-			all = append(all, wire.Node{ID: e.Key.ID, Host: p.Host, Port: p.Port, Rack: e.Rack})
-		}
-	}
-	return all
-}
-
-func node(t *wire.MemberTable, id raft.NodeID, listener string) (wire.Node, bool) {
-	all := nodes(t, listener)
-	i := slices.IndexFunc(all, func(n wire.Node) bool { return n.ID == id })
-	if i < 0 {
-		return wire.Node{ID: id}, false
-	}
-	return all[i], true
-}
-
 // belowReserve reports whether a member has stopped storing records because its disk is nearly full.
 func belowReserve(t *wire.MemberTable, id raft.NodeID) bool {
 	return slices.ContainsFunc(t.Members, func(m wire.Member) bool { return m.Key.ID == id && m.BelowReserve })
@@ -165,10 +145,10 @@ func readReplica(mode config.ReadReplicas, v *view, rack string, offset int64, s
 	}
 	var fit []raft.NodeID
 	for _, p := range v.Progress {
-		n, reachable := node(v.table, p.Key.ID, config.Client)
+		n, reachable := v.Node(p.Key.ID, config.Client)
 		_, votes := v.Voters.ByID(p.Key.ID)
 		switch {
-		case !reachable || p.LogEnd < offset || belowReserve(v.table, p.Key.ID) || p.LastFetch+raft.Instant(v.fetchTimeout) < v.now:
+		case !reachable || p.LogEnd < offset || belowReserve(v.Table, p.Key.ID) || p.LastFetch+raft.Instant(v.FetchTimeout) < v.Now:
 		case mode == config.ReadObservers && votes:
 		case mode == config.ReadRack && (rack == "" || n.Rack != rack):
 		case mode == config.ReadRack && p.Key.ID == v.Self.ID:

@@ -28,7 +28,7 @@ func TestSilentVotersAreNotShownToClients(t *testing.T) {
 	see := func(what string, clients, peers int) {
 		t.Helper()
 		table := m.table(voters)
-		if c, p := len(nodes(table, config.Client)), len(nodes(table, config.Controller)); c != clients || p != peers {
+		if c, p := len((&view{Table: table}).Nodes(config.Client)), len((&view{Table: table}).Nodes(config.Controller)); c != clients || p != peers {
 			t.Errorf("%s: clients see %d members and peers %d, want %d and %d", what, c, p, clients, peers)
 		}
 	}

@@ -20,7 +20,7 @@ import (
 func TestSC01PlacesOfObserversThatHaveGone(t *testing.T) {
 	s := &server{cfg: &config.Config{MaxObservers: 2}}
 	now := raft.Instant(time.Hour)
-	v := &view{now: now}
+	v := &view{Now: now}
 	for i, age := range []time.Duration{time.Second, forgetAfter + time.Second, 2 * forgetAfter} {
 		v.Progress = append(v.Progress, raft.ReplicaProgress{Key: raft.ReplicaKey{ID: raft.NodeID(1000 + i)}, LastFetch: now.Add(-age)})
 	}

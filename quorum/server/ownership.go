@@ -76,7 +76,7 @@ func (p *process) Queued() int { return len(p.inbox) }
 // runLoop handles timers and leftover events until the loop stops, fails or is killed. The caller then
 // owns the Loop.
 func (p *process) runLoop(ctx context.Context, l *Loop) error {
-	p.metrics.idle.add(0) // starts the measurement window
+	p.metrics.Idle.Add(0) // starts the measurement window
 	l.Start()
 	t := &ownedLoop{Loop: l, timer: time.NewTimer(beatEvery), timerAt: raft.Never}
 	defer t.timer.Stop()
@@ -154,10 +154,10 @@ func (p *process) release(t *ownedLoop) {
 // deadline is counted once, including one that passed while the loop was busy.
 func (l *Loop) recordWakeup(since, due raft.Instant) {
 	now := l.now()
-	l.metrics.idle.add(time.Duration(now - since).Seconds())
+	l.metrics.Idle.Add(time.Duration(now - since).Seconds())
 	if now > due.Add(lateAfter) && due != l.late {
 		l.late = due
-		l.metrics.lateTicks.Add(1)
+		l.metrics.LateTicks.Add(1)
 	}
 }
 

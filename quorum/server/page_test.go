@@ -31,7 +31,7 @@ func TestThePageOfOneMemberShowsAll(t *testing.T) {
 			return r.StatusCode, r.Header, body
 		}
 		code, header, body := get("/")
-		if code != http.StatusOK || !strings.HasPrefix(header.Get("Content-Type"), "text/html") || string(body) != page {
+		if code != http.StatusOK || !strings.HasPrefix(header.Get("Content-Type"), "text/html") || !strings.HasPrefix(string(body), "<!doctype html>") {
 			t.Errorf("GET / answers %d, %s, %d bytes", code, header.Get("Content-Type"), len(body))
 		}
 		if code, _, _ := get("/nothing"); code != http.StatusNotFound {

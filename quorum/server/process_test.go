@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/http/httptest"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -60,25 +59,6 @@ func TestOB05LivenessDoesNotNeedAQuorum(t *testing.T) {
 			t.Errorf("/readyz answers %d %q with the others back", code, why)
 		}
 	})
-}
-
-// A loop that hangs is what liveness is for: the negative test of OB-05.
-func TestOB05HungLoopIsNotAlive(t *testing.T) {
-	s := &process{server: &server{began: time.Now().Add(-time.Hour)}}
-	s.host = s
-	s.view.Store(&view{})
-	s.beat.Store(int64(s.now()) - int64(hungAfter) - 1)
-	w := httptest.NewRecorder()
-	s.livez(w, nil)
-	if w.Code != http.StatusServiceUnavailable {
-		t.Errorf("/livez answers %d %q after a loop that hung for %v", w.Code, w.Body, hungAfter)
-	}
-	s.beat.Store(int64(s.now()))
-	w = httptest.NewRecorder()
-	s.livez(w, nil)
-	if w.Code != http.StatusOK {
-		t.Errorf("/livez answers %d %q of a loop that came round just now", w.Code, w.Body)
-	}
 }
 
 // While another process holds the directory the member is alive and not ready; then it goes on by itself.

@@ -5,6 +5,7 @@ import (
 	"net"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -24,7 +25,7 @@ type request struct {
 	// flight until its result is known, or such a client could exhaust memory. An error closes the
 	// connection, as in Kafka: that is the only way to make the client look up the leader again.
 	noAck  bool
-	errors *requestCounts // counts error responses to clients; nil for peers
+	errors *admin.RequestCounts // counts error responses to clients; nil for peers
 }
 
 // Handle processes a request frame from the given listener. If it returns an error, the connection is
@@ -36,7 +37,7 @@ func (s *server) Handle(listener string, conn *transport.Conn, frame []byte, in 
 // handlePrefix is Handle for a frame of the given size. The frame is truncated if it is an oversized
 // Produce.
 func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byte, size int, in Inbound) error {
-	codec, handle, told := s.codecs.client, s.handleClient, &s.metrics.clientErrors
+	codec, handle, told := s.codecs.client, s.handleClient, &s.metrics.ClientErrors
 	switch {
 	case listener == s.cfg.ControllerListener:
 		codec, handle, told = s.codecs.controller, s.handlePeer, nil
@@ -65,7 +66,7 @@ func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byt
 	case decoded.Body == nil:
 		return fmt.Errorf("%v with acks=0 names a partition that does not exist: want partition 0 of topic %s", decoded.Header, codec.Topic)
 	}
-	s.metrics.requests.count(listener, decoded.Key)
+	s.metrics.Requests.Count(listener, decoded.Key)
 	if denied {
 		handle = s.deny
 	}
@@ -96,7 +97,7 @@ func (r *request) replyWith(response any, extra wire.Extra) {
 	}
 	code := wire.ErrorOf(response)
 	if code != raft.NoError && r.errors != nil {
-		r.errors.count(wire.ErrorName(code), r.Key)
+		r.errors.Count(wire.ErrorName(code), r.Key)
 	}
 	switch {
 	case r.noAck && code != raft.NoError:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -58,14 +59,12 @@ type server struct {
 
 	view    atomic.Pointer[view]   // nil until the directory is open
 	opening atomic.Pointer[string] // what the member is doing until then
-	beat    atomic.Int64           // when the loop last ran
 	done    <-chan struct{}        // closed when the loop has ended
-	metrics metrics
+	metrics admin.Metrics
 
 	external atomic.Pointer[map[raft.NodeID]raft.Endpoint] // contents of external.addresses.file; always nil if that key is unset
 
 	lastID   atomic.Uint64
-	around   around        // cached status of the other members
 	renewals atomic.Int32  // calls of requestCommittedWrite since the file was last written
 	forwards atomic.Int64  // client requests that are being forwarded to the leader
 	reading  chan struct{} // semaphore for background reads of the log

@@ -36,7 +36,7 @@ func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
 		m.start()
 		time.Sleep(10 * time.Second)
 		said := strings.Count(w.log.String(), "came back with less than it had written as the leader")
-		if counted := m.process.metrics.wentBack.Load(); said != 1 || counted != 1 {
+		if counted := m.process.metrics.Rollbacks.Load(); said != 1 || counted != 1 {
 			t.Errorf("it was said %d times and counted %d times, want once:\n%s", said, counted, w.log.String())
 		}
 	})

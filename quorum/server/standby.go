@@ -15,7 +15,7 @@ func (p *process) standBy() {
 	for {
 		select {
 		case <-ticker.C:
-			p.peers.StandBy(p.ended, p.view.Load().otherVoters(p.cfg.ControllerListener))
+			p.peers.StandBy(p.ended, otherVoters(p.view.Load(), p.cfg.ControllerListener))
 		case <-p.done:
 			return
 		}
@@ -24,7 +24,7 @@ func (p *process) standBy() {
 
 // otherVoters returns the addresses of the other voters: from the voter set first, then as seen by the
 // leader.
-func (v *view) otherVoters(listener string) map[raft.NodeID][]raft.Destination {
+func otherVoters(v *view, listener string) map[raft.NodeID][]raft.Destination {
 	if !v.IsVoter {
 		return nil
 	}
@@ -39,7 +39,7 @@ func (v *view) otherVoters(listener string) map[raft.NodeID][]raft.Destination {
 			add(voter.Key.ID, e)
 		}
 	}
-	for _, seen := range located(v.table).Members {
+	for _, seen := range located(v.Table).Members {
 		if v.Voters.Contains(seen.Key) {
 			add(seen.Key.ID, seen.Address)
 		}

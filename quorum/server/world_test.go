@@ -432,7 +432,7 @@ func (w *world) look() {
 				continue // it may have led for three of them, or still wait for its first start
 			}
 			leader := m.process.view.Load().Election.Leader // as far as it knows
-			answer, err := s.read(m, m.process.view.Load().topicEnd, "")
+			answer, err := s.read(m, m.process.view.Load().TopicEnd, "")
 			if code, sentTo := raft.ErrorCode(answer.ErrorCode), raft.NodeID(answer.PreferredReadReplica); err != nil || code != raft.NotLeaderOrFollower || sentTo != leader && leader != raft.NodeID(m.id) {
 				w.wrong("%v has reached nobody for %v, and answers a consumer with %v, sends it to node %d, %v; want it sent to %d", m, time.Since(m.lonely), code, sentTo, err, leader)
 			}
@@ -566,7 +566,7 @@ func (s *side) misdescribed(m, leader *citizen) string {
 	if p.ErrorCode != 0 || int(p.LeaderID) != leader.id || len(p.CurrentVoters) != 3 || len(p.Observers) != 0 {
 		return fmt.Sprintf("DescribeQuorum says %+v", p)
 	}
-	st := m.process.status(m.process.view.Load())
+	st := m.process.admin().Status(m.process.view.Load())
 	if !st.Ready || st.Leader == nil || int(st.Leader.NodeID) != leader.id || (st.Role == "Leader") != (m == leader) || len(st.Voters) != 3 || len(st.Observers) != 0 {
 		return fmt.Sprintf("/v1/status says %+v", st)
 	}

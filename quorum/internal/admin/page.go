@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"cmp"
@@ -15,6 +15,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 
 	_ "embed"
@@ -61,10 +62,10 @@ type around struct {
 
 // serveMembers collects the status of all voters, so that the page of any member shows the whole
 // quorum.
-func (s *server) serveMembers(w http.ResponseWriter, _ *http.Request) {
-	v := s.view.Load()
+func (s *Handlers) serveMembers(w http.ResponseWriter, _ *http.Request) {
+	v := s.View()
 	if v == nil {
-		problem(w, http.StatusServiceUnavailable, status.Problem{Code: status.Unavailable, Message: "the member is opening its directory"})
+		WriteProblem(w, http.StatusServiceUnavailable, status.Problem{Code: status.Unavailable, Message: "the member is opening its directory"})
 		return
 	}
 	s.around.Lock()
@@ -78,8 +79,8 @@ func (s *server) serveMembers(w http.ResponseWriter, _ *http.Request) {
 	writeJSON(w, http.StatusOK, status.Members{NodeID: int32(v.Self.ID), Members: members})
 }
 
-func (s *server) askAround(ctx context.Context, v *view) []status.Answer {
-	own := s.status(v)
+func (s *Handlers) askAround(ctx context.Context, v *published.View) []status.Answer {
+	own := s.Status(v)
 	answers := []status.Answer{{NodeID: own.NodeID, Status: &own}}
 	for _, voter := range v.Voters {
 		if voter.Key.ID != v.Self.ID {
@@ -91,7 +92,7 @@ func (s *server) askAround(ctx context.Context, v *view) []status.Answer {
 	for i := range answers[1:] {
 		a := &answers[i+1]
 		wg.Go(func() {
-			for _, n := range nodes(v.table, config.Health) {
+			for _, n := range v.Nodes(config.Health) {
 				if int32(n.ID) != a.NodeID {
 					continue
 				}

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"cmp"
@@ -10,65 +10,66 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// metrics holds the member's counters and histograms. Gauges are read from the view at scrape time.
-type metrics struct {
-	fsync  histogram // one flush of the log
-	commit histogram // a client's append, from its arrival in the loop to its response
+// Metrics holds the member's counters and histograms. Gauges are read from the view at scrape time.
+type Metrics struct {
+	Fsync  histogram // one flush of the log
+	Append histogram // a client's append, from its arrival in the loop to its response
 
-	idle     sampled // seconds that the loop was idle
-	commits  sampled
-	election sampled // milliseconds
-	fetched  sampled // records
-	appended sampled // records
+	Idle          sampled // seconds that the loop was idle
+	CommitLatency sampled
+	election      sampled // milliseconds
+	fetched       sampled // records
+	appended      sampled // records
 
-	requests           requestCounts // by listener
-	clientErrors       requestCounts // by error
-	droppedBatches     atomic.Uint64
-	rejectedBatches    atomic.Uint64
-	refusedConnections atomic.Uint64
-	refusedObservers   atomic.Uint64
-	refusedCallers     atomic.Uint64
-	keyConflicts       atomic.Uint64
-	wentBack           atomic.Uint64
-	lateTicks          atomic.Uint64
+	Requests           RequestCounts // by listener
+	ClientErrors       RequestCounts // by error
+	DroppedBatches     atomic.Uint64
+	RejectedBatches    atomic.Uint64
+	RefusedConnections atomic.Uint64
+	RefusedObservers   atomic.Uint64
+	RefusedCallers     atomic.Uint64
+	KeyConflicts       atomic.Uint64
+	Rollbacks          atomic.Uint64
+	LateTicks          atomic.Uint64
 	handoffs           atomic.Uint64 // completed with this member as the old leader
 
-	jobs jobTimes
+	Jobs jobTimes
 
 	electionSince raft.Instant // owned by the loop: when the member became Prospective or Candidate; 0 if it is neither
 }
 
-// observe updates the metrics from the difference between two views. Only the loop calls it.
-func (m *metrics) observe(before, after *view) {
+// Observe updates the metrics from the difference between two views. Only the loop calls it.
+func (m *Metrics) Observe(before, after *published.View) {
 	if before == nil {
 		return
 	}
 	grown := after.LogEnd.Offset - before.LogEnd.Offset
 	switch {
 	case grown > 0 && after.Role == raft.Leader:
-		m.appended.add(float64(grown))
+		m.appended.Add(float64(grown))
 	case grown > 0:
-		m.fetched.add(float64(grown))
+		m.fetched.Add(float64(grown))
 	}
 	if after.Role != before.Role {
 		switch after.Role {
 		case raft.Prospective, raft.Candidate:
-			m.electionSince = after.now // becoming Candidate restarts the measurement, as in Kafka
+			m.electionSince = after.Now // becoming Candidate restarts the measurement, as in Kafka
 		case raft.Leader, raft.Follower:
 			if m.electionSince > 0 {
-				m.election.add(float64(time.Duration(after.now-m.electionSince).Microseconds()) / 1000)
+				m.election.Add(float64(time.Duration(after.Now-m.electionSince).Microseconds()) / 1000)
 			}
 			m.electionSince = 0
 		case raft.Unattached, raft.Resigned: // this member is not running in an election
 		}
 	}
 	if after.WentBack != nil && after.WentBack != before.WentBack {
-		m.wentBack.Add(1)
+		m.Rollbacks.Add(1)
 	}
 	if h := after.Handoff; h.Phase != before.Handoff.Phase && h.From == after.Self.ID && h.Phase == raft.HandoffSucceeded {
 		m.handoffs.Add(1)
@@ -78,22 +79,22 @@ func (m *metrics) observe(before, after *view) {
 // serveMetrics writes all metrics in the Prometheus text format. Metrics that Kafka also has use the
 // names that common exporters give to the MBean kafka.server:type=raft-metrics. All others start with
 // quorum_.
-func (s *server) serveMetrics(w http.ResponseWriter, _ *http.Request) {
+func (s *Handlers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	e := &exposition{w: w}
-	ready, _ := s.ready()
+	ready, _ := s.Ready()
 	e.gauge("quorum_ready", "1 if /readyz says so.", flag(ready))
 	e.gauge("quorum_build_info", "Always 1; the version is a label.", 1, "version", version.Number)
-	e.gauge("quorum_uptime_seconds", "Age of the process.", time.Since(s.began).Seconds())
+	e.gauge("quorum_uptime_seconds", "Age of the process.", time.Since(s.Started).Seconds())
 	e.gauge("go_goroutines", "Goroutines that exist.", float64(runtime.NumGoroutine()))
-	if v := s.view.Load(); v != nil {
-		s.metrics.exposeKafka(e, v)
+	if v := s.View(); v != nil {
+		s.Metrics.exposeKafka(e, v)
 		s.exposeOwn(e, v)
 	}
 }
 
 // exposeKafka writes the raft-metrics of Kafka.
-func (m *metrics) exposeKafka(e *exposition, v *view) {
+func (m *Metrics) exposeKafka(e *exposition, v *published.View) {
 	const p = "kafka_server_raft_metrics_"
 	e.gauge(p+"current_state", "1 for the state the member is in: leader, candidate, prospective, prospective-voted, unattached, unattached-voted, follower or observer.", 1, "state", kafkaState(v))
 	e.gauge(p+"current_leader", "Id of the leader, -1 if not known.", float64(v.Leader))
@@ -112,17 +113,17 @@ func (m *metrics) exposeKafka(e *exposition, v *view) {
 		e.gauge(p+"number_of_observers", "Observers that fetched lately; on the leader only.", float64(observers(v)))
 		e.gauge(p+"uncommitted_voter_change", "1 while a voter set is appended but not committed; on the leader only.", flag(v.VotersOffset >= v.Status.HighWatermark))
 	}
-	e.gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its response, mean of 30 to 60 s.", m.commits.avg())
-	e.gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its response, maximum of 30 to 60 s.", m.commits.max())
+	e.gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its response, mean of 30 to 60 s.", m.CommitLatency.avg())
+	e.gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its response, maximum of 30 to 60 s.", m.CommitLatency.max())
 	e.gauge(p+"election_latency_avg", "Milliseconds of elections, mean of 30 to 60 s.", m.election.avg())
 	e.gauge(p+"election_latency_max", "Milliseconds of elections, maximum of 30 to 60 s.", m.election.max())
 	e.gauge(p+"fetch_records_rate", "Records a second appended as a follower.", m.fetched.rate())
 	e.gauge(p+"append_records_rate", "Records a second appended as leader.", m.appended.rate())
-	e.gauge(p+"poll_idle_ratio_avg", "Share of the last 30 to 60 s that the loop waited for something to do.", m.idle.share())
+	e.gauge(p+"poll_idle_ratio_avg", "Share of the last 30 to 60 s that the loop waited for something to do.", m.Idle.share())
 }
 
 // kafkaState is the state's name in Kafka's metric. A resigned leader shows as unattached there.
-func kafkaState(v *view) string {
+func kafkaState(v *published.View) string {
 	voted := v.Election.Voted.ID != raft.None
 	switch {
 	case v.Role == raft.Leader:
@@ -144,7 +145,7 @@ func kafkaState(v *view) string {
 	}
 }
 
-func observers(v *view) int {
+func observers(v *published.View) int {
 	n := 0
 	for _, p := range v.Progress {
 		if !v.Voters.Contains(p.Key) {
@@ -155,34 +156,34 @@ func observers(v *view) int {
 }
 
 // exposeOwn writes the metrics that Kafka does not have.
-func (s *server) exposeOwn(e *exposition, v *view) {
-	m := &s.metrics
+func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
+	m := s.Metrics
 	e.progress("quorum_replica_lag_offsets", "Offsets that a replica is behind the leader; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
 		return float64(max(v.LogEnd.Offset-p.LogEnd, 0)), p.LogEnd >= 0
 	})
 	e.progress("quorum_replica_last_fetch_seconds", "Age of a replica's last Fetch; on the leader only.", v, func(p raft.ReplicaProgress) (float64, bool) {
-		return time.Duration(s.now() - p.LastFetch).Seconds(), p.LastFetch >= 0
+		return time.Duration(s.Now() - p.LastFetch).Seconds(), p.LastFetch >= 0
 	})
 	e.gauge("quorum_leader_contact_seconds", "Age of the leader's last successful Fetch response; 0 on the leader, -1 for never.", seconds(s.contactAge(v)))
 	e.gauge("quorum_kraft_version", "kraft.version of the newest record in the own log.", float64(v.KRaftVersion))
-	e.gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.", flag(len(s.cfg.StaticVoters) > 0 && v.KRaftVersion > 0))
+	e.gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.", flag(len(s.Config.StaticVoters) > 0 && v.KRaftVersion > 0))
 	if v.Role == raft.Leader {
 		e.gauge("quorum_voter_change_pending", "1 while a change of the voter set is being carried out; on the leader only.", flag(v.VoterChange != nil))
 	}
 	e.gauge("quorum_flushed_offset", "Offset below which the own log is on disk.", float64(v.FlushedEnd))
 	e.gauge("quorum_log_start_offset", "First offset of the own log.", float64(v.LogStart))
-	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: after the last record below the high watermark.", float64(v.topicEnd))
+	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: after the last record below the high watermark.", float64(v.TopicEnd))
 	e.gauge("quorum_parked_fetches", "Fetches of replicas that wait for records.", float64(v.ParkedFetches))
-	e.gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.counts.Reads))
-	e.gauge("quorum_pending_appends", "Appends that wait for the high watermark.", float64(v.counts.Proposals))
-	e.gauge("quorum_producers", "Idempotent producers that are remembered.", float64(v.counts.Producers))
-	if v.groups.Coordinates {
-		e.gauge("quorum_groups", "Consumer groups; on the leader only.", float64(v.groups.Groups))
+	e.gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.Counts.Reads))
+	e.gauge("quorum_pending_appends", "Appends that wait for the high watermark.", float64(v.Counts.Proposals))
+	e.gauge("quorum_producers", "Idempotent producers that are remembered.", float64(v.Counts.Producers))
+	if v.Groups.Coordinates {
+		e.gauge("quorum_groups", "Consumer groups; on the leader only.", float64(v.Groups.Groups))
 	}
-	e.gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.groups.Bytes))
-	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has repeated them.", flag(v.groups.Complete))
-	e.gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.host.Queued()))
-	d := s.disk(v)
+	e.gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.Groups.Bytes))
+	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has repeated them.", flag(v.Groups.Complete))
+	e.gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.Queued()))
+	d := s.Disk()
 	e.gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))
 	e.gauge("quorum_disk_below_reserve", "1 while appends are refused for lack of space.", flag(d.BelowReserve))
 	e.gauge("quorum_disk_full", "1 while there is no space to start an epoch: this member votes, but does not campaign.", flag(d.Full))
@@ -196,22 +197,22 @@ func (s *server) exposeOwn(e *exposition, v *view) {
 	if h := v.Handoff; h.WriteGap > 0 {
 		e.gauge("quorum_handoff_write_gap_seconds", "How long no append could commit in the newest handoff.", h.WriteGap.Seconds(), "measured_by", h.MeasuredBy)
 	}
-	e.counter("quorum_late_ticks_total", "Deadlines that the loop met more than 100 ms late, because of CPU starvation or a slow disk.", m.lateTicks.Load())
-	e.counter("quorum_dropped_fetches_total", "Fetch responses with corrupt or misplaced records.", m.droppedBatches.Load())
-	e.counter("quorum_rejected_batches_total", "Client batches that failed validation.", m.rejectedBatches.Load())
-	e.counter("quorum_refused_connections_total", "Connections that were rejected or evicted because of a limit.", m.refusedConnections.Load())
-	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.refusedObservers.Load())
-	e.counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.refusedCallers.Load())
-	e.counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.keyConflicts.Load())
-	e.counter("quorum_disks_gone_back_total", "Voters that came back with less than they had acknowledged. Their leader counts them, and a former leader counts itself.", m.wentBack.Load())
-	m.requests.expose(e, "quorum_requests_total", "Requests that came in, by listener and kind.", "listener")
-	m.clientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
-	e.histogram("quorum_fsync_seconds", "One fsync of the log.", &m.fsync)
-	e.histogram("quorum_append_seconds", "A client's append, from its arrival to its response.", &m.commit)
+	e.counter("quorum_late_ticks_total", "Deadlines that the loop met more than 100 ms late, because of CPU starvation or a slow disk.", m.LateTicks.Load())
+	e.counter("quorum_dropped_fetches_total", "Fetch responses with corrupt or misplaced records.", m.DroppedBatches.Load())
+	e.counter("quorum_rejected_batches_total", "Client batches that failed validation.", m.RejectedBatches.Load())
+	e.counter("quorum_refused_connections_total", "Connections that were rejected or evicted because of a limit.", m.RefusedConnections.Load())
+	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.RefusedObservers.Load())
+	e.counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.RefusedCallers.Load())
+	e.counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.KeyConflicts.Load())
+	e.counter("quorum_disks_gone_back_total", "Voters that came back with less than they had acknowledged. Their leader counts them, and a former leader counts itself.", m.Rollbacks.Load())
+	m.Requests.expose(e, "quorum_requests_total", "Requests that came in, by listener and kind.", "listener")
+	m.ClientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
+	e.histogram("quorum_fsync_seconds", "One fsync of the log.", &m.Fsync)
+	e.histogram("quorum_append_seconds", "A client's append, from its arrival to its response.", &m.Append)
 }
 
 // progress writes one sample for each replica but the leader itself, if its value is known.
-func (e *exposition) progress(name, help string, v *view, value func(raft.ReplicaProgress) (float64, bool)) {
+func (e *exposition) progress(name, help string, v *published.View, value func(raft.ReplicaProgress) (float64, bool)) {
 	for _, p := range v.Progress {
 		if n, known := value(p); known && p.Key != v.Self {
 			e.gauge(name, help, n, "replica", fmt.Sprint(p.Key.ID), "voter", fmt.Sprint(v.Voters.Contains(p.Key)))
@@ -234,8 +235,8 @@ func seconds(ms int64) float64 {
 	return float64(ms) / 1000
 }
 
-// requestCounts counts requests by a label and kind.
-type requestCounts struct {
+// RequestCounts counts requests by a label and kind.
+type RequestCounts struct {
 	mu sync.Mutex
 	n  map[requestKind]uint64
 }
@@ -245,7 +246,7 @@ type requestKind struct {
 	key   int16
 }
 
-func (c *requestCounts) count(label string, key int16) {
+func (c *RequestCounts) Count(label string, key int16) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.n == nil {
@@ -254,7 +255,7 @@ func (c *requestCounts) count(label string, key int16) {
 	c.n[requestKind{label, key}]++
 }
 
-func (c *requestCounts) expose(e *exposition, name, help, label string) {
+func (c *RequestCounts) expose(e *exposition, name, help, label string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	kinds := make([]requestKind, 0, len(c.n))

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"errors"
@@ -12,7 +12,7 @@ import (
 // serveVoters adds or removes one voter, and responds once the change is committed or has failed.
 // Unlike Kafka's AddRaftVoter and RemoveRaftVoter, the request states the epoch and voter set that it
 // expects.
-func (s *server) serveVoters(w http.ResponseWriter, r *http.Request) {
+func (s *Handlers) serveVoters(w http.ResponseWriter, r *http.Request) {
 	var req status.VotersRequest
 	err := decode(w, r, &req)
 	var change raft.ChangeVoters
@@ -20,15 +20,15 @@ func (s *server) serveVoters(w http.ResponseWriter, r *http.Request) {
 		change, err = votersEvent(req)
 	}
 	if err != nil {
-		problem(w, http.StatusBadRequest, status.Problem{Code: status.InvalidRequest, Message: err.Error()})
+		WriteProblem(w, http.StatusBadRequest, status.Problem{Code: status.InvalidRequest, Message: err.Error()})
 		return
 	}
-	change.ID = s.newID()
+	change.ID = s.NewID()
 	done, ok := askLeader[raft.ChangeVotersResult](s, w, r, change.ID, change)
 	switch {
 	case !ok:
 	case done.Error != raft.NoError:
-		problem(w, http.StatusConflict, status.Problem{Code: status.Refused, Message: done.Message, Leader: leaderStatus(s.view.Load())})
+		WriteProblem(w, http.StatusConflict, status.Problem{Code: status.Refused, Message: done.Message, Leader: leaderStatus(s.View())})
 	default:
 		writeJSON(w, http.StatusOK, status.VotersChanged{})
 	}

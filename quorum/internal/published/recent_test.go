@@ -1,4 +1,4 @@
-package server
+package published
 
 import (
 	"testing"
@@ -23,8 +23,8 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 		}
 		return s
 	}
-	look := func(epoch raft.Epoch, leader raft.NodeID, set raft.VoterSet, h raft.HandoffStatus) *view {
-		v := &view{}
+	look := func(epoch raft.Epoch, leader raft.NodeID, set raft.VoterSet, h raft.HandoffStatus) *View {
+		v := &View{}
 		v.Election.Epoch, v.Leader, v.Voters, v.Handoff = epoch, leader, set, h
 		return v
 	}
@@ -39,7 +39,7 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 	withGap.WriteGap = status.Duration(7 * time.Millisecond)
 	for _, tc := range []struct {
 		name        string
-		before, now *view
+		before, now *View
 		want        []status.Event
 	}{
 		{"nothing", look(4, 0, three, raft.HandoffStatus{}), look(4, 0, three, raft.HandoffStatus{}), nil},
@@ -59,7 +59,7 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 		},
 		{
 			"a disk that went back", look(4, 0, three, raft.HandoffStatus{}),
-			func() *view {
+			func() *View {
 				v := look(4, 0, three, raft.HandoffStatus{})
 				v.WentBack = &raft.WentBack{Voter: raft.ReplicaKey{ID: 2}, Acknowledged: 90, End: 40}
 				return v
@@ -69,7 +69,7 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 		{"a handoff", look(5, 1, three, raft.HandoffStatus{Phase: status.Resigned}), look(5, 1, three, moved), []status.Event{transferred}},
 		{
 			"a handoff that is told again with its gap",
-			func() *view { v := look(5, 1, three, moved); v.recent = []status.Event{transferred}; return v }(),
+			func() *View { v := look(5, 1, three, moved); v.Recent = []status.Event{transferred}; return v }(),
 			look(5, 1, three, measured),
 			[]status.Event{withGap},
 		},
@@ -79,7 +79,7 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 		},
 	} {
 		t.Run(tc.name, func(t *testing.T) {
-			got := recent(tc.before, tc.now, at.In(time.FixedZone("here", 3600)))
+			got := RecentEvents(tc.before, tc.now, at.In(time.FixedZone("here", 3600)))
 			if diff := cmp.Diff(tc.want, got); diff != "" {
 				t.Errorf("-want +got:\n%s", diff)
 			}
@@ -93,14 +93,14 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 }
 
 func TestRecentIsBounded(t *testing.T) {
-	v := &view{}
+	v := &View{}
 	for epoch := range raft.Epoch(3 * maxRecent) {
-		next := &view{}
+		next := &View{}
 		next.Election.Epoch, next.Leader = epoch+1, 1
-		next.recent = recent(v, next, time.Time{})
+		next.Recent = RecentEvents(v, next, time.Time{})
 		v = next
 	}
-	if n := len(v.recent); n != maxRecent || v.recent[n-1].Epoch != 3*maxRecent {
-		t.Errorf("%d events, the last of epoch %d; want the last %d", n, v.recent[n-1].Epoch, maxRecent)
+	if n := len(v.Recent); n != maxRecent || v.Recent[n-1].Epoch != 3*maxRecent {
+		t.Errorf("%d events, the last of epoch %d; want the last %d", n, v.Recent[n-1].Epoch, maxRecent)
 	}
 }

@@ -1,4 +1,4 @@
-package server
+package published
 
 import (
 	"fmt"
@@ -12,12 +12,12 @@ import (
 // maxRecent bounds the events that a member remembers.
 const maxRecent = 16
 
-// recent returns the events of the previous view plus those that have happened since.
-func recent(before, v *view, at time.Time) []status.Event {
+// RecentEvents returns the events of the previous view plus those that have happened since.
+func RecentEvents(before, v *View, at time.Time) []status.Event {
 	if before == nil {
 		return nil
 	}
-	events := before.recent
+	events := before.Recent
 	add := func(e status.Event) {
 		e.At = at.UTC()                          // members may be in different time zones, and the page sorts events by this text
 		events = append(slices.Clone(events), e) // other goroutines may still read the previous view

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"fmt"
@@ -97,7 +97,7 @@ type histogram struct {
 	sum    atomic.Int64
 }
 
-func (h *histogram) observe(d time.Duration) {
+func (h *histogram) Observe(d time.Duration) {
 	i := 0
 	for i < len(bounds) && d > bounds[i] {
 		i++
@@ -121,7 +121,7 @@ type window struct {
 
 const windowSize = 30 * time.Second
 
-func (s *sampled) add(value float64) {
+func (s *sampled) Add(value float64) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	now := time.Now()

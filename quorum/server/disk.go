@@ -1,6 +1,9 @@
 package server
 
-import "github.com/kraft-operator/kraft-operator/quorum/storage"
+import (
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+)
 
 // diskAdvice explains why the disk is below its reserve and what to do about it.
 func (l *Loop) diskAdvice() string {
@@ -23,4 +26,12 @@ func diskAdvice(space storage.Space, reserve, volume, own int64) string {
 		return "other files fill its volume: free some space or expand the volume"
 	}
 	return "its own data fills its volume: expand the volume"
+}
+
+func (s *server) disk(v *view) status.Disk {
+	d := status.Disk{FreeBytes: -1, ReserveBytes: s.dir.Reserve(), BelowReserve: v.DiskLow, Full: v.Full, LogBytes: s.dir.Log.Size()}
+	if free, err := s.FS.FreeSpace(s.cfg.LogDir); err == nil {
+		d.FreeBytes = free
+	}
+	return d
 }

@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"math"
@@ -9,7 +9,7 @@ import (
 )
 
 // OB-06: what is an integer is written as one, as long as a float64 holds it exactly.
-func TestOB06IntegersHaveNoExponent(t *testing.T) {
+func TestIntegersHaveNoExponent(t *testing.T) {
 	for _, c := range []struct {
 		value float64
 		want  string
@@ -36,7 +36,7 @@ func TestOB06IntegersHaveNoExponent(t *testing.T) {
 }
 
 // OB-06: the idle ratio is a share of the time. The mean of these samples would be 1/1002: one that waited, 1001 that did not.
-func TestOB06IdleRatioIsByTime(t *testing.T) {
+func TestIdleRatioIsByTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var idle sampled
 		check := func(when string, want float64) {
@@ -45,14 +45,14 @@ func TestOB06IdleRatioIsByTime(t *testing.T) {
 				t.Errorf("%s the idle ratio is %v, want %v", when, got, want)
 			}
 		}
-		idle.add(0) // as the loop begins
+		idle.Add(0) // as the loop begins
 		time.Sleep(2 * time.Second)
-		idle.add(2)
+		idle.Add(2)
 		check("after a wait of 2 s", 1)
-		idle.add(0)
+		idle.Add(0)
 		for range 1000 {
 			time.Sleep(time.Millisecond) // busy
-			idle.add(0)
+			idle.Add(0)
 		}
 		check("after 2 s of waiting and 1 s of work", 2./3)
 		time.Sleep(time.Second)

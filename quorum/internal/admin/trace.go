@@ -1,4 +1,4 @@
-package server
+package admin
 
 import (
 	"net/http"
@@ -12,9 +12,9 @@ import (
 // traceLength is how many appends a leader remembers.
 const traceLength = 1000
 
-// trace records when the recent appends of one epoch passed each stage. Appends pass most stages in
+// Trace records when the recent appends of one epoch passed each stage. Appends pass most stages in
 // batches, so each stage records only the offset it has reached and when. list joins the two.
-type trace struct {
+type Trace struct {
 	appends                            ring[tracedAppend]
 	appended, sent, fsynced, committed step
 }
@@ -72,7 +72,7 @@ func (a tracedAppend) passed(rises []rise) status.Duration {
 	return status.Duration(rises[i].at - a.arrived)
 }
 
-func (t *trace) list(now raft.Instant) []status.TracedAppend {
+func (t *Trace) list(now raft.Instant) []status.TracedAppend {
 	appended, sent, fsynced, committed := t.appended.all(), t.sent.all(), t.fsynced.all(), t.committed.all()
 	list := []status.TracedAppend{}
 	for _, a := range t.appends.all() {
@@ -88,24 +88,31 @@ func (t *trace) list(now raft.Instant) []status.TracedAppend {
 	return list
 }
 
-// traceLog records the current offsets of the leader's log.
-func (l *Loop) traceLog() {
-	now := l.now()
-	l.trace.appended.reach(l.dir.Log.End(), now)
-	l.trace.fsynced.reach(l.dir.Log.FlushedEnd(), now)
-	l.trace.committed.reach(l.replica.HighWatermark(), now)
+// AddAppend records a client's append when its response is sent.
+func (t *Trace) AddAppend(offset int64, bytes int, arrived, checked, answered raft.Instant) {
+	t.appends.add(tracedAppend{offset: offset, bytes: bytes, arrived: arrived, checked: checked, answered: answered})
 }
 
-func (s *server) serveTrace(w http.ResponseWriter, r *http.Request) {
-	copied := make(chan *trace, 1)
-	if s.view.Load() != nil && s.host.Post(func(l *Loop) { copied <- new(l.trace) }) == nil {
-		select {
-		case t := <-copied:
-			writeJSON(w, http.StatusOK, status.Trace{NodeID: int32(s.cfg.NodeID), Appends: t.list(s.now())})
+// AddLog records the current offsets of the leader's log.
+func (t *Trace) AddLog(now raft.Instant, appended, fsynced, committed int64) {
+	t.appended.reach(appended, now)
+	t.fsynced.reach(fsynced, now)
+	t.committed.reach(committed, now)
+}
+
+// AddSent records that a voter was sent the records in [from, to). A voter that is catching up is ignored.
+func (t *Trace) AddSent(now raft.Instant, from, to int64) {
+	if from >= min(t.sent.end, t.committed.end) {
+		t.sent.reach(to, now)
+	}
+}
+
+func (s *Handlers) serveTrace(w http.ResponseWriter, r *http.Request) {
+	if s.View() != nil {
+		if t, err := s.Trace(r.Context()); err == nil {
+			writeJSON(w, http.StatusOK, status.Trace{NodeID: int32(s.Config.NodeID), Appends: t.list(s.Now())})
 			return
-		case <-s.done:
-		case <-r.Context().Done():
 		}
 	}
-	problem(w, http.StatusServiceUnavailable, status.Problem{Code: status.Unavailable, Message: "the member is starting or stopping"})
+	WriteProblem(w, http.StatusServiceUnavailable, status.Problem{Code: status.Unavailable, Message: "the member is starting or stopping"})
 }

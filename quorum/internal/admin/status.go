@@ -1,24 +1,25 @@
-package server
+package admin
 
 import (
 	"slices"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
-// status builds the response of /v1/status.
-func (s *server) status(v *view) status.Member {
-	ready, reason := v.ready()
+// Status builds the response of /v1/status.
+func (s *Handlers) Status(v *published.View) status.Member {
+	ready, reason := v.Ready()
 	m := status.Member{
 		NodeID:       int32(v.Self.ID),
 		DirectoryID:  directoryID(v.Self.DirectoryID),
-		ClusterID:    s.codecs.controller.ClusterID,
+		ClusterID:    s.ClusterID(),
 		Version:      version.Number,
-		Revision:     s.cfg.Revision,
-		ObserverOnly: s.cfg.ObserverOnly,
+		Revision:     s.Config.Revision,
+		ObserverOnly: s.Config.ObserverOnly,
 
 		Ready:  ready,
 		Reason: reason,
@@ -34,35 +35,35 @@ func (s *server) status(v *view) status.Member {
 		FlushedOffset:   v.FlushedEnd,
 		HighWatermark:   v.Status.HighWatermark,
 		EpochStart:      v.EpochStart,
-		EpochCommitted:  v.epochCommitted(),
+		EpochCommitted:  v.EpochCommitted(),
 		KRaftVersion:    v.KRaftVersion,
 		VotersOffset:    v.VotersOffset,
 		VotersCommitted: v.VotersOffset < v.Status.HighWatermark,
 		VoterChange:     voterChange(v),
-		FetchTimeoutMs:  s.cfg.FetchTimeout.Milliseconds(),
-		UptimeMs:        time.Since(s.began).Milliseconds(),
+		FetchTimeoutMs:  s.Config.FetchTimeout.Milliseconds(),
+		UptimeMs:        time.Since(s.Started).Milliseconds(),
 		LeaderContactMs: s.contactAge(v),
 		PendingAppends:  v.PendingAppends,
-		ParkedFetches:   v.ParkedFetches + v.counts.Reads,
+		ParkedFetches:   v.ParkedFetches + v.Counts.Reads,
 		Voters:          s.replicas(v, true),
 		Observers:       s.replicas(v, false),
 		Snapshot:        snapshotStatus(v),
 		Download:        downloadStatus(v),
 		Features:        []string{status.FeatureVoters},
 		Handoff:         s.handoffStatus(v),
-		Recent:          v.recent,
-		Disk:            s.disk(v),
-		Access:          s.accessStatus(),
+		Recent:          v.Recent,
+		Disk:            s.Disk(),
+		Access:          s.Access(),
 	}
 	return m
 }
 
-func leaderStatus(v *view) *status.Leader {
+func leaderStatus(v *published.View) *status.Leader {
 	if v == nil || v.Leader == raft.None {
 		return nil
 	}
 	l := &status.Leader{NodeID: int32(v.Leader), Epoch: int32(v.Election.Epoch)}
-	for _, m := range v.table.Members {
+	for _, m := range v.Table.Members {
 		if m.Key.ID == v.Leader {
 			l.Endpoints = endpoints(m.Listeners)
 			return l
@@ -80,27 +81,27 @@ func endpoints(all []raft.Endpoint) []status.Endpoint {
 	return out
 }
 
-func (s *server) contactAge(v *view) int64 {
+func (s *Handlers) contactAge(v *published.View) int64 {
 	switch {
 	case v.Role == raft.Leader:
 		return 0
-	case v.leaderContact < 0:
+	case v.LeaderContact < 0:
 		return -1
 	}
-	return s.age(v.leaderContact)
+	return s.age(v.LeaderContact)
 }
 
 // age returns the milliseconds since at, or -1 for never.
-func (s *server) age(at raft.Instant) int64 {
+func (s *Handlers) age(at raft.Instant) int64 {
 	if at < 0 {
 		return -1
 	}
-	return max(time.Duration(s.now()-at).Milliseconds(), 0)
+	return max(time.Duration(s.Now()-at).Milliseconds(), 0)
 }
 
 // replicas lists the voters or the observers, sorted by node ID. Only the leader knows their progress
 // and the observers.
-func (s *server) replicas(v *view, voters bool) []status.Replica {
+func (s *Handlers) replicas(v *published.View, voters bool) []status.Replica {
 	out := []status.Replica{}
 	seen := map[raft.ReplicaKey]bool{}
 	for _, p := range v.Progress {
@@ -130,12 +131,12 @@ func (s *server) replicas(v *view, voters bool) []status.Replica {
 	return out
 }
 
-func (s *server) replicaOf(v *view, key raft.ReplicaKey) status.Replica {
+func (s *Handlers) replicaOf(v *published.View, key raft.ReplicaKey) status.Replica {
 	r := status.Replica{
 		NodeID: int32(key.ID), DirectoryID: directoryID(key.DirectoryID),
 		LogEndOffset: -1, Lag: -1, LastFetchMs: -1, LastCaughtUpMs: -1,
 	}
-	for _, m := range v.table.Members {
+	for _, m := range v.Table.Members {
 		if m.Key.ID == key.ID {
 			r.Endpoints, r.Rack, r.BelowReserve = endpoints(m.Listeners), m.Rack, m.BelowReserve
 		}
@@ -143,7 +144,7 @@ func (s *server) replicaOf(v *view, key raft.ReplicaKey) status.Replica {
 	return r
 }
 
-func voterChange(v *view) *status.VoterChange {
+func voterChange(v *published.View) *status.VoterChange {
 	c := v.VoterChange
 	if c == nil {
 		return nil
@@ -162,7 +163,7 @@ func directoryID(id raft.UUID) string {
 	return id.String()
 }
 
-func (s *server) handoffStatus(v *view) *status.Handoff {
+func (s *Handlers) handoffStatus(v *published.View) *status.Handoff {
 	h := v.Handoff
 	if h.Phase == raft.HandoffNone {
 		return nil
@@ -176,12 +177,4 @@ func (s *server) handoffStatus(v *view) *status.Handoff {
 		out.ToEpoch = -1
 	}
 	return out
-}
-
-func (s *server) disk(v *view) status.Disk {
-	d := status.Disk{FreeBytes: -1, ReserveBytes: s.dir.Reserve(), BelowReserve: v.belowReserve, Full: v.Full, LogBytes: s.dir.Log.Size()}
-	if free, err := s.FS.FreeSpace(s.cfg.LogDir); err == nil {
-		d.FreeBytes = free
-	}
-	return d
 }

@@ -1,0 +1,142 @@
+package published
+
+import (
+	"fmt"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// View is an immutable snapshot of the loop's state, published after each round. Other goroutines read
+// it without locking.
+type View struct {
+	raft.Status
+	Now        raft.Instant // of the snapshot
+	TopicEnd   int64        // end of the topic as clients see it
+	Committed  int64        // high watermark
+	Counts     replica.Counts
+	Snapshots  replica.SnapshotStatus
+	DiskLow    bool   // free space is below log.reserve.bytes
+	DiskAdvice string // what to do if the disk is below its reserve
+	Groups     replica.GroupStatus
+	Table      *wire.MemberTable
+
+	LeaderContact  raft.Instant   // last successful Fetch response from the leader; -1 for never
+	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
+	CaughtUp       bool           // has reached the leader's high watermark at least once
+	Draining       bool           // a graceful stop has begun
+	Recent         []status.Event // never changed in place
+
+	FetchTimeout int64 // nanoseconds, as raft.Instant counts
+}
+
+// EpochCommitted reports whether this member is the leader and has committed a record of its own
+// epoch.
+func (v *View) EpochCommitted() bool {
+	return v.Role == raft.Leader && v.Status.HighWatermark > v.EpochStart
+}
+
+// LeaderForClients returns the leader that clients should use. A resigned leader still has itself
+// recorded as the leader, but clients must not be sent to it.
+func (v *View) LeaderForClients() raft.NodeID {
+	if v.Leader == v.Self.ID && v.Role != raft.Leader {
+		return raft.None
+	}
+	return v.Leader
+}
+
+// Hint returns the leader's address on the given listener.
+func (v *View) Hint(listener string) wire.LeaderHint {
+	leader := v.LeaderForClients()
+	h := wire.LeaderHint{Leader: leader, Epoch: v.Election.Epoch, Node: wire.Node{ID: leader}}
+	if leader == raft.None {
+		return h
+	}
+	if n, ok := v.Node(leader, listener); ok {
+		h.Node = n
+	} else if p, ok := raft.Find(v.LeaderEndpoints, listener); ok {
+		h.Node.Host, h.Node.Port = p.Host, p.Port
+	}
+	return h
+}
+
+// SilentVoters returns the voters that have not fetched within the check-quorum timeout. It returns none
+// just after the election, when voters may not have found the leader yet.
+func (v *View) SilentVoters(ledSince, now raft.Instant) []string {
+	if now < ledSince+raft.Instant(v.FetchTimeout) {
+		return nil
+	}
+	var names []string
+	for _, p := range v.Progress {
+		if p.Key != v.Self && v.Voters.Contains(p.Key) && p.LastFetch <= now-raft.Instant(v.FetchTimeout*3/2) {
+			names = append(names, p.Key.String())
+		}
+	}
+	return names
+}
+
+// Ready reports whether the member can serve clients, and if not, why.
+func (v *View) Ready() (bool, string) {
+	switch {
+	case v.Draining:
+		return false, "the member is stopping"
+	case v.Role == raft.Leader && !v.EpochCommitted():
+		return false, "is the leader, but has not committed a record of its epoch yet"
+	case v.Role == raft.Leader:
+		return true, "" // even below its reserve: it serves reads, and would have handed off if another voter had more space
+	case v.DiskLow:
+		return false, "its disk is below the reserve, so it stores nothing more; " + v.DiskAdvice
+	case v.Contradiction != "":
+		return false, v.Contradiction
+	case v.Lacks.Offset > 0 && v.Stalled():
+		return false, fmt.Sprintf("hears no leader, and lacks committed records up to offset %d: it votes only for a member that has them. "+
+			"If no disk has them any more, delete the file lacks in its log directory and restart it", v.Lacks.Offset)
+	case v.Leader == raft.None || v.Role != raft.Follower:
+		return false, "no leader is known"
+	case v.LeaderContact < 0:
+		return false, "has not fetched from the leader yet"
+	case v.Now-v.LeaderContact > raft.Instant(2*v.FetchTimeout):
+		return false, "cannot fetch from the leader"
+	case !v.CaughtUp:
+		return false, "is catching up with the leader"
+	}
+	return true, ""
+}
+
+// Stalled reports whether a replica has stopped receiving records for longer than an election takes.
+// Consumers that read from it would wait indefinitely.
+func (v *View) Stalled() bool {
+	return v.Role != raft.Leader && (v.DiskLow || v.Now-v.LastLeaderSeen > raft.Instant(2*v.FetchTimeout))
+}
+
+// Nodes lists the members that have the given listener. Silent members are omitted for CLIENT.
+func (v *View) Nodes(listener string) []wire.Node {
+	var all []wire.Node
+	for _, m := range v.Table.Members {
+		if n, ok := nodeOf(m, listener); ok {
+			all = append(all, n)
+		}
+	}
+	return all
+}
+
+// Node returns the entry of Nodes with the given ID.
+func (v *View) Node(id raft.NodeID, listener string) (wire.Node, bool) {
+	for _, m := range v.Table.Members {
+		if m.Key.ID == id {
+			return nodeOf(m, listener)
+		}
+	}
+	return wire.Node{ID: id}, false
+}
+
+func nodeOf(m wire.Member, listener string) (wire.Node, bool) {
+	e, ok := raft.Find(m.Listeners, listener)
+	if !ok || m.Silent && listener == config.Client {
+		return wire.Node{ID: m.Key.ID}, false
+	}
+	return wire.Node{ID: m.Key.ID, Host: e.Host, Port: e.Port, Rack: m.Rack}, true
+}
