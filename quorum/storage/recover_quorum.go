@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"math"
 	"path"
 	"slices"
 
@@ -71,34 +70,23 @@ func (d *Dir) recoverQuorum(o QuorumRecovery) (Recovered, error) {
 		last.Epoch = max(last.Epoch, s.Epoch)
 	}
 	if set := latestVoters(d.logState.Control); len(set) == 1 && set[0].Key == key {
-		return Recovered{Voter: key, Epoch: last.Epoch, Already: true}, nil
+		return Recovered{Voter: key, Epoch: last.Epoch, Already: true}, d.completeJump(o.Timestamp)
 	}
 	if last != o.Last {
 		return Recovered{}, fmt.Errorf("%w: at offset %d of epoch %d, not %d of epoch %d", ErrLogMoved, last.Offset, last.Epoch, o.Last.Offset, o.Last.Epoch)
 	}
-	before := max(last.Epoch, d.state.Epoch)
-	if before > math.MaxInt32-2*EpochStep {
-		return Recovered{}, fmt.Errorf("epoch %d cannot be raised by %d: it would leave too few for elections", before, EpochStep)
+	epoch, err := EpochAfter(max(last.Epoch, d.state.Epoch))
+	if err != nil {
+		return Recovered{}, err
 	}
-	epoch := before + EpochStep
 	if d.meta.NodeID != key.ID {
 		d.meta.NodeID = key.ID
 		if err := vfs.WriteFileAtomic(d.fs, path.Join(d.path, metaFile), encodeMeta(d.meta)); err != nil {
 			return Recovered{}, ioFault(err)
 		}
 	}
-	// Without endpoints: the member writes its own when it leads, and until then nobody looks for it here.
-	set := raft.VoterSet{{Key: key, KRaft: raft.VersionRange{Max: 1}}}
-	if err := d.WriteElectionState(raft.ElectionState{Epoch: epoch, Leader: key.ID, Voted: key}, 1, set); err != nil {
-		return Recovered{}, err
-	}
-	self := []raft.NodeID{key.ID}
-	batch := record.EncodeControl(last.Offset, epoch, o.Timestamp,
-		raft.LeaderChange{Leader: key.ID, Voters: self, Granting: self}, raft.KRaftVersion{Version: 1}, raft.Voters{Set: set})
-	if err := d.Log.Append(0, batch); err != nil {
-		return Recovered{}, err
-	}
-	_, err := d.Log.Flush()
+	// Clients may have read further than this log reaches, so the offsets that follow must not be used again.
+	err = d.BecomeSoleVoter(raft.OffsetAndEpoch{Offset: record.JumpTarget(last.Offset), Epoch: epoch}, o.Timestamp)
 	return Recovered{Voter: key, Epoch: epoch}, err
 }
 

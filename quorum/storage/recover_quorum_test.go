@@ -54,6 +54,9 @@ func soleVoter(fsys vfs.FS, key raft.ReplicaKey, before []byte) error {
 	if s := d.ElectionState(); s.Epoch != d.Log.LastEpoch() || s.Epoch <= storage.EpochStep || s.Leader != key.ID || s.Voted != key {
 		return fmt.Errorf("state %+v, and the log ends in epoch %d", s, d.Log.LastEpoch())
 	}
+	if end := d.Log.End(); end != 2*record.JumpUnit {
+		return fmt.Errorf("the log ends at %d, want a jump to %d", end, 2*record.JumpUnit)
+	}
 	var all []byte
 	err = d.Log.Walk(0, 10, func(b record.Batch) error {
 		all = append(all, b.Raw...)
