@@ -194,7 +194,7 @@ func (p *process) ready() (int, string) {
 
 // ST-01: the disk of the leader is full, to the last byte and at once. In less than three seconds another leads; the member
 // lives on, and has everything soon after it has room again.
-func TestST01DiskFullOnTheLeader(t *testing.T) {
+func TestDiskFullOnTheLeader(t *testing.T) {
 	q := startOn(t, 3, (*process).mount, reserveBytes)
 	old, _ := q.settled()
 	l := begin(t, q.bootstrap(), 4)
@@ -252,7 +252,7 @@ func TestST01DiskFullOnTheLeader(t *testing.T) {
 // ST-02: the disks of all members are full, to the last byte; then all are killed and started. They live on, and nobody
 // stands up to lead. As soon as one has room, those that have none may vote for it; with two of three, appends go on, and
 // nothing that was acknowledged is lost. Nobody repairs anything, and nobody is started again.
-func TestST02DiskFullEverywhere(t *testing.T) {
+func TestDiskFullEverywhere(t *testing.T) {
 	q := startOn(t, 3, (*process).mount, reserveBytes)
 	q.settled()
 	l := begin(t, q.bootstrap(), 4)

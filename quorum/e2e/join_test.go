@@ -109,7 +109,7 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 
 // ST-17: three members with empty disks join at the same time, and all processes have a memory limit of 128 MiB. None comes near
 // it, neither who makes and serves the snapshots nor who takes them, whatever the size; and afterwards they hold what they held.
-func TestST17ThreeEmptyDisksJoinAtOnce(t *testing.T) {
+func TestThreeEmptyDisksJoinAtOnce(t *testing.T) {
 	const limit = 128 << 20
 	limited := func(p *process) { p.env = fmt.Sprintf("GOMEMLIMIT=%d", limit) }
 	q := startOn(t, 3, limited, nearlyAllInASnapshot()...)

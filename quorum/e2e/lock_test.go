@@ -19,7 +19,7 @@ import (
 
 // ST-21: a process that does not answer holds its directory all the same: a second one is refused and changes nothing, and the
 // first goes on as if nothing had been. Killed, it holds it no longer, and nothing is left that would have to be removed.
-func TestST21FrozenProcessHoldsItsDirectory(t *testing.T) {
+func TestFrozenProcessHoldsItsDirectory(t *testing.T) {
 	q := start(t, 1, "lock.timeout.ms=200")
 	p := q.members[0]
 	_, before := q.settled()

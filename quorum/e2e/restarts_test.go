@@ -13,11 +13,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-var restarts = flag.Int("restarts", 12, "how often TestPR34FollowerRestarts restarts a follower")
+var restarts = flag.Int("restarts", 12, "how often TestFollowerRestarts restarts a follower")
 
 // PR-34: followers are killed and stopped by turns under load. The same node leads the same epoch at the end: who comes back
 // does not campaign.
-func TestPR34FollowerRestarts(t *testing.T) {
+func TestFollowerRestarts(t *testing.T) {
 	q := start(t, 3)
 	leader, before := q.settled()
 	l := begin(t, q.bootstrap(), 2)
@@ -42,7 +42,7 @@ func TestPR34FollowerRestarts(t *testing.T) {
 // PR-05, B-09: the leader is killed with appends on their way and comes back while the others are down. It knows that it led and does
 // not go on: it takes no append and never says that it leads. With the others back there is a newer epoch, and what was
 // acknowledged is there.
-func TestPR05KilledLeaderComesBackAlone(t *testing.T) {
+func TestKilledLeaderComesBackAlone(t *testing.T) {
 	q := start(t, 3)
 	leader, before := q.settled()
 	l := begin(t, q.bootstrap(), *writers)

@@ -13,11 +13,11 @@ import (
 	"time"
 )
 
-var starve = flag.Duration("starve", 20*time.Second, "how long TestPR36StarvedProcesses starves its processes, each of two ways")
+var starve = flag.Duration("starve", 20*time.Second, "how long TestStarvedProcesses starves its processes, each of two ways")
 
 // PR-36: the leader and a follower get little processor time, as from a CFS quota. For less than the timeouts at a stretch that
 // changes nothing; for nearly as long it may cost an election now and then, and their metrics say why.
-func TestPR36StarvedProcesses(t *testing.T) {
+func TestStarvedProcesses(t *testing.T) {
 	q := start(t, 3)
 	q.settled()
 	l := begin(t, q.bootstrap(), 4)

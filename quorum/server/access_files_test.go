@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -20,7 +23,7 @@ import (
 // TestARunningQuorumMovesToTLS, and back, while a client appends. Nobody restarts.
 func TestARunningQuorumMovesToTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, k := &cluster{t: t}, newKeeper(t)
+		c, k := &cluster{t: t}, newIssuer(t)
 		k.access.Step, k.access.PlainClients = identity.StepPlain, true
 		c.prepare = k.write
 		c.form(3, 0)
@@ -35,14 +38,14 @@ func TestARunningQuorumMovesToTLS(t *testing.T) {
 			c.await("all members to be at step "+string(step), func() bool {
 				c.append(client, keyed("k", string(step)))
 				return !slices.ContainsFunc(c.members, func(m *testMember) bool {
-					return len(m.said.with("Took over new access files")) <= i || c.status(m) == nil
+					return len(m.logs.with("Took over new access files")) <= i || c.status(m) == nil
 				})
 			})
 			if step != identity.StepTLS {
 				continue
 			}
-			voter := asker{name: "a voter in plain", member: 1}
-			if got := voter.ask(c, map[string]*talk{}, c.leader().listeners[config.Controller], of(wire.Fetch, 1)); got != closed {
+			voter := requester{name: "a voter in plain", member: 1}
+			if got := voter.ask(c, map[string]*kafkaConn{}, c.leader().listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != closed {
 				t.Errorf("%s was %s at step %s", voter.name, got, step)
 			}
 		}
@@ -56,13 +59,13 @@ func TestPlainConnectionsEndWithTheirPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)
 		m := c.leader()
-		admin, client, open := http.Client{Transport: &http.Transport{DialContext: c.connect}}, asker{name: "a client in plain", by: identity.ByPlain}, map[string]*talk{}
+		admin, client, open := http.Client{Transport: &http.Transport{DialContext: c.connect}}, requester{name: "a client in plain", by: identity.ByPlain}, map[string]*kafkaConn{}
 		for i, allowed := range []bool{true, false} {
 			k.access.PlainClients = allowed
 			k.write(m)
-			c.await("the member to take its new files", func() bool { return len(m.said.with("Took over new access files")) > i })
+			c.await("the member to take its new files", func() bool { return len(m.logs.with("Took over new access files")) > i })
 			want := map[bool]outcome{true: answered, false: closed}[allowed]
-			if got := client.ask(c, open, m.listeners[config.Client], of(wire.Metadata, raft.None)); got != want {
+			if got := client.ask(c, open, m.listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != want {
 				t.Errorf("plain clients are allowed: %t; on an old connection one was %s", allowed, got)
 			}
 			r, err := admin.Get("http://" + m.listeners[config.Admin] + "/v1/loglevel")
@@ -88,7 +91,7 @@ func TestWrongAccessFiles(t *testing.T) {
 			c.writeFile(file(name), []byte(text))
 		}
 		damage(MemberFile, "no key")
-		c.await("the member to complain", func() bool { return len(m.said.with("Kept the access files")) > 0 })
+		c.await("the member to complain", func() bool { return len(m.logs.with("Kept the access files")) > 0 })
 		c.append(c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append")), keyed("k", "v"))
 		c.stop(m)
 		other, _ := k.signed(k.member(3))
@@ -117,18 +120,18 @@ func TestWrongAccessFiles(t *testing.T) {
 	})
 }
 
-// TestTheAuthorityIsReplaced while a client appends that believes both. The old keys end with the old authority.
-func TestTheAuthorityIsReplaced(t *testing.T) {
+// TestCARotation while a client appends that believes both. The old keys end with the old authority.
+func TestCARotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 3, 0)
 		c.leader()
-		oldKey, next := insecure(k.tls(k.member(1))), newKeeper(t)
-		k.believed = slices.Concat(k.believed, next.believed)
+		oldKey, next := insecure(k.tls(k.member(1))), newIssuer(t)
+		k.trusted = slices.Concat(k.trusted, next.trusted)
 		client := c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append"))
 		for i, change := range []func(){
 			func() {}, // all believe both
 			func() { k.authority = next.authority },
-			func() { k.believed = next.believed },
+			func() { k.trusted = next.trusted },
 		} {
 			change()
 			for _, m := range c.members {
@@ -136,23 +139,23 @@ func TestTheAuthorityIsReplaced(t *testing.T) {
 			}
 			c.await("all members to have the new files", func() bool {
 				c.append(client, keyed("k", "v"))
-				return !slices.ContainsFunc(c.members, func(m *testMember) bool { return len(m.said.with("Took over new access files")) <= i })
+				return !slices.ContainsFunc(c.members, func(m *testMember) bool { return len(m.logs.with("Took over new access files")) <= i })
 			})
 		}
 		c.leader()
-		thief := asker{name: "a key of the old authority", tls: oldKey}
-		if got := thief.ask(c, map[string]*talk{}, c.members[0].listeners[config.Controller], of(wire.Fetch, 1)); got != closed {
+		thief := requester{name: "a key of the old authority", tls: oldKey}
+		if got := thief.ask(c, map[string]*kafkaConn{}, c.members[0].listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != closed {
 			t.Errorf("%s was %s", thief.name, got)
 		}
-		thief = asker{name: "the new key", tls: k.tls(k.member(1))}
-		if got := thief.ask(c, map[string]*talk{}, c.members[0].listeners[config.Controller], of(wire.Fetch, 1)); got != answered {
+		thief = requester{name: "the new key", tls: k.tls(k.member(1))}
+		if got := thief.ask(c, map[string]*kafkaConn{}, c.members[0].listeners[config.Controller], sampleRequest(wire.Fetch, 1)); got != answered {
 			t.Errorf("%s was %s", thief.name, got)
 		}
 	})
 }
 
-// TestClocks: for one member no certificate has begun, and for the others all have ended. They start, and find each other.
-func TestClocks(t *testing.T) {
+// TestTLSWithWrongClocks: for one member no certificate has begun, and for the others all have ended. They start, and find each other.
+func TestTLSWithWrongClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const year = 366 * 24 * time.Hour
 		c, k := newSecureCluster(t, 3, 0)
@@ -170,5 +173,52 @@ func TestClocks(t *testing.T) {
 		c.await("all members to have the record", func() bool {
 			return !slices.ContainsFunc(c.members, func(m *testMember) bool { s := c.status(m); return s == nil || s.HighWatermark < end })
 		})
+	})
+}
+
+// TestPlainObserverOutlastsItsRefusal: somebody's own observer has no certificate. It follows while plain clients
+// are let in. When they are not, it gets nothing, and its process stays up until they are again.
+func TestPlainObserverOutlastsItsRefusal(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := &cluster{t: t}, newIssuer(t)
+		k.access.Step, k.access.PlainClients = identity.StepPlain, true
+		c.prepare = func(m *testMember) {
+			if m.id < 1000 {
+				k.write(m)
+			}
+		}
+		c.form(3, 1)
+		c.leader()
+		voters, observer := c.members[:3], c.members[3]
+		for _, next := range []struct {
+			step  identity.Step
+			plain bool
+		}{{identity.StepBoth, true}, {identity.StepTLS, true}, {identity.StepTLS, false}, {identity.StepTLS, true}} {
+			k.access.Step, k.access.PlainClients = next.step, next.plain
+			k.reload(c, voters...)
+			if !next.plain {
+				c.await("the observer to lose its leader", func() bool { s := c.status(observer); return s != nil && !s.Ready })
+			}
+			// Until the step tls, clients are told of the observer, which speaks only plain.
+			client := c.client()
+			if next.step == identity.StepTLS {
+				seeds := kgo.SeedBrokers(c.bootstrap(voters...)...)
+				for _, voter := range c.appender(k, seeds).SeedBrokers() {
+					c.await("clients to be told of the voters alone", func() bool {
+						told, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), voter)
+						return err == nil && len(told.Brokers) == len(voters)
+					})
+				}
+				client = c.appender(k, seeds)
+			}
+			r := keyed("k", "v")
+			c.append(client, r)
+			has := func() bool { s := c.status(observer); return s != nil && s.LogEndOffset > r.Offset }
+			if next.plain {
+				c.await("the observer to follow at step "+string(next.step), has)
+			} else if has() {
+				t.Error("the observer has a record that was appended when only TLS was let in")
+			}
+		}
 	})
 }

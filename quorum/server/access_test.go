@@ -24,8 +24,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// asker sends requests as somebody.
-type asker struct {
+// requester sends requests as somebody.
+type requester struct {
 	name   string
 	by     identity.Caller
 	tls    *tls.Config // nil: in plain
@@ -42,8 +42,8 @@ const (
 	answered outcome = "answered"
 )
 
-// talk is one connection of an asker.
-type talk struct {
+// kafkaConn is one connection of an asker.
+type kafkaConn struct {
 	t        testing.TB
 	conn     net.Conn
 	in       *bufio.Reader
@@ -51,7 +51,7 @@ type talk struct {
 }
 
 // open makes a connection and logs in; nil: it was closed.
-func (a asker) open(c *cluster, address string) *talk {
+func (a requester) open(c *cluster, address string) *kafkaConn {
 	t := c.t
 	t.Helper()
 	conn, err := c.connect(t.Context(), "tcp", address)
@@ -65,7 +65,7 @@ func (a asker) open(c *cluster, address string) *talk {
 		}
 	}
 	_ = conn.SetDeadline(time.Now().Add(time.Minute))
-	k := &talk{t: t, conn: conn, in: bufio.NewReader(conn)}
+	k := &kafkaConn{t: t, conn: conn, in: bufio.NewReader(conn)}
 	if k.versions, err = transport.Handshake(conn, k.in, "test"); err != nil {
 		return nil
 	}
@@ -91,7 +91,7 @@ func (a asker) open(c *cluster, address string) *talk {
 }
 
 // send sends a request in the newest version that is offered. False: the connection was closed instead of an answer.
-func (k *talk) send(request kmsg.Request, resp kmsg.Response) bool {
+func (k *kafkaConn) send(request kmsg.Request, resp kmsg.Response) bool {
 	k.t.Helper()
 	version, ok := k.versions.Pick(request.Key(), 0, request.MaxVersion())
 	if !ok {
@@ -115,7 +115,7 @@ func (k *talk) send(request kmsg.Request, resp kmsg.Response) bool {
 }
 
 // ask sends a request, on a new connection if the last one was closed.
-func (a asker) ask(c *cluster, open map[string]*talk, address string, request kmsg.Request) outcome {
+func (a requester) ask(c *cluster, open map[string]*kafkaConn, address string, request kmsg.Request) outcome {
 	c.t.Helper()
 	where := a.name + " " + address
 	k := open[where]
@@ -161,8 +161,8 @@ func denied(v reflect.Value) bool {
 	return false
 }
 
-// of makes a request that a caller of that node id might send. The ids that it speaks for are the caller's.
-func of(key int16, node raft.NodeID) kmsg.Request {
+// sampleRequest makes a request that a caller of that node id might send. The ids that it speaks for are the caller's.
+func sampleRequest(key int16, node raft.NodeID) kmsg.Request {
 	id, name := int32(node), topic
 	switch r := kmsg.RequestForKey(key).(type) {
 	case *kmsg.FetchRequest:
@@ -271,10 +271,10 @@ func TestAccessTable(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 1)
 		k.access.PlainClients = true
 		m := c.leader()
-		k.tell(c, m)
+		k.reload(c, m)
 		user := func(role string) identity.Name { return identity.Name{Kind: identity.User, User: role} }
 		const stranger = 7 // no member
-		callers := []asker{
+		callers := []requester{
 			{name: "voter", by: identity.ByVoter, tls: k.tls(k.member(0)), member: 0},
 			{name: "observer", by: identity.ByObserver, tls: k.tls(k.member(1000)), member: 1000},
 			{name: "operator", by: identity.ByAdmin, tls: k.tls(identity.Name{Kind: identity.Operator}), member: stranger},
@@ -289,7 +289,7 @@ func TestAccessTable(t *testing.T) {
 			{name: "none by password", by: identity.ByStranger, tls: k.tls(identity.Name{}), user: "none"},
 			{name: "no login", by: identity.ByStranger, tls: k.tls(identity.Name{})},
 		}
-		open := map[string]*talk{}
+		open := map[string]*kafkaConn{}
 		for name, at := range map[string]identity.Listener{config.Controller: identity.Controller, config.Client: identity.Client} {
 			requests := offered(c, k.tls(k.member(0)), m.listeners[name])
 			if len(requests) < 10 {
@@ -297,7 +297,7 @@ func TestAccessTable(t *testing.T) {
 			}
 			for _, by := range callers {
 				if at == identity.Controller && by.tls != nil && by.tls.GetClientCertificate == nil {
-					if got := by.ask(c, open, m.listeners[name], of(wire.ApiVersions, stranger)); got != closed {
+					if got := by.ask(c, open, m.listeners[name], sampleRequest(wire.ApiVersions, stranger)); got != closed {
 						t.Errorf("%s: %s without a certificate was %s", name, by.name, got)
 					}
 					continue
@@ -310,15 +310,15 @@ func TestAccessTable(t *testing.T) {
 					if want == "" {
 						want = closed
 					}
-					if may := mayAsk(t, at, key, by.by); may != (want == answered) {
+					if may := mayRequest(t, at, key, by.by); may != (want == answered) {
 						t.Errorf("%s: by the table %s from %s is %s, but mayAsk says %t", name, kmsg.NameForKey(key), by.name, want, may)
 					}
-					if got := by.ask(c, open, m.listeners[name], of(key, by.member)); got != want {
+					if got := by.ask(c, open, m.listeners[name], sampleRequest(key, by.member)); got != want {
 						t.Errorf("%s: %s from %s was %s, want %s", name, kmsg.NameForKey(key), by.name, got, want)
 					}
 					speaks := identity.Decide(at, key, by.by) == identity.Self
 					if other := 1000 - by.member; speaks && key != wire.ApiVersions {
-						if got := by.ask(c, open, m.listeners[name], of(key, other)); got != closed {
+						if got := by.ask(c, open, m.listeners[name], sampleRequest(key, other)); got != closed {
 							t.Errorf("%s: %s from %s in the name of node %d was %s", name, kmsg.NameForKey(key), by.name, other, got)
 						}
 					}
@@ -327,7 +327,7 @@ func TestAccessTable(t *testing.T) {
 		}
 		plain := callers[7]
 		for _, key := range []int16{wire.Fetch, wire.FetchSnapshot} {
-			if got := plain.ask(c, open, m.listeners[config.Controller], of(key, 0)); got != closed {
+			if got := plain.ask(c, open, m.listeners[config.Controller], sampleRequest(key, 0)); got != closed {
 				t.Errorf("a plain %s as voter 0 was %s", kmsg.NameForKey(key), got)
 			}
 		}
@@ -344,7 +344,7 @@ func TestAccessTable(t *testing.T) {
 			}
 		}
 		k.access.PlainClients = false
-		k.tell(c, m)
+		k.reload(c, m)
 		if plain.open(c, m.listeners[config.Controller]) != nil || plain.open(c, m.listeners[config.Client]) != nil ||
 			plain.http(c, m.listeners[config.Admin], "GET /v1/loglevel") != 0 || c.status(m) == nil {
 			t.Error("where only TLS is let in, want HEALTH to answer in plain, and no other listener")
@@ -352,7 +352,7 @@ func TestAccessTable(t *testing.T) {
 
 		// At the step plain the table does not count: a plain caller may ask all, in the name of a voter too. Only a login needs TLS.
 		k.access.Step = identity.StepPlain
-		k.tell(c, m)
+		k.reload(c, m)
 		clear(open)
 		for name, speakers := range map[string][]raft.NodeID{config.Controller: {stranger, 0}, config.Client: {raft.None}} {
 			for _, key := range offered(c, k.tls(k.member(0)), m.listeners[name]) {
@@ -361,7 +361,7 @@ func TestAccessTable(t *testing.T) {
 					want = closed
 				}
 				for _, node := range speakers {
-					if got := plain.ask(c, open, m.listeners[name], of(key, node)); got != want {
+					if got := plain.ask(c, open, m.listeners[name], sampleRequest(key, node)); got != want {
 						t.Errorf("%s at the step plain: a plain %s as node %d was %s, want %s", name, kmsg.NameForKey(key), node, got, want)
 					}
 				}
@@ -385,8 +385,8 @@ func served(route string, code int) bool {
 	return code/100 == 2
 }
 
-// mayAsk says a second time who is served, so that a wrong cell of the table fails the test, and so does a request without a row.
-func mayAsk(t *testing.T, at identity.Listener, key int16, by identity.Caller) bool {
+// mayRequest says a second time who is served, so that a wrong cell of the table fails the test, and so does a request without a row.
+func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Caller) bool {
 	t.Helper()
 	const all = "voter observer admin append read stranger plain"
 	for callers, keys := range map[identity.Listener]map[string][]int16{
@@ -448,7 +448,7 @@ func offered(c *cluster, by *tls.Config, address string) (keys []int16) {
 }
 
 // http asks ADMIN for something that changes nothing; 0: there was no answer.
-func (a asker) http(c *cluster, address, route string) int {
+func (a requester) http(c *cluster, address, route string) int {
 	t := c.t
 	t.Helper()
 	method, path, _ := strings.Cut(route, " ")

@@ -13,7 +13,7 @@ import (
 )
 
 // MB-11: what is taken for two processes, and above all what is not.
-func TestMB11Claims(t *testing.T) {
+func TestDuplicateNodeIDDetection(t *testing.T) {
 	one, wiped := raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{1}}, raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{9}}
 	other := raft.ReplicaKey{ID: 2, DirectoryID: raft.UUID{2}}
 	type fetch struct {
@@ -80,7 +80,7 @@ func TestMB11Claims(t *testing.T) {
 
 // MB-11: when a second process runs with a voter's node id, on a disk of its own or on a copy of the voter's, the leader says
 // so, and where both are. That on the copy counts for nothing, and ends.
-func TestMB11TwinsAreNamed(t *testing.T) {
+func TestDuplicateNodeIDIsLogged(t *testing.T) {
 	for name, message := range map[string]string{"another disk": "Refused a second process with one node id", "a copy": "Refused a second process on one directory"} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -112,7 +112,7 @@ func TestMB11TwinsAreNamed(t *testing.T) {
 					c.start(twin)
 				}
 				c.await("the leader to count conflicts", func() bool { return c.metric(leader, "quorum_replica_key_conflicts_total") > 0 })
-				said := leader.said.with("level=ERROR")
+				said := leader.logs.with("level=ERROR")
 				if len(said) == 0 || !strings.Contains(said[0], message) || !strings.Contains(said[0], "=127.0.0.1:") || !strings.Contains(said[0], "=127.0.0.2:") {
 					t.Errorf("the leader said %q, want %q and both addresses", said, message)
 				}

@@ -307,7 +307,8 @@ func TestListOffsets(t *testing.T) {
 }
 
 // The largest batch that may be appended can be replicated and read, though it is eight times what a Fetch asks for.
-func TestPR21LargestBatchIsReplicated(t *testing.T) {
+// PR-21
+func TestLargestBatchIsReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.settled()

@@ -68,7 +68,7 @@ type testMember struct {
 	extra     string            // lines of configuration
 	fs        vfs.FS
 	dial      transport.DialFunc // nil: the cluster's
-	said      saidLines          // its log
+	logs      logLines           // its log
 	access    string             // its access.properties; empty: none
 	wall      atomic.Int64       // how far its calendar is off, nanoseconds
 
@@ -164,7 +164,7 @@ func (c *cluster) close() {
 	}
 	for _, m := range c.members {
 		_ = c.wait(m) // it was killed
-		if lines := m.said.with("level=ERROR"); len(lines) > 0 && !c.mayErr {
+		if lines := m.logs.with("level=ERROR"); len(lines) > 0 && !c.mayErr {
 			c.t.Errorf("member %d: %s", m.id, lines)
 		}
 		for _, l := range m.held {
@@ -215,7 +215,7 @@ func (c *cluster) start(m *testMember) {
 	m.cancel, m.kill, m.stopped = cancel, make(chan struct{}), make(chan struct{})
 	held := m.held
 	m.held = nil
-	m.said.id = m.id
+	m.logs.id = m.id
 	dial := m.dial // a process that was killed may still dial while the test changes how the next one does
 	if dial == nil {
 		dial = c.dial
@@ -223,7 +223,7 @@ func (c *cluster) start(m *testMember) {
 	options := Options{
 		Config: cfg,
 		FS:     m.fs,
-		Log:    slog.New(slog.NewTextHandler(&m.said, nil)),
+		Log:    slog.New(slog.NewTextHandler(&m.logs, nil)),
 		Level:  new(slog.LevelVar), // so that ADMIN serves /v1/loglevel
 		Listen: func(ctx context.Context, network, address string) (net.Listener, error) {
 			if m.beforeListening != nil {
@@ -421,14 +421,14 @@ func (c *cluster) append(client *kgo.Client, records ...*kgo.Record) {
 	}
 }
 
-// saidLines is the log of a member, over its restarts.
-type saidLines struct {
+// logLines is the log of a member, over its restarts.
+type logLines struct {
 	id    raft.NodeID
 	mu    sync.Mutex
 	lines []string
 }
 
-func (w *saidLines) Write(p []byte) (int, error) {
+func (w *logLines) Write(p []byte) (int, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.lines = append(w.lines, string(p))
@@ -439,7 +439,7 @@ func (w *saidLines) Write(p []byte) (int, error) {
 }
 
 // with returns the lines that have a text.
-func (w *saidLines) with(text string) []string {
+func (w *logLines) with(text string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	var found []string

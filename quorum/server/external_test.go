@@ -85,7 +85,7 @@ func TestExternalAddressesFollowTheirFile(t *testing.T) {
 		write("0=[2001:db8::1]:1\n1000=b.test:2\n7=no-member.test:3\n")
 		expect("2001:db8::1/1 b.test/2")
 		write("0=half")
-		c.await("a warning", func() bool { return len(leader.said.with("is not a valid HOST:PORT")) > 0 })
+		c.await("a warning", func() bool { return len(leader.logs.with("is not a valid HOST:PORT")) > 0 })
 		expect("2001:db8::1/1 b.test/2")
 
 		// Readers are not sent to an observer that they cannot reach.

@@ -87,8 +87,8 @@ func (l *load) longestGap(from, to time.Time) (longest time.Duration) {
 	return longest
 }
 
-// appendsGoOn waits until some hundred more are committed.
-func (c *cluster) appendsGoOn() {
+// awaitProgress waits until some hundred more are committed.
+func (c *cluster) awaitProgress() {
 	c.t.Helper()
 	var before int64 = -1
 	c.await("appends to go on", func() bool {
@@ -114,12 +114,12 @@ func TestKillOfTheLeaderUnderLoad(t *testing.T) {
 		leader := c.leader()
 		before := c.status(leader)
 		l := c.load(4)
-		c.appendsGoOn()
+		c.awaitProgress()
 		c.killMember(leader)
-		c.appendsGoOn()
+		c.awaitProgress()
 		c.start(leader)
 		next := c.leader()
-		c.appendsGoOn()
+		c.awaitProgress()
 		gap := l.end()
 		t.Logf("longest gap %v", gap)
 		if s := c.status(next); s.Epoch <= before.Epoch {
@@ -137,11 +137,11 @@ func TestStopOfTheLeaderUnderLoad(t *testing.T) {
 		leader := c.leader()
 		before := c.status(leader)
 		l := c.load(4)
-		c.appendsGoOn()
+		c.awaitProgress()
 		c.stop(leader)
 		c.start(leader)
 		next := c.leader()
-		c.appendsGoOn()
+		c.awaitProgress()
 		gap := l.end()
 		t.Logf("longest gap %v", gap)
 		s := c.status(next)
@@ -220,7 +220,7 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 }
 
 // A client that comes while nobody leads waits for the quorum rather than giving up: it needs a producer id first.
-func TestProducerThatComesWhileNobodyLeads(t *testing.T) {
+func TestProducerWaitsForALeader(t *testing.T) {
 	c := newSocketCluster(t, 3, 0) // not in a bubble: see loadProducerID
 	c.leader()
 	for _, m := range c.members[1:] {

@@ -64,7 +64,7 @@ func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
 
 // After a power cut two of three come back without their volumes, and the third stays down for long.
 func TestMostStaticVotersWithoutTheirVolumesBeginNoQuorum(t *testing.T) {
-	withStaticVoters(t, func(s *side) {
+	withStaticVoters(t, func(s *worldQuorum) {
 		for _, m := range s.members {
 			m.start()
 		}
@@ -74,16 +74,16 @@ func TestMostStaticVotersWithoutTheirVolumesBeginNoQuorum(t *testing.T) {
 		}
 		unmounted := s.members[:2]
 		for _, m := range unmounted {
-			m.away, m.disk = m.disk, vfs.NewMem()
+			m.unmountedDisk, m.disk = m.disk, vfs.NewMem()
 			m.start()
 		}
 		wait := func(want string) {
 			time.Sleep(time.Minute)
 			for _, m := range unmounted {
 				if _, err := storage.ReadMeta(m.disk, "/data"); err == nil {
-					s.wrong("%v has formatted the empty directory in the place of its volume", m)
+					s.errorf("%v has formatted the empty directory in the place of its volume", m)
 				} else if _, why := m.process.ready(); !strings.Contains(why, want) || !strings.Contains(why, "quorum format") {
-					s.wrong("%v says %q, want %q and the way out", m, why, want)
+					s.errorf("%v says %q, want %q and the way out", m, why, want)
 				}
 			}
 		}
@@ -101,7 +101,7 @@ func TestMostStaticVotersWithoutTheirVolumesBeginNoQuorum(t *testing.T) {
 func TestNewStaticVotersBeginAtOnceOrOneAfterAnother(t *testing.T) {
 	for _, gap := range []time.Duration{0, 3 * time.Millisecond, 70 * time.Millisecond, firstStartEvery, 1100 * time.Millisecond, 30 * time.Second} {
 		t.Run(gap.String(), func(t *testing.T) {
-			withStaticVoters(t, func(s *side) {
+			withStaticVoters(t, func(s *worldQuorum) {
 				for _, m := range s.members {
 					m.start()
 					time.Sleep(gap)
@@ -112,16 +112,16 @@ func TestNewStaticVotersBeginAtOnceOrOneAfterAnother(t *testing.T) {
 }
 
 func TestFormatLetsStaticVotersBeginWithoutTheLast(t *testing.T) {
-	withStaticVoters(t, func(s *side) {
+	withStaticVoters(t, func(s *worldQuorum) {
 		for _, m := range s.members[:2] {
 			m.start()
 			time.Sleep(time.Second)
 			if err := storage.Format(m.disk, "/data", storage.FormatOptions{ClusterID: s.cluster, NodeID: raft.NodeID(m.id)}); err != nil {
-				s.wrong("format %v while it waits: %v", m, err)
+				s.errorf("format %v while it waits: %v", m, err)
 			}
 		}
 		if time.Sleep(10 * time.Second); s.acks() == 0 {
-			s.wrong("two of three are formatted, and acknowledge nothing")
+			s.errorf("two of three are formatted, and acknowledge nothing")
 		}
 		s.members[2].start()
 	})
@@ -129,7 +129,7 @@ func TestFormatLetsStaticVotersBeginWithoutTheLast(t *testing.T) {
 
 // withStaticVoters gives a story three static voters with empty disks, and a client that appends. After it the quorum must
 // become whole, and have all that was acknowledged.
-func withStaticVoters(t *testing.T, story func(*side)) {
+func withStaticVoters(t *testing.T, story func(*worldQuorum)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWorld(t, 1).quorums[0]
 		s.static = true
@@ -138,13 +138,15 @@ func withStaticVoters(t *testing.T, story func(*side)) {
 		}
 		ctx, stop := context.WithCancel(t.Context())
 		var client sync.WaitGroup
-		client.Go(func() { (&customer{side: s, ip: stranger, dice: mathrand.New(mathrand.NewPCG(1, 3))}).run(ctx) })
+		client.Go(func() {
+			(&worldProducer{worldQuorum: s, ip: inspectorIP, rng: mathrand.New(mathrand.NewPCG(1, 3))}).run(ctx)
+		})
 		story(s)
 		s.await()
 		stop()
 		client.Wait()
 		if !t.Failed() {
-			s.judge()
+			s.verify()
 		}
 		for _, m := range s.members {
 			m.end(true)

@@ -18,7 +18,7 @@ import (
 
 // The address of the leader leads to another quorum, as addresses are used again. What that one says is not passed on: under a
 // producer id of its own, an append could pass for a repeat here and never be written.
-func TestNoAnswersOfAnotherQuorum(t *testing.T) {
+func TestResponsesOfAnotherQuorumAreNotForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var here, there atomic.Value
 		here.Store("")

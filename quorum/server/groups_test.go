@@ -38,7 +38,7 @@ func TestGroupsAreRefusedAtOnce(t *testing.T) {
 		}
 		said := 0
 		for _, m := range c.members {
-			said += len(m.said.with("Refused a consumer group"))
+			said += len(m.logs.with("Refused a consumer group"))
 		}
 		if said == 0 || said > len(c.members) {
 			t.Errorf("logged %d times, want once at most each", said)
@@ -48,15 +48,15 @@ func TestGroupsAreRefusedAtOnce(t *testing.T) {
 
 // reader is a member of a group that commits each record once it has it, and says which.
 type reader struct {
-	client *kgo.Client
-	heard  chan int64 // offsets
-	cancel context.CancelFunc
-	done   chan struct{}
+	client  *kgo.Client
+	offsets chan int64 // offsets
+	cancel  context.CancelFunc
+	done    chan struct{}
 }
 
 func (c *cluster) subscribe(group string) *reader {
 	ctx, cancel := context.WithCancel(context.Background())
-	r := &reader{heard: make(chan int64, 10000), cancel: cancel, done: make(chan struct{})}
+	r := &reader{offsets: make(chan int64, 10000), cancel: cancel, done: make(chan struct{})}
 	r.client = c.client(kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.DisableAutoCommit(),
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.HeartbeatInterval(200*time.Millisecond))
 	go func() {
@@ -64,7 +64,7 @@ func (c *cluster) subscribe(group string) *reader {
 		for ctx.Err() == nil {
 			for _, record := range r.client.PollFetches(ctx).Records() {
 				if commit(ctx, r.client, group, record.Offset+1) == nil {
-					r.heard <- record.Offset
+					r.offsets <- record.Offset
 				}
 			}
 		}
@@ -77,7 +77,7 @@ func (c *cluster) subscribe(group string) *reader {
 func (r *reader) next(t *testing.T) int64 {
 	t.Helper()
 	select {
-	case offset := <-r.heard:
+	case offset := <-r.offsets:
 		return offset
 	case <-time.After(30 * time.Second):
 		t.Fatal("no record in 30 s")
@@ -93,7 +93,7 @@ func (r *reader) leave() {
 
 // One member of a group has the records. The next goes on where it stopped: after it has left, after a handoff, after the
 // leader was killed, and after all members of the quorum were.
-func TestGroupGoesOnWhereItStopped(t *testing.T) {
+func TestGroupResumesFromItsCommittedOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, small...)
 		c.leader()
@@ -176,8 +176,8 @@ func (c *cluster) committed(group string) int64 {
 	return response.Groups[0].Topics[0].Partitions[0].Offset
 }
 
-// forgetNotes makes a snapshot as a member of the first release does, which knows nothing of notes.
-func (c *cluster) forgetNotes(m *testMember) {
+// snapshotWithoutGroups makes a snapshot as a member of the first release does, which knows nothing of notes.
+func (c *cluster) snapshotWithoutGroups(m *testMember) {
 	c.t.Helper()
 	d, err := storage.Open(c.disk, m.dir, storage.Options{NodeID: m.id})
 	if err != nil {
@@ -194,7 +194,7 @@ func (c *cluster) forgetNotes(m *testMember) {
 }
 
 // Members that were too old to keep notes for a while have all of them again. If nobody knows any, groups begin anew.
-func TestGroupsAfterSnapshotsWithoutNotes(t *testing.T) {
+func TestGroupsAfterSnapshotsWithoutGroupState(t *testing.T) {
 	for forgetful := 1; forgetful <= 3; forgetful++ {
 		t.Run(fmt.Sprintf("%d of 3 members", forgetful), func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -209,7 +209,7 @@ func TestGroupsAfterSnapshotsWithoutNotes(t *testing.T) {
 					c.stop(m)
 				}
 				for _, m := range c.members[:forgetful] {
-					c.forgetNotes(m)
+					c.snapshotWithoutGroups(m)
 				}
 				for i, m := range c.members {
 					if forgetful == 2 && i == 2 { // the one that knows is late: the others must not do without it
@@ -244,7 +244,7 @@ func TestOversizedMembersAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		m := c.leader()
-		k := asker{}.open(c, m.listeners[config.Client])
+		k := requester{}.open(c, m.listeners[config.Client])
 		for _, size := range []int{5 << 10, 60 << 10} {
 			much := strings.Repeat("x", size)
 			for _, request := range []kmsg.Request{
@@ -264,7 +264,7 @@ func TestOversizedMembersAreRefused(t *testing.T) {
 		if err := commit(t.Context(), c.client(), "another", 1); err != nil {
 			t.Errorf("another group cannot commit: %v", err)
 		}
-		if lines := m.said.with("exceed 4 KiB"); len(lines) == 0 {
+		if lines := m.logs.with("exceed 4 KiB"); len(lines) == 0 {
 			t.Error("the log does not say why")
 		}
 	})

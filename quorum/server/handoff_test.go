@@ -64,7 +64,7 @@ func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.leader()
 		l := c.load(4)
-		c.appendsGoOn()
+		c.awaitProgress()
 		for i, target := range []*testMember{c.members[0], c.members[1], c.members[2], c.members[0]} {
 			if target == leader {
 				continue
@@ -92,7 +92,7 @@ func TestHandoffUnderLoadMovesTheLeadToTheTarget(t *testing.T) {
 			}
 			t.Logf("handoff to %d: converge %v, write gap %v", target.id, done.Converge, done.WriteGap)
 			leader = target
-			c.appendsGoOn()
+			c.awaitProgress()
 		}
 		t.Logf("longest gap %v", l.end())
 	})

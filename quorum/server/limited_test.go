@@ -14,7 +14,7 @@ import (
 )
 
 // Who holds all connections of HEALTH and uses none keeps out no probe: kubelet would restart the member.
-func TestSilentConnectionsKeepOutNoProbe(t *testing.T) {
+func TestSilentConnectionsDoNotBlockProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New(time.Millisecond)
 		ln, err := network.Listen(t.Context(), "tcp", "127.0.0.1:0")

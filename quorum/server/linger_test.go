@@ -9,7 +9,7 @@ import (
 )
 
 // PR-29: an append that no other follows is acknowledged when its linger ends, not when something else next wakes the loop.
-func TestPR29LoneAppendIsAnsweredAfterItsLinger(t *testing.T) {
+func TestLoneAppendIsAnsweredAfterItsLinger(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const linger = 25 * time.Millisecond
 		for _, voters := range []int{1, 3} {

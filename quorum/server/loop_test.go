@@ -15,7 +15,7 @@ import (
 
 // A request that was handed in just as the loop ended is turned away at once. It was once left lying, and then its client
 // waited for the end of the drain, a whole second, while the next leader was there after four milliseconds.
-func TestRequestThatCameAsTheLoopEndedIsTurnedAway(t *testing.T) {
+func TestRequestPostedAsTheLoopEndsIsRejected(t *testing.T) {
 	ended, end := context.WithCancel(t.Context())
 	p := &process{server: &server{done: ended.Done()}, inbox: make(chan func(*Loop), inboxSize)}
 	l := &Loop{server: p.server, waiting: map[raft.RequestID]waiter{}}
@@ -40,7 +40,7 @@ func TestRequestThatCameAsTheLoopEndedIsTurnedAway(t *testing.T) {
 }
 
 // PR-36: who is woken late, by a disk that holds up the loop or for want of processor time, can be told from one that was not.
-func TestPR36LateTicksAreCounted(t *testing.T) {
+func TestLateTicksAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)
 		m := c.leader()

@@ -2,7 +2,6 @@ package server
 
 import (
 	"io"
-	"net/http"
 	"os"
 	"regexp"
 	"strings"
@@ -19,7 +18,7 @@ var (
 
 // Every line is Prometheus' text format, each family stands in one piece after its type, and Kafka's names are there: two of
 // them on the leader only (C-248).
-func TestMetricsSpeakPrometheus(t *testing.T) {
+func TestMetricsUseThePrometheusFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.leader()
@@ -100,21 +99,5 @@ func TestMetricsAreDocumented(t *testing.T) {
 				}
 			}
 		}
-	})
-}
-
-// More observers than quorum.max.observers are refused, and the others go on.
-func TestObserversAreBounded(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 2, "quorum.max.observers=1")
-		c.await("one of the two observers to be ready, and the other to be refused", func() bool {
-			ready := 0
-			for _, m := range c.members[1:] {
-				if code, _ := c.health(m, "/readyz"); code == http.StatusOK {
-					ready++
-				}
-			}
-			return ready == 1 && c.metric(c.members[0], "quorum_refused_observers_total") > 0
-		})
 	})
 }

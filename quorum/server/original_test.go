@@ -20,10 +20,10 @@ func TestADiskThatHasMovedIsNoCopy(t *testing.T) {
 		moved := s.leading()
 		moved.other().end(true)
 		moved.end(true)
-		old := &citizen{ip: moved.ip}
+		old := &worldMember{ip: moved.ip}
 		moved.ip = netip.AddrFrom4([4]byte{10, 7, 0, 1})
 		for _, m := range s.members {
-			s.part(old, m, false)
+			s.partition(old, m, false)
 		}
 		moved.start()
 		time.Sleep(8 * time.Second)

@@ -54,22 +54,22 @@ func TestClientsLogIn(t *testing.T) {
 	}
 	for _, m := range c.members {
 		for user := range k.access.Users {
-			if lines := m.said.with("password=" + user); len(lines) > 0 {
+			if lines := m.logs.with("password=" + user); len(lines) > 0 {
 				t.Errorf("a password was logged: %s", lines)
 			}
 		}
 	}
 }
 
-// TestStrangersDoNotHearWhoIsAUser: a login goes as far with a name that nobody has as with a wrong password.
-func TestStrangersDoNotHearWhoIsAUser(t *testing.T) {
+// TestLoginDoesNotRevealWhichUsersExist: a login goes as far with a name that nobody has as with a wrong password.
+func TestLoginDoesNotRevealWhichUsersExist(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)
 		m := c.leader()
 		salts := map[string]string{}
 		for _, user := range []string{"append", "append", "nobody", "nobody", "somebody"} {
-			to := asker{name: user, tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
-			to.send(of(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
+			to := requester{name: user, tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
+			to.send(sampleRequest(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
 			first, resp := kmsg.NewPtrSASLAuthenticateRequest(), kmsg.NewPtrSASLAuthenticateResponse()
 			first.SASLAuthBytes = []byte("n,,n=" + user + ",r=abc")
 			to.send(first, resp)
@@ -89,7 +89,7 @@ func TestStrangersDoNotHearWhoIsAUser(t *testing.T) {
 func TestOldClientsLogIn(t *testing.T) {
 	c, k := newSecureSocketCluster(t, 1, 0)
 	m := c.leader()
-	old := asker{name: "an old client", tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
+	old := requester{name: "an old client", tls: k.tls(identity.Name{})}.open(c, m.listeners[config.Client])
 	handshake := kmsg.NewPtrSASLHandshakeRequest()
 	handshake.Mechanism = identity.Mechanism
 	_, _ = old.conn.Write(kmsg.NewRequestFormatter().AppendRequest(nil, handshake, 1)) // version 0
@@ -109,7 +109,38 @@ func TestOldClientsLogIn(t *testing.T) {
 		t.Fatal(err)
 	}
 	resp := kmsg.NewPtrListOffsetsResponse()
-	if !old.send(of(wire.ListOffsets, raft.None), resp) || denied(reflect.ValueOf(resp)) {
+	if !old.send(sampleRequest(wire.ListOffsets, raft.None), resp) || denied(reflect.ValueOf(resp)) {
 		t.Errorf("may not read after its login: %+v", resp)
 	}
+}
+
+// TestALoginEndsWithItsPassword, also on a connection that is open and says nothing while the user has no role.
+func TestALoginEndsWithItsPassword(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		thief, open := requester{name: "a thief", tls: k.tls(identity.Name{}), user: "read"}, map[string]*kafkaConn{}
+		first := k.access.Users["read"].Keys
+		second, err := first.For("second")
+		if err != nil {
+			t.Fatal(err)
+		}
+		second.Former = &first
+		for _, test := range []struct {
+			what string
+			keys identity.Keys
+			want outcome
+		}{{"its password", first, answered}, {"its former password", second, answered}, {"a password that has ended", k.access.Users["none"].Keys, closed}} {
+			before := c.status(m).Access.Generation
+			k.access.Users["read"] = identity.Account{Role: identity.Read, Keys: test.keys}
+			k.write(m)
+			c.await("the member to take its new files", func() bool {
+				err := c.client(c.withTLS(thief.tls), login("read", "read")).Ping(t.Context())
+				return c.status(m).Access.Generation != before && (err == nil) == (test.want == answered)
+			})
+			if got := thief.ask(c, open, m.listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != test.want {
+				t.Errorf("a connection with %s was %s, want %s", test.what, got, test.want)
+			}
+		}
+	})
 }

@@ -36,9 +36,9 @@ func TestStaticVotersFormAQuorum(t *testing.T) {
 			t.Fatalf("kraft.version %d, voters %+v", s.KRaftVersion, s.Voters)
 		}
 		l := c.load(2)
-		c.appendsGoOn()
+		c.awaitProgress()
 		c.killMember(leader)
-		c.appendsGoOn()
+		c.awaitProgress()
 		c.start(leader)
 		c.leader()
 		l.end()

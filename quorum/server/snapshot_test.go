@@ -150,7 +150,7 @@ func TestSnapshotMetrics(t *testing.T) {
 
 // A new observer, and a voter that was away while the others cleaned their logs, catch up by snapshot and then by Fetch
 // (ST-16), in chunks of an odd size (ST-10). What clients read from them is what they read from the leader.
-func TestST16MembersCatchUpBySnapshot(t *testing.T) {
+func TestMembersCatchUpBySnapshot(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, small...)
 		leader := c.leader()
@@ -214,7 +214,7 @@ func TestLeaderChangesInMidDownload(t *testing.T) {
 		ration.Store(c.status(leader).Snapshot.Bytes / 2)
 		observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := c.connect(ctx, network, address)
-			return rationedConn{conn, &ration}, err
+			return budgetConn{conn, &ration}, err
 		}
 		c.start(observer)
 		c.await("the download to begin", func() bool {
@@ -232,7 +232,7 @@ func TestLeaderChangesInMidDownload(t *testing.T) {
 
 // Connections break when a tenth of the snapshot has come through them, in the middle of a piece, and the leader stays: the member
 // that downloads it goes on where it was, and not at the beginning.
-func TestDownloadGoesOnAfterBrokenConnections(t *testing.T) {
+func TestDownloadResumesAfterBrokenConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=500")...)
 		leader, observer := c.leader(), c.members[3]
@@ -263,7 +263,7 @@ func TestDownloadGoesOnAfterBrokenConnections(t *testing.T) {
 		if want := size/500 + 1 + 2*breaks.Load(); int64(asked) > want { // what was on its way is asked for again
 			t.Errorf("%.0f pieces were asked for, want %d at most", asked, want)
 		}
-		if began := observer.said.with("Began to download"); len(began) != 1 {
+		if began := observer.logs.with("Began to download"); len(began) != 1 {
 			t.Errorf("it began %d times, want once: %s", len(began), began)
 		}
 		if now := c.status(leader); now.Role != "Leader" || now.Epoch != epoch {
@@ -293,7 +293,7 @@ func (c *brittleConn) Read(p []byte) (int, error) {
 }
 
 // ST-10: what nobody has is asked of a leader, through a socket: it says so, and is a leader still.
-func TestST10PiecesThatAreNotThere(t *testing.T) {
+func TestFetchSnapshotOutOfRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=100000")
 		leader := c.leader()
@@ -341,7 +341,7 @@ func TestST10PiecesThatAreNotThere(t *testing.T) {
 // Snapshots are replaced while a member downloads one piece by piece, and writes go on: it gets there all the same (ST-09).
 // Until enough of them are replaced, the member may send one request for each record that is appended. So the download takes
 // as many records as it has pieces, however fast the machine is.
-func TestST09SnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
+func TestSnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const enough = 3
 		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=200")...)
@@ -406,7 +406,7 @@ func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 		var ration atomic.Int64
 		observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 			conn, err := c.connect(ctx, network, address)
-			return rationedConn{conn, &ration}, err
+			return budgetConn{conn, &ration}, err
 		}
 		size := c.status(leader).Snapshot.Bytes
 		const kills = 8
@@ -445,14 +445,14 @@ func (c pacedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// rationedConn is one of some connections that all break once so many bytes have come through them. A download then stands still,
+// budgetConn is one of some connections that all break once so many bytes have come through them. A download then stands still,
 // however late the test looks at it.
-type rationedConn struct {
+type budgetConn struct {
 	net.Conn
 	left *atomic.Int64
 }
 
-func (c rationedConn) Read(p []byte) (int, error) {
+func (c budgetConn) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	if c.left.Add(-int64(n)) < 0 {
 		return 0, io.EOF

@@ -94,7 +94,7 @@ func TestHandoffPastStaleNames(t *testing.T) {
 			c.leader()
 		}
 		l := c.load(4)
-		c.appendsGoOn()
+		c.awaitProgress()
 		before := c.status(leader)
 		began := time.Now()
 		c.post(leader, status.HandoffRequest{ExpectEpoch: before.Epoch, Target: &status.ReplicaKey{NodeID: int32(target.id)}})
@@ -119,7 +119,7 @@ func TestHandoffPastStaleNames(t *testing.T) {
 }
 
 // Nobody resigns in favour of a member that does not answer, wherever it is said to be.
-func TestNoHandoffToWhoDoesNotAnswer(t *testing.T) {
+func TestNoHandoffToAnUnreachableVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var shut atomic.Bool
 		c := &cluster{t: t}

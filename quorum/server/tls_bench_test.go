@@ -21,7 +21,7 @@ import (
 // compared is one of two quorums that are compared.
 type compared struct {
 	*cluster
-	keeper   *keeper          // nil: plain
+	keeper   *issuer          // nil: plain
 	security *client.Security // likewise
 }
 

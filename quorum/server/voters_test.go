@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -118,13 +120,13 @@ func voterIDs(s *status.Member) string {
 
 // MB-01, C-248: four voters are added to a sole voter under load, one after the other. There is no election, the leader's metrics
 // follow each step, and appends never pause for a second.
-func TestMB01GrowFromOneToFiveUnderLoad(t *testing.T) {
+func TestGrowFromOneToFiveUnderLoad(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		leader := c.leader()
 		epoch := c.status(leader).Epoch
 		l := c.load(4)
-		c.appendsGoOn()
+		c.awaitProgress()
 		began := time.Now()
 		want := "0"
 		for id := raft.NodeID(1); id < 5; id++ {
@@ -133,7 +135,7 @@ func TestMB01GrowFromOneToFiveUnderLoad(t *testing.T) {
 			c.metrics(leader, float64(id), 2) // the one that observes for good is the other
 			c.add(m, want)
 			c.metrics(leader, float64(id+1), 1)
-			c.appendsGoOn()
+			c.awaitProgress()
 		}
 		grown := time.Now()
 		if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch {
@@ -142,7 +144,7 @@ func TestMB01GrowFromOneToFiveUnderLoad(t *testing.T) {
 		// They count: two of five may go, and the lead is theirs to take.
 		c.killMember(c.members[0])
 		c.killMember(c.members[2])
-		c.appendsGoOn()
+		c.awaitProgress()
 		all := l.end()
 		gap := l.longestGap(began, grown)
 		t.Logf("longest gap %v while voters were added in %v, %v with two killed", gap, grown.Sub(began), all)
@@ -160,13 +162,14 @@ func (c *cluster) metrics(leader *testMember, voters, observers float64) {
 	}
 }
 
-func TestMB02ShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
+// MB-02
+func TestShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 5, 1)
 		leader := c.leader()
 		before := c.status(leader)
 		l := c.load(4)
-		c.appendsGoOn()
+		c.awaitProgress()
 		ids := []string{"0", "1", "2", "3", "4"}
 		without := func(m *testMember) string {
 			var stay []string
@@ -179,7 +182,7 @@ func TestMB02ShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 			return strings.Join(ids, " ")
 		}
 		c.remove(leader, without(leader))
-		c.appendsGoOn()
+		c.awaitProgress()
 		next := c.leader()
 		if next == leader {
 			t.Fatalf("node %d still leads", leader.id)
@@ -199,7 +202,7 @@ func TestMB02ShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 			}
 		}
 		c.stop(leader)
-		c.appendsGoOn()
+		c.awaitProgress()
 		if s := c.status(c.leader()); s.NodeID != int32(next.id) {
 			t.Errorf("node %d leads after the removal of a follower, node %d did before", s.NodeID, next.id)
 		}
@@ -212,13 +215,14 @@ func TestMB02ShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 }
 
 // A voter that lost its disk is another member: it observes until its old entry is removed and the new one added.
-func TestMB14EveryVoterLosesItsDisk(t *testing.T) {
+// MB-14
+func TestEveryVoterLosesItsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		l := c.load(2)
 		for _, m := range []*testMember{c.members[1], c.members[0], c.members[2]} {
 			c.leader()
-			c.appendsGoOn()
+			c.awaitProgress()
 			old := c.status(m).DirectoryID
 			c.loseDisk(m)
 			c.await("the member to be back with another directory", func() bool {
@@ -239,7 +243,8 @@ func TestMB14EveryVoterLosesItsDisk(t *testing.T) {
 	})
 }
 
-func TestMB09AutoJoin(t *testing.T) {
+// MB-09
+func TestAutoJoin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0, "controller.quorum.fetch.timeout.ms=500", "controller.quorum.fetch.max.wait.ms=100")
 		c.leader()
@@ -338,7 +343,8 @@ func (c *cluster) settled() *testMember {
 	return leader
 }
 
-func TestMB10RefusedChangesOfTheVoters(t *testing.T) {
+// MB-10
+func TestInvalidVoterChangesAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
 		c.leader()
@@ -363,7 +369,7 @@ func TestMB10RefusedChangesOfTheVoters(t *testing.T) {
 }
 
 // MB-10: the same as Kafka's own tools would ask for it, through a socket: each refusal has Kafka's code and leaves the log alone.
-func TestMB10RefusalsOnTheWire(t *testing.T) {
+func TestVoterChangeErrorCodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sole, c := newCluster(t, 1, 0), newCluster(t, 3, 0)
 		joining := c.join(3)
@@ -500,7 +506,7 @@ func TestKRaftVersionUpgrade(t *testing.T) {
 // MB-12: of three members with one cluster id one was formatted as the only voter, the others with all three. Nobody
 // compares the lists. If it has led before the others begin, they have nothing yet and observe it. If the others have
 // elected in the same epoch, each side refuses the other and says so, and goes on.
-func TestMB12InitialVotersThatDiffer(t *testing.T) {
+func TestInitialVotersThatDiffer(t *testing.T) {
 	standalone := func(c *cluster, m *testMember) {
 		t.Helper()
 		c.removeAll(m.dir)
@@ -562,7 +568,7 @@ func TestMB12InitialVotersThatDiffer(t *testing.T) {
 			c.await("it to refuse the others' leader", func() bool {
 				// Once it has committed something, the end of a connection that has committed more refuses the other.
 				const foreign = "Refused a member of another quorum"
-				return len(odd.said.with("Refused a member that wrongly claims to lead"))+len(odd.said.with(foreign))+len(leader.said.with(foreign)) > 0
+				return len(odd.logs.with("Refused a member that wrongly claims to lead"))+len(odd.logs.with(foreign))+len(leader.logs.with(foreign)) > 0
 			})
 			if s := c.status(odd); s.Epoch != epoch || voterIDs(s) != fmt.Sprint(odd.id) {
 				t.Errorf("it leads epoch %d with voters %s", s.Epoch, voterIDs(s))
@@ -574,5 +580,74 @@ func TestMB12InitialVotersThatDiffer(t *testing.T) {
 				t.Errorf("read %v", got)
 			}
 		})
+	})
+}
+
+// TestVotersChangeOnExpectedState: POST /v1/voters makes a voter of an observer and an observer of a voter, and refuses
+// what was decided on a set that is no more. A member that doesn't lead says who does.
+func TestVotersChangeOnExpectedState(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := &cluster{t: t}
+		c.form(3, 0)
+		four := c.join(3)
+		leader := c.settled()
+		c.await("node 3 to have all", func() bool {
+			s := c.status(leader)
+			return s != nil && len(s.Observers) == 1 && s.Observers[0].LastCaughtUpMs >= 0
+		})
+		before := c.status(leader)
+		if len(before.Features) == 0 || before.Features[0] != status.FeatureVoters {
+			t.Errorf("features %q: an operator would not dare to ask", before.Features)
+		}
+		host, port, err := net.SplitHostPort(four.listeners[config.Controller])
+		if err != nil {
+			t.Fatal(err)
+		}
+		number, err := strconv.ParseUint(port, 10, 16)
+		if err != nil {
+			t.Fatal(err)
+		}
+		add := status.VotersRequest{
+			Change: status.AddVoter, Voter: status.ReplicaKey{NodeID: 3, DirectoryID: c.status(four).DirectoryID},
+			Endpoints:   []status.Endpoint{{Name: config.Controller, Host: host, Port: uint16(number)}},
+			ExpectEpoch: before.Epoch, ExpectVotersOffset: before.VotersOffset,
+		}
+		ask := func(m *testMember, r status.VotersRequest) error {
+			return c.admin().ChangeVoters(t.Context(), m.listeners[config.Admin], r)
+		}
+		refused := func(m *testMember, r status.VotersRequest, code, says string) {
+			t.Helper()
+			problem := &status.Problem{}
+			if err := ask(m, r); !errors.As(err, &problem) || problem.Code != code || !strings.Contains(problem.Message, says) {
+				t.Errorf("%+v: got %v, want %s: …%s…", r, err, code, says)
+			}
+		}
+		late := add
+		late.ExpectVotersOffset++
+		refused(leader, late, status.Refused, "the voters are those of offset")
+		refused(leader, status.VotersRequest{Change: "Swap"}, status.InvalidRequest, `change "Swap": want Add or Remove`)
+		for _, m := range c.members {
+			if m != leader {
+				refused(m, add, status.NotLeader, "")
+			}
+		}
+
+		if err := ask(leader, add); err != nil {
+			t.Fatal(err)
+		}
+		after := c.status(leader)
+		if len(after.Voters) != 4 || after.HighWatermark <= before.LogEndOffset || after.VotersOffset < before.LogEndOffset {
+			t.Errorf("%d voters at offset %d, committed up to %d; the log had ended at %d", len(after.Voters), after.VotersOffset, after.HighWatermark, before.LogEndOffset)
+		}
+		c.settled()                                                            // once it votes, node 3 tells all of its addresses, and the leader writes a new voter set
+		refused(leader, add, status.Refused, "the voters are those of offset") // the same request again
+		now := c.status(leader)
+		if err := ask(leader, status.VotersRequest{Change: status.RemoveVoter, Voter: add.Voter, ExpectEpoch: now.Epoch, ExpectVotersOffset: now.VotersOffset}); err != nil {
+			t.Fatal(err)
+		}
+		if n := len(c.status(leader).Voters); n != 3 {
+			t.Errorf("%d voters, want 3", n)
+		}
+		c.append(c.client(), &kgo.Record{Key: []byte("k"), Value: []byte("three commit again")})
 	})
 }

@@ -68,28 +68,28 @@ func runWorld(t *testing.T, seed uint64) {
 	}()
 	synctest.Test(t, func(t *testing.T) {
 		w = newWorld(t, seed)
-		w.live()
+		w.run()
 	})
 }
 
 // world is what one seed makes.
 type world struct {
-	t       *testing.T
-	dice    *mathrand.Rand
-	net     *memnet.Network
-	began   time.Time
-	quorums []*side
-	log     lines
-	doubles byte // machines so far that have the node id of a member
+	t          *testing.T
+	rng        *mathrand.Rand
+	net        *memnet.Network
+	began      time.Time
+	quorums    []*worldQuorum
+	log        lines
+	duplicates byte // machines so far that have the node id of a member
 }
 
-// side is one of the quorums.
-type side struct {
+// worldQuorum is one of the quorums.
+type worldQuorum struct {
 	*world
 	name    string
 	cluster string
 	static  bool // controller.quorum.voters and kraft.version 0
-	members []*citizen
+	members []*worldMember
 	mu      sync.Mutex
 	acked   []acknowledged
 	ids     map[int64]bool // of producers
@@ -101,23 +101,23 @@ type acknowledged struct {
 	offset int64
 }
 
-// citizen is a member, over its restarts.
-type citizen struct {
-	*side
-	id       int
-	ip       netip.Addr
-	says     string   // the host that it advertises; empty: its own
-	settings string   // more lines of its configuration
-	servers  []string // its bootstrap servers; nil: all members
-	starts   int
-	label    string // tells a double from the member
-	disk     *vfs.Mem
-	away     *vfs.Mem  // its disk, while the volume is not mounted; else nil
-	lonely   time.Time // since when it has reached no other member of its quorum; zero: it has
-	process  *process  // nil: it is down
-	stop     context.CancelFunc
-	kill     chan struct{}
-	ended    chan error
+// worldMember is a member, over its restarts.
+type worldMember struct {
+	*worldQuorum
+	id            int
+	ip            netip.Addr
+	advertised    string   // the host that it advertises; empty: its own
+	settings      string   // more lines of its configuration
+	servers       []string // its bootstrap servers; nil: all members
+	starts        int
+	label         string // tells a double from the member
+	disk          *vfs.Mem
+	unmountedDisk *vfs.Mem  // its disk, while the volume is not mounted; else nil
+	isolatedSince time.Time // since when it has reached no other member of its quorum; zero: it has
+	process       *process  // nil: it is down
+	stop          context.CancelFunc
+	kill          chan struct{}
+	ended         chan error
 }
 
 // lines is a log that several may write to.
@@ -138,28 +138,28 @@ func (l *lines) String() string {
 	return l.Builder.String()
 }
 
-func (w *world) say(format string, args ...any) {
+func (w *world) logf(format string, args ...any) {
 	fmt.Fprintf(&w.log, "%8.3f %s\n", time.Since(w.began).Seconds(), fmt.Sprintf(format, args...))
 }
 
-func (w *world) wrong(format string, args ...any) {
+func (w *world) errorf(format string, args ...any) {
 	w.t.Helper()
-	w.say("WRONG: "+format, args...)
+	w.logf("WRONG: "+format, args...)
 	w.t.Errorf(format, args...)
 }
 
 func newWorld(t *testing.T, seed uint64) *world {
-	w := &world{t: t, dice: mathrand.New(mathrand.NewPCG(seed, 1)), net: memnet.New(time.Millisecond), began: time.Now()}
-	oneID := w.dice.IntN(2) == 0
+	w := &world{t: t, rng: mathrand.New(mathrand.NewPCG(seed, 1)), net: memnet.New(time.Millisecond), began: time.Now()}
+	oneID := w.rng.IntN(2) == 0
 	for i, name := range []string{"red", "blue"} {
-		s := &side{world: w, name: name, cluster: testCluster, static: w.dice.IntN(3) == 0, ids: map[int64]bool{}}
+		s := &worldQuorum{world: w, name: name, cluster: testCluster, static: w.rng.IntN(3) == 0, ids: map[int64]bool{}}
 		if i > 0 && !oneID {
 			s.cluster = "T3RoZXJDbHVzdGVySWRYWA"
 		}
 		w.quorums = append(w.quorums, s)
 		var voters []raft.Voter
 		for id := range 3 {
-			m := &citizen{side: s, id: id, ip: netip.AddrFrom4([4]byte{10, byte(i), 0, byte(id + 1)}), disk: vfs.NewMem()}
+			m := &worldMember{worldQuorum: s, id: id, ip: netip.AddrFrom4([4]byte{10, byte(i), 0, byte(id + 1)}), disk: vfs.NewMem()}
 			s.members = append(s.members, m)
 			w.net.SetName(m.host(), m.ip)
 			voters = append(voters, raft.Voter{
@@ -185,13 +185,13 @@ const (
 	clientsPort = 9092
 )
 
-func (m *citizen) String() string { return fmt.Sprintf("%s %d%s", m.name, m.id, m.label) }
-func (m *citizen) host() string   { return fmt.Sprintf("%s-%d", m.name, m.id) }
+func (m *worldMember) String() string { return fmt.Sprintf("%s %d%s", m.name, m.id, m.label) }
+func (m *worldMember) host() string   { return fmt.Sprintf("%s-%d", m.name, m.id) }
 
 // at is an address of the member's, as others dial it.
-func (m *citizen) at(port int) string { return fmt.Sprintf("%s:%d", m.host(), port) }
+func (m *worldMember) at(port int) string { return fmt.Sprintf("%s:%d", m.host(), port) }
 
-func (m *citizen) start() {
+func (m *worldMember) start() {
 	m.starts++
 	var others, voters []string
 	for _, o := range m.members {
@@ -208,7 +208,7 @@ func (m *citizen) start() {
 	known += "\nbroker.rack=" + m.host() + "\n" + m.settings
 	cfg, err := config.Parse("test.properties", fmt.Appendf(nil, "node.id=%d\nlog.dirs=/data\nlog.ballast.bytes=0\n%s\n"+
 		"listeners=CONTROLLER://%[3]s:%[4]d,CLIENT://%[3]s:%[5]d\nadvertised.listeners=CONTROLLER://%[6]s:%[4]d,CLIENT://%[6]s:%[5]d\n",
-		m.id, known, m.ip, peersPort, clientsPort, cmp.Or(m.says, m.host())), config.Host{Hostname: m.host()})
+		m.id, known, m.ip, peersPort, clientsPort, cmp.Or(m.advertised, m.host())), config.Host{Hostname: m.host()})
 	if err != nil {
 		m.t.Fatal(err)
 	}
@@ -218,14 +218,14 @@ func (m *citizen) start() {
 	m.process = newProcess(Options{
 		Config: cfg, FS: m.disk, Listen: m.net.Listen, Dial: m.net.DialFrom(m.ip), Kill: m.kill,
 		Log:  slog.New(slog.NewTextHandler(&m.log, &slog.HandlerOptions{Level: level})).With("member", m.String()),
-		Rand: mathrand.New(mathrand.NewPCG(m.dice.Uint64(), 2)),
+		Rand: mathrand.New(mathrand.NewPCG(m.rng.Uint64(), 2)),
 	})
 	p, ended := m.process, m.ended
 	go func() { ended <- p.run(ctx) }()
 }
 
 // over reports whether a member has ended, and why.
-func (m *citizen) over() (why error, ended bool) {
+func (m *worldMember) over() (why error, ended bool) {
 	select {
 	case why = <-m.ended:
 		m.ended <- why
@@ -236,29 +236,29 @@ func (m *citizen) over() (why error, ended bool) {
 }
 
 // mayEnd reports whether that is how a member may end by itself: without its disk, if the others know it.
-func (m *citizen) mayEnd(why error) bool {
+func (m *worldMember) mayEnd(why error) bool {
 	fatal, ok := errors.AsType[*Fatal](why)
-	return ok && fatal.Token == NotFormatted && m.away != nil
+	return ok && fatal.Token == NotFormatted && m.unmountedDisk != nil
 }
 
 // mount gives a member its disk back, unless it has begun anew on another. That it may do only where the others have restarted
 // and forgotten it, or where the word of the other quorum may have passed for theirs.
-func (m *citizen) mount() {
-	if m.away == nil {
+func (m *worldMember) mount() {
+	if m.unmountedDisk == nil {
 		return
 	}
 	m.end(true)
-	restarted := slices.ContainsFunc(m.members, func(o *citizen) bool { return o != m && o.starts > 1 })
+	restarted := slices.ContainsFunc(m.members, func(o *worldMember) bool { return o != m && o.starts > 1 })
 	if _, err := storage.ReadMeta(m.disk, "/data"); err != nil {
-		m.disk = m.away
+		m.disk = m.unmountedDisk
 	} else if !restarted && m.quorums[0].cluster != m.quorums[1].cluster {
-		m.wrong("%v has formatted the empty directory in the place of its volume", m)
+		m.errorf("%v has formatted the empty directory in the place of its volume", m)
 	}
-	m.away = nil
+	m.unmountedDisk = nil
 }
 
 // end stops a member, or kills it.
-func (m *citizen) end(kill bool) {
+func (m *worldMember) end(kill bool) {
 	if m.process == nil {
 		return
 	}
@@ -267,13 +267,13 @@ func (m *citizen) end(kill bool) {
 	}
 	m.stop()
 	if err := <-m.ended; err != nil && !errors.Is(err, ErrKilled) && !m.mayEnd(err) {
-		m.wrong("%v ended: %v", m, err)
+		m.errorf("%v ended: %v", m, err)
 	}
 	m.process = nil
 }
 
-// live is the life of a world: chaos, and what must hold after it.
-func (w *world) live() {
+// run is the life of a world: chaos, and what must hold after it.
+func (w *world) run() {
 	ctx, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
 	for _, s := range w.quorums {
@@ -281,7 +281,7 @@ func (w *world) live() {
 			m.start()
 		}
 		for n := range 2 {
-			c := &customer{side: s, n: n, ip: netip.AddrFrom4([4]byte{10, 9, s.members[0].ip.As4()[1], byte(n + 1)}), dice: mathrand.New(mathrand.NewPCG(w.dice.Uint64(), 3))}
+			c := &worldProducer{worldQuorum: s, n: n, ip: netip.AddrFrom4([4]byte{10, 9, s.members[0].ip.As4()[1], byte(n + 1)}), rng: mathrand.New(mathrand.NewPCG(w.rng.Uint64(), 3))}
 			clients.Go(func() { c.run(ctx) })
 		}
 		rack := pick(w, s.members).host()
@@ -291,25 +291,25 @@ func (w *world) live() {
 		s.await() // two that begin with one cluster id are not told apart before they have written anything
 	}
 	for until := time.Now().Add(25 * time.Second); time.Now().Before(until) && !w.t.Failed(); {
-		time.Sleep(time.Duration(w.dice.Int64N(int64(2 * time.Second))))
-		w.look()
-		w.act()
+		time.Sleep(time.Duration(w.rng.Int64N(int64(2 * time.Second))))
+		w.checkIsolated()
+		w.injectFault()
 	}
 	w.heal()
 	for _, s := range w.quorums {
 		s.await()
 	}
-	for _, i := range w.dice.Perm(len(mishaps))[:3] {
+	for _, i := range w.rng.Perm(len(scenarios))[:3] {
 		if s := pick(w, w.quorums); !w.t.Failed() {
-			mishaps[i](s)
-			w.mend()
+			scenarios[i](s)
+			w.healNetwork()
 			s.await()
 		}
 	}
 	stop()
 	clients.Wait()
 	for _, s := range w.quorums {
-		s.judge()
+		s.verify()
 	}
 	for _, s := range w.quorums {
 		for _, m := range s.members {
@@ -318,58 +318,58 @@ func (w *world) live() {
 	}
 }
 
-func pick[T any](w *world, from []T) T { return from[w.dice.IntN(len(from))] }
+func pick[T any](w *world, from []T) T { return from[w.rng.IntN(len(from))] }
 
-// act lets something happen.
-func (w *world) act() {
+// injectFault lets something happen.
+func (w *world) injectFault() {
 	s := pick(w, w.quorums)
 	m, o := pick(w, s.members), pick(w, s.members)
-	switch w.dice.IntN(10) {
+	switch w.rng.IntN(10) {
 	case 0, 1, 9:
 		if m.process == nil {
 			m.mount()
-			m.says = pick(w, []string{"", "", "", "nowhere", o.host()})
+			m.advertised = pick(w, []string{"", "", "", "nowhere", o.host()})
 			m.settings = pick(w, []string{"", "", "controller.quorum.fetch.timeout.ms=800", "controller.quorum.election.timeout.ms=200", "controller.quorum.election.timeout.ms=3000"})
 			m.servers = pick(w, [][]string{nil, nil, {o.at(peersPort)}, {o.at(clientsPort), pick(w, pick(w, w.quorums).members).at(peersPort)}})
-			w.say("%v starts with %q and the servers %v, and says that it is %q", m, m.settings, m.servers, m.says)
+			w.logf("%v starts with %q and the servers %v, and says that it is %q", m, m.settings, m.servers, m.advertised)
 			m.start()
 			return
 		}
-		kill := w.dice.IntN(2) == 0
-		w.say("%v ends, killed: %t", m, kill)
+		kill := w.rng.IntN(2) == 0
+		w.logf("%v ends, killed: %t", m, kill)
 		m.end(kill)
-		if s.static && w.dice.IntN(3) == 0 && !slices.ContainsFunc(s.members, func(o *citizen) bool { return o.away != nil }) {
-			w.say("%v starts without its disk", m)
-			m.away, m.disk = m.disk, vfs.NewMem()
+		if s.static && w.rng.IntN(3) == 0 && !slices.ContainsFunc(s.members, func(o *worldMember) bool { return o.unmountedDisk != nil }) {
+			w.logf("%v starts without its disk", m)
+			m.unmountedDisk, m.disk = m.disk, vfs.NewMem()
 			m.start()
 		}
 	case 2:
-		reset := w.dice.IntN(2) == 0
-		w.say("%v is cut off, connections end: %t", m, reset)
+		reset := w.rng.IntN(2) == 0
+		w.logf("%v is cut off, connections end: %t", m, reset)
 		for _, o := range s.members {
 			if o != m {
-				w.part(m, o, reset)
+				w.partition(m, o, reset)
 			}
 		}
 	case 3:
-		w.say("%v hears nothing from %v", o, m)
+		w.logf("%v hears nothing from %v", o, m)
 		if m != o {
 			w.net.Cut(m.ip, o.ip, false)
 		}
 	case 4, 5:
-		w.say("the network works again")
-		w.mend()
+		w.logf("the network works again")
+		w.healNetwork()
 	default:
 		port := pick(w, []int{peersPort, clientsPort})
 		elsewhere := pick(w, pick(w, w.quorums).members)
 		to := netip.AddrPortFrom(elsewhere.ip, uint16(pick(w, []int{peersPort, clientsPort, 1})))
-		w.say("%s leads to %v (%v)", m.at(port), to, elsewhere)
+		w.logf("%s leads to %v (%v)", m.at(port), to, elsewhere)
 		w.net.Redirect(m.at(port), to)
 	}
 }
 
-// mend puts the network right.
-func (w *world) mend() {
+// healNetwork puts the network right.
+func (w *world) healNetwork() {
 	for _, s := range w.quorums {
 		for _, m := range s.members {
 			w.net.Redirect(m.at(peersPort), netip.AddrPort{})
@@ -384,13 +384,13 @@ func (w *world) mend() {
 }
 
 func (w *world) heal() {
-	w.say("all is put right")
-	w.mend()
+	w.logf("all is put right")
+	w.healNetwork()
 	for _, s := range w.quorums {
 		for _, m := range s.members {
-			if m.mount(); m.says != "" || m.settings != "" || m.servers != nil {
+			if m.mount(); m.advertised != "" || m.settings != "" || m.servers != nil {
 				m.end(false)
-				m.says, m.settings, m.servers = "", "", nil
+				m.advertised, m.settings, m.servers = "", "", nil
 			}
 			if m.process == nil {
 				m.start()
@@ -399,71 +399,71 @@ func (w *world) heal() {
 	}
 }
 
-// look holds what members say of themselves against the truth: who reaches nobody neither leads nor is ready, after a while.
-func (w *world) look() {
+// checkIsolated holds what members say of themselves against the truth: who reaches nobody neither leads nor is ready, after a while.
+func (w *world) checkIsolated() {
 	for _, s := range w.quorums {
 		for _, m := range s.members {
 			if m.process == nil {
-				m.lonely = time.Time{}
+				m.isolatedSince = time.Time{}
 				continue
 			}
 			if why, ended := m.over(); ended && m.mayEnd(why) {
 				m.end(true)
 				continue
 			} else if ended {
-				w.wrong("%v ended by itself: %v", m, why)
+				w.errorf("%v ended by itself: %v", m, why)
 				return
 			}
-			alone := !slices.ContainsFunc(s.members, func(o *citizen) bool {
+			alone := !slices.ContainsFunc(s.members, func(o *worldMember) bool {
 				return o != m && o.process != nil && w.net.Reaches(m.ip, o.ip) && w.net.Reaches(o.ip, m.ip)
 			})
 			if !alone {
-				m.lonely = time.Time{}
-			} else if m.lonely.IsZero() {
-				m.lonely = time.Now()
+				m.isolatedSince = time.Time{}
+			} else if m.isolatedSince.IsZero() {
+				m.isolatedSince = time.Now()
 			}
-			if m.lonely.IsZero() || time.Since(m.lonely) < 6*time.Second {
+			if m.isolatedSince.IsZero() || time.Since(m.isolatedSince) < 6*time.Second {
 				continue
 			}
 			if ready, _ := m.process.ready(); ready {
-				w.wrong("%v has reached nobody for %v, and says that it is ready", m, time.Since(m.lonely))
+				w.errorf("%v has reached nobody for %v, and says that it is ready", m, time.Since(m.isolatedSince))
 			}
-			if time.Since(m.lonely) < 9*time.Second || m.process.view.Load() == nil {
+			if time.Since(m.isolatedSince) < 9*time.Second || m.process.view.Load() == nil {
 				continue // it may have led for three of them, or still wait for its first start
 			}
 			leader := m.process.view.Load().Election.Leader // as far as it knows
 			answer, err := s.read(m, m.process.view.Load().TopicEnd, "")
 			if code, sentTo := raft.ErrorCode(answer.ErrorCode), raft.NodeID(answer.PreferredReadReplica); err != nil || code != raft.NotLeaderOrFollower || sentTo != leader && leader != raft.NodeID(m.id) {
-				w.wrong("%v has reached nobody for %v, and answers a consumer with %v, sends it to node %d, %v; want it sent to %d", m, time.Since(m.lonely), code, sentTo, err, leader)
+				w.errorf("%v has reached nobody for %v, and answers a consumer with %v, sends it to node %d, %v; want it sent to %d", m, time.Since(m.isolatedSince), code, sentTo, err, leader)
 			}
 		}
 	}
 }
 
 // await waits until a quorum is whole: one leader, whom all follow, and appends go on.
-func (s *side) await() {
+func (s *worldQuorum) await() {
 	began, before := time.Now(), s.acks()
 	for {
 		why := s.unready()
 		if why == "" && s.acks() > before+1 {
-			s.say("%s is whole after %v", s.name, time.Since(began))
+			s.logf("%s is whole after %v", s.name, time.Since(began))
 			return
 		}
 		if time.Since(began) > time.Minute {
-			s.wrong("%s: a minute after all was put right: %s; %d appends were acknowledged since", s.name, cmp.Or(why, "all are ready"), s.acks()-before)
+			s.errorf("%s: a minute after all was put right: %s; %d appends were acknowledged since", s.name, cmp.Or(why, "all are ready"), s.acks()-before)
 			return
 		}
 		time.Sleep(50 * time.Millisecond)
 	}
 }
 
-func (s *side) acks() int {
+func (s *worldQuorum) acks() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.acked)
 }
 
-func (s *side) unready() string {
+func (s *worldQuorum) unready() string {
 	var leaders []raft.NodeID
 	for _, m := range s.members {
 		if why, ended := m.over(); ended {
@@ -482,8 +482,8 @@ func (s *side) unready() string {
 	return ""
 }
 
-// judge looks at the logs, and at what members say of the quorum.
-func (s *side) judge() {
+// verify looks at the logs, and at what members say of the quorum.
+func (s *worldQuorum) verify() {
 	leader := s.leading()
 	end := leader.process.view.Load().Status.HighWatermark
 	for _, m := range s.members {
@@ -493,13 +493,13 @@ func (s *side) judge() {
 		stands := s.values(m, end)
 		for _, a := range s.acked {
 			if stands[a.offset] != a.value {
-				s.wrong("%v has %q at offset %d, where %q was acknowledged", m, stands[a.offset], a.offset, a.value)
+				s.errorf("%v has %q at offset %d, where %q was acknowledged", m, stands[a.offset], a.offset, a.value)
 				return
 			}
 		}
 		for offset, value := range stands {
 			if !strings.HasPrefix(value, s.name) {
-				s.wrong("%v has %q at offset %d, which is of another quorum", m, value, offset)
+				s.errorf("%v has %q at offset %d, which is of another quorum", m, value, offset)
 			}
 		}
 		why := "?"
@@ -507,21 +507,21 @@ func (s *side) judge() {
 			why = s.misdescribed(m, leader)
 		}
 		if why != "" {
-			s.wrong("%v: %s; want three voters where they are, no observer, and node %d to lead", m, why, leader.id)
+			s.errorf("%v: %s; want three voters where they are, no observer, and node %d to lead", m, why, leader.id)
 		}
 	}
-	s.say("%s: %d appends stand", s.name, len(s.acked))
+	s.logf("%s: %d appends stand", s.name, len(s.acked))
 }
 
-func (s *side) values(m *citizen, end int64) map[int64]string {
+func (s *worldQuorum) values(m *worldMember, end int64) map[int64]string {
 	all := map[int64]string{}
 	raw, err := m.process.dir.Log.Read(nil, 0, 64<<20, end)
 	if err != nil {
-		s.wrong("%v: %v", m, err)
+		s.errorf("%v: %v", m, err)
 	}
 	for b, err := range record.All(raw) {
 		if err != nil {
-			s.wrong("%v: %v", m, err)
+			s.errorf("%v: %v", m, err)
 			break
 		}
 		if b.IsControl() {
@@ -529,7 +529,7 @@ func (s *side) values(m *citizen, end int64) map[int64]string {
 		}
 		for r, err := range b.Records() {
 			if err != nil {
-				s.wrong("%v: %v", m, err)
+				s.errorf("%v: %v", m, err)
 				break
 			}
 			all[r.Offset] = string(r.Value)
@@ -539,27 +539,27 @@ func (s *side) values(m *citizen, end int64) map[int64]string {
 }
 
 // read asks a member for records, as a consumer does.
-func (s *side) read(m *citizen, offset int64, rack string) (answer kmsg.FetchResponseTopicPartition, err error) {
+func (s *worldQuorum) read(m *worldMember, offset int64, rack string) (answer kmsg.FetchResponseTopicPartition, err error) {
 	request, response := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	request.Version, request.MaxBytes, request.Rack = 12, 1000, rack
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.PartitionMaxBytes, p.CurrentLeaderEpoch, p.FetchOffset = 1000, -1, offset
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	if err := (&customer{side: s, ip: stranger}).ask(m, request, response); err != nil {
+	if err := (&worldProducer{worldQuorum: s, ip: inspectorIP}).ask(m, request, response); err != nil {
 		return answer, err
 	}
 	return response.Topics[0].Partitions[0], nil
 }
 
-// stranger is the address of who only looks.
-var stranger = netip.AddrFrom4([4]byte{10, 9, 9, 9})
+// inspectorIP is the address of who only looks.
+var inspectorIP = netip.AddrFrom4([4]byte{10, 9, 9, 9})
 
 // misdescribed compares what a member tells Kafka's quorum tool, and /v1/status, with the truth.
-func (s *side) misdescribed(m, leader *citizen) string {
+func (s *worldQuorum) misdescribed(m, leader *worldMember) string {
 	request := kmsg.NewPtrDescribeQuorumRequest()
 	request.Version, request.Topics = 2, []kmsg.DescribeQuorumRequestTopic{{Topic: topic, Partitions: []kmsg.DescribeQuorumRequestTopicPartition{{}}}}
 	response := kmsg.NewPtrDescribeQuorumResponse()
-	if err := (&customer{side: s, ip: stranger}).ask(m, request, response); err != nil {
+	if err := (&worldProducer{worldQuorum: s, ip: inspectorIP}).ask(m, request, response); err != nil {
 		return fmt.Sprintf("DescribeQuorum: %v", err)
 	}
 	p := response.Topics[0].Partitions[0]
@@ -578,18 +578,18 @@ func (s *side) misdescribed(m, leader *citizen) string {
 	return ""
 }
 
-// customer appends values with a producer id, and repeats each until its fate is known.
-type customer struct {
-	*side
-	n    int
-	ip   netip.Addr
-	dice *mathrand.Rand
+// worldProducer appends values with a producer id, and repeats each until its fate is known.
+type worldProducer struct {
+	*worldQuorum
+	n   int
+	ip  netip.Addr
+	rng *mathrand.Rand
 }
 
-func (c *customer) run(ctx context.Context) {
-	at, producer, sequence, refused := c.dice.IntN(3), int64(-1), int32(0), 0
+func (c *worldProducer) run(ctx context.Context) {
+	at, producer, sequence, refused := c.rng.IntN(3), int64(-1), int32(0), 0
 	for n := 0; ctx.Err() == nil; {
-		time.Sleep(time.Duration(c.dice.Int64N(int64(200 * time.Millisecond))))
+		time.Sleep(time.Duration(c.rng.Int64N(int64(200 * time.Millisecond))))
 		if producer < 0 {
 			if producer, sequence = c.newProducer(), 0; producer < 0 {
 				continue
@@ -619,36 +619,36 @@ func (c *customer) run(ctx context.Context) {
 		case int16(raft.OutOfOrderSequence), int16(raft.InvalidProducerEpoch):
 			// A leader that is cut off does not know what has been appended elsewhere. Real clients would not go back to it.
 			if refused++; refused == 100 {
-				c.wrong("append %q, sequence %d of producer %#x, is always answered with %v", value, sequence, producer, code(answer))
+				c.errorf("append %q, sequence %d of producer %#x, is always answered with %v", value, sequence, producer, code(answer))
 				return
 			}
-			at = c.dice.IntN(3)
+			at = c.rng.IntN(3)
 		default:
-			at = c.dice.IntN(3)
+			at = c.rng.IntN(3)
 		}
 	}
 }
 
 // newProducer asks any member; -1: it has none to give.
-func (c *customer) newProducer() int64 {
+func (c *worldProducer) newProducer() int64 {
 	response := kmsg.NewPtrInitProducerIDResponse()
-	if err := c.ask(c.members[c.dice.IntN(3)], kmsg.NewPtrInitProducerIDRequest(), response); err != nil || response.ErrorCode != 0 {
+	if err := c.ask(c.members[c.rng.IntN(3)], kmsg.NewPtrInitProducerIDRequest(), response); err != nil || response.ErrorCode != 0 {
 		return -1
 	}
 	for _, s := range c.quorums {
 		s.mu.Lock()
 		twice := s.ids[response.ProducerID]
-		s.ids[response.ProducerID] = s == c.side || twice
+		s.ids[response.ProducerID] = s == c.worldQuorum || twice
 		s.mu.Unlock()
 		if twice {
-			c.wrong("%s: producer id %#x was handed out before in %s", c.name, response.ProducerID, s.name)
+			c.errorf("%s: producer id %#x was handed out before in %s", c.name, response.ProducerID, s.name)
 		}
 	}
 	return response.ProducerID
 }
 
 // ask sends a request to a member's CLIENT listener. Clients find it, whatever becomes of its names.
-func (c *customer) ask(m *citizen, request kmsg.Request, response kmsg.Response) error {
+func (c *worldProducer) ask(m *worldMember, request kmsg.Request, response kmsg.Response) error {
 	address := netip.AddrPortFrom(m.ip, clientsPort).String()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 	defer cancel()

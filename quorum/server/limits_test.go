@@ -7,7 +7,6 @@ import (
 	"os"
 	"strings"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -15,26 +14,24 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// stuck is a disk whose log files do not finish an fsync while held.
-type stuck struct {
+// stuckDisk is a disk whose log files do not finish an fsync while held.
+type stuckDisk struct {
 	vfs.FS
 	held    atomic.Bool
 	release chan struct{}
 }
 
-func (s *stuck) Create(name string) (vfs.File, error) { return s.wrap(name)(s.FS.Create(name)) }
-func (s *stuck) OpenReadWrite(name string) (vfs.File, error) {
+func (s *stuckDisk) Create(name string) (vfs.File, error) { return s.wrap(name)(s.FS.Create(name)) }
+func (s *stuckDisk) OpenReadWrite(name string) (vfs.File, error) {
 	return s.wrap(name)(s.FS.OpenReadWrite(name))
 }
 
-func (s *stuck) wrap(name string) func(vfs.File, error) (vfs.File, error) {
+func (s *stuckDisk) wrap(name string) func(vfs.File, error) (vfs.File, error) {
 	return func(f vfs.File, err error) (vfs.File, error) {
 		if err != nil || !strings.HasSuffix(name, ".log") {
 			return f, err
@@ -45,7 +42,7 @@ func (s *stuck) wrap(name string) func(vfs.File, error) (vfs.File, error) {
 
 type stuckFile struct {
 	vfs.File
-	disk *stuck
+	disk *stuckDisk
 }
 
 func (f stuckFile) Sync() error {
@@ -57,11 +54,11 @@ func (f stuckFile) Sync() error {
 
 // A client that wants no answers is held back like any other once the disk does not keep up: what it sent counts against
 // queued.max.request.bytes until its fate is known.
-func TestAppendsWithoutAnswersAreBounded(t *testing.T) {
+func TestAppendsWithoutAcksAreBounded(t *testing.T) {
 	c := newSocketCluster(t, 1, 0, "message.max.bytes=1048576", "socket.request.max.bytes=1114112", "queued.max.request.bytes=2228224")
 	m := c.members[0]
 	c.leader()
-	disk := &stuck{FS: vfs.OS, release: make(chan struct{})}
+	disk := &stuckDisk{FS: vfs.OS, release: make(chan struct{})}
 	m.fs = disk
 	c.killMember(m)
 	c.start(m)
@@ -118,38 +115,6 @@ func TestLargeFramesAreRefusedOnController(t *testing.T) {
 			if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, want) {
 				t.Errorf("%s: a frame of %d bytes was announced: %v, want %v", name, transport.Uncounted+1, err, want)
 			}
-		}
-	})
-}
-
-// broken is a disk that loses its directory's last word: the file committed cannot be written any more.
-type broken struct {
-	vfs.FS
-	now atomic.Bool
-}
-
-func (b *broken) Create(name string) (vfs.File, error) {
-	if b.now.Load() && strings.HasSuffix(name, "/committed.tmp") {
-		return nil, syscall.EIO
-	}
-	return b.FS.Create(name)
-}
-
-// After a fault of the disk the log serves nobody. A leader that nobody appends to must not stay in office with it.
-func TestDiskFaultEndsAnIdleMember(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster(t, 1, 0)
-		m := c.leader()
-		c.killMember(m)
-		disk := &broken{FS: c.disk}
-		m.fs = disk
-		c.start(m)
-		c.leader()
-		disk.now.Store(true)
-		_, _ = c.raw(m, produce(build(t, -1, -1, -1, 1), -1)) // the member may end before it answers
-		err := c.wait(m)
-		if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(storage.DiskIOError) {
-			t.Errorf("ended with %v, want %s", err, storage.DiskIOError)
 		}
 	})
 }

@@ -12,7 +12,7 @@ import (
 
 // PR-37: one member's calendar jumps, the leader's or a follower's. Nobody votes, appends go on, and no age or lag that anybody
 // shows is negative or more than an hour.
-func TestPR37AgesWithACalendarThatIsOff(t *testing.T) {
+func TestAgesSurviveWallClockJumps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
 		leader := c.leader()

@@ -13,9 +13,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestST03StartsOnATornTailAndCatchesUp: a follower that was killed in mid-write finds half a batch at the end of its log.
+// ST-03: a follower that was killed in mid-write finds half a batch at the end of its log.
 // It cuts it off, says from where, and has the same log as the others soon after.
-func TestST03StartsOnATornTailAndCatchesUp(t *testing.T) {
+func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		leader := c.leader()
@@ -44,7 +44,7 @@ func TestST03StartsOnATornTailAndCatchesUp(t *testing.T) {
 		c.append(client, keyed("k", "while it was away"))
 		c.start(follower)
 		c.leader()
-		said := follower.said.with("Truncated a torn write at the end of the log")
+		said := follower.logs.with("Truncated a torn write at the end of the log")
 		if want := fmt.Sprintf("position=%d bytes=%d offset=%d ", len(raw), len(torn)-len(raw), found.Logs[0].End); len(said) != 1 || !strings.Contains(said[0], want) {
 			t.Errorf("said %q, want %s", said, want)
 		}
@@ -54,7 +54,7 @@ func TestST03StartsOnATornTailAndCatchesUp(t *testing.T) {
 			return a != nil && b != nil && b.LogEndOffset == a.LogEndOffset && b.HighWatermark == a.HighWatermark
 		})
 		c.stop(follower)
-		if got := follower.said.with("level=ERROR"); len(got) > 0 {
+		if got := follower.logs.with("level=ERROR"); len(got) > 0 {
 			t.Errorf("errors: %s", got)
 		}
 		client.Close()

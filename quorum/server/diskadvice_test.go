@@ -7,8 +7,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// TestWhatFillsAVolume: what people are told to do helps.
-func TestWhatFillsAVolume(t *testing.T) {
+// TestDiskAdvice: what people are told to do helps.
+func TestDiskAdvice(t *testing.T) {
 	const mib = 1 << 20
 	for name, c := range map[string]struct {
 		free, own int64

@@ -17,22 +17,22 @@ type reaction byte
 const (
 	repeats reaction = 'r' // by itself, and nothing is lost
 	fails   reaction = 'f' // and tells the program that uses it
-	anew    reaction = 's' // reads on from where auto.offset.reset says
+	resets  reaction = 's' // reads on from where auto.offset.reset says
 	never   reaction = '-' // does not send that request, or cannot get that answer
 )
 
 func (r reaction) String() string {
-	return map[reaction]string{repeats: "repeats", fails: "fails", anew: "starts over", never: "–"}[r]
+	return map[reaction]string{repeats: "repeats", fails: "fails", resets: "starts over", never: "–"}[r]
 }
 
-// theClients are in the order of the table. Their reactions were read in their source: Java 4.5, librdkafka 2.15, kafka-python
+// clientLibraries are in the order of the table. Their reactions were read in their source: Java 4.5, librdkafka 2.15, kafka-python
 // 3.1, aiokafka 0.14, kafkajs 2.2, sarama 1.62 and franz-go 1.22.
-var theClients = []string{"Java", "librdkafka", "kafka-python", "aiokafka", "kafkajs", "sarama", "franz-go"}
+var clientLibraries = []string{"Java", "librdkafka", "kafka-python", "aiokafka", "kafkajs", "sarama", "franz-go"}
 
 // clientErrors has a row for each error that a client may be answered with. What passes must be repeated by all.
 var clientErrors = []struct {
 	request, error string
-	passes         bool
+	transient      bool
 	reactions      string // of theClients
 	when           string
 }{
@@ -66,17 +66,17 @@ var clientErrors = []struct {
 	{"DescribeQuorum", "NOT_LEADER_OR_FOLLOWER", true, "r-----r", "no leader is known"},
 }
 
-func TestClientsRepeatWhatPasses(t *testing.T) {
+func TestClientsRetryTransientErrors(t *testing.T) {
 	var table strings.Builder
-	fmt.Fprintf(&table, "| request | error | when | %s |\n|---|---|---|%s\n", strings.Join(theClients, " | "), strings.Repeat("---|", len(theClients)))
+	fmt.Fprintf(&table, "| request | error | when | %s |\n|---|---|---|%s\n", strings.Join(clientLibraries, " | "), strings.Repeat("---|", len(clientLibraries)))
 	for _, row := range clientErrors {
-		if len(row.reactions) != len(theClients) {
-			t.Fatalf("%s %s: %d reactions of %d clients", row.request, row.error, len(row.reactions), len(theClients))
+		if len(row.reactions) != len(clientLibraries) {
+			t.Fatalf("%s %s: %d reactions of %d clients", row.request, row.error, len(row.reactions), len(clientLibraries))
 		}
 		fmt.Fprintf(&table, "| %s | `%s` | %s |", row.request, row.error, row.when)
 		for i, r := range []reaction(row.reactions) {
-			if row.passes && r != repeats && r != never {
-				t.Errorf("%s %s passes, and %s %s", row.request, row.error, theClients[i], r)
+			if row.transient && r != repeats && r != never {
+				t.Errorf("%s %s passes, and %s %s", row.request, row.error, clientLibraries[i], r)
 			}
 			fmt.Fprintf(&table, " %s |", r)
 		}
@@ -104,11 +104,11 @@ const clientsPage = "../../docs/clients.md"
 // ofGroups are the requests whose errors are told in the page's other table.
 var ofGroups = regexp.MustCompile("Group|Heartbeat|FindCoordinator|Offset(Commit|Fetch|Delete)")
 
-var toldError = regexp.MustCompile(`(?m)^quorum_client_errors_total\{error="(\w+)",request="(\w+)"\}`)
+var errorMetric = regexp.MustCompile(`(?m)^quorum_client_errors_total\{error="(\w+)",request="(\w+)"\}`)
 
 // checkErrors holds what a member has told its clients to the table. All tests with a cluster look for what it lacks.
 func (c *cluster) checkErrors(m *testMember) {
-	for _, told := range toldError.FindAllStringSubmatch(c.exposed(m), -1) {
+	for _, told := range errorMetric.FindAllStringSubmatch(c.exposed(m), -1) {
 		known := false
 		for _, row := range clientErrors {
 			known = known || row.error == told[1] && row.request == told[2]

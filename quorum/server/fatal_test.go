@@ -24,7 +24,7 @@ import (
 // What passes is no reason to end. Each row is a place where the machine may say no, and what comes of it: the member goes on
 // as if nothing had been, or it ends with a token. Each says no three times. The calls of a file system have a table of their
 // own, vfs.TestPatience.
-func TestWhatEndsAMember(t *testing.T) {
+func TestWhichErrorsAreFatal(t *testing.T) {
 	const goesOn = ""
 	notFound := &net.DNSError{Err: "no such host", Name: "q-1", IsNotFound: true}
 	ill := &net.DNSError{Err: "server misbehaving", Name: "q-1", IsTemporary: true}
@@ -103,7 +103,7 @@ func TestWhatEndsAMember(t *testing.T) {
 					})
 					c.start(m)
 					if row.place == "listen" && row.outcome != goesOn {
-						c.ends(m, row.outcome)
+						c.expectExit(m, row.outcome)
 						return
 					}
 					c.leader()
@@ -116,7 +116,7 @@ func TestWhatEndsAMember(t *testing.T) {
 						err = code(response.(*kmsg.ProduceResponse).Topics[0].Partitions[0].ErrorCode)
 					}
 					if row.outcome != goesOn {
-						c.ends(m, row.outcome)
+						c.expectExit(m, row.outcome)
 					} else if err != nil {
 						t.Errorf("an append: %v, want it to be taken", err)
 					}
@@ -126,11 +126,43 @@ func TestWhatEndsAMember(t *testing.T) {
 	}
 }
 
-// ends waits for a member to end, with that token.
-func (c *cluster) ends(m *testMember, token string) {
+// expectExit waits for a member to end, with that token.
+func (c *cluster) expectExit(m *testMember, token string) {
 	c.t.Helper()
 	err := c.wait(m)
 	if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(token) {
 		c.t.Errorf("ended with %v, want %s", err, token)
 	}
+}
+
+// brokenDisk is a disk that loses its directory's last word: the file committed cannot be written any more.
+type brokenDisk struct {
+	vfs.FS
+	now atomic.Bool
+}
+
+func (b *brokenDisk) Create(name string) (vfs.File, error) {
+	if b.now.Load() && strings.HasSuffix(name, "/committed.tmp") {
+		return nil, syscall.EIO
+	}
+	return b.FS.Create(name)
+}
+
+// After a fault of the disk the log serves nobody. A leader that nobody appends to must not stay in office with it.
+func TestDiskFaultEndsAnIdleMember(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		m := c.leader()
+		c.killMember(m)
+		disk := &brokenDisk{FS: c.disk}
+		m.fs = disk
+		c.start(m)
+		c.leader()
+		disk.now.Store(true)
+		_, _ = c.raw(m, produce(build(t, -1, -1, -1, 1), -1)) // the member may end before it answers
+		err := c.wait(m)
+		if fatal, ok := errors.AsType[*Fatal](err); !ok || fatal.Token != raft.FatalReason(storage.DiskIOError) {
+			t.Errorf("ended with %v, want %s", err, storage.DiskIOError)
+		}
+	})
 }

@@ -8,7 +8,7 @@ import (
 )
 
 // The disk of the leader goes back to a time before its election. No other member can know that.
-func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
+func TestLeaderReportsItsOwnDiskRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)
 		for seed := uint64(2); w.quorums[0].static; seed++ {
@@ -20,7 +20,7 @@ func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
 			defer m.end(true)
 		}
 		time.Sleep(10 * time.Second)
-		backups, first := map[*citizen]*citizen{}, s.leading()
+		backups, first := map[*worldMember]*worldMember{}, s.leading()
 		for _, m := range s.members {
 			backups[m] = m.copied()
 		}

@@ -14,69 +14,69 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// mishaps happen to a quorum of TestWorlds that is whole. In the chaos their outcome could not be judged: a member that nobody
+// scenarios happen to a quorum of TestWorlds that is whole. In the chaos their outcome could not be judged: a member that nobody
 // hears may rightly be replaced.
-var mishaps = []func(*side){
-	(*side).copyBesideRestart, (*side).copyOutOfSight, (*side).copyAll, (*side).useNodeID, (*side).cutReadReplica, (*side).strayToNeighbours,
-	(*side).campaignAtNeighbours,
+var scenarios = []func(*worldQuorum){
+	(*worldQuorum).copyDuringRestart, (*worldQuorum).copyOutOfSight, (*worldQuorum).copyAll, (*worldQuorum).useNodeID, (*worldQuorum).cutReadReplica, (*worldQuorum).strayToNeighbours,
+	(*worldQuorum).campaignAtNeighbours,
 }
 
 // leading is the leader of a quorum that is whole.
-func (s *side) leading() *citizen {
+func (s *worldQuorum) leading() *worldMember {
 	return s.members[max(s.members[0].process.view.Load().Leader, 0)]
 }
 
 // other is another member.
-func (m *citizen) other() *citizen { return m.members[(m.id+1+m.dice.IntN(2))%3] }
+func (m *worldMember) other() *worldMember { return m.members[(m.id+1+m.rng.IntN(2))%3] }
 
-// part cuts the network between two machines.
-func (w *world) part(a, b *citizen, reset bool) {
+// partition cuts the network between two machines.
+func (w *world) partition(a, b *worldMember, reset bool) {
 	w.net.Cut(a.ip, b.ip, reset)
 	w.net.Cut(b.ip, a.ip, reset)
 }
 
-// double is a new machine with the member's node id. It advertises a name of its own, or the member's.
-func (m *citizen) double(disk *vfs.Mem) *citizen {
-	m.doubles++
-	c := &citizen{side: m.side, id: m.id, ip: netip.AddrFrom4([4]byte{10, 8, 0, m.doubles}), disk: disk, label: fmt.Sprintf(" (double %d)", m.doubles)}
-	c.says = pick(m.world, []string{c.ip.String(), c.ip.String(), ""})
+// duplicate is a new machine with the member's node id. It advertises a name of its own, or the member's.
+func (m *worldMember) duplicate(disk *vfs.Mem) *worldMember {
+	m.duplicates++
+	c := &worldMember{worldQuorum: m.worldQuorum, id: m.id, ip: netip.AddrFrom4([4]byte{10, 8, 0, m.duplicates}), disk: disk, label: fmt.Sprintf(" (double %d)", m.duplicates)}
+	c.advertised = pick(m.world, []string{c.ip.String(), c.ip.String(), ""})
 	return c
 }
 
-func (m *citizen) copied() *citizen { return m.double(m.disk.CrashClone(m.dice, 1)) }
+func (m *worldMember) copied() *worldMember { return m.duplicate(m.disk.CrashClone(m.rng, 1)) }
 
 // runCopies starts copies of disks whose members run. Each must end, and say why.
-func (s *side) runCopies(copies ...*citizen) {
+func (s *worldQuorum) runCopies(copies ...*worldMember) {
 	for _, c := range copies {
-		s.say("%v starts on a copy, and says that it is %q", c, c.says)
+		s.logf("%v starts on a copy, and says that it is %q", c, c.advertised)
 		c.start()
 	}
 	for _, c := range copies {
 		select {
 		case why := <-c.ended:
 			if fatal, ok := errors.AsType[*Fatal](why); !ok || fatal.Token != raft.FatalReason(storage.DirLocked) {
-				s.wrong("the copy %v ended: %v", c, why)
+				s.errorf("the copy %v ended: %v", c, why)
 			}
 			c.stop()
 		case <-time.After(20 * time.Second):
-			s.wrong("the copy %v runs beside its original", c)
+			s.errorf("the copy %v runs beside its original", c)
 			c.end(true)
 		}
 	}
 }
 
-// copyBesideRestart starts an older copy of a disk just when another voter comes back that has no more, and may reach nobody
+// copyDuringRestart starts an older copy of a disk just when another voter comes back that has no more, and may reach nobody
 // else. The two would be a majority without the newest records.
-func (s *side) copyBesideRestart() {
-	m := pick(s.world, []*citizen{s.leading(), pick(s.world, s.members)})
+func (s *worldQuorum) copyDuringRestart() {
+	m := pick(s.world, []*worldMember{s.leading(), pick(s.world, s.members)})
 	back := m.other()
-	s.say("%v ends for a while", back)
+	s.logf("%v ends for a while", back)
 	back.end(true)
 	c := m.copied()
 	time.Sleep(time.Second)
 	for _, o := range s.members {
-		if o != back && s.dice.IntN(4) > 0 {
-			s.part(back, o, false)
+		if o != back && s.rng.IntN(4) > 0 {
+			s.partition(back, o, false)
 		}
 	}
 	back.start()
@@ -84,12 +84,12 @@ func (s *side) copyBesideRestart() {
 }
 
 // copyOutOfSight starts a copy that reaches everybody but its original. Its network may come up late.
-func (s *side) copyOutOfSight() {
-	m := pick(s.world, []*citizen{s.leading(), pick(s.world, s.members)})
-	c, late := m.copied(), time.Duration(s.dice.IntN(2))*3*time.Second
-	s.say("%v does not reach its original, and nobody for %v", c, late)
+func (s *worldQuorum) copyOutOfSight() {
+	m := pick(s.world, []*worldMember{s.leading(), pick(s.world, s.members)})
+	c, late := m.copied(), time.Duration(s.rng.IntN(2))*3*time.Second
+	s.logf("%v does not reach its original, and nobody for %v", c, late)
 	for _, o := range s.members {
-		if s.part(c, o, false); o != m {
+		if s.partition(c, o, false); o != m {
 			time.AfterFunc(late, func() {
 				s.net.Heal(c.ip, o.ip)
 				s.net.Heal(o.ip, c.ip)
@@ -100,38 +100,38 @@ func (s *side) copyOutOfSight() {
 }
 
 // copyAll starts copies of all disks, as for a staging system.
-func (s *side) copyAll() {
+func (s *worldQuorum) copyAll() {
 	s.runCopies(s.members[0].copied(), s.members[1].copied(), s.members[2].copied())
 }
 
 // useNodeID starts a process with a voter's node id on an empty disk, which wants to join. The voter must keep its place.
-func (s *side) useNodeID() {
+func (s *worldQuorum) useNodeID() {
 	m := pick(s.world, s.members)
-	c := m.double(vfs.NewMem())
-	if c.away = m.disk; !s.static {
+	c := m.duplicate(vfs.NewMem())
+	if c.unmountedDisk = m.disk; !s.static {
 		c.settings = "controller.quorum.auto.join.enable=true\ncluster.id=" + s.cluster
 	}
-	s.say("%v starts on an empty disk, and says that it is %q", c, c.says)
+	s.logf("%v starts on an empty disk, and says that it is %q", c, c.advertised)
 	c.start()
 	time.Sleep(6 * time.Second)
 	if !m.process.view.Load().IsVoter {
-		s.wrong("%v runs, and has lost its place to a process with its node id", m)
+		s.errorf("%v runs, and has lost its place to a process with its node id", m)
 	}
 	c.end(true)
 }
 
 // strayToNeighbours restarts a member that reaches none of its own quorum, with a bootstrap server of the other. There the member
 // with its node id may be down.
-func (s *side) strayToNeighbours() {
+func (s *worldQuorum) strayToNeighbours() {
 	m, neighbours := pick(s.world, s.members), s.quorums[1-slices.Index(s.quorums, s)]
-	s.say("%v starts alone, with a bootstrap server of %s", m, neighbours.name)
+	s.logf("%v starts alone, with a bootstrap server of %s", m, neighbours.name)
 	m.end(true)
 	for _, o := range s.members {
 		if o != m {
-			s.part(m, o, false)
+			s.partition(m, o, false)
 		}
 	}
-	if s.dice.IntN(4) > 0 {
+	if s.rng.IntN(4) > 0 {
 		neighbours.members[m.id].end(false)
 	}
 	m.servers = []string{neighbours.members[m.id].other().at(peersPort)}
@@ -143,14 +143,14 @@ func (s *side) strayToNeighbours() {
 
 // campaignAtNeighbours cuts a member off, and the names of its voters lead to the other quorum, which goes through elections
 // meanwhile. Nobody of its own quorum can tell it of a later epoch, or vote for it.
-func (s *side) campaignAtNeighbours() {
+func (s *worldQuorum) campaignAtNeighbours() {
 	m, neighbours := s.leading().other(), s.quorums[1-slices.Index(s.quorums, s)]
-	s.say("%v is cut off, and the names of its voters lead to %s", m, neighbours.name)
+	s.logf("%v is cut off, and the names of its voters lead to %s", m, neighbours.name)
 	epoch := m.process.view.Load().Election.Epoch
 	m.end(false)
 	for _, o := range s.members {
 		if o != m {
-			s.part(m, o, true)
+			s.partition(m, o, true)
 			s.net.Redirect(o.at(peersPort), netip.AddrPortFrom(neighbours.members[o.id].ip, peersPort))
 		}
 	}
@@ -162,25 +162,25 @@ func (s *side) campaignAtNeighbours() {
 		time.Sleep(3 * time.Second)
 	}
 	if now := m.process.view.Load().Election.Epoch; now != epoch {
-		s.wrong("%v has gone from epoch %d to %d by the word of %s", m, epoch, now, neighbours.name)
+		s.errorf("%v has gone from epoch %d to %d by the word of %s", m, epoch, now, neighbours.name)
 	}
 	neighbours.await()
 }
 
 // cutReadReplica cuts off the member at which the reader reads. The others are a majority, so the reader must get on.
-func (s *side) cutReadReplica() {
+func (s *worldQuorum) cutReadReplica() {
 	m := s.members[s.reader.at.Load()]
-	s.say("%v is cut off, with its reader", m)
+	s.logf("%v is cut off, with its reader", m)
 	for _, o := range s.members {
 		if o != m {
-			s.part(m, o, s.dice.IntN(2) == 0)
+			s.partition(m, o, s.rng.IntN(2) == 0)
 		}
 	}
 	time.Sleep(time.Second)
 	end := m.process.view.Load().LogEnd.Offset
 	for began := time.Now(); s.reader.offset.Load() <= end; time.Sleep(100 * time.Millisecond) {
 		if time.Since(began) > time.Minute {
-			s.wrong("the reader is stuck at offset %d of node %d, a minute after %v was cut off", s.reader.offset.Load(), s.reader.at.Load(), m)
+			s.errorf("the reader is stuck at offset %d of node %d, a minute after %v was cut off", s.reader.offset.Load(), s.reader.at.Load(), m)
 			return
 		}
 	}
@@ -191,7 +191,7 @@ type trustingReader struct {
 	at, offset atomic.Int64
 }
 
-func (r *trustingReader) run(ctx context.Context, s *side, rack string) {
+func (r *trustingReader) run(ctx context.Context, s *worldQuorum, rack string) {
 	for ; ctx.Err() == nil; time.Sleep(300 * time.Millisecond) {
 		at := r.at.Load()
 		switch answer, err := s.read(s.members[at], r.offset.Load(), rack); {

@@ -22,10 +22,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// TestAStolenKeyMovesNothing that is not its owner's: no vote, no voter, no high watermark, and no client goes elsewhere.
-func TestAStolenKeyMovesNothing(t *testing.T) {
+// TestAStolenKeyCannotActAsAnotherMember that is not its owner's: no vote, no voter, no high watermark, and no client goes elsewhere.
+func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		c, k := &cluster{t: t}, newKeeper(t)
+		c, k := &cluster{t: t}, newIssuer(t)
 		c.prepare = k.write
 		var leadersAddress atomic.Pointer[string] // which leads one follower to the impostor, if set
 		var impostor *impostor
@@ -43,21 +43,21 @@ func TestAStolenKeyMovesNothing(t *testing.T) {
 		before := c.status(leader)
 
 		const epoch = 1000 // far above the quorum's
-		other := newKeeper(t)
+		other := newIssuer(t)
 		foreign := identity.Name{Cluster: "another", Kind: identity.Voter, Node: 0}
-		open := map[string]*talk{}
+		open := map[string]*kafkaConn{}
 		for _, thief := range []struct {
-			asker
+			requester
 			as []raft.NodeID // whom it plays
 		}{
-			{asker{name: "the observer's key", tls: k.tls(k.member(1000))}, []raft.NodeID{0, 1, 2}},
-			{asker{name: "the key of voter 1", tls: k.tls(k.member(1))}, []raft.NodeID{0, 2, 1000}},
-			{asker{name: "a key of another authority", tls: insecure(other.tls(k.member(0)))}, []raft.NodeID{0, 1}},
-			{asker{name: "a key of another cluster", tls: k.tlsOf(foreign)}, []raft.NodeID{0, 1}},
+			{requester{name: "the observer's key", tls: k.tls(k.member(1000))}, []raft.NodeID{0, 1, 2}},
+			{requester{name: "the key of voter 1", tls: k.tls(k.member(1))}, []raft.NodeID{0, 2, 1000}},
+			{requester{name: "a key of another authority", tls: insecure(other.tls(k.member(0)))}, []raft.NodeID{0, 1}},
+			{requester{name: "a key of another cluster", tls: k.tlsOf(foreign)}, []raft.NodeID{0, 1}},
 		} {
 			for _, id := range thief.as {
 				for _, key := range []int16{wire.Vote, wire.BeginQuorumEpoch, wire.EndQuorumEpoch, wire.Fetch, wire.FetchSnapshot, wire.UpdateRaftVoter, wire.AddRaftVoter, wire.RemoveRaftVoter} {
-					request := of(key, id)
+					request := sampleRequest(key, id)
 					switch r := request.(type) {
 					case *kmsg.VoteRequest:
 						r.Topics[0].Partitions[0].CandidateEpoch, r.Topics[0].Partitions[0].LastOffsetEpoch, r.Topics[0].Partitions[0].LastOffset = epoch, epoch, 1<<40
@@ -89,8 +89,8 @@ func TestAStolenKeyMovesNothing(t *testing.T) {
 		leadersAddress.Store(new(leader.listeners[config.Controller]))
 		follower.dial = astray
 		c.start(follower)
-		c.await("the follower to see who listens there", func() bool { return len(follower.said.with("Could not speak TLS with a member")) > 0 })
-		if n := impostor.heard.Load(); n > 0 {
+		c.await("the follower to see who listens there", func() bool { return len(follower.logs.with("Could not speak TLS with a member")) > 0 })
+		if n := impostor.received.Load(); n > 0 {
 			t.Errorf("the impostor was told %d bytes", n)
 		}
 		leadersAddress.Store(nil)
@@ -104,9 +104,9 @@ func TestAStolenKeyMovesNothing(t *testing.T) {
 	})
 }
 
-// TestNobodyAsksAnObserver: the bootstrap name of the operator leads to observers, too. By its answers a thief could name a leader,
+// TestMembersDoNotBootstrapFromAnObserver: the bootstrap name of the operator leads to observers, too. By its answers a thief could name a leader,
 // hand out records, or tell a voter that starts that it is a copy.
-func TestNobodyAsksAnObserver(t *testing.T) {
+func TestMembersDoNotBootstrapFromAnObserver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 3, 1)
 		c.leader()
@@ -117,11 +117,11 @@ func TestNobodyAsksAnObserver(t *testing.T) {
 			impostor := listenAs(c, k)
 			m.bootstrap = []string{impostor.address}
 			c.start(m)
-			c.await("some connections to the bootstrap server", func() bool { return impostor.met.Load() >= 3 })
-			if n := impostor.heard.Load(); n > 0 {
+			c.await("some connections to the bootstrap server", func() bool { return impostor.connections.Load() >= 3 })
+			if n := impostor.received.Load(); n > 0 {
 				t.Fatalf("member %d told the impostor %d bytes", m.id, n)
 			}
-			c.await("the member to say why", func() bool { return len(m.said.with("want a voter")) > 0 })
+			c.await("the member to say why", func() bool { return len(m.logs.with("want a voter")) > 0 })
 			c.killMember(m)
 		}
 	})
@@ -130,7 +130,7 @@ func TestNobodyAsksAnObserver(t *testing.T) {
 // TestClientsAreSentToCertifiedHostsOnly: an observer that tells the leader another host is served, but no client hears of it.
 func TestClientsAreSentToCertifiedHostsOnly(t *testing.T) {
 	a := &access{Access: &identity.Access{Step: identity.StepTLS}}
-	k := newKeeper(t)
+	k := newIssuer(t)
 	own, err := tls.X509KeyPair(k.signed(k.member(1000)))
 	if err != nil {
 		t.Fatal(err)
@@ -146,12 +146,12 @@ func TestClientsAreSentToCertifiedHostsOnly(t *testing.T) {
 
 // impostor listens with the key of observer 1000.
 type impostor struct {
-	address string
-	heard   atomic.Int64 // bytes after a handshake
-	met     atomic.Int64 // connections that have ended
+	address     string
+	received    atomic.Int64 // bytes after a handshake
+	connections atomic.Int64 // connections that have ended
 }
 
-func listenAs(c *cluster, k *keeper) *impostor {
+func listenAs(c *cluster, k *issuer) *impostor {
 	t := c.t
 	t.Helper()
 	own, err := tls.X509KeyPair(k.signed(k.member(1000)))
@@ -172,8 +172,8 @@ func listenAs(c *cluster, k *keeper) *impostor {
 			}
 			_ = conn.SetDeadline(time.Now().Add(time.Second))
 			n, _ := io.Copy(io.Discard, conn)
-			i.heard.Add(n)
-			i.met.Add(1)
+			i.received.Add(n)
+			i.connections.Add(1)
 			_ = conn.Close()
 		}
 	}()

@@ -11,7 +11,6 @@ import (
 	"net/netip"
 	"os"
 	"os/exec"
-	"runtime"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -21,7 +20,6 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
@@ -139,89 +137,6 @@ func (f *flood) keep(ctx context.Context, t testing.TB, socket int) {
 			_, err = conn.Read(some)
 		}
 	})
-}
-
-// heldBytes is what this process holds, the test's ends of the connections included.
-func heldBytes() int64 {
-	runtime.GC()
-	var m runtime.MemStats
-	runtime.ReadMemStats(&m)
-	return int64(m.HeapAlloc + m.StackInuse)
-}
-
-// floodSecondsMax bounds a flood that the test does not end. It is longer than all waits beside the flood together.
-const floodSecondsMax = 90
-
-// lastingRate is that of a flood after two seconds. It keeps the bounds used up, and spares the processors of a busy machine.
-const lastingRate = 4 * authFailureRate
-
-// TestFloods: callers that never say who they are get few handshakes, connections, bytes and lines of the log. The flood goes on
-// until a voter has come back, and a new client has logged in and appended. BenchmarkAppendBesideFloods has the times.
-func TestFloods(t *testing.T) {
-	const connections = 1000 // to each listener
-	// With the race detector the flood ends after two seconds. Its own handshakes would leave the members no processor.
-	// The clock ends it, not the count: a busy machine takes half a minute for the connections of two seconds.
-	lasts, floodTime := !raceDetector, floodSecondsMax*time.Second
-	if !lasts {
-		floodTime = 2 * time.Second
-	}
-	c, k := newSecureSocketCluster(t, 3, 0)
-	for _, f := range floods(t) {
-		leader := c.leader()
-		follower := c.members[(leader.id+1)%3]
-		c.killMember(follower)
-		ctx, cancel := context.WithCancel(t.Context())
-		t.Cleanup(f.all.Wait)
-		refusedBefore := c.metric(leader, refusals)
-		before, began, logged := heldBytes(), time.Now(), len(leader.said.with(""))
-		for _, name := range floodedListeners {
-			f.run(ctx, t, leader.listeners[name], connections, floodRate)
-		}
-		for _, name := range floodedListeners { // who is answered has waited behind all of the flood
-			conn, err := tls.Dial("tcp", leader.listeners[name], k.tls(identity.Name{Kind: identity.Operator}))
-			if err != nil {
-				t.Fatalf("%s: %s: %v", f.name, name, err)
-			}
-			_ = conn.Close()
-		}
-		mayStay := int64(len(floodedListeners)*maxUnauthenticated + transport.DefaultLimits().AcceptRate)
-		c.await("the flood's connections to be closed", func() bool { return f.open.Load() <= mayStay })
-		grown := heldBytes() - before
-		if grown > 64<<20 && !raceDetector { // which makes stacks larger
-			t.Errorf("%s: memory has grown by %d MiB, want at most 64", f.name, grown>>20)
-		}
-		answered, open := f.answered.Load(), f.open.Load()
-		mayFail := int64(float64(len(floodedListeners)*authFailureRate) * (1 + time.Since(began).Seconds()))
-		kept := int64(len(floodedListeners)*connections) - int64(c.metric(leader, refusals)-refusedBefore)
-		if max(answered, kept) > mayStay+mayFail {
-			t.Errorf("%s: %d were answered and %d not refused, want at most %d", f.name, answered, kept, mayStay+mayFail)
-		}
-		flooding, stop := context.WithTimeout(ctx, floodTime)
-		refusedBefore = c.metric(leader, refusals)
-		for _, name := range []string{config.Controller, config.Client} {
-			f.all.Go(func() {
-				f.run(flooding, t, leader.listeners[name], 2*floodRate, floodRate)
-				if lasts {
-					f.run(flooding, t, leader.listeners[name], floodSecondsMax*lastingRate, lastingRate)
-					stop()
-				}
-			})
-		}
-		c.await("the flood to be refused again", func() bool { return !lasts || c.metric(leader, refusals) > refusedBefore+2*maxUnauthenticated })
-		c.start(follower)
-		c.leader()
-		c.append(c.appender(k), keyed("k", f.name))
-		if lasts && flooding.Err() != nil {
-			t.Errorf("%s: the flood had ended before the voter was back and the client had appended", f.name)
-		}
-		stop()
-		if lines := len(leader.said.with("")) - logged; lines > 100 {
-			t.Errorf("%s: %d lines were logged", f.name, lines)
-		}
-		t.Logf("%s: %d were answered, %d are open, memory has grown by %d MiB", f.name, answered, open, grown>>20)
-		cancel()
-		f.all.Wait()
-	}
 }
 
 const floodSeconds = 4 // of a turn

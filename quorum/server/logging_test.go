@@ -9,7 +9,7 @@ import (
 )
 
 // MB-15: a member starts whatever its list of servers says, and says once how that differs from the voters.
-func TestMB15BootstrapServersThatAreNotTheVoters(t *testing.T) {
+func TestBootstrapServersThatAreNotTheVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		c.leader()
@@ -20,7 +20,7 @@ func TestMB15BootstrapServersThatAreNotTheVoters(t *testing.T) {
 		}
 		own, other := c.voters[0].Key.String(), c.voters[2].Key.String()
 		const message = "Bootstrap servers differ from the voters"
-		if said := m.said.with(message); len(said) > 0 {
+		if said := m.logs.with(message); len(said) > 0 {
 			t.Errorf("with the voters themselves: %q", said)
 		}
 		for _, list := range []struct {
@@ -35,10 +35,10 @@ func TestMB15BootstrapServersThatAreNotTheVoters(t *testing.T) {
 		} {
 			c.stop(m)
 			m.bootstrap = list.servers
-			before := len(m.said.with(message))
+			before := len(m.logs.with(message))
 			c.start(m)
 			c.leader()
-			lines := m.said.with(message)[before:]
+			lines := m.logs.with(message)[before:]
 			if len(lines) > 1 || len(lines) == 0 != (list.want == nil) {
 				t.Errorf("with %v: %q", list.servers, lines)
 			}
@@ -57,7 +57,7 @@ func TestMB15BootstrapServersThatAreNotTheVoters(t *testing.T) {
 }
 
 // B-20: a leader that gives up for want of a majority names the voters that went silent, and only then.
-func TestB20SilentVotersAreNamed(t *testing.T) {
+func TestResigningLeaderLogsSilentVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, "controller.quorum.fetch.timeout.ms=500", "controller.quorum.fetch.max.wait.ms=100")
 		const message = "Resigned as leader"
@@ -68,7 +68,7 @@ func TestB20SilentVotersAreNamed(t *testing.T) {
 		}
 		c.lead(other)
 		leader := c.leader()
-		if said := first.said.with(message); len(said) > 0 {
+		if said := first.logs.with(message); len(said) > 0 {
 			t.Errorf("after a handoff: %q", said)
 		}
 		var silent []string
@@ -79,17 +79,17 @@ func TestB20SilentVotersAreNamed(t *testing.T) {
 			}
 		}
 		c.await("the leader to give up", func() bool { s := c.status(leader); return s != nil && s.Role != "Leader" })
-		said := leader.said.with(message)
+		said := leader.logs.with(message)
 		if want := "silent=\"[" + strings.Join(silent, " ") + "]\""; len(said) != 1 || !strings.Contains(said[0], want) {
 			t.Errorf("the leader said %q, want %s", said, want)
 		}
 	})
 }
 
-func TestASoleVoterSaysThatItLeads(t *testing.T) {
+func TestASoleVoterLogsThatItLeads(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newCluster(t, 1, 0).leader()
-		if lines := m.said.with("Changed role"); len(lines) != 1 || !strings.Contains(lines[0], "role=Leader") {
+		if lines := m.logs.with("Changed role"); len(lines) != 1 || !strings.Contains(lines[0], "role=Leader") {
 			t.Errorf("it has logged %q, want one line that it leads", lines)
 		}
 	})

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -13,25 +14,26 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// keeper makes the access files of a cluster.
-type keeper struct {
+// issuer makes the access files of a cluster.
+type issuer struct {
 	t         testing.TB
 	authority *identity.Authority
 	access    identity.Access
-	believed  []byte // ca.crt
+	trusted   []byte // ca.crt
 }
 
 // passwords of the users are their names.
-func newKeeper(t testing.TB) *keeper {
+func newIssuer(t testing.TB) *issuer {
 	t.Helper()
 	authority, err := identity.NewAuthority(testCluster, time.Now())
 	if err != nil {
 		t.Fatal(err)
 	}
-	k := &keeper{t: t, authority: authority, access: identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{}}}
-	k.believed = identity.CertificatePEM(authority.Certificate.Raw)
+	k := &issuer{t: t, authority: authority, access: identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{}}}
+	k.trusted = identity.CertificatePEM(authority.Certificate.Raw)
 	for _, role := range []identity.Role{identity.None, identity.Read, identity.Append, identity.Admin} {
 		keys, err := identity.KeysOf(string(role))
 		if err != nil {
@@ -42,7 +44,7 @@ func newKeeper(t testing.TB) *keeper {
 	return k
 }
 
-func (k *keeper) member(id raft.NodeID) identity.Name {
+func (k *issuer) member(id raft.NodeID) identity.Name {
 	n := identity.Name{Cluster: testCluster, Kind: identity.Voter, Node: int32(id)}
 	if id >= 1000 {
 		n.Kind = identity.Observer
@@ -51,7 +53,7 @@ func (k *keeper) member(id raft.NodeID) identity.Name {
 }
 
 // write writes a member's files, or writes them anew. access.properties comes last.
-func (k *keeper) write(m *testMember) {
+func (k *issuer) write(m *testMember) {
 	k.t.Helper()
 	owner, _ := k.signed(k.member(m.id))
 	dir := filepath.Join(m.cluster.root, "access", fmt.Sprint(m.id))
@@ -59,13 +61,13 @@ func (k *keeper) write(m *testMember) {
 	for _, f := range []struct {
 		name string
 		text []byte
-	}{{MemberFile, owner}, {AuthorityFile, k.believed}, {"access.properties", k.access.Render()}} {
+	}{{MemberFile, owner}, {AuthorityFile, k.trusted}, {"access.properties", k.access.Render()}} {
 		m.cluster.writeFile(filepath.Join(dir, f.name), f.text)
 	}
 }
 
 // signed is a certificate with its key, once for each of the two arguments that others want.
-func (k *keeper) signed(n identity.Name) (certificate, key []byte) {
+func (k *issuer) signed(n identity.Name) (certificate, key []byte) {
 	k.t.Helper()
 	text, err := k.authority.Sign(n, []string{"127.0.0.1"}, time.Now())
 	if err != nil {
@@ -75,16 +77,16 @@ func (k *keeper) signed(n identity.Name) (certificate, key []byte) {
 }
 
 // tls is how somebody of that name speaks to members; without a kind nobody.
-func (k *keeper) tls(n identity.Name) *tls.Config {
+func (k *issuer) tls(n identity.Name) *tls.Config {
 	n.Cluster = testCluster
 	return k.tlsOf(n)
 }
 
 // tlsOf is the same for any cluster.
-func (k *keeper) tlsOf(n identity.Name) *tls.Config {
+func (k *issuer) tlsOf(n identity.Name) *tls.Config {
 	k.t.Helper()
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM(k.believed)
+	roots.AppendCertsFromPEM(k.trusted)
 	c := &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
 	if n.Kind != "" {
 		own, err := tls.X509KeyPair(k.signed(n))
@@ -102,9 +104,9 @@ func insecure(c *tls.Config) *tls.Config {
 	return c
 }
 
-func newSecureCluster(t testing.TB, voters, observers int, extra ...string) (*cluster, *keeper) {
+func newSecureCluster(t testing.TB, voters, observers int, extra ...string) (*cluster, *issuer) {
 	t.Helper()
-	c, k := &cluster{t: t}, newKeeper(t)
+	c, k := &cluster{t: t}, newIssuer(t)
 	c.prepare = k.write
 	c.form(voters, observers, extra...)
 	return c, k
@@ -114,7 +116,7 @@ func login(user, password string) kgo.Opt {
 	return kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism())
 }
 
-func (c *cluster) appender(k *keeper, opts ...kgo.Opt) *kgo.Client {
+func (c *cluster) appender(k *issuer, opts ...kgo.Opt) *kgo.Client {
 	if k != nil {
 		opts = append(opts, c.withTLS(k.tls(identity.Name{})), login("append", "append"))
 	}
@@ -122,10 +124,26 @@ func (c *cluster) appender(k *keeper, opts ...kgo.Opt) *kgo.Client {
 }
 
 // newSecureSocketCluster is newSecureCluster on loopback sockets and the real disk.
-func newSecureSocketCluster(t testing.TB, voters, observers int, extra ...string) (*cluster, *keeper) {
+func newSecureSocketCluster(t testing.TB, voters, observers int, extra ...string) (*cluster, *issuer) {
 	t.Helper()
-	k := newKeeper(t)
+	k := newIssuer(t)
 	c := &cluster{t: t, sockets: true, prepare: k.write}
 	c.form(voters, observers, extra...)
 	return c, k
+}
+
+// reload gives members a new access.properties, and waits until they use it. It is one rename, so each takes over files once.
+func (k *issuer) reload(c *cluster, members ...*testMember) {
+	k.t.Helper()
+	taken := func(m *testMember) int { return len(m.logs.with("Took over new access files")) }
+	before := map[*testMember]int{}
+	for _, m := range members {
+		before[m] = taken(m)
+		if err := vfs.WriteFileAtomic(c.disk, m.access, k.access.Render()); err != nil {
+			k.t.Fatal(err)
+		}
+	}
+	c.await("the members to take their new files", func() bool {
+		return !slices.ContainsFunc(members, func(m *testMember) bool { return taken(m) == before[m] })
+	})
 }

@@ -25,7 +25,7 @@ func (m *testMember) files(ending string) (names []string) {
 
 // ST-27: the configured age of a segment counts: each append that comes later than that goes to a new one. A stop right after
 // such a roll is a clean one, and indexes that lie there, of whatever content, matter to nobody.
-func TestST27SegmentsRollByTheConfiguredAge(t *testing.T) {
+func TestSegmentsRollByTheConfiguredAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const age = 20 * time.Millisecond
 		c := newCluster(t, 1, 0, fmt.Sprintf("metadata.log.segment.ms=%d", age.Milliseconds()))
@@ -55,7 +55,7 @@ func TestST27SegmentsRollByTheConfiguredAge(t *testing.T) {
 				t.Errorf("record %d is %s", n, r.Value)
 			}
 		}
-		if warned := m.said.with("level=WARN"); len(warned) > 0 {
+		if warned := m.logs.with("level=WARN"); len(warned) > 0 {
 			t.Errorf("after a clean stop: %s", warned)
 		}
 		if now := m.files(".log"); !slices.Equal(now[:len(segments)], segments) {

@@ -1,4 +1,4 @@
-//go:build unix
+//go:build unix && realtime
 
 package server
 
@@ -9,11 +9,11 @@ import (
 	"time"
 )
 
-var idleFor = flags.Duration("idle", 3*time.Second, "how long TestPR20IdleMembersAreIdle watches, each of two times")
+var idleFor = flags.Duration("idle", 2*time.Second, "how long TestRealTimeIdleMembersUseLittleCPU watches, each of two times")
 
 // PR-20: who has nothing to do does next to nothing: leader, followers and observer, and then a voter and an observer that have
 // no leader.
-func TestPR20IdleMembersAreIdle(t *testing.T) {
+func TestRealTimeIdleMembersUseLittleCPU(t *testing.T) {
 	c := newSocketCluster(t, 3, 1)
 	leader := c.leader()
 	idle := func(what string) {

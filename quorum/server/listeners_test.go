@@ -1,0 +1,47 @@
+package server
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+)
+
+// PR-35: a member asks nobody for anything before others can reach it: it would win and then be refused. Its listener is three
+// seconds late here; the others go on, and then it joins them.
+func TestMemberListensBeforeItDials(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		m := c.leader()
+		c.killMember(m) // the one with the longest log
+		held := make(chan struct{})
+		var listening, early atomic.Int32
+		m.beforeListening = func(address string) {
+			if address == m.listeners[config.Controller] {
+				<-held
+			}
+			listening.Add(1)
+		}
+		m.beforeDialing = func(string) {
+			if int(listening.Load()) < len(m.listeners) {
+				early.Add(1)
+			}
+		}
+		c.start(m)
+		client := c.client()
+		for until := time.Now().Add(3 * time.Second); time.Now().Before(until); time.Sleep(50 * time.Millisecond) {
+			c.append(client, keyed("k", "v"))
+			if early.Load() > 0 || c.status(m) != nil {
+				t.Fatalf("%d connections were made, status is served %v, before its listener was there", early.Load(), c.status(m) != nil)
+			}
+		}
+		before := c.status(c.members[(int(m.id)+1)%3])
+		close(held)
+		if after := c.status(c.leader()); early.Load() > 0 || after.Epoch != before.Epoch {
+			t.Errorf("%d connections were made before its listeners were there; epoch %d, %d before", early.Load(), after.Epoch, before.Epoch)
+		}
+		c.append(client, keyed("k", "v"))
+	})
+}

@@ -1,0 +1,166 @@
+package server
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+)
+
+// A voter that comes back with an empty disk is somebody else: it follows, and has no vote under its old name (ST-22, ST-24).
+func TestWipedVoterComesBackAsAnObserver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0, "cluster.id="+testCluster)
+		leader := c.leader()
+		client := c.client()
+		c.append(client, keyed("k", "before"))
+		wiped := c.members[0]
+		if wiped == leader {
+			wiped = c.members[1]
+		}
+		before := c.status(wiped)
+		c.killMember(wiped)
+		c.removeAll(wiped.dir)
+		c.start(wiped)
+		c.leader()
+		after := c.status(wiped)
+		if after.IsVoter || after.DirectoryID == before.DirectoryID || after.ClusterID != testCluster {
+			t.Errorf("came back as voter=%v with directory %s (before %s), cluster %s", after.IsVoter, after.DirectoryID, before.DirectoryID, after.ClusterID)
+		}
+		view := c.status(leader)
+		if len(view.Voters) != 3 || len(view.Observers) != 1 || view.Observers[0].NodeID != int32(wiped.id) {
+			t.Errorf("the leader sees voters %+v and observers %+v", view.Voters, view.Observers)
+		}
+		c.append(client, keyed("k", "after"))
+		if got := c.readAll(2); string(got[1].Value) != "after" {
+			t.Errorf("read %v", got)
+		}
+	})
+}
+
+// ST-23: two of three voters lose their disks. The two empty ones, which agree that there is nothing, never make a quorum; the
+// third keeps what it has and its epoch, without a leader; and with one of the disks back all is well.
+func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const timeout = 500 * time.Millisecond
+		var mu sync.Mutex
+		dialled := map[string]int{} // how often, by address
+		c := &cluster{t: t}
+		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			mu.Lock()
+			dialled[address]++
+			mu.Unlock()
+			return c.connect(ctx, network, address)
+		}
+		c.form(3, 0, "cluster.id="+testCluster, fmt.Sprintf("controller.quorum.fetch.timeout.ms=%d", timeout.Milliseconds()),
+			fmt.Sprintf("controller.quorum.election.timeout.ms=%d", timeout.Milliseconds()), "controller.quorum.fetch.max.wait.ms=100")
+		c.leader()
+		c.append(c.client(), keyed("k", "v"))
+		c.leader()
+		survivor, lost := c.members[0], c.members[1:]
+		for _, m := range lost {
+			c.killMember(m)
+			c.copyDir(m.dir, m.dir+"-lost")
+			c.removeAll(m.dir)
+		}
+		mu.Lock()
+		clear(dialled)
+		mu.Unlock()
+		// If the first of the two died as the leader, the other may have voted for the survivor before it died as well. That vote
+		// counts, and the survivor may stand for election with it. Who dials a dead voter has read all that it had sent; who does
+		// so again has acted on that, too.
+		alone := func() bool {
+			mu.Lock()
+			defer mu.Unlock()
+			return !slices.ContainsFunc(lost, func(m *testMember) bool { return dialled[m.listeners[config.Controller]] < 2 })
+		}
+		c.await("the survivor to ask in vain, and to stand for nothing", func() bool {
+			if !alone() {
+				return false
+			}
+			s := c.status(survivor)
+			return s != nil && s.Role != "Follower" && s.Role != "Leader" && s.Role != "Candidate"
+		})
+		before := c.status(survivor)
+		for _, m := range lost {
+			c.start(m)
+			c.await("a member on an empty disk", func() bool { return c.status(m) != nil })
+		}
+		for until := time.Now().Add(6 * timeout); time.Now().Before(until); time.Sleep(timeout / 20) { // for what must not happen
+			for _, m := range c.members {
+				s := c.status(m)
+				if s == nil || s.Role == "Leader" || s.Role == "Candidate" || m != survivor && (s.IsVoter || s.LogEndOffset > 0) {
+					t.Fatalf("member %d after a majority has lost its disks: %+v", m.id, s)
+				}
+			}
+		}
+		if s := c.status(survivor); !s.IsVoter || s.LogEndOffset != before.LogEndOffset || s.Epoch > before.Epoch+1 {
+			t.Errorf("the survivor's log ends at %d in epoch %d, before at %d in %d", s.LogEndOffset, s.Epoch, before.LogEndOffset, before.Epoch)
+		}
+		found := lost[0]
+		c.killMember(found)
+		found.dir += "-lost"
+		c.start(found)
+		c.leader()
+		if got := c.readAll(1); string(got[0].Value) != "v" {
+			t.Errorf("read %v", got)
+		}
+	})
+}
+
+// ST-25: a voter that was removed is started again on its old directory, by whose log it may still be a voter. It observes, and
+// catches up; nobody has to elect.
+func TestOldDirectoryOfARemovedVoter(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 3, 0)
+		c.leader()
+		m := c.join(3)
+		c.add(m, "0 1 2 3")
+		client := c.client()
+		c.append(client, keyed("k", "as a voter"))
+		c.stop(m) // it does not see its removal
+		c.remove(m, "0 1 2")
+		c.append(client, keyed("k", "without it"))
+		leader := c.leader()
+		before := c.status(leader)
+		c.start(m)
+		c.leader()
+		c.await("it to know that it observes", func() bool {
+			s := c.status(m)
+			return s != nil && s.Role == "Follower" && !s.IsVoter && voterIDs(s) == "0 1 2" && s.HighWatermark >= before.HighWatermark
+		})
+		if after := c.status(leader); after.Role != "Leader" || after.Epoch != before.Epoch || voterIDs(after) != "0 1 2" {
+			t.Errorf("node %d is %s of epoch %d with voters %s, was Leader of %d", leader.id, after.Role, after.Epoch, voterIDs(after), before.Epoch)
+		}
+		if view := c.status(leader); len(view.Observers) != 1 || view.Observers[0].NodeID != 3 {
+			t.Errorf("the leader sees observers %+v", view.Observers)
+		}
+	})
+}
+
+func TestEmptyDirectoryIsNotFormattedWithoutClusterID(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		m := c.leader()
+		c.stop(m)
+		c.removeAll(m.dir)
+		c.start(m)
+		err := c.wait(m)
+		fatal, ok := errors.AsType[*Fatal](err)
+		if !ok || fatal.Token != NotFormatted || !strings.Contains(fatal.Message, "quorum format") {
+			t.Errorf("ended with %v, want NOT_FORMATTED and the way out", err)
+		}
+		if _, err := storage.ReadMeta(c.disk, m.dir); err == nil {
+			t.Error("the directory is formatted now")
+		}
+	})
+}

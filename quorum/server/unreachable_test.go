@@ -1,0 +1,252 @@
+package server
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
+)
+
+// PR-25: the leader stops dead, without an end of any connection, and another process takes its place, at its name but at
+// another address. Of the two other voters one is down, so that it takes the one that is left and the newcomer to go on: who
+// waits for an answer of the dead address has to look the name up again. Both lead and follow again within six seconds.
+func TestReplacedLeaderAtAnotherAddress(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var moved atomic.Bool
+		var asked atomic.Int32 // for the name, after the move
+		c := &cluster{t: t}
+		old := &hungHost{cluster: c}
+		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			switch {
+			case address != c.members[0].listeners[config.Controller]:
+			case moved.Load():
+				asked.Add(1)
+			default:
+				return old.dial(ctx, network, address)
+			}
+			return c.connect(ctx, network, address)
+		}
+		t.Cleanup(old.close)
+		c.form(3, 0)
+		leader := c.members[0]
+		leader.dial = old.dial
+		c.killMember(leader) // and from now on what it dials hangs with it
+		c.start(leader)
+		c.lead(leader)
+		c.killMember(c.members[2])
+		client := c.client()
+		c.append(client, keyed("k", "before"))
+		before := c.status(leader)
+
+		began := time.Now()
+		old.hangs.Store(true)
+		c.killMember(leader)
+		leader.dial = nil
+		moved.Store(true)
+		c.start(leader)
+		after := c.status(c.leader())
+		c.append(client, keyed("k", "after"))
+		took := time.Since(began)
+		t.Logf("whole again after %v, epoch %d to %d, the name was looked up %d times", took, before.Epoch, after.Epoch, asked.Load())
+		if asked.Load() == 0 {
+			t.Error("nobody looked the name up again")
+		}
+		c.await("the Fetch of the other voter to be given up", func() bool { return old.left.Load() > 0 })
+		if took >= 6*time.Second {
+			t.Errorf("the quorum was back after %v, want less than 6 s", took)
+		}
+	})
+}
+
+// hungHost passes connections on until it hangs. Then nothing passes any more, and no end of a connection either.
+type hungHost struct {
+	cluster *cluster
+	hangs   atomic.Bool
+	left    atomic.Int32 // connections that were given up from outside since it hangs
+	mu      sync.Mutex
+	conns   []net.Conn
+	copies  sync.WaitGroup
+}
+
+func (h *hungHost) dial(ctx context.Context, network, address string) (net.Conn, error) {
+	l, err := h.cluster.listen(ctx, "tcp", "127.0.0.1:0")
+	if err != nil {
+		return nil, err
+	}
+	defer l.Close()
+	outside, err := h.cluster.connect(ctx, network, l.Addr().String())
+	if err != nil {
+		return nil, err
+	}
+	inside, err := l.Accept()
+	if err == nil && !h.hangs.Load() {
+		var host net.Conn
+		if host, err = h.cluster.connect(ctx, network, address); err == nil {
+			h.keep(host)
+			h.copies.Go(func() { h.pass(inside, host) })
+			h.copies.Go(func() { h.pass(host, inside) })
+		}
+	}
+	if err != nil {
+		outside.Close()
+		return nil, err
+	}
+	h.keep(inside)
+	return outside, nil
+}
+
+func (h *hungHost) keep(c net.Conn) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.conns = append(h.conns, c)
+}
+
+// pass copies until the host hangs. From then on it reads what comes from outside, to see the end of it.
+func (h *hungHost) pass(to, from net.Conn) {
+	buf := make([]byte, 32<<10)
+	for {
+		n, err := from.Read(buf)
+		hangs := h.hangs.Load()
+		switch {
+		case err == nil && !hangs:
+			_, _ = to.Write(buf[:n]) // an error comes up where it is read
+		case err != nil && !hangs:
+			to.Close()
+			return
+		case err != nil:
+			h.left.Add(1)
+			return
+		}
+	}
+}
+
+func (h *hungHost) close() {
+	h.mu.Lock()
+	for _, c := range h.conns {
+		c.Close()
+	}
+	h.mu.Unlock()
+	h.copies.Wait()
+}
+
+// PR-24: a voter that takes every connection and reads nothing starves nobody: the others lead, follow and commit as before.
+func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := memnet.New(time.Millisecond)
+		hole, err := memory.Listen(t.Context(), "tcp", "127.0.0.1:0")
+		if err != nil {
+			t.Fatal(err)
+		}
+		var taken []net.Conn
+		var swallowed atomic.Int32
+		var taking sync.WaitGroup
+		taking.Go(func() {
+			for {
+				conn, err := hole.Accept()
+				if err != nil {
+					return
+				}
+				taken = append(taken, conn)
+				swallowed.Add(1)
+			}
+		})
+		var silent atomic.Pointer[string] // address
+		c := &cluster{t: t, net: memory, dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			if s := silent.Load(); s != nil && *s == address {
+				address = hole.Addr().String()
+			}
+			return memory.Dial(ctx, network, address)
+		}}
+		t.Cleanup(func() {
+			hole.Close()
+			taking.Wait()
+			for _, conn := range taken {
+				conn.Close()
+			}
+		})
+		// Who waits for the silent voter waits for all of this: long enough that a busy machine is not mistaken for it.
+		const timeout = 4 * time.Second
+		c.form(3, 0, fmt.Sprintf("controller.quorum.request.timeout.ms=%d", timeout.Milliseconds()),
+			fmt.Sprintf("controller.quorum.fetch.timeout.ms=%d", timeout.Milliseconds()))
+		leader := c.leader()
+		before := c.status(leader)
+		m := c.members[0]
+		if m == leader {
+			m = c.members[1]
+		}
+		silent.Store(new(m.listeners[config.Controller]))
+		c.killMember(m)
+		l := c.load(2)
+		c.awaitProgress()
+		for until := time.Now().Add(2 * timeout); time.Now().Before(until); { // longer than any timeout, check-quorum's too
+			c.awaitProgress()
+		}
+		gap := l.end()
+		if s := c.status(leader); s.Role != "Leader" || s.Epoch != before.Epoch {
+			t.Errorf("%s of epoch %d, was Leader of %d", s.Role, s.Epoch, before.Epoch)
+		}
+		if swallowed.Load() == 0 {
+			t.Error("nobody spoke to the silent voter: the test shows nothing")
+		}
+		if gap > timeout/2 {
+			t.Errorf("longest gap without an acknowledged append is %v: somebody waited for the silent voter", gap)
+		}
+	})
+}
+
+// Names that come late, as they do when a whole cluster boots: first there are none, then the name server is ill. No
+// member gives up, none says it is ready, and the quorum forms as soon as the names are there.
+func TestQuorumFormsWhenDNSComesLate(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const absent, ill, there = 0, 1, 2
+		var names, asked atomic.Int32
+		c := &cluster{t: t}
+		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			asked.Add(1)
+			switch names.Load() {
+			case absent:
+				return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: address, IsNotFound: true}}
+			case ill:
+				return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "server misbehaving", Name: address, IsTemporary: true}}
+			}
+			return c.connect(ctx, network, address)
+		}
+		c.form(3, 1)
+		for _, state := range []int32{absent, ill} {
+			names.Store(state)
+			already := asked.Load()
+			c.await("members to go on asking", func() bool { return asked.Load() > already+40 })
+			for _, m := range c.members {
+				if code, why := c.health(m, "/readyz"); code != http.StatusServiceUnavailable {
+					t.Errorf("member %d: /readyz answers %d %q without names, want 503", m.id, code, why)
+				}
+				select {
+				case <-m.stopped:
+					t.Fatalf("member %d ended: %v", m.id, m.err)
+				default:
+				}
+			}
+		}
+
+		names.Store(there)
+		began := time.Now()
+		c.leader()
+		c.await("every member to be ready", func() bool {
+			for _, m := range c.members {
+				if code, _ := c.health(m, "/readyz"); code != http.StatusOK {
+					return false
+				}
+			}
+			return true
+		})
+		t.Logf("ready %s after the names came", time.Since(began))
+	})
+}
