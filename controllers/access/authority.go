@@ -52,7 +52,7 @@ func (a *authority) parse() error {
 		return err
 	}
 	a.certificate = all[0]
-	if key, _ := identity.SplitOwner([]byte(a.PEM)); len(key) > 0 {
+	if key, _ := identity.SplitKeyPair([]byte(a.PEM)); len(key) > 0 {
 		a.signs, err = identity.ReadAuthority([]byte(a.PEM))
 	}
 	return err
@@ -60,7 +60,7 @@ func (a *authority) parse() error {
 
 // madeBefore reports whether the time t from the spec has passed and the CA was created before it.
 func (a *authority) madeBefore(t *metav1.Time, now time.Time) bool {
-	return t != nil && !t.After(now) && identity.Made(a.certificate).Before(t.Truncate(time.Second))
+	return t != nil && !t.After(now) && identity.IssuedAt(a.certificate).Before(t.Truncate(time.Second))
 }
 
 func (f Facts) distrusts(a *authority) bool {
@@ -88,7 +88,7 @@ func (r *Record) lostKey() bool {
 
 // graceEnds is the time when members switch away from a CA whose key is lost.
 func (r *Record) graceEnds() time.Time {
-	return identity.Made(r.newest().certificate).Add(lostKeyGrace)
+	return identity.IssuedAt(r.newest().certificate).Add(lostKeyGrace)
 }
 
 // urgent reports whether a CA is distrusted. Its stolen key remains usable until the rotation
@@ -151,7 +151,7 @@ func (r *Record) addAuthority(now time.Time) error {
 	if !r.empty() {
 		r.Phase = introducing
 		if old := r.newest().signs; old != nil {
-			if vouched, err = old.Vouch(signs); err != nil {
+			if vouched, err = old.CrossSign(signs); err != nil {
 				return err
 			}
 		}
@@ -200,14 +200,14 @@ func (r *Record) caBundle() []byte {
 func (r *Record) certify(has []byte, name identity.Name, hosts []string, now time.Time) ([]byte, error) {
 	signer := r.signer()
 	var own []byte
-	if _, chain, err := identity.ReadOwner(has); err == nil && identity.Names(chain[0], name, hosts) {
+	if _, chain, err := identity.ReadKeyPair(has); err == nil && identity.Names(chain[0], name, hosts) {
 		c := chain[0]
 		if r.lostKey() && now.Before(c.NotAfter) {
 			return has, nil
 		}
 		// A certificate cannot outlive its CA, so renewing one that expires with the CA gains nothing.
 		if bytes.Equal(c.AuthorityKeyId, signer.certificate.SubjectKeyId) && (!due(c, now) || c.NotAfter.Equal(signer.certificate.NotAfter)) {
-			key, _ := identity.SplitOwner(has)
+			key, _ := identity.SplitKeyPair(has)
 			own = slices.Concat(key, identity.CertificatePEM(c.Raw))
 		}
 	}

@@ -99,7 +99,7 @@ func (f *certificateFlags) keepPermissions(k *keyring) {
 		f.role = string(account.Role)
 	}
 	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberDirPrefix, f.node), server.MemberFile), config.MaxBytes) // a new one has none
-	if _, chain, err := identity.ReadOwner(text); err == nil && !f.given("observer") {
+	if _, chain, err := identity.ReadKeyPair(text); err == nil && !f.given("observer") {
 		name, _ := identity.NameOf(chain[0])
 		f.observer = name.Kind == identity.Observer
 	}

@@ -206,7 +206,7 @@ func TestARenewalGivesNoNewRights(t *testing.T) {
 			t.Errorf("%q: %s%s, %s: %v; want the role %s", step.flags, stdout, stderr, adminProperties, err, step.role)
 		}
 		text, _ := os.ReadFile(filepath.Join(dir, "member-3", identity.MemberFile))
-		_, chain, err := identity.ReadOwner(text)
+		_, chain, err := identity.ReadKeyPair(text)
 		if err != nil {
 			t.Fatal(err)
 		}

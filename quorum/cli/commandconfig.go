@@ -137,7 +137,7 @@ func (c *commandConfig) certificate(t *tls.Config) error {
 	if err != nil || text == nil {
 		return err
 	}
-	key, chain, err := identity.ReadOwner(text)
+	key, chain, err := identity.ReadKeyPair(text)
 	if errors.Is(err, identity.ErrEncryptedKey) {
 		return fmt.Errorf("%s: %w: take the password off it with: openssl pkcs8 -in key.pem -out plain.pem", where, err)
 	}

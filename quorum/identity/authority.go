@@ -20,8 +20,8 @@ import (
 // How long certificates are good for. All of them begin an hour in the past: clocks differ.
 const (
 	AuthorityYears = 10
-	OwnerYears     = 1
-	early          = time.Hour
+	LeafYears      = 1
+	backdate       = time.Hour
 )
 
 // Authority signs the certificates of one quorum.
@@ -41,8 +41,8 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	}
 	template := &x509.Certificate{
 		// Each has a subject of its own: a certificate whose issuer is its subject is taken for the end of a chain.
-		Subject:               pkix.Name{CommonName: authorityOf + cluster, SerialNumber: rand.Text()[:12]},
-		NotBefore:             now.Add(-early),
+		Subject:               pkix.Name{CommonName: caNamePrefix + cluster, SerialNumber: rand.Text()[:12]},
+		NotBefore:             now.Add(-backdate),
 		NotAfter:              now.AddDate(AuthorityYears, 0, 0),
 		KeyUsage:              x509.KeyUsageCertSign | x509.KeyUsageCRLSign,
 		BasicConstraintsValid: true,
@@ -58,7 +58,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 
 // ReadAuthority reads what PEM has written.
 func ReadAuthority(text []byte) (*Authority, error) {
-	key, chain, err := ReadOwner(text)
+	key, chain, err := ReadKeyPair(text)
 	if err != nil {
 		return nil, err
 	}
@@ -68,15 +68,15 @@ func ReadAuthority(text []byte) (*Authority, error) {
 	return &Authority{chain[0], key}, nil
 }
 
-const authorityOf = "quorum "
+const caNamePrefix = "quorum "
 
 // Cluster is the id of its quorum.
 func (a *Authority) Cluster() string {
-	return strings.TrimPrefix(a.Certificate.Subject.CommonName, authorityOf)
+	return strings.TrimPrefix(a.Certificate.Subject.CommonName, caNamePrefix)
 }
 
 // PEM is the key and the certificate. Whoever has it can be anybody in the quorum.
-func (a *Authority) PEM() ([]byte, error) { return ownerPEM(a.key, a.Certificate.Raw) }
+func (a *Authority) PEM() ([]byte, error) { return keyPairPEM(a.key, a.Certificate.Raw) }
 
 // Sign makes a key and a certificate for somebody, as one text in PEM. Hosts are names and addresses under which others reach
 // a member.
@@ -90,8 +90,8 @@ func (a *Authority) Sign(name Name, hosts []string, now time.Time) ([]byte, erro
 	}
 	template := &x509.Certificate{
 		Subject:     pkix.Name{CommonName: name.String()[len(scheme)+len(name.Cluster)+1:]},
-		NotBefore:   now.Add(-early),
-		NotAfter:    earlier(now.AddDate(OwnerYears, 0, 0), a.Certificate.NotAfter),
+		NotBefore:   now.Add(-backdate),
+		NotAfter:    earlier(now.AddDate(LeafYears, 0, 0), a.Certificate.NotAfter),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 		URIs:        []*url.URL{uri},
@@ -108,12 +108,12 @@ func (a *Authority) Sign(name Name, hosts []string, now time.Time) ([]byte, erro
 	if err != nil {
 		return nil, fmt.Errorf("certificate of %s: %w", name, err)
 	}
-	return ownerPEM(key, der)
+	return keyPairPEM(key, der)
 }
 
-// Vouch makes a second certificate, in PEM, for the authority that follows this one. It lets those who believe only this one
+// CrossSign makes a second certificate, in PEM, for the authority that follows this one. It lets those who believe only this one
 // believe what the next one signs.
-func (a *Authority) Vouch(next *Authority) ([]byte, error) {
+func (a *Authority) CrossSign(next *Authority) ([]byte, error) {
 	template := *next.Certificate
 	template.SerialNumber = nil // a new one
 	der, err := x509.CreateCertificate(rand.Reader, &template, a.Certificate, template.PublicKey, a.key)
@@ -123,8 +123,8 @@ func (a *Authority) Vouch(next *Authority) ([]byte, error) {
 	return CertificatePEM(der), nil
 }
 
-// Made is when a certificate of this package was made, to the second.
-func Made(c *x509.Certificate) time.Time { return c.NotBefore.Add(early) }
+// IssuedAt is when a certificate of this package was made, to the second.
+func IssuedAt(c *x509.Certificate) time.Time { return c.NotBefore.Add(backdate) }
 
 // Names reports whether a certificate is one that Sign made for this name and these hosts.
 func Names(c *x509.Certificate, name Name, hosts []string) bool {
@@ -151,7 +151,7 @@ func earlier(a, b time.Time) time.Time {
 	return b
 }
 
-func ownerPEM(key crypto.Signer, certificate []byte) ([]byte, error) {
+func keyPairPEM(key crypto.Signer, certificate []byte) ([]byte, error) {
 	der, err := x509.MarshalPKCS8PrivateKey(key)
 	if err != nil {
 		return nil, err
@@ -165,8 +165,8 @@ func CertificatePEM(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// ReadOwner reads a key and the certificates for it, the owner's first. The errors never quote the text.
-func ReadOwner(text []byte) (crypto.Signer, []*x509.Certificate, error) {
+// ReadKeyPair reads a key and the certificates for it, the owner's first. The errors never quote the text.
+func ReadKeyPair(text []byte) (crypto.Signer, []*x509.Certificate, error) {
 	var key crypto.Signer
 	for rest := text; ; {
 		var block *pem.Block

@@ -60,7 +60,7 @@ func (u UserFiles) Render() map[string][]byte {
 		files["bootstrap.servers"] = []byte(strings.Join(u.Bootstrap, ","))
 	}
 	if u.Own != nil {
-		key, certificate := SplitOwner(u.Own)
+		key, certificate := SplitKeyPair(u.Own)
 		files[KeyFile], files[CertificateFile] = key, certificate
 		files[AdminFile] = []byte("security.protocol=SSL\n" + trust + "ssl.keystore.type=PEM\n" +
 			property("ssl.keystore.key", key) + property("ssl.keystore.certificate.chain", certificate))
@@ -73,8 +73,8 @@ func property(key string, value []byte) string {
 	return key + "=" + strings.NewReplacer(`\`, `\\`, "\n", `\n`).Replace(string(bytes.TrimSpace(value))) + "\n"
 }
 
-// SplitOwner cuts what Sign has made into the key and what follows it.
-func SplitOwner(text []byte) (key, certificates []byte) {
+// SplitKeyPair cuts what Sign has made into the key and what follows it.
+func SplitKeyPair(text []byte) (key, certificates []byte) {
 	key, _, _ = bytes.Cut(text, []byte("-----BEGIN CERTIFICATE-----"))
 	return key, text[len(key):]
 }

@@ -49,7 +49,7 @@ func signed(t *testing.T, by *Authority, n Name, at time.Time, hosts ...string) 
 	if err != nil {
 		t.Fatal(err)
 	}
-	_, chain, err := ReadOwner(text)
+	_, chain, err := ReadKeyPair(text)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +126,7 @@ func TestOwnersAreReadWithCare(t *testing.T) {
 		"its private key cannot be read":   "-----BEGIN EC PRIVATE KEY-----\nAAAA\n-----END EC PRIVATE KEY-----\n",
 		"its private key is encrypted":     "-----BEGIN ENCRYPTED PRIVATE KEY-----\nAAAA\n-----END ENCRYPTED PRIVATE KEY-----\n",
 	} {
-		if _, _, err := ReadOwner([]byte(text)); err == nil || !strings.HasPrefix(err.Error(), what) {
+		if _, _, err := ReadKeyPair([]byte(text)); err == nil || !strings.HasPrefix(err.Error(), what) {
 			t.Errorf("got %v, want %s…", err, what)
 		}
 	}

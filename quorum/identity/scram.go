@@ -76,12 +76,12 @@ var ErrLogin = errors.New("authentication failed: wrong user or password")
 type Login struct {
 	User string // who wants to log in
 
-	theirs string // the client's part of the nonce
-	nonce  string // of both sides; empty: nothing has come yet
-	header string // of the client's first message (gs2-header)
-	bare   string // what stood behind it
-	first  string // the answer to it
-	keys   Keys
+	clientNonce string // the client's part of the nonce
+	nonce       string // of both sides; empty: nothing has come yet
+	header      string // of the client's first message (gs2-header)
+	clientFirst string // what stood behind it
+	serverFirst string // the answer to it
+	keys        Keys
 }
 
 // noBinding begins the header: the login is not bound to the connection.
@@ -117,15 +117,15 @@ func (l *Login) begin(message []byte, nonce string, find func(string) (Keys, boo
 	if l.keys, ok = find(l.User); !ok {
 		return nil, ErrLogin
 	}
-	l.header, l.bare, l.theirs, l.nonce = noBinding+onBehalf+",", bare, theirs, theirs+nonce
-	l.first = fmt.Sprintf("r=%s,s=%s,i=%d", l.nonce, base64.StdEncoding.EncodeToString(l.keys.Salt), l.keys.Iterations)
-	return []byte(l.first), nil
+	l.header, l.clientFirst, l.clientNonce, l.nonce = noBinding+onBehalf+",", bare, theirs, theirs+nonce
+	l.serverFirst = fmt.Sprintf("r=%s,s=%s,i=%d", l.nonce, base64.StdEncoding.EncodeToString(l.keys.Salt), l.keys.Iterations)
+	return []byte(l.serverFirst), nil
 }
 
 // finish checks the client's proof. The answer proves to the client that this side knows the keys.
 func (l *Login) finish(message []byte) ([]byte, error) {
 	at := bytes.LastIndex(message, []byte(",p="))
-	if l.first == "" || at < 0 {
+	if l.serverFirst == "" || at < 0 {
 		return nil, ErrLogin
 	}
 	without := string(message[:at])
@@ -135,11 +135,11 @@ func (l *Login) finish(message []byte) ([]byte, error) {
 		return nil, ErrLogin
 	}
 	// librdkafka before 2.6.1 says its own part twice.
-	if nonce := attributes[1]; nonce != "r="+l.nonce && nonce != "r="+l.theirs+l.nonce {
+	if nonce := attributes[1]; nonce != "r="+l.nonce && nonce != "r="+l.clientNonce+l.nonce {
 		return nil, ErrLogin
 	}
-	all := l.bare + "," + l.first + "," + without
-	l.first = "" // one proof for each nonce
+	all := l.clientFirst + "," + l.serverFirst + "," + without
+	l.serverFirst = "" // one proof for each nonce
 	key := make([]byte, sha512.Size)
 	for keys := &l.keys; keys != nil; keys = keys.Former {
 		subtle.XORBytes(key, proof, mac(keys.Stored, all))

@@ -12,7 +12,7 @@ const (
 	ByAdmin                   // the operator, or a user with that role
 	ByAppender                // a user with that role
 	ByReader                  // likewise
-	ByStranger                // somebody by TLS who has not logged in, or whose role is none
+	ByAnonymous               // somebody by TLS who has not logged in, or whose role is none
 	ByPlain                   // somebody without TLS, where members speak TLS with each other and clients need not
 	callerCount = iota
 )
@@ -22,11 +22,11 @@ type Verdict uint8
 
 // The verdicts.
 const (
-	Shut Verdict = iota // the connection is closed: no honest program of that caller asks this
-	Deny                // the answer is an error that programs show to people
-	Self                // Okay if it speaks for the member of the certificate, else Shut
-	Free                // Okay if it speaks for no voter, else Shut
-	Okay
+	Close    Verdict = iota // the connection is closed: no honest program of that caller asks this
+	Deny                    // the answer is an error that programs show to people
+	Self                    // Okay if it speaks for the member of the certificate, else Shut
+	NonVoter                // Allow if it speaks for no voter, else Shut
+	Allow
 )
 
 // Listener is where a request comes in. HEALTH is open to all.
@@ -53,61 +53,61 @@ func Decide(at Listener, request int16, by Caller) Verdict { return table[at][re
 var table = [...]map[int16][callerCount]Verdict{
 	Controller: {
 		//                      voter observer admin append read stranger plain
-		wire.ApiVersions:      {Self, Self, Okay, Okay, Okay, Okay, Free},
-		wire.DescribeCluster:  {Okay, Okay, Okay, Deny, Deny, Deny, Okay},
-		wire.DescribeQuorum:   {Okay, Okay, Okay, Deny, Deny, Deny, Okay},
-		wire.Fetch:            {Self, Self, Shut, Shut, Shut, Shut, Free},
-		wire.FetchSnapshot:    {Self, Self, Shut, Shut, Shut, Shut, Free},
-		wire.Vote:             {Self, Shut, Shut, Shut, Shut, Shut, Shut},
-		wire.BeginQuorumEpoch: {Self, Shut, Shut, Shut, Shut, Shut, Shut},
-		wire.EndQuorumEpoch:   {Self, Shut, Shut, Shut, Shut, Shut, Shut},
-		wire.UpdateRaftVoter:  {Self, Shut, Shut, Shut, Shut, Shut, Shut},
-		wire.AddRaftVoter:     {Self, Shut, Okay, Deny, Deny, Deny, Okay}, // a member adds itself with auto.join
-		wire.RemoveRaftVoter:  {Self, Shut, Okay, Deny, Deny, Deny, Okay},
-		wire.UpdateFeatures:   {Shut, Shut, Okay, Deny, Deny, Deny, Okay},
+		wire.ApiVersions:      {Self, Self, Allow, Allow, Allow, Allow, NonVoter},
+		wire.DescribeCluster:  {Allow, Allow, Allow, Deny, Deny, Deny, Allow},
+		wire.DescribeQuorum:   {Allow, Allow, Allow, Deny, Deny, Deny, Allow},
+		wire.Fetch:            {Self, Self, Close, Close, Close, Close, NonVoter},
+		wire.FetchSnapshot:    {Self, Self, Close, Close, Close, Close, NonVoter},
+		wire.Vote:             {Self, Close, Close, Close, Close, Close, Close},
+		wire.BeginQuorumEpoch: {Self, Close, Close, Close, Close, Close, Close},
+		wire.EndQuorumEpoch:   {Self, Close, Close, Close, Close, Close, Close},
+		wire.UpdateRaftVoter:  {Self, Close, Close, Close, Close, Close, Close},
+		wire.AddRaftVoter:     {Self, Close, Allow, Deny, Deny, Deny, Allow}, // a member adds itself with auto.join
+		wire.RemoveRaftVoter:  {Self, Close, Allow, Deny, Deny, Deny, Allow},
+		wire.UpdateFeatures:   {Close, Close, Allow, Deny, Deny, Deny, Allow},
 	},
 	Client: {
 		//                            voter observer admin append read stranger plain
-		wire.ApiVersions:            {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.SaslHandshake:          {Okay, Okay, Okay, Okay, Okay, Okay, Shut},
-		wire.SaslAuthenticate:       {Okay, Okay, Okay, Okay, Okay, Okay, Shut},
-		wire.Metadata:               {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.DescribeCluster:        {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.DescribeQuorum:         {Okay, Okay, Okay, Okay, Okay, Deny, Okay},
-		wire.DescribeConfigs:        {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.DescribeLogDirs:        {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.Fetch:                  {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.ListOffsets:            {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.OffsetForLeaderEpoch:   {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.Produce:                {Deny, Deny, Okay, Okay, Deny, Deny, Okay},
-		wire.InitProducerID:         {Okay, Okay, Okay, Okay, Deny, Deny, Okay},
-		wire.FindCoordinator:        {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.JoinGroup:              {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.SyncGroup:              {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.Heartbeat:              {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.LeaveGroup:             {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.ConsumerGroupHeartbeat: {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.OffsetCommit:           {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.OffsetFetch:            {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.ListGroups:             {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.DescribeGroups:         {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.ConsumerGroupDescribe:  {Deny, Deny, Okay, Okay, Okay, Deny, Okay},
-		wire.DeleteGroups:           {Deny, Deny, Okay, Deny, Deny, Deny, Okay}, // these two change what others have
-		wire.OffsetDelete:           {Deny, Deny, Okay, Deny, Deny, Deny, Okay},
+		wire.ApiVersions:            {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.SaslHandshake:          {Allow, Allow, Allow, Allow, Allow, Allow, Close},
+		wire.SaslAuthenticate:       {Allow, Allow, Allow, Allow, Allow, Allow, Close},
+		wire.Metadata:               {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.DescribeCluster:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.DescribeQuorum:         {Allow, Allow, Allow, Allow, Allow, Deny, Allow},
+		wire.DescribeConfigs:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.DescribeLogDirs:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.Fetch:                  {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.ListOffsets:            {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.OffsetForLeaderEpoch:   {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.Produce:                {Deny, Deny, Allow, Allow, Deny, Deny, Allow},
+		wire.InitProducerID:         {Allow, Allow, Allow, Allow, Deny, Deny, Allow},
+		wire.FindCoordinator:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.JoinGroup:              {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.SyncGroup:              {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.Heartbeat:              {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.LeaveGroup:             {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.ConsumerGroupHeartbeat: {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.OffsetCommit:           {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.OffsetFetch:            {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.ListGroups:             {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.DescribeGroups:         {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.ConsumerGroupDescribe:  {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
+		wire.DeleteGroups:           {Deny, Deny, Allow, Deny, Deny, Deny, Allow}, // these two change what others have
+		wire.OffsetDelete:           {Deny, Deny, Allow, Deny, Deny, Deny, Allow},
 		// Nobody can do these here. The answer says why, and what to do instead.
-		wire.CreateTopics:      {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.DeleteTopics:      {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.CreatePartitions:  {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.AlterConfigs:      {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.AlterConfigsByKey: {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.DescribeACLs:      {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.CreateACLs:        {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.DeleteACLs:        {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.AddRaftVoter:      {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.RemoveRaftVoter:   {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
-		wire.UpdateFeatures:    {Okay, Okay, Okay, Okay, Okay, Okay, Okay},
+		wire.CreateTopics:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.DeleteTopics:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.CreatePartitions:  {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.AlterConfigs:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.AlterConfigsByKey: {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.DescribeACLs:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.CreateACLs:        {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.DeleteACLs:        {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.AddRaftVoter:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.RemoveRaftVoter:   {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
+		wire.UpdateFeatures:    {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
 	},
 	Administration: {
-		HTTP: {Deny, Deny, Okay, Deny, Deny, Deny, Okay},
+		HTTP: {Deny, Deny, Allow, Deny, Deny, Deny, Allow},
 	},
 }

@@ -41,8 +41,8 @@ const (
 	AuthorityFile = identity.AuthorityFile
 )
 
-// accessEvery is how often a member looks whether its files are others.
-const accessEvery = time.Second
+// accessPollInterval is how often a member looks whether its files are others.
+const accessPollInterval = time.Second
 
 // errAccess begins why somebody is turned away.
 var errAccess = errors.New("no access")
@@ -89,7 +89,7 @@ func (s *server) parseAccess(files [3][]byte) (*access, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", names[0], err)
 	}
-	key, chain, err := identity.ReadOwner(files[1])
+	key, chain, err := identity.ReadKeyPair(files[1])
 	if err == nil {
 		a.name, err = identity.NameOf(chain[0])
 	}
@@ -104,15 +104,15 @@ func (s *server) parseAccess(files [3][]byte) (*access, error) {
 	if a.trust.Authorities, err = identity.ReadCertificates(files[2]); err != nil {
 		return nil, fmt.Errorf("%s: %w", names[2], err)
 	}
-	if err := s.suits(a); err != nil {
+	if err := s.checkCertificate(a); err != nil {
 		return nil, fmt.Errorf("%s: %w", names[1], err)
 	}
 	a.configure()
 	return a, nil
 }
 
-// suits compares a certificate with this member.
-func (s *server) suits(a *access) error {
+// checkCertificate compares a certificate with this member.
+func (s *server) checkCertificate(a *access) error {
 	if !a.name.IsMember() || raft.NodeID(a.name.Node) != s.cfg.NodeID {
 		return fmt.Errorf("it is the certificate of %s: want that of a member with node.id=%d", a.name, s.cfg.NodeID)
 	}
@@ -180,11 +180,11 @@ func (a *access) checkPlain() error {
 // certified says who a certificate makes of a caller, and its node id if it is a member.
 func (a *access) certified(c *tls.ConnectionState) (identity.Caller, raft.NodeID, error) {
 	if len(c.PeerCertificates) == 0 {
-		return identity.ByStranger, raft.None, nil
+		return identity.ByAnonymous, raft.None, nil
 	}
 	name, err := a.trust.Verify(c.PeerCertificates, a.wall())
 	if err != nil {
-		return identity.ByStranger, raft.None, fmt.Errorf("%w: %w", errAccess, err)
+		return identity.ByAnonymous, raft.None, fmt.Errorf("%w: %w", errAccess, err)
 	}
 	switch name.Kind {
 	case identity.Voter:
@@ -207,7 +207,7 @@ func (a *access) byRole(user string) identity.Caller {
 	case identity.Read:
 		return identity.ByReader
 	default:
-		return identity.ByStranger
+		return identity.ByAnonymous
 	}
 }
 
@@ -241,7 +241,7 @@ func (a *access) callerOf(c *transport.Conn) (identity.Caller, raft.NodeID, erro
 		// Or the thief of a password would have its role back as soon as the user has a new one.
 		before, now := known.files.Users[known.user].Keys.Salt, a.Users[known.user].Keys.Salt
 		if now != nil && !bytes.Equal(before, now) {
-			return identity.ByStranger, raft.None, fmt.Errorf("%w: user %s has other keys by now, and must log in again", errAccess, known.user)
+			return identity.ByAnonymous, raft.None, fmt.Errorf("%w: user %s has other keys by now, and must log in again", errAccess, known.user)
 		}
 		return a.byRole(known.user), raft.None, nil
 	}
@@ -269,8 +269,8 @@ func (s *server) permit(listener string, c *transport.Conn, r *wire.Request) (re
 	if err != nil {
 		return false, err
 	}
-	c.Authenticated = caller != identity.ByStranger
-	speaker, speaks := speakerOf(r)
+	c.Authenticated = caller != identity.ByAnonymous
+	speaker, speaks := claimedNode(r)
 	_, votes := s.view.Load().Voters.ByID(speaker)
 	vouches := r.Key == wire.UpdateRaftVoter && speaker == s.cfg.NodeID && (caller == identity.ByVoter || caller == identity.ByObserver)
 	switch verdict := identity.Decide(at, r.Key, caller); {
@@ -281,14 +281,14 @@ func (s *server) permit(listener string, c *transport.Conn, r *wire.Request) (re
 		return true, nil
 	case verdict == identity.Self && speaks && speaker != node:
 		return false, fmt.Errorf("%w: node %d sent %v as node %d", errAccess, node, r.Header, speaker)
-	case verdict == identity.Free && speaks && votes:
+	case verdict == identity.NonVoter && speaks && votes:
 		return false, fmt.Errorf("%w: somebody sent %v in plain as node %d, which is a voter", errAccess, r.Header, speaker)
-	case verdict == identity.Shut:
+	case verdict == identity.Close:
 		return false, fmt.Errorf("%w: the caller may not send %v", errAccess, r.Header)
 	}
 	if known := sessionOf(c); caller == identity.ByPlain && s.Wall().Sub(known.noted).Abs() > time.Minute {
 		known.noted = s.Wall()
-		a.plain.note(c.Remote.String(), known.noted)
+		a.plain.add(c.Remote.String(), known.noted)
 	}
 	if at == identity.Client || caller == identity.ByAdmin {
 		r.From = nil // nobody there is a member's own connection
@@ -309,8 +309,8 @@ func (a *access) certifiedHosts(c *tls.ConnectionState, listeners []raft.Endpoin
 	})
 }
 
-// speakerOf is the member that a request speaks for, if it does for one.
-func speakerOf(r *wire.Request) (raft.NodeID, bool) {
+// claimedNode is the member that a request speaks for, if it does for one.
+func claimedNode(r *wire.Request) (raft.NodeID, bool) {
 	id := raft.None
 	switch body := r.Body.(type) {
 	case raft.VoteRequest:
@@ -380,7 +380,7 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID
 
 // watchAccess takes over newer files. What does not fit is left alone, so a half written file does no harm.
 func (p *process) watchAccess() {
-	ticker := time.NewTicker(accessEvery)
+	ticker := time.NewTicker(accessPollInterval)
 	defer ticker.Stop()
 	said := ""
 	for {

@@ -25,71 +25,71 @@ func (s *server) guard(h *http.Server, l net.Listener) net.Listener {
 	h.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
 	h.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		a, by := s.access.Load(), identity.ByPlain
-		if c, ok := r.Context().Value(connKey{}).(*eitherConn); ok && c.state != nil {
+		if c, ok := r.Context().Value(connKey{}).(*optionalTLSConn); ok && c.state != nil {
 			r.TLS = c.state
 			by, _, _ = a.certified(c.state) // a stranger, if it is not believed any more
 		}
 		if r.TLS == nil && a.checkPlain() != nil { // it was opened when that was still allowed
 			panic(http.ErrAbortHandler)
 		}
-		if (r.TLS != nil || a.Step == identity.StepTLS) && identity.Decide(identity.Administration, identity.HTTP, by) != identity.Okay {
+		if (r.TLS != nil || a.Step == identity.StepTLS) && identity.Decide(identity.Administration, identity.HTTP, by) != identity.Allow {
 			admin.WriteProblem(w, http.StatusForbidden, status.Problem{Code: status.Forbidden, Message: "this wants the certificate of a user with the role admin"})
 			return
 		}
 		if r.TLS == nil && a.Step == identity.StepTLS {
-			a.plain.note(r.RemoteAddr, s.Wall())
+			a.plain.add(r.RemoteAddr, s.Wall())
 		}
 		inner.ServeHTTP(w, r)
 	})
-	return &eitherListener{l, secure, s.unauthenticatedLimits(config.Admin)}
+	return &optionalTLSListener{l, secure, s.unauthenticatedLimits(config.Admin)}
 }
 
 type connKey struct{}
 
-// eitherListener accepts connections that speak TLS if their other end begins so.
-type eitherListener struct {
+// optionalTLSListener accepts connections that speak TLS if their other end begins so.
+type optionalTLSListener struct {
 	net.Listener
-	secure    transport.Secure
-	strangers *transport.Unauthenticated
+	secure  transport.Secure
+	pending *transport.Unauthenticated
 }
 
-func (l *eitherListener) Accept() (net.Conn, error) {
+func (l *optionalTLSListener) Accept() (net.Conn, error) {
 	conn, err := l.Listener.Accept()
-	for err == nil && !l.strangers.Enter(conn) {
+	for err == nil && !l.pending.Enter(conn) {
 		conn, err = l.Listener.Accept()
 	}
 	if err != nil {
 		return nil, err
 	}
-	return &eitherConn{Conn: conn, secure: l.strangers.Paced(l.secure, conn, nil), strangers: l.strangers}, nil
+	return &optionalTLSConn{Conn: conn, secure: l.pending.Paced(l.secure, conn, nil), pending: l.pending}, nil
 }
 
-// eitherConn finds out with the first read, which comes before anything is written.
-type eitherConn struct {
+// optionalTLSConn finds out with the first read, which comes before anything is written.
+type optionalTLSConn struct {
 	net.Conn
-	secure    transport.Secure
-	strangers *transport.Unauthenticated
-	once      sync.Once
-	failed    error
-	in        *bufio.Reader // of a plain one
-	secured   *tls.Conn
-	state     *tls.ConnectionState // nil: it is plain
+	secure  transport.Secure
+	pending *transport.Unauthenticated
+	once    sync.Once
+	failed  error
+	in      *bufio.Reader // of a plain one
+	secured *tls.Conn
+	state   *tls.ConnectionState // nil: it is plain
 }
 
-func (c *eitherConn) begin() {
+func (c *optionalTLSConn) begin() {
 	c.in = bufio.NewReader(c.Conn)
 	if c.secured, c.failed = c.secure.Accept(c.Conn, c.in); c.failed == nil && c.secured != nil {
 		state := c.secured.ConnectionState()
 		c.state = &state
 	}
 	if c.failed != nil {
-		c.strangers.Ended(c.Conn)
+		c.pending.Ended(c.Conn)
 		return
 	}
-	c.strangers.Authenticated(c.Conn)
+	c.pending.Authenticated(c.Conn)
 }
 
-func (c *eitherConn) Read(p []byte) (int, error) {
+func (c *optionalTLSConn) Read(p []byte) (int, error) {
 	c.once.Do(c.begin)
 	switch {
 	case c.failed != nil:
@@ -100,7 +100,7 @@ func (c *eitherConn) Read(p []byte) (int, error) {
 	return c.in.Read(p)
 }
 
-func (c *eitherConn) Write(p []byte) (int, error) {
+func (c *optionalTLSConn) Write(p []byte) (int, error) {
 	switch {
 	case c.failed != nil:
 		return 0, c.failed
@@ -111,7 +111,7 @@ func (c *eitherConn) Write(p []byte) (int, error) {
 }
 
 // Close also ends the wait for a handshake.
-func (c *eitherConn) Close() error {
-	c.strangers.Ended(c.Conn)
+func (c *optionalTLSConn) Close() error {
+	c.pending.Ended(c.Conn)
 	return c.Conn.Close()
 }

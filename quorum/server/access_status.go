@@ -31,11 +31,11 @@ type plainCallers struct {
 
 const (
 	plainCallersMax = 256
-	plainCallersFor = 24 * time.Hour
+	plainCallersTTL = 24 * time.Hour
 )
 
-// note takes HOST:PORT. When there are too many, any other one is forgotten.
-func (p *plainCallers) note(address string, now time.Time) {
+// add takes HOST:PORT. When there are too many, any other one is forgotten.
+func (p *plainCallers) add(address string, now time.Time) {
 	host, _, _ := net.SplitHostPort(address)
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -50,6 +50,6 @@ func (p *plainCallers) note(address string, now time.Time) {
 func (p *plainCallers) list(now time.Time) []string {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	maps.DeleteFunc(p.seen, func(_ string, at time.Time) bool { return now.Sub(at) > plainCallersFor })
+	maps.DeleteFunc(p.seen, func(_ string, at time.Time) bool { return now.Sub(at) > plainCallersTTL })
 	return slices.Sorted(maps.Keys(p.seen))
 }

@@ -281,13 +281,13 @@ func TestAccessTable(t *testing.T) {
 			{name: "admin", by: identity.ByAdmin, tls: k.tls(user("admin")), member: stranger},
 			{name: "append", by: identity.ByAppender, tls: k.tls(user("append")), member: stranger},
 			{name: "read", by: identity.ByReader, tls: k.tls(user("read")), member: stranger},
-			{name: "none", by: identity.ByStranger, tls: k.tls(user("none")), member: stranger},
+			{name: "none", by: identity.ByAnonymous, tls: k.tls(user("none")), member: stranger},
 			{name: "plain", by: identity.ByPlain, member: stranger},
 			{name: "admin by password", by: identity.ByAdmin, tls: k.tls(identity.Name{}), user: "admin"},
 			{name: "append by password", by: identity.ByAppender, tls: k.tls(identity.Name{}), user: "append"},
 			{name: "read by password", by: identity.ByReader, tls: k.tls(identity.Name{}), user: "read"},
-			{name: "none by password", by: identity.ByStranger, tls: k.tls(identity.Name{}), user: "none"},
-			{name: "no login", by: identity.ByStranger, tls: k.tls(identity.Name{})},
+			{name: "none by password", by: identity.ByAnonymous, tls: k.tls(identity.Name{}), user: "none"},
+			{name: "no login", by: identity.ByAnonymous, tls: k.tls(identity.Name{})},
 		}
 		open := map[string]*kafkaConn{}
 		for name, at := range map[string]identity.Listener{config.Controller: identity.Controller, config.Client: identity.Client} {
@@ -306,7 +306,7 @@ func TestAccessTable(t *testing.T) {
 					by.member = raft.None
 				}
 				for _, key := range requests {
-					want := map[identity.Verdict]outcome{identity.Deny: refused, identity.Self: answered, identity.Free: answered, identity.Okay: answered}[identity.Decide(at, key, by.by)]
+					want := map[identity.Verdict]outcome{identity.Deny: refused, identity.Self: answered, identity.NonVoter: answered, identity.Allow: answered}[identity.Decide(at, key, by.by)]
 					if want == "" {
 						want = closed
 					}

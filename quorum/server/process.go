@@ -92,7 +92,7 @@ func (p *process) run(ctx context.Context) error {
 		return p.ignoreIfStopping(ctx, err)
 	}
 	if a := p.access.Load(); a != nil {
-		if err := p.suits(a); err != nil { // now that the cluster is known
+		if err := p.checkCertificate(a); err != nil { // now that the cluster is known
 			l.Abandon()
 			return &Fatal{ConfigInvalid, fmt.Sprintf("%s: %v", p.accessFiles()[1], err), err}
 		}

@@ -99,7 +99,7 @@ func (s *server) deny(r *request) error {
 	case *wire.OffsetForLeaderEpochRequest:
 		r.reply(&wire.OffsetForLeaderEpochResponse{Error: topic, Epoch: -1, EndOffset: -1})
 	case *wire.MetadataRequest:
-		r.reply(&wire.MetadataResponse{Error: topic, Leader: raft.None, Controller: raft.None, Brokers: s.itself()})
+		r.reply(&wire.MetadataResponse{Error: topic, Leader: raft.None, Controller: raft.None, Brokers: s.selfAsBroker()})
 	case *wire.InitProducerIDRequest:
 		r.reply(&wire.InitProducerIDResponse{Error: cluster, ProducerID: -1, ProducerEpoch: -1})
 	case *wire.FindCoordinatorRequest:
@@ -126,8 +126,8 @@ func (s *server) deny(r *request) error {
 	return nil
 }
 
-// itself is this member alone, as clients reach it. Java's client takes no metadata without a broker.
-func (s *server) itself() []wire.Node {
+// selfAsBroker is this member alone, as clients reach it. Java's client takes no metadata without a broker.
+func (s *server) selfAsBroker() []wire.Node {
 	e, _ := raft.Find(s.advertised, config.Client)
 	return []wire.Node{{ID: s.cfg.NodeID, Host: e.Host, Port: e.Port}}
 }
