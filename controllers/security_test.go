@@ -91,7 +91,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		writes.expectAllKept(ctx, mq)
 		AddReportEntry("appends", fmt.Sprintf("%d, longest gap %s", writes.count(), writes.longestGap()))
 		shown := string(said.Contents()) + allShown(ctx, mq)
-		Expect(strings.Contains(shown, "Changed a Secret") && strings.Contains(shown, "Took over new access files")).To(BeTrue(), "the logs were not searched")
+		Expect(strings.Contains(shown, "Changed a Secret") && strings.Contains(shown, "Reloaded access files")).To(BeTrue(), "the logs were not searched")
 		for _, secret := range secrets {
 			Expect(strings.Contains(shown, secret)).To(BeFalse(), "%s is shown outside its Secret", secret)
 		}
@@ -322,7 +322,7 @@ func allShown(ctx context.Context, mq *v1alpha1.MetadataQuorum) string {
 		Expect(pod.Status.ContainerStatuses[0].RestartCount).To(BeZero())
 		log, err := runner.Log(client.ObjectKeyFromObject(&pod))
 		Expect(err).NotTo(HaveOccurred())
-		Expect(string(log)).NotTo(MatchRegexp(`Could not speak TLS.*certificate`))
+		Expect(string(log)).NotTo(MatchRegexp(`TLS handshake with a member failed.*certificate`))
 		all = append(all, string(log))
 	}
 	text, err := json.Marshal(all)

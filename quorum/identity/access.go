@@ -4,22 +4,24 @@ import (
 	"encoding/base64"
 	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 )
 
-// Step is how the members of a quorum speak with each other. A running quorum goes from one to the next, and back.
+// Step is a stage of the migration between plaintext and TLS among members. A running quorum moves one
+// step at a time, in either direction.
 type Step string
 
-// The steps. All members have to be at one before any goes to the next.
+// All members must have reached a step before any of them moves to the next.
 const (
-	StepPlain Step = "plain" // they dial in plain, and take TLS as well
-	StepBoth  Step = "both"  // they dial by TLS, and take plain as well
-	StepTLS   Step = "tls"   // nothing between them is plain
+	StepPlain Step = "plain" // members dial in plaintext and accept both
+	StepBoth  Step = "both"  // members dial with TLS and accept both
+	StepTLS   Step = "tls"   // members use only TLS with each other
 )
 
-// Role is what a user may do. Each may do what the one before may.
+// Role is what a user may do. Each role includes the rights of the previous one.
 type Role string
 
 // The roles.
@@ -30,10 +32,11 @@ const (
 	Admin  Role = "admin"
 )
 
-// Access is what a member's file says of others.
+// Access is the content of access.properties.
 type Access struct {
 	Step Step
-	// PlainClients lets clients and tools in without TLS at the step tls. Before that step they always are.
+	// PlainClients admits clients and tools without TLS at StepTLS. At the earlier steps they are always
+	// admitted.
 	PlainClients bool
 	Users        map[string]Account
 }
@@ -42,6 +45,8 @@ type Access struct {
 type Account struct {
 	Role Role
 	Keys Keys
+	// GroupPrefix confines the user to the consumer groups whose id starts with it. Empty: the user may use all groups.
+	GroupPrefix string
 }
 
 const (
@@ -50,25 +55,33 @@ const (
 	userKey         = "user."
 )
 
-// Render writes the file. The names in the keys of a password are Kafka's.
+// Render returns the file's text. The field names of the SCRAM keys are Kafka's.
 func (a *Access) Render() []byte {
 	var b strings.Builder
 	fmt.Fprintf(&b, "%s=%s\n%s=%t\n", stepKey, a.Step, plainClientsKey, a.PlainClients)
 	for _, name := range slices.Sorted(maps.Keys(a.Users)) {
 		u := a.Users[name]
 		text := base64.StdEncoding.EncodeToString
+		// Members up to 0.2.0 ignore unknown fields. They see the role none, and refuse the user instead of ignoring the prefix.
+		role := u.Role
+		if u.GroupPrefix != "" {
+			role = None
+		}
 		fmt.Fprintf(&b, "%s%s=role=%s,salt=%s,stored_key=%s,server_key=%s,iterations=%d",
-			userKey, name, u.Role, text(u.Keys.Salt), text(u.Keys.Stored), text(u.Keys.Server), u.Keys.Iterations)
+			userKey, name, role, text(u.Keys.Salt), text(u.Keys.Stored), text(u.Keys.Server), u.Keys.Iterations)
 		if former := u.Keys.Former; former != nil {
 			fmt.Fprintf(&b, ",former_stored_key=%s,former_server_key=%s", text(former.Stored), text(former.Server))
+		}
+		if u.GroupPrefix != "" {
+			fmt.Fprintf(&b, ",prefixed_role=%s,group_prefix=%s", u.Role, u.GroupPrefix)
 		}
 		b.WriteString("\n")
 	}
 	return []byte(b.String())
 }
 
-// ParseAccess reads the properties of such a file. Keys that it does not know are of later releases. Errors quote no key of a
-// password.
+// ParseAccess parses the properties of the file. It ignores unknown keys, which later releases may
+// add. Errors never quote SCRAM keys.
 func ParseAccess(properties map[string]string) (*Access, error) {
 	a := &Access{Step: Step(properties[stepKey]), Users: map[string]Account{}}
 	if !slices.Contains([]Step{StepPlain, StepBoth, StepTLS}, a.Step) {
@@ -104,7 +117,17 @@ func parseAccount(value string) (a Account, err error) {
 		name, text, _ := strings.Cut(field, "=")
 		fields[name] = text
 	}
-	if a.Role, err = ParseRole(fields["role"]); err != nil {
+	role := fields["role"]
+	if prefix, confined := fields["group_prefix"]; confined {
+		if err := CheckGroupPrefix(prefix); err != nil {
+			return a, err
+		}
+		a.GroupPrefix = prefix
+		if prefixed, ok := fields["prefixed_role"]; ok {
+			role = prefixed
+		}
+	}
+	if a.Role, err = ParseRole(role); err != nil {
 		return a, err
 	}
 	type field struct {
@@ -122,16 +145,26 @@ func parseAccount(value string) (a Account, err error) {
 		}
 	}
 	if a.Keys.Iterations, err = strconv.Atoi(fields["iterations"]); err != nil || a.Keys.Iterations < iterations {
-		return a, fmt.Errorf("iterations: want a number from %d on", iterations)
+		return a, fmt.Errorf("iterations: want a number of at least %d", iterations)
 	}
 	return a, nil
 }
 
-// ParseRole reads the name of a role.
+// ParseRole parses the name of a role.
 func ParseRole(name string) (Role, error) {
 	role := Role(name)
 	if !slices.Contains([]Role{None, Read, Append, Admin}, role) {
 		return "", fmt.Errorf("role %q: want %s, %s, %s or %s", name, None, Read, Append, Admin)
 	}
 	return role, nil
+}
+
+var groupPrefix = regexp.MustCompile(`^[A-Za-z0-9._-]{1,128}$`)
+
+// CheckGroupPrefix returns an error if prefix is not a valid prefix of group ids.
+func CheckGroupPrefix(prefix string) error {
+	if !groupPrefix.MatchString(prefix) {
+		return fmt.Errorf("group prefix %q: want 1 to 128 letters, digits, '.', '_' and '-', without wildcards", prefix)
+	}
+	return nil
 }

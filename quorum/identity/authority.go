@@ -17,20 +17,20 @@ import (
 	"time"
 )
 
-// How long certificates are good for. All of them begin an hour in the past: clocks differ.
+// Lifetimes of certificates. All are backdated by an hour to allow for clock skew.
 const (
 	AuthorityYears = 10
 	LeafYears      = 1
 	backdate       = time.Hour
 )
 
-// Authority signs the certificates of one quorum.
+// Authority is the CA of one quorum.
 type Authority struct {
 	Certificate *x509.Certificate
 	key         crypto.Signer
 }
 
-// NewAuthority makes an authority with a key of its own.
+// NewAuthority creates a CA with a new key.
 func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	if err := CheckCluster(cluster); err != nil {
 		return nil, err
@@ -40,7 +40,8 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 		return nil, err
 	}
 	template := &x509.Certificate{
-		// Each has a subject of its own: a certificate whose issuer is its subject is taken for the end of a chain.
+		// The subject is unique: verifiers treat a cross-signed certificate whose issuer equals its subject as
+		// a root.
 		Subject:               pkix.Name{CommonName: caNamePrefix + cluster, SerialNumber: rand.Text()[:12]},
 		NotBefore:             now.Add(-backdate),
 		NotAfter:              now.AddDate(AuthorityYears, 0, 0),
@@ -56,30 +57,30 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	return &Authority{certificate, key}, err
 }
 
-// ReadAuthority reads what PEM has written.
+// ReadAuthority parses the output of PEM.
 func ReadAuthority(text []byte) (*Authority, error) {
 	key, chain, err := ReadKeyPair(text)
 	if err != nil {
 		return nil, err
 	}
 	if !chain[0].IsCA {
-		return nil, errors.New("its certificate is no authority's")
+		return nil, errors.New("its certificate is not a CA certificate")
 	}
 	return &Authority{chain[0], key}, nil
 }
 
 const caNamePrefix = "quorum "
 
-// Cluster is the id of its quorum.
+// Cluster returns the cluster id of the CA's quorum.
 func (a *Authority) Cluster() string {
 	return strings.TrimPrefix(a.Certificate.Subject.CommonName, caNamePrefix)
 }
 
-// PEM is the key and the certificate. Whoever has it can be anybody in the quorum.
+// PEM returns the CA's private key and certificate. The key can issue any identity in the quorum.
 func (a *Authority) PEM() ([]byte, error) { return keyPairPEM(a.key, a.Certificate.Raw) }
 
-// Sign makes a key and a certificate for somebody, as one text in PEM. Hosts are names and addresses under which others reach
-// a member.
+// Sign issues a new key and certificate for name, and returns both as one PEM text. For a member,
+// hosts are the DNS names and IP addresses that it is reached at.
 func (a *Authority) Sign(name Name, hosts []string, now time.Time) ([]byte, error) {
 	uri, err := url.Parse(name.String())
 	if err != nil {
@@ -89,7 +90,7 @@ func (a *Authority) Sign(name Name, hosts []string, now time.Time) ([]byte, erro
 		return nil, err
 	}
 	template := &x509.Certificate{
-		Subject:     pkix.Name{CommonName: name.String()[len(scheme)+len(name.Cluster)+1:]},
+		Subject:     pkix.Name{CommonName: name.Principal()},
 		NotBefore:   now.Add(-backdate),
 		NotAfter:    earlier(now.AddDate(LeafYears, 0, 0), a.Certificate.NotAfter),
 		KeyUsage:    x509.KeyUsageDigitalSignature,
@@ -111,22 +112,22 @@ func (a *Authority) Sign(name Name, hosts []string, now time.Time) ([]byte, erro
 	return keyPairPEM(key, der)
 }
 
-// CrossSign makes a second certificate, in PEM, for the authority that follows this one. It lets those who believe only this one
-// believe what the next one signs.
+// CrossSign returns a PEM certificate for the next CA, signed by this one. With it, clients that trust
+// only this CA accept certificates that the next one issues.
 func (a *Authority) CrossSign(next *Authority) ([]byte, error) {
 	template := *next.Certificate
-	template.SerialNumber = nil // a new one
+	template.SerialNumber = nil // generate a new one
 	der, err := x509.CreateCertificate(rand.Reader, &template, a.Certificate, template.PublicKey, a.key)
 	if err != nil {
-		return nil, fmt.Errorf("certificate of the next authority: %w", err)
+		return nil, fmt.Errorf("certificate of the next CA: %w", err)
 	}
 	return CertificatePEM(der), nil
 }
 
-// IssuedAt is when a certificate of this package was made, to the second.
+// IssuedAt returns when this package issued a certificate, to the second.
 func IssuedAt(c *x509.Certificate) time.Time { return c.NotBefore.Add(backdate) }
 
-// Names reports whether a certificate is one that Sign made for this name and these hosts.
+// Names reports whether a certificate has exactly this name and these hosts.
 func Names(c *x509.Certificate, name Name, hosts []string) bool {
 	var want x509.Certificate
 	addHosts(&want, hosts)
@@ -160,12 +161,12 @@ func keyPairPEM(key crypto.Signer, certificate []byte) ([]byte, error) {
 	return append(text, CertificatePEM(certificate)...), nil
 }
 
-// CertificatePEM is one certificate.
+// CertificatePEM encodes one certificate.
 func CertificatePEM(der []byte) []byte {
 	return pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der})
 }
 
-// ReadKeyPair reads a key and the certificates for it, the owner's first. The errors never quote the text.
+// ReadKeyPair parses a private key and its certificate chain, leaf first. Errors never quote the text.
 func ReadKeyPair(text []byte) (crypto.Signer, []*x509.Certificate, error) {
 	var key crypto.Signer
 	for rest := text; ; {
@@ -198,7 +199,7 @@ func ReadKeyPair(text []byte) (crypto.Signer, []*x509.Certificate, error) {
 	return key, chain, nil
 }
 
-// ErrEncryptedKey says that a private key needs a password.
+// ErrEncryptedKey means that a private key is protected by a password.
 var ErrEncryptedKey = errors.New("its private key is encrypted")
 
 func parseKey(block *pem.Block) crypto.Signer {
@@ -218,7 +219,8 @@ func parseKey(block *pem.Block) crypto.Signer {
 	return nil
 }
 
-// ReadCertificates reads all certificates of a text in PEM, and passes over what else is there. There must be one at least.
+// ReadCertificates parses all certificates in a PEM text and skips other blocks. It fails if there is
+// none.
 func ReadCertificates(text []byte) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	for {

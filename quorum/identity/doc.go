@@ -1,11 +1,11 @@
-// Package identity says who somebody is in a quorum, and what they may do there.
+// Package identity authenticates and authorizes the members and users of a quorum.
 //
-//   - A certificate names its owner by a URI (Name). Each quorum has an Authority of its own, which signs it; Trust checks it.
-//   - A user without a certificate logs in with a password, by SCRAM-SHA-512 (Keys, Login).
-//   - Decide is the table of all requests and all callers.
-//   - Access is what a member reads of all that from its file.
+//   - A certificate carries its owner's Name as a URI. Each quorum has its own CA (Authority), and Trust verifies certificates.
+//   - A user without a certificate logs in with a password, using SCRAM-SHA-512 (Keys, Login).
+//   - Decide looks up whether a caller may send a request.
+//   - Access is the content of a member's access.properties.
 //
-// It opens no file or connection and reads no clock. Keys, salts and nonces come from crypto/rand.
+// The package does no I/O and reads no clock. Keys, salts and nonces come from crypto/rand.
 //
 // Do not rely on this package: it may change with any release.
 package identity

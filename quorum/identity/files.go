@@ -13,11 +13,12 @@ import (
 // The files of a member.
 const (
 	AccessFile    = "access.properties" // step and users
-	MemberFile    = "member.pem"        // its key and certificates
-	AuthorityFile = "ca.crt"            // the authorities that are believed; users have it, too
+	MemberFile    = "member.pem"        // its private key and certificate chain
+	AuthorityFile = "ca.crt"            // the trusted CAs; users get this file too
 )
 
-// Generation names one state of a member's files. Nothing of them can be guessed from it, since the member's key is among them.
+// Generation identifies one version of a member's files. The hash includes the private key, so it
+// reveals nothing about the other contents.
 func Generation(access, member, authorities []byte) string {
 	sum := sha256.Sum256(slices.Concat(access, member, authorities))
 	return hex.EncodeToString(sum[:8])
@@ -33,16 +34,16 @@ const (
 	CertificateFile = "tls.crt"
 )
 
-// UserFiles is what stands in them.
+// UserFiles is the input for a user's files.
 type UserFiles struct {
 	Name, Password string   // in printable ASCII
 	Bootstrap      []string // may be empty
 	Authorities    []byte   // in PEM
-	Dir            string   // where the files will be: librdkafka takes authorities by their path
-	Own            []byte   // key and certificate of an administrator, else nil
+	Dir            string   // where the files will be placed; librdkafka refers to the CA file by path
+	Own            []byte   // key and certificate of an administrator, otherwise nil
 }
 
-// Render writes the files, by name.
+// Render returns the contents of the files by name.
 func (u UserFiles) Render() map[string][]byte {
 	common := "sasl.mechanism=" + Mechanism + "\nsecurity.protocol=SASL_SSL\n"
 	if len(u.Bootstrap) > 0 {
@@ -68,12 +69,12 @@ func (u UserFiles) Render() map[string][]byte {
 	return files
 }
 
-// property is one line of a file of Java's.
+// property formats one line of a Java properties file.
 func property(key string, value []byte) string {
 	return key + "=" + strings.NewReplacer(`\`, `\\`, "\n", `\n`).Replace(string(bytes.TrimSpace(value))) + "\n"
 }
 
-// SplitKeyPair cuts what Sign has made into the key and what follows it.
+// SplitKeyPair splits the output of Sign into the key and the certificates.
 func SplitKeyPair(text []byte) (key, certificates []byte) {
 	key, _, _ = bytes.Cut(text, []byte("-----BEGIN CERTIFICATE-----"))
 	return key, text[len(key):]

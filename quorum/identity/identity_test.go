@@ -56,7 +56,7 @@ func signed(t *testing.T, by *Authority, n Name, at time.Time, hosts ...string) 
 	return chain
 }
 
-// TestTrust: who is believed, and when. Members are at any time, as a sound quorum must not stop by its clocks.
+// Members are trusted at any date, because a wrong clock must not stop a healthy quorum.
 func TestTrust(t *testing.T) {
 	ours, other := authority(t, now), authority(t, now)
 	text, err := ours.PEM()
@@ -82,13 +82,13 @@ func TestTrust(t *testing.T) {
 		{"a voter years later", trust, signed(t, ours, voter, now), later, voter, ""},
 		{"a voter years before", trust, signed(t, ours, voter, now), now.AddDate(-3, 0, 0), voter, ""},
 		{"a user", trust, signed(t, ours, ops, now), now, ops, ""},
-		{"a user years later", trust, signed(t, ours, ops, now), later, Name{}, "is good from"},
+		{"a user years later", trust, signed(t, ours, ops, now), later, Name{}, "is only valid from"},
 		{"nobody", trust, nil, now, Name{}, "no certificate"},
-		{"of another authority", alone, signed(t, other, voter, now), now, Name{}, "signed by no authority"},
+		{"of another authority", alone, signed(t, other, voter, now), now, Name{}, "not signed by a trusted CA"},
 		{"of another cluster", trust, signed(t, ours, Name{Cluster: "another", Kind: Voter}, now), now, Name{}, "another cluster"},
-		{"the authority itself", trust, []*x509.Certificate{ours.Certificate}, now, Name{}, "names nobody"},
-		// a certificate does not sign others, whatever stands behind it
-		{"one signed by a member", alone, append(signed(t, other, voter, now), signed(t, ours, voter, now)...), now, Name{}, "signed by no authority"},
+		{"the authority itself", trust, []*x509.Certificate{ours.Certificate}, now, Name{}, "no quorum identity"},
+		// a member's certificate cannot sign others, even as part of the chain
+		{"one signed by a member", alone, append(signed(t, other, voter, now), signed(t, ours, voter, now)...), now, Name{}, "not signed by a trusted CA"},
 	} {
 		got, err := test.trust.Verify(test.shown, test.at)
 		if got != test.want || (err == nil) != (test.wrong == "") || err != nil && !strings.Contains(err.Error(), test.wrong) {
@@ -97,7 +97,7 @@ func TestTrust(t *testing.T) {
 	}
 }
 
-// TestCertificatesWorkForOthers: what OpenSSL, Java and Go check of a server.
+// The certificates pass the standard server checks of OpenSSL, Java and Go.
 func TestCertificatesWorkForOthers(t *testing.T) {
 	a := authority(t, now)
 	c := signed(t, a, Name{Cluster: cluster, Kind: Voter}, now, "q-0", "q-0.example.org", "127.0.0.1", "::1")[0]
@@ -113,7 +113,7 @@ func TestCertificatesWorkForOthers(t *testing.T) {
 	}
 }
 
-func TestOwnersAreReadWithCare(t *testing.T) {
+func TestInvalidKeyPairs(t *testing.T) {
 	a := authority(t, now)
 	one, _ := a.Sign(Name{Cluster: cluster, Kind: Voter}, nil, now)
 	two, _ := a.Sign(Name{Cluster: cluster, Kind: Voter}, nil, now)
@@ -137,7 +137,7 @@ func TestAccessIsReadBack(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	want := &Access{Step: StepBoth, PlainClients: true, Users: map[string]Account{"app": {Append, keys}, "ops": {Admin, keys}}}
+	want := &Access{Step: StepBoth, PlainClients: true, Users: map[string]Account{"app": {Role: Append, Keys: keys}, "ops": {Role: Admin, Keys: keys, GroupPrefix: "ops."}}}
 	text := string(want.Render())
 	got, err := ParseAccess(properties(text))
 	if err != nil || string(got.Render()) != text {
@@ -145,7 +145,7 @@ func TestAccessIsReadBack(t *testing.T) {
 	}
 	for was, is := range map[string]string{
 		"step=both": "step=now", "plain.clients=true": "plain.clients=yes", "role=append": "role=king", "user.app": "user.App",
-		"iterations=4096": "iterations=1", "salt=": "salt=!",
+		"iterations=4096": "iterations=1", "salt=": "salt=!", "group_prefix=ops.": "group_prefix=", "prefixed_role=admin": "prefixed_role=",
 	} {
 		if _, err := ParseAccess(properties(strings.ReplaceAll(text, was, is))); err == nil || strings.Contains(err.Error(), "stored_key=") {
 			t.Errorf("%s: got %v", is, err)
@@ -160,4 +160,22 @@ func properties(text string) map[string]string {
 		all[key] = value
 	}
 	return all
+}
+
+// Release 0.2.0 reads the field role and ignores fields that it does not know. It must not take a confined user for a free one.
+func TestOlderMembersGiveAConfinedUserNoRole(t *testing.T) {
+	keys := Keys{Salt: []byte("s"), Stored: []byte("k"), Server: []byte("k"), Iterations: iterations}
+	a := &Access{Step: StepTLS, Users: map[string]Account{"free": {Role: Read, Keys: keys}, "team": {Role: Read, Keys: keys, GroupPrefix: "team-"}}}
+	const common = ",salt=cw==,stored_key=aw==,server_key=aw==,iterations=4096"
+	lines := properties(string(a.Render()))
+	for user, want := range map[string]string{"free": "role=read" + common, "team": "role=none" + common + ",prefixed_role=read,group_prefix=team-"} {
+		if got := lines["user."+user]; got != want {
+			t.Errorf("user %s: got %s, want %s", user, got, want)
+		}
+	}
+	// An administrator may also add the prefix by hand.
+	got, err := parseAccount("role=read" + common + ",group_prefix=team-")
+	if err != nil || got.Role != Read || got.GroupPrefix != "team-" {
+		t.Errorf("a prefix without prefixed_role: got %+v, %v", got, err)
+	}
 }

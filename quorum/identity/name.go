@@ -10,10 +10,11 @@ import (
 	"strings"
 )
 
-// Kind is what somebody with a certificate is to the quorum.
+// Kind is the type of identity in a certificate.
 type Kind string
 
-// The kinds. A voter is a member that may vote if the voter set has it; an observer may not, whatever the voter set says.
+// A member with a Voter certificate may vote if it is in the voter set. One with an Observer
+// certificate never may.
 const (
 	Voter    Kind = "voter"
 	Observer Kind = "observer"
@@ -21,7 +22,7 @@ const (
 	User     Kind = "user"
 )
 
-// Name is who a certificate says that its owner is.
+// Name is the identity in a certificate.
 type Name struct {
 	Cluster string
 	Kind    Kind
@@ -29,12 +30,13 @@ type Name struct {
 	User    string // of a user
 }
 
-// IsMember reports whether it is a member's name.
+// IsMember reports whether the name is that of a voter or an observer.
 func (n Name) IsMember() bool { return n.Kind == Voter || n.Kind == Observer }
 
 const scheme = "urn:kraft:"
 
-// String is the URI that stands in the certificate: urn:kraft:CLUSTERID:voter:0, …:observer:1000, …:operator or …:user:ops.
+// String returns the certificate's URI: urn:kraft:CLUSTERID:voter:0, …:observer:1000, …:operator or
+// …:user:ops.
 func (n Name) String() string {
 	s := scheme + n.Cluster + ":" + string(n.Kind)
 	switch n.Kind {
@@ -47,12 +49,15 @@ func (n Name) String() string {
 	return s
 }
 
+// Principal returns the name without scheme and cluster id, such as user:ops, voter:0 or operator.
+func (n Name) Principal() string { return strings.TrimPrefix(n.String(), scheme+n.Cluster+":") }
+
 var (
 	clusterID = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 	userName  = regexp.MustCompile(`^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$`)
 )
 
-// CheckCluster reports whether a cluster id can stand in a name.
+// CheckCluster returns an error if a cluster id cannot be part of a Name.
 func CheckCluster(id string) error {
 	if !clusterID.MatchString(id) {
 		return fmt.Errorf("cluster id %q: want 1 to 64 letters, digits, - and _", id)
@@ -60,7 +65,7 @@ func CheckCluster(id string) error {
 	return nil
 }
 
-// CheckUser reports whether somebody can have that name.
+// CheckUser returns an error if name is not a valid user name.
 func CheckUser(name string) error {
 	if !userName.MatchString(name) {
 		return fmt.Errorf("user %q: want 1 to 63 lower-case letters, digits and -, with a letter or digit at both ends", name)
@@ -68,7 +73,7 @@ func CheckUser(name string) error {
 	return nil
 }
 
-// ParseName reads what String writes, and nothing else.
+// ParseName parses the output of String. It accepts no other spelling.
 func ParseName(uri string) (Name, error) {
 	parts := strings.Split(strings.TrimPrefix(uri, scheme), ":")
 	n := Name{Cluster: parts[0]}
@@ -80,7 +85,7 @@ func ParseName(uri string) (Name, error) {
 		case Voter, Observer:
 			node, err := strconv.ParseInt(parts[2], 10, 32)
 			if err != nil || node < 0 {
-				return Name{}, fmt.Errorf("name %q: node id %q: want a number from 0 on", uri, parts[2])
+				return Name{}, fmt.Errorf("name %q: node id %q: want a number of at least 0", uri, parts[2])
 			}
 			n.Node = int32(node)
 		case User:
@@ -95,7 +100,7 @@ func ParseName(uri string) (Name, error) {
 	return n, nil
 }
 
-// NameOf reads the name in a certificate. There must be one.
+// NameOf returns the Name in a certificate, which must have exactly one.
 func NameOf(certificate *x509.Certificate) (Name, error) {
 	var found []*url.URL
 	for _, uri := range certificate.URIs {
@@ -104,7 +109,7 @@ func NameOf(certificate *x509.Certificate) (Name, error) {
 		}
 	}
 	if len(found) != 1 {
-		return Name{}, errors.New("the certificate names nobody of a quorum: want one URI that begins with " + scheme)
+		return Name{}, errors.New("the certificate has no quorum identity: want one URI that begins with " + scheme)
 	}
 	return ParseName(found[0].String())
 }

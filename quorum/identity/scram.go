@@ -13,34 +13,35 @@ import (
 	"strings"
 )
 
-// Mechanism is the one way to log in with a password. No member ever sees the password.
+// Mechanism is the only supported SASL mechanism. With it, the password never reaches a member.
 const Mechanism = "SCRAM-SHA-512"
 
-// iterations is the fewest that Java's client accepts.
+// iterations is the minimum that the Java client accepts.
 const iterations = 4096
 
-// Keys is what a member keeps of a password (RFC 5802). By them nobody can log in, but who has them can play the member.
+// Keys is what a member stores instead of a password (RFC 5802). The keys are not enough to log in,
+// but they are enough to impersonate the server in the exchange.
 type Keys struct {
 	Salt       []byte `json:"salt,omitempty"`
 	Iterations int    `json:"iterations,omitempty"`
 	Stored     []byte `json:"stored"`
 	Server     []byte `json:"server"`
-	// Former holds Stored and Server of a password that is still good. It has the same salt: a member sends that before it
-	// knows which of the two a client has.
+	// Former holds Stored and Server of the previous password while that is still valid. It shares the
+	// salt, because the member sends the salt before it knows which password the client has.
 	Former *Keys `json:"former,omitempty"`
 }
 
-// NewPassword makes one that nobody can guess. It needs no quotes anywhere.
+// NewPassword returns a random password that needs no quoting.
 func NewPassword() string { return rand.Text() }
 
-// KeysOf turns a password into keys, with a salt of its own.
+// KeysOf derives keys from a password, with a new salt.
 func KeysOf(password string) (Keys, error) {
 	salt := make([]byte, 16)
 	rand.Read(salt)
 	return keysOf(password, salt)
 }
 
-// For turns the same user's next password into keys, with the salt of these if they have one.
+// For derives keys from the same user's next password, and reuses the salt of k if it has one.
 func (k Keys) For(password string) (Keys, error) {
 	if len(k.Salt) == 0 {
 		return KeysOf(password)
@@ -57,8 +58,9 @@ func keysOf(password string, salt []byte) (Keys, error) {
 	return Keys{Salt: salt, Iterations: iterations, Stored: stored[:], Server: mac(salted, "Server Key")}, nil
 }
 
-// Decoy is what the login of a user is checked against who does not exist. No password fits it, but it looks like others: the same
-// secret gives a user the same salt, whenever and of whichever member a stranger asks for it.
+// Decoy returns keys for an unknown user, so that a login does not reveal which users exist. No
+// password matches them. The salt depends only on secret and user, so it is the same on every attempt
+// and every member.
 func Decoy(secret []byte, user string) Keys {
 	return Keys{Salt: mac(secret, "salt of "+user)[:16], Iterations: iterations, Stored: mac(secret, "key of "+user)}
 }
@@ -69,36 +71,37 @@ func mac(key []byte, message string) []byte {
 	return h.Sum(nil)
 }
 
-// ErrLogin is all that is told of a login that failed: not whether there is such a user.
+// ErrLogin is the error for both an unknown user and a wrong password.
 var ErrLogin = errors.New("authentication failed: wrong user or password")
 
-// Login is the member's side of one login. Its errors tell nothing that a stranger may not know.
+// Login is the server side of one SCRAM exchange. Its errors are safe to send to the client.
 type Login struct {
-	User string // who wants to log in
+	User string // as the client claims it, until the login is done
 
 	clientNonce string // the client's part of the nonce
-	nonce       string // of both sides; empty: nothing has come yet
-	header      string // of the client's first message (gs2-header)
-	clientFirst string // what stood behind it
-	serverFirst string // the answer to it
-	keys        Keys
+	nonce       string // the combined nonce; empty before the first message
+	header      string // the gs2-header of the client's first message
+	clientFirst string // the rest of that message
+	serverFirst string // the response to it
 }
 
-// noBinding begins the header: the login is not bound to the connection.
+// noBinding starts the header of a client that does not use channel binding.
 const noBinding = "n,"
 
-// Next answers the client's next message. With done the client has logged in as User. find knows the keys of each user.
-func (l *Login) Next(message []byte, find func(user string) (Keys, bool)) (answer []byte, done bool, err error) {
+// Next returns the response to the client's next message. If done is true, the client has logged in as User.
+//
+// find returns a user's current keys. It is called for each message, so a password that is revoked in the middle of a login fails.
+func (l *Login) Next(message []byte, find func(user string) (Keys, bool)) (response []byte, done bool, err error) {
 	if l.nonce == "" {
-		answer, err = l.begin(message, rand.Text(), find)
-		return answer, false, err
+		response, err = l.begin(message, rand.Text(), find)
+		return response, false, err
 	}
-	answer, err = l.finish(message)
-	return answer, err == nil, err
+	response, err = l.finish(message, find)
+	return response, err == nil, err
 }
 
 func (l *Login) begin(message []byte, nonce string, find func(string) (Keys, bool)) ([]byte, error) {
-	malformed := errors.New("authentication failed: the first message is no SCRAM without channel binding")
+	malformed := errors.New("authentication failed: the first message is not SCRAM without channel binding")
 	rest, ok := strings.CutPrefix(string(message), noBinding)
 	onBehalf, bare, more := strings.Cut(rest, ",")
 	attributes := strings.Split(bare, ",")
@@ -112,18 +115,19 @@ func (l *Login) begin(message []byte, nonce string, find func(string) (Keys, boo
 	}
 	l.User = strings.NewReplacer("=2C", ",", "=3D", "=").Replace(name)
 	if onBehalf != "" && onBehalf != "a="+name {
-		return nil, errors.New("authentication failed: nobody can log in for somebody else")
+		return nil, errors.New("authentication failed: logging in on behalf of another user is not supported")
 	}
-	if l.keys, ok = find(l.User); !ok {
+	keys, ok := find(l.User)
+	if !ok {
 		return nil, ErrLogin
 	}
 	l.header, l.clientFirst, l.clientNonce, l.nonce = noBinding+onBehalf+",", bare, theirs, theirs+nonce
-	l.serverFirst = fmt.Sprintf("r=%s,s=%s,i=%d", l.nonce, base64.StdEncoding.EncodeToString(l.keys.Salt), l.keys.Iterations)
+	l.serverFirst = fmt.Sprintf("r=%s,s=%s,i=%d", l.nonce, base64.StdEncoding.EncodeToString(keys.Salt), keys.Iterations)
 	return []byte(l.serverFirst), nil
 }
 
-// finish checks the client's proof. The answer proves to the client that this side knows the keys.
-func (l *Login) finish(message []byte) ([]byte, error) {
+// finish checks the client's proof. The response proves to the client that the member has the keys.
+func (l *Login) finish(message []byte, find func(string) (Keys, bool)) ([]byte, error) {
 	at := bytes.LastIndex(message, []byte(",p="))
 	if l.serverFirst == "" || at < 0 {
 		return nil, ErrLogin
@@ -134,14 +138,18 @@ func (l *Login) finish(message []byte) ([]byte, error) {
 	if err != nil || len(proof) != sha512.Size || len(attributes) < 2 || attributes[0] != "c="+base64.StdEncoding.EncodeToString([]byte(l.header)) {
 		return nil, ErrLogin
 	}
-	// librdkafka before 2.6.1 says its own part twice.
+	// librdkafka before 2.6.1 repeats its part of the nonce.
 	if nonce := attributes[1]; nonce != "r="+l.nonce && nonce != "r="+l.clientNonce+l.nonce {
 		return nil, ErrLogin
 	}
 	all := l.clientFirst + "," + l.serverFirst + "," + without
 	l.serverFirst = "" // one proof for each nonce
+	current, ok := find(l.User)
+	if !ok {
+		return nil, ErrLogin
+	}
 	key := make([]byte, sha512.Size)
-	for keys := &l.keys; keys != nil; keys = keys.Former {
+	for keys := &current; keys != nil; keys = keys.Former {
 		subtle.XORBytes(key, proof, mac(keys.Stored, all))
 		if stored := sha512.Sum512(key); subtle.ConstantTimeCompare(stored[:], keys.Stored) == 1 {
 			return []byte("v=" + base64.StdEncoding.EncodeToString(mac(keys.Server, all))), nil

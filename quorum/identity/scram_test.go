@@ -19,7 +19,7 @@ const (
 	serverFinal = "v=ZQnYEgWQMFmmsM8aQMF0nDDCy/AgCzkwk8CmMZYcMg0vSVlKDanekLtifDSeVGT4+5ZxXnJq199RVG2rR7N7Zw=="
 )
 
-func pencil(t *testing.T) func(string) (Keys, bool) {
+func pencil(t testing.TB) func(string) (Keys, bool) {
 	salt, _ := base64.StdEncoding.DecodeString("W22ZaJ0SNY7soEsUEjb6gQ==")
 	keys, err := keysOf("pencil", salt)
 	if err != nil {
@@ -33,10 +33,10 @@ func TestScramAsPublished(t *testing.T) {
 	if got, err := l.begin([]byte(clientFirst), serverNonce, pencil(t)); err != nil || string(got) != serverFirst {
 		t.Fatalf("got %s, %v", got, err)
 	}
-	if got, err := l.finish([]byte(clientFinal)); err != nil || string(got) != serverFinal {
+	if got, err := l.finish([]byte(clientFinal), pencil(t)); err != nil || string(got) != serverFinal {
 		t.Fatalf("got %s, %v", got, err)
 	}
-	if _, err := l.finish([]byte(clientFinal)); err == nil {
+	if _, err := l.finish([]byte(clientFinal), pencil(t)); err == nil {
 		t.Error("the same proof was taken twice")
 	}
 }
@@ -61,13 +61,13 @@ func TestWrongLogins(t *testing.T) {
 			if err != nil {
 				t.Fatalf("%s: %v", name, err)
 			}
-			_, err = l.finish([]byte(test.final))
+			_, err = l.finish([]byte(test.final), pencil(t))
 		}
 		if err == nil {
 			t.Errorf("%s: logged in", name)
 		}
 	}
-	if _, err := new(Login).finish([]byte(clientFinal)); !errors.Is(err, ErrLogin) {
+	if _, err := new(Login).finish([]byte(clientFinal), pencil(t)); !errors.Is(err, ErrLogin) {
 		t.Errorf("the last message first: %v", err)
 	}
 }
@@ -79,7 +79,7 @@ func TestNamesWithCommasAndExtensions(t *testing.T) {
 	}
 }
 
-// TestOlderLibrdkafkaLogsIn: before 2.6.1 it repeats its own part of the nonce.
+// librdkafka before 2.6.1 repeats its part of the nonce.
 func TestOlderLibrdkafkaLogsIn(t *testing.T) {
 	find := pencil(t)
 	for nonce, want := range map[string]bool{"": true, "xyz": true, "xyzxyz": false, "a": false} {
@@ -93,8 +93,54 @@ func TestOlderLibrdkafkaLogsIn(t *testing.T) {
 		without := "c=biws,r=" + nonce + "xyz123"
 		proof := make([]byte, sha512.Size)
 		subtle.XORBytes(proof, mac(salted, "Client Key"), mac(keys.Stored, "n=user,r=xyz,"+string(first)+","+without))
-		if _, err := l.finish([]byte(without + ",p=" + base64.StdEncoding.EncodeToString(proof))); (err == nil) != want {
+		if _, err := l.finish([]byte(without+",p="+base64.StdEncoding.EncodeToString(proof)), find); (err == nil) != want {
 			t.Errorf("%q before the nonce: %v", nonce, err)
 		}
 	}
+}
+
+func TestPasswordRevokedDuringALogin(t *testing.T) {
+	old, _ := pencil(t)("user")
+	newSalt, _ := KeysOf("another")
+	sameSalt, _ := old.For("another")
+	rotating := sameSalt
+	rotating.Former = &old
+	for name, test := range map[string]struct {
+		keys         Keys
+		exists, want bool
+	}{
+		"unchanged":                   {old, true, true},
+		"replaced":                    {newSalt, true, false},
+		"replaced with the same salt": {sameSalt, true, false},
+		"still valid as the former":   {rotating, true, true},
+		"user removed":                {old, false, false},
+	} {
+		var l Login
+		if _, err := l.begin([]byte(clientFirst), serverNonce, pencil(t)); err != nil {
+			t.Fatal(err)
+		}
+		if _, done, err := l.Next([]byte(clientFinal), func(string) (Keys, bool) { return test.keys, test.exists }); done != test.want {
+			t.Errorf("%s: logged in: %t (%v), want %t", name, done, err, test.want)
+		}
+	}
+}
+
+// FuzzLogin sends two arbitrary messages. They must not cause a panic, and only the published exchange may log in.
+func FuzzLogin(f *testing.F) {
+	f.Add([]byte(clientFirst), []byte(clientFinal))
+	f.Add([]byte("n,a=a=2Cb=3Dc,n=a=2Cb=3Dc,r=xyz,tokenauth=true"), []byte("c=biws,r=xyz,p="))
+	find := pencil(f)
+	f.Fuzz(func(t *testing.T, first, final []byte) {
+		var l Login
+		if _, err := l.begin(first, serverNonce, find); err != nil {
+			return
+		}
+		response, done, err := l.Next(final, find)
+		if done != (err == nil) || done && (l.User != "user" || string(response) != serverFinal) {
+			t.Errorf("user %q: response %q, done %t, error %v", l.User, response, done, err)
+		}
+		if _, done, _ := l.Next(final, find); done {
+			t.Error("a second proof was accepted")
+		}
+	})
 }

@@ -2,7 +2,7 @@ package identity
 
 import "github.com/kraft-operator/kraft-operator/quorum/wire"
 
-// Caller is who asks, as far as that decides what may be asked.
+// Caller is the class of a request's sender, for authorization.
 type Caller uint8
 
 // The callers, in the order of the table's columns.
@@ -10,49 +10,49 @@ const (
 	ByVoter     Caller = iota // a member that may vote
 	ByObserver                // a member that may not
 	ByAdmin                   // the operator, or a user with that role
-	ByAppender                // a user with that role
-	ByReader                  // likewise
-	ByAnonymous               // somebody by TLS who has not logged in, or whose role is none
-	ByPlain                   // somebody without TLS, where members speak TLS with each other and clients need not
+	ByAppender                // a user with the role append
+	ByReader                  // a user with the role read
+	ByAnonymous               // a TLS client that has not logged in, or a user with the role none
+	ByPlain                   // a plaintext client at StepTLS, where PlainClients admits it
 	callerCount = iota
 )
 
-// Verdict is what becomes of a request.
+// Verdict is the result of authorization.
 type Verdict uint8
 
 // The verdicts.
 const (
-	Close    Verdict = iota // the connection is closed: no honest program of that caller asks this
-	Deny                    // the answer is an error that programs show to people
-	Self                    // Okay if it speaks for the member of the certificate, else Shut
-	NonVoter                // Allow if it speaks for no voter, else Shut
+	Close    Verdict = iota // close the connection: a correct client of this class never sends the request
+	Deny                    // respond with an authorization error
+	Self                    // Allow if the request's node id is that of the certificate, otherwise Close
+	NonVoter                // Allow if the request's node id is not a voter's, otherwise Close
 	Allow
 )
 
-// Listener is where a request comes in. HEALTH is open to all.
+// Listener is where a request arrives. HEALTH needs no authorization.
 type Listener uint8
 
-// The listeners that ask who it is.
+// The listeners that authorize requests.
 const (
 	Controller Listener = iota
 	Client
 	Administration // HTTP
 )
 
-// HTTP stands in the place of a request's key for whatever is asked of ADMIN.
+// HTTP takes the place of the API key for all requests to ADMIN.
 const HTTP int16 = -1
 
-// Decide looks a request up. A request that is not in the table is closed to everybody.
+// Decide returns the verdict for a request. For a request that is not in the table it is Close.
 func Decide(at Listener, request int16, by Caller) Verdict { return table[at][request][by] }
 
-// table is who may ask what. Where members speak plain with each other, whoever speaks plain may ask anything: that is not in
-// here.
+// table lists which caller may send which request. It does not apply to plaintext connections before
+// StepTLS: those may send anything.
 //
-// Members ask on CLIENT what their own clients ask of them and only the leader knows. Whatever a member may ask there, its
-// clients can ask through it.
+// Members forward some requests of their clients to the leader's CLIENT listener. Whatever a member
+// may send there, its clients can send through it.
 var table = [...]map[int16][callerCount]Verdict{
 	Controller: {
-		//                      voter observer admin append read stranger plain
+		// voter, observer, admin, append, read, anonymous, plain
 		wire.ApiVersions:      {Self, Self, Allow, Allow, Allow, Allow, NonVoter},
 		wire.DescribeCluster:  {Allow, Allow, Allow, Deny, Deny, Deny, Allow},
 		wire.DescribeQuorum:   {Allow, Allow, Allow, Deny, Deny, Deny, Allow},
@@ -67,7 +67,7 @@ var table = [...]map[int16][callerCount]Verdict{
 		wire.UpdateFeatures:   {Close, Close, Allow, Deny, Deny, Deny, Allow},
 	},
 	Client: {
-		//                            voter observer admin append read stranger plain
+		// voter, observer, admin, append, read, anonymous, plain
 		wire.ApiVersions:            {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
 		wire.SaslHandshake:          {Allow, Allow, Allow, Allow, Allow, Allow, Close},
 		wire.SaslAuthenticate:       {Allow, Allow, Allow, Allow, Allow, Allow, Close},
@@ -92,9 +92,9 @@ var table = [...]map[int16][callerCount]Verdict{
 		wire.ListGroups:             {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
 		wire.DescribeGroups:         {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
 		wire.ConsumerGroupDescribe:  {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.DeleteGroups:           {Deny, Deny, Allow, Deny, Deny, Deny, Allow}, // these two change what others have
+		wire.DeleteGroups:           {Deny, Deny, Allow, Deny, Deny, Deny, Allow}, // this and the next affect other users
 		wire.OffsetDelete:           {Deny, Deny, Allow, Deny, Deny, Deny, Allow},
-		// Nobody can do these here. The answer says why, and what to do instead.
+		// These are not supported on this listener. The response explains what to do instead.
 		wire.CreateTopics:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
 		wire.DeleteTopics:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
 		wire.CreatePartitions:  {Allow, Allow, Allow, Allow, Allow, Allow, Allow},

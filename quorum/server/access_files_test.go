@@ -38,7 +38,7 @@ func TestARunningQuorumMovesToTLS(t *testing.T) {
 			c.await("all members to be at step "+string(step), func() bool {
 				c.append(client, keyed("k", string(step)))
 				return !slices.ContainsFunc(c.members, func(m *testMember) bool {
-					return len(m.logs.with("Took over new access files")) <= i || c.status(m) == nil
+					return len(m.logs.with("Reloaded access files")) <= i || c.status(m) == nil
 				})
 			})
 			if step != identity.StepTLS {
@@ -63,7 +63,7 @@ func TestPlainConnectionsEndWithTheirPermission(t *testing.T) {
 		for i, allowed := range []bool{true, false} {
 			k.access.PlainClients = allowed
 			k.write(m)
-			c.await("the member to take its new files", func() bool { return len(m.logs.with("Took over new access files")) > i })
+			c.await("the member to take its new files", func() bool { return len(m.logs.with("Reloaded access files")) > i })
 			want := map[bool]outcome{true: answered, false: closed}[allowed]
 			if got := client.ask(c, open, m.listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != want {
 				t.Errorf("plain clients are allowed: %t; on an old connection one was %s", allowed, got)
@@ -139,7 +139,7 @@ func TestCARotation(t *testing.T) {
 			}
 			c.await("all members to have the new files", func() bool {
 				c.append(client, keyed("k", "v"))
-				return !slices.ContainsFunc(c.members, func(m *testMember) bool { return len(m.logs.with("Took over new access files")) <= i })
+				return !slices.ContainsFunc(c.members, func(m *testMember) bool { return len(m.logs.with("Reloaded access files")) <= i })
 			})
 		}
 		c.leader()

@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"crypto/tls"
+	"errors"
 	"net"
 	"net/http"
 	"sync"
@@ -15,38 +16,57 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// guard has an HTTP server ask who its callers are, if this member has access files.
+// guard adds authorization and the audit log to the ADMIN server, and TLS to its listener if the member has access files.
 func (s *server) guard(h *http.Server, l net.Listener) net.Listener {
+	inner := h.Handler
+	// A web page must not be able to reach a plaintext ADMIN through the browser, for example over a port-forward.
+	origins := http.NewCrossOriginProtection()
+	h.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		from, err := s.authorizeHTTP(r)
+		if err == nil {
+			err = origins.Check(r)
+		}
+		if err != nil {
+			s.reject(from.name, r.RemoteAddr, err.Error(), "listener", config.Admin)
+			admin.WriteProblem(w, http.StatusForbidden, status.Problem{Code: status.Forbidden, Message: err.Error()})
+			return
+		}
+		s.auditHTTP(from.name, r)
+		inner.ServeHTTP(w, r)
+	})
 	secure := s.secure(config.Admin)
 	if secure == nil {
 		return l
 	}
-	inner := h.Handler
 	h.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
-	h.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		a, by := s.access.Load(), identity.ByPlain
-		if c, ok := r.Context().Value(connKey{}).(*optionalTLSConn); ok && c.state != nil {
-			r.TLS = c.state
-			by, _, _ = a.certified(c.state) // a stranger, if it is not believed any more
-		}
-		if r.TLS == nil && a.checkPlain() != nil { // it was opened when that was still allowed
-			panic(http.ErrAbortHandler)
-		}
-		if (r.TLS != nil || a.Step == identity.StepTLS) && identity.Decide(identity.Administration, identity.HTTP, by) != identity.Allow {
-			admin.WriteProblem(w, http.StatusForbidden, status.Problem{Code: status.Forbidden, Message: "this wants the certificate of a user with the role admin"})
-			return
-		}
-		if r.TLS == nil && a.Step == identity.StepTLS {
-			a.plain.add(r.RemoteAddr, s.Wall())
-		}
-		inner.ServeHTTP(w, r)
-	})
 	return &optionalTLSListener{l, secure, s.unauthenticatedLimits(config.Admin)}
+}
+
+var errNotAdmin = errors.New("this wants the certificate of a user with the role admin")
+
+// authorizeHTTP identifies the sender of a request to ADMIN and checks its role. It sets r.TLS.
+func (s *server) authorizeHTTP(r *http.Request) (principal, error) {
+	a, from := s.access.Load(), plaintext
+	if c, ok := r.Context().Value(connKey{}).(*optionalTLSConn); ok && c.state != nil {
+		r.TLS = c.state
+		from, _ = a.certified(c.state) // anonymous if its CA is no longer trusted
+	}
+	switch {
+	case a == nil || r.TLS == nil && a.Step != identity.StepTLS:
+		return from, nil
+	case r.TLS == nil && a.checkPlain() != nil: // the connection dates from when plaintext was allowed
+		panic(http.ErrAbortHandler)
+	case identity.Decide(identity.Administration, identity.HTTP, from.caller) != identity.Allow:
+		return from, errNotAdmin
+	case r.TLS == nil:
+		a.plain.add(r.RemoteAddr, s.Wall())
+	}
+	return from, nil
 }
 
 type connKey struct{}
 
-// optionalTLSListener accepts connections that speak TLS if their other end begins so.
+// optionalTLSListener accepts both TLS and plaintext connections.
 type optionalTLSListener struct {
 	net.Listener
 	secure  transport.Secure
@@ -64,16 +84,16 @@ func (l *optionalTLSListener) Accept() (net.Conn, error) {
 	return &optionalTLSConn{Conn: conn, secure: l.pending.Paced(l.secure, conn, nil), pending: l.pending}, nil
 }
 
-// optionalTLSConn finds out with the first read, which comes before anything is written.
+// optionalTLSConn detects TLS on the first read, which precedes any write.
 type optionalTLSConn struct {
 	net.Conn
 	secure  transport.Secure
 	pending *transport.Unauthenticated
 	once    sync.Once
 	failed  error
-	in      *bufio.Reader // of a plain one
+	in      *bufio.Reader // for plaintext
 	secured *tls.Conn
-	state   *tls.ConnectionState // nil: it is plain
+	state   *tls.ConnectionState // nil for plaintext
 }
 
 func (c *optionalTLSConn) begin() {
@@ -93,7 +113,7 @@ func (c *optionalTLSConn) Read(p []byte) (int, error) {
 	c.once.Do(c.begin)
 	switch {
 	case c.failed != nil:
-		return 0, &net.OpError{Op: "read", Net: "tcp", Err: c.failed} // which an HTTP server does not answer
+		return 0, &net.OpError{Op: "read", Net: "tcp", Err: c.failed} // net/http closes the connection without a response to this error
 	case c.secured != nil:
 		return c.secured.Read(p)
 	}
@@ -110,7 +130,7 @@ func (c *optionalTLSConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Close also ends the wait for a handshake.
+// Close also aborts a handshake that is queued.
 func (c *optionalTLSConn) Close() error {
 	c.pending.Ended(c.Conn)
 	return c.Conn.Close()

@@ -11,7 +11,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// accessStatus tells which files are in use; nil: there are none.
+// accessStatus describes the access files in use, or returns nil if there are none.
 func (s *server) accessStatus() *status.Access {
 	a := s.access.Load()
 	if a == nil {
@@ -23,7 +23,8 @@ func (s *server) accessStatus() *status.Access {
 	}
 }
 
-// plainCallers are the addresses that were let in without TLS at the step tls: who would be cut off if that ended.
+// plainCallers records the addresses that connected without TLS at the step tls. They are the clients
+// that plain.clients=false would cut off.
 type plainCallers struct {
 	mu   sync.Mutex
 	seen map[string]time.Time
@@ -34,7 +35,7 @@ const (
 	plainCallersTTL = 24 * time.Hour
 )
 
-// add takes HOST:PORT. When there are too many, any other one is forgotten.
+// add records the host of a HOST:PORT. At the limit it evicts an arbitrary entry.
 func (p *plainCallers) add(address string, now time.Time) {
 	host, _, _ := net.SplitHostPort(address)
 	p.mu.Lock()

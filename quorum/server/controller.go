@@ -157,23 +157,31 @@ func (l *Loop) refuses(r *request) raft.ErrorCode {
 	return raft.NoError
 }
 
-// tooManyObservers reports whether admitting this observer would exceed quorum.max.observers, counting
-// only observers that still fetch. The view is slightly stale, so two observers that arrive together
-// may both be admitted; their order in the view then decides which one stays.
+// maxDirectoriesPerObserver limits the directory ids that fetch under one node id. An observer without a persistent disk gets a
+// new one at each restart.
+const maxDirectoriesPerObserver = 8
+
+// tooManyObservers reports whether admitting this observer would exceed quorum.max.observers. It counts
+// the node ids of observers that still fetch, so one observer's key cannot take all slots. The view is
+// slightly stale, so two observers that arrive together may both be admitted; their order in the view
+// then decides which one stays.
 func (s *server) tooManyObservers(v *view, key raft.ReplicaKey) bool {
 	if v.Voters.Contains(key) {
 		return false
 	}
-	observers := 0
+	directories := map[raft.NodeID]int{}
 	for _, p := range v.Progress {
 		if p.Key == key {
 			break
 		}
 		if !v.Voters.Contains(p.Key) && p.LastFetch.Add(forgetAfter) > v.Now {
-			observers++
+			directories[p.Key.ID]++
 		}
 	}
-	return observers >= s.cfg.MaxObservers
+	if n := directories[key.ID]; n > 0 {
+		return n >= maxDirectoriesPerObserver
+	}
+	return len(directories) >= s.cfg.MaxObservers
 }
 
 // describeCluster lists the members with their addresses on the given listener.

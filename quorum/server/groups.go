@@ -60,6 +60,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 		r.reply(group.RefuseTooLarge(asked))
 		return nil
 	}
+	from := sessionOf(r.conn).principal
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, replica.Group{ID: r.id, Request: asked}, func(done group.Response) {
 			if listed, ok := done.(group.Listed); ok && listed.Error == group.NotCoordinator {
@@ -68,7 +69,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 			if group.ErrorOf(done) == raft.UnknownServerError && s.groupLog.allow(s.now()) {
 				s.Log.Warn("Refused a consumer group: all groups together take too much room", "peer", r.conn.Remote.String())
 			}
-			r.reply(done)
+			r.reply(from.visibleGroups(done))
 		})
 	})
 }

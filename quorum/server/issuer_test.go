@@ -135,7 +135,7 @@ func newSecureSocketCluster(t testing.TB, voters, observers int, extra ...string
 // reload gives members a new access.properties, and waits until they use it. It is one rename, so each takes over files once.
 func (k *issuer) reload(c *cluster, members ...*testMember) {
 	k.t.Helper()
-	taken := func(m *testMember) int { return len(m.logs.with("Took over new access files")) }
+	taken := func(m *testMember) int { return len(m.logs.with("Reloaded access files")) }
 	before := map[*testMember]int{}
 	for _, m := range members {
 		before[m] = taken(m)

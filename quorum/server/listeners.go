@@ -57,14 +57,6 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 	return servers
 }
 
-// rejectCaller counts a failed authentication or authorization, and logs at most one per minute.
-func (s *server) rejectCaller(c *transport.Conn, why string, facts ...any) {
-	s.metrics.RefusedCallers.Add(1)
-	if s.callerLog.allow(s.now()) {
-		s.Log.Warn("Rejected a caller", append(facts, "peer", c.Remote.String(), "reason", why)...)
-	}
-}
-
 // refusalReporter counts connections that were closed because of a limit. It logs at most one per
 // minute, since there may be thousands per second.
 func (s *server) refusalReporter(listener string) func(remote net.Addr, why string) {

@@ -46,3 +46,19 @@ func TestObserversAreBounded(t *testing.T) {
 		})
 	})
 }
+
+func TestOneObserverCannotTakeAllSlots(t *testing.T) {
+	s := &server{cfg: &config.Config{MaxObservers: 2}}
+	v := &view{Now: raft.Instant(time.Hour)}
+	for i := range byte(100) {
+		if key := (raft.ReplicaKey{ID: 1000, DirectoryID: raft.UUID{i}}); !s.tooManyObservers(v, key) {
+			v.Progress = append(v.Progress, raft.ReplicaProgress{Key: key, LastFetch: v.Now})
+		}
+	}
+	if len(v.Progress) != maxDirectoriesPerObserver {
+		t.Errorf("%d directories of one node were admitted, want %d", len(v.Progress), maxDirectoriesPerObserver)
+	}
+	if s.tooManyObservers(v, raft.ReplicaKey{ID: 1001}) {
+		t.Error("a second observer is refused")
+	}
+}

@@ -12,36 +12,47 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// saslHandshake begins a login. It runs on the connection's reader, as all of a login does.
+const (
+	// loginTimeout limits the time from SaslHandshake to the client's proof.
+	loginTimeout = 30 * time.Second
+	// failedLoginPause delays the response to a failed login, to slow down password guessing.
+	failedLoginPause = 100 * time.Millisecond
+)
+
+// noRole is why a request is denied by the table of roles.
+const noRole = "the user has no role that allows it"
+
+var errLoginTimeout = fmt.Errorf("authentication failed: the login took longer than %v", loginTimeout)
+
+// saslHandshake starts a login and ends any earlier one. All steps of a login run on the connection's reader goroutine.
 func (s *server) saslHandshake(r *request, h *wire.SaslHandshakeRequest) error {
-	answer := &wire.SaslHandshakeResponse{Mechanisms: []string{identity.Mechanism}}
+	response := &wire.SaslHandshakeResponse{Mechanisms: []string{identity.Mechanism}}
 	if h.Mechanism != identity.Mechanism {
-		answer.Error = wire.UnsupportedSaslMechanism
+		response.Error = wire.UnsupportedSaslMechanism
 	} else {
-		known := sessionOf(r.conn)
-		known.user, known.login, known.bare = "", new(identity.Login), r.Version == 0
+		*sessionOf(r.conn) = session{principal: anonymous, login: new(identity.Login), loginStarted: time.Now(), bare: r.Version == 0}
 	}
-	r.reply(answer)
+	r.reply(response)
 	return nil
 }
 
-// saslAuthenticate takes the next token of a login.
+// saslAuthenticate handles the next token of a login. A failure closes the connection after the response, as in Kafka, so that
+// each wrong password counts against the limit of failed connections per address.
 func (s *server) saslAuthenticate(r *request, a *wire.SaslAuthenticateRequest) error {
-	known := sessionOf(r.conn)
-	if known.login == nil {
+	if sessionOf(r.conn).login == nil {
 		r.reply(&wire.SaslAuthenticateResponse{Error: wire.IllegalSaslState, Message: "a login begins with SaslHandshake"})
 		return nil
 	}
 	token, err := s.logIn(r.conn, a.Token)
-	answer := &wire.SaslAuthenticateResponse{Token: token}
 	if err != nil {
-		answer.Error, answer.Message = wire.SaslAuthenticationFailed, err.Error()
+		r.reply(&wire.SaslAuthenticateResponse{Error: wire.SaslAuthenticationFailed, Message: err.Error()})
+		return transport.ErrCloseAfterResponses
 	}
-	r.reply(answer)
+	r.reply(&wire.SaslAuthenticateResponse{Token: token})
 	return nil
 }
 
-// bareToken is saslAuthenticate for a client that sends nothing but the token. There is no word for a login that failed.
+// bareToken is saslAuthenticate for an old client that sends the token without a request. That format has no error response.
 func (s *server) bareToken(c *transport.Conn, frame []byte, in Inbound) error {
 	token, err := s.logIn(c, frame)
 	if err != nil {
@@ -51,47 +62,46 @@ func (s *server) bareToken(c *transport.Conn, frame []byte, in Inbound) error {
 	return nil
 }
 
-// failedLoginPause is how long a login that failed is not answered: whoever guesses passwords has to wait.
-const failedLoginPause = 100 * time.Millisecond
-
+// logIn advances the connection's login by one token. It uses the access files in force now, not those of the login's start.
 func (s *server) logIn(c *transport.Conn, token []byte) ([]byte, error) {
-	known, a := sessionOf(c), s.access.Load()
-	answer, done, err := known.login.Next(token, func(user string) (identity.Keys, bool) {
+	from, a := sessionOf(c), s.access.Load()
+	response, done, err := from.login.Next(token, func(user string) (identity.Keys, bool) {
 		if account, ok := a.Users[user]; ok {
 			return account.Keys, true
 		}
-		return identity.Decoy(a.files[0], user), true // all members have that file, and no stranger
+		return identity.Decoy(a.files[0], user), true // the file serves as a secret that all members share
 	})
-	if err != nil {
-		s.rejectCaller(c, "its login has failed") // the error may quote what it has sent
-		known.login, known.bare = nil, false
-		wait := time.NewTimer(failedLoginPause)
-		defer wait.Stop()
+	if time.Since(from.loginStarted) > loginTimeout {
+		err = errLoginTimeout
+	}
+	user := from.login.User
+	switch {
+	case err != nil:
+		name := anonymous.name // an unknown name is not logged: it may be a password in the wrong field
+		if _, exists := a.Users[user]; exists {
+			name = a.user(user).name
+		}
+		s.reject(name, c.Remote.String(), err.Error())
 		select {
-		case <-wait.C:
+		case <-time.After(failedLoginPause):
 		case <-s.done:
 		}
 		return nil, err
-	}
-	if done {
-		known.user, known.login, known.bare = known.login.User, nil, false
+	case done:
+		*from = session{principal: a.user(user), files: a, user: user, salt: a.Users[user].Keys.Salt}
 		c.Authenticated = true // the next frame may be a large append
 	}
-	return answer, nil
+	return response, nil
 }
 
-// deny answers a request that its sender may not make, in the one word for it that programs show to people and do not try again.
+// deny responds with the authorization error that clients expect for the request. They report it and do not retry.
 func (s *server) deny(r *request) error {
-	const (
-		topic, groups, cluster = wire.TopicAuthorization, wire.GroupAuthorization, raft.ClusterAuthorization
-		sentence               = "the user has no role that allows it"
-	)
-	s.rejectCaller(r.conn, fmt.Sprintf("%v: %s", r.Header, sentence))
-	r.errors = nil // those are of requests that were tried
+	const topic, groups, cluster = wire.TopicAuthorization, wire.GroupAuthorization, raft.ClusterAuthorization
+	r.errors = nil // that metric counts only requests that were executed
 	switch body := r.Body.(type) {
 	case *wire.ProduceRequest:
 		r.noAck = body.Acks == 0
-		r.reply(&wire.ProduceResponse{Error: topic, Message: sentence + ": want append or admin", Hint: noHint})
+		r.reply(&wire.ProduceResponse{Error: topic, Message: noRole + ": want append or admin", Hint: noHint})
 	case *wire.ClientFetchRequest:
 		r.reply(&wire.ClientFetchResponse{Error: topic, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint})
 	case *wire.ListOffsetsRequest:
@@ -103,7 +113,7 @@ func (s *server) deny(r *request) error {
 	case *wire.InitProducerIDRequest:
 		r.reply(&wire.InitProducerIDResponse{Error: cluster, ProducerID: -1, ProducerEpoch: -1})
 	case *wire.FindCoordinatorRequest:
-		r.reply(&wire.FindCoordinatorResponse{Error: groups, Message: sentence + ": want read, append or admin", Coordinator: wire.Node{ID: raft.None}})
+		r.reply(&wire.FindCoordinatorResponse{Error: groups, Message: noRole + ": want read, append or admin", Coordinator: wire.Node{ID: raft.None}})
 	case group.Request:
 		r.reply(group.Refuse(body, groups))
 	case *wire.DescribeClusterRequest:
@@ -113,20 +123,20 @@ func (s *server) deny(r *request) error {
 	case *wire.DescribeLogDirsRequest:
 		r.reply(&wire.DescribeLogDirsResponse{Error: cluster})
 	case *wire.UpdateFeaturesRequest:
-		r.reply(&wire.UpdateFeaturesResponse{Error: cluster, Message: sentence + ": want admin"})
+		r.reply(&wire.UpdateFeaturesResponse{Error: cluster, Message: noRole + ": want admin"})
 	case raft.DescribeQuorumRequest:
 		r.reply(raft.DescribeQuorumResponse{Error: cluster, Leader: raft.None})
 	case raft.AddRaftVoterRequest:
-		r.reply(raft.AddRaftVoterResponse{Error: cluster, Message: sentence + ": want admin"})
+		r.reply(raft.AddRaftVoterResponse{Error: cluster, Message: noRole + ": want admin"})
 	case raft.RemoveRaftVoterRequest:
-		r.reply(raft.RemoveRaftVoterResponse{Error: cluster, Message: sentence + ": want admin"})
+		r.reply(raft.RemoveRaftVoterResponse{Error: cluster, Message: noRole + ": want admin"})
 	default:
 		return errAccess
 	}
 	return nil
 }
 
-// selfAsBroker is this member alone, as clients reach it. Java's client takes no metadata without a broker.
+// selfAsBroker lists only this member. The Java client rejects metadata without a broker.
 func (s *server) selfAsBroker() []wire.Node {
 	e, _ := raft.Find(s.advertised, config.Client)
 	return []wire.Node{{ID: s.cfg.NodeID, Host: e.Host, Port: e.Port}}

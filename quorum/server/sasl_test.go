@@ -3,6 +3,7 @@ package server
 import (
 	"context"
 	"errors"
+	"io"
 	"reflect"
 	"strings"
 	"testing"
@@ -141,6 +142,78 @@ func TestALoginEndsWithItsPassword(t *testing.T) {
 			if got := thief.ask(c, open, m.listeners[config.Client], sampleRequest(wire.Metadata, raft.None)); got != test.want {
 				t.Errorf("a connection with %s was %s, want %s", test.what, got, test.want)
 			}
+		}
+	})
+}
+
+// beginLogin sends the handshake and SCRAM's first message. The returned function sends the proof and returns the error of the
+// response.
+func beginLogin(c *cluster, k *issuer, user, password string) (conn *kafkaConn, finish func() error) {
+	c.t.Helper()
+	conn = requester{tls: k.tls(identity.Name{})}.open(c, c.leader().listeners[config.Client])
+	conn.send(sampleRequest(wire.SaslHandshake, raft.None), kmsg.NewPtrSASLHandshakeResponse())
+	authenticate := func(token []byte) *kmsg.SASLAuthenticateResponse {
+		response := kmsg.NewPtrSASLAuthenticateResponse()
+		if !conn.send(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: token}, response) {
+			c.t.Fatal("the connection was closed without a response")
+		}
+		return response
+	}
+	session, token, err := scram.Auth{User: user, Pass: password}.AsSha512Mechanism().Authenticate(c.t.Context(), "")
+	if err == nil {
+		_, token, err = session.Challenge(authenticate(token).SASLAuthBytes)
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	return conn, func() error { return code(authenticate(token).ErrorCode) }
+}
+
+func TestFailedLoginsCloseTheConnection(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		replacePassword := func() {
+			k.access.Users["append"] = identity.Account{Role: identity.Append, Keys: k.access.Users["none"].Keys}
+			k.reload(c, m)
+		}
+		for _, test := range []struct {
+			name, user, password string
+			meanwhile            func()
+			want                 error
+		}{
+			{"the right password", "append", "append", func() {}, nil},
+			{"a wrong password", "read", "wrong", func() {}, kerr.SaslAuthenticationFailed},
+			{"a password that is replaced during the login", "append", "append", replacePassword, kerr.SaslAuthenticationFailed},
+			{"a user who is removed during the login", "admin", "admin", func() { delete(k.access.Users, "admin"); k.reload(c, m) }, kerr.SaslAuthenticationFailed},
+			{"a proof that comes too late", "read", "read", func() { time.Sleep(loginTimeout) }, kerr.SaslAuthenticationFailed},
+		} {
+			conn, finish := beginLogin(c, k, test.user, test.password)
+			test.meanwhile()
+			if err := finish(); err != test.want {
+				t.Errorf("%s: got %v, want %v", test.name, err, test.want)
+			}
+			_ = conn.conn.SetReadDeadline(time.Now().Add(time.Second))
+			if _, err := conn.in.ReadByte(); (err == io.EOF) != (test.want != nil) {
+				t.Errorf("%s: the next read returns %v", test.name, err)
+			}
+		}
+		if lines := m.logs.with("Rejected a caller"); len(lines) != 1 || !strings.Contains(lines[0], "user=user:read peer=127.0.0.1:") {
+			t.Errorf("logged %q, want the first failure with its user and address", lines)
+		}
+	})
+}
+
+// Users sometimes type their password as the name.
+func TestFailedLoginOfAnUnknownUserLogsNoName(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		_, finish := beginLogin(c, k, "hunter2", "app")
+		if err := finish(); err != kerr.SaslAuthenticationFailed {
+			t.Errorf("got %v", err)
+		}
+		if logs := &c.members[0].logs; len(logs.with("hunter2")) > 0 || len(logs.with("user=anonymous")) != 1 {
+			t.Errorf("logged %q", logs.with(""))
 		}
 	})
 }

@@ -117,6 +117,9 @@ type Conn struct {
 	awaited atomic.Int64 // when a half-sent request last made progress, in Unix nanoseconds; 0 if there is none
 }
 
+// ErrCloseAfterResponses is an error for Handle to return. It closes the connection once the queued responses are written.
+var ErrCloseAfterResponses = errors.New("closed after the last response")
+
 var (
 	errClosing = errors.New("the listener is closing")
 	errUnread  = errors.New("queued.max.request.bytes: unread responses exceed the limit, and this client is the slowest")
@@ -231,7 +234,7 @@ func (s *Server) serve(c *Conn) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer c.queue.end()
-		if err := s.read(c); !errors.Is(err, errClosing) {
+		if err := s.read(c); !errors.Is(err, errClosing) && !errors.Is(err, ErrCloseAfterResponses) {
 			c.close(err) // while draining, queued requests still get their responses
 		}
 	})

@@ -146,3 +146,34 @@ func sampleRequest(key int16, c *Codec) kmsg.Request {
 	}
 	return req
 }
+
+// FuzzDecodeLogin covers what a client can send on a TLS connection before it has authenticated.
+func FuzzDecodeLogin(f *testing.F) {
+	for version := range int16(2) {
+		f.Add(frameOf(&kmsg.SASLHandshakeRequest{Mechanism: "SCRAM-SHA-512"}, version))
+	}
+	for version := range int16(3) {
+		f.Add(frameOf(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: []byte("n,,n=user,r=nonce")}, version))
+	}
+	f.Add(frameOf(kmsg.NewPtrApiVersionsRequest(), 3))
+	c := clientCodec()
+	c.SASL = true
+	f.Fuzz(func(t *testing.T, frame []byte) {
+		r, err := c.Decode(frame)
+		if err != nil {
+			return
+		}
+		var response any
+		switch body := r.Body.(type) {
+		case *SaslHandshakeRequest:
+			response = &SaslHandshakeResponse{Mechanisms: []string{body.Mechanism}}
+		case *SaslAuthenticateRequest:
+			response = &SaslAuthenticateResponse{Token: body.Token}
+		default:
+			return
+		}
+		if len(c.Encode(r, response, Extra{})) == 0 {
+			t.Fatalf("%v has no response", r.Header)
+		}
+	})
+}

@@ -1,0 +1,102 @@
+package server
+
+import (
+	"io"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+const auditMessage = "Received an administrative request"
+
+func TestAdministrativeRequestsAreLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		ops := requester{name: "ops", tls: k.tls(identity.Name{Kind: identity.User, User: "admin"})}
+		operator := requester{name: "operator", tls: k.tls(identity.Name{Kind: identity.Operator})}
+		byPassword := requester{name: "by password", tls: k.tls(identity.Name{}), user: "admin"}
+		reader := requester{name: "reader", tls: k.tls(identity.Name{Kind: identity.User, User: "read"})}
+		viaHTTP := func(by requester, route string) func() {
+			return func() { by.http(c, m.listeners[config.Admin], route) }
+		}
+		viaKafka := func(by requester, listener string, key int16) func() {
+			return func() { by.ask(c, map[string]*kafkaConn{}, m.listeners[listener], sampleRequest(key, 7)) }
+		}
+		for i, test := range []struct {
+			do         func()
+			user, want string // empty: no line
+		}{
+			{viaHTTP(ops, "PUT /v1/loglevel"), "user:admin", `action="PUT /v1/loglevel" details=info`},
+			{viaHTTP(operator, "POST "+status.HandoffPath), "operator", `action="POST /v1/handoff" details="no JSON"`},
+			{viaHTTP(operator, "POST "+status.VotersPath), "operator", `action="POST /v1/voters"`},
+			{viaKafka(ops, config.Controller, wire.AddRaftVoter), "user:admin", `action=AddRaftVoter details="voter 7`},
+			{viaKafka(ops, config.Controller, wire.RemoveRaftVoter), "user:admin", `action=RemoveRaftVoter details="voter 7`},
+			{viaKafka(ops, config.Controller, wire.UpdateFeatures), "user:admin", `action=UpdateFeatures details="kraft.version 1"`},
+			{viaKafka(byPassword, config.Client, wire.DeleteGroups), "user:admin", `action=DeleteGroups details="groups g"`},
+			{viaKafka(byPassword, config.Client, wire.OffsetDelete), "user:admin", `action=OffsetDelete details="groups g"`},
+			{do: viaHTTP(ops, "GET /v1/loglevel")},
+			{do: viaHTTP(reader, "PUT /v1/loglevel")},
+			{do: viaKafka(reader, config.Client, wire.DeleteGroups)},
+			{do: viaKafka(reader, config.Client, wire.AddRaftVoter)},
+		} {
+			before := len(m.logs.with(auditMessage))
+			test.do()
+			got := strings.Join(m.logs.with(auditMessage)[before:], "")
+			if (got == "") != (test.want == "") || got != "" && !strings.Contains(got, "user="+test.user+" peer=127.0.0.1:") || !strings.Contains(got, test.want) {
+				t.Errorf("row %d: logged %q, want user %q and %q", i, got, test.user, test.want)
+			}
+		}
+		if lines := m.logs.with("Rejected a caller"); len(lines) != 1 || !strings.Contains(lines[0], "user=user:read") {
+			t.Errorf("logged %q, want the reader's first attempt", lines)
+		}
+	})
+}
+
+func TestAuditIgnoresTheLogLevelAndBoundsItsLines(t *testing.T) {
+	var logged strings.Builder
+	s := &server{Options: Options{Log: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))}}
+	body := "line\n" + strings.Repeat("x", 10*maxAuditBytes)
+	r := httptest.NewRequest(http.MethodPost, status.HandoffPath, strings.NewReader(body))
+	s.auditHTTP("operator", r)
+	if got := logged.String(); !strings.Contains(got, auditMessage) || strings.Count(got, "\n") != 1 || len(got) > 2*maxAuditBytes {
+		t.Errorf("logged %q", got)
+	}
+	if got, err := io.ReadAll(r.Body); err != nil || string(got) != body {
+		t.Errorf("the handler gets %d of %d bytes, %v", len(got), len(body), err)
+	}
+}
+
+func TestAdminRejectsCrossOriginRequests(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		m := c.leader()
+		for header, want := range map[string]int{
+			"Origin: https://example.org": http.StatusForbidden,
+			"Sec-Fetch-Site: cross-site":  http.StatusForbidden,
+			"User-Agent: curl":            http.StatusOK,
+		} {
+			request, _ := http.NewRequest(http.MethodPut, "http://"+m.listeners[config.Admin]+"/v1/loglevel", strings.NewReader("info"))
+			name, value, _ := strings.Cut(header, ": ")
+			request.Header.Set(name, value)
+			response, err := c.http.Do(request)
+			if err != nil {
+				t.Fatal(err)
+			}
+			if response.Body.Close(); response.StatusCode != want {
+				t.Errorf("%s: got %s, want %d", header, response.Status, want)
+			}
+		}
+		if lines := m.logs.with(auditMessage); len(lines) != 1 || !strings.Contains(lines[0], "user=anonymous") {
+			t.Errorf("logged %q, want the one request that was accepted", lines)
+		}
+	})
+}

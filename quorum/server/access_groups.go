@@ -1,0 +1,56 @@
+package server
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/kraft-operator/kraft-operator/quorum/group"
+)
+
+// mayUseGroups reports whether all groups that a request names have the user's prefix.
+func (p principal) mayUseGroups(body any) bool {
+	r, ok := body.(group.Request)
+	return !ok || p.groupPrefix == "" || !slices.ContainsFunc(groupsOf(r), p.isForeignGroup)
+}
+
+// visibleGroups removes the groups without the user's prefix from a response to ListGroups.
+func (p principal) visibleGroups(r group.Response) group.Response {
+	listed, ok := r.(group.Listed)
+	if !ok {
+		return r
+	}
+	listed.Groups = slices.DeleteFunc(listed.Groups, func(g group.Info) bool { return p.isForeignGroup(g.Group) })
+	return listed
+}
+
+func (p principal) isForeignGroup(id string) bool { return !strings.HasPrefix(id, p.groupPrefix) }
+
+// groupsOf returns the group ids in a request.
+func groupsOf(r group.Request) (ids []string) {
+	switch r := r.(type) {
+	case group.Join:
+		return []string{r.Group}
+	case group.Sync:
+		return []string{r.Group}
+	case group.Heartbeat:
+		return []string{r.Group}
+	case group.Leave:
+		return []string{r.Group}
+	case group.ConsumerHeartbeat:
+		return []string{r.Group}
+	case group.Commit:
+		return []string{r.Group}
+	case group.Describe:
+		return r.Groups
+	case group.Delete:
+		return r.Groups
+	case group.Fetch:
+		for _, g := range r.Groups {
+			ids = append(ids, g.Group)
+		}
+		return ids
+	case group.List:
+		return nil
+	}
+	return []string{""} // matches no prefix, so a request type that is missing above is denied
+}

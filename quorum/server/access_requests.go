@@ -1,0 +1,202 @@
+package server
+
+import (
+	"bytes"
+	"crypto/tls"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// principal is the authenticated sender of a request.
+type principal struct {
+	caller      identity.Caller
+	name        string      // for the log, such as user:ops or voter:0
+	node        raft.NodeID // None unless it is a member
+	groupPrefix string      // the user may use only groups whose id starts with it
+}
+
+var (
+	anonymous = principal{caller: identity.ByAnonymous, name: "anonymous", node: raft.None}
+	plaintext = principal{caller: identity.ByPlain, name: "anonymous", node: raft.None}
+)
+
+// session is the authentication state of a connection. Only the connection's reader goroutine uses it.
+type session struct {
+	principal           // of the latest request
+	files     *access   // the files that principal was derived from; nil if it is out of date
+	counted   time.Time // when the connection was last added to the plain callers
+
+	user string // the user who has logged in, if any
+	salt []byte // of the keys that the user logged in with
+
+	login        *identity.Login // the login in progress, if any
+	loginStarted time.Time
+	bare         bool // the login's tokens are not wrapped in requests (SaslHandshake version 0)
+}
+
+func sessionOf(c *transport.Conn) *session {
+	if c.Session == nil {
+		c.Session = &session{principal: anonymous}
+	}
+	s, _ := c.Session.(*session)
+	return s
+}
+
+// certified verifies the peer's certificate, if it has presented one.
+func (a *access) certified(c *tls.ConnectionState) (principal, error) {
+	if len(c.PeerCertificates) == 0 {
+		return anonymous, nil
+	}
+	name, err := a.trust.Verify(c.PeerCertificates, a.wall())
+	if err != nil {
+		return anonymous, fmt.Errorf("%w: %w", errAccess, err)
+	}
+	switch name.Kind {
+	case identity.Voter:
+		return principal{caller: identity.ByVoter, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
+	case identity.Observer:
+		return principal{caller: identity.ByObserver, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
+	case identity.Operator:
+		return principal{caller: identity.ByAdmin, name: name.Principal(), node: raft.None}, nil
+	default:
+		return a.user(name.User), nil
+	}
+}
+
+// user returns the rights of an authenticated user. A user who was removed has none.
+func (a *access) user(name string) principal {
+	account := a.Users[name]
+	p := principal{caller: identity.ByAnonymous, name: "user:" + name, node: raft.None, groupPrefix: account.GroupPrefix}
+	switch account.Role {
+	case identity.Admin:
+		p.caller = identity.ByAdmin
+	case identity.Append:
+		p.caller = identity.ByAppender
+	case identity.Read:
+		p.caller = identity.ByReader
+	case identity.None:
+	}
+	return p
+}
+
+// refresh brings the session's principal up to date with these files: its rights may have changed since the previous request.
+func (a *access) refresh(c *transport.Conn) error {
+	s := sessionOf(c)
+	switch {
+	case c.TLS == nil:
+		s.principal = plaintext
+		return a.checkPlain() // the connection may date from when plaintext was allowed
+	case s.files == a:
+		return nil
+	case s.user != "":
+		// A new salt means that the password was revoked. A planned rotation keeps the salt, and with it the connections.
+		if account, ok := a.Users[s.user]; ok && !bytes.Equal(s.salt, account.Keys.Salt) {
+			return fmt.Errorf("%w: the password of user %s has changed: log in again", errAccess, s.user)
+		}
+		s.principal, s.files = a.user(s.user), a
+		return nil
+	}
+	p, err := a.certified(c.TLS)
+	if err == nil {
+		s.principal, s.files = p, a
+	}
+	return err
+}
+
+// permit authorizes a request. If denied is true, the request gets an authorization error. An error closes the connection.
+func (s *server) permit(listener string, c *transport.Conn, r *wire.Request) (denied bool, err error) {
+	at := identity.Client
+	if listener == s.cfg.ControllerListener {
+		at = identity.Controller
+	}
+	if a := s.access.Load(); a != nil && (c.TLS != nil || a.Step == identity.StepTLS) {
+		if denied, err = s.authorize(a, at, c, r); denied || err != nil {
+			return denied, err
+		}
+	}
+	s.auditRequest(at, c, r)
+	return false, nil
+}
+
+func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r *wire.Request) (denied bool, err error) {
+	if err := a.refresh(c); err != nil {
+		return false, err
+	}
+	from := sessionOf(c)
+	c.Authenticated = from.caller != identity.ByAnonymous
+	claimed, claims := claimedNode(r)
+	_, votes := s.view.Load().Voters.ByID(claimed)
+	switch verdict := identity.Decide(at, r.Key, from.caller); {
+	case r.Key == wire.UpdateRaftVoter && claimed == s.cfg.NodeID && from.node != raft.None:
+		// Any member may tell this leader at which address it has reached it. The request has no other effect.
+	case from.caller == identity.ByObserver && claimed == from.node && votes && (r.Key == wire.Fetch || r.Key == wire.FetchSnapshot):
+		return false, fmt.Errorf("%w: node %d is a voter but has an observer certificate: want one made with --observer=false", errAccess, claimed)
+	case verdict == identity.Deny:
+		s.rejectCaller(c, fmt.Sprintf("%v: %s", r.Header, noRole))
+		return true, nil
+	case verdict == identity.Self && claims && claimed != from.node:
+		return false, fmt.Errorf("%w: node %d sent %v as node %d", errAccess, from.node, r.Header, claimed)
+	case verdict == identity.NonVoter && claims && votes:
+		return false, fmt.Errorf("%w: a plaintext client sent %v as node %d, which is a voter", errAccess, r.Header, claimed)
+	case verdict == identity.Close:
+		return false, fmt.Errorf("%w: the caller may not send %v", errAccess, r.Header)
+	case !from.mayUseGroups(r.Body):
+		s.rejectCaller(c, fmt.Sprintf("%v: the user may only use groups whose id starts with %s", r.Header, from.groupPrefix))
+		return true, nil
+	}
+	if from.caller == identity.ByPlain && s.Wall().Sub(from.counted).Abs() > time.Minute {
+		from.counted = s.Wall()
+		a.plain.add(c.Remote.String(), from.counted)
+	}
+	if at == identity.Client || from.caller == identity.ByAdmin {
+		r.From = nil // such a connection must not be taken for a member's own
+	}
+	if r.Tag != nil {
+		r.Tag.Listeners = a.certifiedHosts(c.TLS, r.Tag.Listeners)
+	}
+	return false, nil
+}
+
+// certifiedHosts drops the listeners whose host is not in the member's certificate, so that no client is sent there.
+func (a *access) certifiedHosts(c *tls.ConnectionState, listeners []raft.Endpoint) []raft.Endpoint {
+	if a.Step != identity.StepTLS {
+		return listeners // members may have no certificates yet
+	}
+	return slices.DeleteFunc(listeners, func(e raft.Endpoint) bool {
+		return c == nil || c.PeerCertificates[0].VerifyHostname(e.Host) != nil
+	})
+}
+
+// claimedNode returns the node id that a request claims to come from, if any.
+func claimedNode(r *wire.Request) (raft.NodeID, bool) {
+	id := raft.None
+	switch body := r.Body.(type) {
+	case raft.VoteRequest:
+		id = body.Replica.ID
+	case raft.BeginQuorumEpochRequest:
+		id = body.Leader
+	case raft.EndQuorumEpochRequest:
+		id = body.Leader
+	case raft.UpdateRaftVoterRequest:
+		id = body.Voter.Key.ID
+	case raft.AddRaftVoterRequest:
+		id = body.Voter.ID
+	case raft.RemoveRaftVoterRequest:
+		id = body.Voter.ID
+	case raft.FetchRequest:
+		id = body.Replica.ID // None for a reader that the leader does not track
+	case raft.FetchSnapshotRequest:
+		id = body.Replica.ID
+	default:
+		if r.From != nil {
+			id = r.From.Key.ID
+		}
+	}
+	return id, id != raft.None
+}

@@ -1,0 +1,112 @@
+package server
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"net"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
+)
+
+// clientCipherSuites are the TLS 1.2 suites of CLIENT: only those with forward secrecy and authenticated encryption.
+var clientCipherSuites = []uint16{
+	tls.TLS_ECDHE_ECDSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_ECDSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_ECDSA_WITH_CHACHA20_POLY1305_SHA256,
+	tls.TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256, tls.TLS_ECDHE_RSA_WITH_AES_256_GCM_SHA384, tls.TLS_ECDHE_RSA_WITH_CHACHA20_POLY1305_SHA256,
+}
+
+// configure builds the TLS configurations of the listeners.
+func (a *access) configure() {
+	authorities := x509.NewCertPool() // tells the peer which of its certificates to present
+	for _, c := range a.trust.Authorities {
+		authorities.AddCert(c)
+	}
+	a.member = &tls.Config{
+		MinVersion:                  tls.VersionTLS13,
+		Certificates:                []tls.Certificate{a.own},
+		ClientAuth:                  tls.RequireAnyClientCert,
+		ClientCAs:                   authorities,
+		SessionTicketsDisabled:      true, // a resumed session would skip verification
+		DynamicRecordSizingDisabled: true, // small first records would only slow down large responses
+		VerifyConnection: func(c tls.ConnectionState) error {
+			_, err := a.certified(&c)
+			return err
+		},
+	}
+	a.client = a.member.Clone()
+	a.client.MinVersion = tls.VersionTLS12
+	a.client.CipherSuites = clientCipherSuites
+	a.client.ClientAuth = tls.RequestClientCert
+}
+
+// secure selects the TLS configuration of a listener, and rejects plaintext where it is not allowed.
+func (s *server) secure(listener string) transport.Secure {
+	if s.access.Load() == nil {
+		return nil
+	}
+	return func(hello bool) (*tls.Config, error) {
+		switch a := s.access.Load(); {
+		case hello && listener != s.cfg.ControllerListener && listener != config.Admin:
+			return a.client, nil
+		case hello:
+			return a.member, nil
+		default:
+			return nil, a.checkPlain() // without an error the connection continues in plaintext
+		}
+	}
+}
+
+// checkPlain returns an error if plaintext connections are not allowed.
+func (a *access) checkPlain() error {
+	if a.Step == identity.StepTLS && !a.PlainClients {
+		return fmt.Errorf("%w: the connection is plaintext, and only TLS is allowed", errAccess)
+	}
+	return nil
+}
+
+// secureMember starts TLS on a connection to another member, except at the step plain, and returns the peer's node id. The peer
+// must be the node that was dialed. It must also have a voter's certificate, since its responses can name a leader and carry records.
+func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID) (net.Conn, raft.NodeID, error) {
+	a := s.access.Load()
+	if a == nil || a.Step == identity.StepPlain {
+		return conn, raft.None, nil
+	}
+	var peer identity.Name
+	secured, _, err := transport.Connect(ctx, conn, &tls.Config{
+		MinVersion:                  tls.VersionTLS13,
+		GetClientCertificate:        func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &a.own, nil },
+		DynamicRecordSizingDisabled: true,
+		InsecureSkipVerify:          true, //nolint:gosec // the node id is verified below, which is stricter than the host name
+		VerifyConnection: func(c tls.ConnectionState) error {
+			name, err := a.trust.Verify(c.PeerCertificates, s.Wall())
+			peer = name
+			switch {
+			case err != nil:
+				return err
+			case !name.IsMember(), to >= 0 && raft.NodeID(name.Node) != to:
+				return fmt.Errorf("%w: it has the certificate of %s", transport.ErrMisdirected, name)
+			}
+			return nil
+		},
+	})
+	switch {
+	case err != nil && peer == a.name: // a name that stands for all members, such as a Service's, also leads to this one
+		return nil, raft.None, err
+	case err != nil:
+		if ctx.Err() == nil && s.memberTLSLog.allow(s.now()) {
+			s.Log.Warn("TLS handshake with a member failed", "peer", conn.RemoteAddr().String(), "err", err)
+		}
+		return nil, raft.None, err
+	case peer.Kind != identity.Voter:
+		_ = secured.Close()
+		if s.observerPeerLog.allow(s.now()) {
+			s.Log.Info("Skipped a peer that has an observer certificate: want a voter", "peer", conn.RemoteAddr().String())
+		}
+		return nil, raft.None, transport.ErrObserver
+	}
+	return secured, raft.NodeID(peer.Node), nil
+}
