@@ -48,14 +48,14 @@ func run() error {
 		return err
 	}
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: &o.logLevel})))
-	goruntime.MemProfileRate = 0 // nothing serves the profile, and it takes 2 MB
+	goruntime.MemProfileRate = 0 // no endpoint serves the profile, and it takes 2 MB
 	if os.Getenv("GOGC") == "" {
-		debug.SetGCPercent(20) // the heap is mostly the cache, which Go's default would hold room for twice
+		debug.SetGCPercent(20) // the heap is mostly cache, and Go's default would double it
 	}
 	ctx := ctrl.SetupSignalHandler()
 	mgr, err := ctrl.NewManager(ctrl.GetConfigOrDie(), o.manager())
 	if err != nil {
-		return fmt.Errorf("make the manager: %w", err)
+		return fmt.Errorf("create the manager: %w", err)
 	}
 	if o.quorumImage == "" {
 		if o.quorumImage, err = ownImage(ctx, mgr.GetAPIReader(), o.pod); err != nil {
@@ -83,8 +83,8 @@ func run() error {
 	return mgr.Start(ctx)
 }
 
-// ownImage is what the operator's own Pod runs: one image holds both programs. Asking for it spares whoever sets the
-// image of the Deployment from setting it a second time.
+// ownImage returns the image of the operator's own Pod. One image contains both programs, so users need to set it only
+// once, in the Deployment.
 func ownImage(ctx context.Context, api client.Reader, name client.ObjectKey) (string, error) {
 	if name.Name == "" || name.Namespace == "" {
 		return "", errors.New("POD_NAME and POD_NAMESPACE don't name its Pod")
@@ -115,21 +115,21 @@ type options struct {
 
 func (o *options) bind(fs *flag.FlagSet) {
 	fs.StringVar(&o.quorumImage, "quorum-image", os.Getenv("QUORUM_IMAGE"),
-		"Image of members whose resource names none; pinned when a quorum is created. Empty means the operator's own image.")
+		"Image for quorums without spec.image; pinned when a quorum is created. Empty means the operator's own image.")
 	fs.StringVar(&o.pullSecretNames, "image-pull-secrets", os.Getenv("IMAGE_PULL_SECRETS"),
-		"Secrets, separated by commas, with which members' images are pulled. Each namespace with a quorum needs its own copy of them.")
+		"Comma-separated image pull Secrets for the members' Pods. Each namespace with a quorum needs its own copy of them.")
 	o.pod = client.ObjectKey{Namespace: os.Getenv("POD_NAMESPACE"), Name: os.Getenv("POD_NAME")}
 	fs.BoolVar(&o.leaderElect, "leader-elect", false,
-		"Work only while holding the lease, so that one of several replicas is active.")
+		"Enable leader election, so that only one replica of the operator is active.")
 	fs.StringVar(&o.metricsAddress, "metrics-bind-address", ":8080",
 		"Address of the metrics endpoint; 0 turns it off.")
 	fs.StringVar(&o.probeAddress, "health-probe-bind-address", ":8081",
 		"Address of /healthz and /readyz.")
 	fs.StringVar(&o.watchNamespaces, "watch-namespaces", os.Getenv("WATCH_NAMESPACES"),
-		"Namespaces to work in, separated by commas; empty means all.")
+		"Comma-separated namespaces to watch; empty means all.")
 	fs.BoolVar(&o.printVersion, "version", false, "Print the version and exit.")
 	fs.TextVar(&o.logLevel, "log-level", slog.LevelInfo,
-		"What is logged: INFO tells what changed, DEBUG each step.")
+		"Log level: INFO logs changes, DEBUG every action.")
 }
 
 func (o *options) manager() ctrl.Options {
@@ -144,8 +144,8 @@ func (o *options) manager() ctrl.Options {
 		HealthProbeBindAddress: o.probeAddress,
 		LeaderElection:         o.leaderElect,
 		LeaderElectionID:       "manager." + v1alpha1.GroupVersion.Group,
-		// The lease is given back on a clean stop, so that an upgrade of the
-		// operator itself leaves no half minute without one. Safe because
+		// Release the lease on a clean shutdown, so that the next operator
+		// need not wait for it to expire. This is safe because
 		// nothing runs after Start returns.
 		LeaderElectionReleaseOnCancel: true,
 		GracefulShutdownTimeout:       new(20 * time.Second),
@@ -171,7 +171,7 @@ func (o *options) pullSecrets() []corev1.LocalObjectReference {
 	return secrets
 }
 
-// list reads words that are separated by commas, and takes a comma too many for what it is.
+// list splits a comma-separated list, ignoring spaces and empty items.
 func list(text string) []string {
 	return strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) })
 }

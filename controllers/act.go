@@ -177,7 +177,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		if err := r.annotate(ctx, claimOf(mq, a.Claim), a.UID, v1alpha1.AnnotationFormatted, string(a.UID)); err != nil {
 			return err
 		}
-		r.event(mq, claimOf(mq, a.Claim), corev1.EventTypeNormal, eventClaimFormatted, actionFormat, "claim %s is formatted, once and for all", a.Claim)
+		r.event(mq, claimOf(mq, a.Claim), corev1.EventTypeNormal, eventClaimFormatted, actionFormat, "PVC %s is formatted as a voter's disk", a.Claim)
 		return nil
 
 	case plan.MarkRecovery:
@@ -196,13 +196,13 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		if err := r.evict(ctx, podOf(mq, a.Pod), a.UID); err != nil {
 			return err
 		}
-		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "member %d is replaced: Pod %s was evicted", a.NodeID, a.Pod)
+		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s was evicted to restart it", a.Pod)
 		return nil
 	case plan.DeletePod:
 		if err := r.delete(ctx, podOf(mq, a.Pod), a.UID); err != nil {
 			return err
 		}
-		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s of member %d was deleted", a.Pod, a.NodeID)
+		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s was deleted", a.Pod)
 		return nil
 	case plan.AddVoter:
 		return r.changeVoters(ctx, s, a.Leader, status.VotersRequest{
@@ -230,7 +230,7 @@ func claimOf(mq *v1alpha1.MetadataQuorum, name string) *corev1.PersistentVolumeC
 	return &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}
 }
 
-// objectOf is an object that can be orphaned.
+// objectOf returns an empty object of a kind that can be orphaned.
 func objectOf(mq *v1alpha1.MetadataQuorum, kind plan.Kind, name string) client.Object {
 	meta := metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}
 	switch kind {
@@ -241,7 +241,7 @@ func objectOf(mq *v1alpha1.MetadataQuorum, kind plan.Kind, name string) client.O
 	case plan.KindControllerRevision:
 		return &appsv1.ControllerRevision{ObjectMeta: meta}
 	default:
-		panic(fmt.Sprintf("%s %s is nobody's orphan", kind, name))
+		panic(fmt.Sprintf("%s %s cannot be adopted", kind, name))
 	}
 }
 
@@ -249,38 +249,38 @@ func podOf(mq *v1alpha1.MetadataQuorum, name string) *corev1.Pod {
 	return &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: name}}
 }
 
-// resize asks for another size of a claim. Whether its class can do that the API
-// server knows, and says so in its own words; a quota may be full, too.
+// resize changes a PVC's requested size. The API server rejects that if the StorageClass does not
+// allow expansion or a quota is exceeded.
 func (r *MetadataQuorumReconciler) resize(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.ResizeClaim) error {
 	from, to := plan.SizeText(a.From), plan.SizeText(a.To)
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q},"spec":{"resources":{"requests":{"storage":%q}}}}`, a.UID, to)
 	err := r.Patch(ctx, claimOf(mq, a.Name), client.RawPatch(types.MergePatchType, patch), fieldOwner)
 	switch {
 	case apierrors.IsForbidden(err) || apierrors.IsInvalid(err):
-		return &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, Message: fmt.Sprintf("claim %s stays at %s, and %s is wanted: %v", a.Name, from, to, err)}
+		return &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true, Message: fmt.Sprintf("PVC %s cannot be expanded from %s to %s: %v", a.Name, from, to, err)}
 	case err != nil:
-		return fmt.Errorf("ask for %s for claim %s: %w", to, a.Name, err)
+		return fmt.Errorf("request %s for PVC %s: %w", to, a.Name, err)
 	}
-	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventStorageResized, actionScale, "claim %s asks for %s, after %s", a.Name, to, from)
+	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventStorageResized, actionScale, "the request of PVC %s changed from %s to %s", a.Name, from, to)
 	return nil
 }
 
-// recordReplacement writes the latch, unless somebody else has written to the
-// record: of two operators one begins.
+// recordReplacement writes the list of replacements to the identity record. The resource version
+// ensures that only one of two concurrent operators succeeds.
 func (r *MetadataQuorumReconciler) recordReplacement(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.RecordReplacement) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:%q}}}`,
 		a.UID, a.ResourceVersion, v1alpha1.AnnotationReplaced, resources.EncodeReplacements(a.Replacements))
 	if err := r.Patch(ctx, identityOf(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
-		return fmt.Errorf("write down a replacement: %w", err)
+		return fmt.Errorf("record a replacement: %w", err)
 	}
 	last := a.Replacements[len(a.Replacements)-1]
-	r.event(mq, nil, corev1.EventTypeWarning, eventVoterReplaced, actionScale, "voter %d is replaced: its disk with directory %s loses its vote to a new one", last.NodeID, last.DirectoryID)
+	r.event(mq, nil, corev1.EventTypeWarning, eventVoterReplaced, actionScale, "replacing the disk of %s (directory %s)", plan.PodName(mq.Name, last.NodeID), last.DirectoryID)
 	return nil
 }
 
-// changeVoters asks the leader for one change of the voter set. It names what it
-// was decided on, and the leader counts for itself. After a lost answer the next
-// look shows the set as it is.
+// changeVoters asks the leader for one change of the voter set. The request carries the epoch and
+// voter set that it was planned for, and the leader checks the majority again. If the response is
+// lost, the next poll shows the result.
 func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scope, id int32, request status.VotersRequest) error {
 	leader, ok := s.member(id)
 	if !ok {
@@ -298,8 +298,8 @@ func (r *MetadataQuorumReconciler) changeVoters(ctx context.Context, s *scope, i
 	return nil
 }
 
-// handOff asks the leader to hand over. The epoch fences it: a plan made on an
-// older leadership is refused.
+// handOff asks the leader to hand off. The leader refuses a request that was planned in an older
+// epoch.
 func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan.HandOff) error {
 	leader, ok := s.member(a.Leader)
 	if !ok {
@@ -318,16 +318,16 @@ func (r *MetadataQuorumReconciler) handOff(ctx context.Context, s *scope, a plan
 	var problem *status.Problem
 	switch {
 	case errors.As(err, &problem):
-		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d of epoch %d did not begin to hand over: %s", a.Leader, a.Epoch, problem.Message)}
+		return &refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d of epoch %d refused the handoff: %s", a.Leader, a.Epoch, problem.Message)}
 	case err != nil:
-		return fmt.Errorf("ask leader %d of epoch %d to hand over to %d: %w", a.Leader, a.Epoch, a.Target, err)
+		return fmt.Errorf("ask leader %d of epoch %d to hand off to %d: %w", a.Leader, a.Epoch, a.Target, err)
 	}
-	log.FromContext(ctx).Info("Asked to hand over", "leader", a.Leader, "epoch", a.Epoch, "target", a.Target, "id", accepted.ID)
+	log.FromContext(ctx).Info("Requested a handoff", "leader", a.Leader, "epoch", a.Epoch, "target", a.Target, "id", accepted.ID)
 	return nil
 }
 
-// create makes an absent object. One that is there already is fine if it is
-// ours; anybody else's is left alone.
+// create creates an object. It is not an error if the object exists and belongs to the quorum. An
+// object with another owner is left alone.
 func (r *MetadataQuorumReconciler) create(ctx context.Context, mq *v1alpha1.MetadataQuorum, obj client.Object, opts ...client.CreateOption) error {
 	err := r.Create(ctx, obj, append(opts, fieldOwner)...)
 	switch {
@@ -342,8 +342,8 @@ func (r *MetadataQuorumReconciler) create(ctx context.Context, mq *v1alpha1.Meta
 	return fmt.Errorf("create %s: %w", klog.KObj(obj), err)
 }
 
-// checkPod asks whether the API server would take a member's next Pod. A quota
-// is no reason to stop: the member that goes makes room for itself.
+// checkPod creates a member's next Pod as a dry run. It ignores a quota rejection, because deleting
+// the current Pod frees that quota.
 func (r *MetadataQuorumReconciler) checkPod(ctx context.Context, s *scope, a plan.CheckPod) error {
 	err := r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.CheckedPod(s.mq, from, a) }, client.DryRunAll)
 	if byQuota(err) {
@@ -357,7 +357,7 @@ func isPod(obj client.Object) bool {
 	return ok
 }
 
-// createPod makes a Pod from the stored bytes of a revision.
+// createPod creates a Pod from a stored revision.
 func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revision string, pod func(*resources.Stored) *corev1.Pod, opts ...client.CreateOption) error {
 	rev := s.revision(revision)
 	if rev == nil {
@@ -381,14 +381,14 @@ func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revi
 	return r.create(ctx, s.mq, p, opts...)
 }
 
-// checkExisting says what an object that we were about to make means to us. It
-// asks the API server: the cache has not seen the object, or holds no others.
-// One of ours that was not seen for want of its labels gets them back.
+// checkExisting handles AlreadyExists. It reads the object from the API server, because the cache may
+// lag and holds only labelled objects. If the object belongs to the quorum, it restores missing
+// labels.
 func (r *MetadataQuorumReconciler) checkExisting(ctx context.Context, mq *v1alpha1.MetadataQuorum, obj client.Object) error {
 	live, err := r.metadata(ctx, obj)
 	if err != nil {
-		if apierrors.IsNotFound(err) { // it went meanwhile; the next pass makes it
-			return &refusal{Reason: v1alpha1.ReasonOldOwner, Message: fmt.Sprintf("%s was there and has just gone", obj.GetName())}
+		if apierrors.IsNotFound(err) { // deleted meanwhile; the next reconcile creates it
+			return &refusal{Reason: v1alpha1.ReasonOldOwner, Message: fmt.Sprintf("%s was deleted just now; retrying", obj.GetName())}
 		}
 		return err
 	}
@@ -400,20 +400,20 @@ func (r *MetadataQuorumReconciler) checkExisting(ctx context.Context, mq *v1alph
 		return nil
 	}
 	if err := r.Patch(ctx, live, client.MergeFromWithOptions(before, client.MergeFromWithOptimisticLock{}), fieldOwner); err != nil {
-		return fmt.Errorf("put back the labels of %s: %w", klog.KObj(obj), err)
+		return fmt.Errorf("restore the labels of %s: %w", klog.KObj(obj), err)
 	}
 	return nil
 }
 
-// ownershipConflict refuses an object that has a name of ours, unless it is ours.
+// ownershipConflict returns a refusal unless the object belongs to the quorum.
 func ownershipConflict(mq *v1alpha1.MetadataQuorum, kind string, live metav1.Object) error {
 	switch ownership(mq, live) {
 	case ours:
 		return nil
 	case oldOwners:
-		return &refusal{Reason: v1alpha1.ReasonOldOwner, Message: fmt.Sprintf("%s %s: of a deleted MetadataQuorum of this name; waiting for the garbage collector", kind, live.GetName())}
+		return &refusal{Reason: v1alpha1.ReasonOldOwner, Message: fmt.Sprintf("%s %s: belongs to a deleted MetadataQuorum of the same name; waiting for the garbage collector", kind, live.GetName())}
 	default:
-		return &refusal{Reason: v1alpha1.ReasonNameConflict, Stalled: true, Message: fmt.Sprintf("%s %s: there already, and not this quorum's; delete or rename it, or give the quorum another name", kind, live.GetName())}
+		return &refusal{Reason: v1alpha1.ReasonNameConflict, Stalled: true, Message: fmt.Sprintf("%s %s: already exists and does not belong to this quorum; delete or rename it, or give the quorum another name", kind, live.GetName())}
 	}
 }
 
@@ -434,9 +434,8 @@ func (r *MetadataQuorumReconciler) metadata(ctx context.Context, obj client.Obje
 // fieldOwner names the operator in managed fields.
 const fieldOwner = client.FieldOwner("kraft-operator")
 
-// apply brings a shared object of ours to what is rendered now. The UID is part
-// of what is applied, so that an object that was replaced meanwhile is refused
-// and one that is gone is not made.
+// apply updates a shared object with server-side apply. The applied configuration includes the UID, so
+// the request fails if the object was deleted or recreated meanwhile.
 func (r *MetadataQuorumReconciler) apply(ctx context.Context, obj client.Object, uid types.UID) error {
 	wanted, err := applyConfiguration(obj, uid)
 	if err != nil {
@@ -445,15 +444,14 @@ func (r *MetadataQuorumReconciler) apply(ctx context.Context, obj client.Object,
 	if err := r.resetConflictingFields(ctx, obj, uid); err != nil {
 		return err
 	}
-	// Forced: these fields are rendered by us, and whoever changed one by hand
-	// is told so by its being put back.
+	// Force ownership, to revert manual changes to the fields that the operator renders.
 	if err := r.Apply(ctx, wanted, fieldOwner, client.ForceOwnership); err != nil {
 		return fmt.Errorf("apply %s: %w", klog.KObj(obj), err)
 	}
 	return nil
 }
 
-// resetConflictingFields undoes those changes by hand over which an apply would be refused.
+// resetConflictingFields reverts the manual changes that would make the apply invalid.
 func (r *MetadataQuorumReconciler) resetConflictingFields(ctx context.Context, want client.Object, uid types.UID) error {
 	meta := metav1.ObjectMeta{Namespace: want.GetNamespace(), Name: want.GetName()}
 	switch want := want.(type) {
@@ -463,7 +461,7 @@ func (r *MetadataQuorumReconciler) resetConflictingFields(ctx context.Context, w
 	case *policyv1.PodDisruptionBudget:
 		live := &policyv1.PodDisruptionBudget{ObjectMeta: meta}
 		return r.edit(ctx, live, uid, func(client.Object) {
-			if live.Spec.MaxUnavailable != nil { // a budget has only one of the two
+			if live.Spec.MaxUnavailable != nil { // a PDB may set only one of the two
 				live.Spec.MinAvailable, live.Spec.MaxUnavailable = want.Spec.MinAvailable, nil
 			}
 		})
@@ -471,7 +469,7 @@ func (r *MetadataQuorumReconciler) resetConflictingFields(ctx context.Context, w
 	return nil
 }
 
-// annotate sets one annotation, on the object with this UID and no other.
+// annotate sets one annotation, provided that the object still has this UID.
 func (r *MetadataQuorumReconciler) annotate(ctx context.Context, obj client.Object, uid types.UID, key, value string) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"annotations":{%q:%q}}}`, uid, key, value)
 	if err := r.Patch(ctx, obj, client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
@@ -480,7 +478,7 @@ func (r *MetadataQuorumReconciler) annotate(ctx context.Context, obj client.Obje
 	return nil
 }
 
-// unpark takes the annotation off that sets a claim aside.
+// unpark removes a PVC's parked annotation.
 func (r *MetadataQuorumReconciler) unpark(ctx context.Context, claim client.Object, uid types.UID) error {
 	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"annotations":{%q:null}}}`, uid, v1alpha1.AnnotationParked)
 	if err := r.Patch(ctx, claim, client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
@@ -489,14 +487,14 @@ func (r *MetadataQuorumReconciler) unpark(ctx context.Context, claim client.Obje
 	return nil
 }
 
-// edit changes fields that others write, too. Fenced by the resource version,
-// since it may write whole lists.
+// edit changes fields that other controllers also write. It uses optimistic locking, because the patch
+// may replace whole lists.
 func (r *MetadataQuorumReconciler) edit(ctx context.Context, obj client.Object, uid types.UID, change func(client.Object)) error {
 	if err := r.APIReader.Get(ctx, client.ObjectKeyFromObject(obj), obj); err != nil {
 		return client.IgnoreNotFound(err)
 	}
 	if obj.GetUID() != uid {
-		return nil // another one by now: the next pass sees it
+		return nil // recreated meanwhile; the next reconcile sees it
 	}
 	before := obj.DeepCopyObject().(client.Object)
 	change(obj)
@@ -510,7 +508,7 @@ func (r *MetadataQuorumReconciler) edit(ctx context.Context, obj client.Object, 
 	return nil
 }
 
-// own adds or removes our owner reference and leaves those of others alone.
+// own adds or removes the quorum's owner reference, and leaves other references alone.
 func own(mq *v1alpha1.MetadataQuorum, obj client.Object, yes bool) {
 	owners := slices.DeleteFunc(obj.GetOwnerReferences(), func(o metav1.OwnerReference) bool { return o.UID == mq.UID })
 	if yes {
@@ -519,12 +517,12 @@ func own(mq *v1alpha1.MetadataQuorum, obj client.Object, yes bool) {
 	obj.SetOwnerReferences(owners)
 }
 
-// acceptClaim takes a person's word for a restored claim, and the annotation
-// off: a backup must not carry it to the next copy.
+// acceptClaim records a restored PVC as formatted. It removes the user's accept-restored annotation,
+// so that a later backup does not carry it to the next copy.
 func (r *MetadataQuorumReconciler) acceptClaim(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.AcceptClaim) error {
 	err := r.edit(ctx, claimOf(mq, a.Name), a.UID, func(obj client.Object) {
 		annotations := obj.GetAnnotations()
-		if annotations == nil { // somebody has taken the annotation off already
+		if annotations == nil { // the annotation was removed meanwhile
 			annotations = map[string]string{}
 		}
 		delete(annotations, v1alpha1.AnnotationAcceptRestored)
@@ -534,12 +532,12 @@ func (r *MetadataQuorumReconciler) acceptClaim(ctx context.Context, mq *v1alpha1
 		obj.SetAnnotations(annotations)
 	})
 	if err == nil && a.Formatted {
-		r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventRestoredClaimAccepted, actionFormat, "claim %s takes the place of the one that it was restored from", a.Name)
+		r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventRestoredClaimAccepted, actionFormat, "restored PVC %s was accepted as the voter's disk", a.Name)
 	}
 	return err
 }
 
-// delete removes the object with this UID, and no successor of its name.
+// delete deletes an object, provided that it still has this UID.
 func (r *MetadataQuorumReconciler) delete(ctx context.Context, obj client.Object, uid types.UID) error {
 	err := r.Delete(ctx, obj, client.Preconditions{UID: &uid}, client.PropagationPolicy(metav1.DeletePropagationBackground))
 	if client.IgnoreNotFound(err) != nil {
@@ -548,8 +546,8 @@ func (r *MetadataQuorumReconciler) delete(ctx context.Context, obj client.Object
 	return nil
 }
 
-// evict removes a Pod with the consent of the budgets, so that it can't race a
-// node's drain or a second operator.
+// evict deletes a Pod through the Eviction API, so that the PDB prevents a race with a node drain or a
+// second operator.
 func (r *MetadataQuorumReconciler) evict(ctx context.Context, pod *corev1.Pod, uid types.UID) error {
 	eviction := &policyv1.Eviction{
 		ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
@@ -558,7 +556,7 @@ func (r *MetadataQuorumReconciler) evict(ctx context.Context, pod *corev1.Pod, u
 	err := r.SubResource("eviction").Create(ctx, pod, eviction)
 	switch {
 	case apierrors.IsTooManyRequests(err):
-		return &refusal{Reason: v1alpha1.ReasonDisruptionBudget, Message: fmt.Sprintf("no PodDisruptionBudget has room for the eviction of Pod %s now", pod.Name)}
+		return &refusal{Reason: v1alpha1.ReasonDisruptionBudget, Message: fmt.Sprintf("a PodDisruptionBudget does not allow evicting Pod %s yet", pod.Name)}
 	case apierrors.IsInternalError(err) && strings.Contains(err.Error(), "more than one PodDisruptionBudget"):
 		return &refusal{Reason: v1alpha1.ReasonDisruptionBudget, Stalled: true, Message: fmt.Sprintf("Pod %s is selected by a PodDisruptionBudget beside %s, and Kubernetes evicts no Pod with two; delete the other, or narrow its selector", pod.Name, resources.BudgetName(pod.Labels[v1alpha1.LabelQuorum], pod.Labels[v1alpha1.LabelPool]))}
 	case client.IgnoreNotFound(err) != nil:

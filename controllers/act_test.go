@@ -165,8 +165,8 @@ func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
 	}
 }
 
-// TestO06NobodyTakesTheRoomOfAVoter: a quota refuses one Pod, and would take the next, which is smaller or comes a moment later.
-func TestO06NobodyTakesTheRoomOfAVoter(t *testing.T) {
+// TestNobodyTakesTheRoomOfAVoter: a quota refuses one Pod, and would take the next, which is smaller or comes a moment later.
+func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
 	revision := sceneWithRevision(t).revisions[0]
 	var step plan.Step
 	for _, id := range []int32{1, 2, 1000, 3} { // two voters, an observer, a joiner
@@ -193,9 +193,9 @@ func TestO06NobodyTakesTheRoomOfAVoter(t *testing.T) {
 	}
 }
 
-// TestO06ObserversGetRoomInTheirOrder: the quota gives the room of a replaced observer back just after it has refused the successor.
+// TestObserversGetRoomInTheirOrder: the quota gives the room of a replaced observer back just after it has refused the successor.
 // The next observer must not take it, unless it may ask for less.
-func TestO06ObserversGetRoomInTheirOrder(t *testing.T) {
+func TestObserversGetRoomInTheirOrder(t *testing.T) {
 	s := sceneWithRevision(t)
 	for i, change := range []func(*corev1.Container){
 		func(c *corev1.Container) { c.Image = "quorum:0" },

@@ -13,22 +13,21 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// Target is a member as the operator reaches it: at the address that its Pod
-// has now. Names in DNS may still point to the Pod before it.
+// Target is a member's current address. The operator uses the Pod's IP, because DNS may still point to
+// the previous Pod.
 type Target struct {
 	NodeID int32
 	IP     string
 	Host   string      // its name in DNS
-	TLS    *tls.Config // how the operator shows who it is, and checks who answers; nil: in plain
+	TLS    *tls.Config // the operator's client certificate and the member's CA; nil for plaintext
 }
 
 // QuorumAdmin is what the reconciler needs from a running quorum.
 type QuorumAdmin interface {
-	// Look asks all targets at once for their own view. The answers are in the
-	// targets' order; nil stands for a member that didn't answer in time.
+	// Look requests the status of all targets concurrently. The responses are in the targets' order, with
+	// nil for a member that did not respond in time.
 	Look(ctx context.Context, targets []Target) []*status.Member
-	// HandOff asks a leader to begin a transfer of leadership. A *status.Problem
-	// is the leader's refusal.
+	// HandOff asks a leader to start a handoff. A *status.Problem is the leader's refusal.
 	HandOff(ctx context.Context, leader Target, request status.HandoffRequest) (*status.HandoffAccepted, error)
 	// ChangeVoters asks a leader to add or remove a voter, and returns when that
 	// is committed. A *status.Problem is the leader's refusal.
@@ -36,17 +35,16 @@ type QuorumAdmin interface {
 }
 
 const (
-	// statusTimeout bounds one look: a member that takes longer to tell its own
-	// state is as good as gone, and one pass must not wait for the slowest.
+	// statusTimeout limits one status request, so that a slow member does not delay the others' responses.
 	statusTimeout  = time.Second
-	handOffTimeout = 5 * time.Second // to begin; the handoff itself is polled for
+	handOffTimeout = 5 * time.Second // to start the handoff; its result is polled
 )
 
-// admin asks the members' HEALTH and ADMIN listeners.
+// admin sends requests to the members' HEALTH and ADMIN listeners.
 type admin struct{ look, handOff *quorum.Client }
 
-// NewAdmin returns a QuorumAdmin that dials with the given function; nil is
-// the usual one.
+// NewAdmin returns a QuorumAdmin that dials with the given function, or with the default dialer if it
+// is nil.
 func NewAdmin(dial quorum.DialFunc) QuorumAdmin {
 	return admin{
 		look:    &quorum.Client{Dial: dial, Timeout: statusTimeout},
@@ -59,7 +57,7 @@ func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
 	var wg sync.WaitGroup
 	for i, t := range targets {
 		address := t.address(resources.HealthPort)
-		if t.TLS != nil { // members are removed on the word of these answers
+		if t.TLS != nil { // authenticate the response: Pods are deleted based on it
 			address = "https://" + t.address(resources.AdminPort)
 		}
 		wg.Go(func() { answers[i], _ = t.client(a.look).Status(ctx, address) })
@@ -68,8 +66,8 @@ func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
 	return answers
 }
 
-// HandOff asks this member and no other: a leader that has just resigned would
-// name its successor, which must not be asked to hand over in its place.
+// HandOff does not follow redirects. A leader that has just resigned would redirect to its successor,
+// which must not hand off again.
 func (a admin) HandOff(ctx context.Context, leader Target, request status.HandoffRequest) (*status.HandoffAccepted, error) {
 	return leader.client(a.handOff).Handoff(ctx, leader.address(resources.AdminPort), request, true)
 }
@@ -78,7 +76,7 @@ func (a admin) ChangeVoters(ctx context.Context, leader Target, request status.V
 	return leader.client(a.handOff).ChangeVoters(ctx, leader.address(resources.AdminPort), request)
 }
 
-// client is c as it speaks with this member.
+// client returns c with this member's TLS settings.
 func (t Target) client(c *quorum.Client) *quorum.Client {
 	if t.TLS == nil {
 		return c

@@ -57,7 +57,7 @@ var _ = Describe("A new quorum", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(time.Minute))
 
-	It("publishes its peers' names before they are ready, and clients' only after (DN-01)", func(ctx SpecContext) {
+	It("publishes its peers' names before they are ready, and clients' only after", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).create(ctx)
@@ -122,7 +122,7 @@ func expectAmnesiac(ctx context.Context, mq *v1alpha1.MetadataQuorum, id int32, 
 }
 
 var _ = Describe("A quorum that is deleted", func() {
-	It("leaves its claims, and has its data back when it is applied again (OP-10)", func(ctx SpecContext) {
+	It("leaves its claims, and has its data back when it is applied again", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		builder := testQuorum(ns, "q").observers(1)
@@ -237,7 +237,7 @@ var _ = Describe("A claim that was restored or cloned", func() {
 })
 
 var _ = Describe("A name", func() {
-	It("is taken up to 40 characters, and all that is derived from it fits (CV-01)", func(ctx SpecContext) {
+	It("is taken up to 40 characters, and all that is derived from it fits", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		longest := "q" + strings.Repeat("x", 39)

@@ -17,9 +17,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// CacheOptions restrict the manager's cache to the objects of quorums, in the
-// given namespaces (nil: all): the operator does not hold a copy of every Pod
-// and ConfigMap of the cluster.
+// CacheOptions restricts the manager's cache to objects with the quorum label, in the given namespaces
+// (nil means all). Otherwise the operator would cache every Pod and ConfigMap of the cluster.
 func CacheOptions(namespaces map[string]cache.Config) cache.Options {
 	exists, err := labels.NewRequirement(v1alpha1.LabelQuorum, selection.Exists, nil)
 	if err != nil {
@@ -41,7 +40,7 @@ func CacheOptions(namespaces map[string]cache.Config) cache.Options {
 	}
 }
 
-// slim takes out of a cached object the large parts that no pass reads.
+// slim removes the large fields that the reconciler never reads from an object before it is cached.
 func slim(obj any) (any, error) {
 	switch o := obj.(type) {
 	case *v1alpha1.MetadataQuorum:
@@ -64,7 +63,7 @@ func slim(obj any) (any, error) {
 	return obj, nil
 }
 
-// slimPod keeps what pods.go reads, and the volumes that tell a Pod's claim and Secret.
+// slimPod keeps the fields that pods.go reads, and the volumes that name the Pod's PVC and Secret.
 func slimPod(pod *corev1.Pod) {
 	s := &pod.Spec
 	s.Containers, s.InitContainers, s.Affinity, s.TopologySpreadConstraints, s.Tolerations, s.SecurityContext = nil, nil, nil, nil, nil, nil
@@ -79,15 +78,16 @@ func slimPod(pod *corev1.Pod) {
 	}
 }
 
-// only filters a list into memory of its own, so that the longer one can be freed.
+// only filters a list into a new slice, so that the original can be freed.
 func only[T any](list []T, keep func(T) bool) []T {
 	return append([]T(nil), slices.DeleteFunc(list, func(v T) bool { return !keep(v) })...)
 }
 
-// lastSize is what sharedSize has returned last.
+// lastSize is the most recent result of sharedSize.
 var lastSize atomic.Pointer[corev1.ResourceList]
 
-// sharedSize lets claims of one size that arrive in a row share one map. Each would take more than half a KiB.
+// sharedSize lets consecutive PVCs of the same size share one map, which saves more than 512 bytes
+// each.
 func sharedSize(size corev1.ResourceList) corev1.ResourceList {
 	if len(size) == 0 {
 		return size
@@ -99,7 +99,7 @@ func sharedSize(size corev1.ResourceList) corev1.ResourceList {
 	return size
 }
 
-// interned lets objects that arrive at about the same time share their strings: nearly all are the same.
+// interned deduplicates label and annotation strings, most of which are the same on all objects.
 func interned(m map[string]string) map[string]string {
 	if len(m) == 0 {
 		return m

@@ -12,7 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// setConditions sets all of them, with lastTransitionTime only on a change.
+// setConditions sets all conditions. lastTransitionTime changes only when a condition's status does.
 func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	o := s.obs
 	set := func(t string, value metav1.ConditionStatus, reason, message string) {
@@ -34,7 +34,7 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	available, why := quorumAvailable(o)
 	formed := meta.IsStatusConditionTrue(next.Conditions, v1alpha1.ConditionBootstrapped) && (o.Identity != nil || plan.Lived(o))
 	if last := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable); o.Identity == nil && o.Unreadable == "" && formed && last != nil {
-		available, why = last.Status, plan.Refusal{Reason: last.Reason, Message: last.Message} // the record was deleted, and is made again
+		available, why = last.Status, plan.Refusal{Reason: last.Reason, Message: last.Message} // the identity record was deleted and is being recreated
 	}
 	set(v1alpha1.ConditionQuorumAvailable, available, why.Reason, why.Message)
 
@@ -46,14 +46,14 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 
 	safe := plan.SafeToRestart(o)
 	if safe.Reason == "" {
-		set(v1alpha1.ConditionSafeToRestart, metav1.ConditionTrue, v1alpha1.ReasonSafe, "all gates hold for the member that would be replaced next")
+		set(v1alpha1.ConditionSafeToRestart, metav1.ConditionTrue, v1alpha1.ReasonSafe, "the next voter can be restarted safely")
 	} else {
 		set(v1alpha1.ConditionSafeToRestart, metav1.ConditionFalse, safe.Reason, safe.Message)
 	}
 
 	switch _, why := plan.FaultTolerance(o); why.Reason {
 	case "":
-		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionTrue, v1alpha1.ReasonFaultTolerant, "any one voter, node or zone may fail, and appends go on")
+		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionTrue, v1alpha1.ReasonFaultTolerant, "any one voter, node or zone may fail, without stopping appends")
 	case v1alpha1.ReasonNoLeader:
 		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionUnknown, why.Reason, why.Message)
 	default:
@@ -84,15 +84,15 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	}
 }
 
-// nothingHeldBack: the operator would have nothing to do without the pause. A
-// pipeline that waits for such a quorum would wait for ever.
+// nothingHeldBack reports whether the operator would have nothing to do without the pause. Such a
+// quorum is Ready; otherwise a pipeline would wait for it forever.
 func nothingHeldBack(o plan.Observation) bool {
 	o.Want.Paused = false
 	return plan.Next(o).Reason == v1alpha1.ReasonUpToDate
 }
 
-// outcomeOf puts together what was decided and what became of it. What others
-// wait for goes before what holds up nothing else.
+// outcomeOf combines the planned step with the result of executing it. The failure of an optional
+// action does not hide why the step is stalled.
 func outcomeOf(step plan.Step, actErr error) outcome {
 	out := outcome{reason: step.Reason, message: step.Message, stalled: step.Stalled, failed: actErr != nil}
 	var refused *refusal
@@ -101,13 +101,13 @@ func outcomeOf(step plan.Step, actErr error) outcome {
 	case refused != nil:
 		out.reason, out.message, out.stalled = refused.Reason, refused.Message, refused.Stalled
 	case actErr != nil:
-		// The error itself is in the log: its text changes with every try.
-		out.reason, out.message = v1alpha1.ReasonActionFailed, "the API server or the quorum refused a step; it is tried again: "+step.Message
+		// The error text changes with every attempt, so it goes only to the log.
+		out.reason, out.message = v1alpha1.ReasonActionFailed, "a request to the API server or the quorum failed and will be retried: "+step.Message
 	}
 	return out
 }
 
-// quorumAvailable: a majority of voters agrees on a leader that commits.
+// quorumAvailable reports whether a majority of voters confirms a leader that commits.
 func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Refusal) {
 	if o.Identity == nil {
 		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonNotBootstrapped, Message: "there is no quorum yet"}
@@ -119,23 +119,23 @@ func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Refusal) 
 	if v == nil {
 		return metav1.ConditionUnknown, plan.Refusal{
 			Reason:  v1alpha1.ReasonNoLeader,
-			Message: "the voters' Pods run, and none of them answers the operator: it cannot tell a dead quorum from one it cannot reach",
+			Message: "the voters' Pods are running but none responds to the operator; the quorum may be down or only unreachable",
 		}
 	}
-	switch refused := plan.SafeToRestart(o); refused.Reason { // its first gate asks the same
+	switch refused := plan.SafeToRestart(o); refused.Reason { // its first gate checks the leader
 	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonViewStale, v1alpha1.ReasonLeaderNotConfirmed, v1alpha1.ReasonLeaderNotCommitting:
 		return metav1.ConditionFalse, refused
 	}
-	if why := plan.Fault(o, v.Leader); why != "" { // it has not handed over yet, or nobody has room either
+	if why := plan.Fault(o, v.Leader); why != "" { // it has not handed off yet, or all disks are full
 		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonDiskFull, Message: fmt.Sprintf("leader %d: %s", v.Leader, why)}
 	}
 	return metav1.ConditionTrue, plan.Refusal{
 		Reason:  v1alpha1.ReasonAvailable,
-		Message: fmt.Sprintf("%d leads, confirmed by a majority of %d voters", v.Leader, len(v.Voters)),
+		Message: fmt.Sprintf("%s is the leader, confirmed by a majority of %d voters", plan.PodName(o.Want.Name, v.Leader), len(v.Voters)),
 	}
 }
 
-// notReady names the first member that isn't ready and caught up, "" for none.
+// notReady names the first member that is not ready and caught up, or returns "".
 func notReady(o plan.Observation) string {
 	for _, m := range plan.Members(o) {
 		who := "member " + strconv.Itoa(int(m.NodeID))
@@ -145,7 +145,7 @@ func notReady(o plan.Observation) string {
 		case !m.Pod.Ready:
 			return who + " is not ready" + parenthesis(memberMessage(o, m.Pod))
 		case !plan.CaughtUp(o, m.NodeID):
-			return who + " does not hold yet what the leader has"
+			return who + " has not caught up with the leader yet"
 		}
 	}
 	return ""

@@ -158,7 +158,7 @@ func TestTroubleInConditions(t *testing.T) {
 				a[0], a[1] = nil, nil
 				leaderGone(a)
 			},
-			available: "False MajorityLost", ready: "has ended", member: 0, message: "there is no Pod",
+			available: "False MajorityLost", ready: "to terminate", member: 0, message: "there is no Pod",
 		},
 		"ST-23 a majority came back on empty disks": {
 			change: func(s *scope, a []*status.Member) {
@@ -211,8 +211,8 @@ func TestTroubleInConditions(t *testing.T) {
 	}
 }
 
-// TestST23MajorityLostIsAnEvent: it is told once, as the quorum's loss and as what a person is asked for.
-func TestST23MajorityLostIsAnEvent(t *testing.T) {
+// TestMajorityLostIsAnEvent: it is told once, as the quorum's loss and as what a person is asked for.
+func TestMajorityLostIsAnEvent(t *testing.T) {
 	well := trouble(func(*scope, []*status.Member) {})
 	before := statusOf(well, plan.Next(well.obs), nil)
 	s := trouble(func(s *scope, a []*status.Member) {

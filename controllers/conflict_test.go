@@ -69,7 +69,7 @@ var _ = Describe("An object that is in the way", func() {
 })
 
 var _ = Describe("A paused quorum", func() {
-	It("gets no write but its status, and acts once when it is resumed (OP-14)", func(ctx SpecContext) {
+	It("gets no write but its status, and acts once when it is resumed", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)

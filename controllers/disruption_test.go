@@ -34,7 +34,7 @@ func expectReplaced(ctx context.Context, mq *v1alpha1.MetadataQuorum, key client
 }
 
 var _ = Describe("A quorum in trouble", func() {
-	It("loses one voter to two drains at once, and the other eviction is refused (RL-13)", func(ctx SpecContext) {
+	It("loses one voter to two drains at once, and the other eviction is refused", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -92,7 +92,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("comes back as a whole when all its Pods vanish at once (RL-10)", func(ctx SpecContext) {
+	It("comes back as a whole when all its Pods vanish at once", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -116,7 +116,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("is not declared dead while its Pods are merely not ready (RL-10)", func(ctx SpecContext) {
+	It("is not declared dead while its Pods are merely not ready", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -134,7 +134,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("removes nothing that could come back while its majority is down, and says so (RL-10)", func(ctx SpecContext) {
+	It("removes nothing that could come back while its majority is down, and says so", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -246,7 +246,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("waits with a roll while a voter is down, and says why (MB-04)", func(ctx SpecContext) {
+	It("waits with a roll while a voter is down, and says why", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)

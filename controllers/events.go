@@ -12,9 +12,10 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Reasons of events: something has happened to the user's quorum.
+// Reasons of events.
 const (
 	eventQuorumFormed          = "QuorumFormed"
 	eventQuorumLost            = "QuorumLost"
@@ -34,7 +35,7 @@ const (
 	eventQuorumRecovered       = "QuorumRecovered"
 )
 
-// Actions of events: what the operator was at.
+// Actions of events: what the operator was doing.
 const (
 	actionObserve = "Observe"
 	actionRoll    = "Roll"
@@ -43,10 +44,10 @@ const (
 	actionRecover = "Recover"
 )
 
-// maxNoteBytes is what the API server takes; a longer note loses the event.
+// maxNoteBytes is the API server's limit. It rejects an event with a longer note.
 const maxNoteBytes = 1024
 
-// event records one; related may be nil.
+// event records an event; related may be nil.
 func (r *MetadataQuorumReconciler) event(mq *v1alpha1.MetadataQuorum, related runtime.Object, kind, reason, action, format string, args ...any) {
 	r.Recorder.Eventf(mq, related, kind, reason, action, "%s", shortNote(fmt.Sprintf(format, args...)))
 }
@@ -58,8 +59,8 @@ func shortNote(note string) string {
 	return note
 }
 
-// announce tells what has happened between two statuses. It's called after the
-// newer one was written, so each change is told once.
+// announce records events for the differences between two statuses. It is called after the new status
+// is written, so each change is reported once.
 func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.MetadataQuorumStatus) {
 	mq := s.mq
 	r.announceLeadership(mq, old, next)
@@ -91,15 +92,14 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 		before = *old.Rollout
 	}
 	if next.Rollout.StartedAt != nil && !next.Rollout.StartedAt.Equal(before.StartedAt) {
-		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutStarted, actionRoll, "rolling the members to revision %s", next.Revision)
+		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutStarted, actionRoll, "updating the members to revision %s", next.Revision)
 	}
 	if next.Rollout.CompletedAt != nil && !next.Rollout.CompletedAt.Equal(before.CompletedAt) {
 		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutCompleted, actionRoll, "%s members run revision %s", next.Summary.Updated, next.Revision)
 	}
 }
 
-// announceVoters tells who got a vote and who lost it: disks, by their directory
-// ids, once a leader has told of them before.
+// announceVoters records which disks, identified by directory ID, have joined or left the voter set.
 func (r *MetadataQuorumReconciler) announceVoters(mq *v1alpha1.MetadataQuorum, old, next *v1alpha1.MetadataQuorumStatus) {
 	voters := func(s *v1alpha1.MetadataQuorumStatus) map[string]int32 {
 		by := map[string]int32{}
@@ -116,12 +116,12 @@ func (r *MetadataQuorumReconciler) announceVoters(mq *v1alpha1.MetadataQuorum, o
 	}
 	for _, dir := range slices.Sorted(maps.Keys(after)) {
 		if _, was := before[dir]; !was {
-			r.event(mq, nil, corev1.EventTypeNormal, eventVoterAdded, actionScale, "voter %d with directory %s has joined: there are %d", after[dir], dir, next.Membership.Size)
+			r.event(mq, nil, corev1.EventTypeNormal, eventVoterAdded, actionScale, "%s (directory %s) joined the voter set, which now has %d", plan.PodName(mq.Name, after[dir]), dir, next.Membership.Size)
 		}
 	}
 	for _, dir := range slices.Sorted(maps.Keys(before)) {
 		if _, is := after[dir]; !is {
-			r.event(mq, nil, corev1.EventTypeNormal, eventVoterRemoved, actionScale, "voter %d with directory %s has left: there are %d", before[dir], dir, next.Membership.Size)
+			r.event(mq, nil, corev1.EventTypeNormal, eventVoterRemoved, actionScale, "%s (directory %s) left the voter set, which now has %d", plan.PodName(mq.Name, before[dir]), dir, next.Membership.Size)
 		}
 	}
 }
@@ -142,17 +142,17 @@ func (r *MetadataQuorumReconciler) announceLeadership(mq *v1alpha1.MetadataQuoru
 			gap = fmt.Sprintf(", write gap %s", h.WriteGap.Duration)
 		}
 		r.event(mq, nil, corev1.EventTypeNormal, eventLeadershipTransferred, actionRoll,
-			"leadership moved from %d to %d (epoch %d→%d)%s", h.From, h.To, h.FromEpoch, h.ToEpoch, gap)
+			"leadership moved from %s to %s (epoch %d→%d)%s", plan.PodName(mq.Name, h.From), plan.PodName(mq.Name, h.To), h.FromEpoch, h.ToEpoch, gap)
 	case fresh:
 		r.event(mq, nil, corev1.EventTypeWarning, eventHandoffFailed, actionRoll,
-			"leader %d of epoch %d did not hand over to %d: %s", h.From, h.FromEpoch, h.To, h.Message)
+			"the handoff from %s to %s in epoch %d failed: %s", plan.PodName(mq.Name, h.From), plan.PodName(mq.Name, h.To), h.FromEpoch, h.Message)
 	}
-	// An election that was no handoff; the first leader of all is told by QuorumFormed.
+	// Report an election that was not a handoff. QuorumFormed reports the first leader.
 	if next.Rollout == nil || old.Rollout == nil || old.Rollout.Epoch == 0 || next.Leader == nil || next.Rollout.Epoch <= old.Rollout.Epoch {
 		return
 	}
 	if h == nil || h.ToEpoch < next.Rollout.Epoch {
 		r.event(mq, nil, corev1.EventTypeNormal, eventLeaderElected, actionObserve,
-			"%d was elected leader (epoch %d→%d)", next.Leader.NodeID, old.Rollout.Epoch, next.Rollout.Epoch)
+			"%s was elected leader (epoch %d→%d)", plan.PodName(mq.Name, next.Leader.NodeID), old.Rollout.Epoch, next.Rollout.Epoch)
 	}
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// Explain makes the first half of a pass, which reads and decides, and writes nothing: what the operator would do next,
-// and why, by the same code. Of the reconciler it needs Client, APIReader, Admin and DefaultImage.
+// Explain observes and plans like Reconcile but writes nothing. It returns what the operator would do
+// next, and why. It needs only Client, APIReader, Admin and DefaultImage.
 func (r *MetadataQuorumReconciler) Explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (plan.Observation, plan.Step, error) {
 	s, err := r.observe(ctx, mq, false)
 	if err != nil {

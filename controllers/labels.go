@@ -15,12 +15,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// Objects are listed and read by their labels, which anybody can change. So a pass sees each object of ours with the labels
-// that it should have, and puts them back. Otherwise a claim without its label would be a lost disk, and without the newest
-// revision the members would go back to an older image.
+// Objects are listed by label, but users can change labels. So a reconcile also fetches by name the
+// objects that it expects, treats them as if they had the right labels, and restores those. Otherwise
+// a PVC without its label would look like a lost disk, and without the newest revision the members
+// would roll back to an older image.
 
-// withUnlabelled adds to a list those objects of ours that it lacks, of the names that are expected in it. While it lacks none,
-// the API server is asked nothing.
+// withUnlabelled adds the expected objects that are missing from a list and belong to the quorum. It
+// makes no request if none is missing.
 func withUnlabelled[T any, P interface {
 	*T
 	client.Object
@@ -46,12 +47,12 @@ func withUnlabelled[T any, P interface {
 	return list, nil
 }
 
-// controlledBy tells the objects of a quorum by their owner.
+// controlledBy returns a predicate for the objects that a quorum owns.
 func controlledBy[P client.Object](mq *v1alpha1.MetadataQuorum) func(P) bool {
 	return func(obj P) bool { return metav1.IsControlledBy(obj, mq) }
 }
 
-// expected are the names that the status has for one object of each member.
+// expected returns one object name for each member in the status.
 func (s *scope) expected(name func(v1alpha1.MemberStatus) string) []string {
 	var names []string
 	for _, m := range s.mq.Status.Members {
@@ -60,21 +61,23 @@ func (s *scope) expected(name func(v1alpha1.MemberStatus) string) []string {
 	return names
 }
 
-// relabel gives the copy that this pass reads its labels, and notes them for act if it lacked any.
+// relabel adds the labels to this reconcile's copy of obj. If any were missing, it records them for
+// act to restore.
 func (s *scope) relabel(obj metav1.Object, labels map[string]string) {
 	if resources.Relabel(obj, labels) {
 		s.labels[obj.GetUID()] = labels
 	}
 }
 
-// provenClaim: a claim is ours whatever its labels say. One that the identity record contradicts is not: a person is told to
-// take the label off such a one, and it has to stay off.
+// provenClaim reports whether a PVC belongs to the quorum regardless of its labels. A PVC that
+// contradicts the identity record does not: users are told to remove its label, and the operator must
+// not restore it.
 func (s *scope) provenClaim(pvc *corev1.PersistentVolumeClaim) bool {
 	return s.obs.Identity != nil && resources.ClaimMatches(pvc, s.obs.Identity) &&
 		(metav1.GetControllerOf(pvc) == nil || metav1.IsControlledBy(pvc, s.mq))
 }
 
-// relabelClaim asks the status whose claim it is before it asks the claim.
+// relabelClaim restores a PVC's labels. The node ID in the status takes precedence over the PVC's own.
 func (s *scope) relabelClaim(pvc *corev1.PersistentVolumeClaim) {
 	var last *int32
 	if i := slices.IndexFunc(s.mq.Status.Members, func(m v1alpha1.MemberStatus) bool { return m.Claim == pvc.Name }); i >= 0 {
@@ -83,7 +86,7 @@ func (s *scope) relabelClaim(pvc *corev1.PersistentVolumeClaim) {
 	s.relabel(pvc, resources.LabelsOfClaim(s.mq, pvc, last))
 }
 
-// expectedPods are those of the status, and those of the claims in use.
+// expectedPods returns the names of the Pods in the status and of the Pods for PVCs in use.
 func (s *scope) expectedPods() []string {
 	names := s.expected(func(m v1alpha1.MemberStatus) string { return m.Pod })
 	for _, c := range s.obs.Claims {

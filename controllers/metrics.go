@@ -10,9 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
-// The operator's own metrics are the reported status as numbers: what an alert
-// says and what kubectl shows never differ. What nobody knows now has no
-// series. The members serve their own.
+// The operator's metrics are derived from the status, so alerts and kubectl always agree. An unknown
+// value has no series. Members serve their own metrics.
 var (
 	quorumLabels = []string{"namespace", "name"}
 
@@ -70,7 +69,7 @@ func observeMetrics(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStatu
 	}
 }
 
-// forgetMetrics drops the series of a resource that is gone.
+// forgetMetrics removes the series of a deleted resource.
 func forgetMetrics(namespace, name string) {
 	of := prometheus.Labels{"namespace": namespace, "name": name}
 	for _, g := range []*prometheus.GaugeVec{conditionGauge, leaderGauge, epochGauge, contributingGauge, writeGapGauge} {

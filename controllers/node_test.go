@@ -15,7 +15,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = It("A node is gone with its local disk: after five minutes the voter gets a new disk, and votes again (O-14)", func(ctx SpecContext) {
+var _ = It("A node is gone with its local disk: after five minutes the voter gets a new disk, and votes again", func(ctx SpecContext) {
 	ns := newNamespace(ctx)
 	operatorTime := &clock{}
 	op := startOperator(ctx, ns, withClock(operatorTime))

@@ -21,27 +21,27 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// scope is one pass: what was seen, as the planner gets it, and the objects
-// behind it that act needs to carry the plan out.
+// scope is the state of one reconcile: the planner's Observation, and the objects behind it that act
+// needs.
 type scope struct {
 	mq     *v1alpha1.MetadataQuorum
 	obs    plan.Observation
-	cached bool          // it may be out of date, and nothing is done on its word
+	cached bool          // read from the cache, so possibly stale; never acted on
 	from   client.Reader // the cache or the API server
 
-	image     string // resolved: what the wanted revision runs
+	image     string // the image of the wanted revision
 	shared    []resources.Object
 	outside   outside
-	revisions []appsv1.ControllerRevision // ours, by number
+	revisions []appsv1.ControllerRevision // this quorum's, by number
 	targets   []Target                    // members that have an address
-	volumes   map[string]string           // by the names of their claims
-	handoff   *status.Handoff             // behind obs.Handoff
+	volumes   map[string]string           // PersistentVolume names by PVC name
+	handoff   *status.Handoff             // the source of obs.Handoff
 	answers   []*status.Member
 	mounting  []int32   // members whose Pods mount their Secrets
 	security  *security // nil: the quorum has no certificates
 
-	labels     map[types.UID]map[string]string // that objects of ours are to get back
-	recoveries []v1alpha1.QuorumRecovery       // that ask for this quorum, the oldest first
+	labels     map[types.UID]map[string]string // labels to restore, by object
+	recoveries []v1alpha1.QuorumRecovery       // for this quorum, oldest first
 
 	refusedByQuota map[int32]bool // of the members whose Pods this pass has tried to make
 }
@@ -60,8 +60,8 @@ func (s *scope) overQuota(nodeID int32) bool {
 	return refused || !tried && slices.Contains(s.obs.Memory.OverQuota, nodeID)
 }
 
-// polledAt is when the quorum was asked: of all that was seen the first to grow
-// old.
+// polledAt returns when the members were polled. Their responses become stale sooner than the rest of
+// the observation.
 func (s *scope) polledAt() time.Time {
 	if s.obs.View == nil {
 		return s.obs.Now
@@ -69,7 +69,7 @@ func (s *scope) polledAt() time.Time {
 	return s.obs.View.At
 }
 
-// rendered is a shared object as it should be.
+// rendered returns the desired state of a shared object.
 func (s *scope) rendered(kind plan.Kind, name string) client.Object {
 	for _, o := range s.shared {
 		if resources.SharedKind(o) == kind && o.GetName() == name {
@@ -96,15 +96,14 @@ func (s *scope) member(nodeID int32) (Target, bool) {
 	return s.targets[i], true
 }
 
-// observe makes all reads of a pass. Identity, claims, Pods and revisions come
-// from the cache or from the API server. A quorum that doesn't answer is a fact,
-// not an error.
+// observe makes all reads of a reconcile, from the cache or from the API server. Members that do not
+// respond are part of the observation, not an error.
 func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.MetadataQuorum, cached bool) (*scope, error) {
 	s := &scope{mq: mq, volumes: map[string]string{}, labels: map[types.UID]map[string]string{}, cached: cached, from: r.APIReader}
 	if cached {
 		s.from = r.Client
 	}
-	s.obs.Now = r.now() // whether a restart is due is asked before the quorum is
+	s.obs.Now = r.now() // needed early to decide whether a restart is due
 	s.obs.Want = wantOf(mq, r.DefaultImage)
 	s.obs.Memory = memoryOf(mq)
 	for _, read := range []func(context.Context, *scope) error{
@@ -153,7 +152,7 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 	return w
 }
 
-// owner says whose an object is.
+// owner classifies an object's owner.
 type owner int
 
 const (
@@ -162,9 +161,9 @@ const (
 	others
 )
 
-// ownership asks the controller reference, by UID. Where there is none, the
-// labels tell: claims have no owner while they are to outlive the resource, and
-// other objects lose theirs to kubectl delete --cascade=orphan and to backups.
+// ownership classifies an object by the UID in its controller reference, or by its labels if it has
+// none. Retained PVCs have no owner, and other objects lose theirs to kubectl delete --cascade=orphan
+// or a restore from a backup.
 func ownership(mq *v1alpha1.MetadataQuorum, obj metav1.Object) owner {
 	ref := metav1.GetControllerOf(obj)
 	switch {
@@ -190,9 +189,9 @@ func isClaim(obj metav1.Object) bool {
 	return false
 }
 
-// orphan notes one of our objects if it has lost its owner, or a label.
+// orphan records an object of this quorum that has lost its owner reference or a label.
 func (s *scope) orphan(kind plan.Kind, obj metav1.Object) {
-	if kind != plan.KindPod { // observePods has seen to those
+	if kind != plan.KindPod { // observePods has relabelled Pods
 		s.relabel(obj, resources.Labels(s.mq))
 	}
 	if metav1.GetControllerOf(obj) == nil || s.labels[obj.GetUID()] != nil {
@@ -200,7 +199,7 @@ func (s *scope) orphan(kind plan.Kind, obj metav1.Object) {
 	}
 }
 
-// addConflict notes an object that is in the way.
+// addConflict records an object with another owner.
 func (s *scope) addConflict(kind plan.Kind, obj metav1.Object) {
 	s.obs.Conflicts = append(s.obs.Conflicts, plan.Conflict{Kind: kind, Name: obj.GetName(), OldOwner: ownership(s.mq, obj) == oldOwners})
 }
@@ -215,7 +214,7 @@ func (s *scope) labelled() []client.ListOption {
 func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scope) error {
 	cm := identityOf(s.mq)
 	err := s.from.Get(ctx, client.ObjectKeyFromObject(cm), cm)
-	if apierrors.IsNotFound(err) && s.cached && s.mq.Status.ClusterID != "" { // the cache holds only what has our label
+	if apierrors.IsNotFound(err) && s.cached && s.mq.Status.ClusterID != "" { // the cache holds only labelled objects
 		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(cm), cm)
 	}
 	switch {
@@ -237,7 +236,7 @@ func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scope
 func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) error {
 	var list corev1.PersistentVolumeClaimList
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
-		return fmt.Errorf("list claims: %w", err)
+		return fmt.Errorf("list PVCs: %w", err)
 	}
 	expected := s.expected(func(m v1alpha1.MemberStatus) string { return m.Claim })
 	claims, err := withUnlabelled(ctx, r.APIReader, s.mq.Namespace, list.Items, expected, s.provenClaim)
@@ -281,7 +280,8 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 		id, ok := resources.NodeID(pod.Labels)
 		switch {
 		case !ok:
-			// A Pod of a user who borrowed the label; if it has a name that we need, making ours will tell.
+			// Another Pod with the quorum label. If the quorum needs its name, creating that Pod reports the
+			// conflict.
 		case ownership(s.mq, pod) != ours || !s.onOurClaim(pod):
 			s.addConflict(plan.KindPod, pod)
 			continue
@@ -309,7 +309,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	slices.SortFunc(s.targets, func(a, b Target) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	s.obs.Revision.PlacedAlike = s.placedAlike(v1alpha1.PoolObservers)
 	s.obs.Revision.VotersPlacedAlike = s.placedAlike(v1alpha1.PoolVoters)
-	if err := r.observeSecurity(ctx, s); err != nil { // it finds more Pods outdated
+	if err := r.observeSecurity(ctx, s); err != nil { // it may mark more Pods as outdated
 		return err
 	}
 	r.observePinnedNodes(ctx, s)
@@ -317,9 +317,9 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	return nil
 }
 
-// placedAlike: a running member of the pool asks the scheduler for what the
-// wanted revision does. Or all of the pool that run have the wanted one, as in
-// a restart.
+// placedAlike reports whether a running member of the pool has the same scheduling requirements as the
+// wanted revision. That is trivially true if all running members have the wanted revision, as during a
+// restart.
 func (s *scope) placedAlike(pool string) bool {
 	wanted := s.stored(s.obs.Revision.Name)
 	running := slices.DeleteFunc(slices.Clone(s.obs.Pods), func(p plan.Pod) bool { return !p.Running || v1alpha1.Pool(p.NodeID) != pool })
@@ -333,7 +333,7 @@ func (s *scope) placedAlike(pool string) bool {
 	})
 }
 
-// stored is what a revision holds, nil if it can't be read.
+// stored returns the content of a revision, or nil if it cannot be read.
 func (s *scope) stored(name string) *resources.Stored {
 	if rev := s.revision(name); rev != nil {
 		if stored, err := resources.ReadRevision(rev); err == nil {
@@ -343,14 +343,14 @@ func (s *scope) stored(name string) *resources.Stored {
 	return nil
 }
 
-// onOurClaim: an orphan may be a leftover of another cluster that had this
-// name. It's ours if its claim is.
+// onOurClaim reports whether a Pod has an owner or mounts one of the quorum's PVCs. An orphaned Pod
+// may be left over from an earlier cluster of the same name.
 func (s *scope) onOurClaim(pod *corev1.Pod) bool {
 	return metav1.GetControllerOf(pod) != nil ||
 		slices.ContainsFunc(s.obs.Claims, func(c plan.Claim) bool { return c.Name == resources.ClaimOf(pod) })
 }
 
-// observeRevisions finds the wanted revision and those to go back to.
+// observeRevisions finds the wanted revision and the older ones.
 func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scope) error {
 	var list appsv1.ControllerRevisionList
 	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
@@ -426,8 +426,8 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 	return nil
 }
 
-// ofOurCluster: revisions are named by what they ask for, so an orphan of this
-// name may still configure members of another cluster.
+// ofOurCluster reports whether a revision or ConfigMap has an owner or configures this cluster ID.
+// Their names depend only on the spec, so an orphan may belong to an earlier cluster of the same name.
 func (s *scope) ofOurCluster(obj client.Object) bool {
 	id := s.clusterID()
 	return metav1.GetControllerOf(obj) != nil || id == "" || resources.Configures(obj, id)
@@ -440,9 +440,8 @@ func (s *scope) clusterID() string {
 	return s.obs.Identity.ClusterID
 }
 
-// resolveImage decides what members run: what the spec says; else, with
-// upgradePolicy Follow, the operator's own; else what they run already: the
-// newest revision's, before there is one the identity record's.
+// resolveImage chooses the members' image: spec.image if it is set, otherwise the operator's image
+// with upgradePolicy Follow, otherwise the image of the newest revision or of the identity record.
 func (s *scope) resolveImage() error {
 	spec := v1alpha1.Resolve(&s.mq.Spec)
 	s.image = s.obs.Want.Image
@@ -462,9 +461,9 @@ func (s *scope) resolveImage() error {
 	return nil
 }
 
-// observeShared compares the objects that belong to the quorum as a whole. The
-// cache holds only what carries our label, so what it doesn't hold is asked for
-// at the API server: it may be somebody else's.
+// observeShared compares the shared objects with their desired state. An object that is not in the
+// cache is fetched from the API server, because an object with another owner and no label may have its
+// name.
 func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) error {
 	s.shared = resources.Shared(s.mq, plan.Budget(s.obs))
 	for _, want := range s.shared {
@@ -486,7 +485,7 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) 
 		case live.GetDeletionTimestamp() != nil:
 			fact.State = plan.SharedDeleting
 		case !plan.LeaderConfirmed(s.obs) && resources.Looser(want, live):
-			fact.State = plan.SharedCurrent // nobody knows enough to let more voters be drained
+			fact.State = plan.SharedCurrent // without a confirmed leader, never relax the PDB
 		case resources.Current(live, want):
 			fact.State = plan.SharedCurrent
 		default:
@@ -497,9 +496,8 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) 
 	return nil
 }
 
-// observeQuorum asks every member at once what it thinks of itself and of the
-// quorum. An answer of another cluster, or of another member, comes from a
-// process that has got the address of one of ours, and counts for nothing.
+// observeQuorum gets the status of all members. It ignores a response with another cluster or node ID,
+// which comes from a process that has reused the Pod's IP.
 func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) error {
 	endTurnSoon(ctx)
 	var answers []*status.Member

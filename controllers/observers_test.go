@@ -35,7 +35,7 @@ func observersReady(ctx context.Context, mq *v1alpha1.MetadataQuorum, want strin
 }
 
 var _ = Describe("Observers", func() {
-	It("come and go through /scale, and nobody else is touched (RL-08)", func(ctx SpecContext) {
+	It("come and go through /scale, and nobody else is touched", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -88,7 +88,7 @@ var _ = Describe("Observers", func() {
 		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(1))
 	}, SpecTimeout(time.Minute))
 
-	It("belong to whoever sets their number, and the operator owns no field of the spec (GO-02)", func(ctx SpecContext) {
+	It("belong to whoever sets their number, and the operator owns no field of the spec", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		manifest := func(withObservers bool) map[string]any {
@@ -135,7 +135,7 @@ var _ = Describe("Observers", func() {
 		}
 	}, SpecTimeout(time.Minute))
 
-	It("never change what the budgets protect (RL-13)", func(ctx SpecContext) {
+	It("never change what the budgets protect", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)

@@ -39,9 +39,9 @@ func appending(at time.Time, end int64) *scope {
 	return &scope{mq: mq, obs: o}
 }
 
-// TestOP01OffsetsAloneAreNoWrite: appends move offsets all the time. That's no change worth a write, and no condition's
+// TestOffsetsAloneAreNoWrite: appends move offsets all the time. That's no change worth a write, and no condition's
 // transition.
-func TestOP01OffsetsAloneAreNoWrite(t *testing.T) {
+func TestOffsetsAloneAreNoWrite(t *testing.T) {
 	step := plan.Step{Reason: v1alpha1.ReasonUpToDate, Message: "as it should be"}
 	first := appending(passTime, 100)
 	first.mq.Status = statusOf(first, step, nil)

@@ -16,9 +16,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// This file reads what a pod's status says, in the words of kubelet and scheduler.
+// This file translates a Pod's status for the planner.
 
-// memberPodFact is what the planner is told of a member's Pod.
+// memberPodFact converts a member's Pod for the planner.
 func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 	p := plan.Pod{
 		Name: pod.Name, UID: pod.UID, NodeID: nodeID, Claim: resources.ClaimOf(pod),
@@ -57,7 +57,7 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 	return p
 }
 
-// formatPodFact is what the planner is told of a one-shot Pod.
+// formatPodFact converts a one-shot Pod for the planner.
 func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 	p := plan.FormatPod{
 		Name: pod.Name, UID: pod.UID, NodeID: nodeID, Claim: resources.ClaimOf(pod),
@@ -69,20 +69,20 @@ func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 	p.Problem, p.Detail = problem(pod)
 	if c := containerStatus(pod); c != nil && c.State.Terminated != nil {
 		p.Finished = c.State.Terminated.FinishedAt.Time
-		// Sidecars that a mesh has added run on, and the Pod with them.
+		// An injected sidecar may keep the Pod running, so use the container's exit code.
 		p.Phase = corev1.PodSucceeded
 		if c.State.Terminated.ExitCode != 0 {
 			p.Phase = corev1.PodFailed
 		}
 	}
-	if p.Phase == corev1.PodFailed && p.Finished.IsZero() { // it never ran, and the next try waits all the same
+	if p.Phase == corev1.PodFailed && p.Finished.IsZero() { // it never ran; the retry delay still applies
 		p.Finished = p.Created
 	}
 	return p
 }
 
-// rejected: the Pod has failed, and its member never ran. The reason does not
-// tell: a node under pressure says Evicted of Pods that it turns away, too.
+// rejected reports whether the Pod failed before its member ran. The Pod's reason is no help, because
+// a node under pressure also reports Evicted for Pods that it does not admit.
 func rejected(pod *corev1.Pod) bool {
 	if pod.Status.Phase != corev1.PodFailed {
 		return false
@@ -110,16 +110,15 @@ func readySince(pod *corev1.Pod) time.Time {
 	return c.LastTransitionTime.Time
 }
 
-// silent: the node controller has taken the Pod for not ready, since its node no
-// longer reports. It changes that one condition, and leaves what kubelet said
-// last: that all containers are ready.
+// silent reports whether the node controller has marked the Pod not ready because its node is
+// unreachable. The node controller changes only Ready, so ContainersReady stays true.
 func silent(pod *corev1.Pod) bool {
 	c := podCondition(pod, corev1.ContainersReady)
 	return c != nil && c.Status == corev1.ConditionTrue && len(pod.Spec.ReadinessGates) == 0
 }
 
-// containerStatus is the status of the container that runs the member; pods
-// that a webhook has given sidecars have others, too.
+// containerStatus returns the status of the member's container. The Pod may also have injected
+// sidecars.
 func containerStatus(pod *corev1.Pod) *corev1.ContainerStatus {
 	for i := range pod.Status.ContainerStatuses {
 		if pod.Status.ContainerStatuses[i].Name == resources.ContainerName {
@@ -129,13 +128,13 @@ func containerStatus(pod *corev1.Pod) *corev1.ContainerStatus {
 	return nil
 }
 
-// problem is what keeps the pod from being ready, in one word of kubelet's or
-// the scheduler's, and in their own sentence; empty if it is or nothing is known.
+// problem returns the reason and message that the kubelet or the scheduler gives for the Pod not being
+// ready. Both are empty if it is ready or the cause is unknown.
 func problem(pod *corev1.Pod) (word, sentence string) {
 	if c := podCondition(pod, corev1.PodScheduled); c != nil && c.Status == corev1.ConditionFalse {
 		return c.Reason, c.Message
 	}
-	if pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != "" { // how its containers ended is only the effect
+	if pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != "" { // more informative than the containers' exit codes
 		return pod.Status.Reason, pod.Status.Message
 	}
 	if c := containerStatus(pod); c != nil {
@@ -158,7 +157,7 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 
 func containerProblem(c *corev1.ContainerStatus) (word, sentence string) {
 	switch {
-	case c.State.Waiting != nil && c.State.Waiting.Reason == "CrashLoopBackOff": // its message counts seconds
+	case c.State.Waiting != nil && c.State.Waiting.Reason == "CrashLoopBackOff": // its own message contains a changing delay
 		return c.State.Waiting.Reason, lastExit(c)
 	case c.State.Waiting != nil && c.State.Waiting.Reason != "ContainerCreating" && c.State.Waiting.Reason != "PodInitializing":
 		return c.State.Waiting.Reason, c.State.Waiting.Message
@@ -168,7 +167,7 @@ func containerProblem(c *corev1.ContainerStatus) (word, sentence string) {
 	return "", ""
 }
 
-// lastExit is how a container ended that is to be started again.
+// lastExit describes the previous exit of a container.
 func lastExit(c *corev1.ContainerStatus) string {
 	t := c.LastTerminationState.Terminated
 	switch {
@@ -177,14 +176,14 @@ func lastExit(c *corev1.ContainerStatus) string {
 	case t.Reason == "OOMKilled":
 		return "OOMKilled: it needs more memory than its limit"
 	}
-	return fmt.Sprintf("it ended with exit code %d", t.ExitCode)
+	return fmt.Sprintf("it exited with code %d", t.ExitCode)
 }
 
-// A fatal fault is told as one upper-case word and one sentence in the
-// termination message (package quorum/server).
+// On a fatal error a member writes an upper-case error code and one sentence to its termination
+// message (see package quorum/server).
 var tokenPattern = regexp.MustCompile(`^[A-Z][A-Z0-9_]{3,40}$`)
 
-// terminationMessage is what the container said when it ended last.
+// terminationMessage returns the message of the container's last exit.
 func terminationMessage(pod *corev1.Pod) string {
 	c := containerStatus(pod)
 	switch {
@@ -198,7 +197,7 @@ func terminationMessage(pod *corev1.Pod) string {
 	return ""
 }
 
-// token is the upper-case word of the last termination message, "" for none.
+// token returns the error code of the last termination message, or "".
 func token(pod *corev1.Pod) string {
 	word, _, _ := strings.Cut(strings.TrimSpace(terminationMessage(pod)), " ")
 	word = strings.TrimRight(word, ":\n")

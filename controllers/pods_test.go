@@ -6,7 +6,7 @@ import (
 	corev1 "k8s.io/api/core/v1"
 )
 
-func TestO08FormatEndsThoughASidecarRunsOn(t *testing.T) {
+func TestFormatEndsThoughASidecarRunsOn(t *testing.T) {
 	runs := corev1.ContainerState{Running: &corev1.ContainerStateRunning{}}
 	for want, state := range map[corev1.PodPhase]corev1.ContainerState{
 		corev1.PodRunning:   runs,

@@ -22,7 +22,7 @@ import (
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=quorumrecoveries,verbs=list
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=quorumrecoveries/status,verbs=update
 
-// survivorsOf says where the log of each member ends that answers.
+// survivorsOf returns the log end of each member that responded.
 func survivorsOf(answers []*status.Member) []plan.Survivor {
 	var all []plan.Survivor
 	for _, m := range answers {
@@ -32,10 +32,9 @@ func survivorsOf(answers []*status.Member) []plan.Survivor {
 	return all
 }
 
-// observeRecoveries looks for requests to recover the quorum. They are not
-// watched: an operator whose cluster lacks the kind must run all the same. So
-// they are listed, while the quorum has no leader, while a recovery is under
-// way, and once more after that.
+// observeRecoveries lists the quorum's QuorumRecoveries. They are not watched, because the operator
+// must also run without that CRD. They are listed only while the quorum has no leader or a recovery is
+// in progress, and once afterwards.
 func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *scope) error {
 	marked := slices.IndexFunc(s.obs.Claims, func(c plan.Claim) bool { return c.Recovery != nil })
 	served := meta.IsStatusConditionTrue(s.mq.Status.Conditions, v1alpha1.ConditionQuorumAvailable)
@@ -46,7 +45,7 @@ func (r *MetadataQuorumReconciler) observeRecoveries(ctx context.Context, s *sco
 	err := r.APIReader.List(ctx, &list, client.InNamespace(s.mq.Namespace))
 	switch {
 	case meta.IsNoMatchError(err) || apierrors.IsNotFound(err) || apierrors.IsForbidden(err):
-		return nil // not installed, or its rights are not
+		return nil // the CRD or the RBAC permission is missing
 	case err != nil:
 		return fmt.Errorf("list QuorumRecoveries: %w", err)
 	}
@@ -76,7 +75,7 @@ func complete(q *v1alpha1.QuorumRecovery) bool {
 	return meta.IsStatusConditionTrue(q.Status.Conditions, v1alpha1.ConditionComplete)
 }
 
-// reportRecovery tells each open request what it waits for.
+// reportRecovery updates the status of each incomplete QuorumRecovery.
 func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope, step plan.Step) error {
 	for i := range s.recoveries {
 		q := &s.recoveries[i]
@@ -85,7 +84,7 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope,
 		}
 		done, reason, message, v := plan.Answer(s.obs, step)
 		if s.obs.Request != nil && s.obs.Request.UID != q.UID {
-			done, reason, message, v = false, v1alpha1.ReasonNoVerdict, fmt.Sprintf("QuorumRecovery %s is older, and goes first", s.obs.Request.Name), plan.Verdict{}
+			done, reason, message, v = false, v1alpha1.ReasonNoVerdict, fmt.Sprintf("QuorumRecovery %s is older and is handled first", s.obs.Request.Name), plan.Verdict{}
 		}
 		next := q.DeepCopy()
 		if next.Status.Verdict = nil; v.ID != "" {
@@ -93,7 +92,7 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope,
 				ID: v.ID, NodeID: v.Kept.NodeID, Claim: v.Claim, Epoch: v.Kept.Epoch, LogEndOffset: v.Kept.End, LostVoters: v.Lost, LostAtLeast: v.AtLeast,
 			}
 		} else if reason == v1alpha1.ReasonRecovering || done {
-			next.Status.Verdict = q.Status.Verdict // what was accepted
+			next.Status.Verdict = q.Status.Verdict // keep the accepted verdict
 		}
 		value := metav1.ConditionFalse
 		if done {
@@ -116,7 +115,7 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope,
 	return nil
 }
 
-// markRecovery marks the claim whose log is kept.
+// markRecovery marks the PVC whose log is kept, or removes the mark.
 func (r *MetadataQuorumReconciler) markRecovery(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.MarkRecovery) error {
 	return r.edit(ctx, claimOf(mq, a.Claim), a.UID, func(obj client.Object) { resources.Recovery(mq, obj, a.Recovery) })
 }

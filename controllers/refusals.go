@@ -13,14 +13,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// refusal is a write that was not done for a reason that a person can read:
-// something to wait for, or, if stalled, something to decide. It's no failure
-// of the pass, and trying again faster would not help.
+// refusal is a write that was rejected for a reason that users should see in a condition. It is not an
+// error of the reconcile, because retrying sooner would not help. Stalled means that a user has to
+// act.
 type refusal struct {
 	Reason, Message string
 	Stalled         bool
-	quota           bool // there is no room in one: whoever goes makes some
-	minor           bool // nothing else waits for it
+	quota           bool // rejected by a ResourceQuota
+	minor           bool // the action was optional
 }
 
 func (r *refusal) Error() string { return r.Reason + ": " + r.Message }
@@ -35,7 +35,7 @@ func byQuota(err error) bool {
 	return errors.As(err, &refused) && refused.quota
 }
 
-// ignoreRefusal is what is left of act's error to be retried with back-off.
+// ignoreRefusal removes refusals from act's error. What remains is retried with backoff.
 func ignoreRefusal(err error) error {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		var rest []error
@@ -50,9 +50,9 @@ func ignoreRefusal(err error) error {
 	return err
 }
 
-// refusalOf reads what the API server, an admission plugin, a webhook or a
-// policy answers to a write; nil if it is none of their words. Most of them are
-// Forbidden or Invalid, and have no other mark than what they say.
+// refusalOf classifies a rejection by the API server, an admission plugin, a webhook or a policy, and
+// returns nil for other errors. Most rejections are Forbidden or Invalid, and differ only in their
+// message.
 func refusalOf(what string, pod bool, err error) *refusal {
 	var status apierrors.APIStatus
 	if !errors.As(err, &status) {
@@ -61,7 +61,7 @@ func refusalOf(what string, pod bool, err error) *refusal {
 	says := func(words ...string) bool {
 		return slices.ContainsFunc(words, func(w string) bool { return strings.Contains(status.Status().Message, w) })
 	}
-	refused := &refusal{Reason: v1alpha1.ReasonRefused, Stalled: true, Message: fmt.Sprintf("the API server refuses %s: %v", what, err)}
+	refused := &refusal{Reason: v1alpha1.ReasonRefused, Stalled: true, Message: fmt.Sprintf("the API server rejects %s: %v", what, err)}
 	denied := apierrors.IsForbidden(err) || apierrors.IsInvalid(err) || says("denied the request")
 	switch {
 	case apierrors.HasStatusCause(err, corev1.NamespaceTerminatingCause):
@@ -69,23 +69,22 @@ func refusalOf(what string, pod bool, err error) *refusal {
 	case says("failed calling webhook"), denied && says("exceeded quota", "status unknown for quota", "error looking up service account"):
 		refused.Reason, refused.Stalled = v1alpha1.ReasonRefusedForNow, false
 		refused.quota = says("quota")
-		refused.Message = fmt.Sprintf("the API server refuses %s for now: %v", what, err)
+		refused.Message = fmt.Sprintf("the API server rejects %s for now: %v", what, err)
 	case !denied:
 		return nil
-	case pod && !says(" in API group "): // a right that is missing is no fault of the template
+	case pod && !says(" in API group "): // a missing RBAC permission is not the template's fault
 		refused.Reason = v1alpha1.ReasonInvalidTemplate
-		refused.Message = fmt.Sprintf("the API server refuses Pod %s: %v", what, err)
+		refused.Message = fmt.Sprintf("the API server rejects Pod %s: %v", what, err)
 	}
 	return refused
 }
 
-// outcome is what a pass comes to: the planner's word, or why it could not be
-// carried out.
+// outcome is the result of a reconcile: the planner's reason, or why the step could not be executed.
 type outcome struct {
 	reason, message string
 	stalled         bool
 	failed          bool // a step was refused, or failed
 }
 
-// refusedPoll is how soon a step is tried again that waits for a person.
+// refusedPoll is the minimum delay before retrying a rejected step that needs a user's action.
 const refusedPoll = 5 * time.Second

@@ -110,8 +110,8 @@ func TestRefusalsOfSchedulerAndKubelet(t *testing.T) {
 		{"CreateContainerConfigError: container has runAsNonRoot", waiting("CreateContainerConfigError", "container has runAsNonRoot and image will run as root")},
 		{"RunContainerError: no such file", waiting("RunContainerError", "no such file or directory")},
 		{"CrashLoopBackOff: OOMKilled", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{crashing("quorum", "OOMKilled", 137)}}},
-		{"CrashLoopBackOff: it ended with exit code 2", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{crashing("quorum", "Error", 2)}}},
-		{"CrashLoopBackOff: container proxy: it ended with exit code 1", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{runs, crashing("proxy", "Error", 1)}}},
+		{"CrashLoopBackOff: it exited with code 2", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{crashing("quorum", "Error", 2)}}},
+		{"CrashLoopBackOff: container proxy: it exited with code 1", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{runs, crashing("proxy", "Error", 1)}}},
 		{"CrashLoopBackOff: container setup: OOMKilled", corev1.PodStatus{Phase: corev1.PodPending, InitContainerStatuses: []corev1.ContainerStatus{crashing("setup", "OOMKilled", 137)}}},
 		{"its events may say more", corev1.PodStatus{Phase: corev1.PodPending}}, // a volume that can't be mounted, and no event to be read
 	} {

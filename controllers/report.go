@@ -18,16 +18,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
-// quietPeriod is how long offsets and lag may be old in status: they change
-// all the time, and alone are no reason for a write before it has passed.
+// quietPeriod is how stale offsets and lag may be in the status. They change constantly, so they cause
+// a write at most this often.
 const quietPeriod = 30 * time.Second
 
-// report turns what was seen and done into status: one write a pass, none if
-// nothing changed, and the events of what the write shows to have happened.
-// It returns when to look again because of the status itself, 0 for never.
+// report writes the status if it has changed, and records events for the changes. It returns the delay
+// after which a postponed write is due, or 0.
 func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step plan.Step, actErr error) (time.Duration, error) {
 	if s.mq.DeletionTimestamp != nil {
-		return 0, nil // nobody reads it any more, and the object may be gone
+		return 0, nil // the object may already be gone
 	}
 	next := statusOf(s, step, actErr)
 	observeMetrics(s.mq, &next)
@@ -39,7 +38,7 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 		return left, nil
 	}
 	mq := s.mq.DeepCopy()
-	mq.Status, mq.ManagedFields = next, nil // the cache has only a part of them, and the API server keeps its own
+	mq.Status, mq.ManagedFields = next, nil // the cached managed fields are incomplete; the API server keeps its own
 	if err := r.Status().Update(ctx, mq); apierrors.IsNotFound(err) {
 		return 0, nil // deleted meanwhile
 	} else if err != nil {
@@ -49,7 +48,7 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 	return 0, nil
 }
 
-// lastStatusWrite is when status changed last, as the API server noted it.
+// lastStatusWrite returns the time of the last status write, from the managed fields.
 func lastStatusWrite(mq *v1alpha1.MetadataQuorum) time.Time {
 	var last time.Time
 	for _, f := range mq.ManagedFields {
@@ -60,11 +59,11 @@ func lastStatusWrite(mq *v1alpha1.MetadataQuorum) time.Time {
 	return last
 }
 
-// withoutOffsets is status without what moves with every append.
+// withoutOffsets returns the status without the fields that change with every append.
 func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStatus {
 	c := s.DeepCopy()
 	if c.Leader != nil {
-		c.Leader.ConfirmedBy = 0 // one answer more or less
+		c.Leader.ConfirmedBy = 0 // changes with every missed response
 	}
 	if c.Quorum != nil {
 		c.Quorum.HighWatermark, c.Quorum.LogEndOffset, c.Quorum.MaxLag = 0, 0, 0
@@ -78,8 +77,8 @@ func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStat
 	return *c
 }
 
-// statusOf is the whole status after a pass. What facts tell is derived anew;
-// what they can't tell is carried over from the old one.
+// statusOf computes the status after a reconcile. Fields that cannot be observed are carried over from
+// the old status.
 func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumStatus {
 	o := s.obs
 	next := *s.mq.Status.DeepCopy()
@@ -87,10 +86,10 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.OperatorVersion = version.Number
 	next.Effective = v1alpha1.Effective(&s.mq.Spec)
 	if o.Identity != nil && o.Identity.Baseline == nil {
-		next.Effective.Voters = o.Memory.SpecVoters // until it is noted what it meant
+		next.Effective.Voters = o.Memory.SpecVoters // keep the old value until the Baseline is recorded
 	}
 	if len(o.Claims) > 0 && (o.Identity == nil || o.Identity.Baseline == nil) {
-		next.Effective.Storage.Size = "" // the same; and an operator before this one has perhaps not seen the resource
+		next.Effective.Storage.Size = "" // likewise; it is empty if no operator has seen the resource before
 		if e := s.mq.Status.Effective; e != nil {
 			next.Effective.Storage.Size = e.Storage.Size
 		}
@@ -163,7 +162,7 @@ func quorumStatus(o plan.Observation) *v1alpha1.QuorumStatus {
 	return q
 }
 
-// membershipStatus keeps the last one while no leader tells.
+// membershipStatus keeps the previous value while no leader is confirmed.
 func membershipStatus(o plan.Observation, last *v1alpha1.MembershipStatus) *v1alpha1.MembershipStatus {
 	if !plan.LeaderConfirmed(o) || o.Identity.Baseline == nil {
 		return last
@@ -191,9 +190,8 @@ func lagOf(v *plan.View, p *plan.Progress) int64 {
 	return max(0, v.LogEnd-p.LogEnd)
 }
 
-// maxObserversListed is as many as spec.observers.replicas takes. There may be
-// more of them while they are scaled down, or by claims made by hand, and the
-// status stays far below what an object may weigh all the same.
+// maxObserversListed is the maximum of spec.observers.replicas. There can be more observers during a
+// scale-down or with manually created PVCs, and the limit keeps the status small even then.
 const maxObserversListed = 128
 
 // noRoomInQuota is a member's message, which the next pass reads back. The conditions cannot tell: they have room for one cause.
@@ -247,8 +245,8 @@ func memberMessage(o plan.Observation, p *plan.Pod) string {
 	case p.Terminating:
 		return "the Pod is shutting down"
 	case p.Silent:
-		return fmt.Sprintf("node %s no longer answers", p.Node)
-	case fault != "" && p.Running: // a leader without room stays ready
+		return fmt.Sprintf("node %s is unreachable", p.Node)
+	case fault != "" && p.Running: // a leader with a full disk stays ready
 		return fault
 	case p.Ready:
 		return ""
@@ -266,7 +264,7 @@ func memberMessage(o plan.Observation, p *plan.Pod) string {
 func parkedClaims(o plan.Observation) []string {
 	var names []string
 	for _, c := range o.Claims {
-		replacedVoter := c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == plan.ParkedReplaced // those have a list of their own
+		replacedVoter := c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == plan.ParkedReplaced // listed in membership.replaced
 		if c.Parked && !replacedVoter && len(names) < maxObserversListed {
 			names = append(names, c.Name)
 		}
@@ -314,7 +312,7 @@ func summaryOf(o plan.Observation, members []plan.Member, q *v1alpha1.QuorumStat
 	}
 }
 
-// memoryOf is what the last pass left for this one.
+// memoryOf reads the planner's Memory from the status.
 func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	var voters, withoutPod, overQuota []int32
 	for _, s := range mq.Status.Members {
@@ -362,7 +360,7 @@ func timePointer(t time.Time) *metav1.Time {
 	if t.IsZero() {
 		return nil
 	}
-	// The API server keeps whole seconds; anything finer would look like a change in the next pass.
+	// The API server stores whole seconds. A fraction would look like a change in the next reconcile.
 	return new(metav1.NewTime(t.Truncate(time.Second)))
 }
 
@@ -385,8 +383,8 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 		outdated = outdated || (!p.Terminating && plan.Outdated(o, p))
 	}
 	switch {
-	case outdated && out.reason == v1alpha1.ReasonInvalidTemplate: // nobody is replaced for it
-	case outdated && (!o.Revision.Stored || !o.Revision.Config): // the API server is asked about its Pods once it is stored
+	case outdated && out.reason == v1alpha1.ReasonInvalidTemplate: // no member is restarted for it
+	case outdated && (!o.Revision.Stored || !o.Revision.Config): // the dry run of its Pod is still to come
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):
 		next.StartedAt, next.CompletedAt = timePointer(o.Now), nil
 	case !outdated && next.StartedAt != nil && next.CompletedAt == nil && out.reason == v1alpha1.ReasonUpToDate:
@@ -398,8 +396,8 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 	return next
 }
 
-// handoffStatus keeps the old leader's account of a handoff when, after its
-// Pod went, only the successor tells of it.
+// handoffStatus converts a handoff for the status. It keeps the old leader's measurement when, after
+// that Pod's restart, only the successor reports the handoff.
 func handoffStatus(h *status.Handoff, m plan.Memory, old *v1alpha1.HandoffStatus) *v1alpha1.HandoffStatus {
 	next := &v1alpha1.HandoffStatus{
 		ID: handoffID(h), From: h.From, To: h.To, FromEpoch: h.FromEpoch,

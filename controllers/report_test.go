@@ -13,9 +13,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// TestSC01StatusIsBounded: 500 observers' claims with the longest names, and a leader whose books hold 12,000 more that came
+// TestStatusIsBounded: 500 observers' claims with the longest names, and a leader whose books hold 12,000 more that came
 // and went (SC-01), make no object that the API server refuses, and no voter is missing in it.
-func TestSC01StatusIsBounded(t *testing.T) {
+func TestStatusIsBounded(t *testing.T) {
 	s := appending(passTime, 1<<62)
 	long := func(n int, id int32) string { return fmt.Sprintf("%s-%d", strings.Repeat("x", n-5), id) }
 	follows := func(id int32, dir string) plan.Progress {

@@ -17,7 +17,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// nextNumber is above all revisions' numbers.
+// nextNumber returns the number for a new revision.
 func (s *scope) nextNumber() int64 {
 	if n := len(s.revisions); n > 0 {
 		return s.revisions[n-1].Revision + 1
@@ -25,9 +25,8 @@ func (s *scope) nextNumber() int64 {
 	return 1
 }
 
-// createRevision renders the user's inputs and stores them, then makes the
-// ConfigMap from what is stored: another operator, with another rendering, may
-// have been first, and then its bytes count.
+// createRevision renders and stores a revision, then creates the ConfigMap from the stored copy. If
+// another operator version stored the revision first, its rendering is used.
 func (r *MetadataQuorumReconciler) createRevision(ctx context.Context, s *scope, name string) error {
 	if s.revision(name) == nil {
 		rendered, err := r.render(s.mq, s.clusterID(), s.image)
@@ -56,8 +55,7 @@ func (r *MetadataQuorumReconciler) render(mq *v1alpha1.MetadataQuorum, clusterID
 	return resources.Render(mq, clusterID, image)
 }
 
-// raiseRevision makes a stored revision the newest, since the user's inputs
-// went back to it.
+// raiseRevision makes a stored revision the newest, after the spec was changed back to it.
 func (r *MetadataQuorumReconciler) raiseRevision(ctx context.Context, s *scope, name string) error {
 	rev := s.revision(name)
 	if rev == nil {
@@ -80,8 +78,8 @@ func (r *MetadataQuorumReconciler) deleteRevision(ctx context.Context, mq *v1alp
 	return r.delete(ctx, &appsv1.ControllerRevision{ObjectMeta: name}, a.UID)
 }
 
-// applyConfiguration is an object as it's given to server-side apply, with the
-// UID that the live one must have.
+// applyConfiguration converts an object for server-side apply, with the UID that the live object must
+// have.
 func applyConfiguration(obj client.Object, uid types.UID) (runtime.ApplyConfiguration, error) {
 	content, err := runtime.DefaultUnstructuredConverter.ToUnstructured(obj)
 	if err != nil {

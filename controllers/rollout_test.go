@@ -123,7 +123,7 @@ var _ = Describe("A rolling upgrade", func() {
 
 		By("telling what happened in words")
 		Eventually(func() []string { return eventsOf(ctx, mq, "LeadershipTransferred") }).WithContext(ctx).
-			Should(ConsistOf(MatchRegexp(`^leadership moved from \d to \d \(epoch \d+→\d+\), write gap .+s$`)))
+			Should(ConsistOf(MatchRegexp(`^leadership moved from \S+-\d to \S+-\d \(epoch \d+→\d+\), write gap .+s$`)))
 		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(HaveLen(1))
 		Eventually(func() []string { return eventsOf(ctx, mq, "RolloutCompleted") }).WithContext(ctx).Should(HaveLen(1))
 		expectSteadyState(ctx, op, mq)
@@ -194,7 +194,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("is finished by another operator after the first was killed in the middle, even without status (RL-02)", func(ctx SpecContext) {
+	It("is finished by another operator after the first was killed in the middle, even without status", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		rules := newOracle()
 		first := startOperator(ctx, ns, withOracle(rules))
@@ -234,7 +234,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, first, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("is not begun by a new operator with another image and another rendering (UP-08)", func(ctx SpecContext) {
+	It("is not begun by a new operator with another image and another rendering", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		old := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -279,7 +279,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectRolled(ctx, mq, imageB)
 	}, SpecTimeout(2*time.Minute))
 
-	It("stops at the first member that cannot start, says why, and goes on with a corrected spec (RL-01)", func(ctx SpecContext) {
+	It("stops at the first member that cannot start, says why, and goes on with a corrected spec", func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:doesnotexist"
 		runner.BreakImage(broken, true)
 		ns := newNamespace(ctx)
@@ -305,7 +305,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("mends a quorum that its spec has broken as a whole, healthy members last (RL-07)", func(ctx SpecContext) {
+	It("mends a quorum that its spec has broken as a whole, healthy members last", func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:neverbuilt"
 		runner.BreakImage(broken, true)
 		ns := newNamespace(ctx)
@@ -350,10 +350,10 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody was restarted")
 		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).NotTo(BeEmpty())
-		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty(), "O-20")
+		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty())
 	}, SpecTimeout(2*time.Minute))
 
-	DescribeTable("goes through under a quota that has no Pod to spare (O-06)", func(ctx SpecContext, observers, refused int32) {
+	DescribeTable("goes through under a quota that has no Pod to spare", func(ctx SpecContext, observers, refused int32) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(observers).create(ctx)

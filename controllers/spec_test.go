@@ -57,9 +57,9 @@ var _ = Describe("A bad spec", func() {
 		Entry("a pause without end", "q", `{"rollout":{"handoff":{"maxPause":"1m"}}}`, "maxPause must be between", SpecTimeout(10*time.Second)),
 		Entry("a catch-up without end", "q", `{"rollout":{"handoff":{"catchUpTimeout":"1h"}}}`, "catchUpTimeout must be between", SpecTimeout(10*time.Second)),
 		Entry("an impatient member timeout", "q", `{"rollout":{"memberTimeout":"1s"}}`, "memberTimeout must be at least 1m", SpecTimeout(10*time.Second)),
-		Entry("a name of 41 characters (CV-01)", strings.Repeat("q", 41), `{}`, "at most 40 characters", SpecTimeout(10*time.Second)),
-		Entry("a name with a dot (CV-01)", "a.b", `{}`, "metadata.name", SpecTimeout(10*time.Second)),
-		Entry("a name that begins with a digit (CV-01)", "1q", `{}`, "metadata.name", SpecTimeout(10*time.Second)),
+		Entry("a name of 41 characters", strings.Repeat("q", 41), `{}`, "at most 40 characters", SpecTimeout(10*time.Second)),
+		Entry("a name with a dot", "a.b", `{}`, "metadata.name", SpecTimeout(10*time.Second)),
+		Entry("a name that begins with a digit", "1q", `{}`, "metadata.name", SpecTimeout(10*time.Second)),
 	)
 
 	DescribeTable("is refused when it changes what cannot be changed",

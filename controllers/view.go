@@ -13,12 +13,11 @@ import (
 // roleLeader is status.Member.Role of a leader.
 const roleLeader = "Leader"
 
-// viewOf puts the members' own accounts together: who leads is what the
-// highest epoch's leader says of itself, and counts as confirmed by the voters
-// that name it in that epoch. Nil: no voter answered.
+// viewOf combines the members' responses, and returns nil if no voter responded. The leader is the
+// member that reports itself as leader with the highest epoch. Voters that report the same leader and
+// epoch confirm it.
 //
-// A leader that was cut off and deposed answers, too: its epoch is lower, or no
-// majority confirms it.
+// A partitioned former leader may respond too, but its epoch is lower or no majority confirms it.
 func viewOf(answers []*status.Member, now time.Time) *plan.View {
 	v := quorumView(answers, now)
 	if v == nil {
@@ -41,7 +40,7 @@ func viewOf(answers []*status.Member, now time.Time) *plan.View {
 	return v
 }
 
-// quorumView is the view without what members say of their disks.
+// quorumView is viewOf without the members' uptime and disk state.
 func quorumView(answers []*status.Member, now time.Time) *plan.View {
 	leader := leaderOf(answers)
 	if leader == nil {
@@ -75,7 +74,7 @@ func quorumView(answers []*status.Member, now time.Time) *plan.View {
 	return v
 }
 
-// leaderOf is the answer of the member that leads in the highest epoch.
+// leaderOf returns the response of the leader with the highest epoch.
 func leaderOf(answers []*status.Member) *status.Member {
 	var leader *status.Member
 	for _, m := range answers {
@@ -86,8 +85,8 @@ func leaderOf(answers []*status.Member) *status.Member {
 	return leader
 }
 
-// leaderless is the view while nobody leads: the voter set as the voter with
-// the longest log knows it, and nobody's progress.
+// leaderless returns the view when no leader has responded. It has the newest voter set that a voter
+// reports, and no progress.
 func leaderless(answers []*status.Member, now time.Time) *plan.View {
 	var best *status.Member
 	epoch := int32(0)
@@ -125,9 +124,8 @@ func progress(replicas []status.Replica) []plan.Progress {
 	return list
 }
 
-// newestHandoff is the last transfer of leadership that a member tells of. The
-// old leader's account of one is preferred to the successor's: it has the id
-// and, once done, the whole write gap.
+// newestHandoff returns the latest handoff that a member reports. It prefers the old leader's report
+// to the successor's, because that has the ID and the whole write gap.
 func newestHandoff(answers []*status.Member) *status.Handoff {
 	var newest *status.Handoff
 	var by int32
@@ -143,9 +141,8 @@ func newestHandoff(answers []*status.Member) *status.Handoff {
 	return newest
 }
 
-// handoffID names a handoff the same, whoever tells of it: a completed one by
-// its epochs, for only one can end an epoch; another by the id that the leader
-// gave it.
+// handoffID returns an ID that is the same whichever member reports the handoff. A finished handoff is
+// identified by its epochs, because only one can end an epoch. Others keep the leader's ID.
 func handoffID(h *status.Handoff) string {
 	if h.Phase == status.Succeeded || h.Phase == status.Failed {
 		return fmt.Sprintf("%d-%d", h.FromEpoch, h.ToEpoch)
@@ -153,8 +150,8 @@ func handoffID(h *status.Handoff) string {
 	return h.ID
 }
 
-// handoffFact is what the planner is told of it. A member doesn't say when a
-// handoff ended: it's when the operator first saw it ended.
+// handoffFact converts a handoff for the planner. Members do not report when it ended, so that is the
+// time when the operator first saw it finished.
 func handoffFact(h *status.Handoff, memory plan.Memory, now time.Time) *plan.Handoff {
 	if h == nil {
 		return nil
@@ -165,7 +162,7 @@ func handoffFact(h *status.Handoff, memory plan.Memory, now time.Time) *plan.Han
 	}
 	switch {
 	case fact.Running:
-		fact.To = h.Target // nobody has won yet
+		fact.To = h.Target // there is no new leader yet
 	case fact.ID == memory.LastHandoffID:
 		fact.Ended = memory.LastHandoffEnd
 	default:

@@ -14,10 +14,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// observePinnedNodes finds out which volumes only one node can mount, and what has
-// become of that node. It asks for voters that have no node, or are about to
-// lose the one they have. What can't be read stays unknown, and unknown never
-// means lost: an operator may have no right to read Nodes.
+// observePinnedNodes finds the volumes that only one node can mount, and the state of that node. It
+// checks only members that are unschedulable or about to be restarted. A failed read never counts as a
+// lost node, because the operator may lack permission to read Nodes.
 func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *scope) {
 	for i := range s.obs.Claims {
 		c := &s.obs.Claims[i]
@@ -30,8 +29,8 @@ func (r *MetadataQuorumReconciler) observePinnedNodes(ctx context.Context, s *sc
 	}
 }
 
-// pinnedTo is the only node that can mount a volume: a local one, or one that
-// names its host.
+// pinnedTo returns the only node that can mount a volume, if the volume is local or its node affinity
+// names a host.
 func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) plan.PinnedNode {
 	var volume corev1.PersistentVolume
 	if err := r.APIReader.Get(ctx, client.ObjectKey{Name: name}, &volume); err != nil {
@@ -65,7 +64,8 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 	}
 	switch len(nodes.Items) {
 	case 0:
-		// A node that registers anew lacks a driver's label until the driver runs there. Its disk is not lost.
+		// A node that has registered again lacks the driver's label until the driver starts, so also look for
+		// it by name.
 		host := where[named].Values[0]
 		if err := r.APIReader.List(ctx, &nodes, client.MatchingFields{metav1.ObjectNameField: host}); err == nil && len(nodes.Items) == 0 {
 			return plan.PinnedNode{Name: host, Gone: true}
@@ -76,7 +76,7 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 	return plan.PinnedNode{}
 }
 
-// namesNode: drivers of local disks have keys of their own, such as
+// namesNode reports whether e selects one node. Drivers for local disks use their own keys, such as
 // topology.topolvm.io/node and openebs.io/nodeid.
 func namesNode(e corev1.NodeSelectorRequirement) bool {
 	return keyIs(e, "hostname", "node", "nodename", "nodeid") && len(e.Values) == 1

@@ -13,25 +13,24 @@ import (
 )
 
 const (
-	// warningPeriod is how long a Pod may take to start before its events are
-	// read, and how long the answer is kept: for each such question the API
-	// server goes through all events of the namespace.
+	// warningPeriod is how long a Pod may be pending before its events are read, and how long the result
+	// is cached. Each such request makes the API server scan all events of the namespace.
 	warningPeriod = time.Minute
-	// warningTimeout is how long a pass waits for what only adds words.
+	// warningTimeout limits the requests, which only improve a message.
 	warningTimeout = 2 * time.Second
 )
 
-// warning is what a Pod's events said when they were read, which may be nothing.
+// warning is the result of reading a Pod's events. It may be empty.
 type warning struct {
 	word, sentence string
 	read           time.Time
 }
 
-// cachedWarnings are those of one quorum's Pods. A stored one is never changed.
+// cachedWarnings holds the warnings of one quorum's Pods. It is not modified after it is stored.
 type cachedWarnings map[types.UID]warning
 
-// observeWarnings finds out why Pods don't start whose status does not say: a
-// volume that can't be attached or mounted is told of in events alone.
+// observeWarnings finds out why a Pod is pending when its status does not say. Failures to attach or
+// mount a volume appear only in events.
 func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope) {
 	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
@@ -64,14 +63,15 @@ func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope
 	r.warnings.Store(key, next)
 }
 
-// lastWarning is the Pod's newest event if that is a warning: after any other it
-// has got further. What can't be read stays unknown.
+// lastWarning returns the Pod's newest event if that is a warning. A later normal event means that the
+// Pod has made progress. Errors are ignored.
 func (r *MetadataQuorumReconciler) lastWarning(ctx context.Context, namespace string, pod types.UID) (word, sentence string) {
 	var list eventsv1.EventList
 	if err := r.APIReader.List(ctx, &list, client.InNamespace(namespace), client.MatchingFields{"regarding.uid": string(pod)}); err != nil {
 		return "", ""
 	}
-	// The scheduler's word is in the status. Its times are finer than the kubelet's, and would look newer in the same second.
+	// Skip the scheduler's events. The Pod's status has the same information, and their finer timestamps
+	// would sort them after kubelet events of the same second.
 	told := slices.DeleteFunc(list.Items, func(e eventsv1.Event) bool { return e.Reason == "Scheduled" || e.Reason == "FailedScheduling" })
 	if len(told) == 0 {
 		return "", ""
@@ -85,7 +85,7 @@ func (r *MetadataQuorumReconciler) lastWarning(ctx context.Context, namespace st
 	return last.Reason, shortNote(last.Note)
 }
 
-// lastSeen: the kubelet writes events of the old kind, others of the new.
+// lastSeen returns when an event last occurred. The kubelet still writes the deprecated fields.
 func lastSeen(e *eventsv1.Event) time.Time {
 	switch {
 	case e.Series != nil:

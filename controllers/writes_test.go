@@ -23,7 +23,7 @@ import (
 )
 
 var _ = Describe("The operator's writes", func() {
-	It("are none while a busy quorum does nothing but append (OP-01)", func(ctx SpecContext) {
+	It("are none while a busy quorum does nothing but append", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		reads := &faultyAPI{pick: func(int, bool) bool { return false }}
 		op := startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { r.APIReader = reads.reader(r.APIReader) }))
@@ -67,7 +67,7 @@ var _ = Describe("The operator's writes", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(time.Minute))
 
-	It("make no object twice when the cache lags behind them (OP-03)", func(ctx SpecContext) {
+	It("make no object twice when the cache lags behind them", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		var blind atomic.Bool
 		blind.Store(true)

@@ -10,12 +10,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// formatRetry spaces out attempts to format a claim.
+// formatRetry is the delay between attempts to format a PVC.
 const formatRetry = 10 * time.Second
 
-// bootstrap brings a quorum from nothing, or from claims that are there, to "every initial claim is formatted". The
-// order makes every crash harmless: the record first, then all claims, then the seal that says so, and only then does
-// anything format. So a claim that is missing after the seal was lost, and is not made again under the same identity.
+// bootstrap takes a quorum from nothing, or from existing PVCs, to the state in which every initial
+// PVC is formatted. The order makes a crash at any point harmless: create the identity record, create
+// all PVCs, seal the record, and only then format. A PVC that is missing after the seal was therefore
+// lost, and is never recreated with the same directory ID.
 func bootstrap(o Observation) (Step, bool) {
 	if o.Identity == nil {
 		return createIdentity(o)
@@ -26,7 +27,8 @@ func bootstrap(o Observation) (Step, bool) {
 	return format(o)
 }
 
-// createIdentity writes the record: a new one, or the one that the claims tell of.
+// createIdentity writes the identity record. It is new, or rebuilt from the annotations of existing
+// PVCs.
 func createIdentity(o Observation) (Step, bool) {
 	var claims []Claim
 	for _, c := range o.Claims {
@@ -34,7 +36,7 @@ func createIdentity(o Observation) (Step, bool) {
 			continue
 		}
 		if held := slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Claim == c.Name }); c.Deleting && !held {
-			return wait(v1alpha1.ReasonClaimDeleting, "claim %s is being deleted; waiting until it's gone", c.Name)
+			return wait(v1alpha1.ReasonClaimDeleting, "PVC %s is being deleted; waiting until it is gone", c.Name)
 		}
 		claims = append(claims, c)
 	}
@@ -42,7 +44,7 @@ func createIdentity(o Observation) (Step, bool) {
 		return adopt(claims)
 	}
 	if o.Want.ClusterID != "" {
-		return stall(v1alpha1.ReasonClaimsMissing, "spec.clusterID asks for cluster %s, and there is no claim of it; restore its claims, or leave spec.clusterID out for a new cluster", o.Want.ClusterID)
+		return stall(v1alpha1.ReasonClaimsMissing, "spec.clusterID asks for cluster %s, but it has no PVCs; restore them, or remove spec.clusterID to create a new cluster", o.Want.ClusterID)
 	}
 	id := Identity{ClusterID: deriveUUID(o.Want.UID, "cluster"), Image: o.Want.Image, Baseline: &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}}
 	for n := range o.Want.Voters {
@@ -52,32 +54,34 @@ func createIdentity(o Observation) (Step, bool) {
 			DirectoryID: deriveUUID(o.Want.UID, fmt.Sprintf("directory/%d", n)),
 		})
 	}
-	return do(v1alpha1.ReasonBootstrapping, "writing down who the quorum is", CreateIdentity{id})
+	return do(v1alpha1.ReasonBootstrapping, "creating the identity record", CreateIdentity{id})
 }
 
-// adopt rebuilds the record from the claims' annotations. They agree: identityConflict was asked before.
+// adopt rebuilds the identity record from the PVCs' annotations. The rule identityConflict has already
+// checked that they agree.
 func adopt(claims []Claim) (Step, bool) {
 	id := Identity{ClusterID: claims[0].ClusterID, Image: claims[0].Image, Voters: slices.Clone(claims[0].Initial)}
 	if id.Sealed = mayHaveLog(id.Voters, claims); id.Sealed {
 		id.Voters = sealed(id.Voters, claims)
 	}
-	return do(v1alpha1.ReasonBootstrapping, fmt.Sprintf("adopting the claims of cluster %s", id.ClusterID), CreateIdentity{id})
+	return do(v1alpha1.ReasonBootstrapping, fmt.Sprintf("adopting the PVCs of cluster %s", id.ClusterID), CreateIdentity{id})
 }
 
-// lived: there may be a log. Nothing was ever formatted, and nothing but initial claims exists: then there is none, and
-// what is missing may still be made. Otherwise what is missing was lost.
+// mayHaveLog reports whether the quorum may already have a log. It has none if only initial PVCs exist
+// and none is formatted; then a missing PVC can still be created. Otherwise a missing PVC was lost.
 func mayHaveLog(voters []InitialVoter, claims []Claim) bool {
 	return slices.ContainsFunc(claims, func(c Claim) bool {
 		return c.FormattedFor != "" || !slices.ContainsFunc(voters, func(v InitialVoter) bool { return v.Claim == c.Name })
 	})
 }
 
-// Lived reports whether claims tell of a quorum that has begun, also while its record is gone.
+// Lived reports whether the PVCs show that the quorum has been started. It does not need the identity
+// record.
 func Lived(o Observation) bool {
 	return slices.ContainsFunc(o.Claims, func(c Claim) bool { return c.FormattedFor != "" && !c.Parked })
 }
 
-// sealed are the voters with the UIDs of the claims that are there.
+// sealed returns the voters with the UIDs of their existing PVCs filled in.
 func sealed(voters []InitialVoter, claims []Claim) []InitialVoter {
 	voters = slices.Clone(voters)
 	for i := range voters {
@@ -90,8 +94,9 @@ func sealed(voters []InitialVoter, claims []Claim) []InitialVoter {
 	return voters
 }
 
-// initialClaims makes all claims, then seals the record. A record whose seal a person has taken off is sealed again
-// over what is left: a lost claim must not come back with the identity of the one that has voted.
+// initialClaims creates all initial PVCs, then seals the record. If a user has removed the seal, the
+// record is sealed again with the PVCs that remain: a lost PVC must not come back with the identity of
+// a disk that has voted.
 func initialClaims(o Observation) (Step, bool) {
 	var acts []Action
 	for _, v := range o.Identity.Voters {
@@ -101,16 +106,16 @@ func initialClaims(o Observation) (Step, bool) {
 		case c == nil:
 			acts = append(acts, CreateClaim{v.Claim, v.NodeID, o.Identity.ClusterID, o.Identity.Image, o.Identity.Voters})
 		case c.Deleting:
-			return wait(v1alpha1.ReasonClaimDeleting, "claim %s is being deleted; waiting until it's gone", c.Name)
+			return wait(v1alpha1.ReasonClaimDeleting, "PVC %s is being deleted; waiting until it is gone", c.Name)
 		}
 	}
 	if len(acts) > 0 {
-		return do(v1alpha1.ReasonBootstrapping, "making the voters' claims", acts...)
+		return do(v1alpha1.ReasonBootstrapping, "creating the voters' PVCs", acts...)
 	}
-	return do(v1alpha1.ReasonBootstrapping, "sealing the record: all claims are there", SealIdentity{o.Identity.UID, sealed(o.Identity.Voters, o.Claims)})
+	return do(v1alpha1.ReasonBootstrapping, "all PVCs exist; sealing the identity record", SealIdentity{o.Identity.UID, sealed(o.Identity.Voters, o.Claims)})
 }
 
-// format uses the right to format of each initial claim that has not used it.
+// format formats each initial PVC that has not been formatted yet.
 func format(o Observation) (Step, bool) {
 	var acts []Action
 	var waits []string
@@ -122,14 +127,14 @@ func format(o Observation) (Step, bool) {
 		switch {
 		case fp != nil && fp.Terminating:
 			waits = append(waits, fp.Name)
-		case fp != nil && (!due || fp.ClaimUID != c.UID): // has done its work, or its claim is gone
+		case fp != nil && (!due || fp.ClaimUID != c.UID): // it has finished, or its PVC is gone
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodSucceeded:
 			acts = append(acts, RecordFormatted{c.Name, c.UID}, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Revision != o.Revision.Name && replaceable(o): // the spec was corrected
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodFailed:
-			failed = fmt.Sprintf("Pod %s could not format claim %s%s", fp.Name, c.Name, parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim)))
+			failed = fmt.Sprintf("Pod %s could not format PVC %s%s", fp.Name, c.Name, parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim)))
 			if o.Now.Sub(fp.Finished) >= formatRetry {
 				acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 			}
@@ -137,7 +142,7 @@ func format(o Observation) (Step, bool) {
 			why := parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim))
 			waits = append(waits, fp.Name+why)
 			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > problemGrace || age > o.Want.MemberTimeout) {
-				stuck = fmt.Sprintf("Pod %s, which formats claim %s, does not run%s", fp.Name, c.Name, why)
+				stuck = fmt.Sprintf("Pod %s, which formats PVC %s, is not running%s", fp.Name, c.Name, why)
 			}
 		case due && !replaceable(o):
 			waits = append(waits, "revision "+o.Revision.Name)
@@ -149,7 +154,7 @@ func format(o Observation) (Step, bool) {
 	}
 	switch {
 	case failed != "":
-		s, ok := stall(v1alpha1.ReasonFormatFailed, "%s; trying again", failed)
+		s, ok := stall(v1alpha1.ReasonFormatFailed, "%s; retrying", failed)
 		s.Actions, s.RequeueAfter = acts, formatRetry
 		return s, ok
 	case stuck != "":
@@ -157,16 +162,16 @@ func format(o Observation) (Step, bool) {
 		s.Actions = acts
 		return s, ok
 	case len(acts) > 0:
-		return do(v1alpha1.ReasonBootstrapping, "formatting the voters' claims", acts...)
+		return do(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs", acts...)
 	case len(waits) > 0 && o.Revision.Invalid != "":
 		return invalidTemplate(o)
 	case len(waits) > 0:
-		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' claims; waiting for %s", list(waits))
+		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s", list(waits))
 	}
 	return Step{}, false
 }
 
-// identityConflict: nothing is touched while it's in doubt whose data this is.
+// identityConflict stops all changes while it is unclear which cluster the data belongs to.
 func identityConflict(o Observation) (Step, bool) {
 	if why := conflictOfIdentity(o); why != "" {
 		return stall(v1alpha1.ReasonIdentityConflict, "%s", why)
@@ -174,18 +179,18 @@ func identityConflict(o Observation) (Step, bool) {
 	return Step{}, false
 }
 
-// conflictOfIdentity says why record, claims and spec don't belong together, or "".
+// conflictOfIdentity explains why the identity record, the PVCs and the spec disagree, or returns "".
 func conflictOfIdentity(o Observation) string {
 	if o.Unreadable != "" {
-		return o.Unreadable + "; put back what it held, or delete it: it is made again from what the claims tell"
+		return o.Unreadable + "; restore its content, or delete it so that it is rebuilt from the PVCs"
 	}
 	cluster, from := o.Want.ClusterID, "spec.clusterID"
 	var planned []InitialVoter
 	if o.Identity != nil {
 		if cluster != "" && cluster != o.Identity.ClusterID {
-			return fmt.Sprintf("spec.clusterID is %s, and the record %s says %s; put the right id back, or create another MetadataQuorum", cluster, IdentityName(o.Want.Name), o.Identity.ClusterID)
+			return fmt.Sprintf("spec.clusterID is %s, but ConfigMap %s says %s; correct the ID, or create another MetadataQuorum", cluster, IdentityName(o.Want.Name), o.Identity.ClusterID)
 		}
-		cluster, from, planned = o.Identity.ClusterID, "the record "+IdentityName(o.Want.Name), o.Identity.Voters
+		cluster, from, planned = o.Identity.ClusterID, "ConfigMap "+IdentityName(o.Want.Name), o.Identity.Voters
 	}
 	for _, c := range o.Claims {
 		if c.Parked || c.Deleting {
@@ -193,36 +198,37 @@ func conflictOfIdentity(o Observation) string {
 		}
 		switch {
 		case c.ClusterID == "" || len(c.Initial) == 0:
-			return fmt.Sprintf("claim %s carries the label of this quorum, but not the annotations that say whose it is; delete it, or take the label off", c.Name)
+			return fmt.Sprintf("PVC %s has this quorum's label but no identity annotations; delete it, or remove the label", c.Name)
 		case cluster != "" && c.ClusterID != cluster:
-			return fmt.Sprintf("claim %s is of cluster %s, and %s says %s; take the claim's label off, or delete it", c.Name, c.ClusterID, from, cluster)
+			return fmt.Sprintf("PVC %s belongs to cluster %s, but %s says %s; remove the PVC's quorum label, or delete it", c.Name, c.ClusterID, from, cluster)
 		case planned != nil && !samePlan(planned, c.Initial):
-			return fmt.Sprintf("claim %s was made for another first voter set than %s says; take the claim's label off, or delete it", c.Name, from)
+			return fmt.Sprintf("PVC %s has a different initial voter set than %s; remove the PVC's quorum label, or delete it", c.Name, from)
 		case c.FormattedFor != "" && c.FormattedFor != c.UID && !c.Accepted:
-			return fmt.Sprintf("claim %s was restored or cloned (it has UID %s, and was formatted as %s), so the quorum can't tell whether its data is the newest. If it is, and no other copy of it runs: kubectl annotate pvc -n %s -l %s=%s %s=true. If not, set the claim aside: kubectl annotate pvc -n %s %s %s=%s",
+			return fmt.Sprintf("PVC %s was restored or cloned (it has UID %s, but was formatted as %s), so its data may be out of date. If it is the latest and no other copy is running: kubectl annotate pvc -n %s -l %s=%s %s=true. If not, retire the PVC: kubectl annotate pvc -n %s %s %s=%s",
 				c.Name, c.UID, c.FormattedFor, o.Want.Namespace, v1alpha1.LabelQuorum, o.Want.Name, v1alpha1.AnnotationAcceptRestored,
 				o.Want.Namespace, c.Name, v1alpha1.AnnotationParked, ParkedReplaced)
 		}
 		if o.Identity != nil && o.Identity.Sealed {
 			for _, v := range o.Identity.Voters {
 				if v.Claim == c.Name && v.ClaimUID != c.UID && !c.acceptedCopy() {
-					return fmt.Sprintf("claim %s is not the one that the record %s was sealed with: made or restored by somebody else; take the claim's label off, or delete it", c.Name, IdentityName(o.Want.Name))
+					return fmt.Sprintf("PVC %s is not the one recorded in ConfigMap %s, so it was recreated or restored outside the operator; remove the PVC's quorum label, or delete it", c.Name, IdentityName(o.Want.Name))
 				}
 			}
 		}
-		if o.Identity == nil && planned == nil { // the first claim speaks for all
-			cluster, from, planned = c.ClusterID, "claim "+c.Name, c.Initial
+		if o.Identity == nil && planned == nil { // compare the other PVCs with the first
+			cluster, from, planned = c.ClusterID, "PVC "+c.Name, c.Initial
 		}
 	}
 	return ""
 }
 
-// vouched: a person says that it is a good copy of a claim that was formatted. One that never was holds no vote that could
-// have been copied, and whoever vouches for it is mistaken.
+// acceptedCopy reports whether a user has confirmed that the PVC is a good copy of a formatted one.
+// The confirmation is ignored for a PVC that was never formatted, because there was no voter's disk to
+// copy.
 func (c *Claim) acceptedCopy() bool { return c.Accepted && c.FormattedFor != "" }
 
-// acceptRestored puts restored claims in the place of those that they are copies of, once a person vouches for them: first
-// in the record's seal, then on the claims. No member is started on one before.
+// acceptRestored lets restored PVCs replace their originals once a user has accepted them. It updates
+// the record's seal first, then the PVCs. No member starts on a restored PVC before that.
 func acceptRestored(o Observation) (Step, bool) {
 	if o.Identity == nil {
 		return Step{}, false
@@ -242,14 +248,14 @@ func acceptRestored(o Observation) (Step, bool) {
 	}
 	switch {
 	case reseal:
-		return do(v1alpha1.ReasonBootstrapping, "sealing the record over restored claims", SealIdentity{o.Identity.UID, voters})
+		return do(v1alpha1.ReasonBootstrapping, "recording the restored PVCs in the identity record", SealIdentity{o.Identity.UID, voters})
 	case len(acts) > 0:
-		return do(v1alpha1.ReasonBootstrapping, "taking over restored claims", acts...)
+		return do(v1alpha1.ReasonBootstrapping, "accepting the restored PVCs", acts...)
 	}
 	return Step{}, false
 }
 
-// samePlan compares first voter sets but for what the seal adds.
+// samePlan compares two initial voter sets, ignoring the PVC UIDs that the seal adds.
 func samePlan(a, b []InitialVoter) bool {
 	return slices.EqualFunc(a, b, func(a, b InitialVoter) bool {
 		return a.NodeID == b.NodeID && a.Claim == b.Claim && a.DirectoryID == b.DirectoryID
@@ -279,7 +285,7 @@ func (o Observation) formatPod(id int32) *FormatPod {
 	return nil
 }
 
-// parenthesis adds the first word that is known to a name.
+// parenthesis returns the first non-empty string in parentheses, after a space.
 func parenthesis(words ...string) string {
 	for _, w := range words {
 		if w != "" {

@@ -118,9 +118,9 @@ func TestOneHandoffPerRoll(t *testing.T) {
 	})
 }
 
-// TestRL01OneBrokenMemberAtMost: a spec that can't run breaks one member and no second one, whatever Pods are deleted and
+// TestOneBrokenMemberAtMost: a spec that can't run breaks one member and no second one, whatever Pods are deleted and
 // whichever processes die meanwhile, as long as the faults alone leave a majority; and it's taken back without help.
-func TestRL01OneBrokenMemberAtMost(t *testing.T) {
+func TestOneBrokenMemberAtMost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		voters := rapid.SampledFrom([]int32{3, 5}).Draw(t, "voters")
 		m := newModel(voters, rapid.Int32Range(0, 2).Draw(t, "observers"), t.Fatalf)

@@ -6,11 +6,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// replaceDiskFullVoter replaces an outdated follower whose disk is below its reserve, while no majority of the voters can store
-// anything. Nothing is committed then, and the gates of a roll would stay closed for ever: they wait for a leader that
-// commits, and for members that hold what it has. Yet the new image, or a larger volume, may be what makes room.
+// replaceDiskFullVoter restarts an outdated follower whose disk is full, while no majority of voters
+// can store records. The rollout gates would never open in that state, because they wait for a leader
+// that commits and for followers that are caught up. But the new image or a larger volume may be what
+// frees disk space.
 //
-// No append misses such a voter. The others still keep their leader, or elect one: those without room vote.
+// The restart is safe: the follower stores nothing anyway, and the other voters can keep or elect a
+// leader, because a voter with a full disk still votes.
 func replaceDiskFullVoter(o Observation) (Step, bool) {
 	if o.Revision.Invalid != "" || !replaceable(o) || failing(o, member{id: noNodeID}) || !agreed(o) || gateOneAtATime(o, voterSet(o)).Reason != "" {
 		return Step{}, false
@@ -32,7 +34,7 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 		switch {
 		case !o.outdated(m.pod):
 			if reason != "" || !o.caughtUp(m) {
-				return Step{}, false // it has made no room there, or not yet
+				return Step{}, false // the new revision has not helped this voter, or not yet
 			}
 		case m.pod.Running && reason != "" && m.id != o.View.Leader && gateClaim(o, m).Reason == "":
 			next = &m
@@ -41,10 +43,11 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 	if next == nil || able >= majority(o) || running-1 < majority(o) {
 		return Step{}, false
 	}
-	return remove(o, *next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %d: no majority of voters has room on its disks, nor has this one", next.id), false)
+	return remove(o, *next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("restarting voter %d: its disk is full, and no majority of the voters can append", next.id), false)
 }
 
-// agreed: the voters have just been asked, and a majority names the same leader, or nobody names any.
+// agreed reports whether the view is fresh, and either a majority confirms the leader or there is no
+// leader.
 func agreed(o Observation) bool {
 	v := o.View
 	return v != nil && o.Now.Sub(v.At) <= MaxViewAge && (v.Leader < 0 || int(v.ConfirmedBy) >= majority(o))

@@ -11,8 +11,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// tokens are the words with which a member's process ends on a fault (docs of package quorum/server). A closed list: any
-// other image may end with any word, and none of them may look like a reason of ours.
+// tokens are the error codes with which a member exits on a fatal error (see package quorum/server).
+// The list is closed so that the termination message of another program cannot become a condition
+// reason.
 var tokens = []string{
 	"CLUSTER_ID_MISMATCH", "CONFIG_INVALID", "DIRECTORY_ID_MISMATCH", "DIR_LOCKED", "DISK_FULL", "DISK_IO_ERROR",
 	"INCONSISTENT_STATE", "LISTEN_FAILED", "LOG_CORRUPT", "NODE_ID_MISMATCH", "NOT_AUTHORIZED", "NOT_FORMATTED",
@@ -20,7 +21,8 @@ var tokens = []string{
 	"TRUNCATION_BELOW_HW", "UNKNOWN_RECORD",
 }
 
-// tokenReason is a token as a condition reason, LOG_CORRUPT as LogCorrupt; "" for a word that is none of ours.
+// tokenReason converts an error code to a condition reason: LOG_CORRUPT becomes LogCorrupt. It returns
+// "" for an unknown code.
 func tokenReason(token string) string {
 	if !slices.Contains(tokens, token) {
 		return ""
@@ -37,11 +39,11 @@ func tokenReason(token string) string {
 	return reason.String()
 }
 
-// belowReserve is what a member without room is said to be.
+// belowReserve is the message for a member whose disk is full.
 const belowReserve = "its disk has less free space than its reserve, so it appends nothing"
 
-// fault is what keeps a member from storing records, by its own word: as a condition reason, and as text. Empty: it has
-// told of none.
+// fault returns the error that a member reports and that keeps it from storing records, as a condition
+// reason and as text. Both are empty if it reports none.
 func (o Observation) fault(p *Pod) (reason, text string) {
 	switch {
 	case p == nil:
@@ -56,14 +58,14 @@ func (o Observation) fault(p *Pod) (reason, text string) {
 	return "", ""
 }
 
-// Fault is what keeps a member from storing records, by its own word; "" if it has told of nothing.
+// Fault returns the error that a member reports and that keeps it from storing records, or "".
 func Fault(o Observation, nodeID int32) string {
 	_, text := o.fault(o.pod(nodeID))
 	return text
 }
 
-// notReadyCause is why a Pod isn't well: by its process's own word if there is one, else by the kubelet's or the scheduler's.
-// The text is empty if nobody has said anything.
+// notReadyCause explains why a Pod is not ready. The member's own error takes precedence over what the
+// kubelet or the scheduler reports. The text is empty if the cause is unknown.
 func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 	switch {
 	case p.Ready:
@@ -80,26 +82,27 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 	return v1alpha1.ReasonMemberNotReady, o.describeProblem(p.Problem, p.Detail, p.Claim)
 }
 
-// describeProblem is what kubelet or scheduler say of a Pod, and what they leave out: that a claim waits for a class.
+// describeProblem formats what the kubelet or the scheduler reports about a Pod. It adds a hint that
+// they omit: the PVC has no StorageClass.
 func (o Observation) describeProblem(problem, detail, claim string) string {
 	text := problem
 	if problem != "" && detail != "" {
 		text += ": " + detail
 	}
 	if c := o.claim(claim); problem == corev1.PodReasonUnschedulable && c != nil && c.Class == "" && c.Mode != "" && c.Volume == 0 {
-		text += fmt.Sprintf("; claim %s names no StorageClass, and the cluster has no default", c.Name)
+		text += fmt.Sprintf("; PVC %s names no StorageClass, and the cluster has no default", c.Name)
 	}
 	return text
 }
 
-// silentNode is what to do about a node that no longer answers. Never only to force the deletion of the Pod: the process
-// may run on, and would vote beside its successor.
+// silentNode tells the user what to do about an unreachable node. It never advises only force-deleting
+// the Pod: the process may still run, and would vote alongside its replacement.
 func silentNode(node string) string {
-	return fmt.Sprintf("node %s no longer answers. If it comes back, nothing is lost. If it never will: make sure that the machine is off, since a voter on it could still vote, then kubectl taint node %s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute, or kubectl delete node %s", node, node, node)
+	return fmt.Sprintf("node %s is unreachable. If it comes back, nothing is lost. If it will not, make sure that the machine is off, because a voter on it could still vote. Then run kubectl taint node %s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute, or kubectl delete node %s", node, node, node)
 }
 
-// unhealthyVoter names a voter that doesn't count, other than one, and why, if anybody has said so. A lost disk goes first: no
-// time mends it.
+// unhealthyVoter names a voter, other than except, that does not contribute for a known cause. A lost
+// disk is reported first, because waiting does not fix it.
 func unhealthyVoter(o Observation, except int32) Refusal {
 	if lost := lostDisk(o); lost.Reason != "" {
 		return lost
@@ -115,8 +118,8 @@ func unhealthyVoter(o Observation, except int32) Refusal {
 	return Refusal{}
 }
 
-// majorityLost: too few voters have the disk that the voter set knows for the quorum ever to come back by itself. Claims
-// that are missing before the seal are not made yet.
+// majorityLost reports that so many voters have lost their disks that the quorum cannot recover by
+// itself. Before the seal, a missing PVC has only not been created yet.
 func majorityLost(o Observation) Refusal {
 	if !o.Identity.Sealed {
 		return Refusal{}
@@ -127,16 +130,16 @@ func majorityLost(o Observation) Refusal {
 			continue
 		}
 		if kept++; m.claim.Deleting {
-			warnings += fmt.Sprintf(". Do not delete Pod %s: its claim %s is being deleted, so that disk would go with it", m.pod.Name, m.claim.Name)
+			warnings += fmt.Sprintf(". Do not delete Pod %s: its PVC %s is being deleted, so the disk would be deleted with it", m.pod.Name, m.claim.Name)
 		}
 	}
 	need := len(vs)/2 + 1
 	if kept >= need {
 		return Refusal{}
 	}
-	next := "nothing is done without a person"
+	next := "recovery needs your approval"
 	if o.recovering() != nil {
-		next = "a person has accepted a recovery"
+		next = "a recovery has been accepted"
 	}
 	return Refusal{
 		Reason: v1alpha1.ReasonMajorityLost, Stalled: true,
@@ -144,8 +147,8 @@ func majorityLost(o Observation) Refusal {
 	}
 }
 
-// diskThere: the disk that the voter set knows can still be used. That of a claim that is being deleted can, as long as its
-// Pod holds it.
+// diskThere reports whether the disk recorded in the voter set is still usable. The disk of a PVC that
+// is being deleted is usable while its Pod holds it.
 func (o Observation) diskThere(m member) bool {
 	return m.claim != nil && !m.claim.VolumeLost && !o.unmountable(m.claim, m.pod) && !o.emptied(m.id) && (!m.claim.Deleting || (m.pod != nil && !m.pod.Terminating))
 }
@@ -154,8 +157,8 @@ func (o Observation) emptied(id int32) bool {
 	return o.View != nil && slices.Contains(o.View.Emptied, id)
 }
 
-// NoMajority is why no majority of voters can append, as far as it lies with them and not with an election: disks that are
-// gone, faults that they tell of, or Pods that don't run. The zero value: one can.
+// NoMajority explains why no majority of voters can append: disks are lost, members report errors, or
+// Pods do not run. It does not consider elections. The zero value means that a majority can append.
 func NoMajority(o Observation) Refusal {
 	vs, able := voterSet(o), 0
 	reason := ""
@@ -181,7 +184,7 @@ func NoMajority(o Observation) Refusal {
 		return lost
 	}
 	message := fmt.Sprintf("%d of %d voters run and can append, %d needed", able, len(vs), need)
-	if able+len(faults) >= need { // they are the cause: without them there would be a majority
+	if able+len(faults) >= need { // without these errors there would be a majority
 		return Refusal{Reason: reason, Message: message + "; " + strings.Join(faults, "; ")}
 	}
 	return Refusal{Reason: v1alpha1.ReasonNoMajorityReady, Message: message}

@@ -14,9 +14,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// TestMB04EveryQuorum goes through all combinations of one to seven voters that are well, behind, down, or unknown, and
+// TestEveryQuorum goes through all combinations of one to seven voters that are well, behind, down, or unknown, and
 // each candidate for removal: it may go if and only if enough of the others are well. Unknown counts as down.
-func TestMB04EveryQuorum(t *testing.T) {
+func TestEveryQuorum(t *testing.T) {
 	const (
 		well = iota
 		behind
@@ -161,7 +161,7 @@ func TestRestlessMember(t *testing.T) {
 
 func TestMemberThatEndsAgainAndAgain(t *testing.T) {
 	o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Restarts = 3 }, 2), func(o *Observation) { o.View.Uptime = map[int32]time.Duration{2: time.Minute} })
-	if s := Next(o); !s.Stalled || len(s.Actions) > 0 || !strings.Contains(s.Message, "has ended 3 times; the next member goes when it has run for 1m20s") {
+	if s := Next(o); !s.Stalled || len(s.Actions) > 0 || !strings.Contains(s.Message, "has exited 3 times; the next member is restarted when it has run for 1m20s") {
 		t.Errorf("got %+v, want a roll that is stalled and says why", s)
 	}
 }

@@ -11,10 +11,10 @@ import (
 // its size again. The next manager begins at once, or after ten minutes.
 func TestKilledAnywhereInARecovery(t *testing.T) {
 	for _, loss := range []majorityLoss{
-		{name: "two of three disks", voters: 3, disks: []int32{0, 1}, diskKept: 2},
-		{name: "two of three nodes", voters: 3, nodes: []int32{0, 1}, diskKept: 2},
-		{name: "three of five", voters: 5, disks: []int32{0}, nodes: []int32{1, 2}, diskKept: 4},
-		{name: "all but the observer", voters: 3, disks: []int32{0}, nodes: []int32{1, 2}, diskKept: 1000},
+		{name: "two of three disks", voters: 3, disks: []int32{0, 1}, kept: 2},
+		{name: "two of three nodes", voters: 3, nodes: []int32{0, 1}, kept: 2},
+		{name: "three of five", voters: 5, disks: []int32{0}, nodes: []int32{1, 2}, kept: 4},
+		{name: "all but the observer", voters: 3, disks: []int32{0}, nodes: []int32{1, 2}, kept: 1000},
 	} {
 		t.Run(loss.name, func(t *testing.T) {
 			for pass, actions := range loss.recoverWith(t, killed{pass: -1}) {
@@ -35,7 +35,7 @@ type majorityLoss struct {
 	name         string
 	voters       int32
 	disks, nodes []int32
-	diskKept     int32
+	kept         int32
 }
 
 // killed says in which pass the manager dies, after how many actions, and for how many seconds there is none.
@@ -46,7 +46,7 @@ func (l majorityLoss) recoverWith(t *testing.T, k killed) []int {
 	t.Helper()
 	m := formed(t, l.voters)
 	m.fail = func(format string, args ...any) { t.Fatalf("killed at %+v: "+format, append([]any{k}, args...)...) }
-	kept := m.claimOf(l.diskKept)
+	kept := m.claimOf(l.kept)
 	for _, id := range l.disks {
 		m.loseDisk(id)
 	}

@@ -10,21 +10,21 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// member is one that should exist, with what there is of it.
+// member is a member that should exist, with its PVC and Pod.
 type member struct {
 	id       int32
-	observer bool   // by its node id; a voter that lost its disk is none
-	claim    *Claim // the one its Pod should mount, nil if lost or not yet made
+	observer bool   // by node ID; false for a voter that lost its disk
+	claim    *Claim // the PVC that its Pod should mount; nil if lost or not created yet
 	pod      *Pod
 	initial  *InitialVoter
 }
 
-// members are those that should exist: voters by id, then observers by id. Never 0..replicas-1: observers are those that
-// have an unparked claim.
+// members returns the members that should exist: voters, then observers, each sorted by node ID.
+// Observers are derived from the PVCs that are not parked, so their IDs may have gaps.
 func members(o Observation) []member { return append(wanted(o), observerMembers(o)...) }
 
-// voterSet are the voters of the voter set. Majorities are counted of them, and of nobody else: not of the voters that
-// the quorum began with, nor of the Pods below the first observer's id.
+// voterSet returns the members of the current voter set. Majorities are counted among these only, not
+// among the initial voters or the Pods of the voter pool.
 func voterSet(o Observation) []member {
 	if o.Identity == nil {
 		return nil
@@ -35,7 +35,7 @@ func voterSet(o Observation) []member {
 		for _, v := range o.View.Voters {
 			ids = append(ids, v.NodeID)
 		}
-	case len(o.Memory.Voters) > 0: // nobody answers
+	case len(o.Memory.Voters) > 0: // no voter responds
 		ids = slices.Clone(o.Memory.Voters)
 	default:
 		ids = initialIDs(o)
@@ -43,8 +43,9 @@ func voterSet(o Observation) []member {
 	return membersOf(o, ids)
 }
 
-// wanted are the members that should exist beside the observers: those of the voter set, and those that have a claim to
-// become one. The voters of the record count until they have begun to be either.
+// wanted returns the members of the voter pool that should exist: those in the voter set, and those
+// that have a PVC in order to join it. During bootstrap it also includes the initial voters of the
+// identity record.
 func wanted(o Observation) []member {
 	ids := make([]int32, 0, 16)
 	for _, m := range voterSet(o) {
@@ -72,7 +73,7 @@ func initialIDs(o Observation) []int32 {
 	return ids
 }
 
-// membersOf are the members with these node ids below the first observer's, each once, by id.
+// membersOf returns the voter-pool members with these node IDs, sorted and without duplicates.
 func membersOf(o Observation, ids []int32) []member {
 	if o.Identity == nil {
 		return nil
@@ -90,7 +91,7 @@ func membersOf(o Observation, ids []int32) []member {
 	return ms
 }
 
-// voterClaim is the claim of the record as long as it lives, else the one that replaced it.
+// voterClaim returns the member's initial PVC if that still exists, and otherwise its replacement.
 func voterClaim(o Observation, m member) *Claim {
 	var found *Claim
 	for i := range o.Claims {
@@ -116,8 +117,8 @@ func observerMembers(o Observation) []member {
 	return ms
 }
 
-// observerSlots are the claims that count as observers, by node id. One that is being deleted holds its place until it
-// is gone, and is waited for.
+// observerSlots returns one PVC for each observer, sorted by node ID. A PVC that is being deleted
+// still counts until it is gone.
 func observerSlots(o Observation) []*Claim {
 	var slots []*Claim
 	for i := range o.Claims {
@@ -133,8 +134,8 @@ func observerSlots(o Observation) []*Claim {
 	return slots
 }
 
-// mayRun: an initial voter's claim runs only once its format is on record, so that a member never starts on a disk
-// whose directory id was planned and not yet written.
+// mayRun reports whether the member may start. An initial voter must wait until its PVC is recorded as
+// formatted, or it would generate a directory ID other than the planned one.
 func (m member) mayRun(o Observation) bool {
 	if m.initial == nil || m.claim.Name != m.initial.Claim {
 		return true
@@ -142,7 +143,7 @@ func (m member) mayRun(o Observation) bool {
 	return o.Identity.Sealed && m.claim.UID == m.initial.ClaimUID && m.claim.FormattedFor == m.claim.UID
 }
 
-// missing: it has no Pod, and one can be made.
+// missing reports whether the member has no Pod and one can be created.
 func (m member) missing(o Observation) bool {
 	return m.pod == nil && m.claim != nil && !m.claim.Deleting && !m.claim.changing() && !o.formatting(m.claim.Name) && m.mayRun(o)
 }
@@ -160,7 +161,7 @@ func (o Observation) formatting(claim string) bool {
 	return slices.ContainsFunc(o.FormatPods, func(p FormatPod) bool { return p.Claim == claim })
 }
 
-// restartDue is spec.rollout.restartedAt once its time has come.
+// restartDue returns spec.rollout.restartedAt, or zero while that is in the future.
 func (o Observation) restartDue() time.Time {
 	if o.Want.RestartedAt.After(o.Now) {
 		return time.Time{}
@@ -168,8 +169,9 @@ func (o Observation) restartDue() time.Time {
 	return o.Want.RestartedAt
 }
 
-// outdated: made from another revision, or before a restart that is due. The annotation is asked first, since the
-// clock that stamps Pods and the one that sets restartedAt may differ.
+// outdated reports whether a Pod was created from another revision, or before a requested restart. The
+// Pod's annotation is checked as well as its creation time, because restartedAt may come from a clock
+// that differs from the API server's.
 func (o Observation) outdated(p *Pod) bool {
 	if p.Revision != o.Revision.Name && (p.NodeID >= v1alpha1.FirstObserverID || !slices.Contains(o.Revision.VotersAlike, p.Revision)) {
 		return true
@@ -178,10 +180,12 @@ func (o Observation) outdated(p *Pod) bool {
 	return p.LacksSecret || p.RestartedAt.Before(due) && p.Created.Before(due)
 }
 
-// revisionForNewPod is the revision that a Pod is made from now: the wanted one, or "" while it's being stored. A member that is
-// gone comes back as it was, from an older revision that serves, while the wanted one can't be rendered, and while it has
-// not been shown to run: a drained node must not take a second voter into a spec that may have broken the first. Of
-// several that are gone the first one tries.
+// revisionForNewPod returns the revision for a member's new Pod. Normally that is the wanted revision,
+// or "" while it is being stored.
+//
+// If the wanted revision is invalid or has not run successfully yet, the member gets an older revision
+// that a voter still runs. Otherwise a node drain could move a second voter to a spec that has already
+// broken the first. When several Pods are missing, only the first tries the wanted revision.
 func revisionForNewPod(o Observation, m member, tried bool) string {
 	wanted := o.Revision.Name
 	switch {
@@ -200,10 +204,11 @@ func revisionForNewPod(o Observation, m member, tried bool) string {
 	return wanted
 }
 
-// noNodeID is no node id.
+// noNodeID stands for no member.
 const noNodeID int32 = -1
 
-// failing: a member made from the wanted revision doesn't run, not yet or not any more, and the next one might fare no better.
+// failing reports whether another member with the wanted revision is not running, which suggests that
+// next would fail too.
 func failing(o Observation, next member) bool {
 	return slices.ContainsFunc(members(o), func(m member) bool {
 		if m.id == next.id || m.pod == nil || !next.observer && o.unplacedObserver(m) {
@@ -213,24 +218,27 @@ func failing(o Observation, next member) bool {
 	})
 }
 
-// unplaced: the scheduler finds no node for the Pod.
+// unplaced reports whether the scheduler finds no node for the Pod.
 func (p *Pod) unplaced() bool {
 	return p.Phase == corev1.PodPending && p.Node == "" && p.Problem == corev1.PodReasonUnschedulable
 }
 
-// placedApart: the member is an observer without a place, and that says nothing about voters, who ask for nothing new.
+// unplacedObserver reports whether m is an observer that lacks a node or quota, while the voters'
+// scheduling requirements are unchanged. Its failure then predicts nothing for voters.
 func (o Observation) unplacedObserver(m member) bool {
 	return m.observer && (o.overQuota(m) || m.pod != nil && m.pod.unplaced()) && o.Revision.VotersPlacedAlike
 }
 
-// overQuota: the member has no vote, and no Pod because a quota refused the last one.
+// overQuota reports whether m is not in the voter set and has no Pod because a ResourceQuota rejected
+// it.
 func (o Observation) overQuota(m member) bool {
 	return m.pod == nil && slices.Contains(o.Memory.OverQuota, m.id) &&
 		!slices.ContainsFunc(voterSet(o), func(voter member) bool { return voter.id == m.id })
 }
 
-// voterMakesRoom: a voter is about to get a new Pod. A quota stops counting the old one when its process has ended, before that
-// Pod is gone and the new one can be made.
+// voterFreesQuota reports whether a voter is about to get a new Pod. A ResourceQuota stops counting
+// the old Pod when its containers exit, before the new Pod can be created. Other members must not take
+// that quota.
 func voterFreesQuota(o Observation) bool {
 	if c := o.recovering(); voterTerminating(o) || c != nil && c.changing() {
 		return true
@@ -238,20 +246,21 @@ func voterFreesQuota(o Observation) bool {
 	return slices.ContainsFunc(voterSet(o), func(m member) bool {
 		diskGoes := m.claim == nil || m.claim.Deleting
 		if m.pod == nil {
-			return diskGoes && gateLeader(o).Reason == "" // without a leader it gets no new one
+			return diskGoes && gateLeader(o).Reason == "" // without a leader it gets no new disk
 		}
 		return m.pod.ended() && !m.pod.Terminating && !m.pod.Rejected && !diskGoes
 	})
 }
 
-// observerMakesRoom: an observer with a lower id is about to get a new Pod.
+// observerFreesQuota is voterFreesQuota for observers with a lower node ID than id.
 func observerFreesQuota(o Observation, id int32) bool {
 	return slices.ContainsFunc(observerMembers(o), func(m member) bool {
 		return m.id < id && m.pod != nil && (m.pod.Terminating || m.pod.ended() && !m.pod.Rejected) && !o.onLostNode(m.pod)
 	})
 }
 
-// placedAlike: the wanted revision asks for nothing new for members like this one.
+// placedAlike reports whether the wanted revision leaves the scheduling requirements of this member's
+// pool unchanged.
 func (o Observation) placedAlike(id int32) bool {
 	if id < v1alpha1.FirstObserverID {
 		return o.Revision.VotersPlacedAlike
@@ -259,7 +268,8 @@ func (o Observation) placedAlike(id int32) bool {
 	return o.Revision.PlacedAlike
 }
 
-// noPlace: there is no node for the member, or no room in a quota. The wanted revision is not why.
+// lacksCapacity reports whether the member has no node or no quota, for a reason other than the wanted
+// revision.
 func (o Observation) lacksCapacity(m member) bool {
 	if m.pod == nil {
 		return o.overQuota(m) && o.placedAlike(m.id)
@@ -267,7 +277,8 @@ func (o Observation) lacksCapacity(m member) bool {
 	return o.unschedulableAnyway(m.pod)
 }
 
-// crowdedOut: there is no node for the Pod, and its revision is not why.
+// unschedulableAnyway reports whether the Pod is unschedulable for a reason other than the wanted
+// revision.
 func (o Observation) unschedulableAnyway(p *Pod) bool {
 	if !p.unplaced() {
 		return false
@@ -276,35 +287,37 @@ func (o Observation) unschedulableAnyway(p *Pod) bool {
 	return p.Revision != o.Revision.Name || o.placedAlike(p.NodeID) || c != nil && c.PinnedTo.Gone
 }
 
-// runs: a member made from the wanted revision does.
+// runs reports whether any member runs the wanted revision.
 func runs(o Observation) bool {
 	return slices.ContainsFunc(members(o), func(m member) bool {
 		return m.pod != nil && m.pod.Revision == o.Revision.Name && m.pod.Running && !m.pod.Terminating
 	})
 }
 
-// serves: a voter runs it. Not "is ready": while leadership moves nobody is.
+// serves reports whether a voter runs the revision. It ignores readiness, because no member is ready
+// during an election.
 func serves(o Observation, revision string) bool {
 	return slices.ContainsFunc(voterSet(o), func(m member) bool {
 		return m.pod != nil && m.pod.Revision == revision && m.pod.Running && !m.pod.Terminating
 	})
 }
 
-// replaceable: what takes the place of a removed Pod can be made.
+// replaceable reports whether the wanted revision is stored, so that a deleted Pod can be recreated.
 func replaceable(o Observation) bool { return o.Revision.Stored && o.Revision.Config }
 
-// accountExists: the API server refuses a Pod whose ServiceAccount isn't there.
+// accountExists reports whether the ServiceAccount exists. The API server rejects Pods without it.
 func accountExists(o Observation) bool {
 	return !slices.ContainsFunc(o.Shared, func(s Shared) bool {
 		return s.Kind == KindServiceAccount && s.State == SharedAbsent
 	})
 }
 
-// ended: the Pod won't run again.
+// ended reports whether the Pod has terminated and will not run again.
 func (p *Pod) ended() bool { return p.Phase == corev1.PodFailed || p.Phase == corev1.PodSucceeded }
 
-// progress of a replica: as a voter if it is one under its directory id, else as an observer. A leader remembers disks that
-// were lost or voted out for a while, under the same node id; the one that it heard of last is the one that runs.
+// progress returns a replica's progress, and whether the replica is a voter. For a while the leader
+// also lists lost or removed disks under the same node ID. The entry that was caught up most recently
+// is the running one.
 func (o Observation) progress(id int32) (p Progress, voter, ok bool) {
 	if o.View == nil {
 		return Progress{}, false, false
@@ -323,26 +336,27 @@ func fresher(a, b Progress) bool {
 	return a.CaughtUpAge != nil && (b.CaughtUpAge == nil || *a.CaughtUpAge < *b.CaughtUpAge)
 }
 
-// caughtUp: by offset, within the fetch timeout, and in this life of its process: what a leader remembers of a member
-// from before its restart counts for nothing.
+// caughtUp reports whether the member reached the leader's log end within the fetch timeout. Progress
+// from before the member's last restart does not count.
 func (o Observation) caughtUp(m member) bool {
 	p, _, ok := o.progress(m.id)
 	return ok && m.pod != nil && !m.pod.Terminating && m.pod.Running && o.current(m, p)
 }
 
-// current: a patient quorum (a long fetch timeout) is no reason to count on a voter that has not been heard of for long;
-// one that follows is caught up every half second.
+// current reports whether p is recent and from the member's current process. The age is limited to
+// silentAfter even with a long fetch timeout, because a healthy follower catches up every half second.
 func (o Observation) current(m member, p Progress) bool {
 	if p.CaughtUpAge == nil || *p.CaughtUpAge > min(o.Want.FetchTimeout, silentAfter) {
 		return false
 	}
-	if up, ok := o.View.Uptime[m.id]; ok { // two ages need no common clock
+	if up, ok := o.View.Uptime[m.id]; ok { // comparing two durations needs no common clock
 		return m.id == o.View.Leader || *p.CaughtUpAge+responseSkew < up
 	}
 	return m.id == o.View.Leader || o.Now.Add(-*p.CaughtUpAge).After(m.pod.Started)
 }
 
-// uptime is how long a member's process has run: by its own word, which needs no common clock, else by its node's.
+// uptime returns how long a member's process has run. It prefers the member's own report, which does
+// not depend on the node's clock.
 func (o Observation) uptime(p *Pod) time.Duration {
 	if o.View != nil {
 		if up, ok := o.View.Uptime[p.NodeID]; ok {
@@ -352,16 +366,19 @@ func (o Observation) uptime(p *Pod) time.Duration {
 	return o.Now.Sub(p.Started)
 }
 
-// responseSkew is how much later than its leader a member may have been heard in one look, more or less.
+// responseSkew is the assumed maximum time between the responses of the leader and of another member
+// in one poll.
 const responseSkew = 500 * time.Millisecond
 
-// contributes: a voter of the voter set, under its directory id, that is caught up. It counts for commits and elections.
+// contributes reports whether m is in the voter set with its current disk and is caught up, so that it
+// counts for commits and elections.
 func (o Observation) contributes(m member) bool {
 	_, voter, ok := o.progress(m.id)
 	return ok && voter && o.caughtUp(m)
 }
 
-// Contributing is the node ids of the voters that count for commits and elections right now, by id.
+// Contributing returns the sorted node IDs of the voters that currently count for commits and
+// elections.
 func Contributing(o Observation) []int32 {
 	var ids []int32
 	for _, m := range voterSet(o) {
@@ -372,25 +389,25 @@ func Contributing(o Observation) []int32 {
 	return ids
 }
 
-// CaughtUp reports whether a member holds what its leader has, by offset, within the fetch timeout.
+// CaughtUp reports whether a member reached the leader's log end within the fetch timeout.
 func CaughtUp(o Observation, nodeID int32) bool {
 	return o.caughtUp(member{id: nodeID, pod: o.pod(nodeID)})
 }
 
-// Outdated reports whether a Pod should be replaced by a roll.
+// Outdated reports whether a rollout should replace the Pod.
 func Outdated(o Observation, p Pod) bool { return o.outdated(&p) }
 
-// Member is one member that should exist, for the report.
+// Member describes a member that should exist, for the status.
 type Member struct {
 	NodeID int32
-	Voter  bool   // in the voter set, under its directory id; as it was told last while the quorum doesn't answer
+	Voter  bool   // in the voter set with its current disk; the last known value if no voter responds
 	Claim  string // "" if it has none
 	Pod    *Pod
-	// Progress as its leader knows it, nil if unknown.
+	// Progress is as the leader reports it, or nil if unknown.
 	Progress *Progress
 }
 
-// Members are all that should exist, by node id.
+// Members returns all members that should exist, sorted by node ID.
 func Members(o Observation) []Member {
 	var out []Member
 	voters := voterSet(o)
@@ -408,5 +425,5 @@ func Members(o Observation) []Member {
 	return out
 }
 
-// majority of the voter set.
+// majority returns the size of a majority of the voter set.
 func majority(o Observation) int { return len(voterSet(o))/2 + 1 }

@@ -16,26 +16,26 @@ func IdentityName(quorum string) string { return quorum + "-identity" }
 // PodName is the Pod, and host name, of a member.
 func PodName(quorum string, nodeID int32) string { return fmt.Sprintf("%s-%d", quorum, nodeID) }
 
-// FormatPodName is the one-shot Pod that formats a member's claim.
+// FormatPodName is the one-shot Pod that formats a member's PVC.
 func FormatPodName(quorum string, nodeID int32) string {
 	return fmt.Sprintf("%s-%d-format", quorum, nodeID)
 }
 
-// RecoverPodName is the one-shot Pod that changes the disk of a member that goes on alone.
+// RecoverPodName is the one-shot Pod that runs `quorum recover` on a member's PVC.
 func RecoverPodName(quorum string, nodeID int32) string {
 	return fmt.Sprintf("%s-%d-recover", quorum, nodeID)
 }
 
-// claimName is the count-th claim of a member. It's derived, never random: a pass that is repeated on facts that have
-// not yet caught up asks for the same object again, not for a second one.
+// claimName returns the name of a member's count-th PVC. It is deterministic, so that a reconcile
+// repeated on stale state does not create a second PVC.
 func claimName(quorum string, uid types.UID, nodeID int32, count int) string {
 	sum := sha256.Sum256(fmt.Appendf(nil, "%s/claim/%d/%d", uid, nodeID, count))
 	return fmt.Sprintf("%s-%d-%s", quorum, nodeID, hex.EncodeToString(sum[:4]))
 }
 
-// deriveUUID makes a cluster or directory id of the resource's UID, in Kafka's form. The UID is random, hence so is
-// the id; and a pass that is repeated makes the same one. Ids that begin with '-' are skipped, as Kafka does: command
-// lines take them for options.
+// deriveUUID derives a cluster or directory ID in Kafka's format from the resource's UID, so that a
+// repeated reconcile gets the same ID. Like Kafka, it skips IDs that begin with '-', which command
+// lines would read as options.
 func deriveUUID(uid types.UID, what string) string {
 	for try := 0; ; try++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%d", uid, what, try))
@@ -48,7 +48,7 @@ func deriveUUID(uid types.UID, what string) string {
 	}
 }
 
-// list joins names for a message, the first few of them.
+// list joins the first few names for a message.
 func list(names []string) string {
 	const most = 5
 	if len(names) > most {

@@ -7,107 +7,111 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Observation is one consistent look at one quorum: what is asked for, what the API server holds and what the
-// quorum says of itself. Whoever fills it in sorts every list as its comment says, so that equal worlds give equal
-// steps. Actions are carried out only if Identity, Claims, Pods and FormatPods were read uncached: a decision on a stale
-// copy of these restarts a second voter, or gives a second claim the right to format.
+// Observation is the state of one quorum: its spec, its Kubernetes objects and what its members
+// report. Each list must be sorted as its comment says, so that equal states give equal steps.
+//
+// Actions may be executed only if Identity, Claims, Pods and FormatPods were read from the API server.
+// A decision based on a stale cache could restart a second voter, or format a second PVC with the same
+// directory ID.
 type Observation struct {
 	Now time.Time // the operator's clock, at the end of the reads
 
 	Want     Want
-	Identity *Identity // the record read from ConfigMap <name>-identity; nil: there is none that is ours
-	// Unreadable is why a record that is ours can't be read, since a person has edited it; "" if it can.
+	Identity *Identity // from ConfigMap <name>-identity; nil if this quorum has none
+	// Unreadable explains why the identity record cannot be parsed, typically after a manual edit.
 	Unreadable string
-	Claims     []Claim // that carry this quorum's label, by node id, then name; those of an old owner stand in Conflicts
-	Pods       []Pod   // member pods of this owner, by node id, then name
-	// FormatPods are the one-shot pods of this owner, by node id.
+	Claims     []Claim // PVCs with this quorum's label, by node ID and name; see also Conflicts
+	Pods       []Pod   // member Pods, by node ID and name
+	// FormatPods are the one-shot Pods that format PVCs, by node ID.
 	FormatPods []FormatPod
-	// RecoverPods are those that make a voter go on alone.
+	// RecoverPods are the one-shot Pods that run `quorum recover`.
 	RecoverPods []FormatPod
-	Survivors   []Survivor // members that answered, by node id
-	// Request is the QuorumRecovery that is under way, or the oldest that is not complete; nil: none was found, or looked for,
-	// as while a leader is confirmed. Recoverable: the kind is installed.
+	Survivors   []Survivor // members that responded, by node ID
+	// Request is the QuorumRecovery in progress, or else the oldest incomplete one. It is nil if there is
+	// none, and while a leader is confirmed. Recoverable is true if the QuorumRecovery CRD is installed.
 	Request     *Request
 	Recoverable bool
 	Shared      []Shared // every shared object that should exist, by kind, then name
 	External    External
 	Conflicts   []Conflict
 	Orphans     []Orphan
-	Revision    Revision // the wanted one: what every pod should have been made from
+	Revision    Revision // the wanted revision, from which every Pod should be created
 	Revisions   []OldRevision
 
-	View    *View    // nil: no voter answered
-	Handoff *Handoff // the newest handoff that the quorum tells of (/v1/status), nil: none
-	Memory  Memory   // what facts can't tell; from status.rollout, written back by Remember
+	View    *View    // nil if no voter responded
+	Handoff *Handoff // the latest handoff that a member reports, or nil
+	Memory  Memory   // read from the status; Remember computes the next value
 }
 
 // Want is the custom resource with its defaults resolved (v1alpha1.Resolve) and names derived from it.
 type Want struct {
-	Namespace string // for commands in messages
+	Namespace string // for kubectl commands in messages
 	Name      string
-	UID       types.UID // of the custom resource; ids and claim names are derived from it
+	UID       types.UID // of the custom resource; IDs and PVC names are derived from it
 	Deleting  bool      // the custom resource has a deletion time
 	Paused    bool
 
-	ClusterID   string // spec.clusterID; "": any
-	Image       string // that a new quorum pins in its identity record: spec.image, else the operator's own
-	Voters      int32  // how many a new quorum starts with; an existing one's members come from its record and log
+	ClusterID   string // spec.clusterID; "" accepts any
+	Image       string // pinned in a new identity record: spec.image, or the operator's image
+	Voters      int32  // voters.replicas; see wantedVoters for existing quorums
 	Observers   int32
 	Size        int64     // storage.size in bytes
-	Class, Mode string    // of new claims; no class: the cluster's default
+	Class, Mode string    // StorageClass and access mode of new PVCs; "" is the default class
 	RestartedAt time.Time // spec.rollout.restartedAt; zero: never
 
-	FetchTimeout    time.Duration // raft.fetchTimeout: a voter that was caught up longer ago than this doesn't contribute
+	FetchTimeout    time.Duration // raft.fetchTimeout; a voter that lags for longer does not contribute
 	MinReady        time.Duration // rollout.minReadySeconds
 	MemberTimeout   time.Duration // rollout.memberTimeout
 	HandoffMaxPause time.Duration // rollout.handoff.maxPause
 	HandoffCatchUp  time.Duration // rollout.handoff.catchUpTimeout
 
-	DeleteWithQuorum bool // storage.whenDeleted: Delete: claims get an owner reference
-	DeleteWhenScaled bool // storage.whenScaled: Delete: a parked claim is deleted once its pod is gone
+	DeleteWithQuorum bool // storage.whenDeleted is Delete, so PVCs get an owner reference
+	DeleteWhenScaled bool // storage.whenScaled is Delete, so parked PVCs are deleted after their Pods
 }
 
-// Identity is who the quorum is: written once, immutable, before anything else is made. Its seal (an annotation,
-// which immutability leaves open) says that all initial claims existed, and under which UIDs. What is missing after
-// the seal was lost, not "not made yet", and is never given the right to format again.
+// Identity is the identity record: an immutable ConfigMap that is created before any other object. The
+// seal is an annotation on it, which records the UIDs of the initial PVCs once all exist. A PVC that
+// is missing after the seal was lost, and its directory ID is never formatted again.
 type Identity struct {
 	UID       types.UID // of the ConfigMap
 	ClusterID string
-	Image     string         // the image that the first revision was made with
+	Image     string         // the image of the first revision
 	Voters    []InitialVoter // by node id
 	Sealed    bool
-	// Baseline is what the spec's numbers meant when an operator that can change voters first saw this quorum; nil: none has.
+	// Baseline is nil until an operator that can change voters has seen this quorum.
 	Baseline     *Baseline
-	Replacements []Replacement // the last ones, oldest first
-	// ResourceVersion fences the latch: of two operators only one writes the next line.
+	Replacements []Replacement // the most recent ones, oldest first
+	// ResourceVersion ensures that only one of two concurrent operators records the next replacement.
 	ResourceVersion string
 }
 
-// Replacement is one line of the latch: an entry of the voter set that the operator has replaced, or is about to.
+// Replacement is an entry of the voter set that the operator has replaced or is about to replace.
 type Replacement struct {
 	NodeID      int32
 	DirectoryID string
 	At          time.Time
 }
 
-// Baseline ties numbers in the spec to what there was. As long as the spec says Spec, Set voters are wanted; and as long as it
-// says Size, no volume grows.
+// Baseline records the spec and the actual state when an operator that can change voters first saw the
+// quorum, so that an operator upgrade changes nothing. While voters.replicas equals Spec, the wanted
+// number of voters is Set. While storage.size equals Size, no volume is expanded.
 type Baseline struct {
 	Spec int32 // voters.replicas
-	Set  int32 // voters of the voter set
+	Set  int32 // size of the voter set
 	Size int64 // storage.size in bytes, 0 once it was edited
 }
 
-// InitialVoter is one member of the first voter set, and the claim that may be formatted as such, once.
+// InitialVoter is a member of the first voter set. Its PVC may be formatted with the planned directory
+// ID once.
 type InitialVoter struct {
 	NodeID      int32
-	Claim       string    // name of its claim
+	Claim       string    // name of its PVC
 	DirectoryID string    // planned: format writes it to the disk
-	ClaimUID    types.UID // from the seal; "" before it, and for a claim that was already lost when the record was rebuilt
+	ClaimUID    types.UID // from the seal; "" before it, or if the PVC was lost before the record was rebuilt
 }
 
-// Claim is one PersistentVolumeClaim with this quorum's label. Everything but Deleting and Owned is read from labels
-// and annotations that the operator wrote with Create (Formatted, Parked: later).
+// Claim is a PersistentVolumeClaim with this quorum's label. The identity fields come from labels and
+// annotations that the operator wrote.
 type Claim struct {
 	Name   string
 	UID    types.UID
@@ -115,45 +119,46 @@ type Claim struct {
 
 	ClusterID string
 	Image     string // pinned image of the identity record, so that the record can be rebuilt
-	// Initial is the planned first voter set, without claim UIDs. Every claim carries it, an observer's too, so that
-	// any of them is enough to rebuild the record; only those named in it may be formatted as initial voters.
+	// Initial is the planned first voter set, without PVC UIDs. Every PVC carries it, including
+	// observers', so that any one is enough to rebuild the identity record. Only the PVCs that it names
+	// may be formatted as initial voters.
 	Initial []InitialVoter
-	// FormattedFor is the UID that the claim had when a voter's disk was recorded on it, "" for none. Another UID than
-	// the claim's own means a restored or cloned object.
+	// FormattedFor is the UID that the PVC had when it became a voter's disk, or "". If it differs from
+	// UID, the PVC was restored or cloned.
 	FormattedFor types.UID
-	// Accepted: a person vouches for the data of a claim that was restored or cloned.
+	// Accepted is true if a user has confirmed the data of a restored or cloned PVC.
 	Accepted bool
 	Parked   bool
 	ParkedAs ParkReason
 	ParkedAt time.Time
 	Class    string
 	Mode     string
-	Asked    int64 // bytes that it asks for
-	Volume   int64 // bytes that its volume has, 0 while there is none
+	Asked    int64 // requested bytes
+	Volume   int64 // capacity in bytes; 0 while unbound
 	Resize   Resize
-	Recovery *Recovery // its log is the one that a recovery keeps; nil for all others
-	// VolumeLost: the claim's volume is gone, by its phase.
+	Recovery *Recovery // set only on the PVC whose log a recovery keeps
+	// VolumeLost is true if the PVC's phase is Lost.
 	VolumeLost bool
-	PinnedTo   PinnedNode // the only node that can mount its volume; the zero value: any may, or nobody knows
+	PinnedTo   PinnedNode // the only node that can mount the volume; zero if there is none, or unknown
 	Owned      bool       // has an owner reference to this custom resource
 	Deleting   bool
-	Exposed    bool // lacks what keeps tools from taking it for a leftover of theirs, and deleting it
+	Exposed    bool // lacks the labels or annotations that keep GitOps tools from pruning it
 }
 
-// PinnedNode is a node, as far as it matters to a volume.
+// PinnedNode is the node of a local volume.
 type PinnedNode struct {
 	Name     string
-	Gone     bool // there is no such Node any more
+	Gone     bool // the Node object no longer exists
 	Cordoned bool
 }
 
-// ParkReason is why a claim is set aside.
+// ParkReason is why a PVC is parked, that is, retained but no longer used.
 type ParkReason string
 
 // The reasons.
 const (
-	ParkedScaled   ParkReason = "scaled"   // there are fewer members now; an observer's is used again
-	ParkedReplaced ParkReason = "replaced" // the member got another disk; only a person deletes this one
+	ParkedScaled   ParkReason = "scaled"   // scaled down; an observer's PVC is reused on scale-up
+	ParkedReplaced ParkReason = "replaced" // the member has a new disk; only a user deletes this one
 )
 
 // Pod is one member pod, never a format pod.
@@ -164,10 +169,11 @@ type Pod struct {
 	Claim  string // name of the claim it mounts
 
 	Revision    string    // from its annotation: the ControllerRevision it was made from
-	RestartedAt time.Time // from its annotation: the restartedAt in force when it was made, zero if none
+	RestartedAt time.Time // from its annotation: rollout.restartedAt at its creation, or zero
 	Created     time.Time
 	Started     time.Time // when the running container started, zero if none runs
-	// LacksSecret: it was made before the quorum had certificates, and has to be replaced to mount its own.
+	// LacksSecret is true if the Pod predates the quorum's certificates, and must be recreated to mount
+	// its Secret.
 	LacksSecret bool
 
 	Phase      corev1.PodPhase
@@ -176,39 +182,41 @@ type Pod struct {
 	ReadySince time.Time // its last transition, when Ready
 	// UnreadySince is the last transition of a Pod that is not Ready, zero if it never was.
 	UnreadySince time.Time
-	// Silent: the node no longer reports, so all else that is said of the Pod is old; nor does the member answer.
+	// Silent is true if the Pod's node is unreachable, so that its status is stale, and the member does
+	// not respond either.
 	Silent      bool
 	Terminating bool
-	// TerminatingSince is the deletion timestamp less the grace period: when the delete was asked for.
+	// TerminatingSince is when the deletion was requested: the deletion timestamp minus the grace period.
 	TerminatingSince time.Time
 	// Grace is terminationGracePeriodSeconds.
 	Grace time.Duration
 	Node  string
 	IP    string
-	// Problem is what keeps it from running, in the kubelet's or scheduler's word: ImagePullBackOff, ErrImagePull,
-	// InvalidImageName, CreateContainerConfigError, CrashLoopBackOff, Unschedulable, …; "" if nothing is known.
+	// Problem is the reason that the kubelet or the scheduler gives for the Pod not running, such as
+	// ImagePullBackOff, CrashLoopBackOff or Unschedulable. It is "" if there is none.
 	Problem string
-	Detail  string // the sentence that goes with it, "" if there is none
-	// Rejected: it has failed without having run, as when the kubelet does not admit it.
+	Detail  string // the message that goes with Problem
+	// Rejected is true if the Pod failed without running, for example because the kubelet did not admit
+	// it.
 	Rejected bool
-	// Token is the upper-case word of the last termination message, such as CLUSTER_ID_MISMATCH; "" for none.
+	// Token is the error code of the last termination message, such as CLUSTER_ID_MISMATCH, or "".
 	Token    string
 	Restarts int32 // of the member's process, in this Pod
 
-	NodeIPs   []string // of its node, one of each family
-	Addresses string   // the External.Addresses that it was told
+	NodeIPs   []string // of its node, one for each IP family
+	Addresses string   // the External.Addresses in its annotation
 }
 
-// FormatPod is one one-shot pod, which formats one claim as an initial voter's.
+// FormatPod is a one-shot Pod that formats or recovers a PVC.
 type FormatPod struct {
 	Name        string
 	UID         types.UID
 	NodeID      int32
 	Claim       string
-	ClaimUID    types.UID // annotation: UID of the claim at the time the pod was made
-	Revision    string    // annotation
+	ClaimUID    types.UID // annotation: the PVC's UID when the Pod was created
+	Revision    string    // from its annotation
 	Phase       corev1.PodPhase
-	Finished    time.Time // when its container ended, or a Pod was made that failed without one; else zero
+	Finished    time.Time // when its container exited; its creation time if it failed without running
 	Created     time.Time
 	Terminating bool
 	Problem     string // as in Pod
@@ -216,7 +224,7 @@ type FormatPod struct {
 	Token       string // as in Pod
 }
 
-// Kind names the kinds of objects the operator makes, for messages and for act.
+// Kind is the kind of an object that the operator creates.
 type Kind string
 
 // The kinds.
@@ -230,18 +238,18 @@ const (
 	KindControllerRevision Kind = "ControllerRevision"
 )
 
-// Shared is one object that belongs to the quorum and not to one member: Services, ServiceAccount, budgets.
+// Shared is an object that belongs to the whole quorum: a Service, the ServiceAccount or a PDB.
 type Shared struct {
 	Kind  Kind
 	Name  string
 	UID   types.UID   // of the live object, "" if absent
-	State SharedState // against what package resources renders now
+	State SharedState // compared with what package resources renders now
 }
 
 // SharedState says how a live shared object relates to the rendered one.
 type SharedState string
 
-// The states. An object that is somebody else's is listed in Conflicts and left out of Shared.
+// The states. An object with another owner is listed in Conflicts instead of Shared.
 const (
 	SharedAbsent   SharedState = "Absent"
 	SharedCurrent  SharedState = "Current"
@@ -249,34 +257,36 @@ const (
 	SharedDeleting SharedState = "Deleting"
 )
 
-// Conflict is an object that has a name of ours and is not ours, by kind, then name.
+// Conflict is an object that has a name the quorum needs, but another owner. Conflicts are sorted by
+// kind and name.
 type Conflict struct {
 	Kind Kind
 	Name string
-	// OldOwner: controlled by a MetadataQuorum of this name with another UID. The garbage collector is at work, so
-	// it's waited for. Otherwise it is anybody's, and a person has to say which of the two goes.
+	// OldOwner is true if the object belongs to a deleted MetadataQuorum of the same name. The operator
+	// then waits for the garbage collector. Any other conflict must be resolved by a user.
 	OldOwner bool
 }
 
-// Orphan is an object of this quorum that has lost its owner, as after kubectl delete --cascade=orphan, or when it was
-// restored from a backup; by kind, then name. Shared objects are listed as outdated instead, and claims need no owner.
+// Orphan is an object of this quorum that has lost its owner reference, for example after kubectl
+// delete --cascade=orphan or a restore from a backup. Shared objects are listed as outdated instead,
+// and PVCs need no owner.
 type Orphan struct {
 	Kind Kind
 	Name string
 	UID  types.UID
 }
 
-// Revision is the wanted revision: the one whose input hash equals the hash of the user's inputs now.
+// Revision is the wanted revision: the one whose hash matches the current spec.
 type Revision struct {
 	Name    string // of the ControllerRevision and of the ConfigMap with its properties; the pods' annotation
 	Stored  bool   // the ControllerRevision exists
-	Newest  bool   // no other has a higher number; an absent image is taken from the newest
+	Newest  bool   // it has the highest number; without spec.image, the newest revision's image is used
 	Config  bool   // its immutable ConfigMap exists
-	Invalid string // why it can't be rendered (podTemplate breaks a protected field); "" if it can
-	// VotersAlike are stored revisions that differ from it in what only observers get, by number.
+	Invalid string // why it cannot be rendered, such as a podTemplate that sets a protected field
+	// VotersAlike are the stored revisions that differ from this one only in the observers' template.
 	VotersAlike []string
-	// PlacedAlike: it asks the scheduler for nothing that an observer which runs doesn't ask for. So if its observers find no
-	// node, it is not why.
+	// PlacedAlike is true if the revision has the same scheduling requirements as a running observer. If
+	// its observers are unschedulable, the revision is not the cause.
 	PlacedAlike bool
 	// VotersPlacedAlike is the same for voters.
 	VotersPlacedAlike bool
@@ -289,54 +299,56 @@ type OldRevision struct {
 	Config types.UID // of its ConfigMap, "" if gone
 }
 
-// View is what the quorum says of itself. The leader's own account (DescribeQuorum), plus the question "who leads, in
-// which epoch?" put to each voter one by one.
+// View combines the members' status responses: the leader's view of the quorum, and which leader and
+// epoch each voter reports.
 type View struct {
 	Leader      int32 // node id, -1: none known
 	Epoch       int32
-	ConfirmedBy int32 // voters that named this leader in this epoch, the leader included
+	ConfirmedBy int32 // voters that report this leader and epoch, including the leader
 	At          time.Time
 
-	// Committed: the high watermark is beyond the start of this epoch, so what the leader tells of it is true.
+	// Committed is true once the leader has committed a record in its epoch. Only then is its high
+	// watermark reliable.
 	Committed     bool
 	HighWatermark int64 // -1: unknown
 	LogEnd        int64 // of the leader
 	Voters        []Progress
 	Observers     []Progress
 
-	VotersOffset    int64        // of the record that the voter set came from, -1: the first one
-	VotersCommitted bool         // the voter set stays
-	Change          *VoterChange // that the leader carries out now, nil: none
-	ChangesVoters   bool         // the leader takes AddVoter and RemoveVoter
+	VotersOffset    int64        // offset of the record that defines the voter set; -1 for the initial set
+	VotersCommitted bool         // that record is committed
+	Change          *VoterChange // the change in progress at the leader, or nil
+	ChangesVoters   bool         // the leader's release supports AddVoter and RemoveVoter
 
 	// Uptime is how long each member's process has run, by its own clock, by node id.
 	Uptime map[int32]time.Duration
-	// What members say of their own disks, by node id.
-	BelowReserve []int32 // these have less free space than their reserve, and append nothing
-	Emptied      []int32 // these are voters by node id and not by directory id: their disks are not those of the voter set
+	// What members report about their own disks, by node ID.
+	BelowReserve []int32 // members with less free space than their reserve; they append nothing
+	Emptied      []int32 // members whose node ID is in the voter set with another directory ID
 }
 
 // VoterChange is a change of the voter set that is under way.
 type VoterChange struct {
-	Kind        string // Add or Remove, or one that leaves the voters the same
+	Kind        string // Add, Remove, or a kind that does not change membership
 	NodeID      int32
 	DirectoryID string
 }
 
-// Changes reports whether it makes another set of voters of the one in force: a voter may also correct its address.
+// Changes reports whether the change adds or removes a voter. Other changes only update a voter's
+// address.
 func (c *VoterChange) Changes() bool { return c.Kind == "Add" || c.Kind == "Remove" }
 
-// Progress is how far one replica follows, as its leader knows it; by node id, then directory id. Times are ages by the
-// leader's own clock, so that no clock is compared with another's.
+// Progress is a replica's progress as the leader reports it. Lists are sorted by node ID and directory
+// ID. Times are durations on the leader's clock, so no two clocks are compared.
 type Progress struct {
 	NodeID      int32
 	DirectoryID string
-	Zone        string         // where it says that it runs, "" if it doesn't know
+	Zone        string         // as the replica reports it, or ""
 	LogEnd      int64          // its fetch offset; -1: unknown
-	CaughtUpAge *time.Duration // since it last held all the leader had; nil: never, or unknown. The leader's own is 0
+	CaughtUpAge *time.Duration // time since it last reached the leader's log end; nil if never or unknown
 }
 
-// Handoff is the newest transfer of leadership that the leader, or its successor, reports.
+// Handoff is the latest handoff that the old or the new leader reports.
 type Handoff struct {
 	ID        string
 	From, To  int32
@@ -347,26 +359,28 @@ type Handoff struct {
 	Ended     time.Time
 }
 
-// Memory is what facts can't tell. It lives in status.rollout; losing it costs a second chance to a flapping
-// leadership and a second handoff attempt without back-off, nothing else.
+// Memory is state that cannot be observed, so the status carries it between reconciles. Losing it is
+// safe: it only resets the count of elections, the handoff backoff and the order in which Pods get
+// quota.
 type Memory struct {
-	Revision      string // that the counts below speak of: a new spec starts anew
-	LeaderChanges int32  // changes of epoch that were seen during this roll, the handoff's included
+	Revision      string // the revision that the counts refer to; a new spec resets them
+	LeaderChanges int32  // epoch changes during this rollout, including the handoff
 	Epoch         int32  // the last one seen, 0: none yet
 	// LastLeaderChange is when that epoch was seen first.
 	LastLeaderChange time.Time
 	// HandoffFailures counts failed attempts since the last success, for the back-off.
 	HandoffFailures int32
-	// SpecVoters is the spec.voters.replicas that the last operator read, SpecSize its spec.storage.size; 0 if none did.
+	// SpecVoters and SpecSize are spec.voters.replicas and spec.storage.size as the previous operator read
+	// them, or 0.
 	SpecVoters int32
 	SpecSize   int64
-	// Voters are the node ids of the voter set as it was told last; from status.members. Counted on only in words, while
-	// no voter answers.
+	// Voters are the node IDs of the last known voter set, from status.members. They are used only while
+	// no voter responds.
 	Voters []int32
-	// WithoutPod are the members that had no Pod in the last pass. OverQuota are those of them whose Pod a quota refused when it
-	// was last tried. Both are from status.members.
+	// WithoutPod are the members that had no Pod in the last reconcile. OverQuota are those of them whose
+	// Pod a ResourceQuota rejected. Both come from status.members.
 	WithoutPod, OverQuota []int32
-	// Committed is the newest high watermark that a leader was seen to have, and its epoch.
+	// Committed is the highest high watermark seen at a leader, and its epoch.
 	Committed struct {
 		Epoch  int32
 		Offset int64

@@ -6,9 +6,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// scaleObservers fills observers up to the wanted number, or parks the highest. It's independent of voters: it runs in
-// every pass, also while a roll waits. A claim is parked before its Pod goes, so that whatever happens in between, the
-// member doesn't come back.
+// scaleObservers adds observers up to the wanted number, or parks the PVCs of those with the highest
+// IDs. It runs in every reconcile, even while a rollout waits. A PVC is parked before its Pod is
+// deleted, so that the member is not recreated if the operator stops in between.
 func scaleObservers(o Observation) []Action {
 	var acts []Action
 	if !observersMayExist(o) {
@@ -16,7 +16,7 @@ func scaleObservers(o Observation) []Action {
 	}
 	var slots []*Claim
 	for _, c := range observerSlots(o) {
-		if !c.Deleting && o.unmountable(c, o.pod(c.NodeID)) { // what was on it others have, too
+		if !c.Deleting && o.unmountable(c, o.pod(c.NodeID)) { // other members have the same data
 			acts = append(acts, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
 		} else {
 			slots = append(slots, c)
@@ -45,8 +45,9 @@ func scaleObservers(o Observation) []Action {
 	return append(acts, cleanUpObservers(o, append(slots, back...))...)
 }
 
-// spareClaims are those of observers that were scaled away, by node id. They are used again if a new claim would be of the
-// same kind: such a member goes on where its copy of the log ends. Otherwise each turn of an autoscaler would leave claims.
+// spareClaims returns the parked PVCs of scaled-down observers that can be reused, sorted by node ID.
+// They must match the storage spec. Reuse lets the member continue from its copy of the log, and keeps
+// an autoscaler from accumulating PVCs.
 func spareClaims(o Observation) []*Claim {
 	if o.Want.DeleteWhenScaled {
 		return nil
@@ -55,7 +56,7 @@ func spareClaims(o Observation) []*Claim {
 	for i := range o.Claims {
 		c := &o.Claims[i]
 		ours := c.ClusterID == o.Identity.ClusterID && samePlan(c.Initial, o.Identity.Voters) && (c.FormattedFor == "" || c.FormattedFor == c.UID)
-		p := o.pod(c.NodeID) // of the member before: on a dead node it would keep the new one out
+		p := o.pod(c.NodeID) // an old Pod on a lost node would block the name
 		held := p != nil && (p.Silent || o.onLostNode(p))
 		used := held || slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked }) || o.entry(c.NodeID) != nil
 		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && ours && o.matchesStorageSpec(c) && !used {
@@ -65,13 +66,14 @@ func spareClaims(o Observation) []*Claim {
 	return spare
 }
 
-// observersMayExist: an observer's claim is proof that the quorum has lived (see adopt), so none is made before it can
-// have.
+// observersMayExist reports whether observers' PVCs may be created. adopt treats such a PVC as proof
+// that the quorum has a log, so none is created before a voter's PVC is formatted.
 func observersMayExist(o Observation) bool {
 	return o.Identity.Sealed && slices.ContainsFunc(o.Claims, func(c Claim) bool { return c.FormattedFor != "" })
 }
 
-// cleanUpObservers removes the Pods of observers that are no more, and their claims if storage.whenScaled says so.
+// cleanUpObservers deletes the Pods of scaled-down observers, and their PVCs if storage.whenScaled is
+// Delete.
 func cleanUpObservers(o Observation, slots []*Claim) []Action {
 	var acts []Action
 	for _, p := range o.Pods {
@@ -84,14 +86,14 @@ func cleanUpObservers(o Observation, slots []*Claim) []Action {
 	}
 	for _, c := range o.Claims {
 		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && o.Want.DeleteWhenScaled && o.pod(c.NodeID) == nil &&
-			gateLeader(o).Reason == "" { // else its log may be the best that is left
+			gateLeader(o).Reason == "" { // without a leader, its log may be the best one left
 			acts = append(acts, DeleteClaim{c.Name, c.UID, c.NodeID})
 		}
 	}
 	return acts
 }
 
-// freeObserverIDs are the n lowest ids that no Pod, claim (parked included), voter or observer of the quorum holds.
+// freeObserverIDs returns the n lowest IDs that no Pod, PVC (parked or not) or voter uses.
 func freeObserverIDs(o Observation, n int) []int32 {
 	held := map[int32]bool{}
 	for _, c := range o.Claims {
@@ -107,14 +109,15 @@ func freeObserverIDs(o Observation, n int) []int32 {
 	}
 	var ids []int32
 	for id := v1alpha1.FirstObserverID; len(ids) < n; id++ {
-		if !held[id] && o.claim(claimName(o.Want.Name, o.Want.UID, id, 0)) == nil { // an observer's claim may be a voter's since a recovery
+		if !held[id] && o.claim(claimName(o.Want.Name, o.Want.UID, id, 0)) == nil { // a recovery may have given this PVC to a voter
 			ids = append(ids, id)
 		}
 	}
 	return ids
 }
 
-// withoutClaimUIDs is the plan as it's written on claims: what the seal adds is the record's alone.
+// withoutClaimUIDs returns the initial voter set as it is written on PVCs. Only the identity record
+// has the UIDs.
 func withoutClaimUIDs(voters []InitialVoter) []InitialVoter {
 	out := slices.Clone(voters)
 	for i := range out {

@@ -10,22 +10,22 @@ import (
 
 // Step is what one pass does, and why. At most one of its actions is disruptive, and it's the last one.
 type Step struct {
-	// Reason is a condition reason of package v1alpha1, Message the sentence a person reads. Both are stable as long as
-	// the facts that matter are: no clock, no offset.
+	// Reason is a condition reason from package v1alpha1, and Message is its text. They contain no current
+	// time or offset, so they change only when the situation does.
 	Reason, Message string
-	Stalled         bool // waits for a person or a new spec, rather than for time
+	Stalled         bool // progress needs a user's action, not just time
 	Actions         []Action
-	RequeueAfter    time.Duration // the quorum sends no watch events, so there's always a next look
+	RequeueAfter    time.Duration // members send no watch events, so there is always a next reconcile
 }
 
-// How soon to look again.
+// Delays until the next reconcile.
 const (
 	pollQuiet  = 10 * time.Second // nothing to do
 	pollBusy   = time.Second      // something is under way
 	pollPaused = 30 * time.Second // only status
 )
 
-// rules are tried in order; the first that applies decides. The order is the policy; doc.go gives the reasons.
+// rules are tried in order, and the first that applies decides. doc.go explains the order.
 var rules = []func(Observation) (Step, bool){
 	identityConflict,
 	acceptRestored,
@@ -47,13 +47,13 @@ var rules = []func(Observation) (Step, bool){
 	externalPending,
 }
 
-// Next is the whole policy.
+// Next decides what to do for an observed quorum.
 func Next(o Observation) Step {
 	switch {
 	case o.Want.Deleting:
-		return Step{Reason: v1alpha1.ReasonDeleting, Message: "the garbage collector removes Pods and shared objects; claims are kept or go as storage.whenDeleted says", RequeueAfter: pollPaused}
+		return Step{Reason: v1alpha1.ReasonDeleting, Message: "the garbage collector removes Pods and shared objects; storage.whenDeleted decides whether the PVCs are kept", RequeueAfter: pollPaused}
 	case o.Want.Paused:
-		return Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: nothing but status is written", RequeueAfter: pollPaused}
+		return Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: the operator only updates the status", RequeueAfter: pollPaused}
 	}
 	standing := standing(o)
 	step := Step{Reason: v1alpha1.ReasonUpToDate, Message: fmt.Sprintf("%d voters and %d observers run what the spec asks for", len(voterSet(o)), len(observerSlots(o))), RequeueAfter: pollQuiet}
@@ -72,7 +72,8 @@ func Next(o Observation) Step {
 	return oneDisruption(withoutConflicts(o, step))
 }
 
-// standing is what runs in every pass once it's known who the quorum is, whatever the rules wait for.
+// standing returns the routine actions. They run in every reconcile once the identity record exists,
+// whatever the rules wait for.
 func standing(o Observation) []Action {
 	if o.Identity == nil || conflictOfIdentity(o) != "" {
 		return nil
@@ -95,17 +96,17 @@ func standing(o Observation) []Action {
 
 // standingStep names a pass that only keeps things in order.
 func standingStep(acts []Action) Step {
-	s := Step{Reason: v1alpha1.ReasonApplying, Message: "bringing shared objects in line with the spec", RequeueAfter: pollBusy}
+	s := Step{Reason: v1alpha1.ReasonApplying, Message: "updating shared objects to match the spec", RequeueAfter: pollBusy}
 	for _, a := range acts {
 		switch a.(type) {
 		case CreateMemberPod:
-			s.Reason, s.Message = v1alpha1.ReasonCreatingMembers, "making the Pods of members that have none"
+			s.Reason, s.Message = v1alpha1.ReasonCreatingMembers, "creating missing Pods"
 		case ResizeClaim:
-			s.Reason, s.Message = v1alpha1.ReasonResizingStorage, "asking for larger volumes"
+			s.Reason, s.Message = v1alpha1.ReasonResizingStorage, "expanding volumes"
 		case CreateClaim, ParkClaim, UnparkClaim, DeleteClaim, DeletePod:
-			s.Reason, s.Message = v1alpha1.ReasonScalingObservers, "bringing the number of observers in line with the spec"
+			s.Reason, s.Message = v1alpha1.ReasonScalingObservers, "scaling the observers"
 			if scaled(a) < v1alpha1.FirstObserverID {
-				s.Reason, s.Message = v1alpha1.ReasonScalingVoters, "bringing the number of voters in line with the spec"
+				s.Reason, s.Message = v1alpha1.ReasonScalingVoters, "scaling the voters"
 			}
 			return s
 		default:
@@ -132,7 +133,8 @@ func scaled(a Action) int32 {
 	}
 }
 
-// shared makes what is absent and mends what differs. What is being deleted is waited for.
+// shared creates missing shared objects and updates outdated ones. It waits for objects that are being
+// deleted.
 func shared(o Observation) []Action {
 	var acts []Action
 	for _, s := range o.Shared {
@@ -147,7 +149,7 @@ func shared(o Observation) []Action {
 	return acts
 }
 
-// keepRevisions is how many revisions besides the wanted one stay to go back to.
+// keepRevisions is how many old revisions are kept for rollbacks.
 const keepRevisions = 10
 
 func revisions(o Observation) []Action {
@@ -175,7 +177,7 @@ func revisions(o Observation) []Action {
 	return acts
 }
 
-// orphans get their owner back: without it they would outlive the quorum.
+// orphans restores missing owner references. Without them the objects would outlive the quorum.
 func orphans(o Observation) []Action {
 	var acts []Action
 	for _, orphan := range o.Orphans {
@@ -184,7 +186,8 @@ func orphans(o Observation) []Action {
 	return acts
 }
 
-// claimMarks lets claims go with the quorum, or stay, as storage.whenDeleted says now, and with nobody else.
+// claimMarks updates the PVCs' owner references according to storage.whenDeleted, and protects them
+// from pruning.
 func claimMarks(o Observation) []Action {
 	var acts []Action
 	for _, c := range o.Claims {
@@ -201,9 +204,9 @@ func claimMarks(o Observation) []Action {
 	return acts
 }
 
-// missingPods makes the Pod of every member that has a usable claim and no Pod, all at once: a whole quorum that went
-// down comes back together, and a Pod that doesn't run yet disturbs nobody. Joiners come last: under a quota they must not
-// take the place of a member that restarts. Nor must observers whose Pods could not be made before.
+// missingPods creates a Pod for every member that has a usable PVC and no Pod. It creates all at once,
+// so that a quorum that was down comes back together. Joiners, and observers whose Pods could not be
+// created before, come last: under a ResourceQuota they must not displace a member that is restarting.
 func missingPods(o Observation) []Action {
 	if !accountExists(o) {
 		return nil
@@ -227,8 +230,9 @@ func missingPods(o Observation) []Action {
 	return acts
 }
 
-// withoutConflicts takes back what would touch an object that isn't ours. Names that somebody else holds need a
-// person; those of a deleted quorum need the garbage collector. Until then no running member is touched.
+// withoutConflicts drops the actions on objects that have another owner, and all disruptive actions
+// while there is a conflict. Objects of a deleted quorum are left to the garbage collector; other
+// conflicts need a user.
 func withoutConflicts(o Observation, s Step) Step {
 	if len(o.Conflicts) == 0 {
 		return s
@@ -259,12 +263,12 @@ func withoutConflicts(o Observation, s Step) Step {
 	if len(foreign) > 0 {
 		return Step{
 			Reason: v1alpha1.ReasonNameConflict, Stalled: true, Actions: kept, RequeueAfter: pollPaused,
-			Message: fmt.Sprintf("%s: there already, and not this quorum's; delete or rename it, or give the quorum another name", list(foreign)),
+			Message: fmt.Sprintf("%s: already exists and does not belong to this quorum; delete or rename it, or give the quorum another name", list(foreign)),
 		}
 	}
 	if !s.Stalled {
 		s.Reason, s.RequeueAfter = v1alpha1.ReasonOldOwner, pollBusy
-		s.Message = fmt.Sprintf("%s: of a deleted MetadataQuorum of this name; waiting for the garbage collector", list(old))
+		s.Message = fmt.Sprintf("%s: belongs to a deleted MetadataQuorum of the same name; waiting for the garbage collector", list(old))
 	}
 	return s
 }
@@ -291,8 +295,8 @@ func target(o Observation, a Action) (Kind, string) {
 	}
 }
 
-// oneDisruption keeps the first disruptive action only, and puts it last. Standing duties come first: an observer that
-// is scaled away goes before a member is replaced, and the step says so.
+// oneDisruption keeps only the first disruptive action, and moves it to the end. Routine actions come
+// first, so a scale-down takes precedence over a restart, and the step's reason says so.
 func oneDisruption(s Step) Step {
 	var calm []Action
 	var disruptive Action

@@ -44,7 +44,7 @@ func TestQuietTimes(t *testing.T) {
 		"a deleted quorum is left to the garbage collector": {
 			o: quiet(upgrade(), noPod(0), want(func(w *Want) { w.Deleting = true })), reason: v1alpha1.ReasonDeleting,
 		},
-		"OP-14 a paused quorum is left alone whatever else is wrong": {
+		"a paused quorum is left alone whatever else is wrong": {
 			o: quiet(upgrade(), noPod(0), ended(1), want(func(w *Want) { w.Paused, w.Observers = true, 9 })), reason: v1alpha1.ReasonPaused,
 		},
 		"what is absent is made and what differs is mended": {
@@ -125,13 +125,13 @@ func TestRollout(t *testing.T) {
 		"it waits while the last one is not ready": {
 			o: quiet(upgrade(1000, 2), fresh(2), unready(2)), reason: v1alpha1.ReasonMemberNotReady,
 		},
-		"RL-06 it waits while the last one is ready and not caught up": {
+		"it waits while the last one is ready and not caught up": {
 			o: quiet(upgrade(1000, 2), lagging(3*time.Second, 2)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"RL-06 an unknown offset counts as not caught up": {
+		"an unknown offset counts as not caught up": {
 			o: quiet(upgrade(1000, 2), fresh(2), notFollowing(2)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"RL-06 what the leader knew of it before its restart counts for nothing": {
+		"what the leader knew of it before its restart counts for nothing": {
 			o: quiet(upgrade(1000, 2), fresh(2), pods(func(p *Pod) { p.Started = now }, 2), lagging(time.Second, 2)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
 		"A1 a voter that is behind counts for nothing, however patient its followers are": {
@@ -168,7 +168,7 @@ func TestRollout(t *testing.T) {
 			o:      quiet(upgrade(1000, 0, 2), func(o *Observation) { o.Handoff = &Handoff{ID: "h1", From: 1, To: 2, FromEpoch: 7, Ended: now} }),
 			reason: v1alpha1.ReasonHandoffBackoff,
 		},
-		"RL-04 nobody to hand over to": {
+		"nobody to hand over to": {
 			o: quiet(upgrade(1000, 0, 2), unready(0, 2), fresh(0, 2)), reason: v1alpha1.ReasonMemberNotReady,
 		},
 		"the old leader goes as a follower": {
@@ -244,7 +244,7 @@ func TestRollout(t *testing.T) {
 			o:      quiet(upgrade(1000), func(o *Observation) { o.Memory.LeaderChanges, o.Memory.LastLeaderChange = 4, now.Add(-6*time.Minute) }),
 			reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
 		},
-		"OP-06 a Pod that never ends is named, and never forced": {
+		"a Pod that never ends is named, and never forced": {
 			o:      quiet(upgrade(1000), terminating(2), pods(func(p *Pod) { p.TerminatingSince = now.Add(-3 * time.Minute) }, 2)),
 			reason: v1alpha1.ReasonTerminatingOnLostNode, stalled: true,
 		},
@@ -257,10 +257,10 @@ func TestRollout(t *testing.T) {
 		"a restart in the future waits": {
 			o: quiet(want(func(w *Want) { w.RestartedAt = now.Add(time.Hour) })), reason: v1alpha1.ReasonUpToDate,
 		},
-		"RL-12 a member made since then is not restarted again": {
+		"a member made since then is not restarted again": {
 			o: quiet(restarted, created(restart, 1000)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
 		},
-		"RL-12 nor one that says so, if clocks differ": {
+		"nor one that says so, if clocks differ": {
 			o:      quiet(restarted, created(restart.Add(-time.Second), 0, 1, 2, 1000, 1001), pods(func(p *Pod) { p.RestartedAt = restart }, 0, 1, 2, 1000, 1001)),
 			reason: v1alpha1.ReasonUpToDate,
 		},
@@ -280,40 +280,40 @@ func TestRollout(t *testing.T) {
 
 func TestBrokenMembers(t *testing.T) {
 	run(t, map[string]row{
-		"RL-01 a bad image stops the roll at the member it hit, and says so": {
+		"a bad image stops the roll at the member it hit, and says so": {
 			o: quiet(upgrade(1000), waiting("ImagePullBackOff", 1000), created(now.Add(-90*time.Second), 1000)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
-		"RL-01 not at once: an image registry may answer the second time": {
+		"not at once: an image registry may answer the second time": {
 			o: quiet(upgrade(1000), waiting("ErrImagePull", 1000), created(now.Add(-30*time.Second), 1000)), reason: v1alpha1.ReasonMemberNotReady,
 		},
-		"RL-01 a corrected spec replaces the stuck Pod before anything else": {
+		"a corrected spec replaces the stuck Pod before anything else": {
 			o:      quiet(upgrade(0, 1, 1001), pods(func(p *Pod) { p.Revision = "orders-bad" }, 1000), waiting("ImagePullBackOff", 1000), upgrade(0, 1, 1001, 1000), pods(func(p *Pod) { p.Revision = "orders-bad" }, 1000)),
 			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-1000", "u-1000", 1000}},
 		},
-		"RL-07 when all voters crash on a bad spec, the corrected one gets through without a quorum": {
+		"when all voters crash on a bad spec, the corrected one gets through without a quorum": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), noView), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{CheckPod{0, "c0", newRevision}, DeletePod{"orders-0", "u-0", 0}},
 		},
-		"RL-07 A2 one after the other": {
+		"one after the other": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), terminating(0), noView), reason: v1alpha1.ReasonNoLeader,
 		},
-		"RL-07 the next one as soon as the last one runs, ready or not": {
+		"the next one as soon as the last one runs, ready or not": {
 			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), unready(0), noView), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{DeletePod{"orders-1", "u-1", 1}},
 		},
-		"RL-07 not before: the corrected spec may be as bad as the last": {
+		"not before: the corrected spec may be as bad as the last": {
 			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), waiting("", 0), created(now.Add(-time.Second), 0), noView), reason: v1alpha1.ReasonNoLeader,
 		},
-		"RL-01 a spec that broke one member breaks no second one that ails": {
+		"a spec that broke one member breaks no second one that ails": {
 			o: quiet(upgrade(1000), waiting("ImagePullBackOff", 1000), waiting("CrashLoopBackOff", 0)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
-		"RL-01 nor one whose node was drained: it comes back as it was": {
+		"nor one whose node was drained: it comes back as it was": {
 			o: quiet(upgrade(1000), waiting("ImagePullBackOff", 1000), noPod(0), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", oldRevision, time.Time{}}},
 		},
-		"RL-01 of two that are gone one tries a spec that nobody has run": {
+		"of two that are gone one tries a spec that nobody has run": {
 			o: quiet(upgrade(), noPod(0, 1000), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
@@ -322,20 +322,20 @@ func TestBrokenMembers(t *testing.T) {
 		"a container that has just ended is left to its restart": {
 			o: quiet(upgrade(1000), pods(func(p *Pod) { p.Running, p.Ready = false, false }, 0)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"RL-07 with two of three pending, the running one waits": {
+		"with two of three pending, the running one waits": {
 			o: quiet(upgrade(0, 2), waiting("Unschedulable", 0, 2), noLeader), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"a Pod that has ended is made again, outdated or not": {
 			o: quiet(ended(2)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
-		"RL-10 missing Pods are made together, without a quorum": {
+		"missing Pods are made together, without a quorum": {
 			o: quiet(noPod(0, 1, 2), noView), reason: v1alpha1.ReasonNoLeader,
 			actions: []Action{CreateMemberPod{0, "c0", newRevision, time.Time{}}, CreateMemberPod{1, "c1", newRevision, time.Time{}}, CreateMemberPod{2, "c2", newRevision, time.Time{}}},
 		},
-		"RL-10 members that are not ready are left alone": {
+		"members that are not ready are left alone": {
 			o: quiet(unready(0, 1, 2), noLeader), reason: v1alpha1.ReasonNoLeader,
 		},
-		"RL-10 also when they are outdated: they may hold the quorum": {
+		"also when they are outdated: they may hold the quorum": {
 			o: quiet(upgrade(), unready(0, 1, 2), noLeader), reason: v1alpha1.ReasonNoLeader,
 		},
 		"a missing Pod comes back as it was, while the new spec can't be rendered": {
@@ -351,7 +351,7 @@ func TestBrokenMembers(t *testing.T) {
 		"so is one that has ended: it holds its claim as well": {
 			o: quiet(ended(0), deletingClaim(0)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
 		},
-		"RL-07 a Pod that never ends, on a node that is gone, keeps no broken one from its corrected spec": {
+		"a Pod that never ends, on a node that is gone, keeps no broken one from its corrected spec": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), terminating(0), noView,
 				pods(func(p *Pod) { p.TerminatingSince = now.Add(-3 * time.Minute) }, 0)),
 			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{CheckPod{1, "c1", newRevision}, DeletePod{"orders-1", "u-1", 1}},
@@ -488,17 +488,17 @@ func TestBootstrap(t *testing.T) {
 			o: build(3, 0, noClaim(0), noPod(0), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{CreateClaim{claimName("orders", "u-orders", 0, 1), 0, "cluster", "quorum:1", plan3()}},
 		},
-		"CV-09 a claim of the planned name that somebody else made is not trusted": {
+		"a claim of the planned name that somebody else made is not trusted": {
 			o:      bare(unformatted(0, 1, 2), claims(func(c *Claim) { c.UID = "u-other" }, 0)),
 			reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"OP-10 claims without a record are adopted": {
+		"claims without a record are adopted": {
 			o: bare(noIdentity), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt("u-c0", "u-c1", "u-c2")}},
 		},
-		"OP-10 whatever voters.replicas says": {
+		"whatever voters.replicas says": {
 			o: bare(noIdentity, want(func(w *Want) { w.Voters = 5 })), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt("u-c0", "u-c1", "u-c2")}},
 		},
-		"OP-10 a claim that is missing then was lost": {
+		"a claim that is missing then was lost": {
 			o: bare(noIdentity, noClaim(1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt("u-c0", "", "u-c2")}},
 		},
 		"ST-24 unless nothing was ever formatted": {
@@ -511,10 +511,10 @@ func TestBootstrap(t *testing.T) {
 		"ST-24 a claim planned as initial and not on record may still be formatted": {
 			o: build(3, 0, unformatted(0), noPod(0)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{create(0)},
 		},
-		"OP-10 the claims of another cluster are not": {
+		"the claims of another cluster are not": {
 			o: bare(noIdentity, want(func(w *Want) { w.ClusterID = "other" })), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"OP-10 nor is a record of another cluster": {
+		"nor is a record of another cluster": {
 			o: quiet(want(func(w *Want) { w.ClusterID = "other" })), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
 		"claims that disagree with each other are a person's to sort": {
@@ -541,18 +541,18 @@ func TestBootstrap(t *testing.T) {
 		"nobody can vouch for a claim that was never formatted: another voter may have had that identity": {
 			o: quiet(claims(func(c *Claim) { c.UID, c.Accepted, c.FormattedFor = "u-made", true, "" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"OP-07 a claim that is being deleted is waited for": {
+		"a claim that is being deleted is waited for": {
 			o: bare(noIdentity, deletingClaim(2)), reason: v1alpha1.ReasonClaimDeleting,
 		},
-		"OP-10 objects of a deleted quorum of this name are waited for": {
+		"objects of a deleted quorum of this name are waited for": {
 			o:      empty(func(o *Observation) { o.Conflicts = []Conflict{{KindConfigMap, "orders-identity", true}} }),
 			reason: v1alpha1.ReasonOldOwner,
 		},
-		"OP-10 its claims, too, if they go with it": {
+		"its claims, too, if they go with it": {
 			o:      empty(func(o *Observation) { o.Conflicts = []Conflict{{KindClaim, "c0", true}} }),
 			reason: v1alpha1.ReasonOldOwner,
 		},
-		"CV-09 an object of somebody else stops what touches it, and members, and nothing else": {
+		"an object of somebody else stops what touches it, and members, and nothing else": {
 			o: quiet(upgrade(), func(o *Observation) {
 				o.Conflicts = []Conflict{{KindService, "orders-bootstrap", false}}
 				o.Shared[0].State = SharedAbsent
@@ -578,7 +578,7 @@ func TestObservers(t *testing.T) {
 		return CreateClaim{claimName("orders", "u-orders", id, 0), id, "cluster", "quorum:1", plan3()}
 	}
 	run(t, map[string]row{
-		"RL-08 scaling up touches nobody": {
+		"scaling up touches nobody": {
 			o: quiet(scale(4)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1002), claim(1003)},
 		},
 		"scaling down parks the claim before the Pod goes": {
@@ -624,7 +624,7 @@ func TestObservers(t *testing.T) {
 			o:      quiet(waiting("Unschedulable", 1001), pods(func(p *Pod) { p.Node = "" }, 1001), claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Gone: true} }, 1001)),
 			reason: v1alpha1.ReasonMemberNotReady, stalled: true, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedReplaced}, claim(1002), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
-		"OP-03 an observer whose claim exists is not made twice": {
+		"an observer whose claim exists is not made twice": {
 			o: quiet(noPod(1001)), reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
 		},
 		"scaling goes on while a roll waits": {

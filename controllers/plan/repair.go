@@ -10,26 +10,29 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Patience with what is not the quorum's doing.
+// Grace periods for problems outside the quorum.
 const (
-	// problemGrace: the kubelet's and the scheduler's complaints often pass by themselves (image registry, autoscaler).
+	// problemGrace is how long a problem that the kubelet or the scheduler reports may last before it
+	// counts. Many are transient, such as a registry outage.
 	problemGrace = time.Minute
-	// rejectedRetry: a Pod that the kubelet has rejected stays this long. The next one may fare no better, and only the Pod
-	// tells why.
+	// rejectedRetry is how long a Pod that the kubelet rejected is kept. Only the Pod shows the cause, and
+	// the next one may be rejected too.
 	rejectedRetry = time.Minute
-	// lostNodeFactor: a Pod that is still there after this many grace periods is on a node that no longer answers.
+	// lostNodeFactor is the number of grace periods after which a terminating Pod is assumed to be on a
+	// lost node.
 	lostNodeFactor = 2
 )
 
-// replaceNonContributing removes Pods that add nothing to the quorum and are ended or outdated: nobody waits for them,
-// no gate protects them. It comes before everything that may wait, so that a corrected spec always gets through, even
-// when every member is broken by the old one (kubernetes/kubernetes#67250).
+// replaceNonContributing deletes Pods that have terminated, or that are outdated and cannot start. The
+// quorum does not depend on them, so no gate applies. The rule precedes all rules that may wait, so
+// that a corrected spec is applied even when the previous spec has broken every member
+// (kubernetes/kubernetes#67250).
 func replaceNonContributing(o Observation) (Step, bool) {
 	if o.Identity == nil {
 		return Step{}, false
 	}
-	// One at a time all the same: a person who watches, and a second operator, see one member replaced after the other.
-	// One that will not end by itself is no reason to wait: it would keep the others from their corrected spec for ever.
+	// Voters are still replaced one at a time. A Pod that is stuck terminating on a lost node does not
+	// count, because it would block the corrected spec forever.
 	leaving := voterTerminating(o)
 	for _, m := range members(o) {
 		p := m.pod
@@ -37,10 +40,10 @@ func replaceNonContributing(o Observation) (Step, bool) {
 			continue
 		}
 		switch {
-		case m.claim != nil && m.claim.Deleting: // the Pod, running or not, is what still holds the data
+		case m.claim != nil && m.claim.Deleting: // only the Pod keeps the PVC from being deleted
 		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
 			why := parenthesis(o.describeProblem(p.Problem, p.Detail, p.Claim), string(p.Phase))
-			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has ended%s; making it again", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
+			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
 		case !p.Running && p.stuck() && o.outdated(p) && mayReplaceBroken(o, m):
 			acts := check(o, m)
 			acts = append(acts, DeletePod{p.Name, p.UID, p.NodeID})
@@ -50,17 +53,17 @@ func replaceNonContributing(o Observation) (Step, bool) {
 	return Step{}, false
 }
 
-// voterEnds: the Pod of a voter is shutting down, and will soon be gone.
+// voterTerminating reports whether a voter's Pod is shutting down and will soon be gone.
 func voterTerminating(o Observation) bool {
 	return slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.NodeID < v1alpha1.FirstObserverID && p.Terminating && !o.onLostNode(&p) })
 }
 
-// stuck: it has never run, or the kubelet waits before it tries again. One that has just ended is given the moment that
-// its restart takes.
+// stuck reports whether the Pod has never run or the kubelet is backing off. A container that has just
+// exited is not stuck yet.
 func (p *Pod) stuck() bool { return p.Phase == corev1.PodPending || p.Rejected || p.Problem != "" }
 
-// mayTakeOver: the wanted revision is there to replace a broken member with, and has not broken another one already. A
-// corrected spec is a new revision, which has broken nobody.
+// mayReplaceBroken reports whether the wanted revision is stored and has not already broken another
+// member. A corrected spec is a new revision, so it always qualifies.
 func mayReplaceBroken(o Observation, next member) bool {
 	if !replaceable(o) || failing(o, next) {
 		return false
@@ -68,12 +71,12 @@ func mayReplaceBroken(o Observation, next member) bool {
 	return !slices.ContainsFunc(members(o), func(m member) bool { return m.id != next.id && m.missing(o) && !o.overQuota(m) })
 }
 
-// onLostNode: the Pod should have ended long ago.
+// onLostNode reports whether the Pod has been terminating for much longer than its grace period.
 func (o Observation) onLostNode(p *Pod) bool {
 	return p.Terminating && o.Now.Sub(p.TerminatingSince) > lostNodeFactor*p.Grace
 }
 
-// check asks the API server to accept a revision's Pod before the first member goes for it.
+// check validates a new revision's Pod with a dry run before the first member is restarted for it.
 func check(o Observation, m member) []Action {
 	if m.claim == nil || slices.ContainsFunc(o.Pods, func(p Pod) bool { return p.Revision == o.Revision.Name }) {
 		return nil
@@ -81,8 +84,8 @@ func check(o Observation, m member) []Action {
 	return []Action{CheckPod{m.id, m.claim.Name, o.Revision.Name}}
 }
 
-// noQuorum: while no leader is known to a majority nothing that runs is touched, and no lost disk is replaced. Missing
-// Pods are made all the same, that's a standing duty.
+// noQuorum leaves running Pods and lost disks alone while no majority confirms a leader. Missing Pods
+// are still created, as a routine action.
 func noQuorum(o Observation) (Step, bool) {
 	refusal := gateLeader(o)
 	if refusal.Reason == "" {
@@ -109,7 +112,7 @@ func noQuorum(o Observation) (Step, bool) {
 		if lost := gateOneAtATime(o, members(o)); lost.Stalled {
 			return refused(lost)
 		}
-		for _, m := range vs { // nobody has said why: an init container hangs, or the operator may not read events
+		for _, m := range vs { // no cause is known: an init container hangs, or the operator cannot read events
 			if p := m.pod; p != nil && !p.Terminating && p.stuck() && !o.outdated(p) && o.unready(p) > o.Want.MemberTimeout {
 				return stall(v1alpha1.ReasonMemberNotReady, "%d of %d voters run and can append, %d needed: %s", able, len(vs), need, settled(o, m).Message)
 			}
@@ -119,8 +122,8 @@ func noQuorum(o Observation) (Step, bool) {
 	return wait(refusal.Reason, "%s", refusal.Message)
 }
 
-// firstBrokenVoter names the first voter that has been kept from running, or from storing, for a while, and by what; one whose turn
-// to be replaced comes is left out.
+// firstBrokenVoter names the first voter that has been unable to run or store records for a while, and
+// the cause. It skips voters that are about to be replaced.
 func firstBrokenVoter(o Observation) (reason, why string) {
 	for _, m := range voterSet(o) {
 		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && replaceable(o)) {
@@ -133,7 +136,7 @@ func firstBrokenVoter(o Observation) (reason, why string) {
 	return "", ""
 }
 
-// invalidTemplate: what runs stays as it is.
+// invalidTemplate reports a spec that cannot be rendered. Running Pods are left alone.
 func invalidTemplate(o Observation) (Step, bool) {
 	if o.Revision.Invalid == "" {
 		return Step{}, false

@@ -9,16 +9,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Resize is what is known of a volume that grows.
+// Resize is the state of a volume expansion.
 type Resize struct {
-	Since   time.Time // when the storage driver or the kubelet first said something of it, zero if neither has
-	Problem string    // in the storage driver's words, "" for none
-	GaveUp  bool      // the driver doesn't try again until the claim asks for another size
-	AtNode  bool      // the volume has grown, its file system has not
+	Since   time.Time // first report by the storage driver or the kubelet; zero if none
+	Problem string    // the storage driver's error, or ""
+	GaveUp  bool      // the driver retries only when the PVC requests another size
+	AtNode  bool      // the volume has grown, but its file system has not
 }
 
-// growVolumes asks for larger volumes where the spec does. It needs no leader and waits for no roll: a full disk may be what
-// holds up both. A smaller size in the spec takes nothing away, but for what the storage driver can't provide anyway.
+// growVolumes expands PVCs to the size in the spec. It does not wait for a leader or a rollout,
+// because a full disk may be what blocks both. A smaller size in the spec only withdraws a request
+// that the storage driver could not fulfil.
 func growVolumes(o Observation) []Action {
 	if !o.resizeRequested() {
 		return nil
@@ -26,8 +27,8 @@ func growVolumes(o Observation) []Action {
 	var acts []Action
 	for _, c := range o.Claims {
 		size := o.Want.Size
-		back := c.Resize.GaveUp && c.Asked > size && size > c.Volume // the API server takes nothing back but to more than there is
-		bound := c.Volume > 0 && !c.VolumeLost                       // the API server lets no other claim change
+		back := c.Resize.GaveUp && c.Asked > size && size > c.Volume // a request may be lowered only to more than the capacity
+		bound := c.Volume > 0 && !c.VolumeLost                       // the API server rejects changes to unbound PVCs
 		if bound && !c.Parked && !c.Deleting && (c.Asked < size || back) {
 			acts = append(acts, ResizeClaim{c.Name, c.UID, c.Asked, size})
 		}
@@ -35,8 +36,8 @@ func growVolumes(o Observation) []Action {
 	return acts
 }
 
-// sizeIsWish: the size in the spec says how large volumes should be. For a quorum that an operator before this one has made
-// it does so from its first edit on: an upgrade resizes nothing.
+// resizeRequested reports whether storage.size applies to existing PVCs. For a quorum created by an
+// older operator it applies only after it is edited, so that an operator upgrade resizes nothing.
 func (o Observation) resizeRequested() bool {
 	found := o.Memory.SpecSize
 	if o.Identity.Baseline != nil {
@@ -45,7 +46,8 @@ func (o Observation) resizeRequested() bool {
 	return o.Want.Size != found
 }
 
-// ClaimSize is what a new claim asks for: the log of voters whose claims a person has made larger has to fit, too.
+// ClaimSize returns the size of a new PVC. It is at least that of the voters' PVCs, which a user may
+// have expanded by hand, because the same log has to fit.
 func ClaimSize(o Observation) int64 {
 	size := o.Want.Size
 	for _, c := range o.Claims {
@@ -56,25 +58,25 @@ func ClaimSize(o Observation) int64 {
 	return size
 }
 
-// growing says which volume is still to grow, and what keeps it from that.
+// growing reports a volume expansion that is in progress or has failed.
 func growing(o Observation) (Step, bool) {
 	var waits string
 	for _, c := range o.Claims {
 		if c.Parked || c.Deleting || c.Volume == 0 || c.Asked <= c.Volume || c.Resize.GaveUp && o.Want.Size <= c.Volume {
 			continue
 		}
-		r, what := c.Resize, fmt.Sprintf("claim %s asks for %s and has %s", c.Name, SizeText(c.Asked), SizeText(c.Volume))
+		r, what := c.Resize, fmt.Sprintf("PVC %s requests %s and has %s", c.Name, SizeText(c.Asked), SizeText(c.Volume))
 		age := time.Duration(0)
 		if !r.Since.IsZero() {
 			age = o.Now.Sub(r.Since)
 		}
 		switch {
 		case r.GaveUp || r.Problem != "" && age > problemGrace:
-			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; its storage driver could not make the volume larger%s", what, parenthesis(r.Problem))
+			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; its storage driver could not expand the volume%s", what, parenthesis(r.Problem))
 		case r.AtNode && age > o.Want.MemberTimeout:
 			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; the volume has grown, and its file system has not. Some storage drivers do that only when a Pod starts: set spec.rollout.restartedAt", what)
 		case age > o.Want.MemberTimeout:
-			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; its storage driver has been at it for long", what)
+			return stall(v1alpha1.ReasonVolumeNotGrown, "%s; its storage driver has not finished within rollout.memberTimeout", what)
 		case waits == "":
 			waits = what
 		}
@@ -83,9 +85,9 @@ func growing(o Observation) (Step, bool) {
 		return Step{}, false
 	}
 	s, ok := wait(v1alpha1.ReasonResizingStorage, "%s; waiting for its storage driver", waits)
-	s.RequeueAfter = pollQuiet // a change of the claim is told
+	s.RequeueAfter = pollQuiet // a change of the PVC triggers a reconcile
 	return s, ok
 }
 
-// SizeText is a number of bytes as people write it, such as 10Gi.
+// SizeText formats a number of bytes as a Kubernetes quantity, such as 10Gi.
 func SizeText(bytes int64) string { return resource.NewQuantity(bytes, resource.BinarySI).String() }

@@ -9,10 +9,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// silentAfter is how long a voter may be behind before a roll takes it for one that won't come back by itself.
+// silentAfter is how long a voter may lag before a rollout assumes that it will not catch up by
+// itself.
 const silentAfter = 10 * time.Second
 
-// rolloutOrVoterChange lets changes of the voters pass a roll that waits for a person. Their own gates keep them safe.
+// rolloutOrVoterChange lets changes of the voter set proceed while a rollout is stalled. They have
+// their own gates.
 func rolloutOrVoterChange(o Observation) (Step, bool) {
 	s, ok := rollout(o)
 	if s.Stalled {
@@ -23,9 +25,18 @@ func rolloutOrVoterChange(o Observation) (Step, bool) {
 	return s, ok
 }
 
-// rollout replaces outdated members one by one: one canary observer, the follower voters, then the leader hands over,
-// once and to an updated voter, and goes as a follower; then the other observers. When none is outdated it sees the last
-// one settle.
+// rollout replaces outdated members one at a time. For voters 0, 1 (the leader) and 2, and observers
+// 1000 and 1001:
+//
+//	evict 1000     the canary: a bad revision fails on a member without a vote
+//	evict 2        followers, highest ID first
+//	evict 0
+//	hand off 1→2   once, to an updated voter
+//	evict 1        now a follower
+//	evict 1001     the remaining observers
+//
+// After each eviction, missingPods recreates the Pod, and the gates wait until the member has been
+// ready and caught up for minReadySeconds. The rule settle waits for the last one.
 func rollout(o Observation) (Step, bool) {
 	if o.Revision.Name == "" {
 		return Step{}, false
@@ -35,10 +46,10 @@ func rollout(o Observation) (Step, bool) {
 	for _, m := range members(o) {
 		switch {
 		case m.pod == nil || m.pod.Terminating || !o.outdated(m.pod):
-		case m.pod.Silent: // nobody there would hear that it has to go
-		case m.claim != nil && m.claim.Deleting && o.entry(m.id) != nil: // its disk would go with the Pod: it's exchanged instead
-		case m.cordoned(): // it would not come back
-		case m.observer || o.entry(m.id) == nil: // who is to become a voter is none yet
+		case m.pod.Silent: // its kubelet would not see the eviction
+		case m.claim != nil && m.claim.Deleting && o.entry(m.id) != nil: // deleting the Pod would delete the disk; exchange handles it
+		case m.cordoned(): // the new Pod could not be scheduled
+		case m.observer || o.entry(m.id) == nil: // a joiner has no vote yet
 			observers = append(observers, m)
 		case m.id == o.View.Leader:
 			leader = &m
@@ -63,21 +74,21 @@ func rollout(o Observation) (Step, bool) {
 	return replaceObserver(o, observers)
 }
 
-// cordoned: only one node can mount the member's disk, and that one takes no new Pods.
+// cordoned reports whether the member's disk is on a single node that is cordoned.
 func (m member) cordoned() bool { return m.claim != nil && m.claim.PinnedTo.Cordoned }
 
-// cordonedNode names a member that the roll has left out.
+// cordonedNode reports an outdated member that the rollout has skipped because its node is cordoned.
 func cordonedNode(o Observation) (Step, bool) {
 	for _, m := range members(o) {
 		if m.pod != nil && !m.pod.Terminating && o.outdated(m.pod) && m.cordoned() && !m.claim.Deleting {
 			node := m.claim.PinnedTo.Name
-			return stall(v1alpha1.ReasonNodeCordoned, "member %d is outdated, and would not come back if it were replaced: its disk is on node %s, which takes no new Pods. Run kubectl uncordon %s, or delete claim %s to have the member made on another node", m.id, node, node, m.claim.Name)
+			return stall(v1alpha1.ReasonNodeCordoned, "member %d is outdated but cannot be restarted: its disk is on node %s, which is cordoned. Run kubectl uncordon %s, or delete PVC %s to move the member to another node", m.id, node, node, m.claim.Name)
 		}
 	}
 	return Step{}, false
 }
 
-// settle waits for the last replaced member. Also in quiet times: a member that isn't well is named.
+// settle waits for the last restarted member. Outside a rollout it reports any unhealthy member.
 func settle(o Observation) (Step, bool) {
 	if r := gateOneAtATime(o, members(o)); r.Reason != "" {
 		return refused(r)
@@ -88,21 +99,23 @@ func settle(o Observation) (Step, bool) {
 	return Step{}, false
 }
 
-// crashLooping names an updated member whose process has ended by itself in its Pod. It has to run for longer each time until
-// the next member goes: else a memory limit that is too small, say, would be everybody's before it kills the first.
+// crashLooping reports an updated member whose container has restarted. The member must stay up for
+// longer after each crash before the next member is restarted. Otherwise a memory limit that is too
+// low, for example, could reach all members before it kills the first.
 func crashLooping(o Observation, next member) Refusal {
 	for _, m := range members(o) {
 		if m.id == next.id || m.pod == nil || o.outdated(m.pod) || (m.observer && !next.observer) {
 			continue
 		}
-		if r := gateSteady(o, m.pod, "the next member goes"); r.Reason != "" {
+		if r := gateSteady(o, m.pod, "the next member is restarted"); r.Reason != "" {
 			return r
 		}
 	}
 	return Refusal{}
 }
 
-// gateSteady: the Pod's process has never ended, or has run for long enough since. then says what waits for that.
+// gateSteady requires that the Pod's container has never restarted, or has run for long enough since.
+// then names the step that waits, for the message.
 func gateSteady(o Observation, p *Pod, then string) Refusal {
 	const first, most = 20 * time.Second, 5 * time.Minute
 	if p == nil || p.Restarts == 0 {
@@ -112,21 +125,23 @@ func gateSteady(o Observation, p *Pod, then string) Refusal {
 	if up, known := o.View.Uptime[p.NodeID]; known && up < need {
 		return Refusal{
 			Reason: v1alpha1.ReasonSettling, Stalled: p.Restarts >= 3, Again: need - up,
-			Message: fmt.Sprintf("the process of Pod %s has ended %d times%s; %s when it has run for %s", p.Name, p.Restarts, parenthesis(p.Detail), then, need),
+			Message: fmt.Sprintf("the container of Pod %s has exited %d times%s; %s when it has run for %s", p.Name, p.Restarts, parenthesis(p.Detail), then, need),
 		}
 	}
 	return Refusal{}
 }
 
-// canaryDue: the first observer of a roll goes before any voter, so that a bad image hits somebody who has no vote.
+// canaryDue reports whether an observer should be restarted before any voter, so that a bad image
+// fails on a member without a vote.
 func canaryDue(o Observation, outdated []member) bool {
 	return len(outdated) > 0 && !revisionProven(o) && len(canaries(o)) == 0
 }
 
-// replaceObserver takes one that isn't ready first: while it's there the budget may keep the others.
+// replaceObserver restarts the next observer. One that is not ready goes first, because it may use up
+// the PDB.
 func replaceObserver(o Observation, observers []member) (Step, bool) {
 	m := observers[max(slices.IndexFunc(observers, func(m member) bool { return !m.pod.Ready }), 0)]
-	others := slices.DeleteFunc(members(o), func(m member) bool { // who has neither a vote nor a place holds up nobody
+	others := slices.DeleteFunc(members(o), func(m member) bool { // a non-voter without a node or quota blocks nothing
 		return o.joins(m) && m.pod == nil || (m.observer || o.joins(m)) && o.lacksCapacity(m)
 	})
 	for _, gate := range []Refusal{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), crashLooping(o, m)} {
@@ -134,13 +149,14 @@ func replaceObserver(o Observation, observers []member) (Step, bool) {
 			return refused(gate)
 		}
 	}
-	// An observer without a place has used up the observers' budget: no drain takes another one, and an eviction would wait for ever.
+	// An observer that lacks a node or quota has used up the observers' PDB, so an eviction would never
+	// succeed. Deleting is safe then, because a drain cannot evict another observer either.
 	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.lacksCapacity)
 	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready && !spent)
 }
 
-// replaceFollower takes the highest id first; those that have long been behind before all others, since nobody misses
-// them; then one that isn't ready, for while it's there the budget keeps the others.
+// replaceFollower restarts the next follower. It prefers one that does not contribute, then one that
+// is not ready and so uses up the PDB, then the highest node ID.
 func replaceFollower(o Observation, followers []member) (Step, bool) {
 	next := followers[len(followers)-1]
 	for _, isFirst := range []func(member) bool{
@@ -162,12 +178,13 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 		return remove(o, next, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing voter %d, a follower", next.id), true)
 	}
 	if !o.longBehind(next) {
-		return wait(v1alpha1.ReasonMemberNotCaughtUp, "member %d does not hold yet what the leader has", next.id)
+		return wait(v1alpha1.ReasonMemberNotCaughtUp, "member %d has not caught up with the leader yet", next.id)
 	}
-	return remove(o, next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %d, which does not follow", next.id), false)
+	return remove(o, next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %d, which is not catching up", next.id), false)
 }
 
-// silent: not caught up for so long, in this life and under this leader, that waiting for it is no use.
+// longBehind reports whether the member has failed to catch up for silentAfter, counted from its start
+// and from the last election.
 func (o Observation) longBehind(m member) bool {
 	if o.uptime(m.pod) < silentAfter || o.Memory.Epoch != o.View.Epoch || o.Now.Sub(o.Memory.LastLeaderChange) < silentAfter {
 		return false
@@ -176,8 +193,8 @@ func (o Observation) longBehind(m member) bool {
 	return !ok || p.CaughtUpAge == nil || *p.CaughtUpAge > silentAfter
 }
 
-// replaceLeader moves leadership away from the last outdated voter. The next pass finds it a follower, the handoff
-// verified by a majority, and removes it like any other.
+// replaceLeader hands off leadership from the last outdated voter. A later reconcile finds that a
+// majority confirms the new leader, and restarts this voter as a follower.
 func replaceLeader(o Observation, m member) (Step, bool) {
 	if r, closed := unsafe(o, m); closed {
 		return refused(r)
@@ -186,20 +203,20 @@ func replaceLeader(o Observation, m member) (Step, bool) {
 		return refused(r)
 	}
 	if len(o.View.Voters) == 1 {
-		return remove(o, m, v1alpha1.ReasonSingleVoterRestart, fmt.Sprintf("replacing voter %d, the only one: appends wait until it's back", m.id), false)
+		return remove(o, m, v1alpha1.ReasonSingleVoterRestart, fmt.Sprintf("replacing voter %d, the only one: appends wait until it is back", m.id), false)
 	}
 	return handOff(o, m, func(heir member) bool { return !o.outdated(heir.pod) })
 }
 
-// handOff moves leadership away from a voter, to one that could lead at once and that fits.
+// handOff moves leadership from m to a caught-up voter for which fits returns true.
 func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	heirs := successors(o, m, fits)
 	if len(heirs) == 0 {
-		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %d has no updated voter to hand over to that is caught up, and that the others find under its name", m.id)
+		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %d cannot hand off yet: no updated voter is caught up and resolvable in DNS", m.id)
 	}
-	memory := Remember(o) // what is seen for the first time counts, too
+	memory := Remember(o) // include a failure that this reconcile is the first to see
 	if left := handoffBackoff(memory) - o.Now.Sub(memory.LastHandoffEnd); memory.HandoffFailures > 0 && left > 0 {
-		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %d was given up%s; trying again in a while", m.id, handoffReason(o))
+		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %d failed%s; retrying after a delay", m.id, handoffReason(o))
 		s.RequeueAfter = left
 		return s, ok
 	}
@@ -207,25 +224,26 @@ func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	for _, p := range heirs {
 		h.Candidates = append(h.Candidates, p.NodeID)
 	}
-	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %d hands over to %d in epoch %d", m.id, h.Target, h.Epoch), h)
+	return do(v1alpha1.ReasonHandingOff, fmt.Sprintf("leader %d is handing off to member %d in epoch %d", m.id, h.Target, h.Epoch), h)
 }
 
-// dnsCacheTTL is how long others may still find a member's old address under its name: NodeLocal DNSCache, and the resolvers
-// of many clusters, keep answers for 30 seconds.
+// dnsCacheTTL is how long a member's DNS name may still resolve to its old address. NodeLocal DNSCache
+// and many cluster resolvers cache responses for 30 seconds.
 const dnsCacheTTL = 30 * time.Second
 
-// found: the others find the member where it is. Leaders of earlier releases know it by its name alone, and would resign in
-// favour of one that they can't reach.
+// resolvable reports whether the member's DNS name resolves to its current address everywhere. Leaders
+// of older releases know only the name, and would hand off to a member that they cannot reach.
 func (o Observation) resolvable(m member) bool { return o.uptime(m.pod) >= dnsCacheTTL }
 
-// successors are the voters that fit and could lead at once, those that are easily found first, then those that hold most.
+// successors returns the voters that fit and could lead immediately. Resolvable ones come first, then
+// those with the longest log.
 func successors(o Observation, leader member, fits func(member) bool) []Progress {
 	var heirs []Progress
 	for _, m := range voterSet(o) {
 		if m.id == leader.id || !o.contributes(m) || !m.pod.Ready || !fits(m) || (!o.View.ChangesVoters && !o.resolvable(m)) {
 			continue
 		}
-		if Fault(o, m.id) != "" { // its Pod may still be called ready
+		if Fault(o, m.id) != "" { // its Pod may still be Ready
 			continue
 		}
 		p, _, _ := o.progress(m.id)
@@ -256,8 +274,8 @@ func handoffReason(o Observation) string {
 	return parenthesis(o.Handoff.Reason)
 }
 
-// remove takes a member's Pod away for a new one: by eviction as long as somebody would miss it, and a drain might take
-// another one at the same time.
+// remove deletes a member's Pod so that it is recreated. If evict is true it uses the Eviction API, so
+// that a concurrent node drain cannot take a second member.
 func remove(o Observation, m member, reason, message string, evict bool) (Step, bool) {
 	acts := check(o, m)
 	if evict && (m.observer || !budgetAllowsNoEviction(o)) {
@@ -266,18 +284,19 @@ func remove(o Observation, m member, reason, message string, evict bool) (Step, 
 	return do(reason, message, append(acts, DeletePod{m.pod.Name, m.pod.UID, m.id})...)
 }
 
-// noneMayGo: the budget keeps every voter's Pod, as it does while the claim of one is being deleted. Then no drain takes one
-// either, and the eviction of the next member of a roll would be refused for ever.
+// budgetAllowsNoEviction reports whether the PDB protects every voter's Pod, as it does while a
+// voter's PVC is being deleted. An eviction would then never succeed, and deleting is safe because a
+// drain cannot evict a voter either.
 func budgetAllowsNoEviction(o Observation) bool {
 	if slices.ContainsFunc(o.Shared, func(s Shared) bool { return s.Kind == KindBudget && s.State != SharedCurrent }) {
-		return false // it says something else yet
+		return false // the PDB is not up to date yet
 	}
 	ready := len(runningLeavers(o))
 	for _, m := range wanted(o) {
 		switch {
 		case m.pod != nil && m.pod.Ready && !m.pod.Terminating:
 			ready++
-		case o.entry(m.id) != nil: // whoever isn't ready may be evicted at any time
+		case o.entry(m.id) != nil: // a Pod that is not ready can always be evicted
 			return false
 		}
 	}
@@ -292,7 +311,7 @@ func refused(r Refusal) (Step, bool) {
 	return s, true
 }
 
-// Remember is the memory that status keeps for the next pass.
+// Remember returns the Memory to store in the status for the next reconcile.
 func Remember(o Observation) Memory {
 	m := o.Memory
 	if v := o.View; v != nil && v.Leader >= 0 && v.Epoch != m.Epoch {
@@ -315,7 +334,7 @@ func Remember(o Observation) Memory {
 	return m
 }
 
-// rolling: some member is outdated, or has not settled.
+// rolling reports whether any member is outdated or has not settled.
 func rolling(o Observation) bool {
 	for _, m := range members(o) {
 		if m.pod == nil || m.pod.Terminating || o.outdated(m.pod) || settled(o, m).Reason != "" {

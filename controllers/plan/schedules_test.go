@@ -355,7 +355,7 @@ func TestPodsRefusedByQuota(t *testing.T) {
 	m.revision = "r2"
 	m.untilRolled()
 	m.untilReason(v1alpha1.ReasonScalingVoters) // the report puts the quota's own words in its place
-	if s, want := m.pass(everything), "3 voters, 5 wanted; waiting for member 3 and member 4 to have all of the log"; s.Message != want || m.changes != 0 {
+	if s, want := m.pass(everything), "3 voters, 5 wanted; waiting for member 3 and member 4 to catch up"; s.Message != want || m.changes != 0 {
 		t.Errorf("after %d changes of the voters the step says %q, want none and %q", m.changes, s.Message, want)
 	}
 	m.refuses = nil

@@ -8,10 +8,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Budget is how many Pods of voters a drain has to leave ready. Kubernetes counts Pods that are ready, and what matters
-// is votes: a member that lost its disk is soon ready again, and doesn't vote. So all Pods that can be ready have to stay,
-// less one if the quorum can spare a voter. A member that is to become a voter and does not get to run is not waited for: its
-// node may have to be drained and renewed first.
+// Budget returns minAvailable for the voters' PDB. Kubernetes counts ready Pods, not votes, and a
+// member that lost its disk is soon ready again without having a vote. So the PDB requires all Pods
+// that can be ready, minus one if the quorum can spare a voter. A joiner that fails to start is not
+// counted, because its node may have to be drained first.
 func Budget(o Observation) int {
 	voters, kept := voterSet(o), 0
 	for _, m := range voters {
@@ -25,7 +25,7 @@ func Budget(o Observation) int {
 			pods++
 		}
 	}
-	alone := len(voters) == 1 && (voters[0].claim == nil || !voters[0].claim.Deleting) // else the only log would go with its Pod
+	alone := len(voters) == 1 && (voters[0].claim == nil || !voters[0].claim.Deleting) // otherwise an eviction would delete the only log
 	if alone || kept > majority(o) || o.Identity == nil || !o.Identity.Sealed {
 		pods--
 	}
@@ -52,7 +52,8 @@ func WritesBudget(a Action) bool {
 	}
 }
 
-// runningLeavers are the Pods of those that were voted out and still run. Kubernetes takes them for voters.
+// runningLeavers returns the running Pods of members that were removed from the voter set. The PDB
+// still counts them.
 func runningLeavers(o Observation) []Pod {
 	var left []Pod
 	stay := wanted(o)
@@ -64,18 +65,21 @@ func runningLeavers(o Observation) []Pod {
 	return left
 }
 
-// LeaderConfirmed reports whether what the quorum says of its voters is true: a majority names the leader that says so.
+// LeaderConfirmed reports whether a majority confirms the leader, so that its view of the voter set
+// can be trusted.
 func LeaderConfirmed(o Observation) bool { return o.Identity != nil && gateLeader(o).Reason == "" }
 
-// hasDisk: the disk that the voter set knows is there, and stays when its Pod goes.
+// hasDisk reports whether the disk recorded in the voter set exists and survives the deletion of its
+// Pod.
 func (o Observation) hasDisk(m member) bool {
 	return m.claim != nil && !m.claim.Deleting && !o.emptied(m.id)
 }
 
-// FaultTolerance is how many voters may fail while appends go on, and why not any one of them, one node or one zone.
+// FaultTolerance returns how many voters may fail without stopping appends. why is set if the quorum
+// would not survive the loss of any single voter, node or zone.
 func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 	if !LeaderConfirmed(o) {
-		return 0, Refusal{Reason: v1alpha1.ReasonNoLeader, Message: "nobody can tell while no majority of the voters confirms a leader"}
+		return 0, Refusal{Reason: v1alpha1.ReasonNoLeader, Message: "unknown while no majority of the voters confirms a leader"}
 	}
 	voters, need := voterSet(o), majority(o)
 	var up []member
@@ -90,11 +94,11 @@ func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 	tolerates = max(len(up)-need, 0)
 	switch {
 	case len(voters) == 1:
-		return 0, Refusal{Reason: v1alpha1.ReasonSingleVoter, Message: "the quorum has one voter: appends wait whenever it is away"}
+		return 0, Refusal{Reason: v1alpha1.ReasonSingleVoter, Message: "the quorum has one voter: appends stop whenever it is down"}
 	case tolerates == 0 && len(down) > 0:
-		return 0, Refusal{Reason: v1alpha1.ReasonVoterNotContributing, Message: fmt.Sprintf("%d of %d voters have all of the log, and %d are needed: appends stop if another one fails; without it: %s", len(up), len(voters), need, list(down))}
+		return 0, Refusal{Reason: v1alpha1.ReasonVoterNotContributing, Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed: appends stop if another one fails; not caught up: %s", len(up), len(voters), need, list(down))}
 	case tolerates == 0:
-		return 0, Refusal{Reason: v1alpha1.ReasonEvenSize, Message: fmt.Sprintf("%d voters survive no more than %d do", len(voters), len(voters)-1)}
+		return 0, Refusal{Reason: v1alpha1.ReasonEvenSize, Message: fmt.Sprintf("%d voters tolerate no failure; use %d", len(voters), len(voters)+1)}
 	}
 	for _, domain := range []struct {
 		kind, reason string
@@ -110,7 +114,8 @@ func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 	return tolerates, Refusal{}
 }
 
-// crowded is the node or zone with most voters, the first by name of those that have equally many; "" counts as none.
+// crowded returns the node or zone with the most voters, breaking ties by name. It ignores voters
+// whose location is "".
 func crowded(voters []member, of func(member) string) (name string, ids []string) {
 	by := map[string][]string{}
 	for _, m := range voters {

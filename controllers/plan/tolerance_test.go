@@ -65,10 +65,10 @@ func TestFaultTolerance(t *testing.T) {
 		"each voter has a node":                  {o: quiet(apart), tolerates: 1},
 		"five voters":                            {o: build(5, 0, apart), tolerates: 2},
 		"one voter":                              {build(1, 0), 0, v1alpha1.ReasonSingleVoter, "one voter"},
-		"two voters":                             {build(2, 0, apart), 0, v1alpha1.ReasonEvenSize, "no more than 1"},
+		"two voters":                             {build(2, 0, apart), 0, v1alpha1.ReasonEvenSize, "tolerate no failure"},
 		"four voters":                            {o: build(4, 0, apart), tolerates: 1},
-		"one of three is behind":                 {quiet(apart, lagging(time.Minute, 2)), 0, v1alpha1.ReasonVoterNotContributing, "without it: 2"},
-		"one of three lost its disk":             {quiet(apart, newDisk(2)), 0, v1alpha1.ReasonVoterNotContributing, "without it: 2"},
+		"one of three is behind":                 {quiet(apart, lagging(time.Minute, 2)), 0, v1alpha1.ReasonVoterNotContributing, "not caught up: 2"},
+		"one of three lost its disk":             {quiet(apart, newDisk(2)), 0, v1alpha1.ReasonVoterNotContributing, "not caught up: 2"},
 		"one of five is behind":                  {o: build(5, 0, apart, lagging(time.Minute, 2)), tolerates: 1},
 		"two of three share a node":              {quiet(on("a", 0, 2)), 1, v1alpha1.ReasonNodeHoldsMajority, "node a runs voters 0, 2"},
 		"observers may":                          {o: quiet(on("a", 0, 1000, 1001)), tolerates: 1},
@@ -154,7 +154,7 @@ func TestDeadNodes(t *testing.T) {
 	}{
 		"a node that is silent is named, with what to type": {
 			quiet(silent(2)), v1alpha1.ReasonNodeNotReady,
-			[]string{"node-2 no longer answers", "make sure that the machine is off", "kubectl taint node node-2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", "kubectl delete node node-2"},
+			[]string{"node-2 is unreachable", "make sure that the machine is off", "kubectl taint node node-2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", "kubectl delete node node-2"},
 		},
 		"also when a roll waits for it": {
 			quiet(silent(2), upgrade(1000)), v1alpha1.ReasonNodeNotReady, []string{"kubectl delete node node-2", "no other voter is restarted"},

@@ -9,16 +9,19 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Three facts decide who votes next: the voter set in the log says who votes, the claims say who may run, and the spec says
-// how many voters there should be. The next step follows from them alone, so another operator can go on where this one
-// stopped. One voter changes at a time. Who is to vote follows first, until it holds the whole log; who leaves is voted out
-// first, and its Pod goes when that is committed.
+// This file changes the voter set.
 //
-//	joiner  a member below the first observer's id without a vote, whose claim is neither parked nor being deleted
-//	leaver  one whose claim is
+// The next change depends only on the voter set in the log, the PVCs and the spec, so another operator
+// instance can continue at any point. One voter changes at a time. A new voter first catches up as an
+// observer. A leaving voter is first removed from the set, and its Pod is deleted once that is
+// committed.
+//
+// A joiner is a member of the voter pool that is not in the voter set, and whose PVC is neither parked
+// nor being deleted. A leaver is such a member whose PVC is parked or being deleted.
 
-// wantedVoters is how many voters there should be; 0 while nobody knows. It is what the spec says, but for a quorum that had
-// another number when this operator first saw it: such a one is changed by an edit of the spec, not by an upgrade.
+// wantedVoters returns the wanted size of the voter set, or 0 before the Baseline is recorded. It is
+// spec.voters.replicas, unless the quorum had another size when the Baseline was recorded and the spec
+// has not been edited since.
 func (o Observation) wantedVoters() int {
 	f := o.Identity.Baseline
 	switch {
@@ -30,10 +33,10 @@ func (o Observation) wantedVoters() int {
 	return int(o.Want.Voters)
 }
 
-// WantedVoters is how many voters there should be; 0 while nobody knows.
+// WantedVoters returns the wanted size of the voter set, or 0 if it is not known yet.
 func WantedVoters(o Observation) int { return o.wantedVoters() }
 
-// entry is the voter of the voter set with this node id, nil if there is none.
+// entry returns the voter set's entry for a node ID, or nil.
 func (o Observation) entry(id int32) *Progress {
 	if o.View == nil {
 		return nil
@@ -45,24 +48,25 @@ func (o Observation) entry(id int32) *Progress {
 	return &o.View.Voters[i]
 }
 
-// joins: the member is to become a voter, and is known to be none yet.
+// joins reports whether m is in the voter pool and known not to be in the voter set yet.
 func (o Observation) joins(m member) bool {
 	return !m.observer && o.View != nil && len(o.View.Voters) > 0 && o.entry(m.id) == nil
 }
 
-// joiners are the members that could be voted in, by id.
+// joiners returns the members that could be added to the voter set, sorted by node ID.
 func joiners(o Observation) []member {
 	return slices.DeleteFunc(wanted(o), func(m member) bool {
 		return o.entry(m.id) != nil || m.claim == nil || m.claim.Deleting
 	})
 }
 
-// ready are those of them that have settled: they are voted in first.
+// readyJoiners returns the joiners that have settled. They are added first.
 func readyJoiners(o Observation) []member {
 	return slices.DeleteFunc(joiners(o), func(m member) bool { return m.pod == nil || m.pod.Terminating || settled(o, m).Reason != "" })
 }
 
-// missingVoters is how many voters the set lacks: one more while a voter that works is exchanged.
+// missingVoters returns how many voters have to be added. It is one more while a healthy voter is
+// being exchanged.
 func missingVoters(o Observation) int {
 	target := o.wantedVoters()
 	if len(leaving(o)) > 0 {
@@ -71,8 +75,8 @@ func missingVoters(o Observation) int {
 	return max(target-len(o.View.Voters), 0)
 }
 
-// joinersNeeded is how many joiners must have settled before one is voted in: two if both are to come, so that the size is even
-// for one pass only.
+// joinersNeeded returns how many joiners must have settled before one is added. It is two if two are
+// to be added, so that the voter set has an even size only briefly.
 func joinersNeeded(o Observation) int {
 	if l := missingVoters(o); l >= 2 && len(o.View.Voters)%2 == 1 {
 		return 2
@@ -80,7 +84,7 @@ func joinersNeeded(o Observation) int {
 	return min(missingVoters(o), 1)
 }
 
-// nextVoterChange is the one next change of the voter set: who comes in, or who leaves. Neither: there is none, or not yet.
+// nextVoterChange returns the member to add or to remove next. Both are nil if no change is due yet.
 func nextVoterChange(o Observation) (in, out *member) {
 	if o.wantedVoters() == 0 {
 		return nil, nil
@@ -95,9 +99,9 @@ func nextVoterChange(o Observation) (in, out *member) {
 	return nil, nil
 }
 
-// voterToRemove is the voter that leaves: one that lost its disk, then one that doesn't contribute for long, then one whose claim is
-// being deleted, then one without room, then one of the fullest node, then of the fullest zone, then the one with the
-// highest id.
+// voterToRemove chooses the voter that leaves. In order of preference: one that lost its disk, one
+// that is broken, one whose PVC is being deleted, one with a full disk, one on the node with the most
+// voters, one in the zone with the most voters, and the one with the highest ID.
 func voterToRemove(o Observation, all []member) member {
 	crowd := func(of func(member) string) func(member) int {
 		return func(m member) int {
@@ -121,7 +125,7 @@ func voterToRemove(o Observation, all []member) member {
 		if m.claim != nil && m.claim.Deleting {
 			leaves = 1
 		}
-		if Fault(o, m.id) != "" { // while nothing is appended it is caught up, and so not broken
+		if Fault(o, m.id) != "" { // without appends it stays caught up, so it does not count as broken
 			full = 1
 		}
 		node := crowd(func(m member) string {
@@ -136,7 +140,8 @@ func voterToRemove(o Observation, all []member) member {
 	return slices.MaxFunc(all, func(a, b member) int { return slices.Compare(rank(a), rank(b)) })
 }
 
-// broken: the voter can't store records, by its own word, or has not contributed for longer than a member may take.
+// broken reports whether the voter reports a storage error, or has not contributed for longer than
+// memberTimeout.
 func (o Observation) broken(m member) bool {
 	if o.contributes(m) {
 		return false
@@ -151,12 +156,12 @@ func (o Observation) broken(m member) bool {
 	case e.CaughtUpAge != nil:
 		return *e.CaughtUpAge > o.Want.MemberTimeout
 	case m.pod == nil:
-		return !m.missing(o) // else its Pod is about to be made
+		return !m.missing(o) // otherwise its Pod is about to be created
 	}
 	return o.unready(m.pod) > o.Want.MemberTimeout
 }
 
-// Gates of votes.
+// Gates for changes of the voter set.
 
 // gateVoterChange must be open for every change of the voter set.
 func gateVoterChange(o Observation) Refusal {
@@ -166,19 +171,20 @@ func gateVoterChange(o Observation) Refusal {
 	v := o.View
 	switch {
 	case v.Change != nil:
-		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d carries out a change of the voters: %s %d", v.Leader, v.Change.Kind, v.Change.NodeID)}
+		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("leader %d is changing the voter set: %s %d", v.Leader, v.Change.Kind, v.Change.NodeID)}
 	case !v.VotersCommitted:
 		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("the newest voter set, of %d voters, is not committed yet", len(v.Voters))}
 	case !v.ChangesVoters:
-		return Refusal{Reason: v1alpha1.ReasonMembersTooOld, Stalled: true, Message: fmt.Sprintf("leader %d runs a release that does not change voters for an operator; set spec.image to the operator's own image, or a later one", v.Leader)}
+		return Refusal{Reason: v1alpha1.ReasonMembersTooOld, Stalled: true, Message: fmt.Sprintf("leader %d runs a release that does not let the operator change voters; set spec.image to the operator's own image, or a later one", v.Leader)}
 	case o.handoffRunning():
-		return Refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d is handing over to %d", o.Handoff.From, o.Handoff.To)}
+		return Refusal{Reason: v1alpha1.ReasonHandingOff, Message: fmt.Sprintf("leader %d is handing off to member %d", o.Handoff.From, o.Handoff.To)}
 	}
 	return gateStableLeader(o)
 }
 
-// gateIn: without the newcomer a majority of the larger set has everything. From one voter to two that cannot be had.
-// An even set needs one more for a majority than the odd one before it, so it is not begun with joiners that keep ending.
+// gateAddVoter requires that the caught-up voters form a majority of the larger set without the new
+// one, except when growing from one voter to two. Growing to an even size raises the majority, so that
+// also waits while a joiner is crash-looping.
 func gateAddVoter(o Observation) Refusal {
 	if r := gateVoterChange(o); r.Reason != "" {
 		return r
@@ -190,13 +196,14 @@ func gateAddVoter(o Observation) Refusal {
 		}
 	}
 	if good := len(Contributing(o)); size > 2 && good < size/2+1 {
-		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of %d voters have everything, and %d are needed before another one joins", good, size-1, size/2+1)}
+		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of %d voters are caught up, and %d are needed before another one joins", good, size-1, size/2+1)}
 	}
 	return Refusal{}
 }
 
-// gateOut: the others go on. If the one that leaves contributes, all others have to, for it could wait. If its disk stays,
-// those whose disks go with their Pods don't count: a majority of the disks that are left has to stay, too.
+// gateRemoveVoter requires that the remaining voters can continue. If m contributes, the removal is
+// not urgent, so all others must be caught up. If m's disk is intact, a majority of the remaining
+// voters must also have disks that are not being deleted.
 func gateRemoveVoter(o Observation, m member) Refusal {
 	if r := gateVoterChange(o); r.Reason != "" {
 		return r
@@ -217,17 +224,17 @@ func gateRemoveVoter(o Observation, m member) Refusal {
 	}
 	switch {
 	case good < need:
-		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of the other %d voters have everything, and %d are needed before voter %d leaves", good, size, need, m.id)}
+		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of the other %d voters are caught up, and %d are needed before voter %d leaves", good, size, need, m.id)}
 	case o.hasDisk(m) && staying < size/2+1:
-		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of the other %d voters have everything on disks that stay, and %d are needed before voter %d leaves", staying, size, size/2+1, m.id)}
+		return Refusal{Reason: v1alpha1.ReasonQuorumAtStake, Message: fmt.Sprintf("%d of the other %d voters are caught up on disks that are not being deleted, and %d are needed before voter %d leaves", staying, size, size/2+1, m.id)}
 	}
 	return Refusal{}
 }
 
-// Rules of votes.
+// Rules that change the voter set.
 
-// finishChange goes on with a change of the voters that was begun: an even number of voters is no better than one less, and
-// nobody is restarted meanwhile.
+// finishChange completes a change of the voter set before any member is restarted. An even number of
+// voters tolerates no more failures than one voter fewer.
 func finishChange(o Observation) (Step, bool) {
 	v := o.View
 	if !v.VotersCommitted || (v.Change != nil && v.Change.Changes()) {
@@ -239,7 +246,7 @@ func finishChange(o Observation) (Step, bool) {
 	return applyVoterChange(o)
 }
 
-// shrink votes a voter out that is one too many, before it would be restarted for a new spec.
+// shrink removes a surplus voter before a rollout would restart it.
 func shrink(o Observation) (Step, bool) {
 	if o.wantedVoters() == 0 || len(o.View.Voters) <= o.wantedVoters() {
 		return Step{}, false
@@ -247,13 +254,13 @@ func shrink(o Observation) (Step, bool) {
 	return applyVoterChange(o)
 }
 
-// applyVoterChange makes the next change of the voters if it may be made now.
+// applyVoterChange makes the next change of the voter set if its gate is open.
 func applyVoterChange(o Observation) (Step, bool) {
 	in, out := nextVoterChange(o)
 	switch {
 	case in != nil && gateAddVoter(o).Reason == "":
 		p, _, _ := o.progress(in.id)
-		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("voter %d joins: there will be %d", in.id, len(o.View.Voters)+1),
+		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("adding voter %d; the voter set will have %d", in.id, len(o.View.Voters)+1),
 			AddVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: in.id, DirectoryID: p.DirectoryID})
 	case out != nil && gateRemoveVoter(o, *out).Reason == "":
 		return removeVoter(o, *out)
@@ -261,19 +268,21 @@ func applyVoterChange(o Observation) (Step, bool) {
 	return Step{}, false
 }
 
-// removeVoter removes a voter from the set; a leader hands over first, and the next pass finds it a follower.
+// removeVoter removes m from the voter set. If m is the leader, it hands off first, and a later
+// reconcile removes it as a follower.
 func removeVoter(o Observation, m member) (Step, bool) {
 	if m.id != o.View.Leader {
-		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("voter %d leaves: there will be %d", m.id, len(o.View.Voters)-1),
+		return do(v1alpha1.ReasonScalingVoters, fmt.Sprintf("removing voter %d; the voter set will have %d", m.id, len(o.View.Voters)-1),
 			RemoveVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID})
 	}
 	if stays := staying(o, m); len(successors(o, m, stays)) > 0 {
-		return handOff(o, m, stays) // any other would have to hand over again
+		return handOff(o, m, stays) // any other successor would have to hand off again
 	}
 	return handOff(o, m, func(member) bool { return true })
 }
 
-// staying tells the voters that are left when this one has gone, and all others that are too many.
+// staying returns a predicate for the voters that remain after first and all other surplus voters have
+// left.
 func staying(o Observation, first member) func(member) bool {
 	like := func(a member) func(member) bool { return func(b member) bool { return a.id == b.id } }
 	left := slices.DeleteFunc(slices.Clone(voterSet(o)), like(first))
@@ -283,7 +292,7 @@ func staying(o Observation, first member) func(member) bool {
 	return func(m member) bool { return slices.ContainsFunc(left, like(m)) }
 }
 
-// changeVoters brings the number of voters in line with the spec, or says what that waits for.
+// changeVoters brings the number of voters in line with the spec, or reports what that is waiting for.
 func changeVoters(o Observation) (Step, bool) {
 	if o.wantedVoters() == 0 {
 		return Step{}, false
@@ -310,24 +319,24 @@ func changeVoters(o Observation) (Step, bool) {
 	return refused(joinersWait(o))
 }
 
-// leaversGo waits until those that were voted out are gone.
+// leaversGo waits until the Pods of removed voters are gone.
 func leaversGo(o Observation) (Step, bool) {
 	for _, p := range o.Pods {
 		if p.NodeID < v1alpha1.FirstObserverID && !slices.ContainsFunc(wanted(o), func(m member) bool { return m.id == p.NodeID }) {
 			if o.onLostNode(&p) {
 				return refused(stuckTerminating(&p))
 			}
-			return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; its Pod goes next", p.NodeID)
+			return wait(v1alpha1.ReasonScalingVoters, "voter %d has left; its Pod is deleted next", p.NodeID)
 		}
 	}
 	return Step{}, false
 }
 
-// joinersWait says what the next vote waits for: members that are still on their way.
+// joinersWait reports the joiners that the next change is waiting for.
 func joinersWait(o Observation) Refusal {
 	message := fmt.Sprintf("%d voters, %d wanted", len(o.View.Voters), o.wantedVoters())
 	if l := leaving(o); len(l) > 0 {
-		message = fmt.Sprintf("claim %s of voter %d is being deleted, and a new voter joins first", l[0].claim.Name, l[0].id)
+		message = fmt.Sprintf("PVC %s of voter %d is being deleted, and a new voter joins first", l[0].claim.Name, l[0].id)
 	}
 	var names []string
 	for _, m := range joiners(o) {
@@ -336,18 +345,18 @@ func joinersWait(o Observation) Refusal {
 			continue
 		}
 		if r := settled(o, m); r.Stalled {
-			return Refusal{Reason: v1alpha1.ReasonJoinerNotReady, Stalled: true, Message: fmt.Sprintf("%s; voter %d cannot join. %s. To make it anew, delete its claim %s", message, m.id, r.Message, m.claim.Name)}
+			return Refusal{Reason: v1alpha1.ReasonJoinerNotReady, Stalled: true, Message: fmt.Sprintf("%s; voter %d cannot join. %s. To recreate it, delete its PVC %s", message, m.id, r.Message, m.claim.Name)}
 		}
 	}
 	if len(names) == 0 {
-		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: message + "; making more"}
+		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: message + "; creating members"}
 	}
-	return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("%s; waiting for %s to have all of the log", message, strings.Join(names, " and "))}
+	return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("%s; waiting for %s to catch up", message, strings.Join(names, " and "))}
 }
 
-// Standing duties of votes.
+// Routine actions for voters.
 
-// recordBaseline keeps what the numbers of the spec meant when this operator first saw the quorum.
+// recordBaseline records the Baseline, and updates it when the spec is edited.
 func recordBaseline(o Observation) []Action {
 	f := o.Identity.Baseline
 	switch {
@@ -370,8 +379,9 @@ func recordBaseline(o Observation) []Action {
 	return []Action{RecordBaseline{o.Identity.UID, now}}
 }
 
-// recordDisks writes down which claims hold the disks of later voters, as format does for the first ones. A claim that is
-// restored from a backup shows by that: its copy of the log is older than what the voter has acknowledged.
+// recordDisks marks the PVCs of voters added later, as format does for initial voters. The mark
+// reveals a PVC that is restored from a backup, whose log is older than what the voter has
+// acknowledged.
 func recordDisks(o Observation) []Action {
 	var acts []Action
 	for _, m := range wanted(o) {
@@ -386,11 +396,12 @@ func recordDisks(o Observation) []Action {
 	return acts
 }
 
-// leaverGrace is how long a parked claim keeps its Pod: a vote that was asked for before may still be on its way.
+// leaverGrace is how long the Pod of a parked PVC keeps running, because a request to add it as a
+// voter may still be in flight.
 const leaverGrace = 10 * time.Second
 
-// keepParkedPods takes back the restart of a joiner whose claim the same pass parks. Its Pod would not be made again, so it has
-// to stay for leaveTime.
+// keepParkedPods drops the restart of a joiner whose PVC the same step parks. Its Pod would not be
+// recreated, and has to keep running for leaverGrace.
 func keepParkedPods(standing, acts []Action) []Action {
 	for _, a := range standing {
 		park, ok := a.(ParkClaim)
@@ -406,7 +417,8 @@ func keepParkedPods(standing, acts []Action) []Action {
 	return acts
 }
 
-// scaleVoters makes the claims of members that are to become voters, and clears away those that are not.
+// scaleVoters creates PVCs for new voters, and cleans up after members that have left or are no longer
+// needed.
 func scaleVoters(o Observation) []Action {
 	if o.wantedVoters() == 0 || gateVoterChange(o).Reason != "" {
 		return nil
@@ -417,7 +429,7 @@ func scaleVoters(o Observation) []Action {
 		acts = append(acts, newClaim(o, id))
 	}
 	for _, m := range coming {
-		if o.unmountable(m.claim, m.pod) || o.unboundAndOutdated(m) { // it has no vote to lose, so it needs no latch
+		if o.unmountable(m.claim, m.pod) || o.unboundAndOutdated(m) { // it has no vote, so no cooldown applies
 			acts = append(acts, ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		}
 	}
@@ -427,19 +439,22 @@ func scaleVoters(o Observation) []Action {
 	return append(acts, cleanUpLeavers(o)...)
 }
 
-// misfit: the claim has not got a volume, and the spec asks for another kind by now.
+// unboundAndOutdated reports whether the PVC has failed to bind and no longer matches the storage
+// spec.
 func (o Observation) unboundAndOutdated(m member) bool {
 	c, p := m.claim, m.pod
 	return c.Volume == 0 && !o.matchesStorageSpec(c) && p != nil && p.Node == "" && o.unready(p) > problemGrace
 }
 
-// asWanted: a new claim would be of the same kind.
+// matchesStorageSpec reports whether the PVC has the access mode and StorageClass that the spec asks
+// for.
 func (o Observation) matchesStorageSpec(c *Claim) bool {
 	return c.Mode == o.Want.Mode && (o.Want.Class == "" || c.Class == o.Want.Class)
 }
 
-// unparkVoters takes back a claim that the operator has set aside and whose disk votes after all: its vote was still on its way,
-// or its node came back at the last moment. What a person has set aside stays so.
+// unparkVoters unparks a PVC that the operator parked but whose disk turns out to be in the voter set:
+// the request to add it was still in flight, or its node returned at the last moment. PVCs that a user
+// parked stay parked.
 func unparkVoters(o Observation) []Action {
 	var acts []Action
 	for _, m := range voterSet(o) {
@@ -451,7 +466,8 @@ func unparkVoters(o Observation) []Action {
 	return acts
 }
 
-// surplus are the joiners that the set doesn't lack: first those that have not settled, then the highest ids.
+// surplus returns the joiners that are not needed: first those that have not settled, then those with
+// the highest IDs.
 func surplus(o Observation, coming []member) []member {
 	extra := len(coming) - missingVoters(o)
 	if extra <= 0 {
@@ -473,7 +489,7 @@ func surplus(o Observation, coming []member) []member {
 	return coming[:extra]
 }
 
-// cleanUpLeavers removes the Pods of those that left, and their claims if storage.whenScaled says so.
+// cleanUpLeavers deletes the Pods of removed voters, and their PVCs if storage.whenScaled is Delete.
 func cleanUpLeavers(o Observation) []Action {
 	var acts []Action
 	for _, p := range o.Pods {
@@ -498,8 +514,8 @@ func cleanUpLeavers(o Observation) []Action {
 	return acts
 }
 
-// freeVoterIDs are the n lowest ids that no voter and no claim in use holds. One whose Pod is still on its way out is
-// waited for, unless its node is gone.
+// freeVoterIDs returns the n lowest IDs that no voter and no active PVC uses. It waits for an ID whose
+// old Pod still exists, unless that Pod's node is lost.
 func freeVoterIDs(o Observation, n int) []int32 {
 	held := map[int32]bool{}
 	for _, c := range o.Claims {
@@ -521,8 +537,8 @@ func freeVoterIDs(o Observation, n int) []int32 {
 	return ids
 }
 
-// newClaim is a further claim of a voter. Count 0 was the initial one, whose name alone gives the right to be formatted as
-// an initial voter's.
+// newClaim creates a further PVC for a voter ID. The count starts at 1, because only the name with
+// count 0 may be formatted as an initial voter.
 func newClaim(o Observation, id int32) CreateClaim {
 	name := ""
 	for count := 1; name == "" || o.claim(name) != nil; count++ {
