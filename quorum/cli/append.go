@@ -70,7 +70,7 @@ for as long as it gets on: --timeout is for silence.`,
 	return cmd
 }
 
-// check wants as many arguments as there are things to say.
+// check validates the number of arguments against the flags.
 func (f appendFlags) check(args []string) error {
 	alone := f.tombstone || f.valueFile != ""
 	switch {
@@ -116,7 +116,8 @@ func (e *Env) append(ctx context.Context, r *remote, records iter.Seq2[input, er
 		return err
 	}
 	defer log.Close()
-	// An interrupt ends the reading; what is under way then gets a moment to end by itself, so that its fate is known.
+	// An interrupt stops the input. Appends in flight get a moment to finish, so that their outcome is
+	// known.
 	work, cancel := log.WithSilence(context.WithoutCancel(ctx), r.timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(interruptGrace/2, cancel) })()
@@ -134,7 +135,7 @@ func (e *Env) append(ctx context.Context, r *remote, records iter.Seq2[input, er
 	return err
 }
 
-// String is the closing line.
+// String is the summary that the command prints.
 func (a appended) String() string {
 	var s string
 	switch {
@@ -159,7 +160,7 @@ func (a appended) String() string {
 	return s
 }
 
-// openLog opens the log and makes sure that somebody answers.
+// openLog opens the log and checks that a member responds.
 func (r *remote) openLog(ctx context.Context, from int64) (*client.Log, error) {
 	log, err := r.client().OpenLog(r.bootstrap, from)
 	if err != nil {
@@ -174,20 +175,20 @@ func (r *remote) openLog(ctx context.Context, from int64) (*client.Log, error) {
 	return log, nil
 }
 
-// appender appends many records at once and counts what came of them.
+// appender appends many records concurrently and counts the outcomes.
 type appender struct {
-	ctx, work context.Context //nolint:containedctx // the command's, and that of the appends: it lives as long as they do
+	ctx, work context.Context //nolint:containedctx // the command's and the appends'; an appender does not outlive them
 	log       *client.Log
 	progress  *progressLine
 
 	mu     sync.Mutex
 	result appended // before the first failure
-	after  int      // records that were under way when one failed, and were appended
+	after  int      // records that were in flight when one failed, and were appended
 	err    error    // the first failure
 }
 
-// all appends records until they end, one fails, or the context ends: then nobody waits for the next, which may never come.
-// An error is one of reading them.
+// all appends records until the input ends, an append fails, or the context ends. It does not wait for
+// more input then, which may never come. It returns only errors from reading the input.
 func (a *appender) all(records iter.Seq2[input, error]) error {
 	type item struct {
 		input
@@ -236,11 +237,11 @@ func (a *appender) fail(err error) {
 	}
 }
 
-// done counts one record. They end in order.
+// done counts the outcome of one record. Records finish in order.
 func (a *appender) done(r input, offset int64, err error) {
 	if err != nil {
 		if a.work.Err() != nil {
-			err = a.abortReason() // whatever the last attempt came to
+			err = a.abortReason() // instead of the last attempt's error
 		} else if r.number > 0 {
 			err = &inputError{r.unit, r.number, err}
 		}
@@ -263,7 +264,7 @@ func (a *appender) done(r input, offset int64, err error) {
 	a.progress.show("appended %d records, up to offset %d", a.result.Records, offset)
 }
 
-// abortReason is the reason that appends were given up.
+// abortReason explains why the appends were abandoned.
 func (a *appender) abortReason() error {
 	if a.ctx.Err() != nil {
 		return context.Cause(a.ctx)
@@ -278,7 +279,7 @@ func (a *appender) abortReason() error {
 	return err
 }
 
-// wait waits until all that is under way has ended, and returns the first failure.
+// wait blocks until all appends in flight have finished, and returns the first failure.
 func (a *appender) wait() error {
 	flushed := a.log.Flush(a.work)
 	if a.work.Err() != nil {
@@ -292,7 +293,7 @@ func (a *appender) wait() error {
 	return flushed
 }
 
-// summary says where to go on after a failure.
+// summary says how many records were appended, so that the user knows where to resume.
 func (a *appender) summary() string {
 	a.mu.Lock()
 	defer a.mu.Unlock()

@@ -9,10 +9,11 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// negative is a number that looks like a flag. No flag begins with a digit.
+// negative matches a negative number, which looks like a flag. No flag starts with a digit.
 var negative = regexp.MustCompile(`^-\.?[0-9]`).MatchString
 
-// numbersAreValues puts the arguments of `quorum append offset -5` in an order in which -5 is no flag: flags, --, the others.
+// numbersAreValues reorders the arguments of `quorum append offset -5` to flags, --, values, so that
+// -5 is not parsed as a flag.
 func numbersAreValues(root *cobra.Command, args []string) []string {
 	cmd, rest, err := root.Find(args)
 	if err != nil || cmd.Name() != appendName {
@@ -48,7 +49,7 @@ func takesNext(flags *pflag.FlagSet, a string) bool {
 		f := flags.Lookup(name) // none for --name=value
 		return f != nil && f.NoOptDefVal == ""
 	}
-	for i := 1; i < len(a); i++ { // short ones may stand together; the rest of one that takes a value is that value
+	for i := 1; i < len(a); i++ { // short flags can be combined; what follows one that takes a value is its value
 		if f := flags.ShorthandLookup(a[i : i+1]); f != nil && f.NoOptDefVal == "" {
 			return i+1 == len(a)
 		}
@@ -56,10 +57,10 @@ func takesNext(flags *pflag.FlagSet, a string) bool {
 	return false
 }
 
-// flagError says what to do about a flag that there is not.
+// flagError adds advice to an error about an unknown flag.
 func flagError(cmd *cobra.Command, err error) error {
 	if cmd.Name() == appendName {
-		return fmt.Errorf("%w (see %s --help; what begins with a dash and is no flag stands at the end, after --)", err, cmd.CommandPath())
+		return fmt.Errorf("%w (see %s --help; put values that start with a dash at the end, after --)", err, cmd.CommandPath())
 	}
 	return fmt.Errorf("%w (see %s --help)", err, cmd.CommandPath())
 }

@@ -17,23 +17,24 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// newCertificate is `quorum certificate`: encryption and logins without Kubernetes.
+// newCertificate is `quorum certificate`: TLS and authentication without Kubernetes.
 func newCertificate(env *Env) *cobra.Command {
 	var f certificateFlags
 	c := &cobra.Command{
 		Use:   "certificate DIR",
-		Short: "Make keys and certificates for members and users",
-		Long: `Make what a quorum needs to encrypt its connections and to know its callers. DIR is for the administrator: it holds the
-authority that signs all certificates of one quorum, so whoever has it can be anybody there. It is made if it is missing.
+		Short: "Create keys and certificates for members and users",
+		Long: `Create the files that a quorum needs for TLS and authentication. DIR holds the CA that signs all certificates of one
+quorum, so keep it secret: its key gives full access. DIR is created if it does not exist.
 
-With --node-id, DIR/member-ID becomes the folder of a member. Copy it to the member's machine, and set QUORUM_ACCESS_FILE to
-the access.properties in it where "quorum run" starts. With --user, DIR/user-NAME becomes the folder of a user: client.properties
-for "--command-config", for Kafka's tools and for Java clients, librdkafka.properties for others, and for the role admin
-admin.properties, which the listeners CONTROLLER and ADMIN want. The same command again makes new ones: a user's former
-password ends. A user keeps its role unless --role is given, and an observer stays one unless --observer=false is.
+--node-id writes a member's files to DIR/member-ID. Copy that directory to the member's machine, and set QUORUM_ACCESS_FILE to
+the access.properties in it before "quorum run". --user writes a user's files to DIR/user-NAME: client.properties for
+--command-config, Kafka's tools and Java clients, librdkafka.properties for other clients, and, for the role admin,
+admin.properties for the CONTROLLER and ADMIN listeners. A new user is an admin unless --role says otherwise.
 
-Each run also brings access.properties and ca.crt of DIR into the members' folders. A running member takes over new files by
-itself.`,
+Running the command again renews the files, and revokes the user's previous password. A user keeps its role unless --role is
+given, and an observer stays an observer unless --observer=false is given.
+
+Each run also copies access.properties and ca.crt from DIR to the members' directories. A running member reloads changed files.`,
 		Example: `  quorum certificate ./access --cluster-id "$CLUSTER_ID" --node-id 0 --host q-0    # the id that quorum format got
   quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append`,
 		Args: func(_ *cobra.Command, args []string) error {
@@ -43,11 +44,11 @@ itself.`,
 			return nil
 		},
 	}
-	c.Flags().StringVar(&f.cluster, "cluster-id", "", "cluster id of the quorum; not needed once DIR has an authority")
-	c.Flags().Int32Var(&f.node, "node-id", -1, "node id of a member to make a folder for")
-	c.Flags().StringSliceVar(&f.hosts, "host", nil, "names and addresses under which others reach the member, as in advertised.listeners")
+	c.Flags().StringVar(&f.cluster, "cluster-id", "", "cluster id of the quorum; not needed once DIR has a CA")
+	c.Flags().Int32Var(&f.node, "node-id", -1, "node id of a member to create files for")
+	c.Flags().StringSliceVar(&f.hosts, "host", nil, "host names and addresses of the member, as in advertised.listeners")
 	c.Flags().BoolVar(&f.observer, "observer", false, "the member may never vote")
-	c.Flags().StringVar(&f.user, "user", "", "name of a user to make a folder for")
+	c.Flags().StringVar(&f.user, "user", "", "name of a user to create files for")
 	c.Flags().StringVar(&f.role, "role", string(identity.Admin), "what the user may do: none, read, append or admin")
 	o := outputFlag(c)
 	checkFirst(c, f.check)
@@ -73,7 +74,7 @@ func (f *certificateFlags) check() error {
 	case f.node < -1:
 		return fmt.Errorf("--node-id %d: want at least 0", f.node)
 	case f.node >= 0 && len(f.hosts) == 0:
-		return errors.New("--host is missing: want the names under which others reach the member")
+		return errors.New("--host is missing: give the member's host names or addresses")
 	case f.node < 0 && (len(f.hosts) > 0 || f.observer):
 		return errors.New("--node-id is missing: --host and --observer are about a member")
 	}
@@ -93,12 +94,13 @@ func (f *certificateFlags) check() error {
 	return nil
 }
 
-// keepPermissions fills in what a member or user has been so far, so that a renewal gives no new rights.
+// keepPermissions defaults the role and kind to the current ones, so that a renewal grants no new
+// permissions.
 func (f *certificateFlags) keepPermissions(k *keyring) {
 	if account, known := k.access.Users[f.user]; known && !f.given("role") {
 		f.role = string(account.Role)
 	}
-	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberDirPrefix, f.node), server.MemberFile), config.MaxBytes) // a new one has none
+	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberDirPrefix, f.node), server.MemberFile), config.MaxBytes) // missing for a new member
 	if _, chain, err := identity.ReadKeyPair(text); err == nil && !f.given("observer") {
 		name, _ := identity.NameOf(chain[0])
 		f.observer = name.Kind == identity.Observer
@@ -108,7 +110,7 @@ func (f *certificateFlags) keepPermissions(k *keyring) {
 // certified is what -o json prints.
 type certified struct {
 	Dir    string `json:"dir"`
-	Member string `json:"member,omitempty"` // its folder
+	Member string `json:"member,omitempty"` // its directory
 	User   string `json:"user,omitempty"`
 }
 
@@ -147,17 +149,18 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients, with the role %s\n", made.User, f.role)
 	}
 	if made.Member == "" && made.User == "" {
-		fmt.Fprintf(env.Stdout, "%s: it has an authority, and the members' folders are up to date\n", dir)
+		fmt.Fprintf(env.Stdout, "%s: the CA exists, and the members' directories are up to date\n", dir)
 	}
 	return nil
 }
 
 // keyring is the directory of `quorum certificate`.
 //
-//	ca.key, ca.crt      the authority, and whom members and clients believe: that one, and others that were added by hand
-//	access.properties   step and users, as every member has them
+//	ca.key              the CA's key and certificate
+//	ca.crt              the CAs that members and clients trust: this one, and any that were added by hand
+//	access.properties   the TLS step and the users; the same on every member
 //	member-ID/          the access files of a member
-//	user-NAME/          what a user needs
+//	user-NAME/          the credentials of a user
 type keyring struct {
 	env       *Env
 	dir       string
@@ -175,7 +178,7 @@ const (
 	userDirPrefix   = "user-"
 )
 
-// openKeyring reads the directory, or makes a new authority in it.
+// openKeyring reads the directory, or creates a new CA in it.
 func (env *Env) openKeyring(dir, cluster string, now time.Time) (*keyring, error) {
 	k := &keyring{env: env, dir: dir, now: now, cluster: cluster}
 	there, err := vfs.Exists(env.FS, k.path(keyFile))
@@ -193,7 +196,7 @@ func (env *Env) openKeyring(dir, cluster string, now time.Time) (*keyring, error
 		return nil, fmt.Errorf("%s: %w", k.path(keyFile), err)
 	}
 	if k.cluster = k.authority.Cluster(); cluster != "" && cluster != k.cluster {
-		return nil, fmt.Errorf("%s is for cluster %s: want another directory for %s", dir, k.cluster, cluster)
+		return nil, fmt.Errorf("%s is for cluster %s: use another directory for %s", dir, k.cluster, cluster)
 	}
 	if k.trusted, err = env.readFile(k.path(server.AuthorityFile), config.MaxBytes); err != nil {
 		return nil, err
@@ -215,7 +218,7 @@ func (k *keyring) path(name string) string { return path.Join(k.dir, name) }
 
 func (k *keyring) create() (err error) {
 	if k.cluster == "" {
-		return fmt.Errorf("%s has no authority yet: want --cluster-id, as quorum format got it", k.dir)
+		return fmt.Errorf("%s has no CA yet: give the --cluster-id that quorum format got", k.dir)
 	}
 	if k.authority, err = identity.NewAuthority(k.cluster, k.now); err != nil {
 		return err
@@ -234,10 +237,10 @@ func (k *keyring) create() (err error) {
 			return err
 		}
 	}
-	return vfs.WriteFileAtomic(k.env.FS, k.path(keyFile), text) // last: with it the directory is whole
+	return vfs.WriteFileAtomic(k.env.FS, k.path(keyFile), text) // last, because it marks the directory as complete
 }
 
-// addMember makes a member's key and certificate. The other files of its folder come with save.
+// addMember creates a member's key and certificate. save writes the other files of its directory.
 func (k *keyring) addMember(node int32, observer bool, hosts []string) (folder string, err error) {
 	name := identity.Name{Cluster: k.cluster, Kind: identity.Voter, Node: node}
 	if observer {
@@ -254,7 +257,7 @@ func (k *keyring) addMember(node int32, observer bool, hosts []string) (folder s
 	return folder, vfs.WriteFileAtomic(k.env.FS, path.Join(folder, server.MemberFile), text)
 }
 
-// addUser makes a user's folder, with a new password.
+// addUser creates a user's directory, with a new password.
 func (k *keyring) addUser(name string, role identity.Role, bootstrap []string) (folder string, err error) {
 	password := identity.NewPassword()
 	keys, err := identity.KeysOf(password)
@@ -291,7 +294,7 @@ const (
 	adminProperties      = identity.AdminFile // of the role admin
 )
 
-// save writes step and users, and brings all members' folders up to date.
+// save writes access.properties and ca.crt, and copies them into all members' directories.
 func (k *keyring) save() error {
 	names, err := k.env.FS.List(k.dir)
 	if err != nil {

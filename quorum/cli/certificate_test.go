@@ -42,7 +42,7 @@ func TestDevByTLS(t *testing.T) {
 		{[]string{"describe", "status"}, admin, "CurrentVoters", true},
 		{[]string{"voter", "add", "--node-id", "1000"}, admin, "is a voter now", true},
 		{[]string{"handoff"}, admin, "handed over to node 1000", true},
-		{[]string{"describe", "status"}, []string{admin[0], admin[1], client[2], client[3]}, "wants the certificate of a user with the role admin", false},
+		{[]string{"describe", "status"}, []string{admin[0], admin[1], client[2], client[3]}, "requires the certificate of a user with the role admin", false},
 		{[]string{"append", "k", "v"}, client[:2], "speaks TLS: want --command-config?", false},
 		{[]string{"describe", "status"}, admin[:2], "speaks TLS: want --command-config?", false},
 		{[]string{"append", "k", "v", "--command-config", empty}, client[:2], "speaks TLS, but " + empty + " sets no security.protocol", false},
@@ -78,7 +78,7 @@ func TestARefusalNamesTheRole(t *testing.T) {
 	} {
 		file := filepath.Join(dir, "access", userDirPrefix+test.role, clientProperties)
 		code, _, stderr := c.run(t, "", append(strings.Fields(test.command), "--bootstrap-server", address, "--command-config", file)...)
-		if want := "_AUTHORIZATION_FAILED: want the login of a user with the role " + test.want; code != 1 || !strings.Contains(stderr, want) {
+		if want := "_AUTHORIZATION_FAILED: this requires a user with the role " + test.want; code != 1 || !strings.Contains(stderr, want) {
 			t.Errorf("%s with the role %s: code %d, %s, want %s", test.command, test.role, code, stderr, want)
 		}
 	}

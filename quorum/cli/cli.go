@@ -1,5 +1,5 @@
-// Package cli is the quorum binary as a function: commands with everything they touch handed in, so that a test runs a
-// rendered pod in its own process, unchanged.
+// Package cli implements the commands of the quorum binary. Their file system, network and streams come from an Env, so a
+// test can run a Pod's command line unchanged in its own process.
 //
 // Do not rely on this package: it may change with any release.
 package cli
@@ -24,9 +24,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
-// Env is all of the world that a command may touch.
+// Env holds everything outside the process that a command may use.
 type Env struct {
-	Called         string   // how a person calls this program; empty: quorum
+	Called         string   // how the user invokes this program; empty: quorum
 	Args           []string // without the program's name
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
@@ -34,13 +34,14 @@ type Env struct {
 	FS             vfs.FS // configuration, data, termination log: every path goes through it
 	Listen         func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
-	Kill           <-chan struct{} // closed: drop dead at once, as by SIGKILL; nil in production
-	// OutliveReaders is called by a command that goes on when nobody reads its output any more. Without it the process ends
-	// at its next line, as the one before `| head` should. nil: there is no process to keep.
+	Kill           <-chan struct{} // when closed, stop at once as if by SIGKILL; nil in production
+	// OutliveReaders is called by a command that must keep running when its output is closed. Otherwise
+	// the process exits on its next write, as it should before `| head`. It may be nil.
 	OutliveReaders func()
 }
 
-// Run runs one command line to its end and returns the exit code. The end of ctx is a signal that asks the process to end.
+// Run runs one command line and returns the exit code. Canceling ctx is like a signal that asks the
+// process to stop.
 func Run(ctx context.Context, env Env) int {
 	return run(ctx, &env, newRoot(&env)) //nolint:contextcheck // commands get the context from ExecuteContext
 }
@@ -69,7 +70,7 @@ func run(ctx context.Context, env *Env, root *cobra.Command) int {
 	} else if by, ok := errors.AsType[interrupted](context.Cause(ctx)); ok {
 		code = signalled + int(by.signal)
 		if _, says := errors.AsType[interrupted](err); !says {
-			err = by // not what the end in the middle of something looked like
+			err = by // report the signal, not the error that it caused
 		}
 	} else if !begun {
 		code = badUsage // cobra's own checks
@@ -78,7 +79,7 @@ func run(ctx context.Context, env *Env, root *cobra.Command) int {
 	return code
 }
 
-// leaves yields the commands that do something.
+// leaves yields the commands that have no subcommands.
 func leaves(cmd *cobra.Command) iter.Seq[*cobra.Command] {
 	return func(yield func(*cobra.Command) bool) {
 		if !cmd.HasSubCommands() {
@@ -95,7 +96,7 @@ func leaves(cmd *cobra.Command) iter.Seq[*cobra.Command] {
 	}
 }
 
-// oneLine keeps an error to one line: what a person or a log collector can take in at once.
+// oneLine joins the lines of an error, so that a log collector keeps it together.
 func oneLine(err error) string {
 	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), " ")
 }
@@ -104,9 +105,9 @@ func newRoot(e *Env) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "quorum",
 		Short: "A replicated metadata log: KRaft, Kafka's pull-based Raft",
-		Long: `quorum runs a member of a replicated metadata log, and asks and tells a quorum things.
+		Long: `Run and administer a quorum: a small replicated log for consistent data.
 
-Any Kafka client appends to the log and reads it; Kafka's own quorum tools describe it.`,
+Any Kafka client can append to the log and read it, and Kafka's quorum tools can describe it.`,
 		Example: `  quorum dev                                                  # a whole quorum on loopback, to try things out
   quorum append greeting hello --bootstrap-server 127.0.0.1:9092
   quorum read --bootstrap-server 127.0.0.1:9092
@@ -137,11 +138,12 @@ const (
 // outputFlag adds -o to a command.
 func outputFlag(cmd *cobra.Command) *output {
 	o := table
-	cmd.Flags().VarP(&o, "output", "o", "form of what is printed: table or json")
+	cmd.Flags().VarP(&o, "output", "o", "output format: table or json")
 	return &o
 }
 
-// JSONFlag does so for a command of another program, and returns whether JSON is asked for.
+// JSONFlag adds -o to a command of another program. The function that it returns reports whether JSON
+// was requested.
 func JSONFlag(cmd *cobra.Command) func() bool {
 	o := outputFlag(cmd)
 	return func() bool { return *o == asJSON }
@@ -157,7 +159,7 @@ func (o *output) Set(s string) error {
 	return nil
 }
 
-// PrintJSON writes v for programs and people: indented, one value.
+// PrintJSON writes v as one indented JSON value.
 func PrintJSON(w io.Writer, v any) error {
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
@@ -182,8 +184,8 @@ func servers(flag string, values []string) ([]string, error) {
 	return out, nil
 }
 
-// checkFirst has a command check its flags before it runs, the last check first. What is wrong then is the command line, and
-// nothing was done.
+// checkFirst adds a check of the flags that runs before the command; the check added last runs first.
+// A failure is a usage error.
 func checkFirst(cmd *cobra.Command, check func() error) {
 	next := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
@@ -194,18 +196,18 @@ func checkFirst(cmd *cobra.Command, check func() error) {
 	}
 }
 
-// remote holds the flags of commands that ask a running quorum.
+// remote holds the flags of commands that connect to a running quorum.
 type remote struct {
 	env       *Env
 	bootstrap []string
 	topic     string
 	timeout   time.Duration
-	security  *client.Security // nil: plain
+	security  *client.Security // nil: plaintext
 }
 
 func (e *Env) remoteFlags(cmd *cobra.Command, flag, usage string) *remote {
 	r := &remote{env: e}
-	if flag == "bootstrap-server" { // the word of Kafka's tools
+	if flag == "bootstrap-server" { // the name that Kafka's tools use
 		usage += " (or --bootstrap)"
 		cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 			if name == "bootstrap" {
@@ -216,9 +218,9 @@ func (e *Env) remoteFlags(cmd *cobra.Command, flag, usage string) *remote {
 	}
 	cmd.Flags().StringSliceVar(&r.bootstrap, flag, nil, usage)
 	cmd.Flags().StringVar(&r.topic, "topic", "__cluster_metadata", "name of the quorum's topic (topic.name)")
-	cmd.Flags().DurationVar(&r.timeout, "timeout", 10*time.Second, "give up after this long without an answer")
+	cmd.Flags().DurationVar(&r.timeout, "timeout", 10*time.Second, "fail after this long without a response")
 	var file string
-	cmd.Flags().StringVar(&file, "command-config", "", "properties file with certificates and login, as Kafka's tools take it (default: in plain)")
+	cmd.Flags().StringVar(&file, "command-config", "", "properties file with certificates and credentials, as for Kafka's tools (default: plaintext)")
 	checkFirst(cmd, func() (err error) {
 		if r.timeout <= 0 {
 			return fmt.Errorf("--timeout %s: it must be above 0, e.g. 10s", r.timeout)

@@ -65,7 +65,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"append", "k", "v", "--bootstrap", closed}, "quorum: no member answers: …"},
 		{[]string{"append", "k", "v", "w"}, "quorum: 3 arguments: want KEY and VALUE; a text with spaces needs quotes"},
 		{[]string{"append", "k", "v", "--delete"}, "quorum: 2 arguments: --delete and --value-file need one, KEY"},
-		{[]string{"append", "k", "-x"}, "quorum: unknown shorthand flag: 'x' in -x (see quorum append --help; what begins with a dash and is no flag stands at the end, after --)"},
+		{[]string{"append", "k", "-x"}, "quorum: unknown shorthand flag: 'x' in -x (see quorum append --help; put values that start with a dash at the end, after --)"},
 		{[]string{"append", "--input", "csv"}, `quorum: --input "csv": want text or json`},
 		{[]string{"read", "--from", "yesterday", "--bootstrap", closed}, `quorum: --from "yesterday": want earliest, latest or an offset of at least 0`},
 		{[]string{"read", "--from", "-5", "--bootstrap", closed}, `quorum: --from "-5": want earliest, latest or an offset of at least 0`},
@@ -89,14 +89,14 @@ func TestBadInput(t *testing.T) {
 		{[]string{"run"}, `quorum: required flag(s) "config" not set`},
 		{[]string{"dump"}, "quorum: 0 arguments: want one, FILE or DIR"},
 		{[]string{"dump", "/none"}, "quorum: dump /none: file does not exist"},
-		{[]string{"dump", "/etc/q"}, "quorum: dump /etc/q: no file of a member by its name: want <20 digits>.log, <20 digits>-<10 digits>.checkpoint, quorum-state, meta.properties, leader-epoch-checkpoint, partition.metadata, committed, or a directory of them"},
-		{[]string{"dump", "/etc"}, "quorum: dump /etc: it holds no file of a member: want <20 digits>.log, …"},
+		{[]string{"dump", "/etc/q"}, "quorum: dump /etc/q: not a known file name: expected <20 digits>.log, <20 digits>-<10 digits>.checkpoint, quorum-state, meta.properties, leader-epoch-checkpoint, partition.metadata, committed, or a directory of them"},
+		{[]string{"dump", "/etc"}, "quorum: dump /etc: it contains no file of a member: expected <20 digits>.log, …"},
 		{[]string{"verify", "a", "b"}, "quorum: 2 arguments: want one, DIR"},
 		{[]string{"verify", "/none"}, "quorum: verify /none: file does not exist"},
 		{[]string{"verify", "/etc"}, "quorum: verify /etc: NOT_FORMATTED: /etc has no meta.properties: it is no member's directory"},
 		{[]string{"certificate"}, "quorum: 0 arguments: want one, DIR"},
-		{[]string{"certificate", "/new"}, "quorum: /new has no authority yet: want --cluster-id, as quorum format got it"},
-		{[]string{"certificate", "/new", "--node-id", "0"}, "quorum: --host is missing: want the names under which others reach the member"},
+		{[]string{"certificate", "/new"}, "quorum: /new has no CA yet: give the --cluster-id that quorum format got"},
+		{[]string{"certificate", "/new", "--node-id", "0"}, "quorum: --host is missing: give the member's host names or addresses"},
 		{[]string{"certificate", "/new", "--host", "q-0"}, "quorum: --node-id is missing: --host and --observer are about a member"},
 		{[]string{"certificate", "/new", "--user", "Ops"}, `quorum: --user: user "Ops": want 1 to 63 lower-case letters…`},
 		{[]string{"certificate", "/new", "--role", "king"}, `quorum: --role: role "king": want none, read, append or admin`},
@@ -462,9 +462,9 @@ func TestQuorumEndToEnd(t *testing.T) {
 		says string
 		args []string
 	}{
-		{"quorum: no member answers: the connection was closed: want the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
-		{"quorum: no member answers: the time is up: want the CLIENT address of a member\n", []string{"read", "--timeout", "300ms", "--bootstrap", q.health}},
-		{": is for clients: want the CONTROLLER address of a member\n", []string{"describe", "status", "--bootstrap-controller", q.clients}},
+		{"quorum: no member answers: the connection was closed: use the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
+		{"quorum: no member answers: the time is up: use the CLIENT address of a member\n", []string{"read", "--timeout", "300ms", "--bootstrap", q.health}},
+		{": is a CLIENT listener: use the CONTROLLER address of a member\n", []string{"describe", "status", "--bootstrap-controller", q.clients}},
 	} {
 		env, _, stderr := world(t, test.args...)
 		if code := Run(t.Context(), env); code != 1 || !strings.HasSuffix(stderr.String(), test.says) {
@@ -508,10 +508,11 @@ func TestReadFollow(t *testing.T) {
 	}
 }
 
-// TestPR17RequestsFromAnotherCluster: a stray node of another cluster, or one that does not say of which it is, changes
+// TestRequestsFromAnotherCluster: a stray node of another cluster, or one that does not say of which it is, changes
 // nothing. Kafka's tools do not say of which cluster they are when they add and remove voters, so these two may be silent,
 // but not wrong.
-func TestPR17RequestsFromAnotherCluster(t *testing.T) {
+// Covers PR-17 of docs/conformance.md.
+func TestRequestsFromAnotherCluster(t *testing.T) {
 	q := startDev(t)
 	before := q.settled()
 	other := "other"

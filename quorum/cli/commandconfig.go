@@ -17,8 +17,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// readCommandConfig reads a file that people have for Kafka's tools. Keys that have nothing to do with security are passed over.
-// Errors never quote a value, which may be a password or a key.
+// readCommandConfig reads a properties file in the format of Kafka's tools, and ignores keys that are
+// not about security. Errors never quote a value, which may be a password or a key.
 func (e *Env) readCommandConfig(file string) (*client.Security, error) {
 	text, err := e.readFile(file, config.MaxBytes)
 	if err != nil {

@@ -18,7 +18,7 @@ import (
 func newDescribe(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "describe status|replication",
-		Short: "Show who leads and how far each member is",
+		Short: "Show the leader and the replication progress",
 		Example: `  quorum describe status --bootstrap-controller 127.0.0.1:9093
   quorum describe replication --bootstrap-controller 127.0.0.1:9093 -o json`,
 		Args: cobra.NoArgs,
@@ -44,12 +44,12 @@ func newDescribe(e *Env) *cobra.Command {
 	}
 	cmd.AddCommand(
 		describe("status", "Show the leader, the high watermark and the members", showStatus),
-		describe("replication", "Show how far each replica is", showReplication),
+		describe("replication", "Show the replication progress of each member", showReplication),
 	)
 	return cmd
 }
 
-// showStatus prints what kafka-metadata-quorum describe --status does, in the same words.
+// showStatus prints the same fields as kafka-metadata-quorum describe --status.
 func showStatus(w io.Writer, q *client.Quorum) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, line := range []struct {
@@ -73,10 +73,12 @@ func showStatus(w io.Writer, q *client.Quorum) error {
 	return showLostDisks(w, q)
 }
 
-// lostAfter is how much longer than its namesake a voter must have been silent. If both run, they are the last to fetch by turns.
+// lostAfter is how much older a voter's last fetch must be than that of an observer with the same node
+// id. If both are running, either may have fetched last.
 const lostAfter = 2 * time.Second
 
-// showLostDisks tells of voters that run with another directory than the one that votes, and how to let them vote again.
+// showLostDisks reports voters that run with a directory other than the one in the voter set, and how
+// to make them vote again.
 func showLostDisks(w io.Writer, q *client.Quorum) error {
 	for _, v := range q.Voters {
 		for _, o := range q.Observers {
@@ -84,12 +86,12 @@ func showLostDisks(w io.Writer, q *client.Quorum) error {
 				continue
 			}
 			doubt := ""
-			if v.LastFetchTimestamp < 0 { // the answer does not tell for how long the leader has led
-				doubt = "Just after an election it may only be late: look again in a few seconds.\n"
+			if v.LastFetchTimestamp < 0 { // the response does not say how long ago the leader was elected
+				doubt = "Just after an election it may only be late: check again in a few seconds.\n"
 			}
 			_, err := fmt.Fprintf(w, `
 Node %d votes with directory %s and runs with directory %s: its disk was lost, or is not mounted.
-%sTo let it vote with what it has:
+%sTo let it vote with its current directory:
   quorum voter remove --node-id %d --directory-id %s
   quorum voter add --node-id %d
 `, v.NodeID, v.DirectoryID, o.DirectoryID, doubt, v.NodeID, v.DirectoryID, v.NodeID)
@@ -101,7 +103,8 @@ Node %d votes with directory %s and runs with directory %s: its disk was lost, o
 	return nil
 }
 
-// formatMembers is the list of members as Kafka's tool prints it: JSON in one line, static voters without a directory id.
+// formatMembers formats members as Kafka's tool does: JSON on one line, and static voters without a
+// directory id.
 func formatMembers(replicas []client.Replica) string {
 	type brief struct {
 		ID          int32    `json:"id"`
@@ -126,8 +129,9 @@ func formatMembers(replicas []client.Replica) string {
 	return string(text)
 }
 
-// showReplication prints a line for each replica, with ages in place of Kafka's raw timestamps. Those are by the leader's
-// clock, which need not be ours. It tells its own as of the moment it answers: nothing is newer.
+// showReplication prints a line for each replica, with ages instead of Kafka's raw timestamps. The
+// timestamps are from the leader's clock, which may differ from ours. The newest one is the leader's
+// own, and stands for the current time.
 func showReplication(w io.Writer, q *client.Quorum) error {
 	now := int64(0)
 	for _, r := range slices.Concat(q.Voters, q.Observers) {

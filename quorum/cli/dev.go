@@ -23,12 +23,12 @@ func newDev(env *Env) *cobra.Command {
 	c := &cobra.Command{
 		Use:   "dev",
 		Short: "Run a whole quorum on loopback in this process",
-		Long: `Run voters and observers on loopback in this process, and print how to reach them. Ctrl-C ends it.
+		Long: `Run voters and observers on loopback in this process, and print how to connect to them. Ctrl-C stops them.
 
-With --tls the connections are encrypted, and the commands to try show a user's certificate or password.
+With --tls the connections are encrypted, and the printed commands use the credentials of a generated user.
 
-Without --dir the data lives in a temporary directory and is removed at the end. With --dir it stays, and the next
-quorum dev with the same --dir goes on with it, on the same ports.`,
+Without --dir the data is in a temporary directory, which is removed on exit. With --dir the data is kept, and the next
+quorum dev with the same --dir continues with it, on the same ports.`,
 		Example: `  quorum dev
   quorum dev --voters 5 --observers 2 --dir ./data --port-base 9092`,
 		Args:        cobra.NoArgs,
@@ -39,10 +39,10 @@ quorum dev with the same --dir goes on with it, on the same ports.`,
 	o.form = outputFlag(c)
 	c.Flags().IntVar(&o.voters, "voters", 3, "number of voters, 1 to 9")
 	c.Flags().IntVar(&o.observers, "observers", 1, "number of observers, 0 to 16")
-	c.Flags().StringVar(&o.dir, "dir", "", "where the data stays (default: a temporary directory)")
+	c.Flags().StringVar(&o.dir, "dir", "", "directory in which to keep the data (default: a temporary directory)")
 	c.Flags().IntVar(&o.portBase, "port-base", 0, "first of the ports to use, four for each member (default: any free ports)")
-	c.Flags().BoolVar(&o.tls, "tls", false, "encrypt, and let nobody in but a user who is made for it")
-	c.Flags().StringVar(&o.level, "log-level", "warn", "what the members log: debug, info, warn or error")
+	c.Flags().BoolVar(&o.tls, "tls", false, "use TLS, and require the credentials of a generated user")
+	c.Flags().StringVar(&o.level, "log-level", "warn", "the members' log level: debug, info, warn or error")
 	return c
 }
 
@@ -102,7 +102,7 @@ func (env *Env) dev(ctx context.Context, o devOptions) (err error) {
 	return nil
 }
 
-// printUsage prints how to reach the quorum.
+// printUsage prints how to connect to the quorum.
 func (q *devQuorum) printUsage(kept bool, form output) error {
 	if form == asJSON {
 		return PrintJSON(q.env.Stdout, devAddresses{
@@ -120,7 +120,7 @@ func (q *devQuorum) printUsage(kept bool, form output) error {
 	for _, listener := range []string{config.Client, config.Controller, config.Health} {
 		fmt.Fprintf(&b, "  %-10s  %s\n", listener, strings.Join(q.addresses(listener), ","))
 	}
-	fmt.Fprintf(&b, "\nA page that shows who leads and how far each member is: http://%s/\n", q.address(first, config.Health))
+	fmt.Fprintf(&b, "\nStatus page: http://%s/\n", q.address(first, config.Health))
 
 	client, controller := " --bootstrap-server "+q.address(first, config.Client), " --bootstrap-controller "+q.address(first, config.Controller)
 	kcat := "kcat"
@@ -128,7 +128,7 @@ func (q *devQuorum) printUsage(kept bool, form output) error {
 		client += " --command-config " + q.userFile(clientProperties)
 		controller += " --command-config " + q.userFile(adminProperties)
 		kcat += " -F " + q.userFile(librdkafkaProperties)
-		fmt.Fprintf(&b, "\nFor clients that log in, by TLS: %s\n", q.userFile(clientProperties))
+		fmt.Fprintf(&b, "\nClient credentials for TLS: %s\n", q.userFile(clientProperties))
 	}
 	commands := []string{"append greeting hello" + client, "read --follow" + client, "describe status" + controller, "handoff" + controller}
 	if q.count(true) > 0 {
@@ -163,7 +163,7 @@ type devAddresses struct {
 	Admin      []string `json:"admin"`
 	Health     []string `json:"health"`
 	Dir        string   `json:"dir"`
-	// With --tls, for --command-config: of CLIENT listeners, and of the others.
+	// With --tls: the files for --command-config, for CLIENT listeners and for the other listeners.
 	ClientProperties string `json:"clientProperties,omitempty"`
 	AdminProperties  string `json:"adminProperties,omitempty"`
 }

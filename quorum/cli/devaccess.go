@@ -12,10 +12,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// devUser is the user that quorum dev --tls makes.
+// devUser is the user that quorum dev --tls creates.
 const devUser = "dev"
 
-// secure gives each member its access files, as `quorum certificate` would, and makes a user who may do everything.
+// secure creates each member's access files, as `quorum certificate` would, and an admin user.
 func (q *devQuorum) secure() error {
 	meta, err := storage.ReadMeta(q.env.FS, q.members[0].cfg.LogDir)
 	if err != nil {
@@ -43,7 +43,7 @@ func (q *devQuorum) secure() error {
 	return k.save()
 }
 
-// accessFile is the access.properties of a member; empty: the quorum is plain.
+// accessFile is the access.properties of a member, or empty without TLS.
 func (q *devQuorum) accessFile(id raft.NodeID) string {
 	if q.access == "" {
 		return ""
@@ -51,7 +51,7 @@ func (q *devQuorum) accessFile(id raft.NodeID) string {
 	return path.Join(q.access, fmt.Sprint(memberDirPrefix, id), accessFile)
 }
 
-// userFile is a file of the user; empty: the quorum is plain.
+// userFile is the path of one of the user's files, or empty without TLS.
 func (q *devQuorum) userFile(name string) string {
 	if q.access == "" {
 		return ""

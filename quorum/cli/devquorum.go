@@ -27,14 +27,15 @@ import (
 //	<dir>/<id>.properties   what `quorum run --config` of that member would read
 //	<dir>/<id>/             its directory
 //
-// The files make it start again on the same ports, which its voter set names.
+// With these files it restarts on the same ports, which the voter set contains.
 type devQuorum struct {
 	env     *Env
 	dir     string
 	members []*devMember
-	// held are the members' ports. They are bound before they are printed, so whoever reads them can connect at once.
+	// held are the members' ports. They are bound before they are printed, so a script that reads them can
+	// connect at once.
 	held   map[string]net.Listener
-	access string // directory of their access files; empty: everything is plain
+	access string // directory of the access files; empty without TLS
 }
 
 type devMember struct {
@@ -48,8 +49,8 @@ const firstObserver = 1000
 // devListeners are the listeners of a member, in the order of their ports from --port-base on.
 var devListeners = []string{config.Client, config.Controller, config.Admin, config.Health}
 
-// openDevQuorum reads the members that dir holds and adds what is missing. With members there already, the number of
-// voters must be theirs; observers may be added.
+// openDevQuorum loads the members in dir and creates the missing ones. If the quorum exists, the
+// number of voters must match; observers may be added.
 func openDevQuorum(ctx context.Context, env *Env, dir string, voters, observers, portBase int) (_ *devQuorum, err error) {
 	q := &devQuorum{env: env, dir: dir, held: map[string]net.Listener{}}
 	defer func() {
@@ -121,7 +122,8 @@ func (q *devQuorum) load() error {
 	return nil
 }
 
-// holdPorts binds the ports of members that have run before. If one is taken, its member says so when it starts.
+// holdPorts binds the ports of existing members. If a port is taken, its member reports that when it
+// starts.
 func (q *devQuorum) holdPorts(ctx context.Context) {
 	for _, m := range q.members {
 		for _, e := range m.cfg.Listeners {
@@ -136,9 +138,9 @@ func (q *devQuorum) holdPorts(ctx context.Context) {
 	}
 }
 
-// moved corrects the properties file of a member whose folder was moved or copied: its directory is the one beside the file,
-// not the one at the old place, which may be another quorum's by now. A directory that is only elsewhere was put there on
-// purpose.
+// moved corrects log.dirs in the properties file of a member that was moved or copied. The right
+// directory is the one next to the file: the old path may belong to another quorum by now. If there is
+// none next to the file, the user put it elsewhere on purpose.
 func (q *devQuorum) moved(file string, cfg *config.Config, here string) (*config.Config, error) {
 	if _, err := storage.ReadMeta(q.env.FS, here); err != nil {
 		if there, _ := vfs.Exists(q.env.FS, cfg.LogDir); there {
@@ -164,7 +166,7 @@ func (q *devQuorum) moved(file string, cfg *config.Config, here string) (*config
 // logDirs is a whole line of a properties file.
 var logDirs = regexp.MustCompile(`(?m)^[ \t]*log\.dirs[ \t]*[=:].*$`)
 
-// create makes the voters of a new quorum.
+// create formats the voters of a new quorum.
 func (q *devQuorum) create(ctx context.Context, voters, portBase int) error {
 	cluster, err := storage.NewDirectoryID(rand.Reader) // Kafka's cluster ids look the same
 	if err != nil {
@@ -220,7 +222,7 @@ func (q *devQuorum) addObserver(ctx context.Context, n, voters, portBase int) er
 	return q.add(firstObserver+raft.NodeID(n), meta.ClusterID, ports, bootstrap, nil)
 }
 
-// choosePorts binds the ports of the place-th member: from portBase on, or any free ones.
+// choosePorts binds the ports of the member at that position: counted from portBase, or any free ones.
 func (q *devQuorum) choosePorts(ctx context.Context, place, portBase int) (map[string]string, error) {
 	ports := map[string]string{}
 	for i, name := range devListeners {
@@ -239,7 +241,8 @@ func (q *devQuorum) choosePorts(ctx context.Context, place, portBase int) (map[s
 	return ports, nil
 }
 
-// add formats a member's directory and writes its properties file, in this order: with the file the member exists.
+// add formats a member's directory and then writes its properties file, which marks the member as
+// complete.
 func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string, bootstrap []string, initial raft.VoterSet) error {
 	dir := path.Join(q.dir, fmt.Sprint(id))
 	if err := storage.Format(q.env.FS, dir, storage.FormatOptions{ClusterID: cluster, NodeID: id, InitialVoters: initial, KRaftVersion: 1}); err != nil {
@@ -251,14 +254,14 @@ func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string,
 	}
 	text, err := config.Render(map[string]string{
 		"node.id":                               fmt.Sprint(id),
-		"process.roles":                         "controller",      // kafka-metadata-quorum add-controller wants to read this and
-		"controller.listener.names":             config.Controller, // this
+		"process.roles":                         "controller",      // kafka-metadata-quorum add-controller requires this key
+		"controller.listener.names":             config.Controller, // and this one
 		"listeners":                             strings.Join(listeners, ","),
 		"log.dirs":                              dir,
 		"controller.quorum.bootstrap.servers":   strings.Join(bootstrap, ","),
 		"controller.quorum.election.timeout.ms": "200", // loopback: the first leader need not wait a second
-		"log.reserve.bytes":                     "0",   // it shares the disk with everything else of its user
-		"shutdown.timeout.ms":                   "300", // all stop at once: nobody is left to hand over to
+		"log.reserve.bytes":                     "0",   // the disk is shared with the user's other files
+		"shutdown.timeout.ms":                   "300", // all members stop together, so a handoff cannot succeed
 	})
 	if err != nil {
 		return err
@@ -301,7 +304,7 @@ func (q *devQuorum) run(ctx context.Context, level string) error {
 			})
 			if err != nil {
 				failed <- fmt.Errorf("member %d: %w", m.id, err)
-				cancel() // the others stop as if they had been told to
+				cancel() // stop the other members gracefully
 			}
 		})
 	}
@@ -310,7 +313,7 @@ func (q *devQuorum) run(ctx context.Context, level string) error {
 	return <-failed
 }
 
-// listen hands out the ports that were bound when they were chosen.
+// listen returns the listeners that were bound in advance.
 func (q *devQuorum) listen(ctx context.Context, network, address string) (net.Listener, error) {
 	if l, ok := q.held[address]; ok {
 		return l, nil // each address is asked for once

@@ -29,16 +29,16 @@ func newDump(e *Env) *cobra.Command {
 	var records bool
 	cmd := &cobra.Command{
 		Use:   "dump FILE|DIR",
-		Short: "Show what a member's files hold, byte by byte",
-		Long: `Show what a member's files hold: every batch of segments and checkpoints with its position, control records in
-words, and the small files beside them. It reads our directories and those of Apache Kafka's controllers, and files that
-wait to be deleted. With --records it shows the records, too: keys and values quoted as in Go.
+		Short: "Show the content of a member's files",
+		Long: `Show the content of a member's files: every batch of the segments and checkpoints with its position, the decoded control
+records, and the metadata files. It also reads the directories of Apache Kafka's controllers, and files that are marked for
+deletion. With --records it shows the records too, with keys and values quoted as in Go.
 
-Nothing is locked or changed, and a member may run on the directory. Damage is shown where it is; what follows it is
-shown as well, and the exit code is 1. With -o json each line is one value: a file, a batch, a record, damage, or
-the zeros that a busy member writes ahead.
+It locks and changes nothing, so the member may be running. Damage is reported at its position, the rest of the file is still
+shown, and the exit code is 1. With -o json each line is one object: a file, a batch, a record, damage, or the zeros that a
+busy member preallocates.
 
-What can be read: ` + readableFiles + `.`,
+Supported files: ` + readableFiles + `.`,
 		Example: `  quorum dump /var/lib/quorum
   quorum dump --records /var/lib/quorum/__cluster_metadata-0/00000000000000000000.log
   quorum dump -o json /var/lib/quorum | jq 'select(.damage)'`,
@@ -58,7 +58,7 @@ What can be read: ` + readableFiles + `.`,
 	return cmd
 }
 
-// oneArg wants exactly one argument.
+// oneArg requires exactly one argument.
 func oneArg(what string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) != 1 {
@@ -80,7 +80,7 @@ type dumper struct {
 	first   string // the first of them
 }
 
-// dumpLine is one line of -o json. What it is about is the field that is set.
+// dumpLine is one line of -o json. The field that is set determines its kind.
 type dumpLine struct {
 	File     string          `json:"file"`
 	Kind     storage.Kind    `json:"kind,omitempty"`
@@ -116,7 +116,7 @@ type dumpBatch struct {
 	BaseSequence  int32  `json:"baseSequence"`
 }
 
-// dumpRecord has key and value as text, or in base64 if they are none.
+// dumpRecord has key and value as text, or in base64 if they are not UTF-8.
 type dumpRecord struct {
 	Offset      int64             `json:"offset"`
 	Timestamp   int64             `json:"timestamp"`
@@ -178,7 +178,7 @@ func (d *dumper) dump(name string) error {
 	if err != nil {
 		return fmt.Errorf("dump %s: %w", name, cause(err))
 	}
-	// The lock lies beside meta.properties: in the directory, or above the log's.
+	// The lock file is next to meta.properties, up to two levels above name.
 	for _, dir := range []string{name, path.Dir(name), path.Dir(path.Dir(name))} {
 		if held, err := d.env.FS.Locked(path.Join(dir, ".lock")); err == nil && held {
 			d.inUse = true
@@ -189,7 +189,7 @@ func (d *dumper) dump(name string) error {
 	case info.Dir:
 		err = d.dir(name)
 	case !storage.Readable(name):
-		return fmt.Errorf("dump %s: no file of a member by its name: want %s", name, readableFiles)
+		return fmt.Errorf("dump %s: not a known file name: expected %s", name, readableFiles)
 	default:
 		err = d.file(name, name, info.Size)
 	}
@@ -209,7 +209,7 @@ func places(n int) string {
 	return fmt.Sprintf("%d places", n)
 }
 
-// dir shows a member's directory, or only that of its log.
+// dir shows a member's directory, or its log directory.
 func (d *dumper) dir(dir string) error {
 	names, infos, err := d.list(dir)
 	if err != nil {
@@ -226,7 +226,7 @@ func (d *dumper) dir(dir string) error {
 		}
 	}
 	if !known {
-		return fmt.Errorf("dump %s: it holds no file of a member: want %s", dir, readableFiles)
+		return fmt.Errorf("dump %s: it contains no file of a member: expected %s", dir, readableFiles)
 	}
 	for i, name := range names {
 		switch _, log := logs[name]; {
@@ -242,7 +242,7 @@ func (d *dumper) dir(dir string) error {
 			}
 		case infos[i].Dir:
 			d.name = name
-			if err := d.header(dumpLine{File: name, Kind: storage.KindUnknown}, "a directory of something else: not read"); err != nil {
+			if err := d.header(dumpLine{File: name, Kind: storage.KindUnknown}, "an unrelated directory: not read"); err != nil {
 				return err
 			}
 		default:
@@ -254,7 +254,7 @@ func (d *dumper) dir(dir string) error {
 	return nil
 }
 
-// list returns what is in a directory and was there for long enough to be looked at.
+// list returns the entries of a directory, without those that are deleted meanwhile.
 func (d *dumper) list(dir string) (names []string, infos []vfs.Info, err error) {
 	all, err := d.env.FS.List(dir)
 	for _, name := range all {
@@ -273,7 +273,7 @@ func (d *dumper) list(dir string) (names []string, infos []vfs.Info, err error) 
 	return names, infos, nil
 }
 
-// file shows one file, called name to the reader.
+// file shows the file at full under the given name.
 func (d *dumper) file(full, name string, size int64) error {
 	d.name = name
 	kind := storage.KindOf(path.Base(full))
@@ -284,9 +284,9 @@ func (d *dumper) file(full, name string, size int64) error {
 	case storage.KindLock:
 		what = map[bool]string{true: "held by a running member", false: "not held"}[d.inUse]
 	case storage.KindSpare:
-		what += ", room for the next quorum-state: what is in it means nothing"
+		what += ", space reserved for the next quorum-state: its content is unused"
 	case storage.KindBallast:
-		what += ", room that is given up when the disk is full: what is in it means nothing"
+		what += ", space that is released when the disk is full: its content is unused"
 	case storage.KindUnknown:
 		what += ", not of a member: not read"
 	case storage.KindKafka:
@@ -301,7 +301,7 @@ func (d *dumper) file(full, name string, size int64) error {
 		return err
 	}
 	if kind == storage.KindLeftover && full != name {
-		return nil // asked for by name it is shown
+		return nil // its content is shown only if the user names the file
 	}
 	columns := d.json == nil
 	err := storage.Inspect(d.env.FS, full, func(p storage.Part) error {
@@ -333,7 +333,7 @@ func (d *dumper) row(position, bytes, offsets, epoch, records, when, crc, rest s
 	fmt.Fprintln(d.out, strings.TrimRight(line, " "))
 }
 
-// part shows a stretch of a file: what it is, then what is wrong with it.
+// part shows a section of a file, and then its damage, if any.
 func (d *dumper) part(p storage.Part) error {
 	if b, ok := p.Value.(batches.Batch); ok {
 		if err := d.batch(p, b); err != nil {
@@ -351,7 +351,7 @@ func (d *dumper) part(p storage.Part) error {
 		if d.json != nil {
 			return d.json.Encode(dumpLine{File: d.name, Position: &p.Position, Bytes: &p.Bytes, Zeros: true})
 		}
-		fmt.Fprintf(d.out, "%12d %9d  zeros, as a busy member writes them ahead\n", p.Position, p.Bytes)
+		fmt.Fprintf(d.out, "%12d %9d  zeros that a busy member has preallocated\n", p.Position, p.Bytes)
 		return nil
 	}
 	if d.inUse && errors.Is(p.Err, batches.ErrShort) {
@@ -410,7 +410,7 @@ func (d *dumper) batch(p storage.Part, b batches.Batch) error {
 	return nil
 }
 
-// features are the unusual things about a batch.
+// features lists the notable attributes of a batch.
 func features(b batches.Batch) (all []string) {
 	if b.IsControl() {
 		all = append(all, "control")
@@ -451,7 +451,7 @@ func (d *dumper) record(r batches.Record) error {
 	return d.json.Encode(dumpLine{File: d.name, Record: &line})
 }
 
-// quoted prints bytes safely, and tells null from empty.
+// quoted escapes bytes for a terminal, and distinguishes null from empty.
 func quoted(b []byte) string {
 	if b == nil {
 		return "null"
@@ -562,7 +562,8 @@ func hostPort(e raft.Endpoint) string {
 	return fmt.Sprintf("%s:%d", e.Host, e.Port)
 }
 
-// formatTimestamp prints a timestamp of a record; what is far from any clock is printed as the number that it is.
+// formatTimestamp formats a record's timestamp. One outside the years 1970 to 9999 is printed as a
+// number.
 func formatTimestamp(millis int64) string {
 	if millis < 0 || millis >= 253402300800000 { // the year 10000
 		return fmt.Sprint(millis)

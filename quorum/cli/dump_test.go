@@ -96,8 +96,8 @@ __cluster_metadata-0/partition.metadata: 43 bytes
   topic id AAAAAAAAAAAAAAAAAAAAAQ
 __cluster_metadata-0/quorum-state: 512 bytes
   version 1: epoch 3, leader 1, voted for 1@AQIDAAAAAAAAAAAAAAAAAA
-__cluster_metadata-0/quorum-state.tmp: 512 bytes, room for the next quorum-state: what is in it means nothing
-lost+found: a directory of something else: not read
+__cluster_metadata-0/quorum-state.tmp: 512 bytes, space reserved for the next quorum-state: its content is unused
+lost+found: an unrelated directory: not read
 meta.properties: 86 bytes
   cluster c, node 1, directory AQIDAAAAAAAAAAAAAAAAAA
 `

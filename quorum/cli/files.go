@@ -25,8 +25,8 @@ func (e *Env) readConfig(name string) (*config.Config, error) {
 	return config.Parse(name, data, config.Host{LookupEnv: e.LookupEnv, Hostname: hostname})
 }
 
-// readFile reads a file that an option names, whole; "-" is standard input. One that is larger than limit is refused before
-// it is in memory.
+// readFile reads a whole file; "-" is standard input. It fails as soon as it has read more than limit
+// bytes.
 func (e *Env) readFile(name string, limit int64) ([]byte, error) {
 	in := e.Stdin
 	if name != "-" {
@@ -36,7 +36,7 @@ func (e *Env) readFile(name string, limit int64) ([]byte, error) {
 		}
 		defer f.Close()
 		if stream, ok := f.(io.Reader); ok {
-			in = stream // a pipe has no positions: --config <(envsubst <template)
+			in = stream // a pipe cannot seek: --config <(envsubst <template)
 		} else {
 			in = io.NewSectionReader(f, 0, limit+1)
 		}

@@ -39,13 +39,13 @@ func newFormat(e *Env) *cobra.Command {
 	var f formatFlags
 	cmd := &cobra.Command{
 		Use:   "format --cluster-id ID --config FILE (--standalone | --initial-controllers LIST | --no-initial-controllers)",
-		Short: "Give a member's empty directory its identity",
-		Long: `Give a member's empty directory its identity, as kafka-storage format does: cluster id, node id, directory id, and
-the voters a new quorum begins with. Each quorum needs a cluster id of its own: "quorum random-uuid" makes one.
+		Short: "Initialize a member's empty directory",
+		Long: `Initialize a member's empty directory, as kafka-storage format does: write the cluster id, node id and directory id, and
+the initial voters of a new quorum. Each quorum needs its own cluster id: "quorum random-uuid" prints one.
 
-The first voters of a new quorum are formatted with the same --initial-controllers on each (or one with --standalone);
-whoever joins later with --no-initial-controllers. With controller.quorum.voters in the configuration none of the three
-is allowed. Formatting again with the same ids succeeds and changes nothing, with others it fails.`,
+Format the first voters of a new quorum with the same --initial-controllers (or a single voter with --standalone), and members
+that join later with --no-initial-controllers. With controller.quorum.voters in the configuration, none of the three
+is allowed. Formatting again succeeds and changes nothing if the ids are the same, and fails otherwise.`,
 		Example: `  quorum format -t "$(quorum random-uuid)" -c quorum.properties --standalone
   CLUSTER_ID=$(quorum random-uuid)    # for three voters: make these two once, and take them to each machine
   VOTERS=0@q-0:9093:$(quorum random-uuid),1@q-1:9093:$(quorum random-uuid),2@q-2:9093:$(quorum random-uuid)
@@ -56,7 +56,7 @@ is allowed. Formatting again with the same ids succeeds and changes nothing, wit
 	cmd.Flags().StringVarP(&f.file, "config", "c", "", "the member's properties file (required)")
 	cmd.Flags().BoolVarP(&f.standalone, "standalone", "s", false, "a new quorum whose only voter is this member")
 	cmd.Flags().StringVarP(&f.initialControllers, "initial-controllers", "I", "", "a new quorum with these voters: ID@HOST:PORT:DIRECTORY-ID,…")
-	cmd.Flags().BoolVarP(&f.noInitial, "no-initial-controllers", "N", false, "join an existing quorum, without a vote at first")
+	cmd.Flags().BoolVarP(&f.noInitial, "no-initial-controllers", "N", false, "join an existing quorum as an observer")
 	cmd.Flags().BoolVarP(&f.ignoreFormatted, "ignore-formatted", "g", false, "leave a formatted directory alone, whatever its ids")
 	cmd.Flags().StringSliceVarP(&f.features, "feature", "f", nil, "level of a feature: kraft.version=1, or 0 with controller.quorum.voters")
 	cmd.Flags().StringVar(&f.directoryID, "directory-id", "", "id of this directory (default: from --initial-controllers, else random)")
@@ -105,8 +105,8 @@ func (e *Env) format(f formatFlags, o output) error {
 	return err
 }
 
-// options checks the flags against each other and the configuration, as kafka-storage does (KAFKA-19489, KAFKA-17794,
-// KAFKA-18028, KAFKA-17868), and says what to write.
+// options validates the flags against each other and the configuration, as kafka-storage does
+// (KAFKA-19489, KAFKA-17794, KAFKA-18028, KAFKA-17868), and returns what to write.
 func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 	o := storage.FormatOptions{ClusterID: f.clusterID, NodeID: c.NodeID, Topic: c.TopicName, KRaftVersion: 1, IgnoreFormatted: f.ignoreFormatted}
 	switch {
@@ -173,7 +173,7 @@ func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 	return o, f.checkFeatures(o.KRaftVersion, c.File)
 }
 
-// checkFeatures refuses a level other than the one that the voters call for: 1 unless they are static.
+// checkFeatures rejects a kraft.version that does not match the voters: 0 for static voters, else 1.
 func (f formatFlags) checkFeatures(kraftVersion int16, file string) error {
 	for _, feature := range f.features {
 		name, level, _ := strings.Cut(feature, "=")

@@ -26,19 +26,19 @@ func newHandoff(e *Env) *cobra.Command {
 	f := handoffFlags{}
 	cmd := &cobra.Command{
 		Use:   "handoff",
-		Short: "Hand leadership over, and measure how long no append could commit",
-		Long: `Ask the leader to hand leadership over: to the voter with --to, else to the one that is furthest. Appends are held
-while the target gets the last of the log, and go on under the new leader; the command waits for it and prints the gap.
+		Short: "Hand off leadership, and measure the write gap",
+		Long: `Hand off leadership to the voter given by --to, or else to the one with the longest log. The leader holds appends while the
+target fetches the end of the log, and they continue on the new leader. The command waits for that and prints the write gap.
 
-The addresses of ADMIN and HEALTH listeners are those that the voters publish.`,
+It uses the ADMIN and HEALTH addresses that the voters publish.`,
 		Example: `  quorum handoff --bootstrap-controller 127.0.0.1:9093
   quorum handoff --to 2 --dry-run --bootstrap-controller 127.0.0.1:9093`,
 		Args: cobra.NoArgs,
 	}
 	r := e.remoteFlags(cmd, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…")
-	cmd.Flags().Int32Var(&f.to, "to", -1, "node id of the voter that shall lead (default: the best one)")
-	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only say whether and to whom it would go")
-	cmd.Flags().DurationVar(&f.maxPause, "max-pause", 0, "abort if appends had to be held longer (default: the leader's handoff.max.pause.ms)")
+	cmd.Flags().Int32Var(&f.to, "to", -1, "node id of the new leader (default: the voter with the longest log)")
+	cmd.Flags().BoolVar(&f.dryRun, "dry-run", false, "only print whether it is possible, and the target")
+	cmd.Flags().DurationVar(&f.maxPause, "max-pause", 0, "abort if appends would be held for longer (default: the leader's handoff.max.pause.ms)")
 	cmd.Flags().StringVar(&f.admin, "admin", "", "ADMIN address of a member, if the voters do not publish theirs")
 	cmd.Flags().StringSliceVar(&f.health, "health", nil, "HEALTH addresses of members, if the voters do not publish theirs")
 	o := outputFlag(cmd)
@@ -99,7 +99,7 @@ func (e *Env) handoff(ctx context.Context, r *remote, f handoffFlags, o output) 
 	return e.awaitHandoff(ctx, c, accepted, health, o)
 }
 
-// healthAddresses are all voters': the new leader need not be the one that was meant.
+// healthAddresses returns the addresses of all voters, because the new leader may not be the target.
 func healthAddresses(q *client.Quorum, given []string) ([]string, error) {
 	if len(given) > 0 {
 		return given, nil
@@ -146,7 +146,8 @@ func (e *Env) awaitHandoff(ctx context.Context, c *client.Client, accepted *stat
 	return err
 }
 
-// phaseLines are the phase and what it means. The word has a line to itself, because scripts may wait for that line.
+// phaseLines are the phase and its explanation. The phase has its own line, because scripts may wait
+// for that line.
 func phaseLines(h status.Handoff) string {
 	word := strings.ToLower(h.Phase) + "\n"
 	switch h.Phase {

@@ -11,7 +11,7 @@ import (
 	"golang.org/x/term"
 )
 
-// fitHelp breaks the lines of --help for the terminal that shows it. Elsewhere they stay as they are.
+// fitHelp wraps --help to the width of the terminal. Output to a pipe or file is left as it is.
 func fitHelp(root *cobra.Command, out any) {
 	f, ok := out.(*os.File)
 	if !ok {
@@ -32,7 +32,7 @@ func fitHelp(root *cobra.Command, out any) {
 	fit(root)
 }
 
-// wrap breaks paragraphs anew.
+// wrap rewraps paragraphs to the width.
 func wrap(text string, width int) string {
 	paragraphs := strings.Split(text, "\n\n")
 	for i, p := range paragraphs {
@@ -63,13 +63,13 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Command line
 
-The program ` + "`quorum`" + ` runs a member, and it is the command line with which you look at a quorum and control it. This is how you get it:
+The program ` + "`quorum`" + ` runs a member, and is the command line for using and administering a quorum. To get it:
 
 | where | how |
 |---|---|
-| in a clone of this repository | ` + "`go install ./quorum`" + ` puts it into the folder ` + "`bin` of `go env GOPATH`" + `, which has to be on PATH |
+| in a clone of this repository | ` + "`go install ./quorum`" + ` puts it into the directory ` + "`bin` of `go env GOPATH`" + `, which has to be on PATH |
 | on Kubernetes | each member has it: ` + "`kubectl exec orders-0 -c quorum -- /quorum …`" + ` |
-| wherever kubectl works | [` + "`kubectl quorum`" + `](install.md#the-kubectl-plugin) has the commands that ask a quorum, with its name in place of addresses |
+| wherever kubectl works | [` + "`kubectl quorum`" + `](install.md#the-kubectl-plugin) has the commands that connect to a quorum, and takes the quorum's name instead of addresses |
 
 This page shows what ` + "`quorum COMMAND --help`" + ` prints. The tests run the examples.
 
@@ -77,16 +77,16 @@ This page shows what ` + "`quorum COMMAND --help`" + ` prints. The tests run the
 
 | code | meaning |
 |---|---|
-| 0 | it is done. Also the end of ` + "`read --follow`, `run` and `dev`" + ` by a signal |
-| 1 | it failed: standard error says why, in one line |
+| 0 | success; also when a signal stops ` + "`read --follow`, `run` or `dev`" + ` |
+| 1 | failure; standard error has the reason, in one line |
 | 2 | the command line is wrong, and nothing was done |
 | 3 | ` + "`voter add` and `voter remove`" + ` only: the time was up, or the command was interrupted, before it was known whether the change is made |
-| 128 + n | signal n ended the command: 130 for Ctrl-C, 141 for a reader that went away |
+| 128 + n | signal n ended the command: 130 for Ctrl-C, 141 for a closed pipe |
 
 ## In pipes and scripts
 
 * Results go to standard output, progress and errors to standard error. ` + "`-o json`" + ` prints the result for programs.
-* ` + "`append` and `read`" + ` may take long: their ` + "`--timeout`" + ` only limits the time in which nothing happens. For the other commands it limits the whole.
+* ` + "`append` and `read`" + ` may take long: their ` + "`--timeout`" + ` is an idle timeout. For the other commands it limits the total time.
 * A file option takes ` + "`-`" + ` for standard input, and pipes such as ` + "`<(command)`" + `.
 * ` + "`quorum read | quorum append`" + ` copies keys and values byte for byte; with ` + "`-o json` and `--input json`" + ` also headers and times.
 * No command prints colours or asks questions.

@@ -15,10 +15,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// Main runs the process's own arguments in the process's own world.
+// Main runs the command line of this process.
 func Main() int { return MainOf(newRoot) }
 
-// MainOf does so for another program, whose root has commands of Remote. The root may change what it is given.
+// MainOf is Main for another program, whose root command includes those of Remote. root may modify the
+// Env.
 func MainOf(root func(*Env) *cobra.Command) int {
 	ctx, stop := withSignals(context.Background())
 	defer stop()
@@ -30,9 +31,9 @@ func MainOf(root func(*Env) *cobra.Command) int {
 	return run(ctx, &env, root(&env))
 }
 
-// called is how a person calls the program again that was started by this name.
+// called returns how the user can invoke this program again.
 func called(name string) string {
-	if strings.Contains(name, "go-build") { // made by go run, which removes it at the end
+	if strings.Contains(name, "go-build") { // built by go run, which deletes it afterwards
 		return "go run ./quorum"
 	}
 	return name
@@ -48,8 +49,8 @@ func (i interrupted) Error() string {
 	return "ended by signal " + i.signal.String()
 }
 
-// withSignals returns a context that ends with the first signal that asks the process to end. A closed terminal is one, unless
-// nohup said otherwise. The second signal ends the process at once, as it would without us.
+// withSignals returns a context that is canceled by the first SIGINT, SIGTERM or SIGHUP (unless nohup
+// ignores it). A second signal has its default effect, and kills the process.
 func withSignals(parent context.Context) (context.Context, context.CancelFunc) {
 	signals := []os.Signal{syscall.SIGINT, syscall.SIGTERM}
 	if !signal.Ignored(syscall.SIGHUP) {
@@ -76,11 +77,12 @@ func (e *Env) ignoreSIGPIPE() {
 	}
 }
 
-// handlesShutdown is the annotation of a command that ends in its own time once its context has: it has to clean up.
+// handlesShutdown annotates a command that must clean up after a signal, so interruptGrace does not
+// apply to it.
 const handlesShutdown = "ends by itself"
 
-// interruptGrace is how long an interrupted command may take to say what came of its work. After that the process ends, whatever
-// holds the command: a keyboard, a full pipe, a disk that does not answer.
+// interruptGrace is how long an interrupted command may take to report its outcome. After that the
+// process exits, even if the command is blocked on the terminal, a full pipe or a hung disk.
 const interruptGrace = 500 * time.Millisecond
 
 func interruptible(cmd *cobra.Command, args []string, run func(*cobra.Command, []string) error) error {
@@ -100,16 +102,16 @@ func interruptible(cmd *cobra.Command, args []string, run func(*cobra.Command, [
 	}
 }
 
-// Exit codes, beside 0 and 1. docs/cli.md lists them.
+// Exit codes other than 0 and 1. docs/cli.md lists them.
 const (
 	badUsage       = 2   // the command line is wrong: nothing was done
-	unknownOutcome = 3   // what was asked may have been done, or not
-	signalled      = 128 // and the number of the signal, as a shell has it
+	unknownOutcome = 3   // the request may or may not have taken effect
+	signalled      = 128 // plus the number of the signal, as in a shell
 )
 
-// exitCode is an error that ends the process with a code of its own.
+// exitCode is an error with its own exit code.
 //
-//nolint:errname // the word for what it adds to an error
+//nolint:errname // named after what it adds to an error
 type exitCode struct {
 	error
 	code int

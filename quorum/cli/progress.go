@@ -10,13 +10,14 @@ import (
 	"golang.org/x/term"
 )
 
-// progressLine says on standard error how far long work is: on a terminal in one line, which it takes away at the end; in a log
-// or a pipe with a line now and then. It uses no colour and no escape sequence, so any terminal will do.
+// progressLine shows the progress of long work on standard error. On a terminal it is one line that is
+// erased at the end; in a log or pipe it is an occasional line. It uses no escape sequences, so it
+// works on any terminal.
 type progressLine struct {
 	out      io.Writer
 	terminal bool
 	every    time.Duration
-	last     time.Time // it was shown, or the work began
+	last     time.Time // when it was last shown, or the work started
 	width    int       // of what is shown
 }
 
@@ -38,7 +39,7 @@ func isTerminal(w any) bool {
 	return ok && term.IsTerminal(int(f.Fd()))
 }
 
-// show says where the work is, if it is time to.
+// show prints the progress, unless it was printed recently.
 func (p *progressLine) show(format string, args ...any) {
 	now := time.Now()
 	if now.Sub(p.last) < p.every {
@@ -54,7 +55,7 @@ func (p *progressLine) show(format string, args ...any) {
 	p.width = max(p.width, len(text))
 }
 
-// end takes the line away.
+// end erases the line.
 func (p *progressLine) end() {
 	if p.width > 0 {
 		fmt.Fprintf(p.out, "\r%s\r", strings.Repeat(" ", p.width))

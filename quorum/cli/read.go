@@ -83,7 +83,7 @@ func (e *Env) read(ctx context.Context, r *remote, what client.ReadOptions, o ou
 			_, err = out.WriteString(lineOf(rec))
 		}
 		if err == nil && what.Follow {
-			err = out.Flush() // somebody watches
+			err = out.Flush() // the user is waiting for it
 		}
 		if err != nil {
 			return fmt.Errorf("read: %w", err)

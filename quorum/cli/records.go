@@ -17,8 +17,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
-// record is a record as JSON. Bytes that are no UTF-8 stand there twice: as text with replacement characters, to look at, and
-// in base64.
+// record is a record as JSON. Bytes that are not UTF-8 appear twice: as readable text with replacement
+// characters, and in base64.
 type record struct {
 	Offset      int64          `json:"offset"`
 	Epoch       int32          `json:"epoch"`
@@ -74,14 +74,14 @@ func lineOf(r client.Record) string {
 	return line + "\n"
 }
 
-// input is a record that is to be appended, and where it stands in what was read.
+// input is a record to append, with its position in the input.
 type input struct {
 	client.Record
 	unit   string // line or record
-	number int    // 0: it stands on the command line
+	number int    // 0: it was given on the command line
 }
 
-// inputError is what is wrong with what was read, and where.
+// inputError is an error at a position in the input.
 type inputError struct {
 	unit   string // line or record
 	number int
@@ -91,7 +91,7 @@ type inputError struct {
 func (e *inputError) Error() string { return fmt.Sprintf("%s %d: %v", e.unit, e.number, e.err) }
 func (e *inputError) Unwrap() error { return e.err }
 
-// maxLine bounds a line: the largest record, with every byte of it written as \xff.
+// maxLine limits a line: the largest record, with every byte escaped as \xff.
 const maxLine = 4 * client.MaxRecordBytes
 
 // readLines yields the records of lines of text. Lines that look empty are skipped: a spreadsheet writes tabs for an empty row.
@@ -134,7 +134,8 @@ func recordOfLine(line []byte) (client.Record, error) {
 	return r, nil
 }
 
-// unquoteBytes returns a copy: the line's memory is used again. It is never nil, which would be another value.
+// unquoteBytes returns a copy, because the line's buffer is reused. It never returns nil, which would
+// be a tombstone.
 func unquoteBytes(b []byte, key bool) []byte {
 	if bytes.HasPrefix(b, []byte("$'")) {
 		if raw, ok := unquoteText(string(b), key); ok {
@@ -144,10 +145,10 @@ func unquoteBytes(b []byte, key bool) []byte {
 	return append([]byte{}, b...)
 }
 
-// decodeText skips a byte order mark, and reads what a Windows shell has written as UTF-16.
+// decodeText skips a byte order mark, and decodes the UTF-16 that Windows shells write.
 func decodeText(in io.Reader) io.Reader {
 	begin := bufio.NewReader(in)
-	mark, _ := begin.Peek(3) // an error comes again
+	mark, _ := begin.Peek(3) // the next read returns the error again
 	switch {
 	case bytes.HasPrefix(mark, []byte("\ufeff")):
 		_, _ = begin.Discard(3)
@@ -157,7 +158,8 @@ func decodeText(in io.Reader) io.Reader {
 	return begin
 }
 
-// jsonInput is what a person or a program writes; offset and epoch are the quorum's to say, and passed over.
+// jsonInput is a record of --input json. Offset and epoch are accepted and ignored: the leader assigns
+// them.
 type jsonInput struct {
 	Offset, Epoch json.RawMessage
 	Timestamp     *int64
@@ -168,7 +170,7 @@ type jsonInput struct {
 	Headers       []recordHeader
 }
 
-// optional tells null from nothing: a misspelt "value" must not delete a key.
+// optional distinguishes null from a missing field, so that a misspelt "value" does not delete a key.
 type optional struct {
 	given bool
 	bytes []byte
@@ -186,7 +188,8 @@ func (o *optional) UnmarshalJSON(b []byte) error {
 	return nil
 }
 
-// readJSON yields the records of JSON values, one after the other or in an array, as `quorum read -o json` and jq write them.
+// readJSON yields the records of a stream of JSON objects or of one array, as `quorum read -o json`
+// and jq write them.
 func readJSON(in io.Reader) iter.Seq2[input, error] {
 	return func(yield func(input, error) bool) {
 		begin := bufio.NewReader(decodeText(in))
@@ -228,7 +231,7 @@ func readJSON(in io.Reader) iter.Seq2[input, error] {
 
 var errNoEnd = errors.New("the array has no end: is the input whole?")
 
-// endOfArray wants the end of the input behind that of the array.
+// endOfArray checks that the array is closed and that nothing follows it.
 func endOfArray(values *json.Decoder) error {
 	if _, err := values.Token(); errors.Is(err, io.EOF) {
 		return errNoEnd

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Remote returns the commands that ask a running quorum, for a program that knows by itself where the quorum is. In place
-// of the flags bootstrap-server and bootstrap-controller they take a name as their first argument, which locate turns into
-// addresses of the listener that is asked for: CLIENT or CONTROLLER.
+// Remote returns the commands that connect to a running quorum, for a program that can locate quorums
+// itself. Instead of the flags bootstrap-server and bootstrap-controller they take a name as their
+// first argument. locate turns the name into the addresses of the CLIENT or CONTROLLER listeners.
 func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]string, error)) []*cobra.Command {
 	commands := []*cobra.Command{newDescribe(env), newHandoff(env), newAppend(env), newRead(env), newVoter(env), newTrace(env)}
 	for _, cmd := range commands {
@@ -19,7 +19,8 @@ func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]
 	return commands
 }
 
-// What takes a name and no address is called like this: kubectl quorum voter add orders --node-id 3.
+// These patterns rewrite the examples to the form with a name: kubectl quorum voter add orders
+// --node-id 3.
 var (
 	ofRemote  = regexp.MustCompile(`\bquorum (append|read|handoff|trace|(?:describe|voter) [a-z]+)`)
 	atAddress = regexp.MustCompile(` --bootstrap[a-z-]* \S+`)
@@ -35,12 +36,12 @@ func takeName(cmd *cobra.Command, locate func(*cobra.Command, string, string) ([
 		flag, listener = "bootstrap-server", "CLIENT"
 	}
 	if cmd.Flags().Lookup(flag) == nil {
-		return // only its subcommands ask
+		return // only its subcommands connect
 	}
 	name, rest, _ := strings.Cut(cmd.Use, " ")
 	cmd.Use = strings.TrimSpace(name + " NAME " + rest)
 	if err := cmd.Flags().MarkHidden(flag); err != nil {
-		panic(err) // it's there
+		panic(err) // the flag was found above
 	}
 	accept, check, run := cmd.Args, cmd.PreRunE, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {

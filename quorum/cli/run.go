@@ -16,26 +16,26 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// terminationLog is where Kubernetes looks for a container's last words. It is only written where it exists.
+// terminationLog is where Kubernetes reads a container's termination message. It is written only if it
+// exists.
 const terminationLog = "/dev/termination-log"
 
-// newRun is `quorum run`: one member, until it is told to stop.
+// newRun is `quorum run`: it runs one member until a signal stops it.
 func newRun(env *Env) *cobra.Command {
 	var file, access, level, format string
 	c := &cobra.Command{
 		Use:   "run --config FILE",
 		Short: "Run one member of a quorum",
-		Long: `Run one member of a quorum until SIGINT or SIGTERM. A leader that is told to stop hands its leadership over first.
+		Long: `Run one member of a quorum until SIGINT or SIGTERM. A leader hands off its leadership before it stops.
 
-The directory must be formatted (quorum format), unless the file sets cluster.id: then an empty directory becomes a new
-member of that quorum, without a vote. A voter that controller.quorum.voters lists asks the others first whether it can be
-new, for its volume may not be mounted. It waits until all of them have answered. To start it without them, format it.
+The directory must be formatted (quorum format), unless the file sets cluster.id: then an empty directory joins that quorum as
+an observer. A voter listed in controller.quorum.voters first checks with the other voters that it is really new, because its
+volume may just not be mounted. It waits until all of them have responded. To start it without them, format it.
 
---access-file names the access.properties of the member's folder that "quorum certificate" made.
-Without it all connections are plain, and whoever reaches the member may do everything.
+--access-file names the access.properties that "quorum certificate" created for the member.
+Without it all connections are plaintext, and every client has full access.
 
-A fault that ends the process is one upper-case token and one sentence on standard
-error and in /dev/termination-log.`,
+A fatal error is reported as an upper-case error code and one sentence, on standard error and in /dev/termination-log.`,
 		Example: `  quorum run --config /etc/quorum/quorum.properties
   # a sole voter on this machine, from nothing:
   printf '%s\n' node.id=0 "log.dirs=$PWD/data" controller.quorum.bootstrap.servers=127.0.0.1:9093 \
@@ -58,8 +58,8 @@ error and in /dev/termination-log.`,
 	}
 	c.Flags().StringVarP(&file, "config", "c", "", "properties file (required)")
 	c.Flags().StringVar(&access, "access-file", "", "the member's access.properties, for TLS (default: the environment variable QUORUM_ACCESS_FILE)")
-	c.Flags().StringVar(&level, "log-level", "", "debug, info, warn or error; goes before log.level of the file")
-	c.Flags().StringVar(&format, "log-format", "", "text or json; goes before log.format of the file")
+	c.Flags().StringVar(&level, "log-level", "", "debug, info, warn or error; overrides log.level of the file")
+	c.Flags().StringVar(&format, "log-format", "", "text or json; overrides log.format of the file")
 	_ = c.MarkFlagRequired("config")
 	return c
 }
@@ -106,7 +106,8 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar,
 	}
 }
 
-// writeTerminationLog tells Kubernetes why the process ends. What goes wrong with that is no news: standard error has it too.
+// writeTerminationLog tells Kubernetes why the process exits. Errors are ignored, because standard
+// error has the same message.
 func (env *Env) writeTerminationLog(fatal *server.Fatal) {
 	if there, _ := vfs.Exists(env.FS, terminationLog); there {
 		_ = vfs.WriteFile(env.FS, terminationLog, []byte(fatal.Error()+"\n"))

@@ -178,7 +178,8 @@ func TestRunRefusesDirectoriesThatAreNotItsOwn(t *testing.T) {
 }
 
 // ST-19: two nodes have each other's directory. Both refuse it and change nothing; with their own again they go on.
-func TestST19SwappedDirectories(t *testing.T) {
+// Covers ST-19 of docs/conformance.md.
+func TestSwappedDirectories(t *testing.T) {
 	nodes := []*container{newContainer(t, nil), newContainer(t, nil)}
 	if err := os.RemoveAll(nodes[1].data); err != nil {
 		t.Fatal(err)
@@ -260,7 +261,8 @@ func TestRunNamesThePortInUse(t *testing.T) {
 }
 
 // A directory with a log but without quorum-state may have voted in an epoch that nothing remembers.
-func TestST06MissingQuorumStateIsFatal(t *testing.T) {
+// Covers ST-06 of docs/conformance.md.
+func TestMissingQuorumStateIsFatal(t *testing.T) {
 	c := newContainer(t, nil)
 	c.runFor(func(client *kgo.Client) {
 		if _, err := c.append(client, 3); err != nil {

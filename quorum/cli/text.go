@@ -7,10 +7,11 @@ import (
 	"unicode/utf8"
 )
 
-// A record as a line of text is KEY, a tab, VALUE; only KEY if the value is null. Keys and values stand there as they are. Those
-// that would break the line or a terminal are written as a shell has them, $'two\nlines', and read back from that form.
-// What `quorum read` prints is thus what `quorum append` takes, byte for byte. Any other text is taken as it is, also one that
-// looks like the form: only what write makes of a value that needs it is read as that value.
+// A record as a line of text is KEY, a tab, VALUE, or only KEY for a tombstone. Keys and values are
+// written as they are, unless they would break the line or a terminal: those use the shell's quoting,
+// $'two\nlines'. So `quorum append` reads the output of `quorum read` byte for byte. Input is
+// unquoted only if quoteText would have written exactly that text; anything else is literal, even if
+// it looks quoted.
 
 // quoteText writes a key or a value for a line.
 func quoteText(b []byte, key bool) string {
@@ -23,8 +24,8 @@ func quoteText(b []byte, key bool) string {
 	return dollarQuote(s)
 }
 
-// plainText reports whether text can stand in a line: it is valid, and has nothing that ends a line or a field, that a terminal
-// obeys, or that nobody sees at the beginning of a file.
+// plainText reports whether text needs no quoting: it is valid UTF-8, and has no line or field
+// separator, control character or byte order mark.
 func plainText(s string, key bool) bool {
 	if !utf8.ValidString(s) || key && strings.TrimSpace(s) == "" { // a line that looks empty is skipped
 		return false
@@ -34,7 +35,8 @@ func plainText(s string, key bool) bool {
 	})
 }
 
-// unquoteText reads what quoteText has quoted; false: it is no such text.
+// unquoteText reverses quoteText. It returns false for text that quoteText would not have produced by
+// quoting.
 func unquoteText(s string, key bool) (string, bool) {
 	inner, ok := strings.CutPrefix(s, "$'")
 	if !ok || !strings.HasSuffix(inner, "'") {
@@ -73,7 +75,7 @@ func unquoteText(s string, key bool) (string, bool) {
 		return "", false
 	}
 	if plainText(raw, key) {
-		// It needs no quotes, unless it looks itself like something in quotes.
+		// The text needs no quotes, unless it looks like quoted text itself.
 		if _, taken := unquoteText(raw, key); !taken {
 			return "", false
 		}

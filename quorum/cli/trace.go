@@ -21,23 +21,23 @@ func newTrace(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "trace",
 		Short: "Show where the last appends spent their time",
-		Long: `Show when the last 1000 appends passed each step in the leader. Times count from the moment at which the leader had
-read the whole request. An append is one batch of records. With -o json every append is listed.
+		Long: `Show when the last 1000 appends passed each step in the leader. Times count from when the leader had read the whole
+request. An append is one batch of records. With -o json every append is listed.
 
-  checked    the records are valid, and it is their turn
-  appended   they are in the leader's log; they wait for that while earlier ones are fsynced
-  sent       the first other voter has been sent them
+  checked    the records are validated, and the event loop has picked them up
+  appended   they are in the leader's log, after waiting for the previous fsync
+  sent       they were sent to the first follower
   fsynced    they are on the leader's disk
   committed  a majority has them on disk, which can be before the leader has
-  answered   the answer is on its way
+  answered   the response is being sent
 
-If "fsynced" is late, the leader's disk is slow. If only "committed" is, the network or the other voters' disks are.
-If "checked" or only "answered" is, the leader lacks processor time.`,
+If "fsynced" is late, the leader's disk is slow. If only "committed" is late, the network or the followers' disks are slow.
+If "checked" or only "answered" is late, the leader is short of CPU.`,
 		Example: `  quorum trace --bootstrap-controller 127.0.0.1:9093`,
 		Args:    cobra.NoArgs,
 	}
 	r := e.remoteFlags(cmd, "bootstrap-controller", "CONTROLLER addresses of one or more members: HOST:PORT,…")
-	cmd.Flags().StringVar(&health, "health", "", "HEALTH address of the leader; then no other address and no certificate is needed")
+	cmd.Flags().StringVar(&health, "health", "", "HEALTH address of the leader; with it, no other address or certificate is needed")
 	o := outputFlag(cmd)
 	check := cmd.PreRunE
 	cmd.PreRunE = func(cmd *cobra.Command, args []string) error {
@@ -94,7 +94,7 @@ const traceBar = 30
 
 func showTrace(w io.Writer, t *status.Trace) error {
 	if len(t.Appends) == 0 {
-		_, err := fmt.Fprintf(w, "node %d has acknowledged no append yet. Only a leader has a trace, and it begins a new one when it is elected.\n", t.NodeID)
+		_, err := fmt.Fprintf(w, "node %d has acknowledged no append yet. Only a leader has a trace, and it starts a new one when it is elected.\n", t.NodeID)
 		return err
 	}
 	within := func(percent int, of func(status.TracedAppend) status.Duration) status.Duration {

@@ -17,17 +17,17 @@ func newRandomUUID(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "random-uuid",
 		Short: "Print a new id for a quorum or a directory",
-		Long: `Print a new id for a quorum or a directory, as kafka-storage random-uuid does. It is never one that Kafka reserves, and it
-never begins with a dash.
+		Long: `Print a new id for a quorum or a directory, as kafka-storage random-uuid does. The id is never one that Kafka reserves, and
+never starts with a dash.
 
-Give each quorum a cluster id of its own. Members of two quorums with one id can take each other for their own.`,
+Give each quorum its own cluster id. Members of two quorums with the same id can mistake each other for peers.`,
 		Example: `  quorum random-uuid
   CLUSTER_ID=$(quorum random-uuid)`,
 		Args: cobra.NoArgs,
 	}
 	o := outputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		id, err := storage.NewDirectoryID(nil) // Kafka makes both kinds alike, and reserves no id of version 4
+		id, err := storage.NewDirectoryID(nil) // Kafka generates both kinds of id the same way, and reserves no UUID of version 4
 		if err != nil {
 			return err
 		}

@@ -19,16 +19,16 @@ import (
 func newVerify(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "verify DIR",
-		Short: "Check that a member's directory is whole",
-		Long: `Check that a member's directory (log.dirs) is whole: each file by itself, and that all of them agree. It reads our
-directories and those of Apache Kafka's controllers.
+		Short: "Check the integrity of a member's directory",
+		Long: `Check the integrity of a member's directory (log.dirs): each file, and the consistency between them. It also reads the
+directories of Apache Kafka's controllers.
 
-Damage is named with file, position and offset, and with what helps; the exit code is 1 then. A warning is unusual but
-no damage. Notes are what a crash or a running member leaves behind: a torn tail, which lies behind all that is known to be
-committed and which the next start cuts off, is one of them.
+Damage is reported with file, position, offset and a remedy, and the exit code is 1. A warning is something unusual that is not
+damage. A note is something that a crash or a running member normally leaves behind, such as a torn write after the last
+committed record, which the next start truncates.
 
-Nothing is locked or changed, and a member may run on the directory. Not everything can be told: Kafka's quorum-state
-and meta.properties have no checksum, so a value in them may have turned into another one that is as good.`,
+It locks and changes nothing, so the member may be running. It cannot detect everything: Kafka's quorum-state and
+meta.properties have no checksum, so a value in them may have changed to another valid one.`,
 		Example: `  quorum verify /var/lib/quorum
   quorum verify -o json /var/lib/quorum | jq '.findings[]'`,
 		Args: oneArg("DIR"),

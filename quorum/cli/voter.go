@@ -18,7 +18,7 @@ import (
 func newVoter(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "voter add|remove",
-		Short: "Change who votes",
+		Short: "Add or remove a voter",
 		Example: `  quorum voter add --node-id 3 --bootstrap-controller 127.0.0.1:9093
   quorum voter remove --node-id 0 --bootstrap-controller 127.0.0.1:9093`,
 		Args: cobra.NoArgs,
@@ -29,10 +29,10 @@ func newVoter(e *Env) *cobra.Command {
 }
 
 const voterOutcomes = `
-The command ends when the change is committed; until then it tries again within --timeout. Exit code 1 says that nothing
-was changed, 3 that the time was up, or the command interrupted, before that was known: look with quorum describe status.`
+The command retries until the change is committed, or until --timeout. Exit code 1 means that nothing was changed. Exit code 3
+means that the outcome was unknown at the timeout or interrupt: check with quorum describe status.`
 
-// voterFlags are those of both commands.
+// voterFlags are the flags that add and remove share.
 type voterFlags struct {
 	remote    *remote
 	out       *output
@@ -71,9 +71,9 @@ func newVoterAdd(e *Env) *cobra.Command {
 	var endpoints []string
 	cmd := &cobra.Command{
 		Use:   "add",
-		Short: "Make a voter of an observer",
-		Long: `Make a voter of a member that runs as an observer (quorum format --no-initial-controllers, quorum run). It becomes one
-once it is caught up. What is not told of it is asked of the quorum.
+		Short: "Promote an observer to a voter",
+		Long: `Promote a running observer (quorum format --no-initial-controllers, quorum run) to a voter, as soon as it has caught up.
+If you omit the directory id or the endpoints, the command looks them up.
 ` + voterOutcomes,
 		Example: `  quorum voter add --node-id 3 --bootstrap-controller 127.0.0.1:9093
   quorum voter add --config member.properties --bootstrap-controller 127.0.0.1:9093
@@ -82,7 +82,7 @@ once it is caught up. What is not told of it is asked of the quorum.
 	}
 	f := e.voterFlags(cmd)
 	cmd.Flags().StringVarP(&file, "config", "c", "", "the member's properties file, on the machine where its directory is")
-	cmd.Flags().StringSliceVar(&endpoints, "endpoint", nil, "how others reach the member: NAME://HOST:PORT,…, the listener for peers at least")
+	cmd.Flags().StringSliceVar(&endpoints, "endpoint", nil, "the member's listeners, at least the one for peers: NAME://HOST:PORT,…")
 	cmd.MarkFlagsMutuallyExclusive("config", "node-id")
 	cmd.MarkFlagsMutuallyExclusive("config", "directory-id")
 	cmd.MarkFlagsMutuallyExclusive("config", "endpoint")
@@ -124,7 +124,7 @@ func parseEndpoints(list []string) ([]client.Endpoint, error) {
 	return all, nil
 }
 
-// voterOfFile tells of a member what its configuration and its directory do.
+// voterOfFile reads a member's identity and endpoints from its configuration and directory.
 func (e *Env) voterOfFile(file string) (v client.Voter, err error) {
 	cfg, err := e.readConfig(file)
 	if err != nil {
@@ -151,18 +151,18 @@ func newVoterRemove(e *Env) *cobra.Command {
 	var force bool
 	cmd := &cobra.Command{
 		Use:   "remove",
-		Short: "Make an observer of a voter",
-		Long: `Make an observer of a voter, running or not. The leader may be removed, too: it resigns once that is committed.
+		Short: "Demote a voter to an observer",
+		Long: `Demote a voter to an observer, whether it is running or not. You can remove the leader: it resigns once that is committed.
 
-It is refused if the voters that would stay and are up to date are no majority of those that would stay: then the quorum
-would be without a leader. --force does it all the same.
+The command fails unless a majority of the remaining voters is in sync, because the quorum would lose its leader. --force
+skips this check.
 ` + voterOutcomes,
 		Example: `  quorum voter remove --node-id 0 --bootstrap-controller 127.0.0.1:9093
   quorum voter remove --node-id 3 --directory-id 4l9dYQEMTIiR0pzmRNAbvg --bootstrap-controller q-0:9093`,
 		Args: cobra.NoArgs,
 	}
 	f := e.voterFlags(cmd)
-	cmd.Flags().BoolVar(&force, "force", false, "remove it even if the quorum would be without a leader then")
+	cmd.Flags().BoolVar(&force, "force", false, "remove it even if the quorum would lose its leader")
 	var voter client.Voter
 	checkFirst(cmd, func() (err error) {
 		voter, err = f.voter()
@@ -176,7 +176,7 @@ would be without a leader. --force does it all the same.
 	return cmd
 }
 
-// progressInterval is how often progress is printed at most.
+// progressInterval is the minimum time between progress lines.
 const progressInterval = time.Second
 
 func (e *Env) changeVoters(ctx context.Context, f *voterFlags, is string, change func(context.Context, *client.Client, []string, func(string)) (*client.Changed, error)) error {
@@ -202,7 +202,7 @@ func (e *Env) changeVoters(ctx context.Context, f *voterFlags, is string, change
 	case !did.Changed:
 		when = "already"
 	case did.AnswerLost:
-		when = "now, by an attempt whose answer was lost"
+		when = "now, by an attempt whose response was lost"
 	}
 	voters := make([]string, len(did.Voters))
 	for i, v := range did.Voters {

@@ -111,7 +111,7 @@ func TestVoterChangeWhoseAnswerIsLost(t *testing.T) {
 		code = Run(t.Context(), env)
 		return code, once.Load(), out.String(), errs.String()
 	}
-	const says = ", by an attempt whose answer was lost; voters: "
+	const says = ", by an attempt whose response was lost; voters: "
 	code, lost, stdout, stderr := run(wire.AddRaftVoter, "add", "--node-id", "1000")
 	if code != 0 || !lost || !strings.Contains(stdout, " is a voter now"+says+"0, 1, 2, 1000\n") {
 		t.Errorf("add: code %d, lost %v, %s%s", code, lost, stdout, stderr)
@@ -152,8 +152,8 @@ func (c *deafConn) Read(p []byte) (int, error) {
 func TestStatusTellsOfALostDisk(t *testing.T) {
 	const (
 		lost   = "Node 2 votes with directory B and runs with directory C: its disk was lost, or is not mounted.\n"
-		doubt  = "Just after an election it may only be late: look again in a few seconds.\n"
-		wayOut = `To let it vote with what it has:
+		doubt  = "Just after an election it may only be late: check again in a few seconds.\n"
+		wayOut = `To let it vote with its current directory:
   quorum voter remove --node-id 2 --directory-id B
   quorum voter add --node-id 2
 `

@@ -8,8 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// Look asks several members at once for their own view, by their HEALTH addresses. The answers are in the order of the
-// addresses; nil stands for a member that did not answer in time.
+// Look fetches the status of several members concurrently, by their HEALTH addresses. The results are
+// in the order of the addresses, and nil for a member that did not respond in time.
 func (c *Client) Look(ctx context.Context, addresses []string) []*status.Member {
 	views := make([]*status.Member, len(addresses))
 	var wg sync.WaitGroup
@@ -24,17 +24,20 @@ func (c *Client) Look(ctx context.Context, addresses []string) []*status.Member 
 	return views
 }
 
-// Agreement is what a majority of the voters confirms.
+// Agreement is a leader and epoch that a majority of the voters confirms.
 type Agreement struct {
-	Leader int32 // -1: nothing is confirmed
+	Leader int32 // -1: no leader is confirmed
 	Epoch  int32
-	By     []int32 // voters that say so, the leader included, sorted
+	By     []int32 // the voters that confirm it, including the leader; sorted
 	Voters int     // size of the leader's voter set
 }
 
-// Agree says who leads, if one member holds itself for the leader of an epoch, has committed something in it, and a
-// majority of its voters, itself included, names it in the same epoch. A leader that was cut off cannot be confirmed:
-// the majority is in a newer epoch.
+// Agree determines the leader from the results of Look. It is for monitoring tools that can reach only
+// the HEALTH listeners, which need no credentials; with access to CONTROLLER, use DescribeQuorum.
+//
+// A leader is confirmed if it has committed a record in its epoch, and a majority of its voters,
+// including itself, reports it as the leader of that epoch. A partitioned leader is not confirmed,
+// because the majority has moved to a newer epoch.
 func Agree(views []*status.Member) Agreement {
 	none := Agreement{Leader: -1, Epoch: -1}
 	var leader *status.Member
@@ -52,7 +55,7 @@ func Agree(views []*status.Member) Agreement {
 			continue
 		}
 		if m.Epoch > leader.Epoch {
-			return none // it has been replaced, or is about to be
+			return none // the leader has been replaced, or is about to be
 		}
 		if m.Leader != nil && m.Leader.NodeID == leader.NodeID && m.Leader.Epoch == leader.Epoch {
 			a.By = append(a.By, m.NodeID)
@@ -65,7 +68,7 @@ func Agree(views []*status.Member) Agreement {
 	return a
 }
 
-// votes reports whether m is in the leader's voter set, under its present directory.
+// votes reports whether m is in the leader's voter set with its current directory id.
 func votes(leader, m *status.Member) bool {
 	return slices.ContainsFunc(leader.Voters, func(v status.Replica) bool {
 		return v.NodeID == m.NodeID && (v.DirectoryID == "" || v.DirectoryID == m.DirectoryID)

@@ -6,21 +6,21 @@ import (
 	"sync"
 )
 
-// barrier lets a large record wait for all appends that began before it. Those that begin meanwhile do not count: there may
-// always be some.
+// barrier lets a large record wait for all appends that started before it. Later appends do not count,
+// or it could wait for ever.
 type barrier struct {
 	mu   sync.Mutex
-	open []*generation // with appends that have not ended; the last may take more
+	open []*generation // generations with unfinished appends; only the last can take more
 }
 
-// generation is the appends between two large records.
+// generation is the group of appends between two large records.
 type generation struct {
-	open   int           // that have not ended
-	sealed bool          // a large record has come: no more belong to it
-	done   chan struct{} // closed once it is over and none is open
+	open   int           // unfinished appends
+	sealed bool          // a large record has arrived, so new appends join the next generation
+	done   chan struct{} // closed when it is sealed and all its appends have finished
 }
 
-// begin notes an append.
+// begin registers an append.
 func (b *barrier) begin() *generation {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -32,7 +32,7 @@ func (b *barrier) begin() *generation {
 	return g
 }
 
-// end notes that an append of that turn has ended.
+// end records that an append of that generation has finished.
 func (b *barrier) end(g *generation) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -40,7 +40,8 @@ func (b *barrier) end(g *generation) {
 	b.releaseIfDone(g)
 }
 
-// releaseIfDone lets those go who wait for a turn, if nothing of it is open any more. Call with mu held.
+// releaseIfDone wakes the waiters of a sealed generation whose appends have all finished. Call it with
+// mu held.
 func (b *barrier) releaseIfDone(g *generation) {
 	if g.sealed && g.open == 0 {
 		close(g.done)
@@ -48,7 +49,7 @@ func (b *barrier) releaseIfDone(g *generation) {
 	}
 }
 
-// wait waits until all appends have ended that began before.
+// wait blocks until all appends that started before it have finished.
 func (b *barrier) wait(ctx context.Context) error {
 	b.mu.Lock()
 	if n := len(b.open); n > 0 && !b.open[n-1].sealed {

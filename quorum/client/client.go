@@ -20,12 +20,12 @@ import (
 // DialFunc connects to an address, as net.Dialer.DialContext does.
 type DialFunc = transport.DialFunc
 
-// Client reaches members. The zero value is ready.
+// Client holds the settings for connecting to a quorum. The zero value is ready to use.
 type Client struct {
 	Dial    DialFunc      // nil: a net.Dialer
 	Timeout time.Duration // for one attempt at one member; 0: 3 s
 	Topic   string        // empty: __cluster_metadata
-	// Security is for quorums whose listeners speak TLS. nil: all is plain.
+	// Security is for quorums whose listeners use TLS. nil: plaintext.
 	Security *Security
 }
 
@@ -65,7 +65,7 @@ type conn struct {
 	next     int32
 }
 
-// withConn connects to a member and calls f; both have to be done within the limit.
+// withConn connects to a member and calls f. The limit covers both.
 func (c *Client) withConn(ctx context.Context, limit time.Duration, address string, f func(*conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -96,13 +96,14 @@ func (c *Client) withConn(ctx context.Context, limit time.Duration, address stri
 
 var errSilent = errors.New("does not answer in time")
 
-// withAddress names the member once: errors of package net name the address too, in many words.
+// withAddress prefixes an error with the member's address. It strips the copy of the address that
+// package net adds.
 func withAddress(address string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if strings.Contains(err.Error(), "tls: certificate required") { // a word of the other side, which has no type
-		return fmt.Errorf("%s: it wants the certificate of a user with the role admin, as in admin.properties", address)
+	if strings.Contains(err.Error(), "tls: certificate required") { // a TLS alert from the peer, which has no error type
+		return fmt.Errorf("%s: it requires the certificate of a user with the role admin, as in admin.properties", address)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
 		return fmt.Errorf("%s: %w", address, op.Err)
@@ -110,7 +111,7 @@ func withAddress(address string, err error) error {
 	return fmt.Errorf("%s: %w", address, describeEOF(err))
 }
 
-// describeEOF says what an EOF is to people.
+// describeEOF replaces an EOF with a readable error.
 func describeEOF(err error) error {
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		return errClosed
@@ -120,7 +121,8 @@ func describeEOF(err error) error {
 
 var errClosed = errors.New("the connection was closed")
 
-// request sends req in the newest version both sides speak, not below lowest, and reads the answer into resp.
+// request sends req in the newest version that both sides support, at least lowest, and reads the
+// response into resp.
 func (k *conn) request(req kmsg.Request, lowest int16, resp kmsg.Response) error {
 	version, ok := k.versions.Pick(req.Key(), lowest, req.MaxVersion())
 	if !ok {
@@ -152,7 +154,7 @@ func (k *conn) request(req kmsg.Request, lowest int16, resp kmsg.Response) error
 	return nil
 }
 
-// skipTags steps over the tagged fields of a response header. Nobody sends any.
+// skipTags skips the tagged fields of a response header. Neither Kafka nor our members send any.
 func skipTags(body []byte) ([]byte, error) {
 	if len(body) == 0 || body[0] != 0 {
 		return nil, errors.New("tagged fields in its header")
@@ -160,7 +162,7 @@ func skipTags(body []byte) ([]byte, error) {
 	return body[1:], nil
 }
 
-// Error is an error code that a member answered with.
+// Error is a Kafka error code that a member returned.
 type Error struct {
 	Code    raft.ErrorCode
 	Message string
@@ -185,7 +187,7 @@ func check(code int16, message *string) error {
 	return e
 }
 
-// attempts collects why each member could not help, to say so once at the end.
+// attempts collects the distinct errors of several members, to report them together.
 type attempts []string
 
 func (a *attempts) add(err error) {
@@ -201,7 +203,7 @@ func (a attempts) error(what string) error {
 	return fmt.Errorf("%s: %s", what, strings.Join(a, "; "))
 }
 
-// pause waits before the next round; false: the context has ended.
+// pause waits for d. It returns false if the context ends first.
 func pause(ctx context.Context, d time.Duration) bool {
 	t := time.NewTimer(d)
 	defer t.Stop()

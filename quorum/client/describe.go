@@ -14,7 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Quorum is what the leader knows of its quorum (DescribeQuorum).
+// Quorum is the leader's description of its quorum (DescribeQuorum).
 type Quorum struct {
 	ClusterID            string    `json:"clusterId"`
 	LeaderID             int32     `json:"leaderId"`
@@ -26,7 +26,8 @@ type Quorum struct {
 	Observers            []Replica `json:"observers"`
 }
 
-// Replica is one line of a Quorum. Times are milliseconds since 1970 by the leader's clock, -1 if it never happened.
+// Replica is one member in a Quorum. Times are milliseconds since 1970 on the leader's clock, or -1
+// for never.
 type Replica struct {
 	NodeID                int32      `json:"nodeId"`
 	DirectoryID           string     `json:"directoryId"` // 22 zeros of base64url: none
@@ -50,7 +51,7 @@ func (e Endpoint) String() string { return e.Name + "://" + e.Address() }
 // Address is HOST:PORT.
 func (e Endpoint) Address() string { return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port))) }
 
-// Leader returns the leader's own line.
+// Leader returns the leader's own entry.
 func (q *Quorum) Leader() (Replica, bool) {
 	for _, list := range [][]Replica{q.Voters, q.Observers} {
 		for _, r := range list {
@@ -62,7 +63,7 @@ func (q *Quorum) Leader() (Replica, bool) {
 	return Replica{}, false
 }
 
-// Endpoint returns the address of a voter's listener, if the quorum tells it.
+// Endpoint returns the address of a voter's listener, if the voter publishes it.
 func (q *Quorum) Endpoint(node int32, listener string) (Endpoint, bool) {
 	for _, r := range q.Voters {
 		if r.NodeID != node {
@@ -77,8 +78,9 @@ func (q *Quorum) Endpoint(node int32, listener string) (Endpoint, bool) {
 	return Endpoint{}, false
 }
 
-// DescribeQuorum finds the leader by way of any of the bootstrap servers (addresses of CONTROLLER listeners) and asks
-// it. While there is none, it goes on trying until the context ends; if no server can help at all, it says at once why.
+// DescribeQuorum finds the leader through any of the bootstrap servers (addresses of CONTROLLER
+// listeners) and returns its description of the quorum. During an election it retries until the
+// context ends. If no server is reachable, it fails at once.
 func (c *Client) DescribeQuorum(ctx context.Context, bootstrap []string) (*Quorum, error) {
 	v, err := c.view(ctx, bootstrap)
 	if err != nil {
@@ -87,7 +89,7 @@ func (c *Client) DescribeQuorum(ctx context.Context, bootstrap []string) (*Quoru
 	return v.Quorum, nil
 }
 
-// view is a quorum as its leader describes it, and how the members are reached.
+// view is the leader's description of a quorum, with the members' addresses.
 type view struct {
 	*Quorum
 	leader string           // the leader's CONTROLLER address
@@ -96,7 +98,7 @@ type view struct {
 
 func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	var why error
-	// A member that is silent is left for the next one after a second. If none helps, they get more time.
+	// Move on to the next member after one second without a response. Each round doubles that timeout.
 	for limit := min(firstResponseTimeout, c.timeout()); ; limit = min(2*limit, c.timeout()) {
 		var failed attempts
 		again := false
@@ -108,7 +110,7 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 			failed.add(err)
 			again = again || soon || errors.Is(err, errSilent) && limit < c.timeout()
 		}
-		if why == nil || !expired(ctx) { // a round that the end of the time cut short says less than the one before
+		if why == nil || !expired(ctx) { // prefer the previous round's error to that of a round that the context cut short
 			why = failed.error("no leader was found")
 		}
 		if !again || !pause(ctx, retryAfter) {
@@ -117,8 +119,8 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	}
 }
 
-// viewBy asks one member who leads, and then that one. soon tells that an error is one of an election that is under way,
-// and may pass by itself.
+// viewBy asks one member for the leader's address, and then queries the leader. soon reports that the
+// error comes from an election in progress, so a retry may succeed.
 func (c *Client) viewBy(ctx context.Context, limit time.Duration, address string) (v *view, soon bool, err error) {
 	v = &view{nodes: map[int32]string{}}
 	var clusterID string
@@ -162,7 +164,7 @@ func (k *conn) describeCluster() (*kmsg.DescribeClusterResponse, error) {
 		return nil, err
 	}
 	if raft.ErrorCode(resp.ErrorCode) == wire.MismatchedEndpointType {
-		return nil, errors.New("is for clients: want the CONTROLLER address of a member")
+		return nil, errors.New("is a CLIENT listener: use the CONTROLLER address of a member")
 	}
 	return resp, check(resp.ErrorCode, resp.ErrorMessage)
 }

@@ -15,10 +15,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// maxBody bounds what a member may answer.
+// maxBody limits the size of a response.
 const maxBody = 4 << 20
 
-// Status asks one member for its own view: GET /v1/status on HEALTH. Address is HOST:PORT or a URL.
+// Status returns one member's own view: GET /v1/status on HEALTH. Address is HOST:PORT or a URL.
 func (c *Client) Status(ctx context.Context, address string) (*status.Member, error) {
 	var m status.Member
 	if err := c.call(ctx, http.MethodGet, address, status.MemberPath, nil, &m, false); err != nil {
@@ -27,7 +27,8 @@ func (c *Client) Status(ctx context.Context, address string) (*status.Member, er
 	return &m, nil
 }
 
-// Trace asks a leader where its last appends spent their time: GET /v1/trace on HEALTH. Address is HOST:PORT or a URL.
+// Trace returns the latency breakdown of a leader's recent appends: GET /v1/trace on HEALTH. Address
+// is HOST:PORT or a URL.
 func (c *Client) Trace(ctx context.Context, address string) (*status.Trace, error) {
 	var t status.Trace
 	if err := c.call(ctx, http.MethodGet, address, status.TracePath, nil, &t, false); err != nil {
@@ -36,8 +37,9 @@ func (c *Client) Trace(ctx context.Context, address string) (*status.Trace, erro
 	return &t, nil
 }
 
-// Handoff asks the member at an ADMIN address to hand leadership over. If it does not lead, the leader that it names
-// is asked instead, unless here is set: then that answer is a *status.Problem like any other refusal.
+// Handoff asks the member at an ADMIN address to hand off leadership. If that member is not the
+// leader, Handoff follows its redirect, unless here is set: then the redirect is returned as a
+// *status.Problem, like any other rejection.
 func (c *Client) Handoff(ctx context.Context, address string, request status.HandoffRequest, here bool) (*status.HandoffAccepted, error) {
 	var accepted status.HandoffAccepted
 	if err := c.call(ctx, http.MethodPost, address, status.HandoffPath, request, &accepted, !here); err != nil {
@@ -46,19 +48,21 @@ func (c *Client) Handoff(ctx context.Context, address string, request status.Han
 	return &accepted, nil
 }
 
-// ChangeVoters asks the leader at this ADMIN address for one change of the voter set, and returns once it is committed. A
-// *status.Problem is its refusal; after any other error the change may be made yet.
+// ChangeVoters asks the leader at this ADMIN address for one change of the voter set, and returns once
+// it is committed. A *status.Problem means that the leader rejected it. After any other error the
+// change may still take effect.
 func (c *Client) ChangeVoters(ctx context.Context, address string, request status.VotersRequest) error {
 	return c.call(ctx, http.MethodPost, address, status.VotersPath, request, &status.VotersChanged{}, false)
 }
 
-// graceForGap is how long AwaitHandoff waits for the old leader's figure once it knows how a handoff ended: the old
-// leader measures the whole gap, the successor only its part of it.
+// graceForGap is how long AwaitHandoff waits for the old leader's measurement after a handoff has
+// ended. The old leader measures the whole write gap, the successor only a part of it.
 const graceForGap = 500 * time.Millisecond
 
-// AwaitHandoff polls until an accepted handoff has ended, by the word of any of the members at these HEALTH addresses:
-// the old leader and those who may succeed it. seen, if not nil, is told of each new phase. The error says that the
-// context ended first; the result is then the last that was seen, if any.
+// AwaitHandoff polls the members at these HEALTH addresses (the old leader and its possible
+// successors) until one reports that the accepted handoff has ended. seen, if not nil, is called for
+// each new phase. If the context ends first, AwaitHandoff returns an error and the last state that it
+// saw, if any.
 func (c *Client) AwaitHandoff(ctx context.Context, accepted *status.HandoffAccepted, health []string, seen func(status.Handoff)) (*status.Handoff, error) {
 	var last *status.Handoff
 	var ended time.Time
@@ -93,7 +97,8 @@ func (c *Client) AwaitHandoff(ctx context.Context, accepted *status.HandoffAccep
 
 const oldLeader = "old-leader"
 
-// progress orders what members tell of one handoff: later phases, then better measured gaps.
+// progress ranks the members' reports of one handoff: by phase, then by the quality of the gap's
+// measurement.
 func progress(h status.Handoff) int {
 	n := 4 * slices.Index([]string{status.Converging, status.Pausing, status.Resigned, status.Succeeded, status.Aborted, status.Failed}, h.Phase)
 	if h.WriteGap > 0 {
@@ -105,7 +110,8 @@ func progress(h status.Handoff) int {
 	return n
 }
 
-// sameHandoff recognizes a handoff: the old leader knows its id, the successor only from where and in which epoch.
+// sameHandoff reports whether h is the accepted handoff. The old leader knows its id; the successor
+// knows only the old leader and its epoch.
 func sameHandoff(h *status.Handoff, a *status.HandoffAccepted) bool {
 	return h.ID == a.ID && a.ID != "" || h.ID == "" && h.From == a.From && h.FromEpoch == a.Epoch
 }
@@ -139,8 +145,9 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 		req.Header.Set("Content-Type", "application/json")
 	}
 	h := http.Client{
-		// One connection a question: members come and go with their addresses. The context that net/http dials with outlives
-		// the request, and a handshake with a member that hangs would never end.
+		// Use one connection per request, because members change their addresses. Dial with the request's
+		// context: the one that net/http passes outlives the request, so a TLS handshake with a frozen member
+		// would never end.
 		Transport: &http.Transport{
 			DialContext:       func(_ context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
 			DialTLSContext:    func(_ context.Context, _, address string) (net.Conn, error) { return c.connect(ctx, address) },

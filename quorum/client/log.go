@@ -29,18 +29,18 @@ type Record struct {
 	Headers   []Header
 }
 
-// Header is a name and a value that travel with a record. The log gives them no meaning.
+// Header is a name and a value attached to a record.
 type Header struct {
 	Key   string
 	Value []byte
 }
 
-// MaxRecordBytes is what a record may take with its key, value, headers and some bytes that say how long they are: the most
-// that any quorum's message.max.bytes allows.
+// MaxRecordBytes is the largest size of a record, including key, value, headers and their length
+// prefixes. No quorum's message.max.bytes allows more.
 const MaxRecordBytes = 8 << 20
 
-// Log appends to and reads the log through CLIENT listeners, as any Kafka client does. Its methods may be called at the same
-// time, but for those that read: one after the other. Close it.
+// Log appends to and reads the log through CLIENT listeners, like any Kafka client. Its methods are
+// safe for concurrent use, except that only one read may run at a time. Call Close when done.
 type Log struct {
 	kafka   *kgo.Client
 	large   *largeRecords
@@ -58,19 +58,21 @@ type servers struct {
 	addresses []string
 }
 
-// wantTLS reports whether one of them does.
+// wantTLS reports whether one of the servers requires TLS.
 func (s *servers) wantTLS(ctx context.Context) bool {
 	return slices.ContainsFunc(s.addresses, func(address string) bool { return s.client.wantsTLS(ctx, address) })
 }
 
-// largeRecords is the client for records that fit no batch of the other. It is made for the first of them.
+// largeRecords is a second Kafka client, for records that exceed the batch size of the first. It is
+// created on first use.
 type largeRecords struct {
 	options []kgo.Opt
 	mu      sync.Mutex
 	kafka   *kgo.Client
 }
 
-// OpenLog prepares a Log; nothing is dialed yet. from is where Read begins: an offset, FromEarliest or FromLatest.
+// OpenLog returns a Log without connecting yet. from is where Read starts: an offset, FromEarliest or
+// FromLatest.
 func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 	l := &Log{topic: c.topic(), from: from, monitor: &monitor{}, barrier: &barrier{}, servers: &servers{c, bootstrap}}
 	options := []kgo.Opt{
@@ -83,14 +85,15 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.MaxBufferedBytes(16 << 20),
 		kgo.ProducerBatchMaxBytes(sharedBatch),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-		kgo.AllowIdempotentProduceCancellation(), // an append ends with its context, whether it may have been made or not
-		kgo.RequestRetries(math.MaxInt),          // an election takes longer than 20 of them; the caller's context ends it
-		// A member that is frozen or gone does not answer. By then the others have a new leader.
+		kgo.AllowIdempotentProduceCancellation(), // an append ends with its context, even if its outcome is unknown
+		kgo.RequestRetries(math.MaxInt),          // an election outlasts the default of 20; the caller's context is the limit
+		// A frozen or dead member does not respond. After this timeout the other members have elected a new
+		// leader.
 		kgo.ProduceRequestTimeout(3 * time.Second),
 		kgo.RequestTimeoutOverhead(3 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond),  // look for a new leader at once, not only after 2.5 s
 		kgo.ConsumeResetOffset(kgo.NoResetOffset()), // an offset that does not exist is an error, not another offset
-		// Control records are not shown, but without them nobody could tell that the end was reached.
+		// Control records are not returned, but the reader needs them to see that it has reached the end.
 		kgo.KeepControlRecords(),
 		kgo.Dialer(l.monitor.watch(func(ctx context.Context, _, host string) (net.Conn, error) { return c.connect(ctx, host) })),
 	}
@@ -103,8 +106,8 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 	return l, nil
 }
 
-// Trouble is what a member answered last, or why it could not be reached, when nothing gets on. The Kafka client tries again
-// for as long as it may and then only tells that the time is up.
+// Trouble returns the last error from a member, or the last connection failure. It explains a timeout:
+// the Kafka client retries until the context ends, and then reports only that.
 func (l *Log) Trouble() error { return l.monitor.lastError() }
 
 // Where Read begins.
@@ -124,14 +127,14 @@ func offset(from int64) kgo.Offset {
 	}
 }
 
-// Close ends all connections.
+// Close closes all connections.
 func (l *Log) Close() {
 	l.kafka.Close()
 	l.large.close()
 }
 
-// Ping finds out whether any bootstrap server answers, so that a wrong address is told at once rather than after all
-// retries. A server that is silent is asked again until the context ends, after the others.
+// Ping checks that a bootstrap server responds, so that a wrong address is reported at once instead of
+// after all retries. A server that times out is retried after the others, until the context ends.
 func (l *Log) Ping(ctx context.Context) error {
 	for {
 		err := l.kafka.Ping(ctx)
@@ -142,25 +145,26 @@ func (l *Log) Ping(ctx context.Context) error {
 			if l.servers.wantTLS(ctx) {
 				return errWantsTLS
 			}
-			return errors.New("the connection was closed: want the CLIENT address of a member")
+			return errors.New("the connection was closed: use the CLIENT address of a member")
 		}
 		if !expired(ctx) && !l.monitor.anySilent() {
 			return simplify(err)
 		}
 		if !pause(ctx, retryAfter) {
-			return errors.New("the time is up: want the CLIENT address of a member")
+			return errors.New("the time is up: use the CLIENT address of a member")
 		}
 	}
 }
 
-// SilenceError is the cause of a context that WithSilence has ended.
+// SilenceError is the cause of a context that WithSilence has canceled.
 type SilenceError struct{ Limit time.Duration }
 
 func (e *SilenceError) Error() string { return fmt.Sprintf("nothing came for %s", e.Limit) }
 
-// WithSilence returns a context for appends and reads that may take as long as they get on. It ends once some of them have
-// waited for the quorum for that long, and neither an answer nor a part of one has come, nor has a part of a request gone. Its
-// cause is then a *SilenceError. Time in which nothing is asked of the quorum does not count.
+// WithSilence returns a context with an idle timeout, for appends and reads that may run as long as
+// they make progress. It is canceled, with a *SilenceError as its cause, when requests have been
+// pending for the limit and no byte of them or of their responses was transferred. Time without
+// pending requests does not count.
 func (l *Log) WithSilence(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	go func() {
@@ -185,14 +189,14 @@ func (l *Log) Append(ctx context.Context, key, value []byte) (int64, error) {
 	return o.offset, o.err
 }
 
-// AppendAsync appends a record and calls done, in order, once it is committed or has failed. It waits while too many
-// are under way.
+// AppendAsync appends a record, and calls done when it is committed or has failed. The calls are in
+// the order of the appends. AppendAsync blocks while too many appends are in flight.
 func (l *Log) AppendAsync(ctx context.Context, key, value []byte, done func(offset int64, err error)) {
 	l.AppendRecord(ctx, Record{Key: key, Value: value}, done)
 }
 
-// AppendRecord is AppendAsync for a record with headers, or with a time of its own; without one it gets the present. Its offset
-// and epoch are what the quorum makes of them.
+// AppendRecord is AppendAsync for a record with headers or its own timestamp. A zero timestamp means
+// now. Offset and Epoch are ignored.
 func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset int64, err error)) {
 	r := &kgo.Record{Key: record.Key, Value: record.Value, Timestamp: record.Timestamp}
 	size := len(r.Key) + len(r.Value)
@@ -206,7 +210,7 @@ func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset 
 		switch {
 		case errors.Is(err, kerr.MessageTooLarge):
 			done(-1, &Error{Code: raft.ErrorCode(kerr.MessageTooLarge.Code), Message: fmt.Sprintf("key, value and headers have %d bytes: "+
-				"with some that say how long they are, a record may take %d, or less where message.max.bytes is lower", size, MaxRecordBytes)})
+				"including length prefixes, a record may take %d, or less where message.max.bytes is lower", size, MaxRecordBytes)})
 		case err != nil:
 			done(-1, simplifyFor(appendingRoles, err))
 		default:
@@ -221,7 +225,7 @@ func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset 
 		})
 		return
 	}
-	// Alone, after all before it and before all after it.
+	// Send it alone, after all earlier appends have ended and before any later one starts.
 	large, err := l.large.client()
 	if err == nil {
 		err = l.barrier.wait(ctx)
@@ -232,11 +236,11 @@ func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset 
 	finished(r, err)
 }
 
-// Records share batches of this size, and larger ones are sent alone. Larger batches would gain nothing: on a slow link each
-// acknowledgement would take longer, and so would the other members to fetch them.
+// Records share batches of up to this size, and larger records are sent alone. Larger batches gain
+// nothing: on a slow network they delay each acknowledgement, and the followers' fetches.
 const (
 	sharedBatch = 512 << 10
-	perRecord   = 128 // more than batch and record take besides
+	perRecord   = 128 // upper bound on the overhead of a batch and a record
 	perHeader   = 10
 )
 
@@ -262,8 +266,8 @@ func (l *largeRecords) close() {
 // Flush waits until all appends have ended.
 func (l *Log) Flush(ctx context.Context) error { return l.kafka.Flush(ctx) }
 
-// End returns the end of what is committed, as the leader knows it now. It waits for an election to end, before which the
-// leader may not be reached, and after which it does not know what is committed before its own first record is.
+// End returns the offset after the last committed record. It waits for an election to finish, and for
+// the new leader to commit its first record: before that, the leader does not know what is committed.
 func (l *Log) End(ctx context.Context) (int64, error) {
 	l.monitor.addPending(1)
 	defer l.monitor.addPending(-1)
@@ -273,7 +277,7 @@ func (l *Log) End(ctx context.Context) (int64, error) {
 		if err == nil {
 			return end, nil
 		}
-		if why == nil || !expired(ctx) { // an attempt that the end of the time cut short says less than the one before
+		if why == nil || !expired(ctx) { // prefer the previous error to that of an attempt that the context cut short
 			why = err
 		}
 		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable || !pause(ctx, retryAfter) {
@@ -305,13 +309,13 @@ func (l *Log) end(ctx context.Context) (int64, error) {
 	return got.Offset, kerr.ErrorForCode(got.ErrorCode)
 }
 
-// ReadOptions say what Records yields. The zero value is all that is committed now.
+// ReadOptions select what Records yields. The zero value selects everything that is committed now.
 type ReadOptions struct {
 	From   int64 // first offset, or FromLatest; 0: from the beginning
 	Follow bool  // wait for new records, until the context ends
 }
 
-// Records yields the records of the log in order. An error is the last that it yields.
+// Records yields the records of the log in order. It stops after an error.
 func (l *Log) Records(ctx context.Context, o ReadOptions) iter.Seq2[Record, error] {
 	return func(yield func(Record, error) bool) {
 		until := int64(-1)
@@ -345,8 +349,9 @@ func (l *Log) Records(ctx context.Context, o ReadOptions) iter.Seq2[Record, erro
 	}
 }
 
-// Read calls f with each record in order, from where OpenLog was told, up to the offset until (exclusive; negative: for
-// ever). f ends it by an error, which is returned. Records does the same for a loop.
+// Read calls f for each record in order, from the offset given to OpenLog up to until (exclusive;
+// negative: no end). If f returns an error, Read stops and returns it. Records is the same as an
+// iterator.
 func (l *Log) Read(ctx context.Context, until int64, f func(Record) error) error {
 	return l.read(ctx, l.from, until, f)
 }
@@ -355,7 +360,7 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 	l.kafka.AddConsumePartitions(map[string]map[int32]kgo.Offset{l.topic: {0: offset(from)}})
 	defer l.kafka.RemoveConsumePartitions(map[string][]int32{l.topic: {0}})
 	for {
-		if until >= 0 { // else silence is no failure
+		if until >= 0 { // a reader that follows the log may wait for ever
 			l.monitor.addPending(1)
 		}
 		fetches := l.kafka.PollFetches(ctx)
@@ -372,7 +377,7 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 			if code, ok := errors.AsType[*kerr.Error](e.Err); ok && !code.Retriable {
 				return simplifyFor(readingRoles, e.Err)
 			}
-			// No connection, or an election: it goes on by itself. Whoever does not want to wait ends the context.
+			// A connection failure or an election: franz-go retries until the context ends.
 		}
 		for records := fetches.RecordIter(); !records.Done(); {
 			r := records.Next()
@@ -400,12 +405,13 @@ func recordOf(r *kgo.Record) Record {
 }
 
 const (
-	wantRole       = "want the login of a user with the role "
+	wantRole       = "this requires a user with the role "
 	readingRoles   = "read, append or admin"
 	appendingRoles = "append or admin"
 )
 
-// simplifyFor is plain for a request that only these roles may make. A refusal names them.
+// simplifyFor is simplify for a request that needs one of these roles. An authorization error names
+// them.
 func simplifyFor(roles string, err error) error {
 	for _, denied := range []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed} {
 		if errors.Is(err, denied) {
@@ -415,7 +421,7 @@ func simplifyFor(roles string, err error) error {
 	return simplify(err)
 }
 
-// simplify drops what the Kafka client wraps around an error that says it all.
+// simplify strips the wrapping that the Kafka client adds to an error.
 func simplify(err error) error {
 	if e, ok := errors.AsType[*kerr.Error](err); ok {
 		return &Error{Code: raft.ErrorCode(e.Code), Message: e.Description}

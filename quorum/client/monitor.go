@@ -175,7 +175,7 @@ func (m *monitor) watch(dial DialFunc) DialFunc {
 // Before a first answer it would take io.EOF for a wrong setting, and fail all appends. But a member may just have ended.
 func (m *monitor) retriable(address string, err error) error {
 	if errors.Is(err, io.EOF) && m.served.Load() {
-		return fmt.Errorf("%s has hung up: %w", address, net.ErrClosed)
+		return fmt.Errorf("%s closed the connection: %w", address, net.ErrClosed)
 	}
 	return err
 }
@@ -289,7 +289,7 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 			c.firstTimeout = 0
 		} else if errors.Is(err, io.EOF) {
 			c.monitor.mu.Lock()
-			c.monitor.dialErr = fmt.Errorf("%s hangs up before its first answer: it may have ended, or want TLS", c.address)
+			c.monitor.dialErr = fmt.Errorf("%s closed the connection before its first response: it may have stopped, or require TLS", c.address)
 			c.monitor.mu.Unlock()
 		}
 	}
@@ -397,7 +397,7 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 		}
 	}
 	if c := raft.ErrorCode(code); message == nil && (c == wire.LeaderNotAvailable || c == wire.CoordinatorNotAvailable) {
-		message = new("it reaches no leader")
+		message = new("it cannot reach a leader")
 	}
 	c.monitor.mu.Lock()
 	defer c.monitor.mu.Unlock()

@@ -35,9 +35,9 @@ func TestAppendThatIsNotAnswered(t *testing.T) {
 	}{
 		{"disk full", &wire.ProduceResponse{Error: raft.KafkaStorageError, Message: "its disk is full"}, 0, true, " answers KAFKA_STORAGE_ERROR: its disk is full"},
 		{"no message", &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}, 0, true, " answers NOT_LEADER_OR_FOLLOWER"},
-		{"no leader for a producer id", nil, wire.CoordinatorNotAvailable, true, " answers COORDINATOR_NOT_AVAILABLE: it reaches no leader"},
-		{"no role for a producer id", nil, raft.ClusterAuthorization, true, " answers CLUSTER_AUTHORIZATION_FAILED: want the login of a user with the role append or admin"},
-		{"no leader", nil, 0, false, " answers LEADER_NOT_AVAILABLE: it reaches no leader"},
+		{"no leader for a producer id", nil, wire.CoordinatorNotAvailable, true, " answers COORDINATOR_NOT_AVAILABLE: it cannot reach a leader"},
+		{"no role for a producer id", nil, raft.ClusterAuthorization, true, " answers CLUSTER_AUTHORIZATION_FAILED: this requires a user with the role append or admin"},
+		{"no leader", nil, 0, false, " answers LEADER_NOT_AVAILABLE: it cannot reach a leader"},
 		{"no answer", nil, 0, true, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -179,7 +179,7 @@ func TestAMemberThatHangsUpAtOnceIsTrouble(t *testing.T) {
 	l := &monitor{}
 	l.served.Store(true)
 	_, err := newMonitoredConn(said{Reader: bytes.NewReader(nil)}, l, "q-0:9092", time.Second).Read(make([]byte, 1))
-	if trouble := l.lastError(); !errors.Is(err, net.ErrClosed) || trouble == nil || !strings.Contains(trouble.Error(), "q-0:9092 hangs up") {
+	if trouble := l.lastError(); !errors.Is(err, net.ErrClosed) || trouble == nil || !strings.Contains(trouble.Error(), "q-0:9092 closed the connection") {
 		t.Errorf("read: %v; trouble: %v", err, trouble)
 	}
 }

@@ -12,16 +12,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// Security is how a Client shows who it is, and whom it believes. HEALTH listeners are always asked in plain.
+// Security holds a Client's TLS settings and credentials. HEALTH listeners are always plaintext.
 type Security struct {
-	// TLS is how connections are encrypted. Without a ServerName the host that is dialed must be in the certificate; nil: the
-	// same, by the authorities that the system believes.
+	// TLS configures encryption. Without a ServerName, the certificate must name the host that is dialed.
+	// nil: use the system's CAs.
 	TLS *tls.Config
-	// User logs in with Password on CLIENT listeners, by SCRAM-SHA-512. Empty: nobody logs in, and the certificate in TLS counts.
+	// User and Password authenticate on CLIENT listeners, with SCRAM-SHA-512. If User is empty, the client
+	// certificate in TLS identifies the client.
 	User, Password string
 }
 
-// connect dials, and begins TLS if the client is to.
+// connect dials, and starts TLS if it is configured.
 func (c *Client) connect(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := c.dial(ctx, address)
 	if err != nil || c.Security == nil {
@@ -41,7 +42,7 @@ func (c *Client) connect(ctx context.Context, address string) (net.Conn, error) 
 	return safe, err
 }
 
-// saslOptions are the options of the Kafka client for it.
+// saslOptions returns the Kafka client's options for authentication.
 func (c *Client) saslOptions() []kgo.Opt {
 	if c.Security == nil || c.Security.User == "" {
 		return nil
@@ -49,7 +50,8 @@ func (c *Client) saslOptions() []kgo.Opt {
 	return []kgo.Opt{kgo.SASL(scram.Auth{User: c.Security.User, Pass: c.Security.Password}.AsSha512Mechanism())}
 }
 
-// wantsTLS finds out whether a listener that closed a plain connection speaks TLS. It ends the handshake once it has seen that.
+// wantsTLS checks whether a listener that closed a plaintext connection uses TLS. It aborts the
+// handshake as soon as it knows.
 func (c *Client) wantsTLS(ctx context.Context, address string) (seen bool) {
 	if c.Security != nil {
 		return false
@@ -61,7 +63,7 @@ func (c *Client) wantsTLS(ctx context.Context, address string) (seen bool) {
 	defer conn.Close()
 	_, _, _ = transport.Connect(ctx, conn, &tls.Config{
 		MinVersion:         tls.VersionTLS12,
-		InsecureSkipVerify: true, //nolint:gosec // nothing is said to whoever answers
+		InsecureSkipVerify: true, //nolint:gosec // no data is sent on this connection
 		VerifyConnection: func(tls.ConnectionState) error {
 			seen = true
 			return errors.New("enough")

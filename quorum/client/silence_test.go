@@ -123,7 +123,7 @@ func TestRecordThatIsTooLarge(t *testing.T) {
 	log := must(new(Client).OpenLog([]string{startTaker(t)}, FromEarliest))
 	defer log.Close()
 	_, err := log.Append(t.Context(), []byte("k"), make([]byte, MaxRecordBytes))
-	const want = "MESSAGE_TOO_LARGE: key, value and headers have 8388609 bytes: with some that say how long they are, " +
+	const want = "MESSAGE_TOO_LARGE: key, value and headers have 8388609 bytes: including length prefixes, " +
 		"a record may take 8388608, or less where message.max.bytes is lower"
 	if err == nil || err.Error() != want {
 		t.Errorf("\n got %v\nwant %s", err, want)
@@ -182,7 +182,7 @@ func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
 	defer log.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), firstResponseTimeout+silentBackoff/2)
 	defer cancel()
-	if err := log.Ping(ctx); err == nil || !strings.Contains(err.Error(), "want the CLIENT address") {
+	if err := log.Ping(ctx); err == nil || !strings.Contains(err.Error(), "use the CLIENT address") {
 		t.Errorf("got %v", err)
 	}
 }

@@ -16,11 +16,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Voter names a member that is to be added to the voters or removed from them. What is left out is looked up.
+// Voter identifies a member to add to the voters or remove from them. Omitted fields are looked up in
+// the quorum.
 type Voter struct {
 	NodeID      int32
 	DirectoryID raft.UUID  // zero: as the quorum knows the member
-	Endpoints   []Endpoint // to add: how others reach it, the listener for peers at least; none: as the quorum knows it
+	Endpoints   []Endpoint // for AddVoter: its listeners, at least the one for peers; empty: as the quorum knows them
 	ClusterID   string     // of its directory; empty: not checked
 }
 
@@ -28,24 +29,25 @@ type Voter struct {
 type Changed struct {
 	NodeID      int32     `json:"nodeId"`
 	DirectoryID string    `json:"directoryId"`
-	Changed     bool      `json:"changed"`              // false: it was so before
-	AnswerLost  bool      `json:"answerLost,omitempty"` // it was found changed, after an attempt that had no answer
-	Voters      []Replica `json:"voters"`               // afterwards; empty if nobody could be asked any more
+	Changed     bool      `json:"changed"`              // false: the voters were already as requested
+	AnswerLost  bool      `json:"answerLost,omitempty"` // a request got no response, and the change was then found to be in effect
+	Voters      []Replica `json:"voters"`               // after the change; empty if no leader could be reached
 }
 
-// ErrUnsettled says that the context ended before it was known whether a change of the voters is made. The next look at
-// the quorum tells.
+// ErrUnsettled means that the context ended before the outcome of a voter change was known.
+// DescribeQuorum shows it later.
 var ErrUnsettled = errors.New("it is unknown whether the change was made")
 
-// AddVoter makes a voter of an observer and waits until that is committed. While the member is not caught up, or another
-// change is under way, it tries again until the context ends. tell, if not nil, hears what it waits for.
+// AddVoter promotes an observer to a voter, and waits until that is committed. While the member is
+// catching up, or another change is in progress, it retries until the context ends. tell, if not nil,
+// is called with the reason for each wait.
 func (c *Client) AddVoter(ctx context.Context, bootstrap []string, voter Voter, tell func(string)) (*Changed, error) {
 	w := change{c: c, bootstrap: bootstrap, name: fmt.Sprintf("add voter %d", voter.NodeID), voter: voter, next: addition}
 	return w.run(ctx, tell)
 }
 
-// RemoveVoter makes an observer of a voter, which may be the leader, and waits until that is committed. Unless forced it
-// refuses if those voters that stay and are up to date are not a majority of all that stay.
+// RemoveVoter demotes a voter, which may be the leader, to an observer, and waits until that is
+// committed. Without force it fails unless a majority of the remaining voters is in sync.
 func (c *Client) RemoveVoter(ctx context.Context, bootstrap []string, voter Voter, force bool, tell func(string)) (*Changed, error) {
 	w := change{c: c, bootstrap: bootstrap, name: fmt.Sprintf("remove voter %d", voter.NodeID), voter: voter, next: removal}
 	if !force {
@@ -60,23 +62,23 @@ func (c *Client) RemoveVoter(ctx context.Context, bootstrap []string, voter Vote
 	return w.run(ctx, tell)
 }
 
-// change is a change of the voters on its way.
+// change is a voter change in progress.
 type change struct {
 	c         *Client
 	bootstrap []string
 	name      string
 	voter     Voter
-	// next says what has to be asked of the leader of a view; nothing if its voters are as wanted. It fills in what
-	// voter left out.
+	// next returns the request to send to the leader of a view, or nil if its voters are already as
+	// requested. It fills in the omitted fields of voter.
 	next func(*change, *view) (kmsg.Request, error)
 
-	requestEpoch int32 // epoch of the leader that was asked last; 0: none was
-	responded    bool  // and it has answered
-	uncertain    bool  // what was asked may have been done, or may yet be
-	appended     view  // the first of those in a row that have the voters as wanted
+	requestEpoch int32 // epoch of the leader that got the last request; 0: none was sent
+	responded    bool  // that leader has responded
+	uncertain    bool  // the request may have taken effect, or still may
+	appended     view  // the first of the consecutive views that show the requested voters
 }
 
-// transient is why a change is not made so far, which may pass by itself. All other errors are final.
+// transient is an error that may go away on a retry. All other errors are final.
 //
 //nolint:errname // a reason to wait
 type transient struct{ error }
@@ -85,29 +87,29 @@ func (n transient) Unwrap() error { return n.error }
 
 const (
 	changeRetryInterval = 250 * time.Millisecond
-	// changeTimeout bounds one request: the leader probes the new voter and waits for the commit, with two seconds for
-	// each unless it is configured otherwise.
+	// changeTimeout limits one request. The leader probes the new voter and waits for the commit, by
+	// default for up to two seconds each.
 	changeTimeout = 10 * time.Second
 )
 
 func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 	var told string
-	var why error  // the last request was not granted
-	var last error // what was waited for last
+	var why error  // why the last request failed
+	var last error // the last reason for waiting
 	for {
 		v, request, err := w.inspect(ctx)
 		switch {
 		case err == nil && request == nil:
 			return w.result(v), nil
 		case err != nil && expired(ctx) && (last != nil || w.requestEpoch > 0):
-			return nil, w.failed(ctx, cmp.Or(last, err)) // the end came in the middle of a question, which says nothing
+			return nil, w.failed(ctx, cmp.Or(last, err)) // the context ended during a request, so err is not informative
 		}
 		if err == nil && why == nil {
 			if why = w.send(ctx, v, request); why == nil {
 				return w.confirmed(ctx), nil
 			}
 			if _, wait := errors.AsType[transient](why); wait {
-				continue // with a look at what became of it
+				continue // check whether it took effect
 			}
 			err = why
 		}
@@ -130,13 +132,15 @@ func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 	}
 }
 
-// expired reports whether the time of a context is up, which a dialer with the same deadline may see a moment earlier.
+// expired reports whether a context has ended or its deadline has passed. A dialer with the same
+// deadline may time out just before the context does.
 func expired(ctx context.Context) bool {
 	deadline, ok := ctx.Deadline()
 	return ctx.Err() != nil || ok && time.Until(deadline) <= 0
 }
 
-// inspect says what is left to do. No request and no error: the voters are as wanted, for good.
+// inspect returns the request that remains to be sent. No request and no error mean that the change is
+// committed.
 func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 	v, err := w.c.view(ctx, w.bootstrap)
 	if err != nil && w.requestEpoch > 0 {
@@ -153,7 +157,8 @@ func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 	}
 	request, err := w.next(w, v)
 	if err == nil && request == nil {
-		// A set of voters is in force, and shown, once it is appended. To stay it must be committed.
+		// The leader uses and reports a voter set as soon as it is appended, but only a committed one is
+		// permanent.
 		first := &w.appended
 		if first.Quorum == nil || first.LeaderEpoch != v.LeaderEpoch {
 			*first = *v
@@ -165,14 +170,14 @@ func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 	}
 	w.appended = view{}
 	if v.HighWatermark >= 0 && (v.LeaderEpoch > w.requestEpoch || v.LeaderEpoch == w.requestEpoch && w.responded) {
-		// Had it been appended, this leader would show it or will undo it. One that has committed nothing so far may lose
-		// to a log that has it.
+		// If the change had been appended, this leader would show it or would truncate it. That holds only
+		// once the leader has committed a record: before, it may lose to a log that has the change.
 		w.uncertain = false
 	}
 	return v, request, err
 }
 
-// send sends the request to the leader and reports why it is not granted.
+// send sends the request to the leader, and returns the error, if any.
 func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error {
 	var code int16
 	var message *string
@@ -209,7 +214,7 @@ func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error 
 	if slices.Contains(transientCodes, refusal.Code) {
 		return transient{fmt.Errorf("node %d answers %w", v.LeaderID, refusal)}
 	}
-	if refusal.Message == "" { // Kafka says no more than the code in some cases
+	if refusal.Message == "" { // in some cases Kafka sends only the code
 		switch _, adds := request.(*kmsg.AddRaftVoterRequest); {
 		case refusal.Code == raft.UnsupportedVersion:
 			refusal.Message = "want a quorum with kraft.version 1"
@@ -220,10 +225,11 @@ func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error 
 	return fmt.Errorf("node %d answers %w", v.LeaderID, refusal)
 }
 
-// transientCodes are refusals after which it may be tried again. The last two tell that the voters are others than a moment ago.
+// transientCodes are the errors that are retried. The last two mean that the voter set has just
+// changed.
 var transientCodes = []raft.ErrorCode{raft.RequestTimedOut, raft.NotLeaderOrFollower, raft.NotController, raft.DuplicateVoter, raft.VoterNotFound}
 
-// confirmed is the outcome after the leader's word that the change is committed.
+// confirmed builds the result after the leader has confirmed the commit.
 func (w *change) confirmed(ctx context.Context) *Changed {
 	v, err := w.c.view(ctx, w.bootstrap)
 	if err != nil {
@@ -237,7 +243,7 @@ func (w *change) result(v *view) *Changed {
 	return &Changed{NodeID: w.voter.NodeID, DirectoryID: w.voter.DirectoryID.String(), Changed: asked, AnswerLost: asked && !w.responded, Voters: v.Voters}
 }
 
-// failed is the error when the context has ended.
+// failed builds the error for a context that has ended.
 func (w *change) failed(ctx context.Context, why error) error {
 	end := "time is up"
 	if errors.Is(ctx.Err(), context.Canceled) {
@@ -249,7 +255,7 @@ func (w *change) failed(ctx context.Context, why error) error {
 	return fmt.Errorf("%s: %s: %w; the voters are as they were", w.name, end, why)
 }
 
-// addition is what to ask so that the voters have one more.
+// addition returns the request that adds the voter.
 func addition(w *change, v *view) (kmsg.Request, error) {
 	want := &w.voter
 	observer, err := v.observer(want.NodeID, want.DirectoryID)
@@ -287,7 +293,7 @@ func addition(w *change, v *view) (kmsg.Request, error) {
 	return request, nil
 }
 
-// removal is what to ask so that the voters have one less.
+// removal returns the request that removes the voter.
 func removal(w *change, v *view) (kmsg.Request, error) {
 	want := &w.voter
 	entry, votes := replica(v.Voters, want.NodeID)
@@ -315,14 +321,14 @@ func removal(w *change, v *view) (kmsg.Request, error) {
 	return request, nil
 }
 
-// Members fetch twice a second, or more often, if they are configured as most are.
+// With the default configuration, members fetch at least twice a second.
 const (
-	observesWithin = 2 * time.Second // a newcomer that was silent for longer is waited for
-	silentAfter    = 5 * time.Second // a voter that was not up to date for longer counts as gone
+	observesWithin = 2 * time.Second // AddVoter waits for an observer whose last fetch is older
+	silentAfter    = 5 * time.Second // a voter that has been behind for longer counts as unavailable
 )
 
-// observer finds the observer with that id that fetches now. Members that changed their directory are shown with the old
-// one, too, until the leader forgets it.
+// observer finds the observer with this id that is currently fetching. A member that changed its
+// directory is also listed with the old one, until the leader forgets it.
 func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 	var found []Replica
 	for _, r := range v.Observers {
@@ -332,23 +338,23 @@ func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 	}
 	switch {
 	case len(found) == 0 && directory.IsZero():
-		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader: want it running as an observer", id, v.LeaderID)}
+		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader: start it as an observer", id, v.LeaderID)}
 	case len(found) == 0:
-		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader, with directory %s: want it running as an observer", id, v.LeaderID, directory)}
+		return nil, transient{fmt.Errorf("node %d does not fetch from node %d, the leader, with directory %s: start it as an observer", id, v.LeaderID, directory)}
 	case len(found) > 1:
-		return nil, transient{fmt.Errorf("node %d was just seen with directories %s and %s: want --directory-id, or only one of them running", id, found[0].DirectoryID, found[1].DirectoryID)}
+		return nil, transient{fmt.Errorf("node %d was just seen with directories %s and %s: give --directory-id, or stop one of them", id, found[0].DirectoryID, found[1].DirectoryID)}
 	case found[0].DirectoryID == (raft.UUID{}).String():
 		return nil, fmt.Errorf("node %d has no directory id: want one formatted for kraft.version 1", id)
 	}
 	return &found[0], nil
 }
 
-// endpoint is how a member that is no voter is reached by others, as far as the quorum tells: its listener for peers. It
-// publishes the others itself once it is a voter.
+// endpoint returns the peer listener of an observer, if the quorum knows it. The member publishes its
+// other listeners once it is a voter.
 func (v *view) endpoint(id int32) (Endpoint, error) {
 	host, port, err := net.SplitHostPort(v.nodes[id])
 	if err != nil {
-		return Endpoint{}, transient{fmt.Errorf("the quorum does not tell how node %d is reached: want --endpoint CONTROLLER://HOST:PORT", id)}
+		return Endpoint{}, transient{fmt.Errorf("the address of node %d is not known: give --endpoint CONTROLLER://HOST:PORT", id)}
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
@@ -365,7 +371,8 @@ func (v *view) endpoint(id int32) (Endpoint, error) {
 	return Endpoint{Name: name, Host: host, Port: uint16(n)}, nil
 }
 
-// checkMajority is why the removal of a voter would cost the quorum: those that stay and are up to date are not a majority.
+// checkMajority returns an error if, after removing the voter, the voters in sync would not be a
+// majority.
 func (v *view) checkMajority(id int32) error {
 	var stay, able []Replica
 	for _, r := range v.Voters {
@@ -383,7 +390,8 @@ func (v *view) checkMajority(id int32) error {
 	return nil
 }
 
-// age of an instant on the leader's clock, which shows in the leader's own line.
+// age is the time since an instant on the leader's clock. The leader's own entry shows its current
+// time.
 func (v *view) age(millis int64) time.Duration {
 	leader, ok := v.Leader()
 	if !ok || millis < 0 {

@@ -260,15 +260,15 @@ func TestAddVoterThatIsNotKnownYet(t *testing.T) {
 		edit func(*fakeLeader)
 		says string
 	}{
-		{"nobody", 7, nil, "add voter 7: time is up: node 7 does not fetch from node 0, the leader: want it running as an observer; the voters are as they were"},
-		{"gone", 3, func(l *fakeLeader) { l.state.Observers[0] = silent(3, dirA) }, "add voter 3: time is up: node 3 does not fetch from node 0, the leader: want it running as an observer; the voters are as they were"},
+		{"nobody", 7, nil, "add voter 7: time is up: node 7 does not fetch from node 0, the leader: start it as an observer; the voters are as they were"},
+		{"gone", 3, func(l *fakeLeader) { l.state.Observers[0] = silent(3, dirA) }, "add voter 3: time is up: node 3 does not fetch from node 0, the leader: start it as an observer; the voters are as they were"},
 		{
 			"two directories", 3, func(l *fakeLeader) { l.state.Observers = append(l.state.Observers, fresh(3, dirB)) },
-			"add voter 3: time is up: node 3 was just seen with directories " + dirA.String() + " and " + dirB.String() + ": want --directory-id, or only one of them running; the voters are as they were",
+			"add voter 3: time is up: node 3 was just seen with directories " + dirA.String() + " and " + dirB.String() + ": give --directory-id, or stop one of them; the voters are as they were",
 		},
 		{
 			"nobody knows where", 4, func(l *fakeLeader) { l.state.Observers[0] = fresh(4, dirA) },
-			"add voter 4: time is up: the quorum does not tell how node 4 is reached: want --endpoint CONTROLLER://HOST:PORT; the voters are as they were",
+			"add voter 4: time is up: the address of node 4 is not known: give --endpoint CONTROLLER://HOST:PORT; the voters are as they were",
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -374,8 +374,9 @@ func TestRemoveVoter(t *testing.T) {
 	}
 }
 
-// TestMB04RemovalThatCostsTheQuorum goes over all quorums of up to seven voters of which some are silent.
-func TestMB04RemovalThatCostsTheQuorum(t *testing.T) {
+// TestRemovalThatCostsTheQuorum goes over all quorums of up to seven voters of which some are silent.
+// Covers MB-04 of docs/conformance.md.
+func TestRemovalThatCostsTheQuorum(t *testing.T) {
 	for n := 1; n <= 7; n++ {
 		for down := range 1 << n {
 			if down&1 != 0 {

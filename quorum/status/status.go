@@ -1,9 +1,9 @@
-// Package status is the JSON that a member serves about itself: GET /v1/status on the HEALTH listener, and
-// POST /v1/handoff on the ADMIN listener. The server writes these shapes, quorum/client reads them.
+// Package status defines the JSON of a member's HTTP interface, such as GET /v1/status on the HEALTH listener and
+// POST /v1/handoff on the ADMIN listener. The server writes these types, and quorum/client reads them.
 //
-// Offsets and epochs that are not known are -1, as on Kafka's wire; UUIDs are Kafka's 22 characters of base64url.
+// Unknown offsets and epochs are -1, as in Kafka's protocol. UUIDs are Kafka's 22 characters of base64url.
 //
-// Others may rely on this package: what it exports goes on to work with later releases.
+// This package is a stable API: what it exports keeps working in later releases.
 package status
 
 import (
@@ -19,10 +19,10 @@ const (
 	VotersPath  = "/v1/voters"  // ADMIN, POST
 )
 
-// FeatureVoters in Member.Features says that the member, as a leader, answers VotersPath.
+// FeatureVoters in Member.Features means that the member serves VotersPath when it is the leader.
 const FeatureVoters = "voters"
 
-// Member is the answer of GET /v1/status: one member's own view of itself and of its quorum.
+// Member is the response to GET /v1/status: one member's own view of itself and its quorum.
 type Member struct {
 	NodeID       int32  `json:"nodeID"`
 	DirectoryID  string `json:"directoryID"`
@@ -31,60 +31,62 @@ type Member struct {
 	Revision     string `json:"configRevision"`         // value of config.revision, which the operator sets; empty if unset
 	ObserverOnly bool   `json:"observerOnly,omitempty"` // observer.only: can never become a voter
 
-	Ready  bool   `json:"ready"`            // what /readyz answers
+	Ready  bool   `json:"ready"`            // the result of /readyz
 	Reason string `json:"reason,omitempty"` // one sentence, set if not ready
 
 	Role    string  `json:"role"`    // Unattached, Prospective, Candidate, Leader, Follower or Resigned
-	IsVoter bool    `json:"isVoter"` // by its own log
+	IsVoter bool    `json:"isVoter"` // according to its own log
 	Epoch   int32   `json:"epoch"`
 	Leader  *Leader `json:"leader,omitempty"` // absent while no leader is known
 
 	LogStartOffset  int64     `json:"logStartOffset"`
 	LogEndOffset    int64     `json:"logEndOffset"`
-	LogEndEpoch     int32     `json:"logEndEpoch"`   // of the last record; 0: there is none, or an earlier release does not tell
-	FlushedOffset   int64     `json:"flushedOffset"` // the log is on disk below it
+	LogEndEpoch     int32     `json:"logEndEpoch"`   // epoch of the last record; 0: no record, or a release that does not report it
+	FlushedOffset   int64     `json:"flushedOffset"` // all offsets below it are on disk
 	HighWatermark   int64     `json:"highWatermark"`
 	EpochStart      int64     `json:"epochStartOffset"`    // leader: offset of its first record, else -1
 	EpochCommitted  bool      `json:"epochCommitted"`      // leader: the high watermark has passed epochStartOffset
 	KRaftVersion    int16     `json:"kraftVersion"`        // finalized kraft.version
 	VotersOffset    int64     `json:"votersOffset"`        // offset of the record the voter set came from; -1: bootstrap or static
-	VotersCommitted bool      `json:"votersCommitted"`     // the voter set is below the high watermark: it stays
+	VotersCommitted bool      `json:"votersCommitted"`     // the voter set is below the high watermark, so it cannot be truncated
 	FetchTimeoutMs  int64     `json:"fetchTimeoutMs"`      // controller.quorum.fetch.timeout.ms in force
-	UptimeMs        int64     `json:"uptimeMs"`            // since the process began
-	LeaderContactMs int64     `json:"lastLeaderContactMs"` // age of the last good Fetch answer; leader 0; -1: never
+	UptimeMs        int64     `json:"uptimeMs"`            // since the process started
+	LeaderContactMs int64     `json:"lastLeaderContactMs"` // time since the last successful Fetch response; 0 on the leader; -1: never
 	PendingAppends  int       `json:"pendingAppends"`      // proposals that wait for the high watermark
 	ParkedFetches   int       `json:"parkedFetches"`       // Fetch requests that wait for records
 	Voters          []Replica `json:"voters"`              // sorted by node id; progress is known on the leader only
 	Observers       []Replica `json:"observers"`           // leader only; sorted by node id
 
-	VoterChange *VoterChange `json:"voterChange,omitempty"` // leader: the change of the voter set that is under way
+	VoterChange *VoterChange `json:"voterChange,omitempty"` // leader: the voter change in progress
 	Snapshot    *Snapshot    `json:"snapshot,omitempty"`    // the newest one; absent if there is none
 	Download    *Download    `json:"download,omitempty"`    // the snapshot that is being fetched from the leader
 
-	Features []string `json:"features,omitempty"` // what this release can do and an earlier one could not: FeatureVoters
+	Features []string `json:"features,omitempty"` // capabilities that earlier releases lack, such as FeatureVoters
 
 	Handoff *Handoff `json:"handoff,omitempty"` // the newest one this member took part in
-	Recent  []Event  `json:"recent,omitempty"`  // what this process has seen happen, oldest first; at most 16
+	Recent  []Event  `json:"recent,omitempty"`  // events that this process has observed, oldest first; at most 16
 	Disk    Disk     `json:"disk"`
-	Access  *Access  `json:"access,omitempty"` // absent: it has no certificate, and everything is plain
+	Access  *Access  `json:"access,omitempty"` // absent: the member has no certificate, and all listeners are plaintext
 }
 
-// Access tells of the files by which a member knows who it is and who may do what.
+// Access describes the certificates and users that a member has loaded.
 type Access struct {
-	Step            string    `json:"step"`       // how members speak with each other: plain, both or tls
+	Step            string    `json:"step"`       // what connections between members use: plain, both or tls
 	Generation      string    `json:"generation"` // a hash of the files in use
 	CertificateEnds time.Time `json:"certificateEnds"`
-	// PlainCallers are the addresses that it let in without TLS at the step tls, within a day and since it started; at most 256.
+	// PlainCallers are the addresses that connected without TLS at the step tls, within the last day and
+	// since the process started; at most 256.
 	PlainCallers []string `json:"plainCallers,omitempty"`
 }
 
-// Members is the answer of GET /v1/members: what each voter, and the member that was asked, says of itself.
+// Members is the response to GET /v1/members: the status of each voter, and of the member that
+// received the request.
 type Members struct {
-	NodeID  int32    `json:"nodeID"` // of the member that was asked
+	NodeID  int32    `json:"nodeID"` // of the member that received the request
 	Members []Answer `json:"members"`
 }
 
-// Answer is what one member said, or why it said nothing.
+// Answer is one member's status, or the error from fetching it.
 type Answer struct {
 	NodeID int32   `json:"nodeID"`
 	Status *Member `json:"status,omitempty"`
@@ -98,21 +100,21 @@ const (
 	HandoffFailed         = "HandoffFailed"
 	VoterAdded            = "VoterAdded"
 	VoterRemoved          = "VoterRemoved"
-	DiskWentBack          = "DiskWentBack" // a voter's, seen by its leader or by itself: the operator has no such event
+	DiskWentBack          = "DiskWentBack" // a voter's disk was rolled back, as seen by the leader or by the voter; the operator has no such event
 )
 
 // Event is something that happened to the quorum, as one member saw it.
 type Event struct {
 	At         time.Time `json:"at"`
 	Kind       string    `json:"kind"`
-	Epoch      int32     `json:"epoch"`  // that it led to, or happened in
-	NodeID     int32     `json:"nodeID"` // who leads since then, or who became or ceased to be a voter
+	Epoch      int32     `json:"epoch"`  // the epoch that it started, or happened in
+	NodeID     int32     `json:"nodeID"` // the new leader, or the voter that was added or removed
 	Message    string    `json:"message"`
 	WriteGap   Duration  `json:"writeGap,omitempty"` // of a handoff, as in Handoff
 	MeasuredBy string    `json:"measuredBy,omitempty"`
 }
 
-// Leader is who leads, as far as the answering member knows.
+// Leader is the current leader, as far as the responding member knows.
 type Leader struct {
 	NodeID    int32      `json:"nodeID"`
 	Epoch     int32      `json:"epoch"`
@@ -126,7 +128,7 @@ type Endpoint struct {
 	Port uint16 `json:"port"`
 }
 
-// Replica is a voter or observer. What only the leader knows is -1 elsewhere.
+// Replica is a voter or observer. Fields that only the leader knows are -1 on other members.
 type Replica struct {
 	NodeID         int32      `json:"nodeID"`
 	DirectoryID    string     `json:"directoryID,omitempty"` // absent: kraft.version 0
@@ -134,8 +136,8 @@ type Replica struct {
 	Rack           string     `json:"rack,omitempty"`
 	LogEndOffset   int64      `json:"logEndOffset"`
 	Lag            int64      `json:"lag"`                    // the leader's log end minus this replica's, in offsets
-	LastFetchMs    int64      `json:"lastFetchMs"`            // age of its last Fetch; leader itself 0
-	LastCaughtUpMs int64      `json:"lastCaughtUpMs"`         // age of the last moment it had all; leader itself 0
+	LastFetchMs    int64      `json:"lastFetchMs"`            // time since its last Fetch; 0 for the leader
+	LastCaughtUpMs int64      `json:"lastCaughtUpMs"`         // time since it was last in sync; 0 for the leader
 	BelowReserve   bool       `json:"belowReserve,omitempty"` // its disk is below its reserve
 }
 
@@ -146,21 +148,21 @@ type VoterChange struct {
 	Offset int64       `json:"offset"`          // of its record; -1: it has none yet
 }
 
-// Snapshot is what a member knows of its newest snapshot.
+// Snapshot describes a member's newest snapshot.
 type Snapshot struct {
 	Offset  int64 `json:"offset"` // it covers the log up to here (exclusive)
 	Epoch   int32 `json:"epoch"`
 	Bytes   int64 `json:"bytes"`
-	Records int64 `json:"records"` // in it; -1: not known
-	AgeMs   int64 `json:"ageMs"`   // since this process made, got or found it
+	Records int64 `json:"records"` // -1: not known
+	AgeMs   int64 `json:"ageMs"`   // since this process created, downloaded or found it
 }
 
-// Download is how far the download of a snapshot is.
+// Download is the progress of a snapshot download.
 type Download struct {
 	Offset   int64 `json:"offset"` // up to which the snapshot covers the log
 	Epoch    int32 `json:"epoch"`
-	Position int64 `json:"position"` // bytes that have come
-	Size     int64 `json:"size"`     // of all; -1 while not known
+	Position int64 `json:"position"` // bytes received
+	Size     int64 `json:"size"`     // total bytes; -1 while not known
 }
 
 // Disk is the free space of the log directory's file system, in bytes.
@@ -168,27 +170,27 @@ type Disk struct {
 	FreeBytes    int64 `json:"freeBytes"`    // -1: not known
 	ReserveBytes int64 `json:"reserveBytes"` // log.reserve.bytes: appends are refused below it
 	BelowReserve bool  `json:"belowReserve"`
-	Full         bool  `json:"full,omitempty"` // this member cannot lead: there is no room to open an epoch
+	Full         bool  `json:"full,omitempty"` // this member cannot lead: it has no space for the first record of an epoch
 	LogBytes     int64 `json:"logBytes"`       // size of the log's segments
 }
 
 // The phases of a handoff in order. The last three are final.
 const (
-	Converging = "Converging" // the target catches up; appends go on
-	Pausing    = "Pausing"    // appends are parked until the target has all
+	Converging = "Converging" // the target catches up while appends continue
+	Pausing    = "Pausing"    // appends are held until the target has the whole log
 	Resigned   = "Resigned"   // EndQuorumEpoch was sent; the outcome is not known yet
 	Succeeded  = "Succeeded"
-	Aborted    = "Aborted" // service went on as before; Message says why
-	Failed     = "Failed"  // resigned, but another than the target leads
+	Aborted    = "Aborted" // the old leader continues to serve; Message has the reason
+	Failed     = "Failed"  // the leader resigned, but a voter other than the target was elected
 )
 
-// Handoff is where a transfer of leadership stands, as the old leader or the successor tells it.
+// Handoff is the state of a leadership handoff, as reported by the old leader or its successor.
 type Handoff struct {
-	ID        string   `json:"id"` // as answered by POST /v1/handoff; empty for one begun by SIGTERM or told by the successor
+	ID        string   `json:"id"` // as returned by POST /v1/handoff; empty if SIGTERM started it, or if the successor reports it
 	Phase     string   `json:"phase"`
 	From      int32    `json:"from"`
-	Target    int32    `json:"target"` // who was to lead
-	To        int32    `json:"to"`     // who leads now; -1 while not known
+	Target    int32    `json:"target"` // the intended successor
+	To        int32    `json:"to"`     // the new leader; -1 while not known
 	FromEpoch int32    `json:"fromEpoch"`
 	ToEpoch   int32    `json:"toEpoch"` // -1 while not known
 	Message   string   `json:"message,omitempty"`
@@ -215,11 +217,11 @@ type HandoffRequest struct {
 	Candidates     []ReplicaKey `json:"candidates,omitempty"`     // preferred successors after Target, best first
 	MaxPause       Duration     `json:"maxPause,omitempty"`       // handoff.max.pause.ms
 	CatchUpTimeout Duration     `json:"catchUpTimeout,omitempty"` // handoff.catch.up.timeout.ms
-	DryRun         bool         `json:"dryRun,omitempty"`         // only say whether and to whom it would go
+	DryRun         bool         `json:"dryRun,omitempty"`         // only report whether it is possible, and the target
 }
 
-// HandoffAccepted is the answer 202 (or 200 to a dry run): the handoff has begun. Poll Member.Handoff of the leader
-// and of the successor for the rest.
+// HandoffAccepted is the response with status 202 (200 for a dry run): the handoff has started. Poll
+// Member.Handoff on the leader and the successor for its outcome.
 type HandoffAccepted struct {
 	ID     string     `json:"id"` // empty for a dry run
 	From   int32      `json:"from"`
@@ -228,38 +230,38 @@ type HandoffAccepted struct {
 	DryRun bool       `json:"dryRun,omitempty"`
 }
 
-// VotersRequest is the body of POST /v1/voters: one change of the voter set, and the state that it was decided on. A leader
-// of another epoch, or of other voters, refuses it. So does one that counts no majority of voters that have all of the log
-// once the change is made.
+// VotersRequest is the body of POST /v1/voters: one change of the voter set, and the state that the
+// caller based it on. The leader rejects it if its epoch or voter set differs, or if a majority of the
+// new voter set would not have the whole log.
 type VotersRequest struct {
 	Change             string     `json:"change"`              // Add or Remove
 	Voter              ReplicaKey `json:"voter"`               // with its directory id
-	Endpoints          []Endpoint `json:"endpoints,omitempty"` // Add: how others reach it, the listener for peers at least
+	Endpoints          []Endpoint `json:"endpoints,omitempty"` // Add: its listeners, at least the one for peers
 	ExpectEpoch        int32      `json:"expectEpoch"`
 	ExpectVotersOffset int64      `json:"expectVotersOffset"` // Member.VotersOffset
 }
 
-// The changes of VotersRequest; VoterChange.Kind names them alike.
+// The values of VotersRequest.Change. VoterChange.Kind uses the same names.
 const (
 	AddVoter    = "Add"
 	RemoveVoter = "Remove"
 )
 
-// VotersChanged is the answer to it: the change is committed.
+// VotersChanged is the response to a VotersRequest: the change is committed.
 type VotersChanged struct{}
 
 // The codes of Problem.
 const (
 	NotLeader      = "NotLeader"      // 307 with Location if the leader's ADMIN address is known, else 503
-	Refused        = "Refused"        // 409: the leader is not able or not allowed to; Message says why
+	Refused        = "Refused"        // 409: the leader cannot do it, or is not allowed to; Message has the reason
 	InvalidRequest = "InvalidRequest" // 400
 	Unavailable    = "Unavailable"    // 503: starting or stopping
 	Forbidden      = "Forbidden"      // 403: the caller has no role that allows it
 )
 
-// Problem is the body of every answer that is not a success.
+// Problem is the body of every error response.
 //
-//nolint:errname // it is the answer of an HTTP interface first, and an error only to those who asked
+//nolint:errname // primarily the body of an HTTP response
 type Problem struct {
 	Code    string  `json:"code"`
 	Message string  `json:"message"`
@@ -268,7 +270,7 @@ type Problem struct {
 
 func (p *Problem) Error() string { return fmt.Sprintf("%s: %s", p.Code, p.Message) }
 
-// Duration is a time.Duration that JSON shows as Go writes it, e.g. "12.3ms".
+// Duration is a time.Duration that JSON shows in Go's format, e.g. "12.3ms".
 type Duration time.Duration
 
 // Std returns d as a time.Duration.
