@@ -54,7 +54,8 @@ func reject(code raft.ErrorCode, format string, args ...any) error {
 // CheckProduce validates the records field of a Produce request, which must be exactly one batch that
 // can be appended unchanged. Compressed records are decompressed for the check but stored compressed.
 // Any error is a *Rejection.
-func CheckProduce(p []byte, mode Mode) (Batch, error) {
+// Each visit function is called for every record, so that the caller need not decompress them again.
+func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 	b, err := produced(p)
 	if err != nil {
 		return Batch{}, err
@@ -85,6 +86,9 @@ func CheckProduce(p []byte, mode Mode) (Batch, error) {
 			return Batch{}, &Rejection{Code: raft.InvalidRecord, Records: []int{n}, Reason: fmt.Sprintf("offset delta %d", r.Offset-b.BaseOffset)}
 		case mode == Keyed && r.Key == nil && len(withoutKey) < maxRecordErrors:
 			withoutKey = append(withoutKey, n)
+		}
+		for _, f := range visit {
+			f(r)
 		}
 		n++
 	}

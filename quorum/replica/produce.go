@@ -15,6 +15,9 @@ type ClientBatch struct {
 	bytes    []byte // the Replica owns it after Produce, and writes base offset and epoch into it
 	records  int32
 	producer state.Batch
+
+	keys       []state.KeyHash // of each record
+	conditions []record.Condition
 }
 
 // CheckProduce validates the records of a Produce request. Call it on the goroutine that received the
@@ -24,16 +27,26 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, erro
 	if len(raw) > maxBytes {
 		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d", len(raw), maxBytes)}
 	}
-	b, err := record.CheckProduce(raw, mode)
+	var c ClientBatch
+	conditional := false
+	b, err := record.CheckProduce(raw, mode, func(r record.Record) {
+		c.keys = append(c.keys, state.HashKey(r.Key))
+		conditional = conditional || r.IsConditional()
+	})
+	if err == nil && conditional {
+		c.conditions, err = record.Conditions(b)
+	}
 	if err != nil {
 		return ClientBatch{}, err
 	}
-	return ClientBatch{bytes: raw, records: b.Count, producer: producerBatch(b.Header)}, nil
+	c.bytes, c.records, c.producer = raw, b.Count, producerBatch(b.Header)
+	return c, nil
 }
 
 // proposal is a client's batch that has no response yet, or a duplicate that waits for its original.
 type proposal struct {
 	bytes      []byte               // nil once they are in the log
+	keys       []state.KeyHash      // nil once they are in the log
 	producerID int64                // NoProducer if the producer state does not need the result
 	waiting    []waiting            // the first request and its retries; empty once they have timed out
 	done       func(raft.ErrorCode) // set only for group records, which have no waiting request
@@ -61,7 +74,7 @@ func (r *Replica) produce(e Produce) {
 		if !r.leads { // only the leader's log is complete enough to judge a sequence number
 			d.Error, d.Message = raft.NotLeaderOrFollower, ""
 		}
-		r.answer(e.ID, ProduceResult{Header: r.header(d.Error), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: d.Message})
+		r.rejectProduce(e.ID, d.Error, d.Message)
 	case state.DuplicateInFlight:
 		original := r.proposals[d.Original]
 		original.waiting = append(original.waiting, w)
@@ -69,7 +82,11 @@ func (r *Replica) produce(e Produce) {
 		r.proposals[e.ID] = &proposal{producerID: state.NoProducer, waiting: []waiting{w}}
 		r.feed(raft.Await{ID: e.ID, BaseOffset: d.BaseOffset, LastOffset: d.LastOffset})
 	case state.Accept:
-		r.proposals[e.ID] = &proposal{bytes: e.Batch.bytes, producerID: e.Batch.producer.ProducerID, waiting: []waiting{w}}
+		if !r.admit(e) {
+			return
+		}
+		r.writes.Proposed(e.Batch.keys)
+		r.proposals[e.ID] = &proposal{bytes: e.Batch.bytes, keys: e.Batch.keys, producerID: e.Batch.producer.ProducerID, waiting: []waiting{w}}
 		r.producers.Propose(e.ID, e.Batch.producer)
 		r.feed(raft.Propose{ID: e.ID, Records: e.Batch.records, Bytes: len(e.Batch.bytes)})
 	}
@@ -79,6 +96,7 @@ func (r *Replica) produce(e Produce) {
 func (r *Replica) proposed(id raft.RequestID, result raft.ProposeResult) {
 	p := r.proposals[id]
 	delete(r.proposals, id)
+	r.writes.Dropped(p.keys)
 	if p.done != nil {
 		p.done(result.Error)
 		return

@@ -153,6 +153,9 @@ func (r *Replica) barrierDone(id raft.RequestID, b raft.BarrierResult) {
 		r.fetchGroup(id, fetch, b)
 		return
 	}
+	if r.finishRejection(id, b) {
+		return
+	}
 	delete(r.barriers, id)
 	result := ListOffsetsResult{Header: b.Header, Offset: raft.Unknown, Timestamp: -1, Epoch: -1}
 	if b.Error == raft.NoError {

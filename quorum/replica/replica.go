@@ -19,6 +19,7 @@ type Config struct {
 	Raft           raft.Config // State and Log are taken from the directory
 	Producers      state.Options
 	Snapshots      Snapshots
+	KeyBuckets     int // size of state.RecentWrites; 0: the default
 	MaxParkedReads int // further reads get an immediate response
 	// Groups configures consumer groups; its epoch is set later. A Retention of 0 disables them.
 	Groups group.Options
@@ -63,6 +64,8 @@ type Replica struct {
 	reads       []parkedRead
 	throttle    readThrottle
 	barriers    map[raft.RequestID]struct{}
+	writes      *state.RecentWrites
+	rejections  map[raft.RequestID]string // why a condition failed, while the response waits for a barrier
 
 	groupBatches uint64 // number of group record batches that this process has written
 
@@ -94,6 +97,8 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		fetched:     map[raft.Correlation][]byte{},
 		proposals:   map[raft.RequestID]*proposal{},
 		barriers:    map[raft.RequestID]struct{}{},
+		writes:      state.NewRecentWrites(cfg.KeyBuckets),
+		rejections:  map[raft.RequestID]string{},
 	}
 	options.OnBatch = r.follow
 	if cfg.Snapshots.RetentionBytes > 0 { // retention deletes only whole segments, and never the active one
@@ -339,7 +344,8 @@ func (r *Replica) bytesOf(a raft.Append) []byte {
 	}
 	p := r.proposals[a.Proposal]
 	raw := p.bytes
-	p.bytes = nil
+	r.writes.Appended(p.keys, a.Base)
+	p.bytes, p.keys = nil, nil
 	record.Stamp(raw, a.Base, a.Epoch)
 	return raw
 }
@@ -412,6 +418,7 @@ func (r *Replica) observe(rd raft.Ready) {
 	v := r.node.Status()
 	if !r.leads && v.Role == raft.Leader {
 		r.producers.BecameLeader(r.now)
+		r.writes.BecameLeader(r.groupState.AppendedRecordEnd())
 	}
 	r.leads = v.Role == raft.Leader
 	moved := r.epoch != v.Election.Epoch

@@ -145,6 +145,7 @@ func (m *member) format() {
 func (m *member) config() replica.Config {
 	p := &m.w.plan
 	c := replica.Config{
+		KeyBuckets: 16, // few, so that keys collide
 		Raft: raft.Config{
 			Self: m.key, ClusterID: clusterID, RequireID: true,
 			Endpoints: m.endpoints(), Listener: listener, KRaft: raft.VersionRange{Max: 1},

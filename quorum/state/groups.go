@@ -131,6 +131,14 @@ func (n *Groups) Complete() bool { return n.complete }
 // topic.
 func (n *Groups) RecordEnd() int64 { return n.recordEnd }
 
+// AppendedRecordEnd is RecordEnd including the batches that are not committed yet.
+func (n *Groups) AppendedRecordEnd() int64 {
+	if len(n.dataEnds) == 0 {
+		return n.recordEnd
+	}
+	return max(n.recordEnd, n.dataEnds[len(n.dataEnds)-1])
+}
+
 // Snapshot returns the group state for the next checkpoint, or nil if it may be incomplete. It may be
 // newer than the checkpoint's end. That is harmless: a replica that starts from the checkpoint applies
 // those records again.

@@ -138,6 +138,11 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 		f.Name, f.MinVersion, f.MaxVersion = kraftVersion, c.KRaft.Min, c.KRaft.Max
 		resp.SupportedFeatures = append(resp.SupportedFeatures, f)
 	}
+	if c.Serves == Clients {
+		f := kmsg.NewApiVersionsResponseSupportedFeature()
+		f.Name, f.MinVersion, f.MaxVersion = conditionsFeature, 1, 1
+		resp.SupportedFeatures = append(resp.SupportedFeatures, f)
+	}
 	if c.Features != nil {
 		if f := c.Features(); f.Epoch >= 0 {
 			resp.FinalizedFeaturesEpoch = f.Epoch
@@ -158,6 +163,9 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 }
 
 const kraftVersion = "kraft.version"
+
+// conditionsFeature announces that the member checks conditional writes.
+const conditionsFeature = "quorum.conditions"
 
 // software matches the client software names and versions that Kafka accepts.
 var software = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$`)

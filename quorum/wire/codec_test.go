@@ -58,7 +58,13 @@ func TestApiVersions(t *testing.T) {
 				t.Errorf("%d keys", len(got.ApiKeys))
 			}
 			// A feature that starts at 0 crashes clients of versions below 4 (KAFKA-17011).
-			if shown := len(got.SupportedFeatures) == 1; shown != (version >= 4) {
+			supports := func(name string) bool {
+				return slices.ContainsFunc(got.SupportedFeatures, func(f kmsg.ApiVersionsResponseSupportedFeature) bool { return f.Name == name })
+			}
+			if shown := supports(conditionsFeature); shown != (version >= 3 && c.Serves == Clients) {
+				t.Errorf("%s shown: %v", conditionsFeature, shown)
+			}
+			if shown := supports(kraftVersion); shown != (version >= 4) {
 				t.Errorf("kraft.version shown: %v", shown)
 			}
 			if version >= 3 && (got.FinalizedFeaturesEpoch != 3 || len(got.FinalizedFeatures) != 1 || got.FinalizedFeatures[0].MaxVersionLevel != 1) {

@@ -405,6 +405,7 @@ func DecodeApiVersions(version int16, frame []byte) (Versions, error) {
 		v.ranges[k.ApiKey] = Range{k.MinVersion, k.MaxVersion}
 	}
 	for _, f := range resp.SupportedFeatures {
+		v.Conditions = v.Conditions || f.Name == conditionsFeature
 		if f.Name == kraftVersion {
 			v.KRaft = &raft.VersionRange{Min: f.MinVersion, Max: f.MaxVersion}
 		}

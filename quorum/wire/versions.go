@@ -121,6 +121,8 @@ type Versions struct {
 	KRaft *raft.VersionRange
 	// Level is the kraft.version of the peer's log, or 0 if not reported.
 	Level int16
+	// Conditions reports that the listener checks conditional writes. An older release ignores their headers.
+	Conditions bool
 	// Peer is the responder's introduction. It is nil for Apache Kafka.
 	Peer *Introduction
 }

@@ -1,0 +1,95 @@
+package state
+
+import (
+	"cmp"
+	"fmt"
+	"hash/crc32"
+
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// KeyHash identifies a key in RecentWrites.
+type KeyHash uint32
+
+var castagnoli = crc32.MakeTable(crc32.Castagnoli)
+
+// HashKey hashes a record's key. It has no random seed, so that a simulation is repeatable.
+func HashKey(key []byte) KeyHash { return KeyHash(crc32.Checksum(key, castagnoli)) }
+
+// defaultBuckets take 3 MiB.
+const defaultBuckets = 1 << 18
+
+// RecentWrites is what a leader needs to check conditional writes: which keys were written since its election, and where.
+//
+// Keys share a fixed number of buckets, so its size does not depend on the data. A collision, or a condition that reaches
+// back before the election, rejects a write that was valid; the client then reads on and retries. An invalid write is never
+// accepted.
+type RecentWrites struct {
+	buckets int
+	floor   int64   // offset after the last data record at the election; earlier writes are not known
+	end     []int64 // by bucket: offset after the last record appended since the election, committed or not
+	held    []int32 // by bucket: proposed records that have no offset yet
+}
+
+// NewRecentWrites returns an empty RecentWrites. Its memory is allocated on first use. buckets 0 selects the default.
+func NewRecentWrites(buckets int) *RecentWrites {
+	return &RecentWrites{buckets: cmp.Or(buckets, defaultBuckets)}
+}
+
+func (w *RecentWrites) allocate() {
+	if w.end == nil {
+		w.end, w.held = make([]int64, w.buckets), make([]int32, w.buckets)
+	}
+}
+
+func (w *RecentWrites) bucket(h KeyHash) uint32 { return uint32(h) % uint32(w.buckets) }
+
+// BecameLeader starts a leadership with a log whose last data record ends at dataEnd. It forgets the offsets of an earlier
+// leadership: they may have been truncated, and on an idle log no client could ever read past them. Held records stay,
+// because the core can hold a proposal through an election.
+func (w *RecentWrites) BecameLeader(dataEnd int64) {
+	clear(w.end)
+	w.allocate()
+	w.floor = dataEnd
+}
+
+// Proposed records the keys of a batch that waits for its place in the log. Appended or Dropped must follow.
+func (w *RecentWrites) Proposed(keys []KeyHash) {
+	w.allocate()
+	for _, h := range keys {
+		w.held[w.bucket(h)]++
+	}
+}
+
+// Appended records that a proposed batch is in the log, from offset base on.
+func (w *RecentWrites) Appended(keys []KeyHash, base int64) {
+	for i, h := range keys {
+		b := w.bucket(h)
+		w.held[b]--
+		w.end[b] = base + int64(i) + 1
+	}
+}
+
+// Dropped records that a proposed batch will not be appended.
+func (w *RecentWrites) Dropped(keys []KeyHash) {
+	for _, h := range keys {
+		w.held[w.bucket(h)]--
+	}
+}
+
+// Check returns an error for the first condition that may not hold. Only a leader may call it. logEnd is the end of its log.
+func (w *RecentWrites) Check(conditions []record.Condition, logEnd int64) error {
+	for _, c := range conditions {
+		b := w.bucket(HashKey(c.Key))
+		switch {
+		case c.Since > logEnd:
+			return fmt.Errorf("condition failed for key %.100q: offset %d is beyond the end of the log", c.Key, c.Since)
+		case c.Since < w.floor:
+			return fmt.Errorf("condition failed for key %.100q: offset %d is from before the last election; read up to offset %d and retry",
+				c.Key, c.Since, w.floor)
+		case w.end[b] > c.Since || w.held[b] > 0:
+			return fmt.Errorf("condition failed: key %.100q may have changed since offset %d; read on and retry", c.Key, c.Since)
+		}
+	}
+	return nil
+}
