@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"testing/synctest"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -18,21 +19,23 @@ func (full) FreeSpace(string) (int64, error) { return 500_000, nil }
 
 // TestAppendSaysThatTheDiskIsFull: a member that refuses is asked again until the time is up, and then quoted.
 func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
-	c := newContainer(t, func(values map[string]string) { values["log.reserve.bytes"] = "1000000" })
-	c.fs = full{c.fs}
-	c.runFor(func(*kgo.Client) {
-		says := "quorum: no member answers: "
-		for strings.HasPrefix(says, "quorum: no member answers: ") { // it is about to start
-			env := c.env("append", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
-			if code := Run(t.Context(), env); code != 1 {
-				t.Fatalf("append to a full disk: code %d", code)
+	synctest.Test(t, func(t *testing.T) {
+		c := newContainer(t, func(values map[string]string) { values["log.reserve.bytes"] = "1000000" })
+		c.fs = full{c.fs}
+		c.runFor(func(*kgo.Client) {
+			says := "quorum: no member answers: "
+			for strings.HasPrefix(says, "quorum: no member answers: ") { // it is about to start
+				env := c.env("append", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
+				if code := Run(t.Context(), env); code != 1 {
+					t.Fatalf("append to a full disk: code %d", code)
+				}
+				says = env.Stderr.(*bytes.Buffer).String()
 			}
-			says = env.Stderr.(*bytes.Buffer).String()
-		}
-		want := fmt.Sprintf("quorum: append: nothing was acknowledged within 2s: %s answers KAFKA_STORAGE_ERROR: "+
-			"its disk is full but for log.reserve.bytes=1000000, or has refused a write; other files fill its volume: free some space or expand the volume (0 records were appended)\n", c.clients)
-		if says != want {
-			t.Errorf("\n got %swant %s", says, want)
-		}
+			want := fmt.Sprintf("quorum: append: nothing was acknowledged within 2s: %s answers KAFKA_STORAGE_ERROR: "+
+				"its disk is full but for log.reserve.bytes=1000000, or has refused a write; other files fill its volume: free some space or expand the volume (0 records were appended)\n", c.clients)
+			if says != want {
+				t.Errorf("\n got %swant %s", says, want)
+			}
+		})
 	})
 }

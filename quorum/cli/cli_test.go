@@ -13,9 +13,11 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -40,7 +42,7 @@ func world(t testing.TB, args ...string) (Env, *bytes.Buffer, *bytes.Buffer) {
 	return Env{
 		Args: args, Stdin: strings.NewReader(""), Stdout: &stdout, Stderr: &stderr, FS: fs,
 		LookupEnv: func(string) (string, bool) { return "", false },
-		Listen:    (&net.ListenConfig{}).Listen, Dial: (&net.Dialer{}).DialContext,
+		Listen:    memnet.For(t).Listen, Dial: memnet.For(t).Dial,
 	}, &stdout, &stderr
 }
 
@@ -360,152 +362,157 @@ func (q *quorum) settled() *client.Quorum {
 
 // TestQuorumEndToEnd is what the README shows: all commands against a real quorum on loopback.
 func TestQuorumEndToEnd(t *testing.T) {
-	q := startDev(t)
-	q.settled()
+	synctest.Test(t, func(t *testing.T) {
+		q := startDev(t)
+		q.settled()
 
-	got := q.run("", "append", "greeting", "hello", "--bootstrap", q.clients)
-	if !regexp.MustCompile(`^appended at offset \d+\n$`).MatchString(got) {
-		t.Errorf("append printed %q", got)
-	}
-	got = q.run("a\t1\nb\t2\t3\na\n", "append", "--bootstrap", q.clients)
-	if !regexp.MustCompile(`^appended 3 records, offsets \d+ to \d+; 1 of them deletes its key\n$`).MatchString(got) {
-		t.Errorf("append printed %q", got)
-	}
-	if got, want := q.run("", "read", "--bootstrap", q.clients), "greeting\thello\na\t1\nb\t2\t3\na\n"; got != want {
-		t.Errorf("read printed\n%q, want\n%q", got, want)
-	}
-	var lines []record
-	for line := range strings.Lines(q.run("", "read", "-o", "json", "--bootstrap", q.clients)) {
-		var r record
-		if err := json.Unmarshal([]byte(line), &r); err != nil {
+		got := q.run("", "append", "greeting", "hello", "--bootstrap", q.clients)
+		if !regexp.MustCompile(`^appended at offset \d+\n$`).MatchString(got) {
+			t.Errorf("append printed %q", got)
+		}
+		got = q.run("a\t1\nb\t2\t3\na\n", "append", "--bootstrap", q.clients)
+		if !regexp.MustCompile(`^appended 3 records, offsets \d+ to \d+; 1 of them deletes its key\n$`).MatchString(got) {
+			t.Errorf("append printed %q", got)
+		}
+		if got, want := q.run("", "read", "--bootstrap", q.clients), "greeting\thello\na\t1\nb\t2\t3\na\n"; got != want {
+			t.Errorf("read printed\n%q, want\n%q", got, want)
+		}
+		var lines []record
+		for line := range strings.Lines(q.run("", "read", "-o", "json", "--bootstrap", q.clients)) {
+			var r record
+			if err := json.Unmarshal([]byte(line), &r); err != nil {
+				t.Fatal(err)
+			}
+			lines = append(lines, r)
+		}
+		if len(lines) != 4 || *lines[1].Key != "a" || *lines[1].Value != "1" || lines[3].Value != nil {
+			t.Errorf("read -o json gave %+v", lines)
+		}
+		from := fmt.Sprint(lines[2].Offset)
+		if got := q.run("", "read", "--from", from, "--bootstrap", q.clients); got != "b\t2\t3\na\n" {
+			t.Errorf("read --from %s printed %q", from, got)
+		}
+		if got := q.run("", "read", "--from", "latest", "--bootstrap", q.clients); got != "" {
+			t.Errorf("read --from latest printed %q", got)
+		}
+
+		d := q.describe()
+		if len(d.Voters) != 3 || d.HighWatermark != lines[3].Offset+1 || d.LeaderEpoch < 1 {
+			t.Errorf("described %+v", d)
+		}
+		if got := q.run("", "describe", "status", "--bootstrap-controller", q.controllers); !strings.Contains(got, fmt.Sprintf("LeaderId:              %d\n", d.LeaderID)) {
+			t.Errorf("describe status printed\n%s", got)
+		}
+		if got := q.run("", "describe", "replication", "--bootstrap-controller", q.controllers); strings.Count(got, "Follower") != 2 || strings.Count(got, "Leader") != 1 {
+			t.Errorf("describe replication printed\n%s", got)
+		}
+
+		to := (d.LeaderID + 1) % 3
+		want := fmt.Sprintf("node %d would hand over to node %d\n", d.LeaderID, to)
+		if got := q.run("", "handoff", "--dry-run", "--to", fmt.Sprint(to), "--bootstrap-controller", q.controllers); got != want {
+			t.Errorf("handoff --dry-run printed %q, want %q", got, want)
+		}
+		if after := q.describe(); after.LeaderID != d.LeaderID || after.LeaderEpoch != d.LeaderEpoch {
+			t.Errorf("a dry run changed the leader: %+v", after)
+		}
+		pattern := fmt.Sprintf(`^node %d \(epoch %d\) handed over to node %d \(epoch %d\); write gap [0-9.]+(µs|ms) \(measured by the old leader\)\n$`, d.LeaderID, d.LeaderEpoch, to, d.LeaderEpoch+1)
+		if got := q.run("", "handoff", "--to", fmt.Sprint(to), "--bootstrap-controller", q.controllers); !regexp.MustCompile(pattern).MatchString(got) {
+			t.Errorf("handoff printed %q, want %s", got, pattern)
+		}
+		if after := q.describe(); after.LeaderID != to || after.LeaderEpoch != d.LeaderEpoch+1 {
+			t.Errorf("after the handoff %+v", after)
+		}
+		var h status.Handoff
+		if err := json.Unmarshal([]byte(q.run("", "handoff", "-o", "json", "--bootstrap-controller", q.controllers)), &h); err != nil {
 			t.Fatal(err)
 		}
-		lines = append(lines, r)
-	}
-	if len(lines) != 4 || *lines[1].Key != "a" || *lines[1].Value != "1" || lines[3].Value != nil {
-		t.Errorf("read -o json gave %+v", lines)
-	}
-	from := fmt.Sprint(lines[2].Offset)
-	if got := q.run("", "read", "--from", from, "--bootstrap", q.clients); got != "b\t2\t3\na\n" {
-		t.Errorf("read --from %s printed %q", from, got)
-	}
-	if got := q.run("", "read", "--from", "latest", "--bootstrap", q.clients); got != "" {
-		t.Errorf("read --from latest printed %q", got)
-	}
-
-	d := q.describe()
-	if len(d.Voters) != 3 || d.HighWatermark != lines[3].Offset+1 || d.LeaderEpoch < 1 {
-		t.Errorf("described %+v", d)
-	}
-	if got := q.run("", "describe", "status", "--bootstrap-controller", q.controllers); !strings.Contains(got, fmt.Sprintf("LeaderId:              %d\n", d.LeaderID)) {
-		t.Errorf("describe status printed\n%s", got)
-	}
-	if got := q.run("", "describe", "replication", "--bootstrap-controller", q.controllers); strings.Count(got, "Follower") != 2 || strings.Count(got, "Leader") != 1 {
-		t.Errorf("describe replication printed\n%s", got)
-	}
-
-	to := (d.LeaderID + 1) % 3
-	want := fmt.Sprintf("node %d would hand over to node %d\n", d.LeaderID, to)
-	if got := q.run("", "handoff", "--dry-run", "--to", fmt.Sprint(to), "--bootstrap-controller", q.controllers); got != want {
-		t.Errorf("handoff --dry-run printed %q, want %q", got, want)
-	}
-	if after := q.describe(); after.LeaderID != d.LeaderID || after.LeaderEpoch != d.LeaderEpoch {
-		t.Errorf("a dry run changed the leader: %+v", after)
-	}
-	pattern := fmt.Sprintf(`^node %d \(epoch %d\) handed over to node %d \(epoch %d\); write gap [0-9.]+(µs|ms) \(measured by the old leader\)\n$`, d.LeaderID, d.LeaderEpoch, to, d.LeaderEpoch+1)
-	if got := q.run("", "handoff", "--to", fmt.Sprint(to), "--bootstrap-controller", q.controllers); !regexp.MustCompile(pattern).MatchString(got) {
-		t.Errorf("handoff printed %q, want %s", got, pattern)
-	}
-	if after := q.describe(); after.LeaderID != to || after.LeaderEpoch != d.LeaderEpoch+1 {
-		t.Errorf("after the handoff %+v", after)
-	}
-	var h status.Handoff
-	if err := json.Unmarshal([]byte(q.run("", "handoff", "-o", "json", "--bootstrap-controller", q.controllers)), &h); err != nil {
-		t.Fatal(err)
-	}
-	if h.Phase != status.Succeeded || h.From != to || h.WriteGap == 0 {
-		t.Errorf("handoff -o json gave %+v", h)
-	}
-
-	views := (&client.Client{}).Look(t.Context(), strings.Split(q.health, ","))
-	if a := client.Agree(views); a.Leader != h.To || a.Epoch != h.ToEpoch || len(a.By) < 2 || a.Voters != 3 {
-		t.Errorf("agreed on %+v after %+v", a, h)
-	}
-	if got := q.run("", "read", "--bootstrap", q.clients); strings.Count(got, "\n") != 4 {
-		t.Errorf("after two handoffs read printed %q", got)
-	}
-
-	for _, follow := range []bool{false, true} {
-		args := []string{"read", "--from", "1000000", "--bootstrap", q.clients}
-		if follow {
-			args = append(args, "--follow")
+		if h.Phase != status.Succeeded || h.From != to || h.WriteGap == 0 {
+			t.Errorf("handoff -o json gave %+v", h)
 		}
-		env, stdout, stderr := world(t, args...)
-		if code := Run(t.Context(), env); code == 0 || stdout.Len() > 0 || !strings.HasPrefix(stderr.String(), "quorum: read: OFFSET_OUT_OF_RANGE: ") {
-			t.Errorf("read beyond the end, follow %v: code %d, %s%s", follow, code, stdout, stderr)
-		}
-	}
 
-	// What the leader refuses is told in its words.
-	env, _, stderr := world(t, "handoff", "--to", "77", "--bootstrap-controller", q.controllers)
-	if code := Run(t.Context(), env); code == 0 || !strings.HasPrefix(stderr.String(), fmt.Sprintf("quorum: node %d refuses to hand over: ", h.To)) || !strings.Contains(stderr.String(), "77") {
-		t.Errorf("handoff to nobody: code %d, %s", code, stderr)
-	}
-	env, _, stderr = world(t, "append", "--bootstrap", q.clients)
-	env.Stdin = strings.NewReader("x\t1\n\tno key\n")
-	if code := Run(t.Context(), env); code == 0 || stderr.String() != "quorum: append: line 2: the key is empty: want KEY, a tab, VALUE (1 record was appended)\n" {
-		t.Errorf("a line without a key: code %d, %s", code, stderr)
-	}
+		views := (&client.Client{Dial: memnet.For(t).Dial}).Look(t.Context(), strings.Split(q.health, ","))
+		if a := client.Agree(views); a.Leader != h.To || a.Epoch != h.ToEpoch || len(a.By) < 2 || a.Voters != 3 {
+			t.Errorf("agreed on %+v after %+v", a, h)
+		}
+		if got := q.run("", "read", "--bootstrap", q.clients); strings.Count(got, "\n") != 4 {
+			t.Errorf("after two handoffs read printed %q", got)
+		}
 
-	// Addresses of other listeners are told for what they are.
-	for _, test := range []struct {
-		says string
-		args []string
-	}{
-		{"quorum: no member answers: the connection was closed: use the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
-		{"quorum: no member answers: the time is up: use the CLIENT address of a member\n", []string{"read", "--timeout", "300ms", "--bootstrap", q.health}},
-		{": is a CLIENT listener: use the CONTROLLER address of a member\n", []string{"describe", "status", "--bootstrap-controller", q.clients}},
-	} {
-		env, _, stderr := world(t, test.args...)
-		if code := Run(t.Context(), env); code != 1 || !strings.HasSuffix(stderr.String(), test.says) {
-			t.Errorf("%s: code %d, %s", strings.Join(test.args, " "), code, stderr)
+		for _, follow := range []bool{false, true} {
+			args := []string{"read", "--from", "1000000", "--bootstrap", q.clients}
+			if follow {
+				args = append(args, "--follow")
+			}
+			env, stdout, stderr := world(t, args...)
+			if code := Run(t.Context(), env); code == 0 || stdout.Len() > 0 || !strings.HasPrefix(stderr.String(), "quorum: read: OFFSET_OUT_OF_RANGE: ") {
+				t.Errorf("read beyond the end, follow %v: code %d, %s%s", follow, code, stdout, stderr)
+			}
 		}
-	}
 
-	// Beside the running members.
-	dirs, err := filepath.Glob(filepath.Join(q.dir, "*", "meta.properties"))
-	if err != nil || len(dirs) != 4 {
-		t.Fatalf("%v, %v", dirs, err)
-	}
-	for _, name := range dirs {
-		code, stdout, stderr := on(t, vfs.OS, "verify", filepath.Dir(name))
-		if code != 0 || !strings.Contains(stdout, "in use:      a member runs on it\n") || !strings.HasSuffix(stdout, "whole\n") {
-			t.Errorf("verify: code %d, %s%s", code, stderr, stdout)
+		// What the leader refuses is told in its words.
+		env, _, stderr := world(t, "handoff", "--to", "77", "--bootstrap-controller", q.controllers)
+		if code := Run(t.Context(), env); code == 0 || !strings.HasPrefix(stderr.String(), fmt.Sprintf("quorum: node %d refuses to hand over: ", h.To)) || !strings.Contains(stderr.String(), "77") {
+			t.Errorf("handoff to nobody: code %d, %s", code, stderr)
 		}
-		code, stdout, stderr = on(t, vfs.OS, "dump", "--records", filepath.Dir(name))
-		if code != 0 || !strings.Contains(stdout, ".lock: held by a running member\n") || !strings.Contains(stdout, `"greeting" = "hello"`) {
-			t.Errorf("dump: code %d, %s%s", code, stderr, stdout)
+		env, _, stderr = world(t, "append", "--bootstrap", q.clients)
+		env.Stdin = strings.NewReader("x\t1\n\tno key\n")
+		if code := Run(t.Context(), env); code == 0 || stderr.String() != "quorum: append: line 2: the key is empty: want KEY, a tab, VALUE (1 record was appended)\n" {
+			t.Errorf("a line without a key: code %d, %s", code, stderr)
 		}
-	}
+
+		// Addresses of other listeners are told for what they are.
+		for _, test := range []struct {
+			says string
+			args []string
+		}{
+			{"quorum: no member answers: the connection was closed: use the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
+			{"quorum: no member answers: the time is up: use the CLIENT address of a member\n", []string{"read", "--timeout", "300ms", "--bootstrap", q.health}},
+			{": is a CLIENT listener: use the CONTROLLER address of a member\n", []string{"describe", "status", "--bootstrap-controller", q.clients}},
+		} {
+			env, _, stderr := world(t, test.args...)
+			if code := Run(t.Context(), env); code != 1 || !strings.HasSuffix(stderr.String(), test.says) {
+				t.Errorf("%s: code %d, %s", strings.Join(test.args, " "), code, stderr)
+			}
+		}
+
+		// Beside the running members.
+		dirs, err := filepath.Glob(filepath.Join(q.dir, "*", "meta.properties"))
+		if err != nil || len(dirs) != 4 {
+			t.Fatalf("%v, %v", dirs, err)
+		}
+		for _, name := range dirs {
+			code, stdout, stderr := on(t, vfs.OS, "verify", filepath.Dir(name))
+			if code != 0 || !strings.Contains(stdout, "in use:      a member runs on it\n") || !strings.HasSuffix(stdout, "whole\n") {
+				t.Errorf("verify: code %d, %s%s", code, stderr, stdout)
+			}
+			code, stdout, stderr = on(t, vfs.OS, "dump", "--records", filepath.Dir(name))
+			if code != 0 || !strings.Contains(stdout, ".lock: held by a running member\n") || !strings.Contains(stdout, `"greeting" = "hello"`) {
+				t.Errorf("dump: code %d, %s%s", code, stderr, stdout)
+			}
+		}
+	})
 }
 
 // TestReadFollow: records are printed as they are committed, until the reader is interrupted.
 func TestReadFollow(t *testing.T) {
-	q := startDev(t)
-	env, _, stderr := world(t, "read", "--follow", "--bootstrap", q.clients)
-	out := &tail{more: make(chan struct{}, 1)}
-	env.Stdout = out
-	ctx, stop := context.WithCancel(t.Context())
-	done := make(chan int, 1)
-	go func() { done <- Run(ctx, env) }()
-	for i := range 3 {
-		q.run("", "append", fmt.Sprint("k", i), "v", "--bootstrap", q.clients)
-		out.find(t, fmt.Sprintf("(?m)^k%d\tv$", i))
-	}
-	stop()
-	if code := <-done; code != 0 || stderr.Len() > 0 {
-		t.Errorf("ended with %d: %s", code, stderr)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		q := startDev(t)
+		q.settled()
+		env, _, stderr := world(t, "read", "--follow", "--bootstrap", q.clients)
+		out := &tail{more: make(chan struct{}, 1)}
+		env.Stdout = out
+		ctx, stop := context.WithCancel(t.Context())
+		done := make(chan int, 1)
+		go func() { done <- Run(ctx, env) }()
+		for i := range 3 {
+			q.run("", "append", fmt.Sprint("k", i), "v", "--bootstrap", q.clients)
+			out.find(t, fmt.Sprintf("(?m)^k%d\tv$", i))
+		}
+		stop()
+		if code := <-done; code != 0 || stderr.Len() > 0 {
+			t.Errorf("ended with %d: %s", code, stderr)
+		}
+	})
 }
 
 // TestRequestsFromAnotherCluster: a stray node of another cluster, or one that does not say of which it is, changes

@@ -17,6 +17,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -36,7 +37,7 @@ func start(t *testing.T, args ...string) *command {
 	c := &command{cancel: cancel, done: make(chan int, 1), stderr: new(bytes.Buffer), out: bufio.NewReader(r)}
 	env := Env{
 		Args: args, Stdin: strings.NewReader(""), Stdout: w, Stderr: c.stderr, LookupEnv: os.LookupEnv, FS: vfs.OS,
-		Listen: testport.Listen, Dial: (&net.Dialer{}).DialContext,
+		Listen: memnet.For(t).Listen, Dial: memnet.For(t).Dial,
 	}
 	go func() {
 		code := Run(ctx, env)
@@ -73,6 +74,8 @@ func (c *command) addresses(t *testing.T) devAddresses {
 
 func kafkaClient(t *testing.T, brokers []string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
+	// After a refused connection or during an election, franz-go waits 5 s by default before it tries again.
+	opts = append(opts, kgo.MetadataMinAge(50*time.Millisecond), kgo.Dialer(memnet.For(t).Dial))
 	client, err := kgo.NewClient(append(opts, kgo.SeedBrokers(brokers...), kgo.DefaultProduceTopic("__cluster_metadata"), kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 	if err != nil {
 		t.Fatal(err)
@@ -87,6 +90,15 @@ func appendAndRead(t *testing.T, brokers []string, from, n int) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	producer := kafkaClient(t, brokers)
+	for { // first, or the test may hang in a bubble: see package memnet
+		_, _, err := producer.ProducerID(ctx)
+		if err == nil {
+			break
+		}
+		if time.Sleep(10 * time.Millisecond); ctx.Err() != nil {
+			t.Fatal(err)
+		}
+	}
 	for i := range n {
 		producer.Produce(ctx, &kgo.Record{Key: fmt.Appendf(nil, "key-%d", from+i), Value: fmt.Appendf(nil, "value-%d", from+i)}, func(_ *kgo.Record, err error) {
 			if err != nil {
@@ -117,12 +129,8 @@ func TestDevAppendsAndReadsHundredThousandRecords(t *testing.T) {
 	if testing.Short() {
 		n = 5_000
 	}
-	began := time.Now()
 	c := start(t, "dev", "-o", "json")
 	a := c.addresses(t)
-	if took := time.Since(began); took > time.Second {
-		t.Errorf("addresses after %v, want them within a second", took)
-	}
 	if len(a.Client) != 4 || len(a.Controller) != 4 {
 		t.Fatalf("addresses %+v, want those of three voters and an observer", a)
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 	"unicode/utf16"
 
@@ -144,71 +145,73 @@ func TestInputThatIsRefused(t *testing.T) {
 
 // TestCopyOfALog is `quorum read | quorum append`, here to the end of the same log.
 func TestCopyOfALog(t *testing.T) {
-	c := start(t, "dev", "-o", "json", "--voters", "1", "--observers", "0")
-	server := c.addresses(t).Client[0]
-	run := func(in string, args ...string) string {
-		t.Helper()
-		env, stdout, stderr := world(t, append(args, "--bootstrap-server", server)...)
-		env.Stdin = strings.NewReader(in)
-		if code := Run(t.Context(), env); code != 0 {
-			t.Fatalf("quorum %s: code %d: %s", strings.Join(args, " "), code, stderr)
+	synctest.Test(t, func(t *testing.T) {
+		c := start(t, "dev", "-o", "json", "--voters", "1", "--observers", "0")
+		server := c.addresses(t).Client[0]
+		run := func(in string, args ...string) string {
+			t.Helper()
+			env, stdout, stderr := world(t, append(args, "--bootstrap-server", server)...)
+			env.Stdin = strings.NewReader(in)
+			if code := Run(t.Context(), env); code != 0 {
+				t.Fatalf("quorum %s: code %d: %s", strings.Join(args, " "), code, stderr)
+			}
+			return stdout.String()
 		}
-		return stdout.String()
-	}
-	large := strings.Repeat("0123456789abcdef", 100_000)
-	var first strings.Builder
-	for _, r := range strange {
-		line, err := json.Marshal(jsonOf(r))
-		if err != nil {
-			t.Fatal(err)
-		}
-		fmt.Fprintln(&first, string(line))
-	}
-	fmt.Fprintf(&first, "{\"key\":\"large\",\"value\":%q}\n{\"key\":\"last\",\"value\":\"1\"}\n", large)
-	if got := run(first.String(), "append", "--input", "json"); !strings.HasPrefix(got, fmt.Sprintf("appended %d records", len(strange)+2)) {
-		t.Errorf("append printed %s", got)
-	}
-	read := func(args ...string) (all []record) {
-		t.Helper()
-		d := json.NewDecoder(strings.NewReader(run("", append([]string{"read", "-o", "json"}, args...)...)))
-		for d.More() {
-			var r record
-			if err := d.Decode(&r); err != nil {
+		large := strings.Repeat("0123456789abcdef", 100_000)
+		var first strings.Builder
+		for _, r := range strange {
+			line, err := json.Marshal(jsonOf(r))
+			if err != nil {
 				t.Fatal(err)
 			}
-			r.Epoch, r.Offset = 0, 0
-			all = append(all, r)
+			fmt.Fprintln(&first, string(line))
 		}
-		return all
-	}
-	before := read()
-	if n := len(before); n != len(strange)+2 || *before[n-2].Value != large || *before[n-1].Key != "last" {
-		t.Fatalf("%d records came back", n)
-	}
-	// Whoever reads the output may take his time: only the quorum's silence counts.
-	env, _, stderr := world(t, "read", "--timeout", "200ms", "--bootstrap-server", server)
-	pager := &slowPager{wait: 500 * time.Millisecond}
-	env.Stdout = pager
-	if code := Run(t.Context(), env); code != 0 || pager.bytes < len(large) {
-		t.Errorf("read into a pager: code %d after %d bytes: %s", code, pager.bytes, stderr)
-	}
-	run(run("", "read", "-o", "json"), "append", "--input", "json")
-	if diff := cmp.Diff(append(slices.Clone(before), before...), read()); diff != "" {
-		t.Errorf("as JSON (-want +got)\n%.3000s", diff)
-	}
-	run(run("", "read"), "append")
-	after := read()[2*len(before):]
-	before = append(before, before...)
-	for i := range before {
-		before[i].Timestamp, before[i].Headers = 0, nil // text has neither
-	}
-	for i := range after {
-		after[i].Timestamp = 0
-	}
-	if diff := cmp.Diff(before, after); diff != "" {
-		t.Errorf("as text (-want +got)\n%.3000s", diff)
-	}
-	c.stop(t)
+		fmt.Fprintf(&first, "{\"key\":\"large\",\"value\":%q}\n{\"key\":\"last\",\"value\":\"1\"}\n", large)
+		if got := run(first.String(), "append", "--input", "json"); !strings.HasPrefix(got, fmt.Sprintf("appended %d records", len(strange)+2)) {
+			t.Errorf("append printed %s", got)
+		}
+		read := func(args ...string) (all []record) {
+			t.Helper()
+			d := json.NewDecoder(strings.NewReader(run("", append([]string{"read", "-o", "json"}, args...)...)))
+			for d.More() {
+				var r record
+				if err := d.Decode(&r); err != nil {
+					t.Fatal(err)
+				}
+				r.Epoch, r.Offset = 0, 0
+				all = append(all, r)
+			}
+			return all
+		}
+		before := read()
+		if n := len(before); n != len(strange)+2 || *before[n-2].Value != large || *before[n-1].Key != "last" {
+			t.Fatalf("%d records came back", n)
+		}
+		// Whoever reads the output may take his time: only the quorum's silence counts.
+		env, _, stderr := world(t, "read", "--timeout", "200ms", "--bootstrap-server", server)
+		pager := &slowPager{wait: 500 * time.Millisecond}
+		env.Stdout = pager
+		if code := Run(t.Context(), env); code != 0 || pager.bytes < len(large) {
+			t.Errorf("read into a pager: code %d after %d bytes: %s", code, pager.bytes, stderr)
+		}
+		run(run("", "read", "-o", "json"), "append", "--input", "json")
+		if diff := cmp.Diff(append(slices.Clone(before), before...), read()); diff != "" {
+			t.Errorf("as JSON (-want +got)\n%.3000s", diff)
+		}
+		run(run("", "read"), "append")
+		after := read()[2*len(before):]
+		before = append(before, before...)
+		for i := range before {
+			before[i].Timestamp, before[i].Headers = 0, nil // text has neither
+		}
+		for i := range after {
+			after[i].Timestamp = 0
+		}
+		if diff := cmp.Diff(before, after); diff != "" {
+			t.Errorf("as text (-want +got)\n%.3000s", diff)
+		}
+		c.stop(t)
+	})
 }
 
 // slowPager shows the first page for a while before it takes more.

@@ -8,9 +8,11 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -41,7 +43,7 @@ func stopped(t *testing.T, records int) (dir, leader string) {
 	a := dev.addresses(t)
 	appendAndRead(t, a.Client, 0, records)
 	for deadline := time.Now().Add(time.Minute); ; time.Sleep(10 * time.Millisecond) {
-		q, err := new(client.Client).DescribeQuorum(t.Context(), a.Controller)
+		q, err := (&client.Client{Dial: memnet.For(t).Dial}).DescribeQuorum(t.Context(), a.Controller)
 		if err == nil && q.Voters[0].LogEndOffset == q.Voters[1].LogEndOffset && q.Voters[1].LogEndOffset == q.Voters[2].LogEndOffset {
 			dev.stop(t)
 			return dir, filepath.Join(dir, fmt.Sprint(q.LeaderID))
@@ -183,59 +185,61 @@ func hide(t *testing.T, dir, id string) (back func()) {
 // TestLostVotersComeBackAfterARecovery: most of the old voters were only away, had gone on, and return with all that they
 // committed. They cannot take from the recovered member what it has committed, nor its office.
 func TestLostVotersComeBackAfterARecovery(t *testing.T) {
-	dir, left := stopped(t, 10)
-	id := filepath.Base(left)
-	back := hide(t, dir, id)
-	dev := start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0", "--voters", "2")
-	appendAndRead(t, dev.addresses(t).Client, 10, 3)
-	dev.stop(t)
-	back()
-
-	var v verdict
-	if err := json.Unmarshal([]byte(mustRun(t, "recover", left, "-o", "json")), &v); err != nil {
-		t.Fatal(err)
-	}
-	mustRun(t, "recover", left, "--accept", v.ID)
-	var others []func()
-	for n := range 3 {
-		if fmt.Sprint(n) != id {
-			others = append(others, hide(t, dir, fmt.Sprint(n)))
-		}
-	}
-	dev = start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0", "--voters", "1")
-	appendAndRead(t, dev.addresses(t).Client, 10, 20)
-	dev.stop(t)
-	for _, back := range others {
+	synctest.Test(t, func(t *testing.T) {
+		dir, left := stopped(t, 10)
+		id := filepath.Base(left)
+		back := hide(t, dir, id)
+		dev := start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0", "--voters", "2")
+		appendAndRead(t, dev.addresses(t).Client, 10, 3)
+		dev.stop(t)
 		back()
-	}
 
-	dev = start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0")
-	controllers, asker := dev.addresses(t).Controller, &client.Client{Timeout: time.Second}
-	epochs := map[int32]bool{} // that the recovered member led
-	// For two seconds the others have a leader, which announces itself to the recovered member again and again.
-	for beside, deadline := 0, time.Now().Add(time.Minute); beside < 20; time.Sleep(100 * time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("the recovered member led in epochs %v, and %d times beside a leader of the others", epochs, beside)
+		var v verdict
+		if err := json.Unmarshal([]byte(mustRun(t, "recover", left, "-o", "json")), &v); err != nil {
+			t.Fatal(err)
 		}
-		q, err := asker.DescribeQuorum(t.Context(), []string{controllers[v.Kept.NodeID]})
-		if err != nil || q.LeaderID != v.Kept.NodeID {
-			continue
+		mustRun(t, "recover", left, "--accept", v.ID)
+		var others []func()
+		for n := range 3 {
+			if fmt.Sprint(n) != id {
+				others = append(others, hide(t, dir, fmt.Sprint(n)))
+			}
 		}
-		epochs[q.LeaderEpoch] = true
-		if q, err := asker.DescribeQuorum(t.Context(), []string{controllers[(v.Kept.NodeID+1)%3]}); err == nil && q.LeaderID != v.Kept.NodeID {
-			beside++
+		dev = start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0", "--voters", "1")
+		appendAndRead(t, dev.addresses(t).Client, 10, 20)
+		dev.stop(t)
+		for _, back := range others {
+			back()
 		}
-	}
-	if len(epochs) != 1 {
-		t.Errorf("the recovered member led in epochs %v, want one", epochs)
-	}
-	dev.stop(t)
-	log := mustRun(t, "dump", "--records", left)
-	for n := range 30 {
-		if !strings.Contains(log, fmt.Sprintf("key-%d", n)) {
-			t.Errorf("key-%d is gone", n)
+
+		dev = start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0")
+		controllers, asker := dev.addresses(t).Controller, &client.Client{Dial: memnet.For(t).Dial, Timeout: time.Second}
+		epochs := map[int32]bool{} // that the recovered member led
+		// For two seconds the others have a leader, which announces itself to the recovered member again and again.
+		for beside, deadline := 0, time.Now().Add(time.Minute); beside < 20; time.Sleep(100 * time.Millisecond) {
+			if time.Now().After(deadline) {
+				t.Fatalf("the recovered member led in epochs %v, and %d times beside a leader of the others", epochs, beside)
+			}
+			q, err := asker.DescribeQuorum(t.Context(), []string{controllers[v.Kept.NodeID]})
+			if err != nil || q.LeaderID != v.Kept.NodeID {
+				continue
+			}
+			epochs[q.LeaderEpoch] = true
+			if q, err := asker.DescribeQuorum(t.Context(), []string{controllers[(v.Kept.NodeID+1)%3]}); err == nil && q.LeaderID != v.Kept.NodeID {
+				beside++
+			}
 		}
-	}
+		if len(epochs) != 1 {
+			t.Errorf("the recovered member led in epochs %v, want one", epochs)
+		}
+		dev.stop(t)
+		log := mustRun(t, "dump", "--records", left)
+		for n := range 30 {
+			if !strings.Contains(log, fmt.Sprintf("key-%d", n)) {
+				t.Errorf("key-%d is gone", n)
+			}
+		}
+	})
 }
 
 // TestRecoverFromAnObserver: its disk is all that is left. It becomes the voter that clients and members know.

@@ -13,11 +13,12 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -42,7 +43,7 @@ func newContainer(t *testing.T, edit func(map[string]string)) *container {
 	c.fs = vfs.Mount(vfs.OS, map[string]string{root: root, terminationLog: c.last})
 	ports := make([]string, 2)
 	for i := range ports {
-		l, err := testport.Listen(t.Context(), "tcp", "127.0.0.1:0")
+		l, err := memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0")
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -87,7 +88,7 @@ func (c *container) env(args ...string) Env {
 	return Env{
 		Args: args, Stdin: strings.NewReader(""), Stdout: io.Discard, Stderr: new(bytes.Buffer),
 		LookupEnv: func(string) (string, bool) { return "", false }, FS: c.fs,
-		Listen: (&net.ListenConfig{}).Listen, Dial: (&net.Dialer{}).DialContext,
+		Listen: memnet.For(c.t).Listen, Dial: memnet.For(c.t).Dial,
 	}
 }
 
@@ -319,60 +320,62 @@ func TestRunEndsWhenTheDiskFails(t *testing.T) {
 	}
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
-			c := newContainer(t, nil)
-			healthy := c.fs
-			var calls atomic.Int64
-			c.fs = vfs.WithFaults(healthy, func(call vfs.Call) error { // for good: a full disk gets a second try, with the ballast's room
-				if call.Op == test.op && strings.HasSuffix(call.Path, ".log") && calls.Add(1) >= 8 {
-					return test.err
-				}
-				return nil
-			})
-			env := c.env("run", "--config", c.config, "--log-level", "error")
-			done := make(chan int, 1)
-			go func() { done <- Run(t.Context(), env) }()
-			client := kafkaClient(t, []string{c.clients})
-			acked := 0
-			stop := make(chan struct{})
-			writing := make(chan struct{})
-			go func() {
-				defer close(writing)
-				for {
-					select {
-					case <-stop:
-						return
-					default:
+			synctest.Test(t, func(t *testing.T) {
+				c := newContainer(t, nil)
+				healthy := c.fs
+				var calls atomic.Int64
+				c.fs = vfs.WithFaults(healthy, func(call vfs.Call) error { // for good: a full disk gets a second try, with the ballast's room
+					if call.Op == test.op && strings.HasSuffix(call.Path, ".log") && calls.Add(1) >= 8 {
+						return test.err
 					}
-					ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-					if client.ProduceSync(ctx, &kgo.Record{Key: []byte("k"), Value: fmt.Appendf(nil, "%d", acked)}).FirstErr() == nil {
-						acked++
+					return nil
+				})
+				env := c.env("run", "--config", c.config, "--log-level", "error")
+				done := make(chan int, 1)
+				go func() { done <- Run(t.Context(), env) }()
+				client := kafkaClient(t, []string{c.clients})
+				acked := 0
+				stop := make(chan struct{})
+				writing := make(chan struct{})
+				go func() {
+					defer close(writing)
+					for {
+						select {
+						case <-stop:
+							return
+						default:
+						}
+						ctx, cancel := context.WithTimeout(context.Background(), time.Second)
+						if client.ProduceSync(ctx, &kgo.Record{Key: []byte("k"), Value: fmt.Appendf(nil, "%d", acked)}).FirstErr() == nil {
+							acked++
+						}
+						cancel()
 					}
-					cancel()
-				}
-			}()
-			code := <-done
-			close(stop)
-			client.Close()
-			<-writing
-			c.end(env, code, test.token)
+				}()
+				code := <-done
+				close(stop)
+				client.Close()
+				<-writing
+				c.end(env, code, test.token)
 
-			c.fs = healthy
-			c.runFor(func(*kgo.Client) {
-				reader := kafkaClient(t, []string{c.clients}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"__cluster_metadata": {0: kgo.NewOffset().AtStart()}}))
-				ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
-				defer cancel()
-				for next := 0; next < acked; {
-					fetches := reader.PollFetches(ctx)
-					if err := fetches.Err(); err != nil {
-						t.Fatalf("%d of %d acknowledged records read: %v", next, acked, err)
+				c.fs = healthy
+				c.runFor(func(*kgo.Client) {
+					reader := kafkaClient(t, []string{c.clients}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"__cluster_metadata": {0: kgo.NewOffset().AtStart()}}))
+					ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
+					defer cancel()
+					for next := 0; next < acked; {
+						fetches := reader.PollFetches(ctx)
+						if err := fetches.Err(); err != nil {
+							t.Fatalf("%d of %d acknowledged records read: %v", next, acked, err)
+						}
+						next += fetches.NumRecords()
 					}
-					next += fetches.NumRecords()
+					reader.Close()
+				})
+				if acked == 0 {
+					t.Error("nothing was acknowledged before the fault: the test shows nothing")
 				}
-				reader.Close()
 			})
-			if acked == 0 {
-				t.Error("nothing was acknowledged before the fault: the test shows nothing")
-			}
 		})
 	}
 }

@@ -10,10 +10,12 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 
 	"github.com/google/go-cmp/cmp"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
@@ -52,79 +54,83 @@ func TestVoterOfFile(t *testing.T) {
 
 // TestReadmeChangesTheVoters runs the commands of that section of quorum/README.md as they stand there.
 func TestReadmeChangesTheVoters(t *testing.T) {
-	text, err := os.ReadFile("../README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	_, section, _ := strings.Cut(string(text), "## Changing the voters\n")
-	_, block, _ := strings.Cut(section, "```sh\n")
-	block, _, found := strings.Cut(block, "```")
-	if !found {
-		t.Fatal("quorum/README.md has no commands to change the voters")
-	}
-	q := startDev(t)
-	q.settled()
-	var printed []string
-	for line := range strings.Lines(strings.ReplaceAll(block, "$CONTROLLER", q.controllers)) {
-		args, ok := strings.CutPrefix(strings.TrimSpace(line), "go run ./quorum ")
-		if !ok {
-			t.Fatalf("%q is no command of quorum", line)
+	synctest.Test(t, func(t *testing.T) {
+		text, err := os.ReadFile("../README.md")
+		if err != nil {
+			t.Fatal(err)
 		}
-		printed = append(printed, q.run("", strings.Fields(args)...))
-	}
-	d := q.describe()
-	if len(printed) != 3 || !strings.HasSuffix(printed[0], " is a voter now; voters: 0, 1, 2, 1000\n") || !strings.HasSuffix(printed[1], " is no voter now; voters: 1, 2, 1000\n") {
-		t.Errorf("printed %q", printed)
-	}
-	if len(d.Voters) != 3 || d.Voters[2].NodeID != 1000 || d.LeaderID == 0 {
-		t.Errorf("described %+v", d)
-	}
-	// Once more is no error when it is so already, and says what there is when it cannot be.
-	if got := q.run("", "voter", "add", "--node-id", "1000", "--bootstrap-controller", q.controllers); !strings.Contains(got, " is a voter already; ") {
-		t.Errorf("add again printed %q", got)
-	}
-	var did client.Changed
-	if err := json.Unmarshal([]byte(q.run("", "voter", "add", "--node-id", "0", "-o", "json", "--bootstrap-controller", q.controllers)), &did); err != nil || !did.Changed || len(did.Voters) != 4 {
-		t.Errorf("add -o json gave %+v, %v", did, err)
-	}
-	env, _, stderr := world(t, "voter", "remove", "--node-id", "9", "--bootstrap-controller", q.controllers)
-	if code := Run(t.Context(), env); code != 1 || stderr.String() != "quorum: remove voter 9: no such voter: want one of 0, 1, 2, 1000\n" {
-		t.Errorf("remove of nobody: code %d, %s", code, stderr)
-	}
-	env, _, stderr = world(t, "voter", "add", "--node-id", "9", "--timeout", "300ms", "--bootstrap-controller", q.controllers)
-	if code := Run(t.Context(), env); code != 1 || !strings.Contains(stderr.String(), "waiting: node 9 does not fetch") {
-		t.Errorf("add of nobody: code %d, %s", code, stderr)
-	}
+		_, section, _ := strings.Cut(string(text), "## Changing the voters\n")
+		_, block, _ := strings.Cut(section, "```sh\n")
+		block, _, found := strings.Cut(block, "```")
+		if !found {
+			t.Fatal("quorum/README.md has no commands to change the voters")
+		}
+		q := startDev(t)
+		q.settled()
+		var printed []string
+		for line := range strings.Lines(strings.ReplaceAll(block, "$CONTROLLER", q.controllers)) {
+			args, ok := strings.CutPrefix(strings.TrimSpace(line), "go run ./quorum ")
+			if !ok {
+				t.Fatalf("%q is no command of quorum", line)
+			}
+			printed = append(printed, q.run("", strings.Fields(args)...))
+		}
+		d := q.describe()
+		if len(printed) != 3 || !strings.HasSuffix(printed[0], " is a voter now; voters: 0, 1, 2, 1000\n") || !strings.HasSuffix(printed[1], " is no voter now; voters: 1, 2, 1000\n") {
+			t.Errorf("printed %q", printed)
+		}
+		if len(d.Voters) != 3 || d.Voters[2].NodeID != 1000 || d.LeaderID == 0 {
+			t.Errorf("described %+v", d)
+		}
+		// Once more is no error when it is so already, and says what there is when it cannot be.
+		if got := q.run("", "voter", "add", "--node-id", "1000", "--bootstrap-controller", q.controllers); !strings.Contains(got, " is a voter already; ") {
+			t.Errorf("add again printed %q", got)
+		}
+		var did client.Changed
+		if err := json.Unmarshal([]byte(q.run("", "voter", "add", "--node-id", "0", "-o", "json", "--bootstrap-controller", q.controllers)), &did); err != nil || !did.Changed || len(did.Voters) != 4 {
+			t.Errorf("add -o json gave %+v, %v", did, err)
+		}
+		env, _, stderr := world(t, "voter", "remove", "--node-id", "9", "--bootstrap-controller", q.controllers)
+		if code := Run(t.Context(), env); code != 1 || stderr.String() != "quorum: remove voter 9: no such voter: want one of 0, 1, 2, 1000\n" {
+			t.Errorf("remove of nobody: code %d, %s", code, stderr)
+		}
+		env, _, stderr = world(t, "voter", "add", "--node-id", "9", "--timeout", "300ms", "--bootstrap-controller", q.controllers)
+		if code := Run(t.Context(), env); code != 1 || !strings.Contains(stderr.String(), "waiting: node 9 does not fetch") {
+			t.Errorf("add of nobody: code %d, %s", code, stderr)
+		}
+	})
 }
 
 // TestVoterChangeWhoseAnswerIsLost: the command goes on, finds it done, and says so. Repeated, it is clear as well.
 func TestVoterChangeWhoseAnswerIsLost(t *testing.T) {
-	q := startDev(t)
-	q.settled()
-	run := func(key int16, args ...string) (code int, lost bool, stdout, stderr string) {
-		env, out, errs := world(t, append(append([]string{"voter"}, args...), "--bootstrap-controller", q.controllers)...)
-		var once atomic.Bool
-		env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
-			conn, err := new(net.Dialer).DialContext(ctx, network, address)
-			return &deafConn{Conn: conn, key: key, once: &once}, err
+	synctest.Test(t, func(t *testing.T) {
+		q := startDev(t)
+		q.settled()
+		run := func(key int16, args ...string) (code int, lost bool, stdout, stderr string) {
+			env, out, errs := world(t, append(append([]string{"voter"}, args...), "--bootstrap-controller", q.controllers)...)
+			var once atomic.Bool
+			env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+				conn, err := memnet.For(t).Dial(ctx, network, address)
+				return &deafConn{Conn: conn, key: key, once: &once}, err
+			}
+			code = Run(t.Context(), env)
+			return code, once.Load(), out.String(), errs.String()
 		}
-		code = Run(t.Context(), env)
-		return code, once.Load(), out.String(), errs.String()
-	}
-	const says = ", by an attempt whose response was lost; voters: "
-	code, lost, stdout, stderr := run(wire.AddRaftVoter, "add", "--node-id", "1000")
-	if code != 0 || !lost || !strings.Contains(stdout, " is a voter now"+says+"0, 1, 2, 1000\n") {
-		t.Errorf("add: code %d, lost %v, %s%s", code, lost, stdout, stderr)
-	}
-	code, lost, stdout, stderr = run(wire.RemoveRaftVoter, "remove", "--node-id", "1000")
-	if code != 0 || !lost || !strings.Contains(stdout, " is no voter now"+says+"0, 1, 2\n") {
-		t.Errorf("remove: code %d, lost %v, %s%s", code, lost, stdout, stderr)
-	}
-	q.settled()
-	code, lost, _, stderr = run(wire.RemoveRaftVoter, "remove", "--node-id", "1000")
-	if code != 1 || lost || stderr != "quorum: remove voter 1000: no such voter: node 1000 is an observer: want one of 0, 1, 2\n" {
-		t.Errorf("removed once more: code %d, lost %v, %s", code, lost, stderr)
-	}
+		const says = ", by an attempt whose response was lost; voters: "
+		code, lost, stdout, stderr := run(wire.AddRaftVoter, "add", "--node-id", "1000")
+		if code != 0 || !lost || !strings.Contains(stdout, " is a voter now"+says+"0, 1, 2, 1000\n") {
+			t.Errorf("add: code %d, lost %v, %s%s", code, lost, stdout, stderr)
+		}
+		code, lost, stdout, stderr = run(wire.RemoveRaftVoter, "remove", "--node-id", "1000")
+		if code != 0 || !lost || !strings.Contains(stdout, " is no voter now"+says+"0, 1, 2\n") {
+			t.Errorf("remove: code %d, lost %v, %s%s", code, lost, stdout, stderr)
+		}
+		q.settled()
+		code, lost, _, stderr = run(wire.RemoveRaftVoter, "remove", "--node-id", "1000")
+		if code != 1 || lost || stderr != "quorum: remove voter 1000: no such voter: node 1000 is an observer: want one of 0, 1, 2\n" {
+			t.Errorf("removed once more: code %d, lost %v, %s", code, lost, stderr)
+		}
+	})
 }
 
 // deafConn hangs up instead of hearing that the first request with that key was granted.

@@ -11,11 +11,13 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"go.uber.org/goleak"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
@@ -35,7 +37,7 @@ type member struct {
 // startServer answers requests of one kind as a test makes up, the topic's own aside. On nil it hangs up.
 func startServer(t *testing.T, serves wire.Serves, answer func(self wire.Node, body any) any) (address string) {
 	t.Helper()
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
 	self := node(t, 0, ln.Addr().String())
 	c := &wire.Codec{Serves: serves, Listener: "PEERS", ClusterID: "c", Topic: "__cluster_metadata", TopicID: raft.UUID{15: 1}}
 	s := &transport.Server{Limits: transport.DefaultLimits(), Handle: func(in *transport.Inbound) error {
@@ -95,6 +97,9 @@ func node(t *testing.T, id raft.NodeID, address string) wire.Node {
 	return wire.Node{ID: id, Host: a.IP.String(), Port: uint16(a.Port)}
 }
 
+// newClient returns a Client on the test's network.
+func newClient(t *testing.T) *Client { return &Client{Dial: memnet.For(t).Dial} }
+
 func must[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -103,108 +108,114 @@ func must[T any](v T, err error) T {
 }
 
 func TestDescribeQuorumFindsTheLeader(t *testing.T) {
-	follower, leader := startMember(t), startMember(t)
-	nodes := []wire.Node{node(t, 0, follower.address), node(t, 1, leader.address)}
-	follower.nodes = nodes
-	follower.leader.Store(1)
-	leader.leads.Store(true)
-	var c Client
-	got, err := c.DescribeQuorum(t.Context(), []string{closedAddress(t), follower.address})
-	if err != nil {
-		t.Fatal(err)
-	}
-	want := &Quorum{
-		ClusterID: "c", LeaderID: 1, LeaderEpoch: 7, HighWatermark: 40, MaxFollowerLag: 7, MaxFollowerLagTimeMs: 2000,
-		Voters: []Replica{
-			{NodeID: 0, DirectoryID: "AQAAAAAAAAAAAAAAAAAAAA", LogEndOffset: 35, Lag: 7, LastFetchTimestamp: 1e12 - 2000, LastCaughtUpTimestamp: 1e12 - 2000, Status: "Follower"},
-			{NodeID: 1, DirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", LogEndOffset: 42, LastFetchTimestamp: 1e12, LastCaughtUpTimestamp: 1e12, Status: "Leader", Endpoints: []Endpoint{{"ADMIN", "q-1", 9091}}},
-		},
-		Observers: []Replica{{NodeID: 1000, DirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", LogEndOffset: 42, LastFetchTimestamp: -1, LastCaughtUpTimestamp: -1, Status: "Observer"}},
-	}
-	if diff := cmp.Diff(want, got); diff != "" {
-		t.Errorf("(-want +got)\n%s", diff)
-	}
-	if e, ok := got.Endpoint(1, "ADMIN"); !ok || e.Address() != "q-1:9091" {
-		t.Errorf("ADMIN of the leader: %v %v", e, ok)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		follower, leader := startMember(t), startMember(t)
+		nodes := []wire.Node{node(t, 0, follower.address), node(t, 1, leader.address)}
+		follower.nodes = nodes
+		follower.leader.Store(1)
+		leader.leads.Store(true)
+		c := newClient(t)
+		got, err := c.DescribeQuorum(t.Context(), []string{closedAddress(t), follower.address})
+		if err != nil {
+			t.Fatal(err)
+		}
+		want := &Quorum{
+			ClusterID: "c", LeaderID: 1, LeaderEpoch: 7, HighWatermark: 40, MaxFollowerLag: 7, MaxFollowerLagTimeMs: 2000,
+			Voters: []Replica{
+				{NodeID: 0, DirectoryID: "AQAAAAAAAAAAAAAAAAAAAA", LogEndOffset: 35, Lag: 7, LastFetchTimestamp: 1e12 - 2000, LastCaughtUpTimestamp: 1e12 - 2000, Status: "Follower"},
+				{NodeID: 1, DirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", LogEndOffset: 42, LastFetchTimestamp: 1e12, LastCaughtUpTimestamp: 1e12, Status: "Leader", Endpoints: []Endpoint{{"ADMIN", "q-1", 9091}}},
+			},
+			Observers: []Replica{{NodeID: 1000, DirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", LogEndOffset: 42, LastFetchTimestamp: -1, LastCaughtUpTimestamp: -1, Status: "Observer"}},
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("(-want +got)\n%s", diff)
+		}
+		if e, ok := got.Endpoint(1, "ADMIN"); !ok || e.Address() != "q-1:9091" {
+			t.Errorf("ADMIN of the leader: %v %v", e, ok)
+		}
+	})
 }
 
 // TestDescribeQuorumDuringAnElection: a member that knows no leader, and one that has just lost it, are asked again.
 func TestDescribeQuorumDuringAnElection(t *testing.T) {
-	m := startMember(t)
-	m.nodes = []wire.Node{node(t, 1, m.address)}
-	done := make(chan error, 1)
-	go func() {
-		_, err := (&Client{}).DescribeQuorum(t.Context(), []string{m.address})
-		done <- err
-	}()
-	select {
-	case err := <-done:
-		t.Fatalf("gave up during an election: %v", err)
-	case <-time.After(150 * time.Millisecond):
-	}
-	m.leader.Store(1)
-	select {
-	case err := <-done:
-		t.Fatalf("gave up with a member that does not lead yet: %v", err)
-	case <-time.After(150 * time.Millisecond):
-	}
-	m.leads.Store(true)
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := startMember(t)
+		m.nodes = []wire.Node{node(t, 1, m.address)}
+		done := make(chan error, 1)
+		go func() {
+			_, err := newClient(t).DescribeQuorum(t.Context(), []string{m.address})
+			done <- err
+		}()
+		select {
+		case err := <-done:
+			t.Fatalf("gave up during an election: %v", err)
+		case <-time.After(150 * time.Millisecond):
+		}
+		m.leader.Store(1)
+		select {
+		case err := <-done:
+			t.Fatalf("gave up with a member that does not lead yet: %v", err)
+		case <-time.After(150 * time.Millisecond):
+		}
+		m.leads.Store(true)
+		if err := <-done; err != nil {
+			t.Fatal(err)
+		}
+	})
 }
 
 func TestDescribeQuorumSaysWhy(t *testing.T) {
-	nothing := closedAddress(t)
-	_, err := (&Client{}).DescribeQuorum(t.Context(), []string{nothing})
-	if want := "no leader was found: " + nothing + ": connect: connection refused"; err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		nothing := closedAddress(t)
+		_, err := newClient(t).DescribeQuorum(t.Context(), []string{nothing})
+		if want := "no leader was found: " + nothing + ": connect: connection refused"; err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
 
-	m := startMember(t)
-	m.nodes = []wire.Node{node(t, 2, nothing)}
-	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	_, err = (&Client{}).DescribeQuorum(ctx, []string{m.address, nothing})
-	if want := "no leader was found: " + m.address + ": knows no leader; " + nothing + ": connect: connection refused"; err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
-	}
+		m := startMember(t)
+		m.nodes = []wire.Node{node(t, 2, nothing)}
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		_, err = newClient(t).DescribeQuorum(ctx, []string{m.address, nothing})
+		if want := "no leader was found: " + m.address + ": knows no leader; " + nothing + ": connect: connection refused"; err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
 
-	// Who leads, by all that is known, is gone.
-	m.leader.Store(2)
-	ctx, cancel = context.WithTimeout(t.Context(), 300*time.Millisecond)
-	defer cancel()
-	_, err = (&Client{}).DescribeQuorum(ctx, []string{m.address})
-	if want := "no leader was found: " + m.address + " says that node 2 leads: " + nothing + ": connect: connection refused"; err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
-	}
+		// Who leads, by all that is known, is gone.
+		m.leader.Store(2)
+		ctx, cancel = context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		_, err = newClient(t).DescribeQuorum(ctx, []string{m.address})
+		if want := "no leader was found: " + m.address + " says that node 2 leads: " + nothing + ": connect: connection refused"; err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
 
-	// The wrong kind of listener.
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
-	go func() {
-		c := must(ln.Accept())
-		_, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\n"))
-		_ = c.Close()
-	}()
-	_, err = (&Client{}).DescribeQuorum(t.Context(), []string{ln.Addr().String()})
-	if err == nil || !strings.HasSuffix(err.Error(), "is it a listener that speaks Kafka's protocol?") {
-		t.Errorf("asked HTTP: %v", err)
-	}
-	_ = ln.Close()
+		// The wrong kind of listener.
+		ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+		go func() {
+			c := must(ln.Accept())
+			_, _ = c.Write([]byte("HTTP/1.1 400 Bad Request\r\n"))
+			_ = c.Close()
+		}()
+		_, err = newClient(t).DescribeQuorum(t.Context(), []string{ln.Addr().String()})
+		if err == nil || !strings.HasSuffix(err.Error(), "is it a listener that speaks Kafka's protocol?") {
+			t.Errorf("asked HTTP: %v", err)
+		}
+		_ = ln.Close()
 
-	// One that never answers.
-	ln = must(net.Listen("tcp", "127.0.0.1:0"))
-	defer ln.Close()
-	_, err = (&Client{Timeout: 30 * time.Millisecond}).DescribeQuorum(t.Context(), []string{ln.Addr().String()})
-	if want := "no leader was found: " + ln.Addr().String() + ": does not answer in time"; err == nil || err.Error() != want {
-		t.Errorf("got %v, want %s", err, want)
-	}
+		// One that never answers.
+		ln = must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+		defer ln.Close()
+		_, err = (&Client{Dial: memnet.For(t).Dial, Timeout: 30 * time.Millisecond}).DescribeQuorum(t.Context(), []string{ln.Addr().String()})
+		if want := "no leader was found: " + ln.Addr().String() + ": does not answer in time"; err == nil || err.Error() != want {
+			t.Errorf("got %v, want %s", err, want)
+		}
+	})
 }
 
 func closedAddress(t *testing.T) string {
 	t.Helper()
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
 	defer ln.Close()
 	return ln.Addr().String()
 }
@@ -213,16 +224,18 @@ func closedAddress(t *testing.T) string {
 func health(t *testing.T, views ...status.Member) string {
 	t.Helper()
 	var n atomic.Int32
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+	s := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		i := min(int(n.Add(1)), len(views)) - 1
 		if r.URL.Path != status.MemberPath || i < 0 {
 			http.NotFound(w, r)
 			return
 		}
 		_ = json.NewEncoder(w).Encode(views[i])
-	}))
-	t.Cleanup(s.Close)
-	return strings.TrimPrefix(s.URL, "http://")
+	})}
+	ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+	go func() { _ = s.Serve(ln) }()
+	t.Cleanup(func() { _ = s.Close() })
+	return ln.Addr().String()
 }
 
 func TestAwaitHandoff(t *testing.T) {
@@ -241,36 +254,44 @@ func TestAwaitHandoff(t *testing.T) {
 	successor := []status.Member{{}, {}, {}, {}, at(status.Handoff{Phase: status.Succeeded, To: 2, ToEpoch: 8, WriteGap: 4 * ms, MeasuredBy: "successor"})}
 
 	t.Run("both tell", func(t *testing.T) {
-		all := append(slices.Clone(old), at(status.Handoff{ID: "1-a", Phase: status.Resigned}), at(status.Handoff{ID: "1-a", Phase: status.Resigned}),
-			at(status.Handoff{ID: "1-a", Phase: status.Succeeded, To: 2, ToEpoch: 8, WriteGap: 9 * ms, MeasuredBy: "old-leader"}))
-		var phases []string
-		h, err := (&Client{}).AwaitHandoff(t.Context(), accepted, []string{health(t, all...), health(t, successor...)}, func(h status.Handoff) { phases = append(phases, h.Phase) })
-		if err != nil || h.WriteGap != 9*ms || h.MeasuredBy != "old-leader" {
-			t.Errorf("got %+v, %v", h, err)
-		}
-		if want := []string{status.Converging, status.Pausing, status.Resigned, status.Succeeded}; !slices.Equal(phases, want) {
-			t.Errorf("phases %v, want %v", phases, want)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			all := append(slices.Clone(old), at(status.Handoff{ID: "1-a", Phase: status.Resigned}), at(status.Handoff{ID: "1-a", Phase: status.Resigned}),
+				at(status.Handoff{ID: "1-a", Phase: status.Succeeded, To: 2, ToEpoch: 8, WriteGap: 9 * ms, MeasuredBy: "old-leader"}))
+			var phases []string
+			h, err := newClient(t).AwaitHandoff(t.Context(), accepted, []string{health(t, all...), health(t, successor...)}, func(h status.Handoff) { phases = append(phases, h.Phase) })
+			if err != nil || h.WriteGap != 9*ms || h.MeasuredBy != "old-leader" {
+				t.Errorf("got %+v, %v", h, err)
+			}
+			if want := []string{status.Converging, status.Pausing, status.Resigned, status.Succeeded}; !slices.Equal(phases, want) {
+				t.Errorf("phases %v, want %v", phases, want)
+			}
+		})
 	})
 	t.Run("only the successor", func(t *testing.T) {
-		h, err := (&Client{}).AwaitHandoff(t.Context(), accepted, []string{closedAddress(t), health(t, successor...)}, nil)
-		if err != nil || h.WriteGap != 4*ms || h.To != 2 {
-			t.Errorf("got %+v, %v", h, err)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			h, err := newClient(t).AwaitHandoff(t.Context(), accepted, []string{closedAddress(t), health(t, successor...)}, nil)
+			if err != nil || h.WriteGap != 4*ms || h.To != 2 {
+				t.Errorf("got %+v, %v", h, err)
+			}
+		})
 	})
 	t.Run("aborted", func(t *testing.T) {
-		h, err := (&Client{}).AwaitHandoff(t.Context(), accepted, []string{health(t, at(status.Handoff{ID: "1-a", Phase: status.Aborted, Message: "why"}))}, nil)
-		if err != nil || h.Phase != status.Aborted || h.Message != "why" {
-			t.Errorf("got %+v, %v", h, err)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			h, err := newClient(t).AwaitHandoff(t.Context(), accepted, []string{health(t, at(status.Handoff{ID: "1-a", Phase: status.Aborted, Message: "why"}))}, nil)
+			if err != nil || h.Phase != status.Aborted || h.Message != "why" {
+				t.Errorf("got %+v, %v", h, err)
+			}
+		})
 	})
 	t.Run("never ends", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-		defer cancel()
-		h, err := (&Client{}).AwaitHandoff(ctx, accepted, []string{health(t, at(status.Handoff{ID: "1-a", Phase: status.Resigned}))}, nil)
-		if err == nil || h == nil || h.Phase != status.Resigned {
-			t.Errorf("got %+v, %v", h, err)
-		}
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
+			defer cancel()
+			h, err := newClient(t).AwaitHandoff(ctx, accepted, []string{health(t, at(status.Handoff{ID: "1-a", Phase: status.Resigned}))}, nil)
+			if err == nil || h == nil || h.Phase != status.Resigned {
+				t.Errorf("got %+v, %v", h, err)
+			}
+		})
 	})
 }
 

@@ -10,8 +10,10 @@ import (
 	"sync/atomic"
 	"testing"
 	"testing/iotest"
+	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -41,46 +43,48 @@ func TestAppendThatIsNotAnswered(t *testing.T) {
 		{"no answer", nil, 0, true, ""},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
-				switch body.(type) {
-				case *wire.MetadataRequest:
-					m := leads(self)
-					if !test.leader {
-						m.Error, m.Leader, m.Controller = wire.LeaderNotAvailable, raft.None, raft.None
+			synctest.Test(t, func(t *testing.T) {
+				address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
+					switch body.(type) {
+					case *wire.MetadataRequest:
+						m := leads(self)
+						if !test.leader {
+							m.Error, m.Leader, m.Controller = wire.LeaderNotAvailable, raft.None, raft.None
+						}
+						return m
+					case *wire.InitProducerIDRequest:
+						return &wire.InitProducerIDResponse{Error: test.init, ProducerID: 1}
+					case *wire.ProduceRequest:
+						if test.produce != nil {
+							return test.produce
+						}
 					}
-					return m
-				case *wire.InitProducerIDRequest:
-					return &wire.InitProducerIDResponse{Error: test.init, ProducerID: 1}
-				case *wire.ProduceRequest:
-					if test.produce != nil {
-						return test.produce
+					return nil
+				})
+				for name, dial := range map[string]DialFunc{
+					"at once": memnet.For(t).Dial,
+					"in drops": func(ctx context.Context, network, address string) (net.Conn, error) {
+						c, err := memnet.For(t).Dial(ctx, network, address)
+						return drops{c}, err
+					},
+				} {
+					log, err := (&Client{Dial: dial}).OpenLog([]string{address}, FromEarliest)
+					if err != nil {
+						t.Fatal(err)
 					}
+					ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+					_, err = log.Append(ctx, []byte("k"), []byte("v"))
+					trouble := log.Trouble()
+					switch {
+					case err == nil:
+						t.Errorf("%s: appended", name)
+					case test.says == "" && trouble != nil, test.says != "" && (trouble == nil || trouble.Error() != address+test.says):
+						t.Errorf("%s: %v, trouble %v, want %s%s", name, err, trouble, address, test.says)
+					}
+					cancel()
+					log.Close()
 				}
-				return nil
 			})
-			for name, dial := range map[string]DialFunc{
-				"at once": new(net.Dialer).DialContext,
-				"in drops": func(ctx context.Context, network, address string) (net.Conn, error) {
-					c, err := new(net.Dialer).DialContext(ctx, network, address)
-					return drops{c}, err
-				},
-			} {
-				log, err := (&Client{Dial: dial}).OpenLog([]string{address}, FromEarliest)
-				if err != nil {
-					t.Fatal(err)
-				}
-				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-				_, err = log.Append(ctx, []byte("k"), []byte("v"))
-				trouble := log.Trouble()
-				switch {
-				case err == nil:
-					t.Errorf("%s: appended", name)
-				case test.says == "" && trouble != nil, test.says != "" && (trouble == nil || trouble.Error() != address+test.says):
-					t.Errorf("%s: %v, trouble %v, want %s%s", name, err, trouble, address, test.says)
-				}
-				cancel()
-				log.Close()
-			}
 		})
 	}
 }
@@ -106,73 +110,77 @@ func TestAnswerWithoutRoomForItself(t *testing.T) {
 
 // TestTroubleIsOver once an append is granted; until then a member that is gone counts, too.
 func TestTroubleIsOver(t *testing.T) {
-	refuse := 3
-	address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
-		switch body.(type) {
-		case *wire.MetadataRequest:
-			return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
-		case *wire.InitProducerIDRequest:
-			return &wire.InitProducerIDResponse{ProducerID: 1}
-		default:
-			if refuse--; refuse >= 0 {
-				return &wire.ProduceResponse{Error: raft.KafkaStorageError}
+	synctest.Test(t, func(t *testing.T) {
+		refuse := 3
+		address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
+			switch body.(type) {
+			case *wire.MetadataRequest:
+				return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
+			case *wire.InitProducerIDRequest:
+				return &wire.InitProducerIDResponse{ProducerID: 1}
+			default:
+				if refuse--; refuse >= 0 {
+					return &wire.ProduceResponse{Error: raft.KafkaStorageError}
+				}
+				return &wire.ProduceResponse{BaseOffset: 7}
 			}
-			return &wire.ProduceResponse{BaseOffset: 7}
+		})
+		gone := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+		_ = gone.Close()
+		log, err := newClient(t).OpenLog([]string{gone.Addr().String()}, FromEarliest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		if err := log.Ping(t.Context()); err == nil || log.Trouble() == nil || !strings.HasPrefix(log.Trouble().Error(), gone.Addr().String()+": ") {
+			t.Errorf("nobody answers: %v, trouble %v", err, log.Trouble())
+		}
+		log, err = newClient(t).OpenLog([]string{address}, FromEarliest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		if offset, err := log.Append(t.Context(), []byte("k"), nil); err != nil || offset != 7 || log.Trouble() != nil {
+			t.Errorf("appended at %d, %v, trouble %v", offset, err, log.Trouble())
 		}
 	})
-	gone := must(net.Listen("tcp", "127.0.0.1:0"))
-	_ = gone.Close()
-	log, err := new(Client).OpenLog([]string{gone.Addr().String()}, FromEarliest)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	if err := log.Ping(t.Context()); err == nil || log.Trouble() == nil || !strings.HasPrefix(log.Trouble().Error(), gone.Addr().String()+": ") {
-		t.Errorf("nobody answers: %v, trouble %v", err, log.Trouble())
-	}
-	log, err = new(Client).OpenLog([]string{address}, FromEarliest)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer log.Close()
-	if offset, err := log.Append(t.Context(), []byte("k"), nil); err != nil || offset != 7 || log.Trouble() != nil {
-		t.Errorf("appended at %d, %v, trouble %v", offset, err, log.Trouble())
-	}
 }
 
 // A member that ends may close a new connection before its first answer. The Kafka client takes that for a wrong setting.
 func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
-	var looks, appends atomic.Int32
-	address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
-		switch body.(type) {
-		case *wire.MetadataRequest:
-			if appends.Load() > 0 && looks.Add(1) <= 3 {
-				return nil
+	synctest.Test(t, func(t *testing.T) {
+		var looks, appends atomic.Int32
+		address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
+			switch body.(type) {
+			case *wire.MetadataRequest:
+				if appends.Load() > 0 && looks.Add(1) <= 3 {
+					return nil
+				}
+				return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
+			case *wire.InitProducerIDRequest:
+				return &wire.InitProducerIDResponse{ProducerID: 1}
+			default:
+				if appends.Add(1); looks.Load() <= 3 {
+					return &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}
+				}
+				return &wire.ProduceResponse{BaseOffset: 7}
 			}
-			return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
-		case *wire.InitProducerIDRequest:
-			return &wire.InitProducerIDResponse{ProducerID: 1}
-		default:
-			if appends.Add(1); looks.Load() <= 3 {
-				return &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}
+		})
+		var handshakes atomic.Int32
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			if looks.Load() > 0 && handshakes.Add(1) <= 3 {
+				return nil, io.EOF // as in a handshake of TLS
 			}
-			return &wire.ProduceResponse{BaseOffset: 7}
+			return memnet.For(t).Dial(ctx, network, address)
+		}
+		log := must((&Client{Dial: dial}).OpenLog([]string{address}, FromEarliest))
+		defer log.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		if offset, err := log.Append(ctx, []byte("k"), nil); err != nil || offset != 7 {
+			t.Errorf("appended at %d: %v, want offset 7", offset, err)
 		}
 	})
-	var handshakes atomic.Int32
-	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
-		if looks.Load() > 0 && handshakes.Add(1) <= 3 {
-			return nil, io.EOF // as in a handshake of TLS
-		}
-		return new(net.Dialer).DialContext(ctx, network, address)
-	}
-	log := must((&Client{Dial: dial}).OpenLog([]string{address}, FromEarliest))
-	defer log.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if offset, err := log.Append(ctx, []byte("k"), nil); err != nil || offset != 7 {
-		t.Errorf("appended at %d: %v, want offset 7", offset, err)
-	}
 }
 
 func TestAMemberThatHangsUpAtOnceIsTrouble(t *testing.T) {

@@ -3,16 +3,21 @@ package client
 import (
 	"context"
 	"testing"
+	"testing/synctest"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 )
 
 // TestPasswordAlone: who sets nothing but a user gets TLS all the same. The member here speaks none.
 func TestPasswordAlone(t *testing.T) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	c := Client{Security: &Security{User: "app", Password: "secret"}}
-	if conn, err := c.connect(ctx, startTaker(t)); err == nil {
-		_ = conn.Close()
-		t.Error("connected in plain")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+		defer cancel()
+		c := Client{Dial: memnet.For(t).Dial, Security: &Security{User: "app", Password: "secret"}}
+		if conn, err := c.connect(ctx, startTaker(t)); err == nil {
+			_ = conn.Close()
+			t.Error("connected in plain")
+		}
+	})
 }

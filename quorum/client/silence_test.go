@@ -8,8 +8,10 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -32,7 +34,7 @@ func startTaker(t *testing.T) (address string) {
 // startSilent is a member that is frozen: its kernel takes connections, and nobody answers.
 func startSilent(t *testing.T) (address string) {
 	t.Helper()
-	ln := must(net.Listen("tcp", "127.0.0.1:0"))
+	ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
 	t.Cleanup(func() { _ = ln.Close() })
 	return ln.Addr().String()
 }
@@ -52,82 +54,92 @@ func (c slowConn) Write(p []byte) (written int, err error) {
 
 // TestSlowLinkIsNotSilent: a record that takes longer than the limit gets there, since it gets on.
 func TestSlowLinkIsNotSilent(t *testing.T) {
-	const limit = 500 * time.Millisecond
-	c := Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, address)
-		return slowConn{conn}, err
-	}}
-	log := must(c.OpenLog([]string{startTaker(t)}, FromEarliest))
-	defer log.Close()
-	ctx, cancel := log.WithSilence(t.Context(), limit)
-	defer cancel()
-	value := make([]byte, 2*sharedBatch)           // it goes alone
-	_, _ = rand.NewChaCha8([32]byte{}).Read(value) // and cannot be compressed
-	began := time.Now()
-	offset, err := log.Append(ctx, []byte("k"), value)
-	if err != nil || offset != 7 {
-		t.Errorf("appended at %d, %v", offset, err)
-	}
-	if took := time.Since(began); took < limit {
-		t.Errorf("took %s, which shows nothing", took)
-	}
-	time.Sleep(limit + 100*time.Millisecond)
-	if ctx.Err() != nil {
-		t.Error("nothing was asked of the quorum, and that counted as its silence")
-	}
+	synctest.Test(t, func(t *testing.T) {
+		const limit = 500 * time.Millisecond
+		c := Client{Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := memnet.For(t).Dial(ctx, network, address)
+			return slowConn{conn}, err
+		}}
+		log := must(c.OpenLog([]string{startTaker(t)}, FromEarliest))
+		defer log.Close()
+		ctx, cancel := log.WithSilence(t.Context(), limit)
+		defer cancel()
+		value := make([]byte, 2*sharedBatch)           // it goes alone
+		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // and cannot be compressed
+		began := time.Now()
+		offset, err := log.Append(ctx, []byte("k"), value)
+		if err != nil || offset != 7 {
+			t.Errorf("appended at %d, %v", offset, err)
+		}
+		if took := time.Since(began); took < limit {
+			t.Errorf("took %s, which shows nothing", took)
+		}
+		time.Sleep(limit + 100*time.Millisecond)
+		if ctx.Err() != nil {
+			t.Error("nothing was asked of the quorum, and that counted as its silence")
+		}
+	})
 }
 
 func TestSilenceEndsAnAppend(t *testing.T) {
-	log := must(new(Client).OpenLog([]string{startSilent(t)}, FromEarliest))
-	defer log.Close()
-	ctx, cancel := log.WithSilence(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	if _, err := log.Append(ctx, []byte("k"), nil); err == nil {
-		t.Error("appended")
-	}
-	if _, ok := errors.AsType[*SilenceError](context.Cause(ctx)); !ok {
-		t.Errorf("ended by %v", context.Cause(ctx))
-	}
+	synctest.Test(t, func(t *testing.T) {
+		log := must(newClient(t).OpenLog([]string{startSilent(t)}, FromEarliest))
+		defer log.Close()
+		ctx, cancel := log.WithSilence(t.Context(), 200*time.Millisecond)
+		defer cancel()
+		if _, err := log.Append(ctx, []byte("k"), nil); err == nil {
+			t.Error("appended")
+		}
+		if _, ok := errors.AsType[*SilenceError](context.Cause(ctx)); !ok {
+			t.Errorf("ended by %v", context.Cause(ctx))
+		}
+	})
 }
 
 // TestAnotherMemberIsTried: one that is silent costs a second, not all the time that there is.
 func TestAnotherMemberIsTried(t *testing.T) {
-	silent, leader := startSilent(t), startTaker(t)
-	for _, bootstrap := range [][]string{{silent, leader}, {leader, silent}} {
-		log := must(new(Client).OpenLog(bootstrap, FromEarliest))
-		ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
-		if err := log.Ping(ctx); err != nil {
-			t.Error(err)
+	synctest.Test(t, func(t *testing.T) {
+		silent, leader := startSilent(t), startTaker(t)
+		for _, bootstrap := range [][]string{{silent, leader}, {leader, silent}} {
+			log := must(newClient(t).OpenLog(bootstrap, FromEarliest))
+			ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
+			if err := log.Ping(ctx); err != nil {
+				t.Error(err)
+			}
+			if _, err := log.Append(ctx, []byte("k"), nil); err != nil {
+				t.Errorf("%v; trouble %v", err, log.Trouble())
+			}
+			cancel()
+			log.Close()
 		}
-		if _, err := log.Append(ctx, []byte("k"), nil); err != nil {
-			t.Errorf("%v; trouble %v", err, log.Trouble())
-		}
-		cancel()
-		log.Close()
-	}
+	})
 }
 
 func TestAnotherMemberIsAskedWhoLeads(t *testing.T) {
-	m := startMember(t)
-	m.nodes = []wire.Node{node(t, 1, m.address)}
-	m.leader.Store(1)
-	m.leads.Store(true)
-	ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond) // less than the limit of one attempt
-	defer cancel()
-	if _, err := new(Client).DescribeQuorum(ctx, []string{startSilent(t), m.address}); err != nil {
-		t.Error(err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		m := startMember(t)
+		m.nodes = []wire.Node{node(t, 1, m.address)}
+		m.leader.Store(1)
+		m.leads.Store(true)
+		ctx, cancel := context.WithTimeout(t.Context(), 2500*time.Millisecond) // less than the limit of one attempt
+		defer cancel()
+		if _, err := newClient(t).DescribeQuorum(ctx, []string{startSilent(t), m.address}); err != nil {
+			t.Error(err)
+		}
+	})
 }
 
 func TestRecordThatIsTooLarge(t *testing.T) {
-	log := must(new(Client).OpenLog([]string{startTaker(t)}, FromEarliest))
-	defer log.Close()
-	_, err := log.Append(t.Context(), []byte("k"), make([]byte, MaxRecordBytes))
-	const want = "MESSAGE_TOO_LARGE: key, value and headers have 8388609 bytes: including length prefixes, " +
-		"a record may take 8388608, or less where message.max.bytes is lower"
-	if err == nil || err.Error() != want {
-		t.Errorf("\n got %v\nwant %s", err, want)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		log := must(newClient(t).OpenLog([]string{startTaker(t)}, FromEarliest))
+		defer log.Close()
+		_, err := log.Append(t.Context(), []byte("k"), make([]byte, MaxRecordBytes))
+		const want = "MESSAGE_TOO_LARGE: key, value and headers have 8388609 bytes: including length prefixes, " +
+			"a record may take 8388608, or less where message.max.bytes is lower"
+		if err == nil || err.Error() != want {
+			t.Errorf("\n got %v\nwant %s", err, want)
+		}
+	})
 }
 
 // TestLargeRecordAmongOthers: one that goes alone waits for those before it, not for those that others append meanwhile.
@@ -156,33 +168,37 @@ func TestLargeRecordAmongOthers(t *testing.T) {
 }
 
 func TestSilenceEndsAReadWhoseLeaderCannotBeReached(t *testing.T) {
-	gone := must(net.Listen("tcp", "127.0.0.1:0"))
-	leader := node(t, 1, gone.Addr().String())
-	follower := startServer(t, wire.Clients, func(self wire.Node, _ any) any {
-		return &wire.MetadataResponse{Brokers: []wire.Node{self, leader}, Leader: 1, Epoch: 1}
+	synctest.Test(t, func(t *testing.T) {
+		gone := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
+		leader := node(t, 1, gone.Addr().String())
+		follower := startServer(t, wire.Clients, func(self wire.Node, _ any) any {
+			return &wire.MetadataResponse{Brokers: []wire.Node{self, leader}, Leader: 1, Epoch: 1}
+		})
+		_ = gone.Close()
+		log := must(newClient(t).OpenLog([]string{follower}, FromEarliest))
+		defer log.Close()
+		patience, giveUp := context.WithTimeout(t.Context(), 15*time.Second)
+		defer giveUp()
+		ctx, cancel := log.WithSilence(patience, 500*time.Millisecond)
+		defer cancel()
+		for _, err := range log.Records(ctx, ReadOptions{}) {
+			t.Log(err)
+		}
+		if _, ok := errors.AsType[*SilenceError](context.Cause(ctx)); !ok {
+			t.Errorf("ended by %v", context.Cause(ctx))
+		}
 	})
-	_ = gone.Close()
-	log := must(new(Client).OpenLog([]string{follower}, FromEarliest))
-	defer log.Close()
-	patience, giveUp := context.WithTimeout(t.Context(), 15*time.Second)
-	defer giveUp()
-	ctx, cancel := log.WithSilence(patience, 500*time.Millisecond)
-	defer cancel()
-	for _, err := range log.Records(ctx, ReadOptions{}) {
-		t.Log(err)
-	}
-	if _, ok := errors.AsType[*SilenceError](context.Cause(ctx)); !ok {
-		t.Errorf("ended by %v", context.Cause(ctx))
-	}
 }
 
 // The time may end during a dial, or between two. An HTTP port is silent like this.
 func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
-	log := must(new(Client).OpenLog([]string{startSilent(t)}, FromEarliest))
-	defer log.Close()
-	ctx, cancel := context.WithTimeout(t.Context(), firstResponseTimeout+silentBackoff/2)
-	defer cancel()
-	if err := log.Ping(ctx); err == nil || !strings.Contains(err.Error(), "use the CLIENT address") {
-		t.Errorf("got %v", err)
-	}
+	synctest.Test(t, func(t *testing.T) {
+		log := must(newClient(t).OpenLog([]string{startSilent(t)}, FromEarliest))
+		defer log.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), firstResponseTimeout+silentBackoff/2)
+		defer cancel()
+		if err := log.Ping(ctx); err == nil || !strings.Contains(err.Error(), "use the CLIENT address") {
+			t.Errorf("got %v", err)
+		}
+	})
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
@@ -102,48 +103,50 @@ func (l *fakeLeader) obey(r raft.Request) {
 func voterIDs(c *Changed) string { return names(c.Voters) }
 
 func TestAddVoterNeedsItsNodeIDOnly(t *testing.T) {
-	l := startLeader(t, 3, func(l *fakeLeader) {
-		l.state.Observers = append(l.state.Observers, silent(3, dirB)) // its old directory, not forgotten yet
-		l.on = func(l *fakeLeader, r raft.Request) (raft.ErrorCode, string, bool) {
-			if len(l.asked) < 3 {
-				return raft.RequestTimedOut, "node 3 is 5 records behind", false
+	synctest.Test(t, func(t *testing.T) {
+		l := startLeader(t, 3, func(l *fakeLeader) {
+			l.state.Observers = append(l.state.Observers, silent(3, dirB)) // its old directory, not forgotten yet
+			l.on = func(l *fakeLeader, r raft.Request) (raft.ErrorCode, string, bool) {
+				if len(l.asked) < 3 {
+					return raft.RequestTimedOut, "node 3 is 5 records behind", false
+				}
+				l.obey(r)
+				return raft.NoError, "", false
 			}
-			l.obey(r)
-			return raft.NoError, "", false
+		})
+		var told []string
+		did, err := newClient(t).AddVoter(t.Context(), []string{l.address}, Voter{NodeID: 3}, func(s string) { told = append(told, s) })
+		if err != nil {
+			t.Fatal(err)
+		}
+		if !did.Changed || did.AnswerLost || did.DirectoryID != dirA.String() || voterIDs(did) != "0, 1, 2, 3" {
+			t.Errorf("got %+v", did)
+		}
+		want := raft.AddRaftVoterRequest{
+			ClusterID: new("c"), Voter: raft.ReplicaKey{ID: 3, DirectoryID: dirA}, AckWhenCommitted: true,
+			Endpoints: []raft.Endpoint{{Name: "PEERS", Host: "q-3", Port: 9093}},
+		}
+		if diff := cmp.Diff(raft.Request(want), l.requests()[2]); diff != "" {
+			t.Errorf("asked (-want +got)\n%s", diff)
+		}
+		if want := "node 0 answers REQUEST_TIMED_OUT: node 3 is 5 records behind"; len(told) != 1 || told[0] != want {
+			t.Errorf("told %q, want %q once", told, want)
+		}
+		again, err := newClient(t).AddVoter(t.Context(), []string{l.address}, Voter{NodeID: 3}, nil)
+		if err != nil || again.Changed || len(l.requests()) != 3 {
+			t.Errorf("the same again: %+v, %v after %d requests, want nothing to do", again, err, len(l.requests()))
 		}
 	})
-	var told []string
-	did, err := new(Client).AddVoter(t.Context(), []string{l.address}, Voter{NodeID: 3}, func(s string) { told = append(told, s) })
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !did.Changed || did.AnswerLost || did.DirectoryID != dirA.String() || voterIDs(did) != "0, 1, 2, 3" {
-		t.Errorf("got %+v", did)
-	}
-	want := raft.AddRaftVoterRequest{
-		ClusterID: new("c"), Voter: raft.ReplicaKey{ID: 3, DirectoryID: dirA}, AckWhenCommitted: true,
-		Endpoints: []raft.Endpoint{{Name: "PEERS", Host: "q-3", Port: 9093}},
-	}
-	if diff := cmp.Diff(raft.Request(want), l.requests()[2]); diff != "" {
-		t.Errorf("asked (-want +got)\n%s", diff)
-	}
-	if want := "node 0 answers REQUEST_TIMED_OUT: node 3 is 5 records behind"; len(told) != 1 || told[0] != want {
-		t.Errorf("told %q, want %q once", told, want)
-	}
-	again, err := new(Client).AddVoter(t.Context(), []string{l.address}, Voter{NodeID: 3}, nil)
-	if err != nil || again.Changed || len(l.requests()) != 3 {
-		t.Errorf("the same again: %+v, %v after %d requests, want nothing to do", again, err, len(l.requests()))
-	}
 }
 
 // TestChangeVotersWhoseAnswerIsLost: what was asked is looked for before anything is asked again, and a set that is shown
 // counts only once it is committed.
 func TestChangeVotersWhoseAnswerIsLost(t *testing.T) {
 	add := func(c *Client, l *fakeLeader, tell func(string)) (*Changed, error) {
-		return c.AddVoter(t.Context(), []string{l.address}, Voter{NodeID: 3}, tell)
+		return c.AddVoter(context.Background(), []string{l.address}, Voter{NodeID: 3}, tell)
 	}
 	remove := func(c *Client, l *fakeLeader, tell func(string)) (*Changed, error) {
-		return c.RemoveVoter(t.Context(), []string{l.address}, Voter{NodeID: 2}, false, tell)
+		return c.RemoveVoter(context.Background(), []string{l.address}, Voter{NodeID: 2}, false, tell)
 	}
 	for _, test := range []struct {
 		name   string
@@ -157,34 +160,36 @@ func TestChangeVotersWhoseAnswerIsLost(t *testing.T) {
 		{"remove, timed out", remove, false, "0, 1"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			l := startLeader(t, 3, func(l *fakeLeader) {
-				l.on = func(l *fakeLeader, r raft.Request) (raft.ErrorCode, string, bool) {
-					l.obey(r)
-					for i := range l.state.Voters {
-						l.state.Voters[i].LogEnd = 101
+			synctest.Test(t, func(t *testing.T) {
+				l := startLeader(t, 3, func(l *fakeLeader) {
+					l.on = func(l *fakeLeader, r raft.Request) (raft.ErrorCode, string, bool) {
+						l.obey(r)
+						for i := range l.state.Voters {
+							l.state.Voters[i].LogEnd = 101
+						}
+						return raft.RequestTimedOut, "", test.hangUp
 					}
-					return raft.RequestTimedOut, "", test.hangUp
+				})
+				waits := make(chan string, 10)
+				done := make(chan error, 1)
+				var did *Changed
+				go func() {
+					var err error
+					did, err = test.change(newClient(t), l, func(s string) { waits <- s })
+					done <- err
+				}()
+				for s := range waits {
+					if s == "the change is not committed yet" {
+						break
+					}
+				}
+				l.mu.Lock()
+				l.state.HighWatermark = 101
+				l.mu.Unlock()
+				if err := <-done; err != nil || !did.Changed || did.AnswerLost != test.hangUp || voterIDs(did) != test.voters || len(l.requests()) != 1 {
+					t.Errorf("got %+v, %v after %d requests", did, err, len(l.requests()))
 				}
 			})
-			waits := make(chan string, 10)
-			done := make(chan error, 1)
-			var did *Changed
-			go func() {
-				var err error
-				did, err = test.change(new(Client), l, func(s string) { waits <- s })
-				done <- err
-			}()
-			for s := range waits {
-				if s == "the change is not committed yet" {
-					break
-				}
-			}
-			l.mu.Lock()
-			l.state.HighWatermark = 101
-			l.mu.Unlock()
-			if err := <-done; err != nil || !did.Changed || did.AnswerLost != test.hangUp || voterIDs(did) != test.voters || len(l.requests()) != 1 {
-				t.Errorf("got %+v, %v after %d requests", did, err, len(l.requests()))
-			}
 		})
 	}
 }
@@ -221,35 +226,39 @@ func TestChangeVotersInVain(t *testing.T) {
 		}, "node 0 answers NOT_LEADER_OR_FOLLOWER: node 0 lost the lead; it is unknown whether the change was made: see quorum describe status", true},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			l := startLeader(t, 3, func(l *fakeLeader) { l.on = test.on })
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
-			_, err := new(Client).AddVoter(ctx, []string{l.address}, Voter{NodeID: 3}, nil)
-			if err == nil || !strings.HasSuffix(err.Error(), test.says) || errors.Is(err, ErrUnsettled) != test.unsettled {
-				t.Errorf("got %v (unsettled %v), want …%s", err, errors.Is(err, ErrUnsettled), test.says)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := startLeader(t, 3, func(l *fakeLeader) { l.on = test.on })
+				ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+				defer cancel()
+				_, err := newClient(t).AddVoter(ctx, []string{l.address}, Voter{NodeID: 3}, nil)
+				if err == nil || !strings.HasSuffix(err.Error(), test.says) || errors.Is(err, ErrUnsettled) != test.unsettled {
+					t.Errorf("got %v (unsettled %v), want …%s", err, errors.Is(err, ErrUnsettled), test.says)
+				}
+			})
 		})
 	}
 }
 
 // TestChangeVotersInterrupted: who interrupts is told what is known, and not that a question had no answer.
 func TestChangeVotersInterrupted(t *testing.T) {
-	for _, midway := range []bool{false, true} {
-		ctx, cancel := context.WithCancel(t.Context())
-		l := startLeader(t, 3, func(l *fakeLeader) {
-			l.on = func(*fakeLeader, raft.Request) (raft.ErrorCode, string, bool) {
-				if midway {
-					cancel()
+	synctest.Test(t, func(t *testing.T) {
+		for _, midway := range []bool{false, true} {
+			ctx, cancel := context.WithCancel(t.Context())
+			l := startLeader(t, 3, func(l *fakeLeader) {
+				l.on = func(*fakeLeader, raft.Request) (raft.ErrorCode, string, bool) {
+					if midway {
+						cancel()
+					}
+					return raft.RequestTimedOut, "not now", midway
 				}
-				return raft.RequestTimedOut, "not now", midway
+			})
+			var told []string
+			_, err := newClient(t).AddVoter(ctx, []string{l.address}, Voter{NodeID: 3}, func(s string) { told = append(told, s); cancel() })
+			if err == nil || !strings.HasPrefix(err.Error(), "add voter 3: interrupted: ") || errors.Is(err, ErrUnsettled) != midway || midway && len(told) > 0 {
+				t.Errorf("midway %v: got %v, told %q", midway, err, told)
 			}
-		})
-		var told []string
-		_, err := new(Client).AddVoter(ctx, []string{l.address}, Voter{NodeID: 3}, func(s string) { told = append(told, s); cancel() })
-		if err == nil || !strings.HasPrefix(err.Error(), "add voter 3: interrupted: ") || errors.Is(err, ErrUnsettled) != midway || midway && len(told) > 0 {
-			t.Errorf("midway %v: got %v, told %q", midway, err, told)
 		}
-	}
+	})
 }
 
 // TestAddVoterThatIsNotKnownYet: what the quorum does not tell now it may tell soon; who cannot wait can say it.
@@ -272,15 +281,17 @@ func TestAddVoterThatIsNotKnownYet(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			l := startLeader(t, 3, test.edit)
-			ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-			defer cancel()
-			if _, err := new(Client).AddVoter(ctx, []string{l.address}, Voter{NodeID: test.node}, nil); err == nil || err.Error() != test.says {
-				t.Errorf("\n got %v\nwant %s", err, test.says)
-			}
-			if asked := l.requests(); len(asked) > 0 {
-				t.Errorf("asked %+v", asked)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := startLeader(t, 3, test.edit)
+				ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
+				defer cancel()
+				if _, err := newClient(t).AddVoter(ctx, []string{l.address}, Voter{NodeID: test.node}, nil); err == nil || err.Error() != test.says {
+					t.Errorf("\n got %v\nwant %s", err, test.says)
+				}
+				if asked := l.requests(); len(asked) > 0 {
+					t.Errorf("asked %+v", asked)
+				}
+			})
 		})
 	}
 }
@@ -342,36 +353,40 @@ func TestChangeVotersRefused(t *testing.T) {
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
-			l := startLeader(t, test.voters, test.edit)
-			says := strings.ReplaceAll(test.says, "LEADER", l.address)
-			if err := test.do(new(Client), t.Context(), []string{l.address}); err == nil || err.Error() != says {
-				t.Errorf("\n got %v\nwant %s", err, says)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				l := startLeader(t, test.voters, test.edit)
+				says := strings.ReplaceAll(test.says, "LEADER", l.address)
+				if err := test.do(newClient(t), t.Context(), []string{l.address}); err == nil || err.Error() != says {
+					t.Errorf("\n got %v\nwant %s", err, says)
+				}
+			})
 		})
 	}
 }
 
 func TestRemoveVoter(t *testing.T) {
-	l := startLeader(t, 3, func(l *fakeLeader) {
-		l.state.Voters[2] = silent(2, dirA)
-		l.on = func(l *fakeLeader, r raft.Request) (raft.ErrorCode, string, bool) {
-			if len(l.asked) == 1 {
-				return raft.NotLeaderOrFollower, "", false // it has just lost the lead, and got it back
+	synctest.Test(t, func(t *testing.T) {
+		l := startLeader(t, 3, func(l *fakeLeader) {
+			l.state.Voters[2] = silent(2, dirA)
+			l.on = func(l *fakeLeader, r raft.Request) (raft.ErrorCode, string, bool) {
+				if len(l.asked) == 1 {
+					return raft.NotLeaderOrFollower, "", false // it has just lost the lead, and got it back
+				}
+				l.obey(r)
+				return raft.NoError, "", false
 			}
-			l.obey(r)
-			return raft.NoError, "", false
+		})
+		did, err := newClient(t).RemoveVoter(t.Context(), []string{l.address}, Voter{NodeID: 2}, false, nil)
+		if err != nil || !did.Changed || voterIDs(did) != "0, 1" || did.DirectoryID != dirA.String() {
+			t.Fatalf("removed the voter that is gone: %+v, %v", did, err)
+		}
+		l.mu.Lock()
+		l.state.Voters = append(l.state.Voters, silent(2, dirA))
+		l.mu.Unlock()
+		if did, err = newClient(t).RemoveVoter(t.Context(), []string{l.address}, Voter{NodeID: 1}, true, nil); err != nil || voterIDs(did) != "0, 2" {
+			t.Errorf("forced: %+v, %v", did, err)
 		}
 	})
-	did, err := new(Client).RemoveVoter(t.Context(), []string{l.address}, Voter{NodeID: 2}, false, nil)
-	if err != nil || !did.Changed || voterIDs(did) != "0, 1" || did.DirectoryID != dirA.String() {
-		t.Fatalf("removed the voter that is gone: %+v, %v", did, err)
-	}
-	l.mu.Lock()
-	l.state.Voters = append(l.state.Voters, silent(2, dirA))
-	l.mu.Unlock()
-	if did, err = new(Client).RemoveVoter(t.Context(), []string{l.address}, Voter{NodeID: 1}, true, nil); err != nil || voterIDs(did) != "0, 2" {
-		t.Errorf("forced: %+v, %v", did, err)
-	}
 }
 
 // TestRemovalThatCostsTheQuorum goes over all quorums of up to seven voters of which some are silent.

@@ -7,7 +7,6 @@ import (
 	"net/http"
 	"path/filepath"
 	"strings"
-	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -32,7 +31,7 @@ func (c *cluster) openMachine() {
 		c.disk, c.root = vfs.OS, c.t.TempDir()
 		return
 	}
-	if !inBubble() {
+	if !memnet.InBubble() {
 		c.t.Fatal("a cluster in memory needs virtual time: wrap the test in synctest.Test, or use newSocketCluster")
 	}
 	c.disk, c.root = vfs.NewMem(), "/data"
@@ -40,12 +39,6 @@ func (c *cluster) openMachine() {
 		c.net = memnet.New(time.Millisecond)
 	}
 	c.t.Cleanup(func() { time.Sleep(time.Minute) }) // the clock stops when the test ends, and closed clients may still wait for a timer
-}
-
-func inBubble() (ok bool) {
-	defer func() { ok = recover() == nil }()
-	synctest.Wait()
-	return true
 }
 
 // connect dials on the cluster's network.

@@ -9,11 +9,13 @@ import (
 	"sync/atomic"
 	"syscall"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -39,7 +41,7 @@ func newPeers(t *testing.T) *replies {
 		Codec: codec(), RequestTimeout: 5 * time.Second,
 		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
 			r.dials.Add(1)
-			return (&net.Dialer{}).DialContext(ctx, network, address)
+			return memnet.For(t).Dial(ctx, network, address)
 		},
 		OnReply: func(reply Reply) { r.got <- reply },
 		OnLost:  func(l raft.ConnectionLost) { r.lost <- l },
@@ -363,42 +365,44 @@ func TestConnectionLost(t *testing.T) {
 
 // TestPR25RequestTimeoutEndsTheConnection: a peer that swallows everything must not hold later requests back.
 func TestPR25RequestTimeoutEndsTheConnection(t *testing.T) {
-	c := codec()
-	var silent atomic.Bool
-	silent.Store(true)
-	s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
-		r, err := c.Decode(in.Frame)
-		if err != nil {
-			return err
+	synctest.Test(t, func(t *testing.T) {
+		c := codec()
+		var silent atomic.Bool
+		silent.Store(true)
+		s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
+			r, err := c.Decode(in.Frame)
+			if err != nil {
+				return err
+			}
+			if r.Body == nil {
+				in.Reply(r.Answer)
+			} else if !silent.Load() {
+				in.Reply(c.Encode(r, raft.VoteResponse{}, wire.Extra{}))
+			}
+			return nil
+		}}
+		to := destination(t, 1, serve(t, s))
+		r := newPeers(t)
+		r.peers.RequestTimeout = 50 * time.Millisecond
+		r.peers.Send(raft.Send{Correlation: 1, To: to, Request: vote}, nil)
+		if got := <-r.got; got.Outcome.Failure != raft.Disconnected {
+			t.Errorf("got %+v, want Disconnected", got.Outcome)
 		}
-		if r.Body == nil {
-			in.Reply(r.Answer)
-		} else if !silent.Load() {
-			in.Reply(c.Encode(r, raft.VoteResponse{}, wire.Extra{}))
+		silent.Store(false)
+		r.peers.RequestTimeout = 5 * time.Second
+		r.peers.Send(raft.Send{Correlation: 2, To: to, Request: vote}, nil)
+		if got := <-r.got; got.Outcome.Response == nil {
+			t.Errorf("got %+v, want a response", got.Outcome)
 		}
-		return nil
-	}}
-	to := destination(t, 1, serve(t, s))
-	r := newPeers(t)
-	r.peers.RequestTimeout = 50 * time.Millisecond
-	r.peers.Send(raft.Send{Correlation: 1, To: to, Request: vote}, nil)
-	if got := <-r.got; got.Outcome.Failure != raft.Disconnected {
-		t.Errorf("got %+v, want Disconnected", got.Outcome)
-	}
-	silent.Store(false)
-	r.peers.RequestTimeout = 5 * time.Second
-	r.peers.Send(raft.Send{Correlation: 2, To: to, Request: vote}, nil)
-	if got := <-r.got; got.Outcome.Response == nil {
-		t.Errorf("got %+v, want a response", got.Outcome)
-	}
-	if n := r.dials.Load(); n != 2 {
-		t.Errorf("dialed %d times, want 2", n)
-	}
-	select {
-	case l := <-r.lost:
-		t.Errorf("told %+v although we ended the connection", l)
-	default:
-	}
+		if n := r.dials.Load(); n != 2 {
+			t.Errorf("dialed %d times, want 2", n)
+		}
+		select {
+		case l := <-r.lost:
+			t.Errorf("told %+v although we ended the connection", l)
+		default:
+		}
+	})
 }
 
 func TestHandshakeWithAnOlderPeer(t *testing.T) {

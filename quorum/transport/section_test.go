@@ -168,7 +168,7 @@ func TestSlowReaderOfASectionIsGivenUp(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			why := make(chan error, 1)
 			s := &Server{
-				Limits: Limits{InFlight: 1, Write: 100 * time.Millisecond},
+				Limits: Limits{InFlight: 1, Write: time.Millisecond},
 				Handle: func(in *Inbound) error { in.ReplyWith(pieces(size), section); return nil },
 				Closed: func(_ *Conn, err error) { why <- err },
 			}

@@ -9,9 +9,12 @@ import (
 	"net"
 	"runtime"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"go.uber.org/goleak"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -19,7 +22,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 // serve runs a Server on loopback until the test ends.
 func serve(t *testing.T, s *Server) (address string) {
 	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	ln, err := memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -36,7 +39,7 @@ func serve(t *testing.T, s *Server) (address string) {
 
 func dial(t *testing.T, address string) net.Conn {
 	t.Helper()
-	c, err := net.Dial("tcp", address)
+	c, err := memnet.For(t).Dial(t.Context(), "tcp", address)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,21 +92,23 @@ func TestAnswersKeepTheOrderOfRequests(t *testing.T) {
 }
 
 func TestInFlightBound(t *testing.T) {
-	requests := make(chan *Inbound, 10)
-	s := &Server{Limits: Limits{InFlight: 2}, Handle: func(in *Inbound) error { requests <- in; return nil }}
-	c := dial(t, serve(t, s))
-	for i := range 3 {
-		_, _ = c.Write(frame(fmt.Sprint(i)))
-	}
-	first := <-requests
-	<-requests
-	select {
-	case in := <-requests:
-		t.Fatalf("request %q was taken although two were open", in.Frame)
-	case <-time.After(50 * time.Millisecond):
-	}
-	first.Reply([][]byte{frame("0")})
-	<-requests
+	synctest.Test(t, func(t *testing.T) {
+		requests := make(chan *Inbound, 10)
+		s := &Server{Limits: Limits{InFlight: 2}, Handle: func(in *Inbound) error { requests <- in; return nil }}
+		c := dial(t, serve(t, s))
+		for i := range 3 {
+			_, _ = c.Write(frame(fmt.Sprint(i)))
+		}
+		first := <-requests
+		<-requests
+		select {
+		case in := <-requests:
+			t.Fatalf("request %q was taken although two were open", in.Frame)
+		case <-time.After(50 * time.Millisecond):
+		}
+		first.Reply([][]byte{frame("0")})
+		<-requests
+	})
 }
 
 func TestFrameTooLargeClosesWithoutAllocating(t *testing.T) {
@@ -140,42 +145,46 @@ func TestDeadlines(t *testing.T) {
 		"idle after a request":    {Limits{Idle: short}, frame("x")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			why := make(chan error, 1)
-			s := &Server{Limits: test.limits, Handle: echo, Closed: func(_ *Conn, err error) { why <- err }}
-			c := dial(t, serve(t, s))
-			_, _ = c.Write(test.send)
-			var timeout net.Error
-			if err := <-why; !errors.As(err, &timeout) || !timeout.Timeout() {
-				t.Errorf("closed for %v", err)
-			}
+			synctest.Test(t, func(t *testing.T) {
+				why := make(chan error, 1)
+				s := &Server{Limits: test.limits, Handle: echo, Closed: func(_ *Conn, err error) { why <- err }}
+				c := dial(t, serve(t, s))
+				_, _ = c.Write(test.send)
+				var timeout net.Error
+				if err := <-why; !errors.As(err, &timeout) || !timeout.Timeout() {
+					t.Errorf("closed for %v", err)
+				}
+			})
 		})
 	}
 }
 
 func TestQueuedBytesAreBounded(t *testing.T) {
-	requests := make(chan *Inbound, 10)
-	s := &Server{Limits: Limits{InFlight: 4, QueuedBytes: 1000}, Handle: func(in *Inbound) error { requests <- in; return nil }}
-	address := serve(t, s)
-	a, b := dial(t, address), dial(t, address)
-	_, _ = a.Write(frame(string(make([]byte, 600))))
-	first := <-requests
-	_, _ = b.Write(frame(string(make([]byte, 600))))
-	select {
-	case <-requests:
-		t.Fatal("more was read than may be in memory")
-	case <-time.After(50 * time.Millisecond):
-	}
-	first.Reply([][]byte{frame("done")})
-	(<-requests).Reply([][]byte{frame("done")})
-	readFrame(t, b)
+	synctest.Test(t, func(t *testing.T) {
+		requests := make(chan *Inbound, 10)
+		s := &Server{Limits: Limits{InFlight: 4, QueuedBytes: 1000}, Handle: func(in *Inbound) error { requests <- in; return nil }}
+		address := serve(t, s)
+		a, b := dial(t, address), dial(t, address)
+		_, _ = a.Write(frame(string(make([]byte, 600))))
+		first := <-requests
+		_, _ = b.Write(frame(string(make([]byte, 600))))
+		select {
+		case <-requests:
+			t.Fatal("more was read than may be in memory")
+		case <-time.After(50 * time.Millisecond):
+		}
+		first.Reply([][]byte{frame("done")})
+		(<-requests).Reply([][]byte{frame("done")})
+		readFrame(t, b)
 
-	// A connection that ends gives back what it held.
-	_, _ = a.Write(frame(string(make([]byte, 900))))
-	held := <-requests
-	_ = a.Close()
-	_, _ = b.Write(frame(string(make([]byte, 900))))
-	(<-requests).Reply([][]byte{frame("done")})
-	held.Reply(nil)
+		// A connection that ends gives back what it held.
+		_, _ = a.Write(frame(string(make([]byte, 900))))
+		held := <-requests
+		_ = a.Close()
+		_, _ = b.Write(frame(string(make([]byte, 900))))
+		(<-requests).Reply([][]byte{frame("done")})
+		held.Reply(nil)
+	})
 }
 
 // Answers that nobody reads take no more memory than requests may: at the bound the client ends that has read nothing for longest.
@@ -241,14 +250,16 @@ func TestDrainAnswersWhatWasRead(t *testing.T) {
 }
 
 func TestDrainGivesUp(t *testing.T) {
-	requests := make(chan *Inbound, 1)
-	s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error { requests <- in; return nil }}
-	c := dial(t, serve(t, s))
-	_, _ = c.Write(frame("x"))
-	<-requests
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
-	defer cancel()
-	s.Drain(ctx)
+	synctest.Test(t, func(t *testing.T) {
+		requests := make(chan *Inbound, 1)
+		s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error { requests <- in; return nil }}
+		c := dial(t, serve(t, s))
+		_, _ = c.Write(frame("x"))
+		<-requests
+		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
+		defer cancel()
+		s.Drain(ctx)
+	})
 }
 
 func TestHandlerErrorClosesTheConnection(t *testing.T) {
@@ -276,4 +287,18 @@ func TestPacer(t *testing.T) {
 	if d := p.take(now.Add(5 * time.Second)); d > 0 {
 		t.Errorf("after a quiet time one waits %v", d)
 	}
+}
+
+func TestCloseAfterResponses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
+			time.AfterFunc(time.Second, func() { in.Reply([][]byte{frame("last")}) })
+			return ErrCloseAfterResponses
+		}}
+		c := dial(t, serve(t, s))
+		_, _ = c.Write(append(frame("first"), frame("ignored")...))
+		if got, err := io.ReadAll(c); err != nil || string(got) != string(frame("last")) {
+			t.Errorf("got %q, %v; want one response and the end", got, err)
+		}
+	})
 }

@@ -4,5 +4,9 @@
 // Listen and Dial have the signatures of net.ListenConfig.Listen and net.Dialer.DialContext. Connections have a fixed latency,
 // a bounded send buffer, and deadlines. A test can add host names, redirect addresses and partition hosts.
 //
+// A goroutine that waits for a sync.Mutex stops the bubble's clock. If the mutex's holder waits for the network, the test hangs,
+// and its stack dump shows a goroutine that is not "durable". franz-go holds mutexes while it gets a producer id and while it joins
+// a group: call ProducerID before producing, and commit offsets with kmsg. The build tag synctests makes its mutexes safe.
+//
 // Others may not rely on this package: it may change with any release.
 package memnet
