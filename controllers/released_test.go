@@ -24,6 +24,12 @@ import (
 	. "github.com/onsi/gomega"
 )
 
+// The commits of earlier releases.
+const (
+	release010 = "47ad2c2"
+	release020 = "406963f"
+)
+
 // released brings the quorum back that stands in testdata/released.yaml: all
 // objects that the operator of commit 47ad2c2 had written for it, after an
 // upgrade from image a to b and after scaling its observers from 2 to 1. Its
@@ -86,14 +92,14 @@ func released(ctx context.Context) *v1alpha1.MetadataQuorum {
 	return refreshed(ctx, mq)
 }
 
-// startReleasedOperator builds the operator of commit 47ad2c2 out of the
+// startReleasedOperator builds the operator of a commit out of the
 // repository's history, and runs it until the spec ends or it is stopped.
-func startReleasedOperator(ctx context.Context, ns string) (stop func()) {
+func startReleasedOperator(ctx context.Context, ns, commit string) (stop func()) {
 	GinkgoHelper()
 	dir := GinkgoT().TempDir()
 	archive, program, kubeConfig := filepath.Join(dir, "source.tar"), filepath.Join(dir, "manager"), filepath.Join(dir, "kubeconfig")
-	if out, err := exec.CommandContext(ctx, "git", "-C", "..", "archive", "--output", archive, "47ad2c2").CombinedOutput(); err != nil {
-		Skip("the history has no commit 47ad2c2: " + string(out))
+	if out, err := exec.CommandContext(ctx, "git", "-C", "..", "archive", "--output", archive, commit).CombinedOutput(); err != nil {
+		Skip("the history has no commit " + commit + ": " + string(out))
 	}
 	for _, words := range [][]string{{"tar", "-xf", archive}, {"go", "build", "-o", program, "."}} {
 		step := exec.CommandContext(ctx, words[0], words[1:]...)
@@ -134,7 +140,7 @@ var _ = Describe("The released operator", func() {
 		uids, claims := uidsOf(ctx, mq), keysOf(claimsOf(ctx, mq))
 
 		By("going back, with an edit that shows when that operator has looked")
-		stop := startReleasedOperator(ctx, ns)
+		stop := startReleasedOperator(ctx, ns, release010)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(1)) })
 		before := expectVoters(ctx, mq, 0, 1, 2)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
@@ -184,4 +190,37 @@ var _ = Describe("A quorum of a released operator", func() {
 		Expect(keysOf(difference(before, versions(ctx, mq.Namespace)))).To(ConsistOf(mended))
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(3*time.Minute))
+})
+
+var _ = Describe("A quorum that the operator of 0.2.0 created", func() {
+	It("keeps its Pods and credentials when the operator is upgraded and downgraded", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		stop := startReleasedOperator(ctx, ns, release020)
+		b := testQuorum(ns, "q").observers(1).mode(v1alpha1.ModeTLS)
+		b.Spec.Security.Users = []v1alpha1.UserSpec{{Name: "ops", Role: v1alpha1.UserAdmin}}
+		mq := b.create(ctx)
+		expectCurrent(ctx, mq)
+		revision := expectSecured(ctx, mq, v1alpha1.ReasonSecured).Status.Revision
+		writes, uids, credentials := startAppender(ctx, mq), uidsOf(ctx, mq), loginOf(mq)
+		stop()
+
+		expectUntouched := func(minReadySeconds int32) {
+			GinkgoHelper()
+			change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = &minReadySeconds })
+			Expect(expectCurrent(ctx, mq).Status.Revision).To(Equal(revision))
+			expectSecured(ctx, mq, v1alpha1.ReasonSecured)
+			Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
+			Expect(ping(ctx, mq, credentials...)).To(Succeed())
+		}
+		By("upgrading")
+		op := startOperator(ctx, ns)
+		expectUntouched(1)
+		expectSteadyState(ctx, op, mq)
+		op.stop()
+
+		By("downgrading")
+		startReleasedOperator(ctx, ns, release020)
+		expectUntouched(0)
+		writes.expectAllKept(ctx, mq)
+	}, SpecTimeout(10*time.Minute))
 })

@@ -15,6 +15,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
@@ -24,6 +25,13 @@ var writeReleased = flag.String("write-released", "", "the `quorum` program of a
 // released has a directory for each release whose data must open for ever: data is a member's directory, as a kill has left
 // it, and newest.json the newest record of each key.
 const released = "testdata/released"
+
+// The data of every release but the first has one consumer group. Snapshots were made after its last commit.
+const (
+	withoutGroups   = "47ad2c2"
+	releasedGroup   = "released"
+	lastGroupOffset = 7
+)
 
 // kept is what a key has, by its newest record. The value of a deleted key is null.
 type kept struct {
@@ -47,7 +55,7 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 			if err := json.Unmarshal(raw, &want); err != nil || len(want) < 10 {
 				t.Fatalf("%d keys, %v", len(want), err)
 			}
-			c := newContainer(t, nil)
+			c := newContainer(t, func(values map[string]string) { values["offsets.retention.minutes"] = "2147483647" })
 			if err := errors.Join(os.RemoveAll(c.data), os.CopyFS(c.data, os.DirFS(filepath.Join(released, release.Name(), "data")))); err != nil {
 				t.Fatal(err)
 			}
@@ -55,6 +63,11 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 				c.runFor(func(client *kgo.Client) {
 					if diff := cmp.Diff(want, newestOf(t, c, client)); diff != "" {
 						t.Errorf("round %d: the newest records differ (-want +got):\n%s", round, diff)
+					}
+					if release.Name() != withoutGroups {
+						if got := releasedGroupOffset(t, client); got != lastGroupOffset {
+							t.Errorf("round %d: the group is at offset %d, want %d", round, got, lastGroupOffset)
+						}
 					}
 					record := &kgo.Record{Key: fmt.Append(nil, "later ", round), Value: []byte("x")}
 					if err := client.ProduceSync(t.Context(), record).FirstErr(); err != nil {
@@ -151,6 +164,9 @@ func TestWriteReleasedData(t *testing.T) {
 			}
 			time.Sleep(150 * time.Millisecond) // segments and snapshots go by the clock
 		}
+		if life <= lastGroupOffset && filepath.Base(*writeReleased) != withoutGroups {
+			commitReleasedGroup(t, client, int64(life))
+		}
 		newest = newestOf(t, c, client)
 		client.Close()
 		if err := member.Process.Kill(); err != nil {
@@ -164,4 +180,27 @@ func TestWriteReleasedData(t *testing.T) {
 		os.Remove(filepath.Join(to, "data", ".lock")), os.WriteFile(filepath.Join(to, "newest.json"), append(raw, '\n'), 0o644)); err != nil {
 		t.Fatal(err)
 	}
+}
+
+func commitReleasedGroup(t *testing.T, client *kgo.Client, offset int64) {
+	t.Helper()
+	request := kmsg.NewPtrOffsetCommitRequest()
+	request.Group = releasedGroup
+	request.Topics = []kmsg.OffsetCommitRequestTopic{{
+		Topic: storage.DefaultTopic, Partitions: []kmsg.OffsetCommitRequestTopicPartition{{Offset: offset, LeaderEpoch: -1}},
+	}}
+	if response, err := request.RequestWith(t.Context(), client); err != nil || response.Topics[0].Partitions[0].ErrorCode != 0 {
+		t.Fatalf("commit: %+v, %v", response, err)
+	}
+}
+
+func releasedGroupOffset(t *testing.T, client *kgo.Client) int64 {
+	t.Helper()
+	request := kmsg.NewPtrOffsetFetchRequest()
+	request.Group = releasedGroup
+	response, err := request.RequestWith(t.Context(), client)
+	if err != nil || len(response.Topics) != 1 {
+		t.Fatalf("fetch the group's offset: %+v, %v", response, err)
+	}
+	return response.Topics[0].Partitions[0].Offset
 }
