@@ -142,7 +142,10 @@ var keys = []Key{
 		"The state of an idempotent producer expires after this long without an append. The producer can continue, but a batch that it retries counts as a new one. With more than 100000 producers, those idle the longest expire first.")),
 	kafka(millis("delete.retention.ms", "86400000", 0, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.DeleteRetention = v },
 		"How long readers can still see a tombstone, counted from the first snapshot that contains it. The time is measured by the wall clock of the member that creates the snapshot. If that clock jumps forward, tombstones are removed earlier; if it jumps back, later.")),
-	kafka(integer("offsets.retention.minutes", "10080", 1, math.MaxInt32, func(c *Config, v int64) { c.OffsetsRetention = time.Duration(v) * time.Minute },
+	kafka(integer("offsets.retention.minutes", "10080", 1, math.MaxInt32, func(c *Config, v int64) {
+		// Kafka allows 4,000 years; a Duration holds 292.
+		c.OffsetsRetention = min(time.Duration(v), math.MaxInt64/time.Minute) * time.Minute
+	},
 		"How long the committed offsets of a consumer group are kept after its last member has left.")),
 	integer("append.max.pending", "10000", 1, 1000000, func(c *Config, v int64) { c.MaxPendingAppends = int(v) },
 		"Maximum number of appends that wait to be committed. Further ones are refused with NOT_ENOUGH_REPLICAS. Clients have at most five in flight per connection, so a value of five times max.connections never refuses one."),
