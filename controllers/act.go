@@ -25,92 +25,60 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// act carries out a step. One write that fails does not keep the others from
-// being tried, for they don't depend on each other; but it withholds what
-// disrupts, which comes last. A budget that is not written withholds the Pods
-// of joiners.
-//
-// What disrupts rests on what was seen, for as long as that counts: the call
-// ends by then, whatever it waits for. A client that tries again after ten
-// seconds, as a busy API server asks for, would remove a member on the word of
-// another time.
+// act executes a step's actions in order. It returns the errors of required actions first.
 func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.Step) error {
-	var errs, minor []error
-	if s.secretsDue(step) { // before any Pod
-		if err := r.writeSecrets(ctx, s); err != nil && s.security.blocksDisruption(step) {
-			errs = append(errs, err)
-		} else if err != nil {
-			minor = append(minor, err)
-		}
-	}
-	voterWaits := false // for room in a quota
-	gotRoom := false    // a member that the plan has passed over
-	staleBudget := false
-	var refusedPods []plan.CreateMemberPod // by a quota
-	var noRoom error                       // what it said last
+	var required, optional []error
 	for _, a := range step.Actions {
-		if staleBudget && plan.CreatesJoinerPod(s.obs, a) {
+		if !s.results.Admit(s.obs, a) {
 			continue
 		}
-		pod, isPod := a.(plan.CreateMemberPod)
-		if isPod && voterWaits && !plan.CreatesVoterPod(s.obs, a) {
-			continue // it would take that room
+		err := r.attempt(ctx, s, a)
+		result := resultOf(err)
+		s.results.Record(a, result)
+		switch {
+		case err == nil:
+			log.FromContext(ctx).V(verbosity(a)).Info("Acted", "action", fmt.Sprintf("%T", a), "details", a, "reason", step.Reason)
+		case plan.Optional(s.obs, a, result):
+			optional = append(optional, asOptional(err))
+		default:
+			required = append(required, err)
 		}
-		if isPod && slices.ContainsFunc(refusedPods, func(refused plan.CreateMemberPod) bool { return s.needSameQuota(refused, pod) }) {
-			s.triedPod(pod.NodeID, noRoom) // room that comes free a moment later is for the one before
-			continue
-		}
-		if plan.Disruptive(a) {
-			if gotRoom || len(errs) > 0 && !plan.FreesQuota(s.obs, a) {
-				break
-			}
-			left := plan.MaxViewAge - r.now().Sub(s.polledAt())
-			if left <= 0 {
-				return &refusal{Reason: v1alpha1.ReasonViewStale, Message: "the writes before it took so long that what was seen no longer counts: " + step.Message}
-			}
-			var cancel context.CancelFunc
-			ctx, cancel = context.WithTimeout(ctx, left) //nolint:fatcontext // once: at most one action disrupts
-			defer cancel()
-		}
-		err := r.execute(ctx, s, a)
-		if isPod {
-			s.triedPod(pod.NodeID, err)
-			gotRoom = gotRoom || err == nil && plan.WaitsForQuota(s.obs, a)
-			if byQuota(err) {
-				refusedPods, noRoom = append(refusedPods, pod), err
-			}
-		}
-		if err != nil {
-			if plan.Disruptive(a) && ctx.Err() != nil {
-				err = &refusal{Reason: v1alpha1.ReasonViewStale, Message: "there was no answer for as long as what was seen counts, so it is looked at anew: " + step.Message}
-			}
-			if refused := refusalOf("a step", false, err); refused != nil && !isRefusal(err) {
-				err = refused
-			}
-			staleBudget = staleBudget || plan.WritesBudget(a)
-			voterWaits = voterWaits || byQuota(err) && plan.CreatesVoterPod(s.obs, a)
-			if err = fmt.Errorf("%T: %w", a, err); plan.Minor(s.obs, a) {
-				if refused := (*refusal)(nil); errors.As(err, &refused) {
-					refused.minor = true
-				}
-				minor = append(minor, err)
-			} else {
-				errs = append(errs, err)
-			}
-			continue
-		}
-		log.FromContext(ctx).V(verbosity(a)).Info("Acted", "action", fmt.Sprintf("%T", a), "details", a, "reason", step.Reason)
 	}
-	return errors.Join(append(errs, minor...)...)
+	return errors.Join(append(required, optional...)...)
 }
 
-// needSameQuota reports whether two Pods are of observers, and ask a quota for the same.
-func (s *scope) needSameQuota(a, b plan.CreateMemberPod) bool {
-	if min(a.NodeID, b.NodeID) < v1alpha1.FirstObserverID || plan.CreatesVoterPod(s.obs, b) {
-		return false
+// attempt executes an action and classifies its error.
+//
+// A disruptive action is cancelled when the members' status becomes stale. Otherwise the client
+// could retry it ten seconds later, as a busy API server requests, when it is no longer safe.
+func (r *MetadataQuorumReconciler) attempt(ctx context.Context, s *scope, a plan.Action) error {
+	if plan.Disruptive(a) {
+		left := plan.MaxViewAge - r.now().Sub(s.polledAt())
+		if left <= 0 {
+			return staleView(a)
+		}
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, left)
+		defer cancel()
 	}
-	first, second := s.stored(a.Revision), s.stored(b.Revision)
-	return first != nil && second != nil && resources.PlacedAlike(s.mq.Name, v1alpha1.PoolObservers, first, second)
+	err := r.execute(ctx, s, a)
+	switch {
+	case err == nil || isRefusal(err):
+		return err
+	case plan.Disruptive(a) && ctx.Err() != nil:
+		return staleView(a)
+	}
+	if refused := refusalOf("the request to "+plan.Describe(a), false, err); refused != nil {
+		return refused
+	}
+	return fmt.Errorf("%T: %w", a, err)
+}
+
+func staleView(a plan.Action) error {
+	return &refusal{
+		Reason:  v1alpha1.ReasonViewStale,
+		Message: fmt.Sprintf("member status became stale before the operator could %s; refreshing", plan.Describe(a)),
+	}
 }
 
 func verbosity(a plan.Action) int {
@@ -120,7 +88,7 @@ func verbosity(a plan.Action) int {
 	return 1
 }
 
-// execute carries out one action. Each case is idempotent or fenced.
+// execute makes the requests of one action. Each is idempotent or has a precondition.
 func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan.Action) error {
 	mq := s.mq
 	switch a := a.(type) {
@@ -142,6 +110,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.delete(ctx, s.outside.live[objectName{a.Kind, a.Name}], a.UID)
 	case plan.PublishAddresses:
 		return client.IgnoreNotFound(r.annotate(ctx, podOf(mq, a.Pod), a.UID, v1alpha1.AnnotationExternalAddresses, s.obs.External.Addresses))
+	case plan.WriteSecrets:
+		return r.writeSecrets(ctx, s)
 	case plan.CreateRevision:
 		return r.createRevision(ctx, s, a.Name)
 	case plan.RaiseRevision:
@@ -193,7 +163,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.DeleteFormatPod:
 		return r.delete(ctx, podOf(mq, a.Pod), a.UID)
 	case plan.EvictPod:
-		if err := r.evict(ctx, podOf(mq, a.Pod), a.UID); err != nil {
+		if err := r.evict(ctx, mq, a); err != nil {
 			return err
 		}
 		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s was evicted to restart it", a.Pod)
@@ -548,17 +518,20 @@ func (r *MetadataQuorumReconciler) delete(ctx context.Context, obj client.Object
 
 // evict deletes a Pod through the Eviction API, so that the PDB prevents a race with a node drain or a
 // second operator.
-func (r *MetadataQuorumReconciler) evict(ctx context.Context, pod *corev1.Pod, uid types.UID) error {
+func (r *MetadataQuorumReconciler) evict(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.EvictPod) error {
+	pod := podOf(mq, a.Pod)
 	eviction := &policyv1.Eviction{
 		ObjectMeta:    metav1.ObjectMeta{Namespace: pod.Namespace, Name: pod.Name},
-		DeleteOptions: &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &uid}},
+		DeleteOptions: &metav1.DeleteOptions{Preconditions: &metav1.Preconditions{UID: &a.UID}},
 	}
 	err := r.SubResource("eviction").Create(ctx, pod, eviction)
 	switch {
 	case apierrors.IsTooManyRequests(err):
 		return &refusal{Reason: v1alpha1.ReasonDisruptionBudget, Message: fmt.Sprintf("a PodDisruptionBudget does not allow evicting Pod %s yet", pod.Name)}
 	case apierrors.IsInternalError(err) && strings.Contains(err.Error(), "more than one PodDisruptionBudget"):
-		return &refusal{Reason: v1alpha1.ReasonDisruptionBudget, Stalled: true, Message: fmt.Sprintf("Pod %s is selected by a PodDisruptionBudget beside %s, and Kubernetes evicts no Pod with two; delete the other, or narrow its selector", pod.Name, resources.BudgetName(pod.Labels[v1alpha1.LabelQuorum], pod.Labels[v1alpha1.LabelPool]))}
+		return &refusal{Reason: v1alpha1.ReasonDisruptionBudget, Stalled: true, Message: fmt.Sprintf(
+			"Pod %s cannot be evicted, because another PodDisruptionBudget besides %s selects it; delete the other, or narrow its selector",
+			pod.Name, resources.BudgetName(mq.Name, v1alpha1.Pool(a.NodeID)))}
 	case client.IgnoreNotFound(err) != nil:
 		return fmt.Errorf("evict %s: %w", klog.KObj(pod), err)
 	}

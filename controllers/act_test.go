@@ -88,8 +88,8 @@ func TestWhatPasses(t *testing.T) {
 
 const exceededQuota = "exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3"
 
-// sceneWithRevision is of the quorum q, whose Pods can be made from the one revision that it has.
-func sceneWithRevision(t *testing.T) *scope {
+// scopeWithRevision is of the quorum q, whose Pods can be made from the one revision that it has.
+func scopeWithRevision(t *testing.T) *scope {
 	t.Helper()
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}
 	stored, err := resources.Render(mq, "5L6g3nShT-eMCtK--X86sw", "quorum:1")
@@ -120,7 +120,7 @@ func refusing(name, says string) (*MetadataQuorumReconciler, *[]string) {
 
 // TestAQuotaIsRememberedForEachMember: the conditions name one cause, so a volume that cannot grow once hid the quota from the next pass.
 func TestAQuotaIsRememberedForEachMember(t *testing.T) {
-	s := sceneWithRevision(t)
+	s := scopeWithRevision(t)
 	create := []plan.Action{plan.CreateMemberPod{NodeID: 1000, Claim: "data", Revision: s.revisions[0].Name}}
 	for _, pass := range []struct {
 		name, says string
@@ -137,7 +137,7 @@ func TestAQuotaIsRememberedForEachMember(t *testing.T) {
 		s.obs.Memory, s.obs.Claims = memoryOf(s.mq), []plan.Claim{{Name: "data", NodeID: 1000}, {Name: "other", NodeID: 1001}}
 		r, _ := refusing("q-1000", pass.says)
 		step := plan.Step{Reason: v1alpha1.ReasonMemberNotReady, Stalled: true, Actions: pass.actions}
-		other := &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, minor: true}
+		other := &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, optional: true}
 		s.mq.Status = statusOf(s, step, errors.Join(other, r.act(t.Context(), s, step)))
 		if got := memoryOf(s.mq).OverQuota; !slices.Equal(got, pass.want) {
 			t.Errorf("%s: over the quota are %v, want %v", pass.name, got, pass.want)
@@ -151,7 +151,7 @@ func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
 		exceededQuota: {"delete q-0"},
 		"":            {"q-1000"}, // it has its room after all, and may be the one that has to show that a new revision runs
 	} {
-		s := sceneWithRevision(t)
+		s := scopeWithRevision(t)
 		s.obs.Now, s.obs.Identity = time.Now().Add(time.Hour), &plan.Identity{Sealed: true} // however slow the test, the view counts
 		s.obs.Memory = plan.Memory{Voters: []int32{0}, OverQuota: []int32{1000}}
 		r, done := refusing("q-1000", says)
@@ -167,7 +167,7 @@ func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
 
 // TestNobodyTakesTheRoomOfAVoter: a quota refuses one Pod, and would take the next, which is smaller or comes a moment later.
 func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
-	revision := sceneWithRevision(t).revisions[0]
+	revision := scopeWithRevision(t).revisions[0]
 	var step plan.Step
 	for _, id := range []int32{1, 2, 1000, 3} { // two voters, an observer, a joiner
 		step.Actions = append(step.Actions, plan.CreateMemberPod{NodeID: id, Claim: "data", Revision: revision.Name})
@@ -185,7 +185,7 @@ func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
 		{"a voter is refused, and not by a quota", view, "q-1", "no team", []string{"q-2", "q-1000", "q-3"}},
 	} {
 		r, made := refusing(test.refused, test.says)
-		s := sceneWithRevision(t)
+		s := scopeWithRevision(t)
 		s.obs.Identity, s.obs.View, s.obs.Memory.Voters = &plan.Identity{Sealed: true}, test.view, []int32{0, 1, 2}
 		if err := r.act(t.Context(), s, step); !isRefusal(err) || !slices.Equal(*made, test.made) {
 			t.Errorf("%s: made %v, want %v and a refusal; the error is %v", test.name, *made, test.made, err)
@@ -196,7 +196,7 @@ func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
 // TestObserversGetRoomInTheirOrder: the quota gives the room of a replaced observer back just after it has refused the successor.
 // The next observer must not take it, unless it may ask for less.
 func TestObserversGetRoomInTheirOrder(t *testing.T) {
-	s := sceneWithRevision(t)
+	s := scopeWithRevision(t)
 	for i, change := range []func(*corev1.Container){
 		func(c *corev1.Container) { c.Image = "quorum:0" },
 		func(c *corev1.Container) { c.Resources = corev1.ResourceRequirements{} },
@@ -211,22 +211,33 @@ func TestObserversGetRoomInTheirOrder(t *testing.T) {
 		step.Actions = append(step.Actions, plan.CreateMemberPod{NodeID: int32(1000 + i), Claim: "data", Revision: s.revisions[revision].Name})
 	}
 	s.obs.Identity, s.obs.Memory.Voters = &plan.Identity{Sealed: true}, []int32{0}
+	s.obs.Revision.Name = s.revisions[0].Name
+	for _, old := range s.revisions[1:] {
+		s.obs.Revisions = append(s.obs.Revisions, plan.OldRevision{Name: old.Name})
+		s.obs.Pods = append(s.obs.Pods, plan.Pod{Revision: old.Name})
+	}
+	s.obs.Revision.SameQuota = s.sameQuota()
 	r, made := refusing("q-1000", exceededQuota)
-	if err, want := r.act(t.Context(), s, step), []string{"q-1003"}; !isRefusal(err) || !slices.Equal(*made, want) || !s.overQuota(1001) {
-		t.Errorf("made %v, want %v; observer 1001 waits for room: %t; the error is %v", *made, want, s.overQuota(1001), err)
+	if err, want := r.act(t.Context(), s, step), []string{"q-1003"}; !isRefusal(err) || !slices.Equal(*made, want) || !s.results.OverQuota(s.obs, 1001) {
+		t.Errorf("made %v, want %v; observer 1001 waits for room: %t; the error is %v", *made, want, s.results.OverQuota(s.obs, 1001), err)
 	}
 }
 
-// TestDescribe: what `kubectl quorum explain` shows is what is done, also of an action whose name says it for one of two cases.
-func TestDescribe(t *testing.T) {
-	for a, want := range map[plan.Action]string{
-		plan.OwnClaim{Name: "data", Own: true}: "let claim data go when the quorum is deleted",
-		plan.OwnClaim{Name: "data"}:            "let claim data stay when the quorum is deleted",
-		plan.ParkClaim{Name: "data"}:           "park claim data",
-		plan.RecordFormatted{Claim: "data"}:    "record formatted data",
-	} {
-		if got := Describe(a); got != want {
-			t.Errorf("%+v: %q, want %q", a, got, want)
-		}
+func TestQuotaIsRememberedByReasonOrByTheOldMessage(t *testing.T) {
+	mq := &v1alpha1.MetadataQuorum{Status: v1alpha1.MetadataQuorumStatus{Members: []v1alpha1.MemberStatus{
+		{NodeID: 1000, Reason: v1alpha1.ReasonQuotaExceeded, Message: "any text"},
+		{NodeID: 1001, Message: "there is no Pod: a ResourceQuota has refused it"},
+		{NodeID: 1002, Message: "there is no Pod"},
+	}}}
+	if got, want := memoryOf(mq).OverQuota, []int32{1000, 1001}; !slices.Equal(got, want) {
+		t.Errorf("over quota: got %v, want %v", got, want)
+	}
+}
+
+func TestASecondPDBIsReportedWithTheNameOfOurs(t *testing.T) {
+	r := answering(t, http.StatusInternalServerError, "", problemStatus(500, "InternalError", "This pod has more than one PodDisruptionBudget"))
+	err := r.evict(t.Context(), scopeWithRevision(t).mq, plan.EvictPod{Pod: "q-0", UID: "u"})
+	if !isRefusal(err) || !strings.Contains(err.Error(), "besides q-voters") {
+		t.Errorf("got %v, want a refusal that names q-voters", err)
 	}
 }

@@ -97,7 +97,7 @@ func outcomeOf(step plan.Step, actErr error) outcome {
 	out := outcome{reason: step.Reason, message: step.Message, stalled: step.Stalled, failed: actErr != nil}
 	var refused *refusal
 	switch {
-	case errors.As(actErr, &refused) && refused.minor && step.Stalled:
+	case errors.As(actErr, &refused) && refused.optional && step.Stalled:
 	case refused != nil:
 		out.reason, out.message, out.stalled = refused.Reason, refused.Message, refused.Stalled
 	case actErr != nil:

@@ -105,7 +105,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 		if err != nil {
 			return retry(fmt.Errorf("observe: %w", err))
 		}
-		if step := plan.Next(s.obs); len(step.Actions) == 0 && !s.secretsDue(step) {
+		if step := plan.Next(s.obs); len(step.Actions) == 0 {
 			return r.conclude(look, s, step, nil)
 		}
 	}

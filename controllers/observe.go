@@ -43,21 +43,7 @@ type scope struct {
 	labels     map[types.UID]map[string]string // labels to restore, by object
 	recoveries []v1alpha1.QuorumRecovery       // for this quorum, oldest first
 
-	refusedByQuota map[int32]bool // of the members whose Pods this pass has tried to make
-}
-
-// triedPod notes what became of the Pod of a member.
-func (s *scope) triedPod(nodeID int32, err error) {
-	if s.refusedByQuota == nil {
-		s.refusedByQuota = map[int32]bool{}
-	}
-	s.refusedByQuota[nodeID] = byQuota(err)
-}
-
-// overQuota: a quota refused the member's Pod when it was last tried, in this pass or an earlier one.
-func (s *scope) overQuota(nodeID int32) bool {
-	refused, tried := s.refusedByQuota[nodeID]
-	return refused || !tried && slices.Contains(s.obs.Memory.OverQuota, nodeID)
+	results plan.Results // of the actions executed so far
 }
 
 // polledAt returns when the members were polled. Their responses become stale sooner than the rest of
@@ -116,6 +102,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	if err := s.planSecurity(); err != nil {
 		return nil, err
 	}
+	s.obs.Security = securityFact(s.security)
 	s.obs.Now = r.now()
 	slices.SortFunc(s.obs.Conflicts, func(a, b plan.Conflict) int {
 		return cmp.Or(cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Name, b.Name))
@@ -309,6 +296,7 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	slices.SortFunc(s.targets, func(a, b Target) int { return cmp.Compare(a.NodeID, b.NodeID) })
 	s.obs.Revision.PlacedAlike = s.placedAlike(v1alpha1.PoolObservers)
 	s.obs.Revision.VotersPlacedAlike = s.placedAlike(v1alpha1.PoolVoters)
+	s.obs.Revision.SameQuota = s.sameQuota()
 	if err := r.observeSecurity(ctx, s); err != nil { // it may mark more Pods as outdated
 		return err
 	}
@@ -331,6 +319,21 @@ func (s *scope) placedAlike(pool string) bool {
 		other := s.stored(p.Revision)
 		return other != nil && resources.PlacedAlike(s.mq.Name, pool, wanted, other)
 	})
+}
+
+// sameQuota returns the older revisions in use whose observers request what the wanted one's do.
+func (s *scope) sameQuota() []string {
+	var names []string
+	for _, old := range s.obs.Revisions {
+		if !slices.ContainsFunc(s.obs.Pods, func(p plan.Pod) bool { return p.Revision == old.Name }) {
+			continue
+		}
+		wanted, other := s.stored(s.obs.Revision.Name), s.stored(old.Name)
+		if wanted != nil && other != nil && resources.PlacedAlike(s.mq.Name, v1alpha1.PoolObservers, wanted, other) {
+			names = append(names, old.Name)
+		}
+	}
+	return names
 }
 
 // stored returns the content of a revision, or nil if it cannot be read.

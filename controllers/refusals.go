@@ -11,6 +11,7 @@ import (
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
 // refusal is a write that was rejected for a reason that users should see in a condition. It is not an
@@ -20,7 +21,7 @@ type refusal struct {
 	Reason, Message string
 	Stalled         bool
 	quota           bool // rejected by a ResourceQuota
-	minor           bool // the action was optional
+	optional        bool // the action was optional
 }
 
 func (r *refusal) Error() string { return r.Reason + ": " + r.Message }
@@ -33,6 +34,27 @@ func isRefusal(err error) bool {
 func byQuota(err error) bool {
 	refused := (*refusal)(nil)
 	return errors.As(err, &refused) && refused.quota
+}
+
+// resultOf classifies an action's error for the planner.
+func resultOf(err error) plan.Result {
+	switch {
+	case err == nil:
+		return plan.Succeeded
+	case byQuota(err):
+		return plan.QuotaExceeded
+	case isRefusal(err):
+		return plan.Rejected
+	}
+	return plan.Failed
+}
+
+// asOptional marks a refusal as that of an optional action.
+func asOptional(err error) error {
+	if refused := (*refusal)(nil); errors.As(err, &refused) {
+		refused.optional = true
+	}
+	return err
 }
 
 // ignoreRefusal removes refusals from act's error. What remains is retried with backoff.

@@ -103,7 +103,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	members := plan.Members(o)
 	next.Leader = leaderStatus(o)
 	next.Quorum = quorumStatus(o)
-	next.Members = memberStatuses(o, members, s.overQuota)
+	next.Members = memberStatuses(o, members, s.results)
 	addVersions(next.Members, s.answers)
 	next.Membership = membershipStatus(o, next.Membership)
 	next.External = s.outside.status
@@ -194,10 +194,11 @@ func lagOf(v *plan.View, p *plan.Progress) int64 {
 // scale-down or with manually created PVCs, and the limit keeps the status small even then.
 const maxObserversListed = 128
 
-// noRoomInQuota is a member's message, which the next pass reads back. The conditions cannot tell: they have room for one cause.
-const noRoomInQuota = "there is no Pod: a ResourceQuota has refused it"
+// oldQuotaMessage is how release 0.2.0 recorded a quota rejection. It is still recognized in a status
+// without the reason, which that release wrote or its CRD pruned.
+const oldQuotaMessage = "there is no Pod: a ResourceQuota has refused it"
 
-func memberStatuses(o plan.Observation, members []plan.Member, overQuota func(nodeID int32) bool) []v1alpha1.MemberStatus {
+func memberStatuses(o plan.Observation, members []plan.Member, results plan.Results) []v1alpha1.MemberStatus {
 	var list []v1alpha1.MemberStatus
 	observers := 0
 	for _, m := range members { // voters first
@@ -218,8 +219,8 @@ func memberStatuses(o plan.Observation, members []plan.Member, overQuota func(no
 		}
 		if p := m.Pod; p == nil {
 			s.Message = "there is no Pod"
-			if overQuota(m.NodeID) {
-				s.Message = noRoomInQuota
+			if results.OverQuota(o, m.NodeID) {
+				s.Reason, s.Message = v1alpha1.ReasonQuotaExceeded, oldQuotaMessage
 			}
 		} else {
 			s.Pod, s.Node, s.Revision, s.Ready = p.Name, p.Node, p.Revision, p.Ready
@@ -322,7 +323,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 		if s.Pod == "" {
 			withoutPod = append(withoutPod, s.NodeID)
 		}
-		if s.Message == noRoomInQuota {
+		if s.Reason == v1alpha1.ReasonQuotaExceeded || s.Message == oldQuotaMessage {
 			overQuota = append(overQuota, s.NodeID)
 		}
 	}

@@ -16,7 +16,6 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
-	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
@@ -90,12 +89,6 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, nam
 		s.security.facts.Secrets[name] = resources.ReadSecret(s.mq, secret)
 	}
 	return nil
-}
-
-// secretsDue reports whether there are Secrets to write, or a problem with them to report.
-func (s *scope) secretsDue(step plan.Step) bool {
-	return s.security != nil && (len(s.security.plan.Writes) > 0 || s.security.problem != nil) &&
-		!s.obs.Want.Paused && !s.obs.Want.Deleting && step.Reason != v1alpha1.ReasonIdentityConflict
 }
 
 // writeSecrets carries out the plan's writes. Each one is conditional on the version that was read.

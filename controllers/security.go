@@ -148,13 +148,6 @@ func (sec *security) unwritten(nodeID int32) bool {
 // does not count, because members would then be restarted twice.
 func (sec *security) staysPlain() bool { return sec.step == identity.StepPlain && sec.problem != nil }
 
-// blocksDisruption reports whether restarts must wait, because a member might not start again without
-// its Secret. Replacing a member that is already broken is still allowed.
-func (sec *security) blocksDisruption(step plan.Step) bool {
-	return step.Reason != v1alpha1.ReasonReplacingBroken && !sec.staysPlain() &&
-		(!sec.planned() || slices.ContainsFunc(sec.facts.Members, func(m access.Member) bool { return m.HasPod && sec.unwritten(m.NodeID) }))
-}
-
 // mount adds the member's Secret to a new Pod.
 func (sec *security) mount(pod *corev1.Pod) error {
 	if sec == nil || pod.Labels[v1alpha1.LabelFormat] != "" {

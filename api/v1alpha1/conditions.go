@@ -111,6 +111,8 @@ const (
 	// ReasonRefusedForNow: the API server rejects an object because of the namespace's state, such as a
 	// quota.
 	ReasonRefusedForNow = "RefusedForNow"
+	// ReasonQuotaExceeded appears in status.members: a ResourceQuota rejected the member's Pod.
+	ReasonQuotaExceeded = "QuotaExceeded"
 	// ReasonClaimDeleting: a PVC is being deleted. Deleting its Pod would release the volume and lose its
 	// data.
 	ReasonClaimDeleting = "ClaimDeleting"

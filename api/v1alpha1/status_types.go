@@ -273,6 +273,9 @@ type MemberStatus struct {
 	LogEndOffset int64 `json:"logEndOffset"`
 	// Lag is the number of offsets that the member is behind the leader, or -1 if unknown.
 	Lag int64 `json:"lag"`
+	// Reason is QuotaExceeded while the member has no Pod because a ResourceQuota rejected it.
+	// +optional
+	Reason string `json:"reason,omitempty"`
 	// Message says why the member is not running or cannot store records.
 	// +optional
 	Message string `json:"message,omitempty"`

@@ -1,187 +1,206 @@
 package plan
 
 import (
-	"slices"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Action is one write. The set is closed, so that act and its tests can be complete. Each carries its fence: what
-// must still be true when it's carried out, or the write has to be refused by the API server or by the quorum.
+// Action is one write to the API server or request to the quorum. Each carries a precondition, such
+// as a UID or an epoch, so that it is rejected if the state that it was planned for has changed.
+// A field named UID is always such a precondition.
+//
+// To add an action, declare it here, give it a traits method (traits.go), and add a case to execute
+// in package controllers.
 //
 //sumtype:decl
-type Action interface{ action() }
+type Action interface {
+	// traits returns how the action affects the quorum, and a description for users.
+	traits() (impact, string)
+}
 
+// Actions on the identity record.
 type (
-	// CreateIdentity writes ConfigMap <name>-identity with Create. AlreadyExists and ours: read it, next pass uses it.
+	// CreateIdentity creates the ConfigMap <name>-identity.
 	CreateIdentity struct {
-		Identity Identity // UID empty; ClaimUIDs and Sealed filled in only when the record is rebuilt from claims
+		Identity Identity // without UID; sealed only when it is rebuilt from PVCs
 	}
-	// RecordBaseline annotates the identity record with what the numbers of the spec meant. Fence: the record's UID.
+	// SealIdentity records the UIDs of the initial PVCs.
+	SealIdentity struct {
+		UID    types.UID
+		Voters []InitialVoter // with ClaimUID
+	}
+	// RecordBaseline stores the Baseline.
 	RecordBaseline struct {
 		UID      types.UID
 		Baseline Baseline
 	}
-	// RecordReplacement annotates the identity record with the latch. Fence: the record's UID and resource version.
+	// RecordReplacement stores the list of replaced disks, provided that the record is unchanged.
 	RecordReplacement struct {
 		UID             types.UID
 		ResourceVersion string
 		Replacements    []Replacement
 	}
-	// SealIdentity annotates the identity record with the UIDs of the initial claims, all of which exist.
-	// Fence: the record's UID.
-	SealIdentity struct {
-		UID    types.UID
-		Voters []InitialVoter // with ClaimUID
-	}
+)
 
-	// CreateShared makes an absent shared object with Create.
+// Actions on shared objects and revisions.
+type (
+	// CreateShared creates a missing shared object.
 	CreateShared struct {
 		Kind Kind
 		Name string
 	}
-	// ApplyShared brings an outdated shared object to what is rendered now. Fence: UID.
+	// ApplyShared updates an outdated shared object.
 	ApplyShared struct {
 		Kind Kind
 		Name string
 		UID  types.UID
 	}
+	// Adopt restores an orphan's owner reference and labels.
+	Adopt Orphan
+	// WriteSecrets makes the writes that package access has planned, or fails with the reason why the
+	// Secrets cannot be read.
+	WriteSecrets struct {
+		Required bool // if it fails, a restarted member might lack its Secret
+	}
 
-	// CreateRevision renders the user's inputs once and stores them: the ControllerRevision, then the immutable
-	// ConfigMap with its properties, whichever of the two is absent (a ConfigMap is made again from stored bytes).
+	// CreateRevision renders the spec and stores the result as a ControllerRevision and an immutable
+	// ConfigMap. If only the ConfigMap is missing, it is recreated from the ControllerRevision.
 	CreateRevision struct{ Name string }
-	// RaiseRevision gives a stored revision the highest number, since the user's inputs went back to it.
+	// RaiseRevision makes a stored revision the newest, after the spec was changed back to it.
 	RaiseRevision struct{ Name string }
-	// DeleteRevision removes one that no pod uses and that is too old to go back to, with its ConfigMap.
+	// DeleteRevision deletes an old, unused revision and its ConfigMap.
 	DeleteRevision struct {
 		Name   string
 		UID    types.UID
 		Config types.UID
 	}
+)
 
-	// CreateClaim makes a PersistentVolumeClaim with Create, with everything that a later operator needs to rebuild
-	// the record.
+// Actions on PVCs.
+type (
+	// CreateClaim creates a PVC, annotated with everything needed to rebuild the identity record.
 	CreateClaim struct {
 		Name      string
 		NodeID    int32
 		ClusterID string
 		Image     string
-		Initial   []InitialVoter // the planned first voter set, on every claim; see Claim.Initial
+		Initial   []InitialVoter // see Claim.Initial
 	}
-	// OwnClaim adds or removes the owner reference, as storage.whenDeleted asks. Fence: UID.
+	// OwnClaim adds or removes the owner reference, according to storage.whenDeleted.
 	OwnClaim struct {
 		Name string
 		UID  types.UID
 		Own  bool
 	}
-	// Adopt gives an orphan its owner back. Fence: UID.
-	Adopt Orphan
-	// ProtectClaim keeps tools from deleting a claim that isn't theirs. Fence: UID.
+	// ProtectClaim restores the labels and annotations that keep GitOps tools from pruning a PVC.
 	ProtectClaim struct {
 		Name string
 		UID  types.UID
 	}
-	// AcceptClaim records, on a person's word, that a restored claim holds what was formatted under another UID. Fence: UID.
+	// AcceptClaim records that a user has accepted a restored PVC in place of its original.
 	AcceptClaim struct {
 		Name      string
 		UID       types.UID
-		Formatted bool // it was
+		Formatted bool // the original was formatted
 	}
-	// ParkClaim sets a claim aside, and says why. It comes before the removal of its pod. Fence: UID.
+	// ParkClaim takes a PVC out of use without deleting it. Its Pod is deleted afterwards.
 	ParkClaim struct {
 		Name   string
 		UID    types.UID
 		NodeID int32
 		As     ParkReason
 	}
-	// UnparkClaim takes a claim that was set aside into use again. Fence: UID.
+	// UnparkClaim takes a parked PVC into use again.
 	UnparkClaim struct {
 		Name   string
 		UID    types.UID
 		NodeID int32
 	}
-	// ResizeClaim asks for another size. Fence: UID.
+	// ResizeClaim changes a PVC's requested size.
 	ResizeClaim struct {
 		Name     string
 		UID      types.UID
 		From, To int64 // in bytes
 	}
-	// DeleteClaim deletes a parked claim. Fence: UID.
+	// DeleteClaim deletes a parked PVC.
 	DeleteClaim struct {
 		Name   string
 		UID    types.UID
 		NodeID int32
 	}
-
-	// CreateFormatPod makes the one-shot pod <name>-<nodeID>-format from the wanted revision.
-	CreateFormatPod struct {
-		NodeID   int32
-		Claim    string
-		ClaimUID types.UID      // annotated on the pod
-		Revision string         // made from it
-		Cluster  string         // --cluster-id
-		Initial  []InitialVoter // --initial-controllers
-	}
-	// RecordFormatted annotates the claim with its own UID: its right to format is used, or a later voter has made the disk its
-	// own. Fence: UID.
+	// RecordFormatted annotates a PVC with its own UID, to record that it holds a voter's disk and
+	// must never be formatted again.
 	RecordFormatted struct {
 		Claim string
 		UID   types.UID
 	}
-	// DeleteFormatPod removes a one-shot pod that has done its work, failed or is outdated. Fence: UID.
-	DeleteFormatPod struct {
-		Pod string
-		UID types.UID
-	}
-
-	// MarkRecovery marks the claim whose log a recovery keeps; without a Recovery it takes the mark off. Fence: UID.
+	// MarkRecovery marks the PVC whose log a recovery keeps. A nil Recovery removes the mark.
 	MarkRecovery struct {
 		Claim    string
 		UID      types.UID
 		Recovery *Recovery
 	}
-	// CreateRecoverPod makes the one-shot Pod that runs `quorum recover` on a claim.
+)
+
+// Actions on Pods.
+type (
+	// CreateFormatPod creates the one-shot Pod that runs `quorum format` on a PVC.
+	CreateFormatPod struct {
+		NodeID   int32
+		Claim    string
+		ClaimUID types.UID // annotated on the Pod
+		Revision string
+		Cluster  string         // --cluster-id
+		Initial  []InitialVoter // --initial-controllers
+	}
+	// CreateRecoverPod creates the one-shot Pod that runs `quorum recover` on a PVC.
 	CreateRecoverPod struct {
 		NodeID   int32
 		Claim    string
 		ClaimUID types.UID // annotated on the Pod
-		Revision string    // made from it, but for the image
+		Revision string    // for everything but the image
 		Verdict  string    // --accept
-		As       int32     // node id that the member goes on with
+		As       int32     // the member's node ID afterwards
+	}
+	// DeleteFormatPod deletes a one-shot Pod that has finished, has failed or is outdated.
+	DeleteFormatPod struct {
+		Pod string
+		UID types.UID
 	}
 
-	// CreateMemberPod makes a member from a stored revision. RestartedAt is annotated when not zero.
+	// CreateMemberPod creates a member's Pod from a stored revision.
 	CreateMemberPod struct {
 		NodeID      int32
 		Claim       string
 		Revision    string
-		RestartedAt time.Time
+		RestartedAt time.Time // annotated on the Pod unless it is zero
 	}
-	// CheckPod creates the member's next pod with a server-side dry run (under another name), before anything is
-	// removed for a revision that no pod runs yet. A refusal is the user's to mend: Stalled/InvalidTemplate.
+	// CheckPod creates the member's next Pod as a dry run, before the first member is restarted for a
+	// new revision. A rejection stalls the rollout with reason InvalidTemplate.
 	CheckPod struct {
 		NodeID   int32
 		Claim    string
 		Revision string
 	}
-
-	// EvictPod removes a contributing member through the Eviction API, so that it can't race a drain. 429: wait.
-	// Fence: UID.
+	// EvictPod deletes a member's Pod through the Eviction API, so that it cannot race with a drain.
 	EvictPod struct {
 		Pod    string
 		UID    types.UID
 		NodeID int32
 	}
-	// DeletePod removes a member that contributes nothing, or a quorum's only voter. Default grace, background
-	// propagation. Fence: UID.
+	// DeletePod deletes a member's Pod regardless of the PDB: the member does not contribute, or the
+	// PDB would never allow its eviction.
 	DeletePod struct {
 		Pod    string
 		UID    types.UID
 		NodeID int32
 	}
-	// AddVoter asks the leader for one more voter, a member that follows. Fence: the epoch and the offset of the voter set;
-	// and the leader counts for itself.
+)
+
+// Requests to the leader. It refuses them if Epoch or VotersOffset is no longer current.
+type (
+	// AddVoter adds a caught-up member to the voter set.
 	AddVoter struct {
 		Leader       int32
 		Epoch        int32
@@ -189,7 +208,7 @@ type (
 		NodeID       int32
 		DirectoryID  string
 	}
-	// RemoveVoter asks the leader for one voter less. Fence: as of AddVoter.
+	// RemoveVoter removes a voter from the voter set.
 	RemoveVoter struct {
 		Leader       int32
 		Epoch        int32
@@ -197,91 +216,14 @@ type (
 		NodeID       int32
 		DirectoryID  string
 	}
-	// HandOff asks the leader to hand over. Fence: the epoch; a leader of another one refuses.
+	// HandOff moves leadership to another voter.
 	HandOff struct {
 		Leader         int32
 		Epoch          int32
 		Target         int32
 		TargetDir      string
-		Candidates     []int32 // best first, the target included
+		Candidates     []int32 // best first, including the target
 		MaxPause       time.Duration
 		CatchUpTimeout time.Duration
 	}
 )
-
-func (CreateIdentity) action()    {}
-func (SealIdentity) action()      {}
-func (RecordBaseline) action()    {}
-func (RecordReplacement) action() {}
-func (CreateShared) action()      {}
-func (ApplyShared) action()       {}
-func (CreateRevision) action()    {}
-func (RaiseRevision) action()     {}
-func (DeleteRevision) action()    {}
-func (CreateClaim) action()       {}
-func (OwnClaim) action()          {}
-func (Adopt) action()             {}
-func (ProtectClaim) action()      {}
-func (AcceptClaim) action()       {}
-func (ParkClaim) action()         {}
-func (UnparkClaim) action()       {}
-func (ResizeClaim) action()       {}
-func (DeleteClaim) action()       {}
-func (CreateFormatPod) action()   {}
-func (RecordFormatted) action()   {}
-func (DeleteFormatPod) action()   {}
-func (CreateMemberPod) action()   {}
-func (MarkRecovery) action()      {}
-func (CreateRecoverPod) action()  {}
-func (CheckPod) action()          {}
-func (EvictPod) action()          {}
-func (DeletePod) action()         {}
-func (AddVoter) action()          {}
-func (RemoveVoter) action()       {}
-func (HandOff) action()           {}
-
-// Disruptive reports whether carrying out a takes a member, its vote or its leadership away, or changes what a majority is.
-// A step has at most one such.
-func Disruptive(a Action) bool {
-	switch a.(type) {
-	case EvictPod, DeletePod, AddVoter, RemoveVoter, HandOff:
-		return true
-	default:
-		return false
-	}
-}
-
-// FreesQuota reports whether a removes the Pod of a member that is no more. It may be what a quota waits for, so nothing that
-// failed before keeps it.
-func FreesQuota(o Observation, a Action) bool {
-	d, ok := a.(DeletePod)
-	return ok && !slices.ContainsFunc(members(o), func(m member) bool { return m.id == d.NodeID })
-}
-
-// CreatesVoterPod reports whether a makes the Pod of a member of the voter set. Under a quota such a Pod goes before all others.
-func CreatesVoterPod(o Observation, a Action) bool {
-	pod, ok := a.(CreateMemberPod)
-	return ok && slices.ContainsFunc(voterSet(o), func(m member) bool { return m.id == pod.NodeID })
-}
-
-// WaitsForQuota reports whether a makes the Pod of a member without a vote that a quota has refused before. The plan passes over
-// such a member.
-func WaitsForQuota(o Observation, a Action) bool {
-	pod, ok := a.(CreateMemberPod)
-	return ok && o.overQuota(member{id: pod.NodeID})
-}
-
-// Minor reports whether a makes something for a member without a vote or for clients outside, or a volume larger. If that is
-// refused, by a quota perhaps, it holds up nothing else.
-func Minor(o Observation, a Action) bool {
-	switch a := a.(type) {
-	case CreateClaim:
-		return o.Identity != nil && o.Identity.Sealed && o.entry(a.NodeID) == nil
-	case CreateMemberPod:
-		return o.View != nil && o.entry(a.NodeID) == nil || WaitsForQuota(o, a)
-	case ResizeClaim, ApplyExternal, DeleteExternal, PublishAddresses:
-		return true
-	default:
-		return false
-	}
-}

@@ -29,12 +29,15 @@ func (m *model) pass(works int) Step {
 	if stay := Budget(o); stay > m.budget || LeaderConfirmed(o) { // without a leader it is only made stricter
 		m.budget = stay
 	}
-	withheld := false
+	var results Results
 	for _, a := range s.Actions[:min(works, len(s.Actions))] {
-		if m.refuses != nil && m.refuses(a) {
-			withheld = withheld || !Minor(o, a)
-		} else if !withheld || !Disruptive(a) {
+		switch {
+		case !results.Admit(o, a):
+		case m.refuses != nil && m.refuses(a):
+			results.Record(a, QuotaExceeded)
+		default:
 			m.apply(a)
+			results.Record(a, Succeeded)
 		}
 	}
 	m.tick()

@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"time"
 
 	"k8s.io/apimachinery/pkg/types"
@@ -37,9 +38,17 @@ type (
 	}
 )
 
-func (ApplyExternal) action()    {}
-func (DeleteExternal) action()   {}
-func (PublishAddresses) action() {}
+func (a ApplyExternal) traits() (impact, string) {
+	return optional, fmt.Sprintf("create or update %s %s", a.Kind, a.Name)
+}
+
+func (a DeleteExternal) traits() (impact, string) {
+	return optional, fmt.Sprintf("delete %s %s", a.Kind, a.Name)
+}
+
+func (a PublishAddresses) traits() (impact, string) {
+	return optional, "publish the external addresses to Pod " + a.Pod
+}
 
 // external keeps the ways in from outside in order.
 func external(o Observation) []Action {

@@ -33,6 +33,7 @@ type Observation struct {
 	Recoverable bool
 	Shared      []Shared // every shared object that should exist, by kind, then name
 	External    External
+	Security    Security
 	Conflicts   []Conflict
 	Orphans     []Orphan
 	Revision    Revision // the wanted revision, from which every Pod should be created
@@ -285,6 +286,8 @@ type Revision struct {
 	Invalid string // why it cannot be rendered, such as a podTemplate that sets a protected field
 	// VotersAlike are the stored revisions that differ from this one only in the observers' template.
 	VotersAlike []string
+	// SameQuota are the older revisions in use whose observers request the same resources as this one's.
+	SameQuota []string
 	// PlacedAlike is true if the revision has the same scheduling requirements as a running observer. If
 	// its observers are unschedulable, the revision is not the cause.
 	PlacedAlike bool

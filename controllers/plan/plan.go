@@ -8,7 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Step is what one pass does, and why. At most one of its actions is disruptive, and it's the last one.
+// Step is what one reconcile does, and why. At most one of its actions is disruptive, and it is the
+// last. Results decides which actions are skipped after a failure.
 type Step struct {
 	// Reason is a condition reason from package v1alpha1, and Message is its text. They contain no current
 	// time or offset, so they change only when the situation does.
@@ -67,8 +68,7 @@ func Next(o Observation) Step {
 	if !decided && len(standing) > 0 {
 		step = standingStep(standing)
 	}
-	step.Actions = keepParkedPods(standing, step.Actions)
-	step.Actions = append(standing, step.Actions...)
+	step.Actions = slices.Concat(writeSecrets(o, step), standing, keepParkedPods(standing, step.Actions))
 	return oneDisruption(withoutConflicts(o, step))
 }
 
@@ -94,7 +94,7 @@ func standing(o Observation) []Action {
 	return acts
 }
 
-// standingStep names a pass that only keeps things in order.
+// standingStep gives a reason to a step that has only routine actions.
 func standingStep(acts []Action) Step {
 	s := Step{Reason: v1alpha1.ReasonApplying, Message: "updating shared objects to match the spec", RequeueAfter: pollBusy}
 	for _, a := range acts {
@@ -115,7 +115,7 @@ func standingStep(acts []Action) Step {
 	return s
 }
 
-// scaled is the member that comes or goes with an action.
+// scaled returns the node ID of the member that an action adds or removes.
 func scaled(a Action) int32 {
 	switch a := a.(type) {
 	case CreateClaim:
@@ -273,7 +273,7 @@ func withoutConflicts(o Observation, s Step) Step {
 	return s
 }
 
-// target is the object that an action makes, for those whose name may be taken.
+// target returns the object that an action writes, if another owner could have taken its name.
 func target(o Observation, a Action) (Kind, string) {
 	switch a := a.(type) {
 	case CreateIdentity:

@@ -32,26 +32,6 @@ func Budget(o Observation) int {
 	return max(pods, 0)
 }
 
-// CreatesJoinerPod reports whether a makes the Pod of a member that is to become a voter. The budget has to count such a Pod before
-// it is there: once it is ready, it would let a drain take one more voter. While nobody leads, the newest voter set that a voter
-// tells of decides: a candidate needs no vote from outside its own set.
-func CreatesJoinerPod(o Observation, a Action) bool {
-	pod, ok := a.(CreateMemberPod)
-	return ok && pod.NodeID < v1alpha1.FirstObserverID && o.joins(member{id: pod.NodeID})
-}
-
-// WritesBudget reports whether a makes or changes a disruption budget.
-func WritesBudget(a Action) bool {
-	switch a := a.(type) {
-	case CreateShared:
-		return a.Kind == KindBudget
-	case ApplyShared:
-		return a.Kind == KindBudget
-	default:
-		return false
-	}
-}
-
 // runningLeavers returns the running Pods of members that were removed from the voter set. The PDB
 // still counts them.
 func runningLeavers(o Observation) []Pod {

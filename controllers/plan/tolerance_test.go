@@ -126,8 +126,7 @@ func TestBudget(t *testing.T) {
 	}
 }
 
-// TestMakesJoiner: such a Pod waits for the budget, and a voter's Pod never does.
-func TestMakesJoiner(t *testing.T) {
+func TestOnlyAJoinersPodWaitsForThePDB(t *testing.T) {
 	for name, c := range map[string]struct {
 		o    Observation
 		id   int32
@@ -140,7 +139,9 @@ func TestMakesJoiner(t *testing.T) {
 		"an observer":                     {quiet(), 1000, false},
 		"anybody while no voter is heard": {quiet(noView), 3, false},
 	} {
-		if got := CreatesJoinerPod(c.o, CreateMemberPod{NodeID: c.id}); got != c.want {
+		var results Results
+		results.Record(ApplyShared{Kind: KindBudget}, Failed)
+		if got := !results.Admit(c.o, CreateMemberPod{NodeID: c.id}); got != c.want {
 			t.Errorf("%s: got %t, want %t", name, got, c.want)
 		}
 	}

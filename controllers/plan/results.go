@@ -1,0 +1,129 @@
+package plan
+
+import (
+	"slices"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// Result is how an action ended.
+type Result int
+
+// The results.
+const (
+	Succeeded     Result = iota
+	Failed               // an error that may be transient
+	Rejected             // the API server or the leader refused it and gave a reason
+	QuotaExceeded        // a ResourceQuota rejected it
+)
+
+// Results holds the results of a step's actions so far, and decides whether the next one may run.
+// The zero value is ready to use.
+type Results struct{ earlier []attempt }
+
+type attempt struct {
+	action Action
+	result Result
+}
+
+// Record adds the result of an action.
+func (rs *Results) Record(a Action, r Result) { rs.earlier = append(rs.earlier, attempt{a, r}) }
+
+// Admit reports whether a may run after the recorded results. Most actions are independent, so one
+// failure does not stop the others.
+func (rs *Results) Admit(o Observation, a Action) bool {
+	if slices.ContainsFunc(rs.earlier, func(e attempt) bool { return e.blocks(o, a) }) {
+		return false
+	}
+	// Observers get quota in the order of their IDs. Quota that becomes free a moment after one was
+	// rejected must not go to the next.
+	if slices.ContainsFunc(rs.earlier, func(e attempt) bool { return e.result == QuotaExceeded && needSameQuota(o, e.action, a) }) {
+		rs.Record(a, QuotaExceeded)
+		return false
+	}
+	return true
+}
+
+// OverQuota reports whether a ResourceQuota rejected the member's Pod at the last attempt, in this
+// step or an earlier one.
+func (rs *Results) OverQuota(o Observation, nodeID int32) bool {
+	for _, e := range rs.earlier {
+		if pod, ok := e.action.(CreateMemberPod); ok && pod.NodeID == nodeID {
+			return e.result == QuotaExceeded
+		}
+	}
+	return slices.Contains(o.Memory.OverQuota, nodeID)
+}
+
+// blocks reports whether this attempt rules out the later action a. It lists all dependencies
+// between the actions of a step.
+func (e attempt) blocks(o Observation, a Action) bool {
+	pod, createsPod := a.(CreateMemberPod)
+	switch {
+	case Disruptive(a) && e.result == Succeeded:
+		// The step was planned without this member, which may now be the canary.
+		return waitsForQuota(o, e.action)
+	case Disruptive(a):
+		return !Optional(o, e.action, e.result) && !freesQuota(o, a)
+	case !createsPod || e.result == Succeeded:
+		return false
+	case writesBudget(e.action):
+		// A ready Pod that the PDB does not count yet would let a drain evict one more voter.
+		return pod.NodeID < v1alpha1.FirstObserverID && o.joins(member{id: pod.NodeID})
+	}
+	// Other members must not take the quota that a voter is waiting for.
+	return e.result == QuotaExceeded && createsVoterPod(o, e.action) && !createsVoterPod(o, a)
+}
+
+// Optional reports whether the rest of the step can do without an action that failed with result r.
+// That is so for the PVCs and Pods of members without a vote, and for actions that are declared optional.
+func Optional(o Observation, a Action, r Result) bool {
+	switch a := a.(type) {
+	case CreateClaim:
+		return o.Identity != nil && o.Identity.Sealed && o.entry(a.NodeID) == nil
+	case CreateMemberPod:
+		return o.View != nil && o.entry(a.NodeID) == nil || waitsForQuota(o, a)
+	case WriteSecrets:
+		// A plaintext quorum whose Secrets are rejected is managed without them. After a transient
+		// error it waits, or its members would be restarted twice.
+		return !a.Required || o.Security.Plaintext && r != Failed
+	default:
+		impact, _ := a.traits()
+		return impact == optional
+	}
+}
+
+// freesQuota reports whether a deletes the Pod of a former member. An earlier failure does not block
+// that, because the failed action may be waiting for this quota.
+func freesQuota(o Observation, a Action) bool {
+	d, ok := a.(DeletePod)
+	return ok && !slices.ContainsFunc(members(o), func(m member) bool { return m.id == d.NodeID })
+}
+
+func createsVoterPod(o Observation, a Action) bool {
+	pod, ok := a.(CreateMemberPod)
+	return ok && slices.ContainsFunc(voterSet(o), func(m member) bool { return m.id == pod.NodeID })
+}
+
+// waitsForQuota reports whether a retries the Pod of a non-voter that a ResourceQuota has rejected.
+func waitsForQuota(o Observation, a Action) bool {
+	pod, ok := a.(CreateMemberPod)
+	return ok && o.overQuota(member{id: pod.NodeID})
+}
+
+// needSameQuota reports whether both actions create observers that request the same resources.
+func needSameQuota(o Observation, a, b Action) bool {
+	first, ok1 := a.(CreateMemberPod)
+	second, ok2 := b.(CreateMemberPod)
+	if !ok1 || !ok2 || min(first.NodeID, second.NodeID) < v1alpha1.FirstObserverID || createsVoterPod(o, b) {
+		return false
+	}
+	likeWanted := func(name string) bool { return name == o.Revision.Name || slices.Contains(o.Revision.SameQuota, name) }
+	return first.Revision == second.Revision || likeWanted(first.Revision) && likeWanted(second.Revision)
+}
+
+func writesBudget(a Action) bool {
+	create, _ := a.(CreateShared)
+	apply, _ := a.(ApplyShared)
+	return create.Kind == KindBudget || apply.Kind == KindBudget
+}

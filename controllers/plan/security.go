@@ -1,0 +1,19 @@
+package plan
+
+import "github.com/kraft-operator/kraft-operator/api/v1alpha1"
+
+// Security summarizes the plan of package access. It is zero for a quorum without certificates.
+type Security struct {
+	WritesDue      bool // there are Secrets to write, or they cannot be read
+	MembersWaiting bool // the Secret of a member that has a Pod may not be up to date
+	Plaintext      bool // the members do not use TLS yet
+}
+
+// writeSecrets comes first in a step, so that Secrets exist before the Pods that mount them. A member
+// that is already broken may be restarted even if the write fails.
+func writeSecrets(o Observation, s Step) []Action {
+	if !o.Security.WritesDue || s.Reason == v1alpha1.ReasonIdentityConflict {
+		return nil
+	}
+	return []Action{WriteSecrets{Required: o.Security.MembersWaiting && s.Reason != v1alpha1.ReasonReplacingBroken}}
+}
