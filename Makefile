@@ -153,7 +153,7 @@ sim-handoff: ## Hand over in 10,000 quorums each of 3, 5 and 7 voters, and show 
 HISTORIES ?= 100000
 .PHONY: histories
 histories: ## Play HISTORIES=n random histories of faults against the operator's planner, and find planted bugs
-	GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'TestHistories|TestPlantedBugs' -histories=$(HISTORIES)
+	GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'TestHistories|TestPlantedBugs|TestKilledAnywhere' -exhaustive -histories=$(HISTORIES)
 
 FUZZTIME ?= 30s
 .PHONY: fuzz

@@ -21,6 +21,7 @@ import (
 
 var (
 	histories    = flag.Uint64("histories", 100, "how many histories TestHistories plays")
+	exhaustive   = flag.Bool("exhaustive", false, "also run the slow cases of TestKilledAnywhereInARecovery")
 	firstHistory = flag.Uint64("first-history", 0, "the seed of the first one")
 )
 

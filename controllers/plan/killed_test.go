@@ -10,13 +10,16 @@ import (
 // TestKilledAnywhereInARecovery kills the manager after each action of each pass, from the accepted verdict until the quorum has
 // its size again. The next manager begins at once, or after ten minutes.
 func TestKilledAnywhereInARecovery(t *testing.T) {
-	for _, loss := range []majorityLoss{
+	for i, loss := range []majorityLoss{
 		{name: "two of three disks", voters: 3, disks: []int32{0, 1}, kept: 2},
 		{name: "two of three nodes", voters: 3, nodes: []int32{0, 1}, kept: 2},
 		{name: "three of five", voters: 5, disks: []int32{0}, nodes: []int32{1, 2}, kept: 4},
 		{name: "all but the observer", voters: 3, disks: []int32{0}, nodes: []int32{1, 2}, kept: 1000},
 	} {
 		t.Run(loss.name, func(t *testing.T) {
+			if i > 1 && !*exhaustive {
+				t.Skip("slow: make histories runs it")
+			}
 			for pass, actions := range loss.recoverWith(t, killed{pass: -1}) {
 				for done := 1; done <= actions; done++ {
 					loss.recoverWith(t, killed{pass, done, 0})
