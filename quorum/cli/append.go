@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // appended is what -o json prints.
@@ -170,6 +171,9 @@ func (r *remote) openLog(ctx context.Context, from int64) (*client.Log, error) {
 	defer cancel()
 	if err := log.Ping(ctx); err != nil {
 		log.Close()
+		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.SaslAuthenticationFailed {
+			return nil, errors.New("the login was refused: SASL_AUTHENTICATION_FAILED: check the user and password in --command-config")
+		}
 		return nil, fmt.Errorf("no member answers: %w", err)
 	}
 	return log, nil

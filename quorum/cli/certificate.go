@@ -31,12 +31,13 @@ the access.properties in it before "quorum run". --user writes a user's files to
 --command-config, Kafka's tools and Java clients, librdkafka.properties for other clients, and, for the role admin,
 admin.properties for the CONTROLLER and ADMIN listeners. A new user is an admin unless --role says otherwise.
 
-Running the command again renews the files, and revokes the user's previous password. A user keeps its role unless --role is
-given, and an observer stays an observer unless --observer=false is given.
+Running the command again renews the files, and revokes the user's previous password. A user keeps its role and group prefix
+unless --role or --group-prefix is given, and an observer stays an observer unless --observer=false is given.
 
 Each run also copies access.properties and ca.crt from DIR to the members' directories. A running member reloads changed files.`,
 		Example: `  quorum certificate ./access --cluster-id "$CLUSTER_ID" --node-id 0 --host q-0    # the id that quorum format got
-  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append`,
+  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append
+  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user billing --role read --group-prefix billing-`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return fmt.Errorf("%s: want one, DIR", plural(len(args), "argument"))
@@ -50,6 +51,7 @@ Each run also copies access.properties and ca.crt from DIR to the members' direc
 	c.Flags().BoolVar(&f.observer, "observer", false, "the member may never vote")
 	c.Flags().StringVar(&f.user, "user", "", "name of a user to create files for")
 	c.Flags().StringVar(&f.role, "role", string(identity.Admin), "what the user may do: none, read, append or admin")
+	c.Flags().StringVar(&f.prefix, "group-prefix", "", "confine the user to consumer groups whose id starts with this; empty: all groups")
 	o := outputFlag(c)
 	checkFirst(c, f.check)
 	c.RunE = func(_ *cobra.Command, args []string) error {
@@ -66,6 +68,7 @@ type certificateFlags struct {
 	observer bool
 	user     string
 	role     string
+	prefix   string
 	given    func(flag string) bool
 }
 
@@ -77,6 +80,13 @@ func (f *certificateFlags) check() error {
 		return errors.New("--host is missing: give the member's host names or addresses")
 	case f.node < 0 && (len(f.hosts) > 0 || f.observer):
 		return errors.New("--node-id is missing: --host and --observer are about a member")
+	case f.user == "" && f.prefix != "":
+		return errors.New("--user is missing: --group-prefix is about a user")
+	}
+	if f.prefix != "" {
+		if err := identity.CheckGroupPrefix(f.prefix); err != nil {
+			return fmt.Errorf("--group-prefix: %w", err)
+		}
 	}
 	if f.cluster != "" {
 		if err := identity.CheckCluster(f.cluster); err != nil {
@@ -94,11 +104,15 @@ func (f *certificateFlags) check() error {
 	return nil
 }
 
-// keepPermissions defaults the role and kind to the current ones, so that a renewal grants no new
+// keepPermissions defaults the role, group prefix and kind to the current ones, so that a renewal grants no new
 // permissions.
 func (f *certificateFlags) keepPermissions(k *keyring) {
-	if account, known := k.access.Users[f.user]; known && !f.given("role") {
+	account, known := k.access.Users[f.user]
+	if known && !f.given("role") {
 		f.role = string(account.Role)
+	}
+	if !f.given("group-prefix") {
+		f.prefix = account.GroupPrefix
 	}
 	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberDirPrefix, f.node), server.MemberFile), config.MaxBytes) // missing for a new member
 	if _, chain, err := identity.ReadKeyPair(text); err == nil && !f.given("observer") {
@@ -121,6 +135,7 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 		return err
 	}
 	f.keepPermissions(k)
+	_, renewed := k.access.Users[f.user]
 	made := certified{Dir: dir}
 	if f.node >= 0 {
 		if made.Member, err = k.addMember(f.node, f.observer, f.hosts); err != nil {
@@ -128,12 +143,16 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 		}
 	}
 	if f.user != "" {
-		if made.User, err = k.addUser(f.user, identity.Role(f.role), nil); err != nil {
+		if made.User, err = k.addUser(f.user, identity.Account{Role: identity.Role(f.role), GroupPrefix: f.prefix}, nil); err != nil {
 			return err
 		}
 	}
 	if err := k.save(); err != nil {
 		return err
+	}
+	if f.user != "" && !renewed && !f.given("role") {
+		fmt.Fprintf(env.Stderr, "warning: --role is missing, so user %s is an admin and can change the voters. "+
+			"For an application, run this again with --role read or --role append.\n", f.user)
 	}
 	if o == asJSON {
 		return PrintJSON(env.Stdout, made)
@@ -146,7 +165,11 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 		fmt.Fprintf(env.Stdout, "%s: for %s. Copy it to the member's machine, and start the member with QUORUM_ACCESS_FILE=…/%s\n", made.Member, kind, accessFile)
 	}
 	if made.User != "" {
-		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients, with the role %s\n", made.User, f.role)
+		rights := f.role
+		if f.prefix != "" {
+			rights += " and the group prefix " + f.prefix
+		}
+		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients, with the role %s\n", made.User, rights)
 	}
 	if made.Member == "" && made.User == "" {
 		fmt.Fprintf(env.Stdout, "%s: the CA exists, and the members' directories are up to date\n", dir)
@@ -258,13 +281,12 @@ func (k *keyring) addMember(node int32, observer bool, hosts []string) (folder s
 }
 
 // addUser creates a user's directory, with a new password.
-func (k *keyring) addUser(name string, role identity.Role, bootstrap []string) (folder string, err error) {
+func (k *keyring) addUser(name string, account identity.Account, bootstrap []string) (folder string, err error) {
 	password := identity.NewPassword()
-	keys, err := identity.KeysOf(password)
-	if err != nil {
+	if account.Keys, err = identity.KeysOf(password); err != nil {
 		return "", err
 	}
-	k.access.Users[name] = identity.Account{Role: role, Keys: keys}
+	k.access.Users[name] = account
 	folder = k.path(userDirPrefix + name)
 	if err := k.env.FS.MkdirAll(folder); err != nil {
 		return "", err
@@ -274,7 +296,7 @@ func (k *keyring) addUser(name string, role identity.Role, bootstrap []string) (
 		return "", err
 	}
 	files := identity.UserFiles{Name: name, Password: password, Bootstrap: bootstrap, Authorities: k.trusted, Dir: filepath.ToSlash(absolute)}
-	if role == identity.Admin {
+	if account.Role == identity.Admin {
 		if files.Own, err = k.authority.Sign(identity.Name{Cluster: k.cluster, Kind: identity.User, User: name}, nil, k.now); err != nil {
 			return "", err
 		}

@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -214,4 +215,47 @@ func TestARenewalGivesNoNewRights(t *testing.T) {
 			t.Errorf("%q: the certificate of %s, want %s", step.flags, name, step.kind)
 		}
 	}
+}
+
+func TestCertificateWarnsOfAnImplicitAdminAndKeepsTheGroupPrefix(t *testing.T) {
+	dir := t.TempDir()
+	for _, step := range []struct {
+		flags, stdout, stderr string
+		want                  identity.Account
+	}{
+		{"", "with the role admin\n", "warning: --role is missing", identity.Account{Role: identity.Admin}},
+		{"", "with the role admin\n", "", identity.Account{Role: identity.Admin}},
+		{"--role read --group-prefix a.", "role read and the group prefix a.\n", "", identity.Account{Role: identity.Read, GroupPrefix: "a."}},
+		{"", "role read and the group prefix a.\n", "", identity.Account{Role: identity.Read, GroupPrefix: "a."}},
+		{"--group-prefix a*", "", "without wildcards", identity.Account{Role: identity.Read, GroupPrefix: "a."}},
+		{"--group-prefix=", "with the role read\n", "", identity.Account{Role: identity.Read}},
+	} {
+		args := append([]string{"certificate", dir}, strings.Fields("--cluster-id c --user app "+step.flags)...)
+		_, stdout, stderr := new(command).run(t, "", args...)
+		if !strings.HasSuffix(stdout, step.stdout) || !strings.Contains(stderr, step.stderr) || (stderr == "") != (step.stderr == "") {
+			t.Errorf("%q: printed %q and %q, want %q and %q", step.flags, stdout, stderr, step.stdout, step.stderr)
+		}
+		k, err := (&Env{FS: vfs.OS}).openKeyring(dir, "", time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		if got := k.access.Users["app"]; got.Role != step.want.Role || got.GroupPrefix != step.want.GroupPrefix {
+			t.Errorf("%q: role %s and prefix %q, want %s and %q", step.flags, got.Role, got.GroupPrefix, step.want.Role, step.want.GroupPrefix)
+		}
+	}
+}
+
+func TestARefusedLoginIsNamed(t *testing.T) {
+	c := start(t, "dev", "--tls", "--voters", "1", "--observers", "0", "-o", "json")
+	a := c.addresses(t)
+	text, err := os.ReadFile(a.ClientProperties)
+	if err != nil {
+		t.Fatal(err)
+	}
+	wrong := strings.Replace(string(text), `password="`, `password="wrong`, 1)
+	code, _, stderr := c.run(t, wrong, "read", "--bootstrap-server", a.Client[0], "--command-config", "-")
+	if want := "quorum: the login was refused: SASL_AUTHENTICATION_FAILED"; code != 1 || !strings.HasPrefix(stderr, want) {
+		t.Errorf("code %d, %s, want %s", code, stderr, want)
+	}
+	c.stop(t)
 }

@@ -35,7 +35,7 @@ func (q *devQuorum) secure() error {
 		}
 	}
 	if _, there := k.access.Users[devUser]; !there {
-		if _, err := k.addUser(devUser, identity.Admin, q.addresses(config.Client)); err != nil {
+		if _, err := k.addUser(devUser, identity.Account{Role: identity.Admin}, q.addresses(config.Client)); err != nil {
 			return err
 		}
 	}
