@@ -180,7 +180,7 @@ func (c *Coordinator) rejoin(g *state, m *member, id raft.RequestID, r Join) {
 }
 
 // replace hands a static member's place to its restarted process. In a stable group the new process
-// keeps the assignment, and no rebalance happens.
+// keeps the assignment, and no rebalance happens unless the members now prefer another protocol.
 func (c *Coordinator) replace(g *state, m *member, id raft.RequestID, r Join) {
 	if m.join != 0 {
 		c.answer(m.join, Joined{Error: FencedInstanceID, Member: m.id, Generation: -1})
@@ -196,7 +196,7 @@ func (c *Coordinator) replace(g *state, m *member, id raft.RequestID, r Join) {
 	if g.leader == before {
 		g.leader = m.id
 	}
-	if g.phase == stable && m.supportsProtocol(g.protocol) {
+	if g.phase == stable && g.chooseProtocol() == g.protocol {
 		c.saveGroup(g)
 		joined := g.joined(m)
 		joined.Leader, joined.Members = leader, nil // report the leader's old id, or the new process would compute a new assignment

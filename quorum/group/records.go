@@ -46,6 +46,8 @@ type memberValue struct {
 	RebalanceTimeoutMs int64  `json:"patienceMs"`
 	Metadata           []byte `json:"metadata,omitempty"` // for the chosen protocol
 	Assignment         []byte `json:"assignment,omitempty"`
+	// Protocols names all of the member's protocols in order of preference, if it has more than one.
+	Protocols []string `json:"protocols,omitempty"`
 
 	Epoch  int32    `json:"epoch,omitempty"`
 	Topics []string `json:"topics,omitempty"`
@@ -68,7 +70,7 @@ func (c *Coordinator) saveGroup(g *state) {
 		n.Members = append(n.Members, memberValue{
 			ID: m.id, Instance: m.instance, ClientID: m.client.ID, Host: m.client.Host,
 			SessionMs: m.session.Milliseconds(), RebalanceTimeoutMs: m.rebalanceTimeout.Milliseconds(),
-			Metadata: m.metadata(g.protocol), Assignment: m.assignment,
+			Metadata: m.metadata(g.protocol), Assignment: m.assignment, Protocols: m.protocolNames(),
 			Epoch: m.epoch, Topics: m.topics, Regex: m.regex, Has: m.has, Away: m.away,
 		})
 	}
@@ -97,6 +99,31 @@ func (c *Coordinator) deleteRecord(key string) {
 func (c *Coordinator) write(key string, value []byte) {
 	c.out.Records = append(c.out.Records, record.GroupRecord{Key: []byte(key), Value: value})
 	c.trackSize(key, value)
+}
+
+// protocolNames returns the value of memberValue.Protocols.
+func (m *member) protocolNames() (names []string) {
+	if len(m.protocols) > 1 {
+		for _, p := range m.protocols {
+			names = append(names, p.Name)
+		}
+	}
+	return names
+}
+
+// protocols restores a member's protocols. Only the chosen one has metadata: members send the rest again
+// before the group can choose another.
+func (v memberValue) protocols(chosen string) []Protocol {
+	if len(v.Protocols) == 0 {
+		return []Protocol{{chosen, v.Metadata}}
+	}
+	all := make([]Protocol, len(v.Protocols))
+	for i, name := range v.Protocols {
+		if all[i].Name = name; name == chosen {
+			all[i].Metadata = v.Metadata
+		}
+	}
+	return all
 }
 
 // trackSize updates the size accounting for a record that is written or deleted.
@@ -132,7 +159,7 @@ func (c *Coordinator) load(n record.GroupRecord) {
 			loaded := &member{
 				id: m.ID, instance: m.Instance, client: Client{m.ClientID, m.Host},
 				session: time.Duration(m.SessionMs) * time.Millisecond, rebalanceTimeout: time.Duration(m.RebalanceTimeoutMs) * time.Millisecond,
-				classicMember: classicMember{protocols: []Protocol{{saved.Protocol, m.Metadata}}, assignment: m.Assignment},
+				classicMember: classicMember{protocols: m.protocols(saved.Protocol), assignment: m.Assignment},
 				consumer:      consumer{epoch: m.Epoch, has: m.Has, away: m.Away},
 			}
 			loaded.subscribe(m.Topics, m.Regex, c.o.Topic)

@@ -69,6 +69,10 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 			if group.ErrorOf(done) == raft.UnknownServerError && s.groupLog.allow(s.now()) {
 				s.Log.Warn("Refused a consumer group: all groups together take too much room", "peer", r.conn.Remote.String())
 			}
+			if beat, ok := done.(group.ConsumerBeat); ok && beat.Error == group.GroupIDNotFound && s.groupLog.allow(s.now()) {
+				// librdkafka does not show the response's message.
+				s.Log.Warn("Refused a consumer with group.protocol=consumer", "peer", r.conn.Remote.String(), "reason", beat.Message)
+			}
 			r.reply(from.visibleGroups(done))
 		})
 	})
