@@ -64,7 +64,9 @@ func space(dir string) (free, size int64, err error) {
 	if err := syscall.Statfs(dir, &st); err != nil {
 		return 0, 0, &os.PathError{Op: "statfs", Path: dir, Err: err}
 	}
-	bytes := func(blocks uint64) int64 { return int64(min(blocks*uint64(st.Bsize), math.MaxInt64)) }
+	// Blocks are counted in Frsize. Bsize is only the preferred size of I/O, and far larger on virtiofs.
+	unit := uint64(cmp.Or(st.Frsize, st.Bsize))
+	bytes := func(blocks uint64) int64 { return int64(min(blocks*unit, math.MaxInt64)) }
 	return bytes(st.Bavail), bytes(st.Blocks), nil
 }
 
