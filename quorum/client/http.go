@@ -149,9 +149,10 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 		// context: the one that net/http passes outlives the request, so a TLS handshake with a frozen member
 		// would never end.
 		Transport: &http.Transport{
-			DialContext:       func(_ context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
-			DialTLSContext:    func(_ context.Context, _, address string) (net.Conn, error) { return c.connect(ctx, address) },
-			DisableKeepAlives: true,
+			DialContext:        func(_ context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
+			DialTLSContext:     func(_ context.Context, _, address string) (net.Conn, error) { return c.connect(ctx, address) },
+			DisableKeepAlives:  true,
+			DisableCompression: true, // a few compressed bytes could expand to the whole limit
 		},
 	}
 	if !follow {
@@ -168,6 +169,9 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 	answer, err := io.ReadAll(io.LimitReader(resp.Body, maxBody))
 	if err != nil {
 		return withAddress(address, err)
+	}
+	if tooDense(answer) {
+		return fmt.Errorf("the response of %s has too many list entries for its size", url)
 	}
 	if resp.StatusCode >= 300 {
 		problem := &status.Problem{}
