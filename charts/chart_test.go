@@ -93,7 +93,10 @@ func TestWatchedNamespacesAreAllThatTheOperatorMayTouch(t *testing.T) {
 	everywhere := render(t, "image.repository="+image)
 	got := render(t, "image.repository="+image, "watchNamespaces={shop,blog}", "rbac.aggregateClusterRoles=false", "crds.install=false",
 		"monitoring.podMonitors.enabled=true")
-	want := everywhere["ClusterRole kraft-operator-manager"]["rules"]
+	want := slices.DeleteFunc(everywhere["ClusterRole kraft-operator-manager"]["rules"].([]any), func(rule any) bool {
+		resource := rule.(map[string]any)["resources"].([]any)[0]
+		return resource == "nodes" || resource == "persistentvolumes" // not namespaced
+	})
 	for _, ns := range []string{"shop", "blog"} {
 		if diff := cmp.Diff(want, got["Role kraft-operator-quorums "+ns]["rules"]); diff != "" {
 			t.Errorf("rights in %s (-ClusterRole +Role):\n%s", ns, diff)

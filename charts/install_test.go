@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -71,7 +72,10 @@ func TestInstallations(t *testing.T) {
 	)
 
 	t.Log("over a definition that kubectl has applied")
-	run("kubectl apply -k ../config/crd")
+	run("kubectl apply --server-side -k ../config/crd")
+	// As an older release's, it differs from the chart's.
+	run(`kubectl patch crd metadataquorums.kraft-operator.io --type json --patch ` +
+		`[{"op":"remove","path":"/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/config"}]`)
 	run("kubectl apply -k ../config/samples")
 	notes := run("helm install kraft-operator kraft-operator" + values + namespaced)
 	if !strings.Contains(notes, "whoever applied it with kubectl") {
@@ -88,7 +92,11 @@ func TestInstallations(t *testing.T) {
 		}
 	}
 	handOver("kraft-operator")
-	notes = run("helm upgrade kraft-operator kraft-operator --reuse-values --set replicas=2 --namespace kraft-operator-system")
+	upgrade := regexp.MustCompile(`helm upgrade kraft-operator CHART .*`).FindString(notes)
+	notes = run(strings.Replace(upgrade, "CHART", "kraft-operator", 1) + " --set replicas=2")
+	if got := run("kubectl get crd metadataquorums.kraft-operator.io --output jsonpath={..properties.spec.properties.config}"); got == "" {
+		t.Error("the CRD was not upgraded")
+	}
 	if strings.Contains(notes, "was there already") {
 		t.Errorf("the notes say that the release's own definition is somebody else's:\n%s", notes)
 	}
@@ -119,4 +127,19 @@ func TestInstallations(t *testing.T) {
 	run("kubectl auth can-i create pods --namespace shop" + account)
 	run("kubectl auth can-i get pods --namespace kraft-operator-system" + account) // its own, for the image
 	run("kubectl auth can-i create pods --namespace default"+account, "no")
+
+	t.Log("by the admin of one namespace, with roles from a cluster administrator")
+	run("kubectl create namespace blog")
+	for _, role := range []string{"admin", "edit", "view"} { // no controller aggregates them into admin here
+		run("kubectl create rolebinding " + role + " --namespace blog --user blogger --clusterrole system:aggregate-to-" + role)
+	}
+	const blog = " blog kraft-operator --namespace blog --set watchNamespaces={blog}" + values
+	roles := filepath.Join(t.TempDir(), "roles.yaml")
+	text := run("helm template" + blog + " --set serviceAccount.create=false --show-only templates/rbac.yaml")
+	if err := os.WriteFile(roles, []byte(text), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	run("kubectl apply --filename " + roles)
+	run("helm install" + blog + " --kube-as-user blogger --set crds.install=false --set rbac.create=false --set rbac.aggregateClusterRoles=false")
+	run("kubectl auth can-i create controllerrevisions --namespace blog --as system:serviceaccount:blog:blog-controller-manager")
 }

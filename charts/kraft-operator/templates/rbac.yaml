@@ -26,7 +26,15 @@ only, it gets the first in each of these, and nothing in the others. */}}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ .kind }}
 metadata: {{- include "kraft.metadata" (dict "root" $ "name" .name "namespace" .namespace) | nindent 2 }}
-rules: {{- toYaml $role.rules | nindent 0 }}
+{{- /* Nodes and PersistentVolumes are not namespaced, so a Role cannot grant access to them. */}}
+{{- $rules := list }}
+{{- $kind := .kind }}
+{{- range $role.rules }}
+  {{- if or (eq $kind "ClusterRole") (without .resources "nodes" "persistentvolumes") }}
+    {{- $rules = append $rules . }}
+  {{- end }}
+{{- end }}
+rules: {{- toYaml $rules | nindent 0 }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ .kind }}Binding
