@@ -76,6 +76,7 @@ func (env *Env) runMember(ctx context.Context, file, access, level, format strin
 	if access == "" {
 		access, _ = env.LookupEnv("QUORUM_ACCESS_FILE")
 	}
+	rack, _ := env.LookupEnv("QUORUM_RACK_FILE")
 	return server.Run(ctx, server.Options{
 		Config: cfg,
 		FS:     env.FS,
@@ -86,6 +87,7 @@ func (env *Env) runMember(ctx context.Context, file, access, level, format strin
 		Kill:   env.Kill,
 
 		AccessFile: filepath.ToSlash(access),
+		RackFile:   filepath.ToSlash(rack),
 	})
 }
 

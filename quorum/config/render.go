@@ -37,7 +37,7 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Configuration of a member
 
-On Kubernetes the operator writes this file, from the fields of [MetadataQuorum](reference.md). This page is for running
+On Kubernetes the operator writes this file, and [spec.config](operations.md#configure-members) sets most keys. You can also run
 ` + "`quorum run`" + ` on its own. [A quorum without Kubernetes](../quorum/README.md#a-quorum-without-kubernetes) has a complete example.
 
 A member reads one file in the syntax of Java's properties: ` + "`key=value`" + `, comments with ` + "`#`" + `, a line continued by ` + "`\\`" + `, a
@@ -46,7 +46,8 @@ by that environment variable. An empty value counts as not set. If a key is unkn
 does not start, and one line names the key, its value and what is allowed.
 
 TLS and authentication are configured in a separate file, which the environment variable ` + "`QUORUM_ACCESS_FILE`" + `
-names. See [Security](security.md).
+names. See [Security](security.md). If ` + "`QUORUM_RACK_FILE`" + ` names a file, its content overrides ` + "`broker.rack`" + ` and may change
+while the member runs.
 
 Keys marked K have the same name and meaning in Kafka. This page is generated from the code.
 

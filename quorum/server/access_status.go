@@ -20,6 +20,7 @@ func (s *server) accessStatus() *status.Access {
 	return &status.Access{
 		Step: string(a.Step), Generation: identity.Generation(a.files[0], a.files[1], a.files[2]),
 		CertificateEnds: a.own.Leaf.NotAfter, PlainCallers: a.plain.list(s.Wall()),
+		ServerCertificate: s.serverGeneration(),
 	}
 }
 

@@ -51,7 +51,7 @@ func (s *server) secure(listener string) transport.Secure {
 	return func(hello bool) (*tls.Config, error) {
 		switch a := s.access.Load(); {
 		case hello && listener != s.cfg.ControllerListener && listener != config.Admin:
-			return a.client, nil
+			return s.withServerCertificate(a.client), nil
 		case hello:
 			return a.member, nil
 		default:
@@ -78,6 +78,7 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID
 	var peer identity.Name
 	secured, _, err := transport.Connect(ctx, conn, &tls.Config{
 		MinVersion:                  tls.VersionTLS13,
+		NextProtos:                  []string{memberProtocol},
 		GetClientCertificate:        func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &a.own, nil },
 		DynamicRecordSizingDisabled: true,
 		InsecureSkipVerify:          true, //nolint:gosec // the node id is verified below, which is stricter than the host name

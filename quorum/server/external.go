@@ -3,7 +3,6 @@ package server
 import (
 	"maps"
 	"slices"
-	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -85,35 +84,13 @@ func (to route) hint(h wire.LeaderHint) wire.LeaderHint {
 	return h
 }
 
-// externalEvery is how often a member reads external.addresses.file.
-const externalEvery = time.Second
-
-// followExternal reads the file now and then periodically until the member stops. A missing or invalid
-// file is ignored, because it must not take down a voter.
+// followExternal reads external.addresses.file until the member stops.
 func (p *process) followExternal() {
 	if p.cfg.ExternalAddresses == "" {
 		return
 	}
 	p.external.Store(&map[raft.NodeID]raft.Endpoint{})
-	said := ""
-	read := func() {
-		if err := p.readExternal(); err == nil {
-			said = ""
-		} else if said != err.Error() {
-			said = err.Error()
-			p.Log.Warn("Kept the current external addresses because their file cannot be read", "file", p.cfg.ExternalAddresses, "err", err)
-		}
-	}
-	read()
-	p.workers.Go(func() {
-		for tick := time.Tick(externalEvery); ; read() {
-			select {
-			case <-tick:
-			case <-p.done:
-				return
-			}
-		}
-	})
+	p.followFile(p.cfg.ExternalAddresses, p.readExternal)
 }
 
 func (s *server) readExternal() error {

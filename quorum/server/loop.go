@@ -189,7 +189,7 @@ func (l *Loop) apply(out replica.Output) {
 			tag = &wire.FetchTag{
 				TableVersion: l.members.version,
 				Listeners:    l.advertised,
-				Rack:         l.cfg.Rack,
+				Rack:         l.rack(),
 				BelowReserve: l.replica.BelowReserve(),
 				GroupRecords: l.groupRecordsState(),
 				Fingerprint:  l.newestMark(),
@@ -203,6 +203,7 @@ func (l *Loop) apply(out replica.Output) {
 
 // syncLeadership updates the loop's state after the core's role or epoch may have changed.
 func (l *Loop) syncLeadership() {
+	l.members.self.Rack = l.rack()
 	leads, epoch := l.replica.Leads()
 	if leads {
 		l.lastLeaderSeen = l.now()

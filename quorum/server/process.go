@@ -188,6 +188,8 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	}
 	p.workers.Go(p.standBy)
 	p.followExternal()
+	p.followRack()
+	p.followServerCertificate()
 	servers := p.serveKafka(listeners)
 	p.servers.Store(&servers)
 	p.beginLookout(l)

@@ -31,9 +31,12 @@ type Options struct {
 	// AccessFile is the path of access.properties; the other access files are in the same directory. If
 	// empty, the member uses neither TLS nor authentication.
 	AccessFile string
-	Kill       <-chan struct{}  // closing it stops the member immediately, like SIGKILL
-	Wall       func() time.Time // wall clock, never used for timeouts; nil means time.Now
-	Rand       *mathrand.Rand   // for election timers and group member IDs; nil means randomly seeded
+	// RackFile is the path of a file that overrides broker.rack while it is not empty. It may change while
+	// the member runs.
+	RackFile string
+	Kill     <-chan struct{}  // closing it stops the member immediately, like SIGKILL
+	Wall     func() time.Time // wall clock, never used for timeouts; nil means time.Now
+	Rand     *mathrand.Rand   // for election timers and group member IDs; nil means randomly seeded
 	// OnListen, if set, is called with the bound addresses before any request is served.
 	OnListen func(advertised []raft.Endpoint)
 }
@@ -62,7 +65,9 @@ type server struct {
 	done    <-chan struct{}        // closed when the loop has ended
 	metrics admin.Metrics
 
-	external atomic.Pointer[map[raft.NodeID]raft.Endpoint] // contents of external.addresses.file; always nil if that key is unset
+	external          atomic.Pointer[map[raft.NodeID]raft.Endpoint] // contents of external.addresses.file; always nil if that key is unset
+	rackFromFile      atomic.Pointer[string]                        // contents of RackFile
+	serverCertificate atomic.Pointer[serverCertificate]             // nil without identity.ServerFile
 
 	lastID   atomic.Uint64
 	renewals atomic.Int32  // calls of requestCommittedWrite since the file was last written

@@ -74,6 +74,8 @@ type Access struct {
 	Step            string    `json:"step"`       // what connections between members use: plain, both or tls
 	Generation      string    `json:"generation"` // a hash of the files in use
 	CertificateEnds time.Time `json:"certificateEnds"`
+	// ServerCertificate is a hash of the optional certificate for clients that is in use.
+	ServerCertificate string `json:"serverCertificate,omitempty"`
 	// PlainCallers are the addresses that connected without TLS at the step tls, within the last day and
 	// since the process started; at most 256.
 	PlainCallers []string `json:"plainCallers,omitempty"`

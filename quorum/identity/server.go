@@ -1,0 +1,14 @@
+package identity
+
+// ServerFile is an optional access file with a key and a certificate chain from any CA. A member presents
+// it to clients that connect by a name which it covers.
+const ServerFile = "server.pem"
+
+// ServerGeneration identifies the content of a ServerFile. It is empty if there is none. It is separate
+// from Generation, because members before 0.3.0 ignore the file.
+func ServerGeneration(file []byte) string {
+	if len(file) == 0 {
+		return ""
+	}
+	return Generation(file, nil, nil)
+}

@@ -1,0 +1,89 @@
+package server
+
+import (
+	"crypto/tls"
+	"errors"
+	"io/fs"
+	"path"
+	"slices"
+
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// memberProtocol is the ALPN protocol that a member offers when it connects to another member. Members
+// forward requests to each other's CLIENT listener, and accept only the quorum's own certificates.
+const memberProtocol = "kraft-member"
+
+// serverCertificate is the content of identity.ServerFile.
+type serverCertificate struct {
+	tls.Certificate
+	generation string
+}
+
+// followServerCertificate loads the optional server certificate, and reloads it until the member stops.
+func (p *process) followServerCertificate() {
+	if p.AccessFile == "" {
+		return
+	}
+	file := path.Join(path.Dir(p.AccessFile), identity.ServerFile)
+	p.followFile(file, func() error { return p.readServerCertificate(file) })
+}
+
+func (s *server) readServerCertificate(file string) error {
+	text, err := vfs.ReadFile(s.FS, file)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	generation := identity.ServerGeneration(text)
+	if generation == s.serverGeneration() {
+		return nil
+	}
+	var next *serverCertificate
+	if err == nil {
+		pair, err := tls.X509KeyPair(text, text)
+		if err != nil {
+			return err
+		}
+		next = &serverCertificate{pair, generation}
+	}
+	s.serverCertificate.Store(next)
+	s.Log.Info("Reloaded the server certificate", "file", file)
+	return nil
+}
+
+// serverGeneration identifies the server certificate in use. It is empty if there is none.
+func (s *server) serverGeneration() string {
+	if c := s.serverCertificate.Load(); c != nil {
+		return c.generation
+	}
+	return ""
+}
+
+// withServerCertificate returns a client listener's TLS configuration, extended by the server certificate
+// if there is one. Clients that use other names keep getting the member's own certificate.
+func (s *server) withServerCertificate(own *tls.Config) *tls.Config {
+	c := s.serverCertificate.Load()
+	if c == nil {
+		return own
+	}
+	both := own.Clone()
+	both.Certificates = nil
+	both.GetCertificate = func(hello *tls.ClientHelloInfo) (*tls.Certificate, error) {
+		if c.suits(hello) {
+			return &c.Certificate, nil
+		}
+		return &own.Certificates[0], nil
+	}
+	return both
+}
+
+func (c *serverCertificate) suits(hello *tls.ClientHelloInfo) bool {
+	switch {
+	case slices.Contains(hello.SupportedProtos, memberProtocol):
+		return false
+	case hello.ServerName == "": // a client that connects by IP address sends no name
+		return len(c.Leaf.IPAddresses) > 0
+	}
+	return c.Leaf.VerifyHostname(hello.ServerName) == nil
+}
