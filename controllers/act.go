@@ -133,6 +133,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.ProtectClaim:
 		return r.edit(ctx, claimOf(mq, a.Name), a.UID, func(obj client.Object) {
 			resources.Relabel(obj, s.labels[a.UID])
+			resources.SetClaimMetadata(mq, obj)
 			resources.Protect(obj)
 		})
 	case plan.AcceptClaim:
@@ -341,10 +342,10 @@ func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revi
 	if addresses := s.obs.External.Addresses; addresses != "" {
 		metav1.SetMetaDataAnnotation(&p.ObjectMeta, v1alpha1.AnnotationExternalAddresses, addresses)
 	}
+	resources.UnsetAssignedIDs(s.mq, p, r.usersAssigned) // the mode of the Secret depends on fsGroup
 	if err := s.security.mount(p); err != nil {
 		return err
 	}
-	resources.UnsetAssignedIDs(s.mq, p, r.usersAssigned)
 	if len(p.Spec.ImagePullSecrets) == 0 {
 		p.Spec.ImagePullSecrets = r.PullSecrets
 	}

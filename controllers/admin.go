@@ -53,14 +53,14 @@ func NewAdmin(dial quorum.DialFunc) QuorumAdmin {
 }
 
 func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
-	answers := make([]*status.Member, len(targets))
+	answers, look := make([]*status.Member, len(targets)), limitResponses(a.look)
 	var wg sync.WaitGroup
 	for i, t := range targets {
 		address := t.address(resources.HealthPort)
 		if t.TLS != nil { // authenticate the response: Pods are deleted based on it
 			address = "https://" + t.address(resources.AdminPort)
 		}
-		wg.Go(func() { answers[i], _ = t.client(a.look).Status(ctx, address) })
+		wg.Go(func() { answers[i], _ = t.client(look).Status(ctx, address) })
 	}
 	wg.Wait()
 	return answers
@@ -69,11 +69,11 @@ func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
 // HandOff does not follow redirects. A leader that has just resigned would redirect to its successor,
 // which must not hand off again.
 func (a admin) HandOff(ctx context.Context, leader Target, request status.HandoffRequest) (*status.HandoffAccepted, error) {
-	return leader.client(a.handOff).Handoff(ctx, leader.address(resources.AdminPort), request, true)
+	return leader.client(limitResponses(a.handOff)).Handoff(ctx, leader.address(resources.AdminPort), request, true)
 }
 
 func (a admin) ChangeVoters(ctx context.Context, leader Target, request status.VotersRequest) error {
-	return leader.client(a.handOff).ChangeVoters(ctx, leader.address(resources.AdminPort), request)
+	return leader.client(limitResponses(a.handOff)).ChangeVoters(ctx, leader.address(resources.AdminPort), request)
 }
 
 // client returns c with this member's TLS settings.

@@ -3,7 +3,6 @@ package controllers
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -12,16 +11,11 @@ import (
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
-	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
-	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
-	"k8s.io/apimachinery/pkg/runtime"
-	"k8s.io/apimachinery/pkg/runtime/schema"
 	"k8s.io/apimachinery/pkg/types"
 	"k8s.io/apimachinery/pkg/util/sets"
 	"k8s.io/client-go/util/csaupgrade"
-	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -30,12 +24,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// +kubebuilder:rbac:groups=gateway.networking.k8s.io,resources=tcproutes;tlsroutes,verbs=get;list;watch;create;patch;delete
-
 // outside is the state of one reconcile that concerns external access.
 type outside struct {
 	live, wanted map[objectName]client.Object
-	routeVersion string // the served API version of the desired routes; "" if none are needed or the kind is unavailable
+	routeVersion string             // the served API version of the desired routes; "" if none are needed or the kind is unavailable
+	routes       []*resources.Route // all routes of that kind that the operator can see, in any namespace
 	status       *v1alpha1.ExternalStatus
 }
 
@@ -82,60 +75,12 @@ func (s *scope) foundExternal(kind plan.Kind, obj client.Object) {
 	}
 }
 
-// observeRoutes lists the quorum's routes of one kind. Routes of a kind that the spec does not need
-// are leftovers of an earlier spec, so a cached reconcile skips them. An error here does not block
-// other repairs.
-func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scope, kind string) {
-	wanted := kind == resources.RouteKind(s.mq.Spec.External)
-	if !wanted && s.cached {
-		return
-	}
-	ctx, cancel := context.WithTimeout(ctx, plan.MaxViewAge)
-	defer cancel()
-	var routes unstructured.UnstructuredList
-	mapping, err := r.RESTMapper().RESTMapping(schema.GroupKind{Group: resources.GatewayGroup, Kind: kind})
-	if err == nil {
-		routes.SetGroupVersionKind(mapping.GroupVersionKind)
-		err = r.listRoutes(ctx, s, &routes)
-	}
-	switch {
-	case !wanted:
-	case meta.IsNoMatchError(err), apierrors.IsNotFound(err):
-		s.externalPending(time.Time{}, "the cluster does not know the kind %s: install it with the Gateway API, or choose another external.type", kind)
-	case err != nil:
-		s.externalPending(s.awaitedSince(s.mq), "the operator cannot list %ss: %v", kind, err)
-	default:
-		s.outside.routeVersion = mapping.GroupVersionKind.Version
-	}
-	for i := range routes.Items {
-		s.foundExternal(plan.Kind(kind), &routes.Items[i])
-	}
-}
-
-// listRoutes starts watching a kind when a cached reconcile first needs it, because most clusters have
-// no Gateway API. It reads from the API server until the cache has synced. It stops the watch if the
-// API server rejects the request, for example after the CRD was removed.
-func (r *MetadataQuorumReconciler) listRoutes(ctx context.Context, s *scope, routes *unstructured.UnstructuredList) error {
-	kind, from := &unstructured.Unstructured{}, r.APIReader
-	kind.SetGroupVersionKind(routes.GroupVersionKind())
-	if s.cached && r.cache != nil {
-		if watch, err := r.cache.GetInformer(ctx, kind, cache.BlockUntilSynced(false)); err == nil && watch.HasSynced() {
-			from = r.cache
-		}
-	}
-	err := from.List(ctx, routes, client.InNamespace(s.mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.mq.Name})
-	if r.cache != nil && (apierrors.IsNotFound(err) || apierrors.IsForbidden(err)) {
-		return errors.Join(err, r.cache.RemoveInformer(ctx, kind))
-	}
-	return err
-}
-
 // wantEndpoints computes the bootstrap endpoint, the endpoint of each member, and their addresses.
 func (s *scope) wantEndpoints() {
 	s.obs.External.Wanted = true
 	status := &v1alpha1.ExternalStatus{Members: map[string]string{}}
 	first := resources.ExternalEndpoint{Quorum: s.mq, NodeID: resources.AnyMember}
-	firstService, _ := s.wantEndpoint(first)
+	firstService, firstRoute := s.wantEndpoint(first)
 	bootstrap := map[string]bool{first.Address(firstService, nil): true}
 	for _, m := range plan.Members(s.obs) {
 		var node []string
@@ -145,10 +90,13 @@ func (s *scope) wantEndpoints() {
 		if m.Voter {
 			bootstrap[first.Address(firstService, node)] = true // a node port is open on every node
 		}
-		id, entrance := strconv.Itoa(int(m.NodeID)), resources.ExternalEndpoint{Quorum: s.mq, NodeID: m.NodeID}
-		service, routed := s.wantEndpoint(entrance)
-		address := entrance.Address(service, node)
-		if betweenPods := address == "" && len(node) == 0; betweenPods || !routed {
+		id, endpoint := strconv.Itoa(int(m.NodeID)), resources.ExternalEndpoint{Quorum: s.mq, NodeID: m.NodeID}
+		service, route := s.wantEndpoint(endpoint)
+		address := endpoint.Address(service, node)
+		switch betweenPods := address == "" && len(node) == 0; {
+		case route == routeTaken:
+			address = ""
+		case betweenPods, route == routePending:
 			address = cmp.Or(s.mq.Status.External, status).Members[id] // keep the previous address, if any
 		}
 		if address == "" {
@@ -159,25 +107,26 @@ func (s *scope) wantEndpoints() {
 		s.obs.External.Addresses += id + "=" + address + "\n"
 	}
 	delete(bootstrap, "")
+	if firstRoute == routeTaken {
+		clear(bootstrap)
+	}
+	if firstRoute == routePending && s.outside.routeVersion == "" { // conflicts are unknown, so publish nothing new
+		bootstrap = map[string]bool{cmp.Or(s.mq.Status.External, status).Bootstrap: true}
+	}
 	if status.Bootstrap = strings.Join(slices.Sorted(maps.Keys(bootstrap)), ","); status.Bootstrap == "" {
 		s.awaitAddress(firstService)
 	}
 	s.outside.status = status
 }
 
-// wantEndpoint returns the endpoint's live Service, or the desired one if none exists. routed is true
-// if the endpoint needs no route or has a working one.
-func (s *scope) wantEndpoint(e resources.ExternalEndpoint) (service *corev1.Service, routed bool) {
-	service = s.wantExternal(e.Service()).(*corev1.Service)
-	if s.outside.routeVersion == "" {
-		return service, resources.RouteKind(s.mq.Spec.External) == ""
+// wantEndpoint returns the endpoint's live Service, or the desired one if none exists, and the state of
+// its route.
+func (s *scope) wantEndpoint(e resources.ExternalEndpoint) (*corev1.Service, routeState) {
+	want := e.Service()
+	if live, ok := s.outside.live[objectName{plan.KindService, want.Name}].(*corev1.Service); ok {
+		resources.BlockUnlistedFamilies(want, live.Spec.IPFamilies) // the cluster may have chosen the family
 	}
-	route := s.wantExternal(e.Route(s.outside.routeVersion)).(*unstructured.Unstructured)
-	why := notAccepted(route)
-	if why != "" {
-		s.externalPending(s.awaitedSince(route), "Gateway %s has not accepted %s %s: %s", s.mq.Spec.External.Gateway.Name, route.GetKind(), e.Name(), why)
-	}
-	return service, why == ""
+	return s.wantExternal(want).(*corev1.Service), s.wantRoute(e)
 }
 
 // wantExternal records how a desired object differs from the live one. It returns the live object if
@@ -211,31 +160,6 @@ func opensTooSoon(mq *v1alpha1.MetadataQuorum) bool {
 	return e.Type == v1alpha1.ExternalLoadBalancer && len(e.SourceRanges) == 0 && !secured
 }
 
-// notAccepted returns the reason why the Gateway controller has not accepted a route, or "" if it has.
-func notAccepted(route *unstructured.Unstructured) string {
-	var read struct {
-		Status struct {
-			Parents []struct {
-				Conditions []metav1.Condition `json:"conditions"`
-			} `json:"parents"`
-		} `json:"status"`
-	}
-	if err := runtime.DefaultUnstructuredConverter.FromUnstructured(route.Object, &read); err != nil {
-		return err.Error()
-	}
-	why := "its controller has not reported a status yet"
-	for _, parent := range read.Status.Parents {
-		switch c := meta.FindStatusCondition(parent.Conditions, "Accepted"); {
-		case c == nil, c.ObservedGeneration != 0 && c.ObservedGeneration < route.GetGeneration():
-		case c.Status == metav1.ConditionTrue:
-			return ""
-		default:
-			why = c.Reason + parenthesis(c.Message)
-		}
-	}
-	return why
-}
-
 func (s *scope) awaitAddress(service *corev1.Service) {
 	s.externalPending(s.awaitedSince(service), "Service %s has no external address yet; its events may say why: kubectl describe service -n %s %[1]s", service.Name, service.Namespace)
 }
@@ -250,9 +174,10 @@ func (s *scope) awaitedSince(obj client.Object) time.Time {
 	return slices.MaxFunc([]time.Time{obj.GetCreationTimestamp().Time, ready.LastTransitionTime.Time}, time.Time.Compare)
 }
 
-// externalPending records the first reason why external clients cannot connect.
+// externalPending records why external clients cannot connect. It keeps the first reason, but prefers one
+// that waiting does not resolve, which has a zero time.
 func (s *scope) externalPending(since time.Time, format string, args ...any) {
-	if e := &s.obs.External; e.Pending == "" {
+	if e := &s.obs.External; e.Pending == "" || since.IsZero() && !e.Since.IsZero() {
 		e.Pending, e.Since = fmt.Sprintf(format, args...), since
 	}
 }

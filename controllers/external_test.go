@@ -40,31 +40,47 @@ var _ = Describe("Clients outside the cluster", func() {
 		By("node ports, after one roll")
 		set(&v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort, Annotations: map[string]string{"dns": "q-{member}"}})
 		appendFromOutside(ctx, expectCurrent(ctx, mq))
-		Expect(entrances(ctx, ns)).To(HaveLen(4))
-		Expect(entrances(ctx, ns)[1].Annotations).To(HaveKeyWithValue("dns", "q-1"))
+		Expect(externalServices(ctx, ns)).To(HaveLen(4))
+		Expect(externalServices(ctx, ns)[1].Annotations).To(HaveKeyWithValue("dns", "q-1"))
 		inside.stop()
 		Expect(inside.failed).NotTo(HaveOccurred())
 		pods := uidsOf(ctx, mq)
 
 		By("load balancers, which get their addresses later, and then others")
 		set(&v1alpha1.ExternalSpec{Type: v1alpha1.ExternalLoadBalancer, SourceRanges: []string{"10.0.0.0/8"}, Port: new(int32(443))})
-		expectNotReady(ctx, mq, "Service q-external-0 has no address")
+		expectNotReady(ctx, mq, "Service q-external-0 has no external address")
 		for _, format := range []string{"192.0.2.%d", "2001:db8::%d"} {
 			balance(ctx, mq, format)
 			appendFromOutside(ctx, expectCurrent(ctx, mq))
 		}
-		Expect(entrances(ctx, ns)[1].Annotations).NotTo(HaveKey("dns"))
-		Expect(entrances(ctx, ns)[1].Spec.Ports).To(HaveLen(1))
+		Expect(externalServices(ctx, ns)[1].Annotations).NotTo(HaveKey("dns"))
+		Expect(externalServices(ctx, ns)[1].Spec.Ports).To(HaveLen(1))
 		Expect(uidsOf(ctx, mq)).To(Equal(pods))
 		expectSteadyState(ctx, op, mq)
+
+		By("load balancers without node ports, which sourceRanges does not protect")
+		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
+			q.Spec.External.AllocateLoadBalancerNodePorts, q.Spec.External.SourceRanges = new(false), []string{"2001:db8::/32"}
+		})
+		expectCurrent(ctx, mq)
+		for _, s := range externalServices(ctx, ns) {
+			Expect(s.Spec.Ports[0].NodePort).To(BeZero())
+			Expect(s.Spec.LoadBalancerSourceRanges).To(ConsistOf("2001:db8::/32", "0.0.0.0/32"), "the cluster's own family must not stay open")
+		}
 
 		By("nothing")
 		set(nil)
 		Expect(expectCurrent(ctx, mq).Status.External).To(BeNil())
-		Expect(entrances(ctx, ns)).To(BeEmpty())
+		Expect(externalServices(ctx, ns)).To(BeEmpty())
 	})
 
 	It("get a route for each member, and hear what the Gateway has against it", func(ctx SpecContext) {
+		install := func(kind, version string) {
+			var crd apiextensionsv1.CustomResourceDefinition
+			Expect(yaml.Unmarshal(fmt.Appendf(nil, routeCRD, strings.ToLower(kind), kind, version), &crd)).To(Succeed())
+			Expect(envtest.InstallCRDs(cfg, envtest.CRDInstallOptions{CRDs: []*apiextensionsv1.CustomResourceDefinition{&crd}, MaxTime: time.Minute})).To(HaveLen(1))
+		}
+		install("HTTPRoute", "v1") // the operator learns of the API group before it has TCPRoutes
 		ns := newNamespace(ctx)
 		asked := &countedLists{}
 		op := startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { asked.Reader, r.APIReader = r.APIReader, asked }))
@@ -73,11 +89,10 @@ var _ = Describe("Clients outside the cluster", func() {
 		mq := b.create(ctx)
 		Expect(expectStalled(ctx, mq, v1alpha1.ReasonExternalPending)).To(ContainSubstring("does not know the kind TCPRoute"))
 
-		var crd apiextensionsv1.CustomResourceDefinition
-		Expect(yaml.Unmarshal([]byte(tcpRoutes), &crd)).To(Succeed())
-		Expect(envtest.InstallCRDs(cfg, envtest.CRDInstallOptions{CRDs: []*apiextensionsv1.CustomResourceDefinition{&crd}, MaxTime: time.Minute})).To(HaveLen(1))
+		version := "v1alpha2"
+		install("TCPRoute", version)
 		routes := func() ([]unstructured.Unstructured, error) {
-			list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "gateway.networking.k8s.io/v1alpha2", "kind": "TCPRouteList"}}
+			list := &unstructured.UnstructuredList{Object: map[string]any{"apiVersion": "gateway.networking.k8s.io/" + version, "kind": "TCPRouteList"}}
 			err := c.List(ctx, list, client.InNamespace(ns))
 			return list.Items, err
 		}
@@ -103,12 +118,31 @@ var _ = Describe("Clients outside the cluster", func() {
 		expectNotReady(ctx, mq, "has not accepted")
 		answer("True")
 
+		By("a second quorum on the same listeners publishes no address")
+		b = testQuorum(ns, "second").voters(1)
+		b.Spec.External = mq.Spec.External
+		second := b.create(ctx)
+		Expect(expectStalled(ctx, second, v1alpha1.ReasonExternalPending)).To(ContainSubstring("q-external-bootstrap already uses gate.test:9094"))
+		Expect(refreshed(ctx, second).Status.External).To(Equal(&v1alpha1.ExternalStatus{}))
+		Expect(routes()).To(HaveLen(3))
+		expectCurrent(ctx, mq)
+
+		By("an upgrade of the Gateway API that stops serving the old version")
+		version = "v1"
+		upgrade := `[{"op":"add","path":"/spec/versions/-","value":{"name":"v1","served":true,"storage":false,` +
+			`"schema":{"openAPIV3Schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}}},` +
+			`{"op":"replace","path":"/spec/versions/0/served","value":false}]`
+		crd := &unstructured.Unstructured{Object: map[string]any{"apiVersion": "apiextensions.k8s.io/v1", "kind": "CustomResourceDefinition"}}
+		crd.SetName("tcproutes.gateway.networking.k8s.io")
+		Expect(c.Patch(ctx, crd, client.RawPatch(types.JSONPatchType, []byte(upgrade)))).To(Succeed())
+		Eventually(routes).WithContext(ctx).Should(HaveLen(3))
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Observers.Replicas = new(int32(0)) })
 		Eventually(routes).WithContext(ctx).Should(HaveLen(2))
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
 			q.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort}
 		})
-		Eventually(routes).WithContext(ctx).Should(BeEmpty())
+		Eventually(routes).WithContext(ctx).Should(And(HaveLen(2), HaveEach(HaveField("Object",
+			HaveKeyWithValue("metadata", HaveKeyWithValue("name", HavePrefix("second-")))))), "the listeners are free for the second quorum")
 	})
 
 	It("are not let in by a Service of somebody else", func(ctx SpecContext) {
@@ -137,17 +171,17 @@ func (c *countedLists) List(ctx context.Context, list client.ObjectList, opts ..
 	return c.Reader.List(ctx, list, opts...)
 }
 
-// tcpRoutes stands in for the definition of the Gateway API.
-const tcpRoutes = `
-metadata: {name: tcproutes.gateway.networking.k8s.io, annotations: {api-approved.kubernetes.io: "unapproved, for a test"}}
+// routeCRD stands in for a CRD of the Gateway API. Its arguments are the lower-case kind, the kind and the version.
+const routeCRD = `
+metadata: {name: %[1]ss.gateway.networking.k8s.io, annotations: {api-approved.kubernetes.io: "unapproved, for a test"}}
 spec:
   group: gateway.networking.k8s.io
   scope: Namespaced
-  names: {kind: TCPRoute, plural: tcproutes}
-  versions: [{name: v1alpha2, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]`
+  names: {kind: %[2]s, plural: %[1]ss}
+  versions: [{name: %[3]s, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]`
 
-// entrances are the Services for clients outside, by name: the one for bootstrap is the last.
-func entrances(ctx context.Context, ns string) []corev1.Service {
+// externalServices are the Services for clients outside, by name: the one for bootstrap is the last.
+func externalServices(ctx context.Context, ns string) []corev1.Service {
 	GinkgoHelper()
 	var list corev1.ServiceList
 	Expect(c.List(ctx, &list, client.InNamespace(ns), client.MatchingLabels{"app.kubernetes.io/component": "external"})).To(Succeed())
@@ -158,7 +192,7 @@ func entrances(ctx context.Context, ns string) []corev1.Service {
 func balance(ctx context.Context, mq *v1alpha1.MetadataQuorum, format string) {
 	GinkgoHelper()
 	last := ""
-	for i, service := range entrances(ctx, mq.Namespace) {
+	for i, service := range externalServices(ctx, mq.Namespace) {
 		last = fmt.Sprintf(format, i+1)
 		patch := fmt.Appendf(nil, `{"status":{"loadBalancer":{"ingress":[{"ip":%q}]}}}`, last)
 		Eventually(func() error {
@@ -179,7 +213,7 @@ func expectNotReady(ctx context.Context, mq *v1alpha1.MetadataQuorum, message st
 func appendFromOutside(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
 	ways := map[string]string{}
-	for _, s := range entrances(ctx, mq.Namespace) {
+	for _, s := range externalServices(ctx, mq.Namespace) {
 		host, port := podsOf(ctx, mq)[0].Status.HostIP, s.Spec.Ports[0].NodePort
 		if in := s.Status.LoadBalancer.Ingress; len(in) > 0 {
 			host, port = in[0].IP, s.Spec.Ports[0].Port

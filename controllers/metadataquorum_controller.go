@@ -50,7 +50,9 @@ type MetadataQuorumReconciler struct {
 	// maxBackOff.
 	MaxPoll time.Duration
 
-	acted         sync.Map      // when something was done last, by the names of quorums
+	acted         sync.Map // when something was done last, by the names of quorums
+	routeVersions sync.Map // servedVersion, by route kind
+	zones         nodeZones
 	secrets       sync.Map      // keptSecrets, likewise
 	warnings      sync.Map      // keptWarnings, likewise
 	turns         chan struct{} // holds one of each pass that has a turn; nil: none needs one

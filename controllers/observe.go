@@ -3,7 +3,6 @@ package controllers
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -98,6 +97,9 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		if err := read(ctx, s); err != nil {
 			return nil, err
 		}
+	}
+	if err := s.checkConfigSupport(); err != nil {
+		return nil, err
 	}
 	if err := s.planSecurity(); err != nil {
 		return nil, err
@@ -240,7 +242,7 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 			s.addConflict(plan.KindClaim, pvc)
 			continue
 		}
-		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil
+		c.Exposed = c.Exposed || s.labels[pvc.UID] != nil || !resources.HasClaimMetadata(s.mq, pvc)
 		s.obs.Claims = append(s.obs.Claims, c)
 		s.volumes[pvc.Name] = pvc.Spec.VolumeName
 	}
@@ -261,8 +263,11 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	}
 	for i := range pods {
 		pod := &pods[i]
+		zoneUnknown := false
 		if metav1.IsControlledBy(pod, s.mq) {
-			s.relabel(pod, resources.LabelsOfPod(s.mq, pod.Name))
+			labels := resources.LabelsOfPod(s.mq, pod.Name)
+			zoneUnknown = !r.addZone(ctx, pod, labels)
+			s.relabel(pod, labels)
 		}
 		id, ok := resources.NodeID(pod.Labels)
 		switch {
@@ -277,7 +282,9 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 		case pod.Labels[v1alpha1.LabelFormat] != "":
 			s.obs.FormatPods = append(s.obs.FormatPods, formatPodFact(pod, id))
 		default:
-			s.obs.Pods = append(s.obs.Pods, memberPodFact(pod, id))
+			fact := memberPodFact(pod, id)
+			fact.Zone, fact.ZoneUnknown = pod.Labels[corev1.LabelTopologyZone], zoneUnknown
+			s.obs.Pods = append(s.obs.Pods, fact)
 			if resources.MountsSecret(pod) {
 				s.mounting = append(s.mounting, id)
 			}
@@ -418,13 +425,7 @@ func (r *MetadataQuorumReconciler) observeRevisions(ctx context.Context, s *scop
 	}
 	if !s.obs.Revision.Stored {
 		_, err := resources.Render(s.mq, s.clusterID(), s.image)
-		var invalid *resources.InvalidTemplateError
-		switch {
-		case errors.As(err, &invalid):
-			s.obs.Revision.Invalid = invalid.Error()
-		case err != nil:
-			return err
-		}
+		return s.rejectRevision(err)
 	}
 	return nil
 }

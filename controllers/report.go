@@ -1,6 +1,7 @@
 package controllers
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -224,6 +225,7 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 			}
 		} else {
 			s.Pod, s.Node, s.Revision, s.Ready = p.Name, p.Node, p.Revision, p.Ready
+			s.Zone = cmp.Or(p.Zone, s.Zone)
 			s.Message = memberMessage(o, p)
 		}
 		list = append(list, s)
@@ -384,7 +386,7 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 		outdated = outdated || (!p.Terminating && plan.Outdated(o, p))
 	}
 	switch {
-	case outdated && out.reason == v1alpha1.ReasonInvalidTemplate: // no member is restarted for it
+	case outdated && (out.reason == v1alpha1.ReasonInvalidTemplate || o.Revision.Invalid != ""): // no member is restarted for it
 	case outdated && (!o.Revision.Stored || !o.Revision.Config): // the dry run of its Pod is still to come
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):
 		next.StartedAt, next.CompletedAt = timePointer(o.Now), nil

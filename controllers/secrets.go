@@ -67,6 +67,14 @@ func (r *MetadataQuorumReconciler) readSecrets(ctx context.Context, s *scope) (e
 			sec.facts.Passwords[u.Name] = access.Password{Text: string(secret.Data[access.PasswordKey]), Version: secret.ResourceVersion}
 		}
 	}
+	if name := sec.facts.Spec.ServerCertificateSecretName; name != nil {
+		if err := r.readSecret(ctx, s, *name); err != nil {
+			return err
+		}
+		if secret := sec.live[*name]; secret != nil {
+			sec.facts.ServerSecret = secret.Data
+		}
+	}
 	r.secrets.Store(key, read)
 	return nil
 }

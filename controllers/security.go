@@ -107,8 +107,10 @@ func (s *scope) planSecurity() (err error) {
 		m.Follows = plan.CaughtUp(s.obs, m.NodeID)
 		if at := slices.IndexFunc(s.answers, func(a *status.Member) bool { return a.NodeID == m.NodeID }); at >= 0 {
 			m.Responds, m.Access = true, s.answers[at].Access
+			m.Before030 = !access.Since030(s.answers[at])
 		}
 	}
+	sec.facts.ExternalPending = s.obs.External.Pending != ""
 	if s.obs.View != nil {
 		for _, v := range s.obs.View.Voters {
 			sec.facts.Voters = append(sec.facts.Voters, v.NodeID)

@@ -141,6 +141,9 @@ const (
 	// ReasonInvalidTemplate: a podTemplate conflicts with a field that the operator sets, or the API
 	// server rejects the Pod.
 	ReasonInvalidTemplate = "InvalidTemplate"
+	// ReasonInvalidConfig: spec.config or spec.observers.config has an unknown key, an invalid value, or a
+	// key that the operator manages or the members' image does not support.
+	ReasonInvalidConfig = "InvalidConfig"
 	// ReasonRefused: the API server rejects an object other than a Pod, because of an admission webhook, a
 	// policy or a missing RBAC permission.
 	ReasonRefused = "Refused"
@@ -199,6 +202,8 @@ const (
 	ReasonNodeHoldsMajority = "NodeHoldsMajority"
 	// ReasonZoneHoldsMajority: so many voters run in one zone that appends stop if it fails.
 	ReasonZoneHoldsMajority = "ZoneHoldsMajority"
+	// ReasonZonesUnknown: the operator cannot read the voters' Nodes (FaultTolerant=Unknown).
+	ReasonZonesUnknown = "ZonesUnknown"
 )
 
 // Reasons of Ready, Bootstrapped and QuorumAvailable that do not come from the planner.
@@ -281,6 +286,9 @@ const (
 	// AnnotationRecovery is on the PVC whose log a running QuorumRecovery keeps. It holds the request, as
 	// JSON.
 	AnnotationRecovery = "kraft-operator.io/recovery"
+	// AnnotationCustomMetadata lists the labels and annotations that the operator copied from the spec to
+	// an object, so that it can remove them later.
+	AnnotationCustomMetadata = "kraft-operator.io/custom-metadata"
 	// AnnotationClaimUID on a format Pod is the UID of the PVC when the Pod was created.
 	AnnotationClaimUID = "kraft-operator.io/claim-uid"
 )

@@ -12,6 +12,8 @@ const (
 	DefaultVoters          int32 = 3
 	DefaultMinReadySeconds int32 = 10
 
+	DefaultTopic = "__cluster_metadata"
+
 	DefaultElectionTimeout    = time.Second
 	DefaultFetchTimeout       = 2 * time.Second
 	DefaultElectionBackoffMax = time.Second

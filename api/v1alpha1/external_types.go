@@ -5,7 +5,7 @@ package v1alpha1
 // address.
 // +kubebuilder:validation:XValidation:rule="!(self.type in ['Gateway', 'ClusterIP']) || has(self.host)",message="external.host is required for this type: set it to the host name of your Gateway or proxy"
 // +kubebuilder:validation:XValidation:rule="(self.type == 'Gateway') == has(self.gateway)",message="external.gateway is required for type Gateway, and not allowed for other types"
-// +kubebuilder:validation:XValidation:rule="self.type == 'LoadBalancer' || !(has(self.loadBalancerClass) || has(self.sourceRanges))",message="external.loadBalancerClass and sourceRanges are only allowed for type LoadBalancer: remove them"
+// +kubebuilder:validation:XValidation:rule="self.type == 'LoadBalancer' || !(has(self.loadBalancerClass) || has(self.sourceRanges) || has(self.allocateLoadBalancerNodePorts))",message="external.loadBalancerClass, sourceRanges and allocateLoadBalancerNodePorts are only allowed for type LoadBalancer: remove them"
 // +kubebuilder:validation:XValidation:rule="self.type != 'LoadBalancer' || !has(self.host) || self.host.contains('{member}')",message="each member has its own load balancer: include {member} in external.host, or remove external.host"
 // +kubebuilder:validation:XValidation:rule="self.type != 'NodePort' || !has(self.port) || (self.port >= 30000 && self.port <= 32540)",message="with type NodePort, external.port must be from 30000 to 32540 or unset, because the members use up to 227 ports after it"
 type ExternalSpec struct {
@@ -49,6 +49,10 @@ type ExternalSpec struct {
 	// +kubebuilder:validation:items:MaxLength=49
 	// +kubebuilder:validation:items:XValidation:rule="isCIDR(self) && cidr(self) == cidr(self).masked()",message="must be a CIDR that starts at the first address of the network, such as 10.0.0.0/8, 192.0.2.7/32 or 2001:db8::/32"
 	SourceRanges []string `json:"sourceRanges,omitempty"`
+	// AllocateLoadBalancerNodePorts is set on the Services. sourceRanges does not apply to node ports, so
+	// set this to false if your load balancer routes directly to Pods. Default: true.
+	// +optional
+	AllocateLoadBalancerNodePorts *bool `json:"allocateLoadBalancerNodePorts,omitempty"`
 	// IPFamilies lists the IP families of the Services: one, or both for dual stack. Clients receive
 	// addresses of the first. After changing the first, delete the Services so that they are recreated.
 	// Default: the cluster's primary family.
@@ -56,6 +60,7 @@ type ExternalSpec struct {
 	// +listType=atomic
 	// +kubebuilder:validation:MaxItems=2
 	// +kubebuilder:validation:items:Enum=IPv4;IPv6
+	// +kubebuilder:validation:items:MaxLength=4
 	// +kubebuilder:validation:XValidation:rule="size(self) < 2 || self[0] != self[1]",message="list each family once"
 	IPFamilies []string `json:"ipFamilies,omitempty"`
 }

@@ -53,6 +53,8 @@ type MetadataQuorumList struct {
 // of a change.
 // +kubebuilder:validation:XValidation:rule="!has(self.security) || !has(self.security.mode) || self.security.mode != 'TLS' || (has(oldSelf.security) && has(oldSelf.security.mode) && oldSelf.security.mode != 'Plain')",message="security.mode cannot change from Plain (or unset) to TLS: set Mixed first, then TLS once status.security.plainCallers is 0"
 // +kubebuilder:validation:XValidation:rule="!has(self.external) || self.external.type != 'LoadBalancer' || (has(self.external.sourceRanges) && size(self.external.sourceRanges) > 0) || (has(self.security) && has(self.security.mode) && self.security.mode == 'TLS')",message="external.type LoadBalancer may expose the log to the internet: set security.mode to TLS, or list the allowed client networks in external.sourceRanges"
+// +kubebuilder:validation:XValidation:rule="!has(self.external) || !has(self.external.sourceRanges) || !has(self.external.ipFamilies) || (has(self.security) && has(self.security.mode) && self.security.mode == 'TLS') || self.external.ipFamilies.all(f, self.external.sourceRanges.exists(r, r.contains(':') == (f == 'IPv6')))",message="without security.mode TLS, external.sourceRanges needs a network of each family in external.ipFamilies"
+// +kubebuilder:validation:XValidation:rule="(has(self.topic) ? self.topic : '__cluster_metadata') == (has(oldSelf.topic) ? oldSelf.topic : '__cluster_metadata')",message="spec.topic is immutable: restore the old value, or create a new MetadataQuorum"
 type MetadataQuorumSpec struct {
 	// ClusterID makes the quorum adopt the existing PVCs of this cluster ID, and wait if there are none. A
 	// new quorum is never created with a given ID. If unset, the quorum adopts any PVCs that it finds, or
@@ -76,6 +78,14 @@ type MetadataQuorumSpec struct {
 	// +optional
 	UpgradePolicy *UpgradePolicy `json:"upgradePolicy,omitempty"`
 
+	// Topic is the name of the quorum's only topic, which clients read and write. Immutable. Default:
+	// __cluster_metadata.
+	// +optional
+	// +kubebuilder:validation:MaxLength=249
+	// +kubebuilder:validation:Pattern=`^[a-zA-Z0-9._-]+$`
+	// +kubebuilder:validation:XValidation:rule="self != '.' && self != '..'",message="topic must not be . or .."
+	Topic *string `json:"topic,omitempty"`
+
 	// Voters elect the leader and commit records.
 	// +optional
 	Voters *VotersSpec `json:"voters,omitempty"`
@@ -95,6 +105,10 @@ type MetadataQuorumSpec struct {
 	// +optional
 	External *ExternalSpec `json:"external,omitempty"`
 
+	// Services holds labels and annotations for all Services of the quorum, including existing ones.
+	// +optional
+	Services *ObjectMetadata `json:"services,omitempty"`
+
 	// Security configures TLS and users. If unset, all connections are plaintext and unauthenticated.
 	// +optional
 	Security *SecuritySpec `json:"security,omitempty"`
@@ -106,6 +120,13 @@ type MetadataQuorumSpec struct {
 	// Log configures the log's files. A change triggers a rolling update.
 	// +optional
 	Log *LogSpec `json:"log,omitempty"`
+
+	// Config holds further settings for all members, such as `{max.connections: 5000}`. The keys are
+	// listed in docs/configuration.md. An unknown key, an invalid value or a key that the operator
+	// manages sets Stalled with reason InvalidConfig, and no member is restarted. A valid change
+	// triggers a rolling update.
+	// +optional
+	Config *MemberConfig `json:"config,omitempty"`
 
 	// Rollout configures rolling updates. Only a change of restartedAt restarts members.
 	// +optional
@@ -159,6 +180,10 @@ type ObserversSpec struct {
 	// +kubebuilder:validation:Minimum=0
 	// +kubebuilder:validation:Maximum=128
 	Replicas *int32 `json:"replicas,omitempty"`
+	// Config holds settings for observers only. It is merged over spec.config. A change restarts only
+	// the observers.
+	// +optional
+	Config *MemberConfig `json:"config,omitempty"`
 	// PodTemplate replaces spec.podTemplate for observers, for example to run them on other nodes. A
 	// change restarts only the observers. Default: spec.podTemplate.
 	// +optional
@@ -192,6 +217,12 @@ type StorageSpec struct {
 	// the PVCs that earlier scale-downs retained. Default: Retain.
 	// +optional
 	WhenScaled *RetentionPolicy `json:"whenScaled,omitempty"`
+	// Labels are added to all PVCs of the quorum, including existing ones.
+	// +optional
+	Labels *Labels `json:"labels,omitempty"`
+	// Annotations are added to all PVCs of the quorum, including existing ones.
+	// +optional
+	Annotations *Annotations `json:"annotations,omitempty"`
 }
 
 // AccessMode is the access mode of a PVC.

@@ -4,6 +4,8 @@ import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 // SecuritySpec configures TLS and users. The other fields have no effect until the mode is first set
 // to Mixed or TLS.
+//
+// +kubebuilder:validation:XValidation:rule="!has(self.serverCertificateSecretName) || (has(self.mode) && self.mode != 'Plain')",message="security.serverCertificateSecretName needs security.mode Mixed or TLS"
 type SecuritySpec struct {
 	// Mode selects which connections use TLS. With Plain, all connections are plaintext and
 	// unauthenticated. With Mixed, members use TLS with each other, and clients may use TLS or plaintext.
@@ -19,6 +21,17 @@ type SecuritySpec struct {
 	// +kubebuilder:validation:items:MaxLength=253
 	// +kubebuilder:validation:items:Pattern=`^(\*\.)?[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$`
 	DNSNames []string `json:"dnsNames,omitempty"`
+	// ServerCertificateSecretName names a kubernetes.io/tls Secret, such as cert-manager writes. Members
+	// present its certificate to clients that connect by a name which it covers, and their own certificate
+	// to all others. Its ca.crt, if any, is added to the users' Secrets. Members load a renewed
+	// certificate within minutes, without a restart. Needs members of version 0.3.0 or later.
+	// +optional
+	// +kubebuilder:validation:MaxLength=253
+	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
+	ServerCertificateSecretName *string `json:"serverCertificateSecretName,omitempty"`
+	// UserSecrets holds labels and annotations for the users' Secrets, including existing ones.
+	// +optional
+	UserSecrets *ObjectMetadata `json:"userSecrets,omitempty"`
 	// Users lists the users that can authenticate. Each gets a Secret <name>-user-<user> with its
 	// credentials and client configuration. The user app always exists, with role Append unless it is
 	// listed with another role.
@@ -71,6 +84,12 @@ type UserSpec struct {
 	// +kubebuilder:validation:MaxLength=253
 	// +kubebuilder:validation:Pattern=`^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$`
 	PasswordSecretName *string `json:"passwordSecretName,omitempty"`
+	// GroupPrefix confines the user to consumer groups whose IDs start with this prefix. Needs members of
+	// version 0.3.0 or later. Default: the user can use all groups.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	// +kubebuilder:validation:Pattern=`^[a-zA-Z0-9._-]+$`
+	GroupPrefix *string `json:"groupPrefix,omitempty"`
 }
 
 // UserRole is a user's permission.
@@ -112,6 +131,9 @@ type SecurityStatus struct {
 	// four months earlier.
 	// +optional
 	CertificateEnds *metav1.Time `json:"certificateEnds,omitempty"`
+	// ServerCertificateEnds is the expiry time of the certificate from serverCertificateSecretName.
+	// +optional
+	ServerCertificateEnds *metav1.Time `json:"serverCertificateEnds,omitempty"`
 	// Passwords maps each user with a passwordSecretName to the resourceVersion of that Secret which the
 	// members have loaded.
 	// +optional

@@ -276,6 +276,10 @@ type MemberStatus struct {
 	// Reason is QuotaExceeded while the member has no Pod because a ResourceQuota rejected it.
 	// +optional
 	Reason string `json:"reason,omitempty"`
+	// Readers is the number of client connections that are reading from the member. It is absent if the
+	// member does not respond, or is older than 0.3.0.
+	// +optional
+	Readers *int32 `json:"readers,omitempty"`
 	// Message says why the member is not running or cannot store records.
 	// +optional
 	Message string `json:"message,omitempty"`

@@ -26,17 +26,21 @@ type Facts struct {
 	Voters    []int32             // the voter set; empty if unknown
 	Secrets   map[string]Secret   // the record's Secret and those of SecretNames, if they exist
 	Passwords map[string]Password // the content of each passwordSecretName, by user
+
+	ServerSecret    map[string][]byte // the content of serverCertificateSecretName; nil if there is none
+	ExternalPending bool              // Member.Hosts may still lack external addresses
 }
 
 // Member is a member that needs a Secret.
 type Member struct {
-	NodeID   int32
-	Hosts    []string // names and addresses for its certificate
-	HasPod   bool
-	Mounts   bool           // its Pod mounts its Secret
-	Responds bool           // it responds to the operator
-	Follows  bool           // the leader reports it as caught up
-	Access   *status.Access // the files that it reports as loaded; nil if it reports none
+	NodeID    int32
+	Hosts     []string // names and addresses for its certificate
+	HasPod    bool
+	Mounts    bool           // its Pod mounts its Secret
+	Responds  bool           // it responds to the operator
+	Before030 bool           // it responds, and runs a release before 0.3.0
+	Follows   bool           // the leader reports it as caught up
+	Access    *status.Access // the files that it reports as loaded; nil if it reports none
 }
 
 // Secret is one of the quorum's Secrets.
@@ -44,6 +48,8 @@ type Secret struct {
 	Data    map[string][]byte
 	Owned   bool // it is deleted with the resource
 	Written time.Time
+	// MetadataOutdated means that its labels or annotations differ from security.userSecrets.
+	MetadataOutdated bool
 }
 
 // Password is a password from a passwordSecretName.

@@ -77,7 +77,7 @@ func Next(f Facts, r *Record) (Plan, error) {
 
 func (f Facts) alreadyWritten(w Write) bool {
 	s, exists := f.Secrets[w.Name]
-	return exists && w.Data != nil && s.Owned == w.Owned && maps.EqualFunc(s.Data, w.Data, bytes.Equal)
+	return exists && w.Data != nil && s.Owned == w.Owned && !s.MetadataOutdated && maps.EqualFunc(s.Data, w.Data, bytes.Equal)
 }
 
 // update makes the changes to the record that do not depend on what the members have loaded.
@@ -94,6 +94,7 @@ func (r *Record) update(f Facts) error {
 	if err := r.updateUsers(f); err != nil {
 		return err
 	}
+	r.updateServerCertificate(f)
 	return r.updateAuthorities(f)
 }
 
@@ -152,7 +153,7 @@ func propagationOf(f Facts, secrets []Write, patience time.Duration) propagation
 		case !m.HasPod: // its Secret is written before its Pod is created
 		case !f.alreadyWritten(w):
 			s.awaited, s.behind = append(s.awaited, m.NodeID), true
-		case m.Access != nil && m.Access.Generation == generation(w.Data):
+		case m.Access != nil && m.Access.Generation == generation(w.Data) && m.hasServerCertificate(w.Data):
 			if slices.Contains(f.Voters, m.NodeID) {
 				votes++
 			}
@@ -183,7 +184,11 @@ func (r *Record) memberSecrets(f Facts) ([]Write, error) {
 		if err != nil {
 			return nil, err
 		}
-		all = append(all, Write{secret, map[string][]byte{identity.AccessFile: rules, identity.MemberFile: own, identity.AuthorityFile: believed}, true})
+		files := map[string][]byte{identity.AccessFile: rules, identity.MemberFile: own, identity.AuthorityFile: believed}
+		if r.Server != nil {
+			files[identity.ServerFile] = []byte(r.Server.PEM)
+		}
+		all = append(all, Write{secret, files, true})
 	}
 	return all, nil
 }

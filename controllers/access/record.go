@@ -12,12 +12,13 @@ import (
 
 // Record is the state from which all member and user Secrets are derived.
 type Record struct {
-	Cluster     string           `json:"cluster"`
-	Step        identity.Step    `json:"step"`
-	Phase       phase            `json:"phase,omitempty"`
-	Authorities []*authority     `json:"authorities"` // the oldest first
-	Users       map[string]*user `json:"users"`
-	Secrets     []string         `json:"secrets"` // the Secrets that may exist; the operator is not allowed to list Secrets
+	Cluster     string             `json:"cluster"`
+	Step        identity.Step      `json:"step"`
+	Phase       phase              `json:"phase,omitempty"`
+	Authorities []*authority       `json:"authorities"` // the oldest first
+	Users       map[string]*user   `json:"users"`
+	Server      *serverCertificate `json:"server,omitempty"`
+	Secrets     []string           `json:"secrets"` // the Secrets that may exist; the operator is not allowed to list Secrets
 }
 
 const recordKey = "record.json"

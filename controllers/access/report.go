@@ -21,6 +21,9 @@ func (r *Record) report(f Facts, s propagation) Plan {
 		Step: string(r.Step), UpToDate: s.majority && !s.behind, Passwords: map[string]string{},
 		AuthorityEnds: new(metav1.NewTime(r.newest().certificate.NotAfter)),
 	}
+	if r.Server != nil {
+		st.ServerCertificateEnds = new(metav1.NewTime(r.Server.NotAfter))
+	}
 	var plain []string
 	for _, m := range f.Members {
 		if m.Access == nil {
@@ -54,6 +57,10 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 		}
 		given = given && r.Users[u.Name].Delivered
 	}
+	if reason, message := f.serverCertificateProblem(); reason != "" {
+		return reason, message
+	}
+	before030 := f.members(func(m Member) bool { return m.Before030 })
 	tooOld := f.members(func(m Member) bool { return m.Mounts && m.Responds && m.Access == nil })
 	expired := f.members(func(m Member) bool { return m.Access != nil && f.Now.After(m.Access.CertificateEnds) })
 	switch {
@@ -61,6 +68,8 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 		return v1alpha1.ReasonPlain, "security.mode is Plain: connections are neither encrypted nor authenticated"
 	case len(tooOld) > 0:
 		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support TLS, so all connections stay in plaintext: set spec.image to 0.2.0 or later", named(tooOld))
+	case len(before030) > 0 && f.fieldOf030() != "":
+		return v1alpha1.ReasonImageTooOld, fmt.Sprintf("the image of %s does not support %s: set spec.image to 0.3.0 or later", named(before030), f.fieldOf030())
 	case len(expired) > 0:
 		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate of %s has expired; clients reject it until the kubelet refreshes the mounted Secret", named(expired))
 	case len(f.unmounted()) > 0:

@@ -132,7 +132,11 @@ func (r *Record) rules(f Facts) []byte {
 	a := identity.Access{Step: r.Step, PlainClients: f.Spec.ModeOrDefault() != v1alpha1.ModeTLS, Users: map[string]identity.Account{}}
 	for _, spec := range Users(&f.Spec) {
 		if u := r.Users[spec.Name]; u != nil {
-			a.Users[spec.Name] = identity.Account{Role: identity.Role(strings.ToLower(string(spec.Role))), Keys: u.Keys}
+			account := identity.Account{Role: identity.Role(strings.ToLower(string(spec.Role))), Keys: u.Keys}
+			if spec.GroupPrefix != nil {
+				account.GroupPrefix = *spec.GroupPrefix
+			}
+			a.Users[spec.Name] = account
 		}
 	}
 	return a.Render()
@@ -142,7 +146,7 @@ func (r *Record) rules(f Facts) []byte {
 func (r *Record) userData(f Facts, spec v1alpha1.UserSpec) (map[string][]byte, error) {
 	files := identity.UserFiles{
 		Name: spec.Name, Password: r.Users[spec.Name].Password,
-		Bootstrap: []string{f.Bootstrap}, Authorities: r.caBundle(), Dir: "/etc/" + f.Quorum,
+		Bootstrap: []string{f.Bootstrap}, Authorities: r.clientCABundle(), Dir: "/etc/" + f.Quorum,
 	}
 	if spec.Role == v1alpha1.UserAdmin {
 		has := f.Secrets[UserSecret(f.Quorum, spec.Name)].Data

@@ -31,19 +31,21 @@ type world struct {
 }
 
 type pod struct {
-	id       int32
-	delay    time.Duration // of its kubelet
-	exists   bool
-	files    *files // nil: it mounts none
-	away     bool   // with its node
-	stuck    bool   // its kubelet is dead
-	oldImage bool
+	id        int32
+	delay     time.Duration // of its kubelet
+	exists    bool
+	files     *files // nil: it mounts none
+	away      bool   // with its node
+	stuck     bool   // its kubelet is dead
+	oldImage  bool
+	before030 bool // it supports TLS, but no server certificate
 }
 
 // files are a Secret as a member reads it.
 type files struct {
 	*identity.Access
 	generation string
+	server     string // generation of the server certificate
 	chain      []*x509.Certificate
 	trust      identity.Trust
 }
@@ -159,6 +161,9 @@ func (w *world) pass() bool {
 			p.knowsTLS() && !r.empty() && believes(r.trust(), p.files) && slices.ContainsFunc(p.files.trust.Authorities, r.signer().certificate.Equal)
 		if m.Responds && p.knowsTLS() {
 			m.Access = &status.Access{Generation: p.files.generation, CertificateEnds: p.files.chain[0].NotAfter}
+			if m.Before030 = p.before030; !p.before030 {
+				m.Access.ServerCertificate = p.files.server
+			}
 		}
 	}
 	w.plan = must(Next(f, r))
@@ -167,7 +172,7 @@ func (w *world) pass() bool {
 			return false
 		}
 		w.writes++
-		if w.Secrets[write.Name] = (Secret{write.Data, write.Owned, w.Now}); write.Data == nil {
+		if w.Secrets[write.Name] = (Secret{Data: write.Data, Owned: write.Owned, Written: w.Now}); write.Data == nil {
 			delete(w.Secrets, write.Name)
 		}
 	}
@@ -177,6 +182,7 @@ func (w *world) pass() bool {
 func (w *world) read(s Secret) *files {
 	return &files{
 		Access:     must(identity.ParseAccess(must(config.ReadProperties(s.Data[identity.AccessFile])))),
+		server:     identity.ServerGeneration(s.Data[identity.ServerFile]),
 		generation: generation(s.Data), chain: must(identity.ReadCertificates(s.Data[identity.MemberFile])),
 		trust: identity.Trust{Cluster: w.Cluster, Authorities: must(identity.ReadCertificates(s.Data[identity.AuthorityFile]))},
 	}

@@ -204,8 +204,10 @@ type Pod struct {
 	Token    string
 	Restarts int32 // of the member's process, in this Pod
 
-	NodeIPs   []string // of its node, one for each IP family
-	Addresses string   // the External.Addresses in its annotation
+	Zone        string   // of its node; empty if it has none, or if ZoneUnknown
+	ZoneUnknown bool     // the operator could not read the node
+	NodeIPs     []string // of its node, one for each IP family
+	Addresses   string   // the External.Addresses in its annotation
 }
 
 // FormatPod is a one-shot Pod that formats or recovers a PVC.
@@ -284,7 +286,9 @@ type Revision struct {
 	Newest  bool   // it has the highest number; without spec.image, the newest revision's image is used
 	Config  bool   // its immutable ConfigMap exists
 	Invalid string // why it cannot be rendered, such as a podTemplate that sets a protected field
-	// VotersAlike are the stored revisions that differ from this one only in the observers' template.
+	// InvalidReason is the condition reason for Invalid. Empty means InvalidTemplate.
+	InvalidReason string
+	// VotersAlike are the stored revisions that differ from this one only in the observers' settings.
 	VotersAlike []string
 	// SameQuota are the older revisions in use whose observers request the same resources as this one's.
 	SameQuota []string

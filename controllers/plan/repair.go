@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -141,5 +142,5 @@ func invalidTemplate(o Observation) (Step, bool) {
 	if o.Revision.Invalid == "" {
 		return Step{}, false
 	}
-	return stall(v1alpha1.ReasonInvalidTemplate, "%s", o.Revision.Invalid)
+	return stall(cmp.Or(o.Revision.InvalidReason, v1alpha1.ReasonInvalidTemplate), "%s", o.Revision.Invalid)
 }

@@ -85,13 +85,26 @@ func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 		of           func(member) string
 	}{
 		{"node", v1alpha1.ReasonNodeHoldsMajority, func(m member) string { return m.pod.Node }},
-		{"zone", v1alpha1.ReasonZoneHoldsMajority, func(m member) string { p, _, _ := o.progress(m.id); return p.Zone }},
+		{"zone", v1alpha1.ReasonZoneHoldsMajority, o.zone},
 	} {
 		if name, ids := crowded(up, domain.of); len(up)-len(ids) < need {
 			return tolerates, Refusal{Reason: domain.reason, Message: fmt.Sprintf("%s %s runs voters %s: appends stop if it fails", domain.kind, name, list(ids))}
 		}
 	}
+	if slices.ContainsFunc(up, func(m member) bool { return m.pod.ZoneUnknown && o.zone(m) == "" }) {
+		return tolerates, Refusal{Reason: v1alpha1.ReasonZonesUnknown, Message: "any one voter or node may fail, but the voters' zones " +
+			"are unknown because the operator cannot read their Nodes: allow it to list Nodes"}
+	}
 	return tolerates, Refusal{}
+}
+
+// zone returns the zone of a member's Pod, or else the one that the member reports, or "".
+func (o Observation) zone(m member) string {
+	if m.pod != nil && m.pod.Zone != "" {
+		return m.pod.Zone
+	}
+	p, _, _ := o.progress(m.id)
+	return p.Zone
 }
 
 // crowded returns the node or zone with the most voters, breaking ties by name. It ignores voters

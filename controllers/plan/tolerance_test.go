@@ -64,6 +64,8 @@ func TestFaultTolerance(t *testing.T) {
 	}{
 		"each voter has a node":                  {o: quiet(apart), tolerates: 1},
 		"five voters":                            {o: build(5, 0, apart), tolerates: 2},
+		"the Pods' labels show one zone":         {quiet(apart, pods(func(p *Pod) { p.Zone = "a" }, 0, 1)), 1, v1alpha1.ReasonZoneHoldsMajority, "zone a"},
+		"the Nodes cannot be read":               {quiet(apart, pods(func(p *Pod) { p.ZoneUnknown = true }, 0)), 1, v1alpha1.ReasonZonesUnknown, "list Nodes"},
 		"one voter":                              {build(1, 0), 0, v1alpha1.ReasonSingleVoter, "one voter"},
 		"two voters":                             {build(2, 0, apart), 0, v1alpha1.ReasonEvenSize, "tolerate no failure"},
 		"four voters":                            {o: build(4, 0, apart), tolerates: 1},

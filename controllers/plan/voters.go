@@ -134,7 +134,7 @@ func voterToRemove(o Observation, all []member) member {
 			}
 			return m.pod.Node
 		})
-		zone := crowd(func(m member) string { p, _, _ := o.progress(m.id); return p.Zone })
+		zone := crowd(o.zone)
 		return []int{useless, leaves, full, node(m), zone(m), int(m.id)}
 	}
 	return slices.MaxFunc(all, func(a, b member) int { return slices.Compare(rank(a), rank(b)) })

@@ -42,7 +42,7 @@ func (p *pod) downwardVolume(ctx context.Context, volume string, source *corev1.
 			case <-time.After(mountPeriod):
 			}
 			var live corev1.Pod
-			if p.runner.reader.Get(ctx, p.key, &live) == nil && live.UID == p.uid {
+			if p.runner.client.Get(ctx, p.key, &live) == nil && live.UID == p.uid {
 				_ = write(&live) // the next iteration retries
 			}
 		}

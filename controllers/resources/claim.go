@@ -39,6 +39,7 @@ func Claim(mq *v1alpha1.MetadataQuorum, a plan.CreateClaim, size int64) *corev1.
 			pvc.Annotations[v1alpha1.AnnotationDirectoryID] = v.DirectoryID
 		}
 	}
+	SetClaimMetadata(mq, pvc)
 	Protect(pvc)
 	if *storage.WhenDeleted == v1alpha1.Delete {
 		pvc.OwnerReferences = []metav1.OwnerReference{Owner(mq)}

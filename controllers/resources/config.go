@@ -19,28 +19,52 @@ const (
 	envObserverOnly = "OBSERVER_ONLY"
 )
 
-// properties renders the members' configuration file. It also writes values that equal the server's
-// defaults, so that a server with other defaults behaves the same.
-func properties(mq *v1alpha1.MetadataQuorum, clusterID, revision string) (string, error) {
+// properties renders the configuration file of a pool's members, and checks it with the members' own
+// parser. An *InvalidConfigError means that the user must fix the spec.
+func properties(mq *v1alpha1.MetadataQuorum, pool, clusterID, revision string) (string, error) {
+	managed := managedSettings(mq, clusterID, revision)
+	custom, field := customSettings(mq, pool)
+	if problems := checkKeys(custom); len(problems) > 0 {
+		return "", &InvalidConfigError{field, problems}
+	}
+	file, err := config.Render(with(with(derivedSettings(mq), custom), managed))
+	if err != nil {
+		return "", &InvalidConfigError{field, []string{err.Error()}}
+	}
+	if problems := checkValues(file, pool); len(problems) > 0 {
+		return "", &InvalidConfigError{field, problems}
+	}
+	return string(file), nil
+}
+
+// managedSettings returns the settings that the operator controls. It includes values that equal the
+// server's defaults, so that a server with other defaults behaves the same.
+//
+// Members reject unknown keys, and may run an older image than the operator. So a key that 0.1.0 does
+// not know may only be written if the spec asks for it.
+func managedSettings(mq *v1alpha1.MetadataQuorum, clusterID, revision string) map[string]string {
 	spec := v1alpha1.Resolve(&mq.Spec)
-	host := config.Reference(envHost)
-	var advertised []string
-	var listeners []string
 	type listener struct {
 		name string
 		port int
 	}
-	all := []listener{{config.Controller, ControllerPort}, {config.Client, ClientPort}, {config.Admin, AdminPort}, {config.Health, HealthPort}}
+	all := []listener{
+		{config.Controller, ControllerPort}, {config.Client, ClientPort}, {config.Admin, AdminPort}, {config.Health, HealthPort},
+	}
 	optional := map[string]string{}
 	if spec.External != nil {
 		all = append(all, listener{config.External, ExternalPort})
 		optional["external.addresses.file"] = externalDir + "/" + externalFile
 	}
+	if topic := customTopic(mq); topic != nil {
+		optional["topic.name"] = *topic
+	}
+	var listeners, advertised []string
 	for _, l := range all {
 		listeners = append(listeners, fmt.Sprintf("%s://:%d", l.name, l.port))
-		advertised = append(advertised, fmt.Sprintf("%s://%s:%d", l.name, host, l.port))
+		advertised = append(advertised, fmt.Sprintf("%s://%s:%d", l.name, config.Reference(envHost), l.port))
 	}
-	file, err := config.Render(with(optional, map[string]string{
+	return with(optional, map[string]string{
 		"node.id":         config.Reference(envNodeID),
 		"cluster.id":      clusterID, // an empty disk starts as an observer's: quorum run never formats a voter
 		"observer.only":   config.Reference(envObserverOnly),
@@ -62,11 +86,34 @@ func properties(mq *v1alpha1.MetadataQuorum, clusterID, revision string) (string
 		"controller.quorum.fetch.timeout.ms":        ms(spec.Raft.FetchTimeout),
 		"controller.quorum.request.timeout.ms":      ms(spec.Raft.RequestTimeout),
 		"controller.quorum.append.linger.ms":        ms(spec.Raft.AppendLinger),
-	}))
-	if err != nil {
-		return "", fmt.Errorf("render %s: %w", configFile, err)
+	})
+}
+
+// derivedSettings returns defaults that depend on the spec. spec.config can override them.
+func derivedSettings(mq *v1alpha1.MetadataQuorum) map[string]string {
+	// A member does not start unless the leader answers an idle Fetch before these timeouts.
+	const defaultFetchWait = 500 * time.Millisecond
+	raft := v1alpha1.Resolve(&mq.Spec).Raft
+	if timeout := min(raft.FetchTimeout.Duration, raft.RequestTimeout.Duration); timeout <= defaultFetchWait {
+		return map[string]string{"controller.quorum.fetch.max.wait.ms": ms(&v1alpha1.Duration{Duration: timeout / 4})}
 	}
-	return string(file), nil
+	return nil
+}
+
+// configFileOf returns the name of the configuration file that a pool's members read.
+func configFileOf(mq *v1alpha1.MetadataQuorum, pool string) string {
+	if pool == v1alpha1.PoolObservers && len(stringMap(mq.Spec.Observers.Config)) > 0 {
+		return observerConfigFile
+	}
+	return configFile
+}
+
+// customTopic returns spec.topic, or nil if the topic has the default name.
+func customTopic(mq *v1alpha1.MetadataQuorum) *string {
+	if topic := mq.Spec.Topic; topic != nil && *topic != v1alpha1.DefaultTopic {
+		return topic
+	}
+	return nil
 }
 
 func ms(d *v1alpha1.Duration) string {

@@ -79,6 +79,8 @@ func (e ExternalEndpoint) Service() *corev1.Service {
 			Ports:                    []corev1.ServicePort{port(externalName, ExternalPort)},
 			LoadBalancerClass:        spec.LoadBalancerClass,
 			LoadBalancerSourceRanges: spec.SourceRanges,
+
+			AllocateLoadBalancerNodePorts: spec.AllocateLoadBalancerNodePorts,
 		},
 	}
 	if e.NodeID != AnyMember {
@@ -102,7 +104,22 @@ func (e ExternalEndpoint) Service() *corev1.Service {
 	if len(spec.IPFamilies) > 1 {
 		s.Spec.IPFamilyPolicy = new(corev1.IPFamilyPolicyRequireDualStack)
 	}
+	BlockUnlistedFamilies(s, s.Spec.IPFamilies)
+	addServiceMetadata(e.Quorum, s)
 	return s
+}
+
+// BlockUnlistedFamilies adds a source range that matches no client for each of the given families that
+// has no range. kube-proxy filters each family separately, and admits everything if it has no range.
+func BlockUnlistedFamilies(s *corev1.Service, families []corev1.IPFamily) {
+	unspecified := map[corev1.IPFamily]string{corev1.IPv4Protocol: "0.0.0.0/32", corev1.IPv6Protocol: "::/128"}
+	for _, family := range families {
+		ranges := s.Spec.LoadBalancerSourceRanges
+		listed := slices.ContainsFunc(ranges, func(r string) bool { return strings.Contains(r, ":") == (family == corev1.IPv6Protocol) })
+		if len(ranges) > 0 && !listed {
+			s.Spec.LoadBalancerSourceRanges = append(slices.Clip(ranges), unspecified[family])
+		}
+	}
 }
 
 // Route builds the route that attaches the Service to the Gateway. Its fields are the same in all
@@ -220,13 +237,7 @@ func (e ExternalEndpoint) port() int32 {
 // file comes from a Pod annotation, because the kubelet propagates annotations immediately, but
 // ConfigMaps only after a minute.
 func addExternalListener(s *corev1.PodSpec) {
-	s.Volumes = append(s.Volumes, corev1.Volume{Name: externalVolume, VolumeSource: corev1.VolumeSource{
-		DownwardAPI: &corev1.DownwardAPIVolumeSource{Items: []corev1.DownwardAPIVolumeFile{{
-			Path:     externalFile,
-			FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: "metadata.annotations['" + v1alpha1.AnnotationExternalAddresses + "']"},
-		}}},
-	}})
+	mountField(s, externalVolume, externalDir, externalFile, "metadata.annotations['"+v1alpha1.AnnotationExternalAddresses+"']")
 	c := &s.Containers[0]
-	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: externalVolume, MountPath: externalDir, ReadOnly: true})
 	c.Ports = append(c.Ports, corev1.ContainerPort{Name: externalName, ContainerPort: ExternalPort, Protocol: corev1.ProtocolTCP})
 }

@@ -2,11 +2,13 @@ package resources
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 
 	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -81,6 +83,58 @@ func TestTwoFamiliesRequireDualStack(t *testing.T) {
 		spec := ExternalEndpoint{orders("{external: {type: NodePort, ipFamilies: " + families + "}}"), 0}.Service().Spec
 		if got := fmt.Sprintf("%s %s", *spec.IPFamilyPolicy, spec.IPFamilies); got != want {
 			t.Errorf("ipFamilies %s: got %s, want %s", families, got, want)
+		}
+	}
+}
+
+func TestSourceRangesCloseEveryFamily(t *testing.T) {
+	for spec, want := range map[string]string{
+		"ipFamilies: [IPv4, IPv6]":                                         "[]",
+		"sourceRanges: [10.0.0.0/8], ipFamilies: [IPv4]":                   "[10.0.0.0/8]",
+		"sourceRanges: [10.0.0.0/8], ipFamilies: [IPv4, IPv6]":             "[10.0.0.0/8 ::/128]",
+		"sourceRanges: ['fd00::/8'], ipFamilies: [IPv6, IPv4]":             "[fd00::/8 0.0.0.0/32]",
+		"sourceRanges: [10.0.0.0/8, 'fd00::/8'], ipFamilies: [IPv4, IPv6]": "[10.0.0.0/8 fd00::/8]",
+	} {
+		service := ExternalEndpoint{orders("{external: {type: LoadBalancer, " + spec + "}}"), 0}.Service()
+		if got := fmt.Sprint(service.Spec.LoadBalancerSourceRanges); got != want {
+			t.Errorf("%s: got %s, want %s", spec, got, want)
+		}
+	}
+}
+
+func TestConflictingRoute(t *testing.T) {
+	route := func(name string, second int64, text string) *Route {
+		r := &Route{}
+		if err := yaml.Unmarshal([]byte(text), r); err != nil {
+			t.Fatal(err)
+		}
+		r.Namespace, r.Name, _ = strings.Cut(name, "/")
+		r.CreationTimestamp = metav1.Unix(second, 0)
+		return r
+	}
+	on := func(parent string) string { return "spec: {parentRefs: [{name: edge, " + parent + "}]}" }
+	same, host := on("namespace: shop, port: 9094"), "spec: {parentRefs: [{name: edge, port: 9094}], hostnames: [%s]}"
+	for name, c := range map[string]struct {
+		want     string
+		all      []*Route
+		conflict bool
+	}{
+		"an older route":               {same, []*Route{route("blog/r", 1, same), route("shop/q", 2, same)}, true},
+		"a younger route":              {same, []*Route{route("blog/r", 3, same), route("shop/q", 2, same)}, false},
+		"a tie is broken by name":      {same, []*Route{route("blog/r", 2, same), route("shop/q", 2, same)}, true},
+		"ours does not exist yet":      {same, []*Route{route("blog/r", 3, same)}, true},
+		"ours would move to that port": {same, []*Route{route("blog/r", 3, same), route("shop/q", 2, on("port: 1"))}, true},
+		"another port":                 {same, []*Route{route("shop/r", 1, on("port: 9095"))}, false},
+		"all listeners":                {same, []*Route{route("shop/r", 1, on("kind: Gateway"))}, true},
+		"a Gateway of its own":         {same, []*Route{route("blog/r", 1, on("port: 9094"))}, false},
+		"a rejected route": {same, []*Route{
+			route("blog/r", 1, same+"\nstatus: {parents: [{conditions: [{type: Accepted, status: 'False'}]}]}"),
+		}, false},
+		"the same host": {fmt.Sprintf(host, "a.test"), []*Route{route("shop/r", 1, fmt.Sprintf(host, "b.test, a.test"))}, true},
+		"another host":  {fmt.Sprintf(host, "a.test"), []*Route{route("shop/r", 1, fmt.Sprintf(host, "b.test"))}, false},
+	} {
+		if got := ConflictingRoute(route("shop/q", 0, c.want), c.all); (got != nil) != c.conflict {
+			t.Errorf("%s: got %+v, want a conflict: %t", name, got, c.conflict)
 		}
 	}
 }

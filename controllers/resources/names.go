@@ -32,9 +32,10 @@ const (
 
 // Paths in a member's container.
 const (
-	configDir  = "/etc/quorum"
-	configFile = "quorum.properties"
-	dataDir    = "/var/lib/quorum"
+	configDir          = "/etc/quorum"
+	configFile         = "quorum.properties"
+	observerConfigFile = "observer.properties" // only if spec.observers.config is set
+	dataDir            = "/var/lib/quorum"
 )
 
 // User is the user ID that runs the members and owns their files.

@@ -21,8 +21,32 @@ func MemberPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateMemberPod) *
 	if !a.RestartedAt.IsZero() {
 		pod.Annotations[v1alpha1.AnnotationRestartedAt] = a.RestartedAt.UTC().Format(time.RFC3339)
 	}
+	// A webhook may inject a sidecar before the member's container.
+	pod.Annotations = with(map[string]string{"kubectl.kubernetes.io/default-container": ContainerName}, pod.Annotations)
 	delayShutdown(&pod.Spec)
+	mountZone(&pod.Spec)
 	return pod
+}
+
+// mountZone exposes the Pod's zone label as a file. Before Kubernetes 1.35 the operator adds that label
+// after the Pod is scheduled, which can be too late for an environment variable. Images before 0.3.0
+// ignore the file.
+func mountZone(s *corev1.PodSpec) {
+	const volume, dir, file = "kraft-operator-zone", "/run/kraft-operator/zone", "zone"
+	mountField(s, volume, dir, file, zoneField)
+	s.Containers[0].Env = append(s.Containers[0].Env, corev1.EnvVar{Name: "QUORUM_RACK_FILE", Value: dir + "/" + file})
+}
+
+const zoneField = "metadata.labels['" + corev1.LabelTopologyZone + "']"
+
+// mountField exposes a field of the Pod to the member as a file, which the kubelet keeps up to date.
+func mountField(s *corev1.PodSpec, volume, dir, file, fieldPath string) {
+	item := corev1.DownwardAPIVolumeFile{Path: file, FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: fieldPath}}
+	s.Volumes = append(s.Volumes, corev1.Volume{Name: volume, VolumeSource: corev1.VolumeSource{
+		DownwardAPI: &corev1.DownwardAPIVolumeSource{Items: []corev1.DownwardAPIVolumeFile{item}},
+	}})
+	c := &s.Containers[0]
+	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: volume, MountPath: dir, ReadOnly: true})
 }
 
 // delayShutdown adds a preStop sleep, so that a terminating member keeps serving for a few seconds.
@@ -104,7 +128,12 @@ func basePod(mq *v1alpha1.MetadataQuorum, s *Stored, revision string, nodeID int
 	pod.Annotations = t.Annotations
 	pod.Spec.Hostname = name
 	spread(&pod.Spec, mq.Name, v1alpha1.Pool(nodeID))
-	if user, err := userTemplate(mq, v1alpha1.Pool(nodeID)); err == nil && revision == RevisionName(mq, s.Image) {
+	user, err := userTemplate(mq, v1alpha1.Pool(nodeID))
+	if sc := user.Spec.SecurityContext; err == nil && (sc == nil || sc.FSGroupChangePolicy == nil) {
+		// Older operators stored OnRootMismatch.
+		pod.Spec.SecurityContext.FSGroupChangePolicy = new(fsGroupPolicy)
+	}
+	if err == nil && revision == RevisionName(mq, s.Image) {
 		// Older operators dropped the user's tolerations for unreachable nodes.
 		pod.Spec.Tolerations = tolerations(user.Spec.Tolerations, v1alpha1.Pool(nodeID))
 	}
@@ -120,7 +149,7 @@ func basePod(mq *v1alpha1.MetadataQuorum, s *Stored, revision string, nodeID int
 		{Name: envObserverOnly, Value: strconv.FormatBool(observer)},
 		// Since 1.35, Kubernetes copies a node's zone label to its Pods. On older versions, or without zones,
 		// this is empty.
-		{Name: envRack, ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: "metadata.labels['" + corev1.LabelTopologyZone + "']"}}},
+		{Name: envRack, ValueFrom: &corev1.EnvVarSource{FieldRef: &corev1.ObjectFieldSelector{APIVersion: "v1", FieldPath: zoneField}}},
 	}, c.Env...)
 	return pod
 }

@@ -227,6 +227,7 @@ func TestPodTemplate(t *testing.T) {
 		`{spec: {serviceAccount: admin}}`:                                                               "spec.serviceAccount",
 		`{spec: {tolerations: [{operator: Exists}]}}`:                                                   "",
 		`{metadata: {labels: {kraft-operator.io/pool: x}}}`:                                             "labels[kraft-operator.io/pool]",
+		`{spec: {containers: [{name: quorun, resources: {}}]}}`:                                         "the member's container is named quorum",
 		`{metadata: {name: x}}`:                                                                         "metadata.name",
 	} {
 		_, err := Render(orders(`{podTemplate: `+spec+`}`), "cluster", "image")
@@ -548,6 +549,46 @@ func TestPreStopSleep(t *testing.T) {
 		pod := MemberPod(mq, render(t, mq), plan.CreateMemberPod{})
 		if got := pod.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds; got != want {
 			t.Errorf("%s: it serves for %d seconds more, want %d", spec, got, want)
+		}
+	}
+}
+
+func TestHugeTemplatesAreRejectedBeforeDecoding(t *testing.T) {
+	for _, containers := range []int{10_000, 300_000} {
+		raw := &runtime.RawExtension{Raw: []byte(`{"spec":{"initContainers":[` + strings.Repeat("{},", containers) + `{}]}}`)}
+		for _, spec := range []v1alpha1.MetadataQuorumSpec{{PodTemplate: raw}, {Observers: v1alpha1.ObserversSpec{PodTemplate: raw}}} {
+			var err error
+			allocations := testing.AllocsPerRun(1, func() { _, err = Render(&v1alpha1.MetadataQuorum{Spec: spec}, "cluster", "image") })
+			if err == nil || !strings.Contains(err.Error(), "too large") || allocations > 5000 {
+				t.Errorf("%d containers: %v, with %.0f allocations", containers, err, allocations)
+			}
+		}
+	}
+}
+
+// With OnRootMismatch, the kubelet would not make the files of the previous runAsUser readable.
+func TestFSGroupIsAppliedAtEveryMount(t *testing.T) {
+	for spec, want := range map[string]corev1.PodFSGroupChangePolicy{
+		`{}`: corev1.FSGroupChangeAlways,
+		`{podTemplate: {spec: {securityContext: {fsGroupChangePolicy: OnRootMismatch}}}}`: corev1.FSGroupChangeOnRootMismatch,
+	} {
+		mq := orders(spec)
+		s := render(t, mq)
+		s.Voter.Spec.SecurityContext.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch) // as 0.2.0 stored it
+		if got := *MemberPod(mq, s, plan.CreateMemberPod{}).Spec.SecurityContext.FSGroupChangePolicy; got != want {
+			t.Errorf("%s: got %s, want %s", spec, got, want)
+		}
+	}
+}
+
+func TestSecretIsPrivateIfTheMemberCanStillReadIt(t *testing.T) {
+	for spec, want := range map[string]int32{`{}`: 0o440, `{podTemplate: {spec: {securityContext: {fsGroup: -1}}}}`: 0o644} {
+		mq := orders(spec)
+		pod := MemberPod(mq, render(t, mq), plan.CreateMemberPod{})
+		UnsetAssignedIDs(mq, pod, false)
+		MountSecret(pod, "secret")
+		if got := orElse(pod.Spec.Volumes[len(pod.Spec.Volumes)-1].Secret.DefaultMode, 0o644); got != want {
+			t.Errorf("%s: got mode %o, want %o", spec, got, want)
 		}
 	}
 }

@@ -21,16 +21,21 @@ import (
 // rendered once. A newer operator might render them differently, but uses the stored form, so that an
 // operator upgrade restarts no member.
 type Stored struct {
-	Image      string                 `json:"image"`
-	Properties string                 `json:"properties"` // also in the ConfigMap that is named after the revision
-	Voter      corev1.PodTemplateSpec `json:"voter"`
-	Observer   corev1.PodTemplateSpec `json:"observer"`
+	Image      string `json:"image"`
+	Properties string `json:"properties"` // also in the ConfigMap that is named after the revision
+	// ObserverProperties replaces Properties for observers. It is empty unless spec.observers.config is set.
+	ObserverProperties string                 `json:"observerProperties,omitempty"`
+	Voter              corev1.PodTemplateSpec `json:"voter"`
+	Observer           corev1.PodTemplateSpec `json:"observer"`
 }
 
 // RevisionName hashes the fields of the spec that affect Pods into the name of a revision. image is
 // the resolved image. Defaults are not hashed, because they may differ between operator versions.
 func RevisionName(mq *v1alpha1.MetadataQuorum, image string) string {
-	return revisionName(mq, image, map[string]any{"observers.podTemplate": mq.Spec.Observers.PodTemplate})
+	return revisionName(mq, image, map[string]any{
+		"observers.podTemplate": bounded(mq.Spec.Observers.PodTemplate),
+		"observers.config":      mq.Spec.Observers.Config,
+	})
 }
 
 // VotersRevisionName is like RevisionName, but leaves out the fields that affect only observers.
@@ -45,7 +50,8 @@ func VotersRevision(r *appsv1.ControllerRevision) string {
 
 func revisionName(mq *v1alpha1.MetadataQuorum, image string, more map[string]any) string {
 	inputs := map[string]any{"image": image}
-	more["raft"], more["log"], more["podTemplate"] = mq.Spec.Raft, mq.Spec.Log, mq.Spec.PodTemplate
+	more["raft"], more["log"], more["podTemplate"] = mq.Spec.Raft, mq.Spec.Log, bounded(mq.Spec.PodTemplate)
+	more["config"], more["topic"] = mq.Spec.Config, customTopic(mq)
 	for name, value := range more {
 		if v := pruned(value); v != nil {
 			inputs[name] = v
@@ -56,6 +62,14 @@ func revisionName(mq *v1alpha1.MetadataQuorum, image string, more map[string]any
 	}
 	sum := sha256.Sum256([]byte(encode(inputs))) // keys are sorted
 	return mq.Name + "-" + hex.EncodeToString(sum[:5])
+}
+
+// bounded returns a template, or a placeholder if it is too large to decode.
+func bounded(template *runtime.RawExtension) any {
+	if tooLarge(template) {
+		return "too large"
+	}
+	return template
 }
 
 // pruned returns v without its empty parts, so that `raft: {}` hashes like an unset field.
@@ -93,14 +107,20 @@ func pruned(v any) any {
 	return prune(out)
 }
 
-// Render builds the content of a revision. An *InvalidTemplateError means that the user must fix the
+// Render builds the content of a revision. An *InvalidTemplateError or *InvalidConfigError means
+// that the user must fix the
 // spec.
 func Render(mq *v1alpha1.MetadataQuorum, clusterID, image string) (*Stored, error) {
 	name := RevisionName(mq, image)
 	s := &Stored{Image: image}
 	var err error
-	if s.Properties, err = properties(mq, clusterID, name); err != nil {
+	if s.Properties, err = properties(mq, v1alpha1.PoolVoters, clusterID, name); err != nil {
 		return nil, err
+	}
+	if configFileOf(mq, v1alpha1.PoolObservers) == observerConfigFile {
+		if s.ObserverProperties, err = properties(mq, v1alpha1.PoolObservers, clusterID, name); err != nil {
+			return nil, err
+		}
 	}
 	if s.Voter, err = template(mq, image, v1alpha1.PoolVoters, name); err != nil {
 		return nil, err
@@ -139,11 +159,15 @@ func ReadRevision(r *appsv1.ControllerRevision) (*Stored, error) {
 
 // Config builds the immutable ConfigMap with the configuration file of a stored revision.
 func Config(mq *v1alpha1.MetadataQuorum, revision string, s *Stored) *corev1.ConfigMap {
+	files := map[string]string{configFile: s.Properties}
+	if s.ObserverProperties != "" {
+		files[observerConfigFile] = s.ObserverProperties
+	}
 	return &corev1.ConfigMap{
 		TypeMeta:   typeMeta("v1", "ConfigMap"),
 		ObjectMeta: meta(mq, revision, Labels(mq)),
 		Immutable:  new(true),
-		Data:       map[string]string{configFile: s.Properties},
+		Data:       files,
 	}
 }
 

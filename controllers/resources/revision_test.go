@@ -25,7 +25,7 @@ func TestRevisionNamesStay(t *testing.T) {
 		external  = "external: {type: LoadBalancer}\n"
 	)
 	for _, test := range []struct{ name, spec, all, voters string }{
-		// The first release computes these names.
+		// Version 0.1.0 computes these names.
 		{"only the image", "{}", "orders-114ec6046f", "orders-114ec6046f"},
 		{"empty parts", "{raft: {}, log: {}, podTemplate: {spec: {}}}", "orders-114ec6046f", "orders-114ec6046f"},
 		{"what reaches no Pod", "{voters: {replicas: 5}, observers: {replicas: 2}, storage: {size: 20Gi}, rollout: {minReadySeconds: 1}}", "orders-114ec6046f", "orders-114ec6046f"},
@@ -34,13 +34,18 @@ func TestRevisionNamesStay(t *testing.T) {
 		{"log", log, "orders-b155636a6a", "orders-b155636a6a"},
 		{"a size as a number", "log: {segmentBytes: 67108864}", "orders-7ddd6fd776", "orders-7ddd6fd776"},
 		{"podTemplate", template, "orders-f69dd45555", "orders-f69dd45555"},
-		{"all inputs of the first release", raft + log + template, "orders-ad8c5d53ec", "orders-ad8c5d53ec"},
+		{"all inputs of 0.1.0", raft + log + template, "orders-ad8c5d53ec", "orders-ad8c5d53ec"},
 		// These inputs came later.
 		{"observers.podTemplate", observers, "orders-10d45dada9", "orders-114ec6046f"},
 		{"external", external, "orders-ee8855728b", "orders-ee8855728b"},
 		{"external of another type", "external: {type: NodePort, host: example.com}", "orders-ee8855728b", "orders-ee8855728b"},
 		{"security", "security: {}", "orders-114ec6046f", "orders-114ec6046f"},
-		{"all inputs", raft + log + template + observers + external, "orders-27ff5fa449", "orders-2a6b5288da"},
+		{"the default topic and no settings", "{topic: __cluster_metadata, config: {}, observers: {config: {}}}", "orders-114ec6046f", "orders-114ec6046f"},
+		{"topic", "topic: flags", "orders-8f4be8d305", "orders-8f4be8d305"},
+		{"config", "config: {max.connections: 5000}", "orders-de94aac19a", "orders-de94aac19a"},
+		{"config as a string", "config: {max.connections: '5000'}", "orders-de94aac19a", "orders-de94aac19a"},
+		{"observers.config", "observers: {config: {max.connections: 5000}}", "orders-1d418b647b", "orders-114ec6046f"},
+		{"all inputs of 0.2.0", raft + log + template + observers + external, "orders-27ff5fa449", "orders-2a6b5288da"},
 	} {
 		mq, image := orders(test.spec), "registry.example.com/quorum:1"
 		if all, voters := RevisionName(mq, image), VotersRevisionName(mq, image); all != test.all || voters != test.voters {

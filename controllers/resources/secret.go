@@ -30,6 +30,7 @@ func Secret(mq *v1alpha1.MetadataQuorum, live *corev1.Secret, w access.Write, no
 	s.TypeMeta, s.Data = typeMeta("v1", "Secret"), w.Data
 	s.Labels = with(s.Labels, Labels(mq))
 	s.Annotations = with(s.Annotations, map[string]string{v1alpha1.AnnotationWritten: now.UTC().Format(time.RFC3339Nano)})
+	setCustomMetadata(s, secretMetadata(mq, s.Name))
 	if !w.Owned {
 		Protect(s) // it outlives the quorum, like a PVC
 	}
@@ -39,7 +40,10 @@ func Secret(mq *v1alpha1.MetadataQuorum, live *corev1.Secret, w access.Write, no
 // ReadSecret converts one of the quorum's Secrets for package access.
 func ReadSecret(mq *v1alpha1.MetadataQuorum, s *corev1.Secret) access.Secret {
 	written, _ := time.Parse(time.RFC3339Nano, s.Annotations[v1alpha1.AnnotationWritten]) // a missing annotation counts as long ago
-	return access.Secret{Data: s.Data, Owned: metav1.IsControlledBy(s, mq), Written: written}
+	return access.Secret{
+		Data: s.Data, Owned: metav1.IsControlledBy(s, mq), Written: written,
+		MetadataOutdated: !hasCustomMetadata(s, secretMetadata(mq, s.Name)),
+	}
 }
 
 // CertificateHosts returns the host names and IP addresses for a member's certificate, including more.
@@ -60,9 +64,11 @@ func CertificateHosts(mq *v1alpha1.MetadataQuorum, nodeID int32, more ...string)
 // MountSecret mounts a member's Secret in its Pod. The mount is not part of a revision, so Pods from
 // older revisions get it too. An image without TLS support ignores the variable and runs in plaintext.
 func MountSecret(pod *corev1.Pod, secret string) {
-	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{
-		Name: accessVolume, VolumeSource: corev1.VolumeSource{Secret: &corev1.SecretVolumeSource{SecretName: secret}},
-	})
+	source := &corev1.SecretVolumeSource{SecretName: secret}
+	if pod.Spec.SecurityContext.FSGroup != nil { // without it, the files belong to root:root and must be world-readable
+		source.DefaultMode = new(int32(0o440))
+	}
+	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: accessVolume, VolumeSource: corev1.VolumeSource{Secret: source}})
 	c := &pod.Spec.Containers[0]
 	c.VolumeMounts = append(c.VolumeMounts, corev1.VolumeMount{Name: accessVolume, MountPath: accessDir, ReadOnly: true})
 	c.Env = append(c.Env, corev1.EnvVar{Name: "QUORUM_ACCESS_FILE", Value: accessPath})

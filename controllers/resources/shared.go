@@ -22,8 +22,8 @@ func Shared(mq *v1alpha1.MetadataQuorum, voters int) []Object {
 	return []Object{
 		budget(mq, v1alpha1.PoolObservers, max(observers-1, 0)),
 		budget(mq, v1alpha1.PoolVoters, voters),
-		bootstrap(mq),
-		peers(mq),
+		addServiceMetadata(mq, bootstrap(mq)),
+		addServiceMetadata(mq, peers(mq)),
 		account(mq),
 	}
 }
@@ -104,6 +104,15 @@ func Looser(want, live Object) bool {
 // same name, which the API server rejects. Ports that others added are kept unless they collide with
 // ours.
 func PrepareForApply(live, want *corev1.Service) {
+	removeCustomMetadata(live, want) // an apply does not remove fields that Create wrote
+	if allocate := want.Spec.AllocateLoadBalancerNodePorts; allocate != nil && !*allocate && live.Spec.Type != corev1.ServiceTypeClusterIP {
+		// Kubernetes does not release existing node ports when allocation is turned off.
+		live.Spec.Type, live.Spec.AllocateLoadBalancerNodePorts = want.Spec.Type, allocate
+		live.Spec.LoadBalancerClass, live.Spec.LoadBalancerSourceRanges = want.Spec.LoadBalancerClass, want.Spec.LoadBalancerSourceRanges
+		for i := range live.Spec.Ports {
+			live.Spec.Ports[i].NodePort = 0
+		}
+	}
 	if live.Spec.Type == corev1.ServiceTypeExternalName { // an ExternalName Service cannot become headless
 		live.Spec = *want.Spec.DeepCopy()
 		return
@@ -132,7 +141,10 @@ func PrepareForApply(live, want *corev1.Service) {
 
 // Current reports whether a live object contains everything that was rendered. Fields that others or
 // the API server added do not count as drift.
-func Current(live, rendered Object) bool { return contains(generic(live), generic(rendered)) }
+func Current(live, rendered Object) bool {
+	const custom = v1alpha1.AnnotationCustomMetadata // it differs if an entry was removed from the spec
+	return live.GetAnnotations()[custom] == rendered.GetAnnotations()[custom] && contains(generic(live), generic(rendered))
+}
 
 func generic(o Object) any {
 	b, err := json.Marshal(o)

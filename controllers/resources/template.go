@@ -33,6 +33,10 @@ func userTemplate(mq *v1alpha1.MetadataQuorum, pool string) (corev1.PodTemplateS
 	if raw == nil || len(raw.Raw) == 0 {
 		return t, nil
 	}
+	if tooLarge(raw) {
+		problem := fmt.Sprintf("the template is too large: the limits are %d KiB and %d JSON tokens", templateBytesMax>>10, templateTokensMax)
+		return t, &InvalidTemplateError{field, []string{problem}}
+	}
 	d := json.NewDecoder(bytes.NewReader(raw.Raw))
 	d.DisallowUnknownFields()
 	if err := d.Decode(&t); err != nil {
@@ -41,9 +45,33 @@ func userTemplate(mq *v1alpha1.MetadataQuorum, pool string) (corev1.PodTemplateS
 	return t, nil
 }
 
+// Limits of a template. Each `{}` in a list of containers takes hundreds of bytes when decoded, so
+// without them one namespace could exhaust the operator's memory.
+const (
+	templateBytesMax  = 64 << 10
+	templateTokensMax = 4000
+)
+
+// tooLarge reports whether a template exceeds the limits, without decoding it.
+func tooLarge(raw *runtime.RawExtension) bool {
+	if raw == nil || len(raw.Raw) <= templateTokensMax {
+		return false
+	}
+	if len(raw.Raw) > templateBytesMax {
+		return true
+	}
+	d := json.NewDecoder(bytes.NewReader(raw.Raw))
+	for range templateTokensMax + 1 {
+		if _, err := d.Token(); err != nil {
+			return false
+		}
+	}
+	return true
+}
+
 // templateOf returns the user's template for a pool, and the path of the field that holds it.
 func templateOf(mq *v1alpha1.MetadataQuorum, pool string) (*runtime.RawExtension, string) {
-	if pool == v1alpha1.PoolObservers && pruned(mq.Spec.Observers.PodTemplate) != nil {
+	if pool == v1alpha1.PoolObservers && pruned(bounded(mq.Spec.Observers.PodTemplate)) != nil {
 		return mq.Spec.Observers.PodTemplate, observersTemplateField
 	}
 	return mq.Spec.PodTemplate, podTemplateField
@@ -109,7 +137,7 @@ func template(mq *v1alpha1.MetadataQuorum, image, pool, configMap string) (corev
 	m := &merge{}
 	m.metadata(&t)
 	m.podSpec(mq, &t.Spec, pool, configMap)
-	m.container(&t.Spec, image)
+	m.container(&t.Spec, image, configFileOf(mq, pool))
 	if mq.Spec.External != nil {
 		addExternalListener(&t.Spec)
 	}
@@ -148,6 +176,10 @@ func (m *merge) metadata(t *corev1.PodTemplateSpec) {
 	t.Annotations = with(map[string]string{"cluster-autoscaler.kubernetes.io/safe-to-evict": "true"}, t.Annotations)
 }
 
+// fsGroupPolicy makes the kubelet give the group access to every file at each mount. Members create files
+// with mode 0600, so they could not read them otherwise after a change of runAsUser. A volume has few files.
+const fsGroupPolicy = corev1.FSGroupChangeAlways
+
 func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, configMap string) {
 	forbid(m, "spec.hostname", s.Hostname)
 	forbid(m, "spec.nodeName", s.NodeName)
@@ -174,7 +206,7 @@ func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, co
 	setDefault(&sc.RunAsUser, User)
 	setDefault(&sc.RunAsGroup, User)
 	setDefault(&sc.FSGroup, User)
-	setDefault(&sc.FSGroupChangePolicy, corev1.FSGroupChangeOnRootMismatch)
+	setDefault(&sc.FSGroupChangePolicy, fsGroupPolicy)
 	setDefault(&sc.SeccompProfile, corev1.SeccompProfile{Type: corev1.SeccompProfileTypeRuntimeDefault})
 	m.seccomp("spec.securityContext", sc.SeccompProfile)
 	if *sc.RunAsUser == 0 {
@@ -195,12 +227,19 @@ func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, co
 	}, s.Volumes...)
 }
 
-func (m *merge) container(s *corev1.PodSpec, image string) {
+func (m *merge) container(s *corev1.PodSpec, image, configName string) {
 	i := slices.IndexFunc(s.Containers, func(c corev1.Container) bool { return c.Name == ContainerName })
 	var c corev1.Container
 	if i >= 0 {
 		c = s.Containers[i]
 		s.Containers = slices.Delete(s.Containers, i, i+1)
+	}
+	// The API server only checks a template when a Pod is created from it, so a misspelled container name
+	// in the template of an empty pool would go unnoticed.
+	for _, other := range s.Containers {
+		if other.Image == "" {
+			m.addProblem("spec.containers[%s] has no image; the member's container is named %s", other.Name, ContainerName)
+		}
 	}
 	path := func(field string) string { return "spec.containers[" + ContainerName + "]." + field }
 	c.Name = ContainerName
@@ -211,7 +250,7 @@ func (m *merge) container(s *corev1.PodSpec, image string) {
 	if len(c.Command) > 0 || len(c.Args) > 0 {
 		m.addProblem("%s and args are set by the operator; remove them", path("command"))
 	}
-	c.Command, c.Args = []string{"/quorum"}, []string{"run", "--config", configDir + "/" + configFile}
+	c.Command, c.Args = []string{"/quorum"}, []string{"run", "--config", configDir + "/" + configName}
 	forbid(m, path("workingDir"), c.WorkingDir)
 	if len(c.Ports) > 0 {
 		m.addProblem("%s are set by the operator; remove them", path("ports"))

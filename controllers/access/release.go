@@ -1,0 +1,27 @@
+package access
+
+import (
+	"slices"
+
+	"k8s.io/apimachinery/pkg/util/version"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+// Since030 reports whether a member runs version 0.3.0 or later. Earlier releases report no version number.
+func Since030(m *status.Member) bool {
+	v, err := version.ParseSemantic(m.Version)
+	return err == nil && v.AtLeast(version.MajorMinor(0, 3))
+}
+
+// fieldOf030 returns a field of the spec that is set and that earlier members do not support, or "".
+func (f Facts) fieldOf030() string {
+	switch {
+	case f.Spec.ServerCertificateSecretName != nil:
+		return "security.serverCertificateSecretName"
+	case slices.ContainsFunc(Users(&f.Spec), func(u v1alpha1.UserSpec) bool { return u.GroupPrefix != nil }):
+		return "the groupPrefix of security.users"
+	}
+	return ""
+}

@@ -1,0 +1,104 @@
+package access
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/pem"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+)
+
+// serverCertificate is the last valid content of security.serverCertificateSecretName. The record keeps
+// it, so that members continue to serve it while that Secret is missing or invalid.
+type serverCertificate struct {
+	PEM string `json:"pem"`          // the key, followed by the certificate chain
+	CA  string `json:"ca,omitempty"` // what clients must trust; empty for a public CA
+
+	NotAfter time.Time `json:"notAfter"`
+}
+
+// parseServerCertificate reads a kubernetes.io/tls Secret. data is nil if the Secret does not exist.
+func parseServerCertificate(data map[string][]byte) (*serverCertificate, *x509.Certificate, error) {
+	if data == nil {
+		return nil, nil, errors.New("it does not exist, or is empty")
+	}
+	key, chain := data[corev1.TLSPrivateKeyKey], data[corev1.TLSCertKey]
+	pair, err := tls.X509KeyPair(chain, key)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s and %s are not a matching pair in PEM format (%w)", corev1.TLSCertKey, corev1.TLSPrivateKeyKey, err)
+	}
+	var trusted []*x509.Certificate
+	if ca := data[identity.AuthorityFile]; len(bytes.TrimSpace(ca)) > 0 {
+		if trusted, err = identity.ReadCertificates(ca); err != nil {
+			return nil, nil, fmt.Errorf("%s: %w", identity.AuthorityFile, err)
+		}
+	} else if top, err := x509.ParseCertificate(pair.Certificate[len(pair.Certificate)-1]); err == nil && bytes.Equal(top.RawIssuer, top.RawSubject) {
+		trusted = append(trusted, top) // self-signed, as `kubectl create secret tls` often stores it
+	}
+	der, err := x509.MarshalPKCS8PrivateKey(pair.PrivateKey)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", corev1.TLSPrivateKeyKey, err)
+	}
+	s := &serverCertificate{PEM: string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})), NotAfter: pair.Leaf.NotAfter}
+	for _, c := range pair.Certificate {
+		s.PEM += string(identity.CertificatePEM(c))
+	}
+	for _, c := range trusted {
+		s.CA += string(identity.CertificatePEM(c.Raw))
+	}
+	return s, pair.Leaf, nil
+}
+
+// updateServerCertificate copies the user's certificate into the record, if it is valid.
+func (r *Record) updateServerCertificate(f Facts) {
+	if f.Spec.ServerCertificateSecretName == nil {
+		r.Server = nil
+	} else if s, _, err := parseServerCertificate(f.ServerSecret); err == nil {
+		r.Server = s
+	}
+}
+
+// serverCertificateProblem returns the reason why clients cannot use the user's certificate, if any.
+func (f Facts) serverCertificateProblem() (reason, message string) {
+	name := f.Spec.ServerCertificateSecretName
+	if name == nil {
+		return "", ""
+	}
+	_, leaf, err := parseServerCertificate(f.ServerSecret)
+	switch {
+	case err != nil:
+		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s of serverCertificateSecretName cannot be used: %v", *name, err)
+	case f.Now.After(leaf.NotAfter):
+		return v1alpha1.ReasonCertificateExpired, fmt.Sprintf("the certificate in Secret %s expired at %s: renew it", *name, leaf.NotAfter.UTC().Format(time.RFC3339))
+	}
+	covered := slices.ContainsFunc(f.Members, func(m Member) bool {
+		return slices.ContainsFunc(m.Hosts, func(host string) bool { return leaf.VerifyHostname(host) == nil })
+	})
+	if !covered && len(f.Members) > 0 && !f.ExternalPending {
+		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("the certificate in Secret %s covers none of the quorum's host names: "+
+			"add them to the certificate, or add the name that clients use to security.dnsNames", *name)
+	}
+	return "", ""
+}
+
+// hasServerCertificate reports whether a member has loaded the server certificate in its Secret. An old
+// member never does, and must not hold up other changes.
+func (m Member) hasServerCertificate(secret map[string][]byte) bool {
+	return m.Before030 || m.Access.ServerCertificate == identity.ServerGeneration(secret[identity.ServerFile])
+}
+
+// clientCABundle returns the ca.crt of the users' Secrets.
+func (r *Record) clientCABundle() []byte {
+	if r.Server == nil {
+		return r.caBundle()
+	}
+	return append(r.caBundle(), r.Server.CA...)
+}

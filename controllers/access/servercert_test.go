@@ -1,0 +1,96 @@
+package access
+
+import (
+	"bytes"
+	"strings"
+	"testing"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+)
+
+// tlsSecret returns a kubernetes.io/tls Secret with a certificate for host from another CA.
+func tlsSecret(host string, now time.Time) map[string][]byte {
+	ca := must(identity.NewAuthority("company", now))
+	key, certificate := identity.SplitKeyPair(must(ca.Sign(identity.Name{Cluster: "company", Kind: identity.Voter}, []string{host}, now)))
+	return map[string][]byte{
+		corev1.TLSPrivateKeyKey: key, corev1.TLSCertKey: certificate, identity.AuthorityFile: identity.CertificatePEM(ca.Certificate.Raw),
+	}
+}
+
+func (w *world) expectServed(secret map[string][]byte) {
+	w.Helper()
+	for _, p := range w.pods {
+		file := w.Secrets[MemberSecret("q", p.id)].Data[identity.ServerFile]
+		if !bytes.HasSuffix(file, secret[corev1.TLSCertKey]) || (file == nil) != (secret == nil) || p.files.server != identity.ServerGeneration(file) {
+			w.Fatalf("member %d has not loaded the expected server certificate", p.id)
+		}
+	}
+	if !bytes.HasSuffix(w.user("app")[identity.AuthorityFile], secret[identity.AuthorityFile]) {
+		w.Fatal("the user's ca.crt lacks the issuer")
+	}
+}
+
+func TestServerCertificateIsRenewedAndSurvivesItsSecret(t *testing.T) {
+	w := secured(t)
+	w.Spec.ServerCertificateSecretName = new("company")
+	w.until(v1alpha1.ReasonInvalidSecret, time.Minute)
+	var last map[string][]byte
+	for range 2 {
+		last = tlsSecret("q", w.Now)
+		w.ServerSecret = last
+		if w.tick(); w.plan.Reason != v1alpha1.ReasonMoving {
+			t.Fatalf("before the members have the certificate, the reason is %s", w.plan.Reason)
+		}
+		w.until(v1alpha1.ReasonSecured, 3*time.Minute)
+		w.expectServed(last)
+	}
+
+	mismatched := tlsSecret("q", w.Now)
+	mismatched[corev1.TLSPrivateKeyKey] = last[corev1.TLSPrivateKeyKey]
+	for _, w.ServerSecret = range []map[string][]byte{nil, mismatched} {
+		w.run(3 * time.Minute)
+		w.until(v1alpha1.ReasonInvalidSecret, time.Minute)
+		w.expectServed(last)
+	}
+
+	w.Spec.ServerCertificateSecretName = nil
+	w.until(v1alpha1.ReasonSecured, 3*time.Minute)
+	w.expectServed(nil)
+}
+
+func TestSettingsThatAreNotInEffectAreReported(t *testing.T) {
+	for name, c := range map[string]struct {
+		change          func(*world)
+		reason, message string
+	}{
+		"another host": {func(w *world) { w.ServerSecret = tlsSecret("other", w.Now) }, v1alpha1.ReasonInvalidSecret, "covers none"},
+		"expired":      {func(w *world) { w.ServerSecret = tlsSecret("q", w.Now.Add(-400*day)) }, v1alpha1.ReasonCertificateExpired, "Secret company"},
+		"an old image": {func(w *world) { w.pods[1].before030 = true }, v1alpha1.ReasonImageTooOld, "serverCertificateSecretName"},
+		"a group prefix on an old image": {func(w *world) {
+			w.pods[1].before030, w.Spec.ServerCertificateSecretName = true, nil
+			w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead, GroupPrefix: new("billing.")}}
+		}, v1alpha1.ReasonImageTooOld, "groupPrefix"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := secured(t)
+			w.Spec.ServerCertificateSecretName, w.ServerSecret = new("company"), tlsSecret("q", w.Now)
+			c.change(w)
+			if w.until(c.reason, 3*time.Minute); !strings.Contains(w.plan.Message, c.message) {
+				t.Errorf("got %q, want %q in it", w.plan.Message, c.message)
+			}
+		})
+	}
+}
+
+func TestGroupPrefixReachesTheMembers(t *testing.T) {
+	w := secured(t)
+	w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead, GroupPrefix: new("billing.")}}
+	w.until(v1alpha1.ReasonSecured, 5*time.Minute)
+	if got := w.pods[0].files.Users["billing"]; got.GroupPrefix != "billing." || got.Role != identity.Read {
+		t.Errorf("got prefix %q and role %s", got.GroupPrefix, got.Role)
+	}
+}

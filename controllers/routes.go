@@ -1,0 +1,173 @@
+package controllers
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
+	"k8s.io/apimachinery/pkg/runtime/schema"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
+)
+
+// +kubebuilder:rbac:groups=gateway.networking.k8s.io,resources=tcproutes;tlsroutes,verbs=get;list;watch;create;patch;delete
+
+// routeVersions are the API versions of TCPRoute and TLSRoute, newest first. The operator probes them,
+// because the RESTMapper does not notice when the Gateway API is installed or upgraded later.
+var routeVersions = []string{"v1", "v1alpha3", "v1alpha2"}
+
+// routeVersionTTL is how long the result of probing the versions is reused.
+const routeVersionTTL = time.Minute
+
+// servedVersion is the result of probing a route kind. version is empty if the cluster lacks the kind.
+type servedVersion struct {
+	version string
+	at      time.Time
+}
+
+// routeState says whether an external endpoint's route carries its traffic.
+type routeState int
+
+const (
+	routeWorks   routeState = iota // or the endpoint needs no route
+	routePending                   // the route is missing, or the Gateway has not accepted it
+	routeTaken                     // another route uses the listener, so the address leads elsewhere
+)
+
+// observeRoutes lists the routes of one kind. Routes of a kind that the spec does not need are leftovers
+// of an earlier spec, so a cached reconcile skips them. An error here does not block other repairs.
+func (r *MetadataQuorumReconciler) observeRoutes(ctx context.Context, s *scope, kind string) {
+	wanted := kind == resources.RouteKind(s.mq.Spec.External)
+	if !wanted && s.cached {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, plan.MaxViewAge)
+	defer cancel()
+	version, ours, err := r.ownRoutes(ctx, s, kind, wanted)
+	for i := range ours {
+		s.foundExternal(plan.Kind(kind), &ours[i])
+	}
+	if wanted && err == nil && version != "" {
+		s.outside.routes, err = r.allRoutes(ctx, s, kind, version)
+	}
+	switch {
+	case !wanted:
+	case err != nil:
+		s.externalPending(s.awaitedSince(s.mq), "the operator cannot list %ss: %v", kind, err)
+	case version == "":
+		s.externalPending(time.Time{}, "the cluster does not know the kind %s: install it with the Gateway API, or choose another external.type", kind)
+	default:
+		s.outside.routeVersion = version
+	}
+}
+
+// ownRoutes returns the served version of a kind, or "" if there is none, and the quorum's routes.
+func (r *MetadataQuorumReconciler) ownRoutes(ctx context.Context, s *scope, kind string, wanted bool) (string, []unstructured.Unstructured, error) {
+	list := func(from client.Reader, version string) ([]unstructured.Unstructured, error) {
+		routes := routeList(kind, version)
+		err := from.List(ctx, routes, client.InNamespace(s.mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.mq.Name})
+		return routes.Items, err
+	}
+	stored, _ := r.routeVersions.Load(kind)
+	last, _ := stored.(servedVersion)
+	if s.obs.Now.Sub(last.at).Abs() < routeVersionTTL {
+		from := r.APIReader
+		if s.cached && r.cache != nil {
+			from = r.cache
+		}
+		if last.version == "" && !wanted {
+			return "", nil, nil
+		}
+		if last.version != "" {
+			if routes, err := list(from, last.version); err == nil {
+				return last.version, routes, nil
+			}
+		}
+	}
+	var routes []unstructured.Unstructured
+	var err error
+	served := servedVersion{at: s.obs.Now}
+	for _, version := range routeVersions {
+		if routes, err = list(r.APIReader, version); err == nil {
+			served.version = version
+			break
+		}
+		if !meta.IsNoMatchError(err) && !apierrors.IsNotFound(err) {
+			break
+		}
+		err = nil
+	}
+	if r.cache != nil && last.version != "" && last.version != served.version && (err == nil || apierrors.IsForbidden(err)) {
+		route := &unstructured.Unstructured{}
+		route.SetGroupVersionKind(schema.GroupVersionKind{Group: resources.GatewayGroup, Version: last.version, Kind: kind})
+		err = errors.Join(err, r.cache.RemoveInformer(ctx, route)) // its watch would fail forever
+	}
+	if err == nil {
+		r.routeVersions.Store(kind, served)
+	}
+	return served.version, routes, err
+}
+
+// allRoutes returns the routes of a kind in all watched namespaces. The first call starts a watch, which
+// clusters without the Gateway API never need. Uncached reconciles use the cache too, because only it
+// covers exactly the watched namespaces.
+func (r *MetadataQuorumReconciler) allRoutes(ctx context.Context, s *scope, kind, version string) ([]*resources.Route, error) {
+	list := routeList(kind, version)
+	var err error
+	if r.cache != nil {
+		err = r.cache.List(ctx, list)
+	} else if err = r.APIReader.List(ctx, list); apierrors.IsForbidden(err) {
+		err = r.APIReader.List(ctx, list, client.InNamespace(s.mq.Namespace))
+	}
+	routes := make([]*resources.Route, len(list.Items))
+	for i := range list.Items {
+		routes[i] = resources.ReadRoute(&list.Items[i])
+	}
+	return routes, err
+}
+
+func routeList(kind, version string) *unstructured.UnstructuredList {
+	list := &unstructured.UnstructuredList{}
+	list.SetGroupVersionKind(schema.GroupVersionKind{Group: resources.GatewayGroup, Version: version, Kind: kind + "List"})
+	return list
+}
+
+// wantRoute records the route that an endpoint needs, and returns its state.
+func (s *scope) wantRoute(e resources.ExternalEndpoint) routeState {
+	spec := s.mq.Spec.External
+	switch {
+	case resources.RouteKind(spec) == "":
+		return routeWorks
+	case s.outside.routeVersion == "":
+		if key := (objectName{plan.Kind(resources.RouteKind(spec)), e.Name()}); s.outside.live[key] != nil {
+			s.outside.wanted[key] = s.outside.live[key] // keep it while other routes cannot be listed
+		}
+		return routePending
+	}
+	want := e.Route(s.outside.routeVersion)
+	if other := resources.ConflictingRoute(resources.ReadRoute(want), s.outside.routes); other != nil {
+		// The route is not wanted, so an existing one is deleted. It would take over the other route's
+		// clients whenever that one is recreated.
+		s.externalPending(time.Time{}, "%s %s/%s already uses %s on Gateway %s, so clients would reach its backend: choose another external.port or external.host",
+			want.GetKind(), other.Namespace, other.Name, e.Address(nil, nil), spec.Gateway.Name)
+		return routeTaken
+	}
+	live := s.wantExternal(want).(*unstructured.Unstructured)
+	why := "its controller has not reported a status yet"
+	if c := resources.ReadRoute(live).Accepted(); c != nil {
+		if c.Status != metav1.ConditionTrue {
+			why = c.Reason + parenthesis(c.Message)
+		} else if resources.Current(live, want) {
+			return routeWorks
+		}
+	}
+	s.externalPending(s.awaitedSince(live), "Gateway %s has not accepted %s %s: %s", spec.Gateway.Name, live.GetKind(), e.Name(), why)
+	return routePending
+}
