@@ -154,6 +154,11 @@ func (c *cluster) locate(cmd *cobra.Command, name, listener string) ([]string, e
 	if len(addresses) == 0 {
 		return nil, fmt.Errorf("no member of %s is running: kubectl quorum explain %s says why", name, name)
 	}
+	if topic := cmd.Flags().Lookup("topic"); topic != nil && !topic.Changed && mq.Spec.Topic != nil {
+		if err := topic.Value.Set(*mq.Spec.Topic); err != nil {
+			return nil, err
+		}
+	}
 	return addresses, c.logIn(cmd, mq, listener)
 }
 

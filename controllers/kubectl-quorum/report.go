@@ -4,12 +4,15 @@ import (
 	"archive/zip"
 	"bytes"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"net"
 	"net/http"
 	"os"
+	"regexp"
+	"strconv"
 	"strings"
 	"time"
 
@@ -33,8 +36,8 @@ func newReport(c *cluster) *cobra.Command {
 		Short: "Write state and logs of a quorum into one file, for a bug report",
 		Long: `Write state and logs of a quorum and of the operator into one ZIP file, for a bug report.
 
-It holds no records of the log and no Secrets. Of Pods and of the podTemplate it holds images, resources and placement, and
-leaves out what may be secret: the values of environment variables, arguments, annotations, and other containers' logs.`,
+The report contains no records and no Secrets. It includes the images, resources and scheduling rules of Pods. It leaves
+out environment variables, arguments, annotation values, other containers' logs, and log lines about other quorums.`,
 		Args: cobra.MaximumNArgs(1),
 	}
 	cmd.Flags().StringVarP(&file, "file", "f", "", "the file to write (default: NAME-report-TIME.zip)")
@@ -108,7 +111,7 @@ func (r *report) collect(ctx context.Context, mq *v1alpha1.MetadataQuorum) error
 		}
 	}
 	fmt.Fprintln(r.progress, "reading the operator's log")
-	r.operator(ctx)
+	r.operator(ctx, mq)
 	if r.missing.Len() > 0 {
 		r.add("missing.txt", func() ([]byte, error) { return []byte(r.missing.String()), nil })
 	}
@@ -150,7 +153,7 @@ func (r *report) events(ctx context.Context, mq *v1alpha1.MetadataQuorum) ([]byt
 	}
 	var b bytes.Buffer
 	for _, e := range list.Items {
-		if name := e.InvolvedObject.Name; name != mq.Name && !strings.HasPrefix(name, mq.Name+"-") {
+		if !belongsTo(mq, e.InvolvedObject) {
 			continue
 		}
 		at := e.LastTimestamp.Time
@@ -226,7 +229,7 @@ func restarted(pod *corev1.Pod) bool {
 }
 
 // operator adds the log of every operator Pod that the user can read.
-func (r *report) operator(ctx context.Context) {
+func (r *report) operator(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	var pods corev1.PodList
 	err := r.List(ctx, &pods, client.MatchingLabels{"app.kubernetes.io/name": "kraft-operator"})
 	if err == nil && len(pods.Items) == 0 {
@@ -237,8 +240,43 @@ func (r *report) operator(ctx context.Context) {
 	}
 	for i := range pods.Items {
 		pod := &pods.Items[i]
-		r.add("operator/"+pod.Name+".txt", func() ([]byte, error) { return r.log(ctx, pod, "manager", false) })
+		r.add("operator/"+pod.Name+".txt", func() ([]byte, error) {
+			log, err := r.log(ctx, pod, "manager", false)
+			return linesAbout(mq, log), err
+		})
 	}
+}
+
+// linesAbout removes the lines that concern other quorums from the operator's log. Lines that name no
+// object are kept, such as those about the operator's start or a crash.
+func linesAbout(mq *v1alpha1.MetadataQuorum, log []byte) (kept []byte) {
+	for line := range bytes.Lines(log) {
+		var entry struct{ Namespace, Name, Object json.RawMessage }
+		if start := bytes.Index(line, []byte(`{"`)); start >= 0 && json.Unmarshal(line[start:], &entry) != nil {
+			continue
+		}
+		ours := string(entry.Namespace) == strconv.Quote(mq.Namespace) && string(entry.Name) == strconv.Quote(mq.Name)
+		if ours || entry.Namespace == nil && entry.Object == nil {
+			kept = append(kept, line...)
+		}
+	}
+	return kept
+}
+
+// belongsTo reports whether an object has a name that the operator gives this quorum's objects. It goes by
+// name, because the events of deleted Pods and PVCs matter most.
+func belongsTo(mq *v1alpha1.MetadataQuorum, object corev1.ObjectReference) bool {
+	const route = `-external-(\d+|bootstrap)`
+	suffix, known := map[string]string{
+		"MetadataQuorum":        ``,
+		"Pod":                   `-\d+(-format|-recover)?`,
+		"PersistentVolumeClaim": `-\d+-[0-9a-z]{8}`,
+		"PodDisruptionBudget":   `-(voters|observers)`,
+		"Service":               `-peers|-bootstrap|` + route,
+		resources.TCPRoute:      route,
+		resources.TLSRoute:      route,
+	}[object.Kind]
+	return known && regexp.MustCompile("^"+regexp.QuoteMeta(mq.Name)+"("+suffix+")$").MatchString(object.Name)
 }
 
 // visibleQuorum returns a copy of the resource without potentially secret values.
@@ -250,7 +288,26 @@ func visibleQuorum(mq *v1alpha1.MetadataQuorum) *v1alpha1.MetadataQuorum {
 			*template = visibleTemplate(*template)
 		}
 	}
+	spec := &out.Spec
+	if spec.External != nil {
+		redact(spec.External.Annotations)
+	}
+	if spec.Storage != nil && spec.Storage.Annotations != nil {
+		redact(*spec.Storage.Annotations)
+	}
+	if spec.Services != nil {
+		redact(spec.Services.Annotations)
+	}
+	if spec.Security != nil && spec.Security.UserSecrets != nil {
+		redact(spec.Security.UserSecrets.Annotations)
+	}
 	return out
+}
+
+func redact[V ~string](annotations map[string]V) {
+	for key := range annotations {
+		annotations[key] = "(redacted)"
+	}
 }
 
 func visibleTemplate(raw *runtime.RawExtension) *runtime.RawExtension {

@@ -1,0 +1,55 @@
+package main
+
+import (
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/yaml"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+var reported = &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
+
+func TestReportOmitsLogLinesOfOtherQuorums(t *testing.T) {
+	for line, want := range map[string]bool{
+		`{"msg":"Acted","namespace":"shop","name":"orders"}`:                    true,
+		`{"msg":"Starting workers"}`:                                            true,
+		`panic: runtime error`:                                                  true,
+		`{"msg":"Acted","namespace":"blog","name":"orders"}`:                    false,
+		`{"msg":"Acted","namespace":"shop","name":"flags"}`:                     false,
+		`{"msg":"Event occurred","object":{"namespace":"blog","name":"flags"}}`: false,
+		`{"msg":"Acted","namespace":"bl`:                                        false,
+	} {
+		if got := linesAbout(reported, []byte("2026-01-01T00:00:00Z "+line+"\n")); (got != nil) != want {
+			t.Errorf("%s: got %q, want it kept: %t", line, got, want)
+		}
+	}
+}
+
+func TestReportOmitsEventsOfOtherObjects(t *testing.T) {
+	for object, want := range map[string]bool{
+		"MetadataQuorum orders": true, "Pod orders-1000": true, "Pod orders-0-format": true, "Service orders-external-2": true,
+		"PersistentVolumeClaim orders-0-abcd0123": true, "Service orders-bootstrap": true,
+		"Deployment orders": false, "Service orders": false, "Pod orders-api-0": false, "MetadataQuorum orders-2": false,
+	} {
+		kind, name, _ := strings.Cut(object, " ")
+		if got := belongsTo(reported, corev1.ObjectReference{Kind: kind, Name: name}); got != want {
+			t.Errorf("%s: got %t, want %t", object, got, want)
+		}
+	}
+}
+
+func TestReportOmitsAnnotationValues(t *testing.T) {
+	mq := reported.DeepCopy()
+	const a = "{annotations: {key: " + secret + "}}"
+	if err := yaml.Unmarshal([]byte("{external: "+a+", storage: "+a+", services: "+a+", security: {userSecrets: "+a+"}}"), &mq.Spec); err != nil {
+		t.Fatal(err)
+	}
+	text, err := yaml.Marshal(visibleQuorum(mq))
+	if err != nil || strings.Contains(string(text), secret) || strings.Count(string(text), "key:") != 4 {
+		t.Errorf("%v\n%s", err, text)
+	}
+}
