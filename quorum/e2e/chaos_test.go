@@ -78,7 +78,7 @@ func TestChaos(t *testing.T) {
 	t.Logf("epoch %d after %v", view.Epoch, faults)
 }
 
-// freeze is SIGSTOP and, after a while, SIGCONT: a process that lives but does not answer.
+// freeze pauses the process with SIGSTOP, and resumes it after d.
 func (p *process) freeze(d time.Duration) {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {

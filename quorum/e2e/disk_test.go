@@ -36,7 +36,7 @@ func (p *process) mountOf(size int64) {
 		p.t.Fatal(err)
 	}
 	for _, command := range [][]string{
-		{"mkfs.ext4", "-q", "-m", "0", image}, // nothing is kept for root, as which members run here
+		{"mkfs.ext4", "-q", "-m", "0", image}, // reserve no blocks for root, since the members run as root here
 		{"mount", "-o", "loop", image, point},
 	} {
 		if out, err := exec.Command(command[0], command[1:]...).CombinedOutput(); err != nil {
@@ -71,7 +71,7 @@ func (p *process) mountMemory(size int64) {
 	})
 }
 
-// enlarge gives what mountMemory made another size.
+// enlarge resizes the file system of mountMemory.
 func (p *process) enlarge(size int64) {
 	p.t.Helper()
 	if out, err := exec.Command("mount", "-o", fmt.Sprintf("remount,size=%d", size), filepath.Join(p.dir, p.volume)).CombinedOutput(); err != nil {
@@ -90,8 +90,8 @@ func (p *process) freeBytes() int64 {
 	return int64(st.Bavail) * st.Bsize
 }
 
-// fill takes all of these members' volumes, to the last byte. A member that notices cuts the zeros off its log, so fill takes their
-// room, too.
+// fill uses up the members' volumes to the last byte. A member that notices releases its preallocated
+// space, so fill takes that too.
 func (q *quorum) fill(members ...*process) {
 	q.t.Helper()
 	for _, p := range members {
@@ -99,12 +99,12 @@ func (q *quorum) fill(members ...*process) {
 	}
 	for _, p := range members {
 		q.await("a member to notice its full disk", func() bool {
-			p.takeFreeBytes() // it may have cut the zeros off as soon as it was below its reserve
+			p.takeFreeBytes() // it may have released its preallocated space in the meantime
 			s := p.status()
 			return s != nil && s.Disk.Full
 		})
 	}
-	// It also tries a snapshot, and gives back room when that has ended, one way or the other.
+	// A member also tries a snapshot, which frees space when it succeeds or fails.
 	taken := time.Now()
 	q.await("no byte to be free for a while", func() bool {
 		for _, p := range members {
@@ -162,7 +162,7 @@ func (p *process) drain() {
 	}
 }
 
-// livesOn fails the test if a member that nobody has killed is not there any more.
+// livesOn fails the test if a member has exited by itself.
 func (q *quorum) livesOn() {
 	q.t.Helper()
 	for _, p := range q.members {
@@ -192,8 +192,8 @@ func (p *process) ready() (int, string) {
 	return r.StatusCode, string(why)
 }
 
-// ST-01: the disk of the leader is full, to the last byte and at once. In less than three seconds another leads; the member
-// lives on, and has everything soon after it has room again.
+// ST-01: the leader's disk fills up completely and suddenly. Another voter leads within three seconds.
+// The member keeps running, and catches up soon after it has space again.
 func TestDiskFullOnTheLeader(t *testing.T) {
 	q := startOn(t, 3, (*process).mount, reserveBytes)
 	old, _ := q.settled()
@@ -213,7 +213,7 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 	before, began := ends(), time.Now()
 	old.takeFreeBytes()
 	q.await("another leader", func() bool {
-		old.takeFreeBytes() // it cuts the zeros off its log
+		old.takeFreeBytes() // it releases its preallocated space
 		s := old.status()
 		return s != nil && s.Role == "Follower" && s.Leader != nil && s.Disk.Full && s.Disk.BelowReserve
 	})
@@ -249,9 +249,9 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 	l.end()
 }
 
-// ST-02: the disks of all members are full, to the last byte; then all are killed and started. They live on, and nobody
-// stands up to lead. As soon as one has room, those that have none may vote for it; with two of three, appends go on, and
-// nothing that was acknowledged is lost. Nobody repairs anything, and nobody is started again.
+// ST-02: all disks are completely full, and all members are restarted. They keep running, but none
+// campaigns. Once one has space, the others may vote for it. Once two have, appends continue. No
+// acknowledged record is lost, and no repair or restart is needed.
 func TestDiskFullEverywhere(t *testing.T) {
 	q := startOn(t, 3, (*process).mount, reserveBytes)
 	q.settled()
@@ -274,7 +274,7 @@ func TestDiskFullEverywhere(t *testing.T) {
 			}
 			epochs[p.id] = s.Epoch
 		}
-		return epochs[0] == epochs[1] && epochs[1] == epochs[2] // one may have begun while the disks ran full
+		return epochs[0] == epochs[1] && epochs[1] == epochs[2] // an election may have started while the disks filled up
 	})
 	before := l.total.Load()
 	time.Sleep(10 * time.Second) // several election timeouts, in which nothing may happen
@@ -288,7 +288,7 @@ func TestDiskFullEverywhere(t *testing.T) {
 		t.Errorf("%d appends were acknowledged without room anywhere", n-before)
 	}
 	q.members[1].drain()
-	time.Sleep(2 * time.Second) // if its log is not behind theirs, those without room vote for it
+	time.Sleep(2 * time.Second) // unless its log is behind, the full members vote for it
 	for _, p := range q.members {
 		if s := p.status(); s != nil && s.Role == "Leader" {
 			t.Logf("member %d leads epoch %d, with the vote of a member that has no room", p.id, s.Epoch)

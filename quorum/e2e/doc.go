@@ -1,6 +1,5 @@
-// Package e2e runs real quorum processes on loopback and does to them what happens to processes: SIGKILL and SIGTERM under
-// load, and while they make and fetch snapshots; disks that are full to the last byte; too little processor time. It has
-// tests only, behind the build tag e2e, since they take minutes and build the binary:
+// Package e2e runs real quorum processes on loopback and injects faults: SIGKILL and SIGTERM under load and during snapshots,
+// full disks, and CPU starvation. It contains only tests. They need the build tag e2e, since they build the binary and take minutes:
 //
 //	go test -tags e2e -v ./quorum/e2e -runs 50
 //	go test -tags e2e -v ./quorum/e2e -timeout 1h -run Joins -log-bytes 1073741824 -kills 200
@@ -9,10 +8,10 @@
 //	go test -tags e2e -v ./quorum/e2e -timeout 1h -run Idempotent -idempotence 10m
 //	go test -tags e2e -v ./quorum/e2e -timeout 0 -run Soak -soak 100
 //
-// The gaps are those of the machine as well: the longest gap without any fault is printed beside them.
+// Write gaps also depend on the machine, so the longest gap without a fault is printed for comparison.
 //
-// Each test reads the whole log back at the end and compares it with what was acknowledged. What it measured it prints in
-// lines that begin with "e2e:", and how long clients had to wait.
+// Each test reads the whole log back at the end and compares it with what was acknowledged. Measurements are printed
+// in lines that begin with "e2e:".
 //
 // Do not rely on this package: it may change with any release.
 package e2e

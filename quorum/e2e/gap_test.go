@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// What a client may see at most, as the median of many runs on a machine that is calm: where clients hardly wait while
-// nothing happens. On a busy one the figures are printed and not judged.
+// Goals for the median write gap. They are enforced only if the gap without faults stays below
+// calmGap. On a busier machine the figures are only printed.
 const (
 	killGap = 100 * time.Millisecond
 	stopGap = 30 * time.Millisecond
@@ -28,7 +28,8 @@ func judge(t *testing.T, what string, calm, gaps []time.Duration, goal time.Dura
 	}
 }
 
-// The leader is killed under load. The others hear of it by the refused connection and elect at once.
+// The leader is killed under load. The followers notice the refused connection and elect a leader at
+// once.
 func TestKillOfTheLeader(t *testing.T) {
 	q := start(t, 3)
 	q.settled()
@@ -56,7 +57,8 @@ func TestKillOfTheLeader(t *testing.T) {
 	judge(t, "SIGKILL of the leader", calm, gaps, killGap)
 }
 
-// The leader is told to stop under load. It hands over: one election, won by the successor it preferred.
+// The leader gets SIGTERM under load. It hands off: there is one election, and its preferred successor
+// wins.
 func TestStopOfTheLeader(t *testing.T) {
 	q := start(t, 3)
 	q.settled()

@@ -16,8 +16,8 @@ import (
 
 var groupKills = flag.Int("group-kills", 50, "how often TestGroupOverKills kills the leader")
 
-// readers is a consumer group with some members, which commit each poll. It sees to it that the group as a whole reads every
-// record, in order, and none again of which a commit was acknowledged.
+// readers is a consumer group whose members commit after each poll. It checks that the group reads
+// every record in order, and none twice once its commit was acknowledged.
 type readers struct {
 	t     *testing.T
 	stop  context.CancelFunc
@@ -75,7 +75,7 @@ func (r *readers) heard(member int, record *kgo.Record) {
 	r.next[w] = n + 1
 }
 
-// silence is the longest time without a record since then.
+// silence returns the longest time without a record since from.
 func (r *readers) silence(from time.Time) time.Duration {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -93,8 +93,8 @@ func (r *readers) end() {
 	r.group.Wait()
 }
 
-// The leader is killed, or hands over, again and again while a group reads along. No record is skipped, and one comes twice only
-// if no commit of it was acknowledged.
+// The leader is repeatedly killed or stopped while a group consumes. No record is skipped, and a
+// record is delivered twice only if its commit was not acknowledged.
 func TestGroupOverKills(t *testing.T) {
 	q := start(t, 3)
 	q.settled()
@@ -109,7 +109,7 @@ func TestGroupOverKills(t *testing.T) {
 		})
 		return committed
 	}
-	commits(0) // it is at work before the first kill
+	commits(0) // the group is running before the first kill
 	silences := map[string][]time.Duration{}
 	for i := range *groupKills {
 		leader, _ := q.settled()
@@ -122,7 +122,7 @@ func TestGroupOverKills(t *testing.T) {
 			leader.kill()
 		}
 		l.run(*steady)
-		commits(commits(0)) // and after each, so that the silence has an end
+		commits(commits(0)) // wait for a new commit, so that the silence has ended
 		silences[how] = append(silences[how], r.silence(from))
 		leader.start()
 	}

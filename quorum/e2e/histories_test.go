@@ -31,9 +31,9 @@ var (
 	kcats       = flag.Int("kcats", 5, "how many of them kcat reads, too, where it is installed")
 )
 
-// Puts, deletions, retries of what was appended already, leaders that are killed or stopped, and snapshots between any two
-// of these: after ten snapshots clients that read from the beginning, at any member, see the newest record of each key where
-// it was appended, deletions too, and behind the snapshot all records.
+// Random puts, tombstones, retries and leader failures, with frequent snapshots. After ten snapshots,
+// a client that reads any member from the beginning sees each key's newest record or tombstone at its
+// original offset, and every record after the snapshot.
 func TestClientsSeeTheCompactedTopic(t *testing.T) {
 	if *historySeed == 0 {
 		*historySeed = rand.Uint64N(1 << 32)
@@ -71,16 +71,16 @@ type history struct {
 	client *kgo.Client
 
 	keys, valueSize int
-	forgets         bool // deletions, soon
+	forgets         bool // tombstones expire quickly
 
 	written  int
 	log      map[int64]entry // by offset: what was acknowledged
 	snapshot []map[int64]bool
 
-	// A second producer makes its batches by hand, and so can send them again.
+	// A second producer builds its batches by hand, so that it can resend them.
 	producer int64
 	sequence int32
-	sent     []batch // at most as many as are remembered
+	sent     []batch // no more than the leader remembers
 }
 
 // entry is a record as clients see it.
@@ -266,7 +266,7 @@ func (h *history) produceByHand() {
 	h.sent = h.sent[max(0, len(h.sent)-5):]
 }
 
-// sendAgain sends a batch that was appended, maybe long ago: it stands where it stood.
+// sendAgain resends an appended batch. It must be acknowledged at its original offset.
 func (h *history) sendAgain() {
 	h.t.Helper()
 	if len(h.sent) == 0 {
@@ -318,7 +318,7 @@ type pinned struct{ *kmsg.ProduceRequest }
 
 func (pinned) MaxVersion() int16 { return 12 }
 
-// loseLeader kills or stops whoever leads, for a moment or until something is appended.
+// loseLeader kills or stops the leader, and restarts it at once or after an append.
 func (h *history) loseLeader(step int) {
 	leader, _ := h.quorum.settled()
 	if h.dice.IntN(2) == 0 {
@@ -334,7 +334,7 @@ func (h *history) loseLeader(step int) {
 	leader.start()
 }
 
-// killSoon kills the leader in a moment, and returns what waits for that and starts it again.
+// killSoon kills the leader after a short delay. The returned function waits for that and restarts it.
 func (h *history) killSoon() (back func()) {
 	leader, _ := h.quorum.settled()
 	pause := time.Duration(h.dice.IntN(3000)) * time.Microsecond
@@ -342,7 +342,7 @@ func (h *history) killSoon() (back func()) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		time.Sleep(pause) // the instant is the point
+		time.Sleep(pause) // a random moment within the append
 		leader.kill()
 	}()
 	return func() {
@@ -370,7 +370,7 @@ func (h *history) read(byKcat bool) {
 	}
 }
 
-// compare compares what was read with what the member's snapshot has to leave of it. If there was another snapshot
+// compare checks what a client reads against the expected compaction. If the member takes a snapshot
 // meanwhile, it reads again.
 func (h *history) compare(p *process, client string, read func() []entry) {
 	h.t.Helper()

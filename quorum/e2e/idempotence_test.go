@@ -17,13 +17,14 @@ import (
 
 var idempotence = flag.Duration("idempotence", 20*time.Second, "how long TestIdempotentProducersWhileLeadersAreKilled goes on")
 
-// Leaders are killed one after the other under load, while all members make snapshots and clean their logs behind them. What
-// franz-go's idempotent producer retries is in the log once and in order: as somebody sees it who reads along, and as the
-// compacted topic has it in the end.
+// Leaders are repeatedly killed under load, while all members take snapshots and trim their logs. Each
+// batch that franz-go's idempotent producer retries is stored once and in order, both for a tailing
+// reader and in the compacted topic.
 func TestIdempotentProducersWhileLeadersAreKilled(t *testing.T) {
-	// Every key is of its own, so a snapshot is as large as all that was written: the longer, the fewer.
+	// All keys are distinct, so a snapshot is as large as everything written. A longer run therefore takes
+	// them less often.
 	between := 128 << 10 * max(1, int64(*idempotence/(20*time.Second)))
-	// Only closed segments are cleaned. By age they are closed however little a busy machine writes.
+	// Only closed segments are trimmed. Rolling by age closes them even on a slow machine.
 	q := start(t, 3, "metadata.log.segment.bytes=1048576", "metadata.log.segment.ms=2000", "metadata.max.retention.bytes=1",
 		fmt.Sprintf("metadata.log.max.record.bytes.between.snapshots=%d", between))
 	q.settled()
@@ -66,8 +67,7 @@ func TestIdempotentProducersWhileLeadersAreKilled(t *testing.T) {
 		*idempotence, kills, view.Epoch, l.total.Load(), least(), view.Snapshot.Bytes, logStart, view.LogEndOffset, a.next-a.missed, a.missed)
 }
 
-// audit reads the log along with those who write it, so that it sees what compaction removes later: a record that stands
-// there twice.
+// audit tails the log during the writes, so it sees duplicates that compaction would remove later.
 type audit struct {
 	l      *load
 	client *kgo.Client
@@ -117,7 +117,7 @@ func (a *audit) take(r *kgo.Record) {
 	switch w, n := numbers(a.l.t, r); {
 	case n < a.seen[w]:
 		a.l.t.Errorf("writer %d: number %d at offset %d again, or after number %d", w, n, r.Offset, a.seen[w]-1)
-	default: // what is left out was compacted, or is found missing in the end
+	default: // a skipped number was compacted, or the final check finds it missing
 		a.seen[w] = n + 1
 	}
 }

@@ -23,15 +23,16 @@ import (
 
 var (
 	logBytes = flag.Int64("log-bytes", 64<<20, "size of the log that members with an empty disk join")
-	kills    = flag.Int("kills", 10, "how often TestAnEmptyDiskJoins kills who joins")
+	kills    = flag.Int("kills", 10, "how often TestAnEmptyDiskJoins kills the joining member")
 )
 
-// checkpointMemory is by how much making, serving or taking a snapshot may grow a process, however large the snapshot.
+// checkpointMemory limits how much a process may grow to create, serve or download a snapshot of any
+// size.
 const checkpointMemory = 32 << 20
 
-// A member with an empty disk joins a quorum whose log is nearly all in its snapshot: as fast as that can be copied, about,
-// and in little memory. Killed again and again on the way, it comes back each time; its disk never holds more than what is
-// live and two snapshots. In the end it is a voter, and has what was written.
+// A member with an empty disk joins a quorum whose log is mostly in a snapshot, about as fast as a
+// file copy and with little memory. It survives repeated kills during the download, and its disk never
+// holds more than the log and two snapshots. In the end it is a voter and has all records.
 func TestAnEmptyDiskJoins(t *testing.T) {
 	q := start(t, 3, nearlyAllInASnapshot()...)
 	q.settled()
@@ -52,14 +53,14 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 	held := usage(t, p.data())
 	copied := copyTime(t, p.data(), filepath.Join(q.root, "copy"))
 	rate := func(d time.Duration) float64 { return float64(held.all) / d.Seconds() / 1e6 }
-	t.Logf("e2e: an empty disk joins: %d MB (a snapshot of %d MB) in %.2f s, %.0f MB/s; plain copy %.2f s, %.0f MB/s; %.1fx; processor time of who takes %.2f s; memory of who makes grows by %.1f MiB at most, of who serves by %.1f MiB, of who takes by %.1f MiB",
+	t.Logf("e2e: an empty disk joins: %d MB (a snapshot of %d MB) in %.2f s, %.0f MB/s; plain copy %.2f s, %.0f MB/s; %.1fx; processor time of the joiner %.2f s; memory of the snapshot writer grows by %.1f MiB at most, of the leader by %.1f MiB, of the joiner by %.1f MiB",
 		held.all/1e6, held.largest/1e6, took.Seconds(), rate(took), copied.Seconds(), rate(copied), took.Seconds()/copied.Seconds(), cpu.Seconds(), mib(makes), mib(served), mib(taken))
 	if max(makes, taken, served) > checkpointMemory {
 		t.Errorf("memory grew by %.1f MiB where it is made, by %.1f MiB where it is served and by %.1f MiB where it is taken, want at most %d",
 			mib(makes), mib(served), mib(taken), checkpointMemory>>20)
 	}
 
-	// The same, killed.
+	// The same with kills.
 	again := func() {
 		p.kill()
 		q.format(p, "--no-initial-controllers")
@@ -70,7 +71,7 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 	for during < *kills {
 		p.start()
 		restarts++
-		time.Sleep(time.Duration(rand.Float64() * 1.1 * float64(took))) // the kill comes at any point of it
+		time.Sleep(time.Duration(rand.Float64() * 1.1 * float64(took))) // at a random point of the download
 		p.kill()
 		switch u := usage(t, p.data()); {
 		case u.partial > 0:
@@ -85,7 +86,7 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 		w.rewrite(max(1, int(*logBytes/valueBytes*3/2)/max(1, *kills))) // the leader's snapshot is replaced now and then
 	}
 	leader, _ = q.settled()
-	q.await("the leader to have made the snapshot that is due", func() bool { // else the log behind the old one has no bound
+	q.await("the leader to have made the snapshot that is due", func() bool { // otherwise the log after the old snapshot has no bound
 		return leader.metric("quorum_snapshot_uncovered_bytes") < float64(betweenSnapshots())
 	})
 	p.start()
@@ -107,8 +108,9 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 	w.compare(p)
 }
 
-// ST-17: three members with empty disks join at the same time, and all processes have a memory limit of 128 MiB. None comes near
-// it, neither who makes and serves the snapshots nor who takes them, whatever the size; and afterwards they hold what they held.
+// ST-17: three members with empty disks join at once, and all processes have a memory limit of 128
+// MiB. No process comes near it, whatever the snapshot's size, and memory use returns to its earlier
+// level.
 func TestThreeEmptyDisksJoinAtOnce(t *testing.T) {
 	const limit = 128 << 20
 	limited := func(p *process) { p.env = fmt.Sprintf("GOMEMLIMIT=%d", limit) }
@@ -152,7 +154,7 @@ func TestThreeEmptyDisksJoinAtOnce(t *testing.T) {
 			t.Errorf("member %d held %.0f MiB at its peak, want less than %d", p.id, mib(peak), limit>>20)
 		}
 	}
-	// Who served holds what it held before; who took holds no more than who had it all the time.
+	// Afterwards the leader and the new members use about as much memory as the leader did before.
 	rest := serving.base * 6 / 5
 	q.awaitFor(10*time.Minute, "all to hold what the leader held, and a fifth more at most", func() bool {
 		for _, p := range append([]*process{leader}, joiners...) {
@@ -162,7 +164,7 @@ func TestThreeEmptyDisksJoinAtOnce(t *testing.T) {
 		}
 		return true
 	})
-	t.Logf("e2e: three empty disks join at once, GOMEMLIMIT %d MiB: a snapshot of %d MB each, in %.2f s; peaks %s MiB (three voters, three who join); memory of who makes grows by %.1f MiB at most, of who serves all three by %.1f MiB, of who takes by %.1f MiB; the leader held %.1f MiB before, %.1f MiB after",
+	t.Logf("e2e: three empty disks join at once, GOMEMLIMIT %d MiB: a snapshot of %d MB each, in %.2f s; peaks %s MiB (three voters, three joiners); memory of the snapshot writer grows by %.1f MiB at most, of the leader by %.1f MiB, of the joiner by %.1f MiB; the leader held %.1f MiB before, %.1f MiB after",
 		limit>>20, usage(t, leader.data()).largest/1e6, took.Seconds(), strings.Join(peaks, " "), mib(makes), mib(served), mib(takes), mib(serving.base), mib(leader.kernel("VmRSS")))
 	for _, p := range joiners {
 		w.compare(p)
@@ -179,7 +181,8 @@ func nearlyAllInASnapshot() []string {
 
 func segmentBytes() int64 { return min(8<<20, max(1<<20, *logBytes/64)) }
 
-// betweenSnapshots is somewhat more than what makeSnapshots fills at a time, so that none is made meanwhile.
+// betweenSnapshots is slightly more than makeSnapshots writes at a time, so that no snapshot starts
+// meanwhile.
 func betweenSnapshots() int64 { return *logBytes / 16 * 9 }
 
 // joiner makes a member with an empty disk.
@@ -191,8 +194,8 @@ func (q *quorum) joiner() *process {
 	return p
 }
 
-// makeSnapshots writes until nearly all of the log is in the snapshot of each member, and returns by how much the member grew
-// that grew most while it made one, beside few appends, since before the first. The first snapshot holds half of the log.
+// makeSnapshots writes until nearly all of each member's log is in a snapshot, in two halves. It
+// returns the largest growth in memory of any member while it took a snapshot.
 func (q *quorum) makeSnapshots(w *image) (most int64) {
 	q.t.Helper()
 	before := make([]memory, len(q.members))
@@ -223,7 +226,7 @@ func (q *quorum) makeSnapshots(w *image) (most int64) {
 	return most
 }
 
-// image writes keys, and knows which write of each is the newest.
+// image writes keys and remembers the latest write of each.
 type image struct {
 	t      *testing.T
 	client *kgo.Client
@@ -255,7 +258,7 @@ func (w *image) fill(size int64) {
 	}
 }
 
-// rewrite writes keys that are there anew.
+// rewrite overwrites n random existing keys.
 func (w *image) rewrite(n int) {
 	w.t.Helper()
 	var records []*kgo.Record
@@ -325,7 +328,7 @@ type memory struct {
 	base int64
 }
 
-// measureMemory notes what the process holds now, as soon as it answers, and has the kernel forget its peak.
+// measureMemory waits for the process to respond, records its resident memory, and resets its peak.
 func (p *process) measureMemory() memory {
 	p.t.Helper()
 	for deadline := time.Now().Add(30 * time.Second); p.status() == nil; time.Sleep(time.Millisecond) {
@@ -339,7 +342,7 @@ func (p *process) measureMemory() memory {
 	return memory{p, p.kernel("VmRSS")}
 }
 
-// growth is how far the peak since then lies above.
+// growth returns how far the peak has risen above the base.
 func (m memory) growth() int64 { return m.p.kernel("VmHWM") - m.base }
 
 func (p *process) proc(file string) string {
@@ -366,14 +369,14 @@ func (p *process) kernel(name string) int64 {
 	return 0
 }
 
-// processorTime is what a process has used so far, in user and kernel mode: what a busy machine changes least.
+// processorTime returns the CPU time of the process, which depends little on the machine's load.
 func (p *process) processorTime() time.Duration {
 	p.t.Helper()
 	text, err := os.ReadFile(p.proc("stat"))
 	if err != nil {
 		p.t.Fatal(err)
 	}
-	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // behind the name, from field 3 on
+	fields := strings.Fields(string(text[bytes.LastIndexByte(text, ')')+1:])) // the fields after the name, starting with the third
 	ticks := 0                                                                // of 10 ms, on every Linux
 	for _, field := range fields[11:13] {
 		n, err := strconv.Atoi(field)
@@ -429,7 +432,7 @@ func usage(t *testing.T, dir string) (u disk) {
 	return u
 }
 
-// watch looks at a directory again and again, and keeps the most of each figure.
+// watch polls a directory and keeps the maximum of each figure.
 type watch struct {
 	stop chan struct{}
 	done chan disk

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// load is serial writers with one franz-go client: each appends its next number only when the last is acknowledged. No two
-// records have the same key, so that compaction takes none.
+// load runs serial writers on one franz-go client. Each appends its next number once the previous one
+// is acknowledged. All keys are distinct, so compaction removes nothing.
 type load struct {
 	t       *testing.T
 	brokers []string
@@ -47,8 +47,8 @@ func fromStart() kgo.Opt {
 	return kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})
 }
 
-// dial makes a client with its defaults, but for the back-off after a failure, which is 10 ms, also for asking anew who
-// leads. So what is measured is the quorum's gap and not the client's patience.
+// dial returns a client with default settings, except for back-offs of 10 ms. So the measured gap is
+// the quorum's, not the client's.
 func dial(t *testing.T, brokers []string, opts ...kgo.Opt) *kgo.Client {
 	t.Helper()
 	client, err := kgo.NewClient(append([]kgo.Opt{
@@ -91,7 +91,7 @@ func (l *load) write(w int) {
 func (l *load) run(d time.Duration) {
 	l.t.Helper()
 	before := l.total.Load()
-	time.Sleep(d) // the load itself is what is waited for
+	time.Sleep(d) // let the load run
 	for deadline := time.Now().Add(time.Minute); l.total.Load() == before; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
 			l.t.Fatal("no append was acknowledged for a minute")

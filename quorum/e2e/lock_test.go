@@ -17,8 +17,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// ST-21: a process that does not answer holds its directory all the same: a second one is refused and changes nothing, and the
-// first goes on as if nothing had been. Killed, it holds it no longer, and nothing is left that would have to be removed.
+// ST-21: a frozen process keeps its directory locked. A second process is refused and changes nothing,
+// and the first continues afterwards. When it is killed, the lock is released without any cleanup.
 func TestFrozenProcessHoldsItsDirectory(t *testing.T) {
 	q := start(t, 1, "lock.timeout.ms=200")
 	p := q.members[0]
@@ -47,7 +47,7 @@ func TestFrozenProcessHoldsItsDirectory(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	second := q.member(1) // for its address: the first's ports are in use, and it is the directory that must stop it
+	second := q.member(1) // a second address, so that the lock stops the process and not a port in use
 	q.members = q.members[:1]
 	config := filepath.Join(q.root, "second.properties")
 	if err := os.WriteFile(config, []byte(strings.ReplaceAll(string(text), p.address, second.address)), 0o600); err != nil {

@@ -59,7 +59,7 @@ type process struct {
 	address string
 	dir     string
 	joining bool   // begins without a vote
-	volume  string // its directory, in p.dir, is a file system of its own; "": none
+	volume  string // the mount point in dir, if the member has its own file system
 	env     string // one more variable of its environment, NAME=value; "": none
 	program string // what it runs; "": the program under test
 	cmd     *exec.Cmd
@@ -71,7 +71,7 @@ func (p *process) client() string     { return p.address + ":9092" }
 func (p *process) admin() string      { return p.address + ":9091" }
 func (p *process) health() string     { return p.address + ":8080" }
 
-// quorum is some voters, each a process, and who joined them.
+// quorum is a set of member processes.
 type quorum struct {
 	t       *testing.T
 	root    string
@@ -79,13 +79,14 @@ type quorum struct {
 	members []*process
 }
 
-// start formats and starts the voters. Each is in a rack of its own, so that a client that names it reads there.
+// start formats and starts the voters. Each has its own rack, so a client can choose the member to
+// read from.
 func start(t *testing.T, voters int, extra ...string) *quorum {
 	t.Helper()
 	return startOn(t, voters, func(*process) {}, extra...)
 }
 
-// startOn is start with a say in what the directories lie on.
+// startOn is start with a hook that can mount a volume or change the process.
 func startOn(t *testing.T, voters int, prepare func(*process), extra ...string) *quorum {
 	t.Helper()
 	q := &quorum{t: t, root: t.TempDir(), extra: extra}
@@ -114,7 +115,7 @@ func startOn(t *testing.T, voters int, prepare func(*process), extra ...string) 
 	return q
 }
 
-// member finds an address and a directory for one more.
+// member adds a member with its own address and directory.
 func (q *quorum) member(id int) *process {
 	address := fmt.Sprintf("127.%d.%d.%d", 1+rand.IntN(254), rand.IntN(256), 1+rand.IntN(254))
 	p := &process{t: q.t, id: id, address: address, dir: filepath.Join(q.root, strconv.Itoa(id))}
@@ -260,7 +261,7 @@ func (q *quorum) settled() (*process, *status.Member) {
 	return leader, view
 }
 
-// said is all that a member has logged.
+// said returns the member's whole log.
 func (p *process) said() string {
 	p.t.Helper()
 	text, err := os.ReadFile(filepath.Join(p.dir, "log"))
@@ -270,7 +271,7 @@ func (p *process) said() string {
 	return string(text)
 }
 
-// explain shows what the members logged from an instant on, if clients had to wait for long.
+// explain prints the members' logs since from, if the gap was long.
 func (q *quorum) explain(gap time.Duration, from time.Time) {
 	if gap < 4*killGap {
 		return

@@ -34,9 +34,9 @@ func releasedBinary(t *testing.T) string {
 	return program
 }
 
-// A quorum of the first release is rolled to this one under load. Then there are groups. One member after the other goes back to the
-// first release and comes again, and makes snapshots meanwhile that know nothing of groups. Nobody ends, and the group that
-// reads along all the time skips nothing and reads nothing twice that it had committed.
+// A quorum of release 0.1.0 is rolled to this version under load, and a group starts to consume. Then
+// each member in turn goes back to 0.1.0, takes snapshots without group records, and is upgraded
+// again. No member exits, and the group skips nothing and rereads nothing that it has committed.
 func TestRollFromTheFirstRelease(t *testing.T) {
 	old := releasedBinary(t)
 	q := startOn(t, 3, func(p *process) { p.program = old }, "metadata.log.max.record.bytes.between.snapshots=30000")
@@ -77,8 +77,9 @@ func TestRollFromTheFirstRelease(t *testing.T) {
 	t.Logf("e2e: %d records over 9 restarts with another release, committed up to %d, %d came twice before their commit was acknowledged", l.total.Load(), r.committed, r.again)
 }
 
-// The operator tells a member of its access file in two ways (controllers/resources/secret.go). The first release passes over the
-// variable, and runs in plain. Where only TLS may be spoken the operator adds a flag, and with that the first release does not start.
+// The operator passes the access file in two ways (controllers/resources/secret.go). Release 0.1.0
+// ignores the variable and runs without TLS. Where TLS is required the operator adds a flag, which
+// makes 0.1.0 refuse to start.
 func TestTheFirstReleaseIsToldOfAnAccessFile(t *testing.T) {
 	old, dir := releasedBinary(t), t.TempDir()
 	file := filepath.Join(dir, "member-0", "access.properties")

@@ -15,8 +15,8 @@ import (
 
 var restarts = flag.Int("restarts", 12, "how often TestFollowerRestarts restarts a follower")
 
-// PR-34: followers are killed and stopped by turns under load. The same node leads the same epoch at the end: who comes back
-// does not campaign.
+// PR-34: followers are alternately killed and stopped under load. A returning follower does not
+// campaign, so leader and epoch never change.
 func TestFollowerRestarts(t *testing.T) {
 	q := start(t, 3)
 	leader, before := q.settled()
@@ -39,9 +39,9 @@ func TestFollowerRestarts(t *testing.T) {
 	t.Logf("e2e: %d restarts of followers: node %d leads epoch %d, as before", *restarts, before.NodeID, before.Epoch)
 }
 
-// PR-05, B-09: the leader is killed with appends on their way and comes back while the others are down. It knows that it led and does
-// not go on: it takes no append and never says that it leads. With the others back there is a newer epoch, and what was
-// acknowledged is there.
+// PR-05, B-09: the leader is killed with appends in flight, and restarts while the others are down. It
+// does not resume its leadership and accepts no append. When the others are back there is a newer
+// epoch, and all acknowledged records are there.
 func TestKilledLeaderComesBackAlone(t *testing.T) {
 	q := start(t, 3)
 	leader, before := q.settled()

@@ -19,10 +19,11 @@ import (
 
 var soak = flag.Int("soak", 2, "how many times the size of a volume is appended to it")
 
-// soakVolume is what the defaults have to do with: 1 GiB of segment, 64 MiB of reserve.
+// soakVolume is far too small for the default segment size of 1 GiB and reserve of 64 MiB, so the
+// member must scale them down.
 const soakVolume = 64 << 20
 
-// lowest watches the free space of some volumes, and knows the least that each has had.
+// lowest records the minimum free space of some volumes.
 type lowest struct {
 	stop  chan struct{}
 	group sync.WaitGroup
@@ -58,7 +59,7 @@ func (w *lowest) end() []int64 {
 	return w.bytes
 }
 
-// readSlowly is a consumer that takes much longer for the topic than the log keeps any part of it.
+// readSlowly consumes much more slowly than the log is trimmed.
 func readSlowly(ctx context.Context, t *testing.T, q *quorum) {
 	client := dial(t, q.bootstrap(), fromStart(), kgo.FetchMaxBytes(256<<10), kgo.FetchMaxPartitionBytes(256<<10), kgo.MaxConcurrentFetches(1))
 	last := int64(-1)
@@ -81,7 +82,8 @@ func readSlowly(ctx context.Context, t *testing.T, q *quorum) {
 	}
 }
 
-// freezeFollowers stops one member after the other for a while, and never the leader: each falls behind what the log keeps.
+// freezeFollowers pauses one follower after the other, long enough to fall behind the start of the
+// leader's log.
 func freezeFollowers(ctx context.Context, t *testing.T, members []*process) {
 	for n := 0; ctx.Err() == nil; n++ {
 		p := members[n%len(members)]
@@ -102,9 +104,9 @@ func freezeFollowers(ctx context.Context, t *testing.T, members []*process) {
 	}
 }
 
-// TestSoakVolumesNeverFillWithWhatIsReplaced: three voters and an observer with the defaults, each on a small volume, to which
-// many times its size is appended, always of the same keys. Members are slow, and so is a consumer. More than the reserve
-// stays free everywhere and all the time.
+// Three voters and an observer with default settings run on small volumes, and the same keys are
+// overwritten with many times the volume's size. Members and a consumer are slow. Free space always
+// stays above the reserve.
 func TestSoakVolumesNeverFillWithWhatIsReplaced(t *testing.T) {
 	on := func(p *process) { p.mountOf(soakVolume) }
 	q := startOn(t, 3, on)
@@ -155,7 +157,7 @@ func TestSoakVolumesNeverFillWithWhatIsReplaced(t *testing.T) {
 	}
 }
 
-// leads is who leads now; any member if nobody says so.
+// leads returns the current leader, or any member if there is none.
 func (q *quorum) leads() *process {
 	for _, p := range q.members {
 		if s := p.status(); s != nil && s.Role == "Leader" {
@@ -165,8 +167,8 @@ func (q *quorum) leads() *process {
 	return q.members[0]
 }
 
-// TestLiveDataFillsTheVolumes: keys that are all new take up every volume. Appends are refused, each member says what helps,
-// and nobody ends. On larger volumes the quorum goes on by itself, with all that was acknowledged.
+// Distinct keys fill every volume. Appends are refused, each member says what to do, and none exits.
+// When the volumes are enlarged, the quorum continues with all acknowledged records.
 func TestLiveDataFillsTheVolumes(t *testing.T) {
 	q := startOn(t, 3, func(p *process) { p.mountMemory(soakVolume) })
 	q.settled()
@@ -177,8 +179,8 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 			w.newest = append(w.newest, 0)
 			records = append(records, w.record(len(w.newest)-1))
 		}
-		// The leader may keep some room, and take a batch that nobody else can store. A client would wait for that for ever, and
-		// send nothing else.
+		// The leader may have space for a batch that no follower can store. A shared client would wait for
+		// that batch forever.
 		client := dial(t, q.bootstrap(), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.AllowIdempotentProduceCancellation())
 		defer client.Close()
 		ctx, cancel := context.WithTimeout(t.Context(), patience)
@@ -193,7 +195,7 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 		}
 	}
 	t.Logf("with %d MiB of live data: %v", len(w.newest)*valueBytes>>20, err)
-	unsure := len(w.newest) - appendRecords // some of the keys from here on may be there all the same
+	unsure := len(w.newest) - appendRecords // some keys from here on may have been stored despite the error
 	q.await("the leader to be below its reserve", func() bool {
 		s := q.leads().status()
 		full := s != nil && s.Role == "Leader" && s.Disk.BelowReserve

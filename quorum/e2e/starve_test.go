@@ -15,8 +15,8 @@ import (
 
 var starve = flag.Duration("starve", 20*time.Second, "how long TestStarvedProcesses starves its processes, each of two ways")
 
-// PR-36: the leader and a follower get little processor time, as from a CFS quota. For less than the timeouts at a stretch that
-// changes nothing; for nearly as long it may cost an election now and then, and their metrics say why.
+// PR-36: the leader and a follower are throttled, as by a CFS quota. Pauses shorter than the timeouts
+// change nothing. Pauses close to them may cause an occasional election, and the metrics show why.
 func TestStarvedProcesses(t *testing.T) {
 	q := start(t, 3)
 	q.settled()
@@ -44,7 +44,7 @@ func TestStarvedProcesses(t *testing.T) {
 	if n, _ := hungry(300*time.Millisecond, time.Second); n != 0 {
 		t.Errorf("%d epochs by pauses of 300 ms, want none", n)
 	}
-	n, late := hungry(1500*time.Millisecond, 2*time.Second) // no deadline is later than a second
+	n, late := hungry(1500*time.Millisecond, 2*time.Second) // longer than any deadline of the loop
 	if most := int32(math.Ceil(3 * starve.Minutes())); n > most {
 		t.Errorf("%d epochs by pauses of 1.5 s, want %d at most", n, most)
 	}

@@ -20,7 +20,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// TestARunningQuorumMovesToTLS, and back, while a client appends. Nobody restarts.
+// A quorum moves to TLS and back, without restarts, while a client appends.
 func TestARunningQuorumMovesToTLS(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := &cluster{t: t}, newIssuer(t)
@@ -28,7 +28,7 @@ func TestARunningQuorumMovesToTLS(t *testing.T) {
 		c.prepare = k.write
 		c.form(3, 0)
 		c.leader()
-		client := c.client() // in plain, all the time
+		client := c.client() // stays on plaintext
 		c.append(client, keyed("k", "first"))
 		for i, step := range []identity.Step{identity.StepBoth, identity.StepTLS, identity.StepBoth, identity.StepPlain} {
 			k.access.Step = step
@@ -54,7 +54,7 @@ func TestARunningQuorumMovesToTLS(t *testing.T) {
 	})
 }
 
-// TestPlainConnectionsEndWithTheirPermission: who came in plain while that was allowed does not stay when it is not any more.
+// Open plaintext connections end when plaintext is no longer allowed.
 func TestPlainConnectionsEndWithTheirPermission(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)
@@ -80,8 +80,8 @@ func TestPlainConnectionsEndWithTheirPermission(t *testing.T) {
 	})
 }
 
-// TestWrongAccessFiles: a member does not start with files that it cannot use, since it would be open to everybody, and keeps
-// good ones when worse come.
+// A member does not start with unusable files, because it would be unprotected. A running member keeps
+// its good files.
 func TestWrongAccessFiles(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)
@@ -120,7 +120,7 @@ func TestWrongAccessFiles(t *testing.T) {
 	})
 }
 
-// TestCARotation while a client appends that believes both. The old keys end with the old authority.
+// The CA is replaced while a client that trusts both appends. Keys of the old CA stop working.
 func TestCARotation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 3, 0)
@@ -129,7 +129,7 @@ func TestCARotation(t *testing.T) {
 		k.trusted = slices.Concat(k.trusted, next.trusted)
 		client := c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append"))
 		for i, change := range []func(){
-			func() {}, // all believe both
+			func() {}, // all trust both CAs
 			func() { k.authority = next.authority },
 			func() { k.trusted = next.trusted },
 		} {
@@ -154,7 +154,8 @@ func TestCARotation(t *testing.T) {
 	})
 }
 
-// TestTLSWithWrongClocks: for one member no certificate has begun, and for the others all have ended. They start, and find each other.
+// For one member the certificates are not valid yet, and for the others they have expired. The members
+// still connect.
 func TestTLSWithWrongClocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const year = 366 * 24 * time.Hour
@@ -176,8 +177,8 @@ func TestTLSWithWrongClocks(t *testing.T) {
 	})
 }
 
-// TestPlainObserverOutlastsItsRefusal: somebody's own observer has no certificate. It follows while plain clients
-// are let in. When they are not, it gets nothing, and its process stays up until they are again.
+// An observer without a certificate follows while plaintext clients are allowed. While they are not,
+// it receives nothing, but keeps running.
 func TestPlainObserverOutlastsItsRefusal(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := &cluster{t: t}, newIssuer(t)
@@ -199,7 +200,7 @@ func TestPlainObserverOutlastsItsRefusal(t *testing.T) {
 			if !next.plain {
 				c.await("the observer to lose its leader", func() bool { s := c.status(observer); return s != nil && !s.Ready })
 			}
-			// Until the step tls, clients are told of the observer, which speaks only plain.
+			// Before the step tls, Metadata lists the observer, which does not support TLS.
 			client := c.client()
 			if next.step == identity.StepTLS {
 				seeds := kgo.SeedBrokers(c.bootstrap(voters...)...)

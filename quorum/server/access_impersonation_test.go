@@ -22,12 +22,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// TestAStolenKeyCannotActAsAnotherMember that is not its owner's: no vote, no voter, no high watermark, and no client goes elsewhere.
+// A stolen key cannot be used to vote, change the voters or fetch in another member's name.
 func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := &cluster{t: t}, newIssuer(t)
 		c.prepare = k.write
-		var leadersAddress atomic.Pointer[string] // which leads one follower to the impostor, if set
+		var leadersAddress atomic.Pointer[string] // if set, one follower reaches the impostor at this address
 		var impostor *impostor
 		astray := func(ctx context.Context, network, address string) (net.Conn, error) {
 			if at := leadersAddress.Load(); at != nil && *at == address {
@@ -48,7 +48,7 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 		open := map[string]*kafkaConn{}
 		for _, thief := range []struct {
 			requester
-			as []raft.NodeID // whom it plays
+			as []raft.NodeID // the node ids that it claims
 		}{
 			{requester{name: "the observer's key", tls: k.tls(k.member(1000))}, []raft.NodeID{0, 1, 2}},
 			{requester{name: "the key of voter 1", tls: k.tls(k.member(1))}, []raft.NodeID{0, 2, 1000}},
@@ -71,7 +71,7 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 						r.ClusterID = nil
 					}
 					for _, m := range []*testMember{leader, c.members[3]} {
-						vouches := key == wire.UpdateRaftVoter && id == m.id // any member may say where it has found this one
+						vouches := key == wire.UpdateRaftVoter && id == m.id // any member may report the address at which it reached this one
 						if got := thief.ask(c, open, m.listeners[config.Controller], request); got != closed && !vouches {
 							t.Errorf("%s: %s as node %d was %s by member %d", thief.name, kmsg.NameForKey(key), id, got, m.id)
 						}
@@ -80,7 +80,7 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 			}
 		}
 
-		// Somebody who has the observer's key listens where the leader did.
+		// An impostor with the observer's key listens at the leader's address.
 		follower := c.members[0]
 		if follower == leader {
 			follower = c.members[1]
@@ -104,8 +104,9 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 	})
 }
 
-// TestMembersDoNotBootstrapFromAnObserver: the bootstrap name of the operator leads to observers, too. By its answers a thief could name a leader,
-// hand out records, or tell a voter that starts that it is a copy.
+// The operator's bootstrap name also resolves to observers. With a stolen observer key, responses
+// could name a false leader, deliver forged records, or tell a starting voter that its disk is a
+// clone.
 func TestMembersDoNotBootstrapFromAnObserver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 3, 1)
@@ -127,7 +128,8 @@ func TestMembersDoNotBootstrapFromAnObserver(t *testing.T) {
 	})
 }
 
-// TestClientsAreSentToCertifiedHostsOnly: an observer that tells the leader another host is served, but no client hears of it.
+// An observer that advertises a host which is not in its certificate may fetch, but clients are not
+// sent there.
 func TestClientsAreSentToCertifiedHostsOnly(t *testing.T) {
 	a := &access{Access: &identity.Access{Step: identity.StepTLS}}
 	k := newIssuer(t)

@@ -26,7 +26,8 @@ func TestPlainCallersAreBoundedAndForgotten(t *testing.T) {
 	}
 }
 
-// TestPlainObserver: an observer without files goes on while the voters move to TLS, and counts as a plain caller.
+// An observer without access files keeps following while the voters move to TLS, and is listed as a
+// plaintext caller.
 func TestPlainObserver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := &cluster{t: t}, newIssuer(t)

@@ -24,16 +24,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// requester sends requests as somebody.
+// requester sends requests with one identity.
 type requester struct {
 	name   string
 	by     identity.Caller
-	tls    *tls.Config // nil: in plain
+	tls    *tls.Config // nil for plaintext
 	user   string      // logs in on CLIENT
 	member raft.NodeID
 }
 
-// outcome is what came of a request.
+// outcome is how the member reacted to a request.
 type outcome string
 
 const (
@@ -42,7 +42,7 @@ const (
 	answered outcome = "answered"
 )
 
-// kafkaConn is one connection of an asker.
+// kafkaConn is one connection of a requester.
 type kafkaConn struct {
 	t        testing.TB
 	conn     net.Conn
@@ -50,7 +50,7 @@ type kafkaConn struct {
 	versions wire.Versions
 }
 
-// open makes a connection and logs in; nil: it was closed.
+// open connects and logs in. It returns nil if the member closes the connection.
 func (a requester) open(c *cluster, address string) *kafkaConn {
 	t := c.t
 	t.Helper()
@@ -90,7 +90,8 @@ func (a requester) open(c *cluster, address string) *kafkaConn {
 	return k
 }
 
-// send sends a request in the newest version that is offered. False: the connection was closed instead of an answer.
+// send sends a request in the newest supported version. It returns false if the connection closes
+// without a response.
 func (k *kafkaConn) send(request kmsg.Request, resp kmsg.Response) bool {
 	k.t.Helper()
 	version, ok := k.versions.Pick(request.Key(), 0, request.MaxVersion())
@@ -131,7 +132,7 @@ func (a requester) ask(c *cluster, open map[string]*kafkaConn, address string, r
 		delete(open, where)
 		return closed
 	case request.Key() == wire.SaslHandshake:
-		delete(open, where) // it ends the login before
+		delete(open, where) // a handshake ends the connection's login
 	}
 	if denied(reflect.ValueOf(resp)) {
 		return refused
@@ -139,7 +140,7 @@ func (a requester) ask(c *cluster, open map[string]*kafkaConn, address string, r
 	return answered
 }
 
-// denied looks for a code that says that its receiver has no right.
+// denied searches a response for an authorization error.
 func denied(v reflect.Value) bool {
 	switch v.Kind() {
 	case reflect.Pointer:
@@ -161,7 +162,7 @@ func denied(v reflect.Value) bool {
 	return false
 }
 
-// sampleRequest makes a request that a caller of that node id might send. The ids that it speaks for are the caller's.
+// sampleRequest returns a plausible request from the given node.
 func sampleRequest(key int16, node raft.NodeID) kmsg.Request {
 	id, name := int32(node), topic
 	switch r := kmsg.RequestForKey(key).(type) {
@@ -194,7 +195,7 @@ func sampleRequest(key int16, node raft.NodeID) kmsg.Request {
 	case *kmsg.AddRaftVoterRequest:
 		r.Default()
 		r.VoterID, r.TimeoutMillis = id, 100
-		r.ClusterID = new("another") // so that it is not done
+		r.ClusterID = new("another") // so that the change is refused
 		return r
 	case *kmsg.RemoveRaftVoterRequest:
 		r.Default()
@@ -264,8 +265,8 @@ func sampleRequest(key int16, node raft.NodeID) kmsg.Request {
 	}
 }
 
-// TestAccessTable: every request that is offered, from every caller, over real connections. What comes of it is what the table
-// says, and nothing is offered that the table does not have. mayAsk holds the table itself.
+// Every caller sends every supported request. The outcome must match the authorization table, and
+// mayRequest checks the table itself.
 func TestAccessTable(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 1)
@@ -273,7 +274,7 @@ func TestAccessTable(t *testing.T) {
 		m := c.leader()
 		k.reload(c, m)
 		user := func(role string) identity.Name { return identity.Name{Kind: identity.User, User: role} }
-		const stranger = 7 // no member
+		const stranger = 7 // not a member's id
 		callers := []requester{
 			{name: "voter", by: identity.ByVoter, tls: k.tls(k.member(0)), member: 0},
 			{name: "observer", by: identity.ByObserver, tls: k.tls(k.member(1000)), member: 1000},
@@ -350,7 +351,8 @@ func TestAccessTable(t *testing.T) {
 			t.Error("where only TLS is let in, want HEALTH to answer in plain, and no other listener")
 		}
 
-		// At the step plain the table does not count: a plain caller may ask all, in the name of a voter too. Only a login needs TLS.
+		// The table does not apply at the step plain: a plaintext caller may send anything, even as a voter.
+		// Only a login needs TLS.
 		k.access.Step = identity.StepPlain
 		k.reload(c, m)
 		clear(open)
@@ -377,7 +379,8 @@ func TestAccessTable(t *testing.T) {
 
 var adminRoutes = []string{"GET " + status.MemberPath, "GET /v1/loglevel", "PUT /v1/loglevel", "POST " + status.HandoffPath, "POST " + status.VotersPath}
 
-// served reports whether the route itself gave that code. What an asker posts is no JSON.
+// served reports whether the status code came from the route's handler. A requester's POST body is
+// invalid JSON.
 func served(route string, code int) bool {
 	if strings.HasPrefix(route, http.MethodPost) {
 		return code == http.StatusBadRequest
@@ -385,7 +388,8 @@ func served(route string, code int) bool {
 	return code/100 == 2
 }
 
-// mayRequest says a second time who is served, so that a wrong cell of the table fails the test, and so does a request without a row.
+// mayRequest restates who is authorized, so that a wrong cell in the table, or a request without a
+// row, fails the test.
 func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Caller) bool {
 	t.Helper()
 	const all = "voter observer admin append read stranger plain"
@@ -423,7 +427,7 @@ func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Calle
 	return false
 }
 
-// offered is what ApiVersions lists.
+// offered returns the API keys that ApiVersions lists.
 func offered(c *cluster, by *tls.Config, address string) (keys []int16) {
 	t := c.t
 	t.Helper()
@@ -447,7 +451,8 @@ func offered(c *cluster, by *tls.Config, address string) (keys []int16) {
 	return keys
 }
 
-// http asks ADMIN for something that changes nothing; 0: there was no answer.
+// http sends ADMIN a request without effect, and returns the status code, or 0 if there is no
+// response.
 func (a requester) http(c *cluster, address, route string) int {
 	t := c.t
 	t.Helper()

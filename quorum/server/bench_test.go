@@ -14,8 +14,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-// BenchmarkAppend is serial writers that append values of 1 KiB to three voters on this machine's disk, one client each
-// up to 16. It reports appends a second, the latency that a writer sees, and the leader's fsyncs for each append.
+// BenchmarkAppend appends 1 KiB values to three voters on the real disk, from serial writers that
+// share up to 16 clients. It reports throughput, latency, and the leader's fsyncs per append.
 func BenchmarkAppend(b *testing.B) {
 	for _, writers := range []int{1, 16, 256} {
 		b.Run(fmt.Sprintf("writers=%d", writers), func(b *testing.B) {
@@ -59,8 +59,8 @@ func BenchmarkAppend(b *testing.B) {
 	}
 }
 
-// BenchmarkProduce is one request after another, from socket to socket: a batch of that many records, appended and fsynced
-// by the only voter. The client allocates nothing.
+// BenchmarkProduce sends one batch at a time over a socket to a sole voter, which appends and fsyncs
+// it. The client does not allocate.
 func BenchmarkProduce(b *testing.B) {
 	for _, records := range []int{1, 10, 1000} {
 		b.Run(fmt.Sprintf("records=%d", records), func(b *testing.B) {
@@ -78,8 +78,8 @@ func BenchmarkProduce(b *testing.B) {
 	}
 }
 
-// BenchmarkFetch is one request after another, from socket to socket, for that many bytes of batches of that many records.
-// The client allocates nothing.
+// BenchmarkFetch sends one Fetch at a time over a socket, for several response and batch sizes. The
+// client does not allocate.
 func BenchmarkFetch(b *testing.B) {
 	for _, test := range []struct{ size, records int }{{16 << 10, 1}, {16 << 10, 100}, {1 << 20, 1}, {1 << 20, 1000}} {
 		b.Run(fmt.Sprintf("bytes=%d/records=%d", test.size, test.records), func(b *testing.B) {
@@ -100,8 +100,8 @@ func BenchmarkFetch(b *testing.B) {
 	}
 }
 
-// BenchmarkFetchSnapshot is one piece of 1 MiB of a checkpoint after another, from socket to socket. The client allocates
-// nothing.
+// BenchmarkFetchSnapshot fetches one 1 MiB chunk of a snapshot at a time over a socket. The client
+// does not allocate.
 func BenchmarkFetchSnapshot(b *testing.B) {
 	c := newSocketCluster(b, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
 	leader := c.leader()
@@ -115,7 +115,7 @@ func BenchmarkFetchSnapshot(b *testing.B) {
 	}
 }
 
-// latencies are measurements that were taken in turns, by the name of the turn.
+// latencies holds the measurements of alternating phases, by the phase's name.
 type latencies map[string][]time.Duration
 
 func timed(do func()) time.Duration {

@@ -12,7 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// MB-11: what is taken for two processes, and above all what is not.
+// MB-11: which patterns of Fetches indicate two processes with one node id, and which do not.
 func TestDuplicateNodeIDDetection(t *testing.T) {
 	one, wiped := raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{1}}, raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{9}}
 	other := raft.ReplicaKey{ID: 2, DirectoryID: raft.UUID{2}}
@@ -28,12 +28,12 @@ func TestDuplicateNodeIDDetection(t *testing.T) {
 		return all
 	}
 	bootstrap := repeat(5, fetch{1, one})
-	for i := range raft.ConnID(20) { // asked now and then, and never on the same connection
+	for i := range raft.ConnID(20) { // queried occasionally, each time on a new connection
 		bootstrap = append(bootstrap, fetch{10 + i, one}, fetch{1, one}, fetch{1, one})
 	}
 	kept := repeat(10, append(repeat(5, fetch{1, one}), fetch{9, one})...) // a bootstrap server's connection, after each silence
 	var restarts []fetch
-	for i := range raft.ConnID(20) { // the leader has not seen the end of any of them
+	for i := range raft.ConnID(20) { // the leader has not seen any of these connections close
 		restarts = append(restarts, fetch{i, one}, fetch{i, one}, fetch{i, raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{byte(i)}}})
 	}
 	tests := map[string]struct {
@@ -78,8 +78,8 @@ func TestDuplicateNodeIDDetection(t *testing.T) {
 	}
 }
 
-// MB-11: when a second process runs with a voter's node id, on a disk of its own or on a copy of the voter's, the leader says
-// so, and where both are. That on the copy counts for nothing, and ends.
+// MB-11: a second process runs with a voter's node id, on its own disk or on a clone of the voter's.
+// The leader logs both addresses. The process on the clone exits.
 func TestDuplicateNodeIDIsLogged(t *testing.T) {
 	for name, message := range map[string]string{"another disk": "Refused a second process with one node id", "a copy": "Refused a second process on one directory"} {
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestDuplicateNodeIDIsLogged(t *testing.T) {
 					t.Errorf("the voter is not ready while its double runs: %+v", s)
 				}
 				if name == "another disk" {
-					c.killMember(twin) // clients would ask it, too, and it knows nobody
+					c.killMember(twin) // or clients would query it, and it knows no leader
 				}
 				l.end()
 			})

@@ -15,25 +15,26 @@ var update = goflag.Bool("update", false, "write the table of docs/clients.md an
 type reaction byte
 
 const (
-	repeats reaction = 'r' // by itself, and nothing is lost
-	fails   reaction = 'f' // and tells the program that uses it
-	resets  reaction = 's' // reads on from where auto.offset.reset says
-	never   reaction = '-' // does not send that request, or cannot get that answer
+	repeats reaction = 'r' // automatically, without loss
+	fails   reaction = 'f' // and reports the error to the application
+	resets  reaction = 's' // continues from auto.offset.reset
+	never   reaction = '-' // does not send that request, or cannot get that error
 )
 
 func (r reaction) String() string {
 	return map[reaction]string{repeats: "repeats", fails: "fails", resets: "starts over", never: "–"}[r]
 }
 
-// clientLibraries are in the order of the table. Their reactions were read in their source: Java 4.5, librdkafka 2.15, kafka-python
-// 3.1, aiokafka 0.14, kafkajs 2.2, sarama 1.62 and franz-go 1.22.
+// clientLibraries are the table's columns. Their reactions come from their source code: Java 4.5,
+// librdkafka 2.15, kafka-python 3.1, aiokafka 0.14, kafkajs 2.2, sarama 1.62 and franz-go 1.22.
 var clientLibraries = []string{"Java", "librdkafka", "kafka-python", "aiokafka", "kafkajs", "sarama", "franz-go"}
 
-// clientErrors has a row for each error that a client may be answered with. What passes must be repeated by all.
+// clientErrors has a row for each error that a client can receive. All libraries must retry the
+// transient ones.
 var clientErrors = []struct {
 	request, error string
 	transient      bool
-	reactions      string // of theClients
+	reactions      string // one letter for each of clientLibraries
 	when           string
 }{
 	{"Produce", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "another member leads, or none does"},
@@ -101,12 +102,13 @@ func TestClientsRetryTransientErrors(t *testing.T) {
 
 const clientsPage = "../../docs/clients.md"
 
-// ofGroups are the requests whose errors are told in the page's other table.
+// ofGroups matches the requests whose errors are in the page's other table.
 var ofGroups = regexp.MustCompile("Group|Heartbeat|FindCoordinator|Offset(Commit|Fetch|Delete)")
 
 var errorMetric = regexp.MustCompile(`(?m)^quorum_client_errors_total\{error="(\w+)",request="(\w+)"\}`)
 
-// checkErrors holds what a member has told its clients to the table. All tests with a cluster look for what it lacks.
+// checkErrors fails the test if a member has sent a client an error that is not in the table. It runs
+// at the end of every cluster test.
 func (c *cluster) checkErrors(m *testMember) {
 	for _, told := range errorMetric.FindAllStringSubmatch(c.exposed(m), -1) {
 		known := false

@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// A client that is told to try again must be told so in the words that it knows. COORDINATOR_NOT_AVAILABLE sends a Java
-// producer to look for a coordinator of transactions, which throws.
+// The error must be one that producers retry. COORDINATOR_NOT_AVAILABLE makes the Java producer look
+// for a transaction coordinator, which throws.
 func TestProducerIDWithoutALeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -38,7 +38,8 @@ func TestProducerIDWithoutALeader(t *testing.T) {
 	})
 }
 
-// An append beyond message.max.bytes is answered, however large: a client whose connection is closed repeats it for ever.
+// An append larger than message.max.bytes gets an error response. If the connection were closed
+// instead, the client would retry forever.
 func TestLargeAppendsAreAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0, "message.max.bytes=1048576", "queued.max.request.bytes=1114112")
@@ -62,8 +63,8 @@ func TestLargeAppendsAreAnswered(t *testing.T) {
 	})
 }
 
-// Clients from before preferred read replicas show control records as data, kafka-python 2.0.2 for one. So they get none, whether
-// they wait for more bytes (fetch.min.bytes) or not.
+// Old clients, such as kafka-python 2.0.2, show control records as data. So they get none, with any
+// fetch.min.bytes.
 func TestOldConsumersGetNoControlRecords(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)
@@ -93,7 +94,8 @@ func TestOldConsumersGetNoControlRecords(t *testing.T) {
 	})
 }
 
-// Those clients never leave a member that serves them, even when it is cut off. So only the leader does.
+// Old clients never leave a member that serves them, even if it is partitioned. So only the leader
+// serves them.
 func TestOldConsumersAreSentToTheLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 1)
@@ -110,7 +112,7 @@ func TestOldConsumersAreSentToTheLeader(t *testing.T) {
 	})
 }
 
-// Kafka's quorum tool asks any one member, and asks the same again until it answers.
+// Kafka's quorum tool picks one member, and retries at that member until it succeeds.
 func TestEveryMemberDescribesTheQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

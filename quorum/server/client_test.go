@@ -19,7 +19,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// raw sends one request to one member, as it is.
+// raw sends one request to one member, without retries or routing.
 func (c *cluster) raw(m *testMember, request kmsg.Request) (kmsg.Response, error) {
 	c.t.Helper()
 	return c.rawTo(m, config.Client, request)
@@ -108,7 +108,7 @@ func TestEveryMemberHandsOutProducerIDs(t *testing.T) {
 	})
 }
 
-// A retry that reaches the next leader finds the original there.
+// The next leader recognizes the retry of a batch that the previous leader has stored.
 func TestDuplicateIsRecognisedByTheNextLeader(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -275,7 +275,7 @@ func TestListOffsets(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		leader := c.leader()
 		client := c.client()
-		const future = 4_000_000_000_000 // after the control records, which have the time of now
+		const future = 4_000_000_000_000 // later than the control records, which have the current time
 		var at []int64
 		for i := range 5 {
 			r := keyed("k", fmt.Sprint(i))
@@ -306,8 +306,8 @@ func TestListOffsets(t *testing.T) {
 	})
 }
 
-// The largest batch that may be appended can be replicated and read, though it is eight times what a Fetch asks for.
-// PR-21
+// PR-21: the largest allowed batch is replicated and read, although it is eight times the size that a
+// Fetch asks for.
 func TestLargestBatchIsReplicated(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -366,7 +366,7 @@ func TestLargestBatchIsReplicated(t *testing.T) {
 	})
 }
 
-// overweight makes a whole batch of that many bytes, which our own builder refuses to.
+// overweight builds a valid batch of a size that record.Builder refuses.
 func overweight(t *testing.T, size, records int) []byte {
 	t.Helper()
 	build := func(padding int) []byte {
@@ -376,7 +376,7 @@ func overweight(t *testing.T, size, records int) []byte {
 			if n == 0 {
 				r.Value = append(r.Value, make([]byte, padding)...)
 			}
-			r.Length = int32(len(r.AppendTo(nil)) - 1) // all behind the length, which is one byte while it is 0
+			r.Length = int32(len(r.AppendTo(nil)) - 1) // without the length field, which takes one byte while it is 0
 			b.Records = r.AppendTo(b.Records)
 		}
 		b.Length = int32(record.HeaderSize - 12 + len(b.Records))

@@ -58,24 +58,24 @@ type cluster struct {
 	voters  raft.VoterSet
 }
 
-// testMember is a process played by a goroutine.
+// testMember is one member across its restarts.
 type testMember struct {
 	cluster   *cluster
 	id        raft.NodeID
 	dir       string
-	listeners map[string]string // name → host:port, the same over restarts
+	listeners map[string]string // name → host:port
 	bootstrap []string          // nil: all voters
 	extra     string            // lines of configuration
 	fs        vfs.FS
 	dial      transport.DialFunc // nil: the cluster's
-	logs      logLines           // its log
-	access    string             // its access.properties; empty: none
-	wall      atomic.Int64       // how far its calendar is off, nanoseconds
+	logs      logLines
+	access    string       // its access.properties; empty: none
+	wall      atomic.Int64 // offset of its wall clock, in nanoseconds
 
 	beforeListening, beforeDialing func(address string) // called each time, if set
-	listenError                    func() error         // likewise: why it may not listen
+	listenError                    func() error         // if set and not nil, the error of the next Listen
 
-	held    []net.Listener // bound at birth so that nobody else takes the port; handed out at the first start
+	held    []net.Listener // bound in advance to reserve the ports; used by the first start
 	cancel  context.CancelFunc
 	kill    chan struct{}
 	stopped chan struct{}
@@ -216,7 +216,7 @@ func (c *cluster) start(m *testMember) {
 	held := m.held
 	m.held = nil
 	m.logs.id = m.id
-	dial := m.dial // a process that was killed may still dial while the test changes how the next one does
+	dial := m.dial // copied, because a killed member may still dial while the test changes m.dial
 	if dial == nil {
 		dial = c.dial
 	}
@@ -263,7 +263,7 @@ func (c *cluster) start(m *testMember) {
 	}()
 }
 
-// wait waits until a member has ended and returns what Run said.
+// wait waits for a member to exit and returns the error of Run.
 func (c *cluster) wait(m *testMember) error {
 	if m.cancel == nil {
 		return nil
@@ -277,7 +277,7 @@ func (c *cluster) wait(m *testMember) error {
 	return m.err
 }
 
-// stop is SIGTERM and the wait for the exit.
+// stop shuts a member down like SIGTERM, and waits for it.
 func (c *cluster) stop(m *testMember) {
 	c.t.Helper()
 	m.cancel()
@@ -286,7 +286,7 @@ func (c *cluster) stop(m *testMember) {
 	}
 }
 
-// killMember is SIGKILL.
+// killMember ends a member like SIGKILL.
 func (c *cluster) killMember(m *testMember) {
 	c.t.Helper()
 	close(m.kill)
@@ -368,7 +368,7 @@ func (c *cluster) bootstrap(members ...*testMember) []string {
 	return all
 }
 
-// client is franz-go with its defaults: idempotent, snappy.
+// client returns a franz-go client with short back-offs. It is idempotent and compresses with snappy.
 func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 	c.t.Helper()
 	client, err := kgo.NewClient(append([]kgo.Opt{
@@ -386,7 +386,7 @@ func (c *cluster) client(opts ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-// readAll reads from the beginning to the end that ListOffsets told.
+// readAll reads at least want records from the beginning.
 func (c *cluster) readAll(want int, opts ...kgo.Opt) []*kgo.Record {
 	c.t.Helper()
 	client := c.client(append([]kgo.Opt{kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})}, opts...)...)
@@ -438,7 +438,7 @@ func (w *logLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-// with returns the lines that have a text.
+// with returns the lines that contain text.
 func (w *logLines) with(text string) []string {
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -451,7 +451,7 @@ func (w *logLines) with(text string) []string {
 	return found
 }
 
-// exposed is what /metrics shows; nothing if the member does not answer.
+// exposed returns the text of /metrics, or "" if the member does not respond.
 func (c *cluster) exposed(m *testMember) string {
 	r, err := c.http.Get("http://" + m.listeners[config.Health] + "/metrics")
 	if err != nil {

@@ -19,8 +19,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// TestLargeFetches: what is sent from the file arrives as it lies there, at a follower that has much to catch up with, and
-// at clients of both, whatever else they ask for in the same request.
+// Records that are sent with sendfile arrive unchanged, both at a follower that catches up and at
+// clients, even if the request names other topics too.
 func TestLargeFetches(t *testing.T) {
 	c := newSocketCluster(t, 3, 0)
 	leader := c.leader()
@@ -66,8 +66,8 @@ func TestLargeFetches(t *testing.T) {
 	}
 }
 
-// TestSnapshotsAreSentFromTheFile: a FetchSnapshot brings what lies there, also if the checkpoint is removed while a slow
-// reader is being served, and takes none of the heap for it.
+// FetchSnapshot returns the file's bytes without copying them to the heap, even if the file is removed
+// while a slow reader is being served.
 func TestSnapshotsAreSentFromTheFile(t *testing.T) {
 	c := newSocketCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=8000000")
 	leader := c.leader()
@@ -96,7 +96,7 @@ func TestSnapshotsAreSentFromTheFile(t *testing.T) {
 		t.Errorf("a piece of 1 MiB takes %d bytes of the heap", heap)
 	}
 
-	w.send(snapshotFetchOf(c, id, 0, 8<<20)) // more than the sockets hold
+	w.send(snapshotFetchOf(c, id, 0, 8<<20)) // more than the socket buffers hold
 	if _, err := io.ReadFull(w.conn, w.buf[:4]); err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +136,7 @@ func snapshotOf(c *cluster, leader *testMember, size int) (file string, id raft.
 	return file, id
 }
 
-// TestRecordsCostNoAllocation: from socket to socket, a request for a thousand records allocates what one for a few does.
+// A request with a thousand records allocates as often as a request with one.
 func TestRecordsCostNoAllocation(t *testing.T) {
 	produce, fetch := map[int]float64{}, map[int]float64{}
 	for _, records := range []int{1, 1000} {
@@ -153,7 +153,7 @@ func TestRecordsCostNoAllocation(t *testing.T) {
 		}
 		fetch[records] = testing.AllocsPerRun(300, func() { w.ask(request) })
 	}
-	// A few more or less, as the loop's timers fall.
+	// The loop's timers add a few allocations.
 	if produce[1000] > produce[1]+5 {
 		t.Errorf("an append of 1000 records makes %v allocations, of one %v", produce[1000], produce[1])
 	}
@@ -175,7 +175,7 @@ func batchOf(t testing.TB, records, valueBytes int) []byte {
 	return raw
 }
 
-// fill appends copies of a batch, several to a request, until they are that many bytes.
+// fill appends copies of a batch, with pipelined requests, until size bytes are sent.
 func fill(w *wireClient, raw []byte, size int) {
 	w.t.Helper()
 	request := produceOf(raw)
@@ -197,7 +197,7 @@ func produceOf(raw []byte) []byte {
 	return kmsg.NewRequestFormatter().AppendRequest(nil, produce, 1)
 }
 
-// fetchOf asks for our topic, behind others.
+// fetchOf encodes a Fetch for the other topics, followed by the quorum's.
 func fetchOf(offset int64, maxBytes int, others ...string) []byte {
 	fetch := kmsg.NewPtrFetchRequest()
 	fetch.Version, fetch.MaxWaitMillis, fetch.MinBytes, fetch.MaxBytes = fetchVersion, 100, 1, int32(maxBytes)
@@ -209,7 +209,7 @@ func fetchOf(offset int64, maxBytes int, others ...string) []byte {
 	return kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 1)
 }
 
-// snapshotFetchOf asks for a piece of a checkpoint as an observer does that nobody counts.
+// snapshotFetchOf encodes a FetchSnapshot from a reader that the leader does not track.
 func snapshotFetchOf(c *cluster, id raft.OffsetAndEpoch, position int64, maxBytes int) []byte {
 	fetch := kmsg.NewPtrFetchSnapshotRequest()
 	fetch.Version, fetch.ClusterID, fetch.MaxBytes = 1, new(testCluster), int32(maxBytes)
@@ -220,7 +220,7 @@ func snapshotFetchOf(c *cluster, id raft.OffsetAndEpoch, position int64, maxByte
 	return kmsg.NewRequestFormatter().AppendRequest(nil, fetch, 1)
 }
 
-// wireClient sends frames and reads answers into a buffer of its own.
+// wireClient sends frames and reads responses into a reused buffer.
 type wireClient struct {
 	t    testing.TB
 	conn net.Conn
@@ -251,7 +251,7 @@ func (w *wireClient) send(request []byte) {
 	}
 }
 
-// receive returns the next answer, valid until the call after.
+// receive returns the next response. It is valid until the next call.
 func (w *wireClient) receive() []byte {
 	if _, err := io.ReadFull(w.conn, w.buf[:4]); err != nil {
 		w.t.Fatal(err)
@@ -263,13 +263,13 @@ func (w *wireClient) receive() []byte {
 	return answer
 }
 
-// records asks and returns the record bytes of the last topic.
+// records sends a Fetch and returns the record bytes of its last topic.
 func (w *wireClient) records(request []byte) []byte {
 	w.t.Helper()
 	w.send(request)
 	response := kmsg.NewPtrFetchResponse()
 	response.Version = fetchVersion
-	if err := response.ReadFrom(w.receive()[5:]); err != nil { // behind correlation id and tags
+	if err := response.ReadFrom(w.receive()[5:]); err != nil { // after the correlation id and tags
 		w.t.Fatal(err)
 	}
 	p := response.Topics[len(response.Topics)-1].Partitions[0]
@@ -279,7 +279,7 @@ func (w *wireClient) records(request []byte) []byte {
 	return bytes.Clone(p.RecordBatches)
 }
 
-// snapshot asks and returns the bytes, valid until the call after.
+// snapshot sends a FetchSnapshot and returns the chunk. It is valid until the next call.
 func (w *wireClient) snapshot(request []byte) []byte {
 	w.t.Helper()
 	p := w.pieceOfSnapshot(request)
@@ -289,7 +289,7 @@ func (w *wireClient) snapshot(request []byte) []byte {
 	return p.Bytes
 }
 
-// pieceOfSnapshot asks and returns the partition's answer, its bytes valid until the call after.
+// pieceOfSnapshot is snapshot, but returns the partition's whole response.
 func (w *wireClient) pieceOfSnapshot(request []byte) kmsg.FetchSnapshotResponseTopicPartition {
 	w.t.Helper()
 	w.send(request)
@@ -304,4 +304,4 @@ func (w *wireClient) pieceOfSnapshot(request []byte) kmsg.FetchSnapshotResponseT
 	return response.Topics[0].Partitions[0]
 }
 
-const fetchVersion = 12 // the last that names topics
+const fetchVersion = 12 // the last version with topic names

@@ -7,7 +7,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// TestDiskAdvice: what people are told to do helps.
 func TestDiskAdvice(t *testing.T) {
 	const mib = 1 << 20
 	for name, c := range map[string]struct {

@@ -29,7 +29,8 @@ func newTightDisk(disk vfs.FS) *tightDisk {
 	return f
 }
 
-// Below the reserve a sole voter refuses appends, with an error that clients retry, and takes them again with the space.
+// Below the reserve a sole voter refuses appends with a retriable error. It accepts them again when
+// there is space.
 func TestAppendsAreRefusedBelowTheReserve(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)
@@ -57,9 +58,9 @@ func TestAppendsAreRefusedBelowTheReserve(t *testing.T) {
 	})
 }
 
-// ST-01, with a quota that statfs does not show: the append that meets it is stored all the same, the leader hands over to a
-// voter that has room, and lives on as a follower that stores nothing. Once the quota is raised it stores again, without a
-// restart, and whatever was acknowledged is there.
+// ST-01, with a quota that statfs does not show: the append that hits the quota is still stored. The
+// leader hands off to a voter that has space, and continues as a follower that stores nothing. When
+// the quota is raised it resumes without a restart, and no acknowledged record is lost.
 func TestLeaderThatMeetsAQuotaHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -114,8 +115,8 @@ func TestLeaderThatMeetsAQuotaHandsOver(t *testing.T) {
 	})
 }
 
-// ST-01: a leader whose disk is full hands over within 3 s to a voter that has room, and is not ready until it stores again:
-// it falls behind, so nobody should read there, and it counts for no commit.
+// ST-01: a leader with a full disk hands off within 3 s. It is not ready until it can store again,
+// because it falls behind and cannot help to commit.
 func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -151,7 +152,7 @@ func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 			t.Error("the metric does not show the full disk")
 		}
 		c.awaitProgress()
-		disk.free.Store(1 << 20) // room, but less than the reserve
+		disk.free.Store(1 << 20) // some space, but less than the reserve
 		c.await("it to have room", func() bool { s := c.status(leader); return s != nil && !s.Disk.Full })
 		notReady()
 		end := c.status(leader).LogEndOffset

@@ -25,7 +25,8 @@ func withExternal(t *testing.T, voters, observers int, extra ...string) *cluster
 	return c
 }
 
-// outsider are the options of a client that knows each member by one address. To dial any other one is an error.
+// outsider returns the options of a client that reaches each member at one address. Dialing any other
+// address fails the test.
 func (c *cluster) outsider(address func(*testMember) string) []kgo.Opt {
 	return []kgo.Opt{kgo.SeedBrokers(address(c.members[0]), address(c.members[1])), kgo.Dialer(func(ctx context.Context, network, to string) (net.Conn, error) {
 		for _, m := range c.members {

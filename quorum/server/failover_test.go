@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// load is writers that append one record after the other, each with keys of its own and values that count up.
+// load runs serial writers. Each has its own key and appends increasing numbers.
 type load struct {
 	c       *cluster
 	writers sync.WaitGroup
@@ -47,7 +47,7 @@ func (c *cluster) load(writers int) *load {
 	return l
 }
 
-// end stops the writers and checks what the log holds: each writer's values in order, every one once.
+// end stops the writers and checks that the log has each writer's values exactly once and in order.
 func (l *load) end() (longestGap time.Duration) {
 	l.c.t.Helper()
 	close(l.stop)
@@ -72,7 +72,7 @@ func (l *load) end() (longestGap time.Duration) {
 	return l.longestGap(time.Time{}, time.Now())
 }
 
-// longestGap is the longest time between two acknowledgements from one instant to another; only after the end.
+// longestGap returns the longest time between two acknowledgements in an interval. Call it after end.
 func (l *load) longestGap(from, to time.Time) (longest time.Duration) {
 	var last time.Time
 	for _, at := range slices.SortedFunc(slices.Values(slices.Concat(l.acked...)), time.Time.Compare) {
@@ -87,7 +87,7 @@ func (l *load) longestGap(from, to time.Time) (longest time.Duration) {
 	return longest
 }
 
-// awaitProgress waits until some hundred more are committed.
+// awaitProgress waits until 200 more records are committed.
 func (c *cluster) awaitProgress() {
 	c.t.Helper()
 	var before int64 = -1
@@ -219,7 +219,7 @@ func TestConsumersReadInTheirRack(t *testing.T) {
 	})
 }
 
-// A client that comes while nobody leads waits for the quorum rather than giving up: it needs a producer id first.
+// A producer that starts while there is no leader waits for one to get its producer id.
 func TestProducerWaitsForALeader(t *testing.T) {
 	c := newSocketCluster(t, 3, 0) // not in a bubble: see loadProducerID
 	c.leader()

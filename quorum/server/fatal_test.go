@@ -21,22 +21,22 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// What passes is no reason to end. Each row is a place where the machine may say no, and what comes of it: the member goes on
-// as if nothing had been, or it ends with a token. Each says no three times. The calls of a file system have a table of their
-// own, vfs.TestPatience.
+// A transient error must not end a member. Each row makes one operation fail three times, and expects
+// the member either to continue or to exit with a token. Package vfs has its own table for the retries
+// of file operations.
 func TestWhichErrorsAreFatal(t *testing.T) {
 	const goesOn = ""
 	notFound := &net.DNSError{Err: "no such host", Name: "q-1", IsNotFound: true}
 	ill := &net.DNSError{Err: "server misbehaving", Name: "q-1", IsTemporary: true}
 	for _, row := range []struct {
 		place   string
-		call    vfs.Op // of the file system, on a file with that ending
+		call    vfs.Op // the failing file operation, on a file with this suffix
 		file    string
 		errors  []error
 		outcome string
 	}{
 		{"write to the log", vfs.OpWrite, ".log", []error{syscall.EINTR, syscall.EAGAIN, syscall.ENOMEM}, goesOn},
-		{"write to the log once", vfs.OpWrite, ".log", []error{syscall.ENOSPC, syscall.EDQUOT}, goesOn}, // the ballast makes room
+		{"write to the log once", vfs.OpWrite, ".log", []error{syscall.ENOSPC, syscall.EDQUOT}, goesOn}, // deleting the ballast frees space
 		{"write to the log", vfs.OpWrite, ".log", []error{syscall.ENOSPC}, string(replica.DiskFull)},
 		{"write to the log", vfs.OpWrite, ".log", []error{syscall.EIO}, string(storage.DiskIOError)},
 		{"write to the log", vfs.OpWrite, ".log", []error{syscall.EROFS}, string(storage.NotWritable)},
@@ -53,7 +53,7 @@ func TestWhichErrorsAreFatal(t *testing.T) {
 		for _, why := range row.errors {
 			t.Run(fmt.Sprintf("%s/%v", row.place, why), func(t *testing.T) {
 				synctest.Test(t, func(t *testing.T) {
-					var left atomic.Int32 // how often it is still to fail
+					var left atomic.Int32 // remaining failures
 					fail := func() error {
 						if left.Add(-1) >= 0 {
 							return why
@@ -75,7 +75,7 @@ func TestWhichErrorsAreFatal(t *testing.T) {
 							c.killMember(lost)
 						} else {
 							target := c.members[(slices.Index(c.members, lost)+1)%3]
-							c.post(lost, status.HandoffRequest{DryRun: true, Target: &status.ReplicaKey{NodeID: int32(target.id)}}) // waits until one may begin
+							c.post(lost, status.HandoffRequest{DryRun: true, Target: &status.ReplicaKey{NodeID: int32(target.id)}}) // waits until a handoff is possible
 							left.Store(3)
 							c.post(lost, status.HandoffRequest{Target: &status.ReplicaKey{NodeID: int32(target.id)}})
 							c.await("the handoff to be over", func() bool { h := c.status(lost).Handoff; return h != nil && h.Done() })
@@ -135,7 +135,7 @@ func (c *cluster) expectExit(m *testMember, token string) {
 	}
 }
 
-// brokenDisk is a disk that loses its directory's last word: the file committed cannot be written any more.
+// brokenDisk fails to write the file committed once now is set.
 type brokenDisk struct {
 	vfs.FS
 	now atomic.Bool
@@ -148,7 +148,7 @@ func (b *brokenDisk) Create(name string) (vfs.File, error) {
 	return b.FS.Create(name)
 }
 
-// After a fault of the disk the log serves nobody. A leader that nobody appends to must not stay in office with it.
+// After a disk error the log is unusable, so even an idle leader must exit.
 func TestDiskFaultEndsAnIdleMember(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)

@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// A static voter whose volume is not mounted does not vote without what it has acknowledged: it ends if it is remembered, and
-// waits as long as the others have no leader. A new quorum begins by itself.
+// A static voter whose volume is not mounted must not vote. It exits if the leader remembers it, and
+// waits while there is no leader. A quorum whose directories are all empty forms by itself.
 func TestAStaticVoterOnAnEmptyDirectory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, static: true}
@@ -97,7 +97,8 @@ func TestMostStaticVotersWithoutTheirVolumesBeginNoQuorum(t *testing.T) {
 	})
 }
 
-// Who is first formats while the others still ask, and two may have a leader before the third has heard both.
+// The first voter formats its directory while the others still probe, and two may elect a leader
+// before the third has heard from both.
 func TestNewStaticVotersBeginAtOnceOrOneAfterAnother(t *testing.T) {
 	for _, gap := range []time.Duration{0, 3 * time.Millisecond, 70 * time.Millisecond, firstStartEvery, 1100 * time.Millisecond, 30 * time.Second} {
 		t.Run(gap.String(), func(t *testing.T) {
@@ -127,8 +128,8 @@ func TestFormatLetsStaticVotersBeginWithoutTheLast(t *testing.T) {
 	})
 }
 
-// withStaticVoters gives a story three static voters with empty disks, and a client that appends. After it the quorum must
-// become whole, and have all that was acknowledged.
+// withStaticVoters runs a scenario on three static voters with empty disks, while a client appends.
+// Afterwards the quorum must become healthy and have all acknowledged records.
 func withStaticVoters(t *testing.T, story func(*worldQuorum)) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWorld(t, 1).quorums[0]

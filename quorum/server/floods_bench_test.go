@@ -23,12 +23,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// flood is many connections to a member of the test that never say who they are. They come from a loopback address of their own.
+// flood opens many connections to a test member that never authenticate. Each flood has its own
+// loopback address.
 type flood struct {
 	name  string
 	host  byte   // of 127.0.0.x
 	first []byte // what a connection sends at once
-	then  []byte // what it sends by TLS, unless it was closed at once
+	then  []byte // what it sends over TLS, unless it is closed at once
 
 	open, answered atomic.Int64
 	all            sync.WaitGroup
@@ -53,7 +54,7 @@ func floods(t testing.TB) []*flood {
 	}
 }
 
-// helloOf is the first message of a handshake. To answer it is most of a member's work.
+// helloOf returns a ClientHello. Responding to it is most of the server's work in a handshake.
 func helloOf(t testing.TB, c *tls.Config) []byte {
 	here, there := net.Pipe()
 	var client sync.WaitGroup
@@ -68,8 +69,9 @@ func helloOf(t testing.TB, c *tls.Config) []byte {
 	return hello[:n]
 }
 
-// run makes so many connections. Each stays until the member closes it, or ctx ends. The flood shares its processors with the members,
-// and package net would take half of one. So a connection is a bare socket until it has lasted for 50 ms, which few do.
+// run opens connections at the given rate. Each stays open until the member closes it or ctx ends. The
+// flood shares the CPUs with the members, and package net would use half of one, so a connection stays
+// a bare socket until it has survived 50 ms. Few do.
 func (f *flood) run(ctx context.Context, t testing.TB, address string, connections, rate int) {
 	var young []int
 	began, to := time.Now(), netip.MustParseAddrPort(address)
@@ -139,13 +141,16 @@ func (f *flood) keep(ctx context.Context, t testing.TB, socket int) {
 	})
 }
 
-const floodSeconds = 4 // of a turn
+const floodSeconds = 4 // length of one phase
 
-// BenchmarkAppendBesideFloods is the latency of one writer's appends to three voters, while a listener of the leader gets 2000
-// connections a second, and while it does not. One iteration is a turn of each for each listener. The flood is another
-// process, so that it does not share the scheduler and the garbage collector of the members.
-// It runs only on a processor that is idle, since a real flood has its own. With nice it would keep one for a tick of the kernel.
-// What it costs all the same shows in a third turn, "elsewhere", in which it floods a listener of its own.
+// BenchmarkAppendBesideFloods measures one writer's append latency on three voters, with and without
+// 2000 connections per second to a listener of the leader. One iteration runs every phase for every
+// listener.
+//
+// The flood is a separate process, so it shares neither scheduler nor garbage collector with the
+// members. It has idle priority, since a real flood brings its own CPUs; with nice it would still hold
+// a CPU for a kernel tick. Its remaining cost shows in the phase "elsewhere", where it floods a
+// listener of its own.
 func BenchmarkAppendBesideFloods(b *testing.B) {
 	var kind, port int
 	if _, err := fmt.Sscan(os.Getenv("QUORUM_TEST_FLOOD"), &kind, &port); err == nil {

@@ -14,7 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// heldBytes is what this process holds, the test's ends of the connections included.
+// heldBytes returns the memory in use by this process, including the test's ends of the connections.
 func heldBytes() int64 {
 	runtime.GC()
 	var m runtime.MemStats
@@ -22,18 +22,21 @@ func heldBytes() int64 {
 	return int64(m.HeapAlloc + m.StackInuse)
 }
 
-// floodSecondsMax bounds a flood that the test does not end. It is longer than all waits beside the flood together.
+// floodSecondsMax limits a flood that the test fails to stop. It exceeds the sum of all waits during
+// the flood.
 const floodSecondsMax = 90
 
-// lastingRate is that of a flood after two seconds. It keeps the bounds used up, and spares the processors of a busy machine.
+// lastingRate is the flood's rate after the first two seconds. It keeps the limits exhausted at little
+// CPU cost.
 const lastingRate = 4 * authFailureRate
 
-// TestRealTimeConnectionFloods: callers that never say who they are get few handshakes, connections, bytes and lines of the log. The flood goes on
-// until a voter has come back, and a new client has logged in and appended. BenchmarkAppendBesideFloods has the times.
+// Unauthenticated connections get only a bounded number of handshakes, sockets, bytes and log lines.
+// During the flood a voter rejoins, and a new client logs in and appends. BenchmarkAppendBesideFloods
+// measures the latencies.
 func TestRealTimeConnectionFloods(t *testing.T) {
 	const connections = 1000 // to each listener
-	// With the race detector the flood ends after two seconds. Its own handshakes would leave the members no processor.
-	// The clock ends it, not the count: a busy machine takes half a minute for the connections of two seconds.
+	// With the race detector the flood stops after two seconds, or its own handshakes would starve the
+	// members. It is limited by time because a busy machine needs half a minute for that many connections.
 	lasts, floodTime := !raceDetector, floodSecondsMax*time.Second
 	if !lasts {
 		floodTime = 2 * time.Second
@@ -50,7 +53,7 @@ func TestRealTimeConnectionFloods(t *testing.T) {
 		for _, name := range floodedListeners {
 			f.run(ctx, t, leader.listeners[name], connections, floodRate)
 		}
-		for _, name := range floodedListeners { // who is answered has waited behind all of the flood
+		for _, name := range floodedListeners { // this connection is accepted after all those of the flood
 			conn, err := tls.Dial("tcp", leader.listeners[name], k.tls(identity.Name{Kind: identity.Operator}))
 			if err != nil {
 				t.Fatalf("%s: %s: %v", f.name, name, err)

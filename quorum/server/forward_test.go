@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// The address of the leader leads to another quorum, as addresses are used again. What that one says is not passed on: under a
-// producer id of its own, an append could pass for a repeat here and never be written.
+// The leader's address is reused by another quorum. That quorum's producer ids must not reach clients:
+// an append with such an id could be taken for a duplicate here and never be written.
 func TestResponsesOfAnotherQuorumAreNotForwarded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var here, there atomic.Value
@@ -32,7 +32,7 @@ func TestResponsesOfAnotherQuorumAreNotForwarded(t *testing.T) {
 		a.form(3, 0)
 		b := &cluster{t: t, net: a.net}
 		b.form(1, 0)
-		b.mayErr = true // the one that has committed more logs whom it refuses
+		b.mayErr = true // the quorum that has committed more logs an error when it refuses the other
 		leader, asked := a.members[1], a.members[2]
 		a.lead(leader)
 		a.await("the other two to know the leader", func() bool { s := a.status(asked); return s.Ready && s.Leader.NodeID == 1 })

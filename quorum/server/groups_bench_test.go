@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// BenchmarkAppendBesideGroups is the latency of one writer's appends to three voters on this machine's disk, while a hundred groups
-// commit an offset every five seconds each, and while they do not: in turns of two seconds, as the machine is another at any moment.
+// BenchmarkAppendBesideGroups measures one writer's append latency on three voters, with and without a
+// hundred groups that each commit every five seconds. The phases alternate every two seconds to cancel
+// out changes in the machine's load.
 func BenchmarkAppendBesideGroups(b *testing.B) {
 	const groups, turn = 100, 2 * time.Second
 	c := newSocketCluster(b, 3, 0)

@@ -20,7 +20,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// Where there are no groups, whoever asks for one hears it at once, from any member, and the log says what to do instead.
+// If groups are disabled, every member refuses a group consumer without delay, and logs what to do
+// instead.
 func TestGroupsAreRefusedAtOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, "topic.mode=opaque")
@@ -46,10 +47,10 @@ func TestGroupsAreRefusedAtOnce(t *testing.T) {
 	})
 }
 
-// reader is a member of a group that commits each record once it has it, and says which.
+// reader is a group member that commits each record and then reports its offset.
 type reader struct {
 	client  *kgo.Client
-	offsets chan int64 // offsets
+	offsets chan int64
 	cancel  context.CancelFunc
 	done    chan struct{}
 }
@@ -91,8 +92,8 @@ func (r *reader) leave() {
 	r.client.Close()
 }
 
-// One member of a group has the records. The next goes on where it stopped: after it has left, after a handoff, after the
-// leader was killed, and after all members of the quorum were.
+// A group resumes at its committed offset: after its member has left, after a handoff, after the
+// leader was killed, and after the whole quorum was killed.
 func TestGroupResumesFromItsCommittedOffset(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, small...)
@@ -114,7 +115,7 @@ func TestGroupResumesFromItsCommittedOffset(t *testing.T) {
 		one := c.subscribe("g")
 		write()
 		expect(one, "at first")
-		for _, m := range c.members { // tools ask each of them
+		for _, m := range c.members { // tools query every member
 			response, err := c.raw(m, kmsg.NewPtrListGroupsRequest())
 			if listed, ok := response.(*kmsg.ListGroupsResponse); err != nil || !ok || listed.ErrorCode != 0 || (len(listed.Groups) == 1) != (m == c.leader()) {
 				t.Errorf("member %d lists the groups %+v, %v", m.id, response, err)
@@ -142,7 +143,7 @@ func TestGroupResumesFromItsCommittedOffset(t *testing.T) {
 		c.leader()
 		two.leave()
 
-		c.rewrite(written) // the log is cut, and the offset is in snapshots alone
+		c.rewrite(written) // the log is trimmed, so only snapshots have the offset
 		end := written
 		for _, m := range c.members {
 			c.killMember(m)
@@ -161,7 +162,7 @@ func TestGroupResumesFromItsCommittedOffset(t *testing.T) {
 	})
 }
 
-// committed is the committed offset of a group, as tools ask for it.
+// committed returns a group's committed offset.
 func (c *cluster) committed(group string) int64 {
 	c.t.Helper()
 	request := kmsg.NewPtrOffsetFetchRequest()
@@ -176,7 +177,7 @@ func (c *cluster) committed(group string) int64 {
 	return response.Groups[0].Topics[0].Partitions[0].Offset
 }
 
-// snapshotWithoutGroups makes a snapshot as a member of the first release does, which knows nothing of notes.
+// snapshotWithoutGroups takes a snapshot without group records, as release 0.1.0 does.
 func (c *cluster) snapshotWithoutGroups(m *testMember) {
 	c.t.Helper()
 	d, err := storage.Open(c.disk, m.dir, storage.Options{NodeID: m.id})
@@ -193,7 +194,8 @@ func (c *cluster) snapshotWithoutGroups(m *testMember) {
 	}
 }
 
-// Members that were too old to keep notes for a while have all of them again. If nobody knows any, groups begin anew.
+// Members whose snapshots have no group records get them back from the others. If no member has them,
+// groups start over.
 func TestGroupsAfterSnapshotsWithoutGroupState(t *testing.T) {
 	for forgetful := 1; forgetful <= 3; forgetful++ {
 		t.Run(fmt.Sprintf("%d of 3 members", forgetful), func(t *testing.T) {
@@ -212,7 +214,7 @@ func TestGroupsAfterSnapshotsWithoutGroupState(t *testing.T) {
 					c.snapshotWithoutGroups(m)
 				}
 				for i, m := range c.members {
-					if forgetful == 2 && i == 2 { // the one that knows is late: the others must not do without it
+					if forgetful == 2 && i == 2 { // the member with the records is late, and the others must wait for it
 						c.leader()
 						time.Sleep(4 * beatEvery)
 					}
@@ -231,7 +233,7 @@ func TestGroupsAfterSnapshotsWithoutGroupState(t *testing.T) {
 				if forgetful == 3 {
 					return
 				}
-				for _, m := range c.members[:forgetful] { // each of them can lead by now, and knows the group
+				for _, m := range c.members[:forgetful] { // each of them now knows the group, and could lead
 					c.await("its notes", func() bool { return c.metric(m, "quorum_notes_complete") == 1 })
 				}
 			})
@@ -239,7 +241,7 @@ func TestGroupsAfterSnapshotsWithoutGroupState(t *testing.T) {
 	}
 }
 
-// A few members cannot take the room of all groups, neither in the log nor in memory.
+// A few group members must not be able to use up the space of all groups, in the log or in memory.
 func TestOversizedMembersAreRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)

@@ -15,8 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// post sends a handoff request to one member, following no redirect. In a new quorum the voters tell the leader their
-// listeners, one after the other: while it writes that down no handoff begins, so it is asked again.
+// post sends a handoff request to one member, without following redirects. In a new quorum the leader
+// first records each voter's listeners, and refuses handoffs meanwhile, so post retries.
 func (c *cluster) post(m *testMember, request any) (code int, answer []byte, header http.Header) {
 	c.t.Helper()
 	c.await("no voter change to be under way", func() bool {
@@ -43,12 +43,12 @@ func (c *cluster) postOnce(m *testMember, request any) (int, []byte, http.Header
 	return r.StatusCode, answer, r.Header
 }
 
-// lead waits for a leader, and hands the lead to m if it is another. m may run in another process.
+// lead makes m the leader, by a handoff if necessary. m may run in another process.
 func (c *cluster) lead(m *testMember) {
 	c.t.Helper()
 	if leader := c.leader(); leader != m {
 		h := map[string]any{"target": map[string]any{"nodeID": m.id}, "maxPause": "2s"}
-		c.await("the lead to be handed over", func() bool { // not before the target is known to be there
+		c.await("the lead to be handed over", func() bool { // refused until the leader has heard from the target
 			code, answer, _ := c.post(leader, h)
 			if code != http.StatusAccepted {
 				c.t.Logf("handoff to %d: %d %s", m.id, code, answer)

@@ -11,16 +11,15 @@ import (
 
 var idleFor = flags.Duration("idle", 2*time.Second, "how long TestRealTimeIdleMembersUseLittleCPU watches, each of two times")
 
-// PR-20: who has nothing to do does next to nothing: leader, followers and observer, and then a voter and an observer that have
-// no leader.
+// PR-20: idle members use almost no CPU, both with a leader and without one.
 func TestRealTimeIdleMembersUseLittleCPU(t *testing.T) {
 	c := newSocketCluster(t, 3, 1)
 	leader := c.leader()
 	idle := func(what string) {
 		t.Helper()
-		watched, share := *idleFor, 0.02 // of a core, each
+		watched, share := *idleFor, 0.02 // of one CPU, per member
 		if watched >= time.Minute {
-			share = 0.01 // what begins and ends with it counts for less
+			share = 0.01 // startup costs matter less in a long run
 		}
 		running := 0
 		for _, m := range c.members {
@@ -29,7 +28,7 @@ func TestRealTimeIdleMembersUseLittleCPU(t *testing.T) {
 			}
 		}
 		before := processorTime(t)
-		time.Sleep(watched) // what they do meanwhile is what is measured
+		time.Sleep(watched) // the measured interval
 		used := processorTime(t) - before
 		t.Logf("%s: %d members took %v of processor time in %v", what, running, used, watched)
 		if most := time.Duration(float64(running) * share * float64(watched)); used > most {

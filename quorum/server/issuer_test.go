@@ -25,7 +25,7 @@ type issuer struct {
 	trusted   []byte // ca.crt
 }
 
-// passwords of the users are their names.
+// newIssuer creates a CA and one user for each role. A user's name and password are the role's name.
 func newIssuer(t testing.TB) *issuer {
 	t.Helper()
 	authority, err := identity.NewAuthority(testCluster, time.Now())
@@ -52,7 +52,7 @@ func (k *issuer) member(id raft.NodeID) identity.Name {
 	return n
 }
 
-// write writes a member's files, or writes them anew. access.properties comes last.
+// write creates or replaces a member's access files, access.properties last.
 func (k *issuer) write(m *testMember) {
 	k.t.Helper()
 	owner, _ := k.signed(k.member(m.id))
@@ -66,7 +66,7 @@ func (k *issuer) write(m *testMember) {
 	}
 }
 
-// signed is a certificate with its key, once for each of the two arguments that others want.
+// signed returns the PEM text with key and certificate twice, to fit tls.X509KeyPair.
 func (k *issuer) signed(n identity.Name) (certificate, key []byte) {
 	k.t.Helper()
 	text, err := k.authority.Sign(n, []string{"127.0.0.1"}, time.Now())
@@ -76,13 +76,13 @@ func (k *issuer) signed(n identity.Name) (certificate, key []byte) {
 	return text, text
 }
 
-// tls is how somebody of that name speaks to members; without a kind nobody.
+// tls returns a client configuration with a certificate for n, or without one if n is the zero value.
 func (k *issuer) tls(n identity.Name) *tls.Config {
 	n.Cluster = testCluster
 	return k.tlsOf(n)
 }
 
-// tlsOf is the same for any cluster.
+// tlsOf is tls for a name of any cluster.
 func (k *issuer) tlsOf(n identity.Name) *tls.Config {
 	k.t.Helper()
 	roots := x509.NewCertPool()
@@ -98,7 +98,7 @@ func (k *issuer) tlsOf(n identity.Name) *tls.Config {
 	return c
 }
 
-// insecure believes any server.
+// insecure turns off the verification of the server.
 func insecure(c *tls.Config) *tls.Config {
 	c.InsecureSkipVerify = true
 	return c
@@ -132,7 +132,7 @@ func newSecureSocketCluster(t testing.TB, voters, observers int, extra ...string
 	return c, k
 }
 
-// reload gives members a new access.properties, and waits until they use it. It is one rename, so each takes over files once.
+// reload replaces the members' access.properties atomically, and waits until each has reloaded it.
 func (k *issuer) reload(c *cluster, members ...*testMember) {
 	k.t.Helper()
 	taken := func(m *testMember) int { return len(m.logs.with("Reloaded access files")) }

@@ -13,7 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 )
 
-// Who holds all connections of HEALTH and uses none keeps out no probe: kubelet would restart the member.
+// Idle connections that fill the HEALTH listener must not block a probe, or the kubelet would restart
+// the member.
 func TestSilentConnectionsDoNotBlockProbes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		network := memnet.New(time.Millisecond)

@@ -52,8 +52,8 @@ func (f stuckFile) Sync() error {
 	return f.File.Sync()
 }
 
-// A client that wants no answers is held back like any other once the disk does not keep up: what it sent counts against
-// queued.max.request.bytes until its fate is known.
+// A producer with acks=0 is throttled like any other when the disk falls behind: its requests count
+// against queued.max.request.bytes until their result is known.
 func TestAppendsWithoutAcksAreBounded(t *testing.T) {
 	c := newSocketCluster(t, 1, 0, "message.max.bytes=1048576", "socket.request.max.bytes=1114112", "queued.max.request.bytes=2228224")
 	m := c.members[0]
@@ -93,7 +93,8 @@ func TestAppendsWithoutAcksAreBounded(t *testing.T) {
 	t.Errorf("%d appends of 1 MiB were taken while the disk stood still", enough)
 }
 
-// Nothing on CONTROLLER is large: who announces more is a stranger, and must not take the room of the voters' requests.
+// No valid request on CONTROLLER is large. A large frame must not use up the memory budget that the
+// voters need.
 func TestLargeFramesAreRefusedOnController(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)

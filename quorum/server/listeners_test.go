@@ -9,8 +9,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-// PR-35: a member asks nobody for anything before others can reach it: it would win and then be refused. Its listener is three
-// seconds late here; the others go on, and then it joins them.
+// PR-35: a member sends no request before it listens, or it could win an election and then be
+// unreachable. Here its listener is three seconds late. The others continue, and it joins them
+// afterwards.
 func TestMemberListensBeforeItDials(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)

@@ -8,7 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-// MB-15: a member starts whatever its list of servers says, and says once how that differs from the voters.
+// MB-15: a member starts with any list of bootstrap servers, and logs once how the list differs from
+// the voters.
 func TestBootstrapServersThatAreNotTheVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -25,10 +26,10 @@ func TestBootstrapServersThatAreNotTheVoters(t *testing.T) {
 		}
 		for _, list := range []struct {
 			servers []string
-			want    []string // of the line; none: no line
+			want    []string // expected in the log line; nil if no line is expected
 		}{
 			{[]string{voters[2], voters[1], voters[0]}, nil},
-			{[]string{"127.0.0.1:1"}, nil}, // may stand for all
+			{[]string{"127.0.0.1:1"}, nil}, // one name may stand for all voters
 			{voters[:2], []string{"unlisted=[" + other + "]", "strangers=[]"}},
 			{voters[1:2], []string{"unlisted=\"[" + own + " " + other + "]\"", "strangers=[]"}},
 			{append(voters[:3:3], "127.0.0.1:1", "nowhere.invalid:9093"), []string{"unlisted=[]", "strangers=\"[127.0.0.1:1 nowhere.invalid:9093]\""}},
@@ -56,7 +57,8 @@ func TestBootstrapServersThatAreNotTheVoters(t *testing.T) {
 	})
 }
 
-// B-20: a leader that gives up for want of a majority names the voters that went silent, and only then.
+// B-20: a leader that resigns because it has lost the majority logs the silent voters. After a handoff
+// it does not.
 func TestResigningLeaderLogsSilentVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, "controller.quorum.fetch.timeout.ms=500", "controller.quorum.fetch.max.wait.ms=100")

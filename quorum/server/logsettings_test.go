@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// files are the names in a member's log directory that end so.
+// files lists the names in a member's log directory with the given suffix.
 func (m *testMember) files(ending string) (names []string) {
 	entries, _ := m.cluster.disk.List(filepath.Join(m.dir, topic+"-0"))
 	for _, name := range entries {
@@ -23,8 +23,8 @@ func (m *testMember) files(ending string) (names []string) {
 	return names
 }
 
-// ST-27: the configured age of a segment counts: each append that comes later than that goes to a new one. A stop right after
-// such a roll is a clean one, and indexes that lie there, of whatever content, matter to nobody.
+// ST-27: an append goes to a new segment if the current one is older than the configured age. A
+// shutdown right after that is clean, and index files in the directory are ignored.
 func TestSegmentsRollByTheConfiguredAge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const age = 20 * time.Millisecond
@@ -64,7 +64,7 @@ func TestSegmentsRollByTheConfiguredAge(t *testing.T) {
 	})
 }
 
-// ST-27: each setting of the log has its effect in a running member, and without it there is none.
+// ST-27: each log setting has its effect in a running member, and the effect is absent without it.
 func TestLogSettingsTakeEffect(t *testing.T) {
 	const (
 		segment = "metadata.log.segment.bytes=1048576"
@@ -75,7 +75,7 @@ func TestLogSettingsTakeEffect(t *testing.T) {
 	cleaned := func(c *cluster, m *testMember) bool { return c.status(m).LogStartOffset > 0 }
 	for _, tt := range []struct {
 		line   string
-		also   []string // with it and without it
+		also   []string // settings of both runs
 		effect func(*cluster, *testMember) bool
 	}{
 		{segment, nil, func(_ *cluster, m *testMember) bool { return len(m.files(".log")) > 2 }},
@@ -84,7 +84,7 @@ func TestLogSettingsTakeEffect(t *testing.T) {
 		{"metadata.max.retention.bytes=1", []string{segment, often, never}, cleaned},
 		{"metadata.max.retention.ms=1", []string{segment, often, never}, cleaned},
 		{"delete.retention.ms=0", []string{often, never}, func(c *cluster, m *testMember) bool {
-			s := c.status(m).Snapshot // the deletion goes with the second
+			s := c.status(m).Snapshot // the second snapshot drops the tombstone
 			return s != nil && s.Records == 1
 		}},
 	} {

@@ -13,8 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// A request that was handed in just as the loop ended is turned away at once. It was once left lying, and then its client
-// waited for the end of the drain, a whole second, while the next leader was there after four milliseconds.
+// A request that is posted just as the loop ends is rejected at once. Otherwise its client would wait
+// a whole second for the drain, while the next leader is there within milliseconds.
 func TestRequestPostedAsTheLoopEndsIsRejected(t *testing.T) {
 	ended, end := context.WithCancel(t.Context())
 	p := &process{server: &server{done: ended.Done()}, inbox: make(chan func(*Loop), inboxSize)}
@@ -24,7 +24,7 @@ func TestRequestPostedAsTheLoopEndsIsRejected(t *testing.T) {
 		l.ask(1, waiter{
 			reply: func(any) { t.Error("answered by a replica that has stopped") },
 			drop:  func() { close(dropped) },
-		}, replica.Tick{}) // panics if it comes to the replica: there is none
+		}, replica.Tick{}) // panics if it reaches the replica, which is nil
 	}
 	if err := p.Post(request); err != nil {
 		t.Fatalf("not taken while the loop runs: %v", err)
@@ -36,10 +36,11 @@ func TestRequestPostedAsTheLoopEndsIsRejected(t *testing.T) {
 			t.Fatal("taken after the loop has ended")
 		}
 	}
-	p.rejectPosted(l, dropped) // returns once the request was let go
+	p.rejectPosted(l, dropped) // returns once the request is dropped
 }
 
-// PR-36: who is woken late, by a disk that holds up the loop or for want of processor time, can be told from one that was not.
+// PR-36: a metric shows when the loop misses a deadline, for example because of a slow disk or a lack
+// of CPU.
 func TestLateTicksAreCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0)
@@ -48,7 +49,7 @@ func TestLateTicksAreCounted(t *testing.T) {
 		var slow atomic.Bool
 		m.fs = vfs.WithFaults(c.disk, func(call vfs.Call) error {
 			if slow.Load() && call.Op == vfs.OpWrite && strings.HasSuffix(call.Path, ".log") {
-				time.Sleep(beatEvery + 2*lateAfter) // no deadline is later than that
+				time.Sleep(beatEvery + 2*lateAfter) // longer than any deadline of the loop
 			}
 			return nil
 		})
@@ -64,7 +65,7 @@ func TestLateTicksAreCounted(t *testing.T) {
 	})
 }
 
-// One deadline that was missed is one late tick, however often the loop comes round before it looks at its timers.
+// A missed deadline counts once, however often the loop wakes up before it handles its timers.
 func TestLateTickCountsOnce(t *testing.T) {
 	p := &process{server: &server{began: time.Now().Add(-time.Hour)}}
 	p.host = p

@@ -16,7 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// A voter that comes back with an empty disk is somebody else: it follows, and has no vote under its old name (ST-22, ST-24).
+// A voter that returns with an empty disk is a new replica: it follows, but has no vote (ST-22,
+// ST-24).
 func TestWipedVoterComesBackAsAnObserver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0, "cluster.id="+testCluster)
@@ -47,8 +48,8 @@ func TestWipedVoterComesBackAsAnObserver(t *testing.T) {
 	})
 }
 
-// ST-23: two of three voters lose their disks. The two empty ones, which agree that there is nothing, never make a quorum; the
-// third keeps what it has and its epoch, without a leader; and with one of the disks back all is well.
+// ST-23: two of three voters lose their disks. The two empty members never form a quorum. The third
+// keeps its log and epoch, without a leader. When one of the disks is back, the quorum recovers.
 func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const timeout = 500 * time.Millisecond
@@ -75,9 +76,9 @@ func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 		mu.Lock()
 		clear(dialled)
 		mu.Unlock()
-		// If the first of the two died as the leader, the other may have voted for the survivor before it died as well. That vote
-		// counts, and the survivor may stand for election with it. Who dials a dead voter has read all that it had sent; who does
-		// so again has acted on that, too.
+		// If the first killed member was the leader, the second may have voted for the survivor before it was
+		// killed too, and the survivor may still become a candidate with that vote. Its first dial to a dead
+		// voter shows that it has read all of that voter's messages, and its second that it has acted on them.
 		alone := func() bool {
 			mu.Lock()
 			defer mu.Unlock()
@@ -95,7 +96,7 @@ func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 			c.start(m)
 			c.await("a member on an empty disk", func() bool { return c.status(m) != nil })
 		}
-		for until := time.Now().Add(6 * timeout); time.Now().Before(until); time.Sleep(timeout / 20) { // for what must not happen
+		for until := time.Now().Add(6 * timeout); time.Now().Before(until); time.Sleep(timeout / 20) { // nothing may happen in this time
 			for _, m := range c.members {
 				s := c.status(m)
 				if s == nil || s.Role == "Leader" || s.Role == "Candidate" || m != survivor && (s.IsVoter || s.LogEndOffset > 0) {
@@ -117,8 +118,8 @@ func TestTwoEmptyDisksAreNoQuorum(t *testing.T) {
 	})
 }
 
-// ST-25: a voter that was removed is started again on its old directory, by whose log it may still be a voter. It observes, and
-// catches up; nobody has to elect.
+// ST-25: a removed voter restarts on its old directory, whose log still lists it as a voter. It
+// catches up as an observer, without an election.
 func TestOldDirectoryOfARemovedVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)

@@ -9,8 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// A voter that has not fetched for as long as replica.lag.time.max.ms of a broker, 30 s, is nowhere that clients are sent to.
-// Its peers keep its address, and it is back with its next Fetch.
+// Clients are not sent to a voter that has not fetched for 30 s, Kafka's replica.lag.time.max.ms.
+// Peers keep its address, and it reappears with its next Fetch.
 func TestSilentVotersAreNotShownToClients(t *testing.T) {
 	member := func(id raft.NodeID) wire.Member {
 		return wire.Member{Key: raft.ReplicaKey{ID: id, DirectoryID: raft.UUID{15: byte(id)}}, Listeners: []raft.Endpoint{

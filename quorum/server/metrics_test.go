@@ -16,8 +16,8 @@ var (
 	typeLine   = regexp.MustCompile(`^# TYPE ([a-z_]+) (gauge|counter|histogram)$`)
 )
 
-// Every line is Prometheus' text format, each family stands in one piece after its type, and Kafka's names are there: two of
-// them on the leader only (C-248).
+// The output is valid Prometheus text, each family is contiguous, and Kafka's metric names are
+// present, two of them only on the leader (C-248).
 func TestMetricsUseThePrometheusFormat(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

@@ -18,12 +18,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// SC-01: two hundred observers come, fetch for two seconds, and come again with a new directory. The leader lists those
-// that are there and of each the last that was, and is busy for less than a fifth of the time.
+// SC-01: 200 observers fetch for two seconds and then return with a new directory id, repeatedly. The
+// leader lists at most the current and the previous directory of each, and is busy less than a fifth
+// of the time.
 func TestRealTimeFlappingObserversLeaveTheLeaderIdle(t *testing.T) {
 	const observers, lives = 200, 3
-	// The observers run in this process, too. On a busy machine the system interrupts a thread that has worked for long: the
-	// leader's loop must not be interrupted for their work.
+	// The observers run in this process. On a busy machine the kernel preempts a thread that has run for
+	// long, so the leader's loop gets its own thread, which is not charged for their work.
 	c := &cluster{t: t, sockets: true, threads: true}
 	c.form(1, 0, fmt.Sprintf("quorum.max.observers=%d", 3*observers), fmt.Sprintf("max.connections.per.ip=%d", 2*observers))
 	m := c.leader()
@@ -52,12 +53,12 @@ func TestRealTimeFlappingObserversLeaveTheLeaderIdle(t *testing.T) {
 	}
 	idle := c.metric(m, "kafka_server_raft_metrics_poll_idle_ratio_avg")
 	t.Logf("%.3f idle", idle)
-	if idle < 0.8 && !raceDetector { // which makes the loop several times slower than the one that people run
+	if idle < 0.8 && !raceDetector { // the race detector makes the loop several times slower
 		t.Errorf("the loop is idle for %.3f of the time, want 0.8", idle)
 	}
 }
 
-// observe fetches as an observer that has what the leader has, for a while.
+// observe fetches as a caught-up observer for the given time.
 func observe(ctx context.Context, address string, key raft.ReplicaKey, leader *status.Member, life time.Duration) error {
 	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
 	if err != nil {

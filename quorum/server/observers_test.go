@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// SC-01: places of observers are for those that are there. Whoever has not fetched for a while holds none.
+// SC-01: an observer that has not fetched for a while no longer counts against the limit.
 func TestDepartedObserversFreeTheirSlots(t *testing.T) {
 	s := &server{cfg: &config.Config{MaxObservers: 2}}
 	now := raft.Instant(time.Hour)

@@ -7,8 +7,9 @@ import (
 	"time"
 )
 
-// A leader's disk moves to a new machine, as a Pod's volume does. Its name still leads to the old address, which swallows
-// packets, and a second voter is down. Nobody takes it for a copy, and its vote counts. Time is that of a bubble.
+// A leader's disk moves to a new machine, like a Pod's volume. Its name still resolves to the old
+// address, which drops packets, and a second voter is down. The disk is not taken for a clone, and its
+// vote counts.
 func TestADiskThatHasMovedIsNoCopy(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newWorld(t, 1).quorums[0]

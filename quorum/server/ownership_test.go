@@ -14,7 +14,7 @@ import (
 func TestPanicInTheLoopEndsTheProcessAlthoughTheCallerRecovers(t *testing.T) {
 	const inChild, why = "TEST_PANIC_IN_LOOP", "a planted bug"
 	if os.Getenv(inChild) != "" {
-		// No runLoop, so the turn is sure to be this goroutine's.
+		// Without runLoop, this goroutine is certain to run the event itself.
 		p := newProcess(Options{FS: vfs.OS})
 		p.idle <- &ownedLoop{Loop: &Loop{server: p.server}, due: raft.Never}
 		defer func() { fmt.Fprintln(os.Stderr, "the caller recovered:", recover()) }() // as net/http does
@@ -34,7 +34,7 @@ func TestPanicInTheLoopEndsTheProcessAlthoughTheCallerRecovers(t *testing.T) {
 	if code := child.ProcessState.ExitCode(); code != 2 {
 		t.Fatalf("the process ended with code %d (%v), want 2, that of a panic:\n%s", code, err, out)
 	}
-	for _, want := range []string{"panic: " + why, "(*process).round"} { // why, and where
+	for _, want := range []string{"panic: " + why, "(*process).round"} { // the reason and the stack
 		if !strings.Contains(string(out), want) {
 			t.Errorf("the process did not say %q:\n%s", want, out)
 		}

@@ -12,7 +12,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// What the page shows is tried in a browser (hack/browser). Here: what it is made of, and that a dead member is named.
+// hack/browser tests how the page looks. This test covers its data, and that a dead member is
+// reported.
 func TestThePageOfOneMemberShowsAll(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)

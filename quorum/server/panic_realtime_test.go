@@ -21,8 +21,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// PR-33: of three voters one panics, the leader or a follower, where it appends. Its process ends at once, and the others
-// have a leader within five seconds: the old one, if it was not that which panicked.
+// PR-33: the leader or a follower panics during an append. Its process exits at once, and the others
+// have a leader within five seconds. A follower's panic causes no election.
 func TestRealTimeQuorumSurvivesAPanic(t *testing.T) {
 	const variable = "QUORUM_TEST_PROPERTIES"
 	if path := os.Getenv(variable); path != "" {
@@ -89,7 +89,7 @@ func TestRealTimeQuorumSurvivesAPanic(t *testing.T) {
 	}
 }
 
-// runUntilPanic runs a member in a process of its own, until it is told to panic where it appends next.
+// runUntilPanic runs a member that panics at the first append after the file PATH.panic appears.
 func runUntilPanic(t *testing.T, path string) {
 	text, err := os.ReadFile(path)
 	if err != nil {

@@ -14,8 +14,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// PR-33: a panic in any goroutine of a member ends its process: nobody recovers, so there is never a live port with a dead loop
-// behind it. The member runs in a process of its own, on a disk that panics.
+// PR-33: a panic in any goroutine ends the member's process, so a dead loop never sits behind an open
+// port. The member runs in a child process, on a disk that panics.
 func TestPanicEndsTheProcess(t *testing.T) {
 	const variable = "QUORUM_TEST_PANIC"
 	if where := os.Getenv(variable); where != "" {
@@ -27,7 +27,7 @@ func TestPanicEndsTheProcess(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 60*time.Second)
 			defer cancel()
 			member := exec.CommandContext(ctx, os.Args[0], "-test.run=^TestPanicEndsTheProcess$", "-test.timeout=50s")
-			member.Env = append(os.Environ(), variable+"="+where, "TMPDIR="+t.TempDir()) // it does not get to clean up
+			member.Env = append(os.Environ(), variable+"="+where, "TMPDIR="+t.TempDir()) // the child cannot clean up
 			var said bytes.Buffer
 			member.Stdout, member.Stderr = &said, &said
 			err := member.Run()
@@ -39,7 +39,7 @@ func TestPanicEndsTheProcess(t *testing.T) {
 	}
 }
 
-// panics runs a member until its disk panics, as an append or a vote makes it do.
+// panics runs a member until an append or a vote makes its disk panic.
 func panics(t *testing.T, where string) {
 	name, op, _ := strings.Cut(where, " ")
 	var armed atomic.Bool

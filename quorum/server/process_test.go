@@ -23,7 +23,7 @@ func (c *cluster) health(m *testMember, path string) (int, string) {
 	return r.StatusCode, strings.TrimSpace(string(body))
 }
 
-// A member without a quorum is of no use, but restarting it would not help either.
+// A member without a quorum is not ready, but it is alive: a restart would not help.
 func TestLivenessDoesNotNeedAQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -49,7 +49,8 @@ func TestLivenessDoesNotNeedAQuorum(t *testing.T) {
 	})
 }
 
-// While another process holds the directory the member is alive and not ready; then it goes on by itself.
+// While another process holds the directory's lock, the member is alive but not ready. It continues
+// when the lock is released.
 func TestMemberWaitsForTheLockOfItsDirectory(t *testing.T) {
 	c := newSocketCluster(t, 1, 0)
 	m := c.leader()

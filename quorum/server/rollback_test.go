@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// The disk of the leader goes back to a time before its election. No other member can know that.
+// The leader's disk is rolled back to before its election. Only that member can detect it.
 func TestLeaderReportsItsOwnDiskRollback(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, 1)

@@ -22,12 +22,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// TestClientsLogIn, append, read, and hear in plain words why they may not.
+// Clients log in, append and read, and get the right error if they may not.
 func TestClientsLogIn(t *testing.T) {
 	c, k := newSecureSocketCluster(t, 3, 1)
 	c.leader()
 	nobody := c.withTLS(k.tls(identity.Name{}))
-	// large, since it may be the first thing after the login
+	// A large append may be the first request after a login.
 	c.append(c.client(nobody, login("append", "append"), kgo.ProducerBatchCompression(kgo.NoCompression())), keyed("a", strings.Repeat("1", 100<<10)))
 	c.append(c.client(c.withTLS(k.tls(identity.Name{Kind: identity.User, User: "admin"}))), keyed("b", "2"))
 	if got := c.readAll(2, nobody, login("read", "read")); string(got[1].Value) != "2" {
@@ -62,7 +62,7 @@ func TestClientsLogIn(t *testing.T) {
 	}
 }
 
-// TestLoginDoesNotRevealWhichUsersExist: a login goes as far with a name that nobody has as with a wrong password.
+// A login with an unknown name proceeds exactly like one with a wrong password.
 func TestLoginDoesNotRevealWhichUsersExist(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)
@@ -86,7 +86,7 @@ func TestLoginDoesNotRevealWhichUsersExist(t *testing.T) {
 	})
 }
 
-// TestOldClientsLogIn: after version 0 of the handshake the tokens come without a request around them.
+// After version 0 of the handshake, tokens are not wrapped in requests.
 func TestOldClientsLogIn(t *testing.T) {
 	c, k := newSecureSocketCluster(t, 1, 0)
 	m := c.leader()
@@ -115,7 +115,7 @@ func TestOldClientsLogIn(t *testing.T) {
 	}
 }
 
-// TestALoginEndsWithItsPassword, also on a connection that is open and says nothing while the user has no role.
+// Revoking a password also ends connections that logged in with it. A planned rotation does not.
 func TestALoginEndsWithItsPassword(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c, k := newSecureCluster(t, 1, 0)

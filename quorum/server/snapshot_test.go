@@ -26,12 +26,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// small makes snapshots often, and keeps of the log what has to be kept.
+// small configures frequent snapshots and minimal log retention.
 var small = []string{
 	"metadata.log.segment.bytes=1048576",
 	"metadata.log.max.record.bytes.between.snapshots=500000",
 	"metadata.max.retention.bytes=1",
-	"controller.quorum.fetch.snapshot.max.bytes=10007", // no border of a batch, nor of anything else
+	"controller.quorum.fetch.snapshot.max.bytes=10007", // an odd size, so that chunks do not align with batches
 }
 
 // rewrite appends values to a few keys until the log of every running member begins beyond the offset. It returns the
@@ -63,7 +63,8 @@ func (c *cluster) rewrite(beyond int64) map[string]string {
 	return newest
 }
 
-// topicEnd is where clients find the end of the topic: behind its last record, where an election may have written more.
+// topicEnd returns the end offset that clients see: after the last data record, without later control
+// records.
 func (c *cluster) topicEnd(m *testMember) int64 {
 	c.t.Helper()
 	return int64(c.metric(m, "quorum_client_high_watermark"))
@@ -104,7 +105,7 @@ func (c *cluster) caughtUp(m *testMember) {
 	})
 }
 
-// What is known of the newest snapshot is what lies on disk: its keys, its bytes, how long it took, and its age.
+// The metrics of the newest snapshot match the file: keys, size, duration and age.
 func TestSnapshotMetrics(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
@@ -181,7 +182,7 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 				t.Errorf("the leader was asked for %v chunks", n)
 			}
 		}
-		// What they got survives a restart, and the voter counts: without it there is no majority.
+		// The downloaded snapshots survive a restart, and the voter counts toward the majority.
 		c.killMember(observer)
 		c.start(observer)
 		c.caughtUp(observer)
@@ -202,7 +203,8 @@ func TestMembersCatchUpBySnapshot(t *testing.T) {
 	})
 }
 
-// The leader changes while a member downloads its snapshot: the member begins anew with the next leader's (C-194, ST-16).
+// The leader changes during a snapshot download. The member starts over with the new leader's snapshot
+// (C-194, ST-16).
 func TestLeaderChangesInMidDownload(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=500")...)
@@ -230,8 +232,8 @@ func TestLeaderChangesInMidDownload(t *testing.T) {
 	})
 }
 
-// Connections break when a tenth of the snapshot has come through them, in the middle of a piece, and the leader stays: the member
-// that downloads it goes on where it was, and not at the beginning.
+// Connections break in mid-chunk, after each tenth of the snapshot. The download resumes at its
+// position.
 func TestDownloadResumesAfterBrokenConnections(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=500")...)
@@ -260,7 +262,7 @@ func TestDownloadResumesAfterBrokenConnections(t *testing.T) {
 		if breaks.Load() < most {
 			t.Errorf("connections broke %d times, want %d times at least", breaks.Load(), most)
 		}
-		if want := size/500 + 1 + 2*breaks.Load(); int64(asked) > want { // what was on its way is asked for again
+		if want := size/500 + 1 + 2*breaks.Load(); int64(asked) > want { // chunks in flight are requested again
 			t.Errorf("%.0f pieces were asked for, want %d at most", asked, want)
 		}
 		if began := observer.logs.with("Began to download"); len(began) != 1 {
@@ -275,7 +277,7 @@ func TestDownloadResumesAfterBrokenConnections(t *testing.T) {
 	})
 }
 
-// brittleConn ends, as if by the other side, when so many bytes have been read.
+// brittleConn returns io.EOF after a number of bytes.
 type brittleConn struct {
 	net.Conn
 	left   int
@@ -292,7 +294,8 @@ func (c *brittleConn) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// ST-10: what nobody has is asked of a leader, through a socket: it says so, and is a leader still.
+// ST-10: the leader refuses a FetchSnapshot for a snapshot or position that does not exist, and keeps
+// running.
 func TestFetchSnapshotOutOfRange(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 1, 0, "metadata.log.max.record.bytes.between.snapshots=100000")
@@ -313,13 +316,13 @@ func TestFetchSnapshotOutOfRange(t *testing.T) {
 			{id.Offset, id.Epoch, size, kerr.PositionOutOfRange},
 			{id.Offset, id.Epoch, size + 1, kerr.PositionOutOfRange},
 			{id.Offset, id.Epoch, math.MaxInt32, kerr.PositionOutOfRange},
-			{id.Offset, id.Epoch, math.MaxInt32 + 1, kerr.PositionOutOfRange}, // which ends a leader of Kafka's
+			{id.Offset, id.Epoch, math.MaxInt32 + 1, kerr.PositionOutOfRange}, // this one crashes a Kafka leader
 			{id.Offset, id.Epoch, 1<<32 + 7, kerr.PositionOutOfRange},         // 7, if cut to 32 bits
 			{id.Offset, id.Epoch, math.MaxInt64, kerr.PositionOutOfRange},
 			{id.Offset + 1, id.Epoch, 0, kerr.SnapshotNotFound},
 			{id.Offset, id.Epoch + 1, 0, kerr.SnapshotNotFound},
-			{id.Offset + 1, id.Epoch, -1, kerr.PositionOutOfRange}, // both: either would do
-			{0, 0, 0, kerr.SnapshotNotFound},                       // lies there, but is nobody else's
+			{id.Offset + 1, id.Epoch, -1, kerr.PositionOutOfRange}, // both are wrong, and either error would do
+			{0, 0, 0, kerr.SnapshotNotFound},                       // exists, but is never served
 			{-1, id.Epoch, 0, kerr.SnapshotNotFound},
 			{id.Offset, -1, 0, kerr.SnapshotNotFound},
 			{math.MaxInt64, math.MaxInt32, 0, kerr.SnapshotNotFound},
@@ -338,9 +341,9 @@ func TestFetchSnapshotOutOfRange(t *testing.T) {
 	})
 }
 
-// Snapshots are replaced while a member downloads one piece by piece, and writes go on: it gets there all the same (ST-09).
-// Until enough of them are replaced, the member may send one request for each record that is appended. So the download takes
-// as many records as it has pieces, however fast the machine is.
+// A download completes although appends continue and the leader replaces its snapshot meanwhile
+// (ST-09). Until enough snapshots are replaced, the member may send only one request per append. That
+// keeps the download slow on any machine.
 func TestSnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const enough = 3
@@ -368,7 +371,7 @@ func TestSnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
 			if replaced < enough {
 				select {
 				case turns <- struct{}{}:
-				default: // it has not used the last one yet
+				default: // the previous token is still unused
 				}
 			}
 			s, l := c.status(observer), c.status(leader)
@@ -395,8 +398,8 @@ func TestSnapshotsAreReplacedWhileOneIsDownloaded(t *testing.T) {
 	})
 }
 
-// A member that is killed again and again while it downloads begins anew each time, and its disk never holds more than one
-// download and what it has installed.
+// A member that is repeatedly killed during a download starts over each time. Its disk never holds
+// more than one partial download.
 func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1, append(slices.Clone(small[:3]), "controller.quorum.fetch.snapshot.max.bytes=1000", "log.ballast.bytes=0")...)
@@ -411,7 +414,7 @@ func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 		size := c.status(leader).Snapshot.Bytes
 		const kills = 8
 		for i := range int64(kills) {
-			ration.Store(size * (i + 1) / kills) // each piece comes with a header, so the last round does not get to the end either
+			ration.Store(size * (i + 1) / kills) // chunks have headers, so even the last round does not complete
 			c.start(observer)
 			c.await("the download to be that far", func() bool {
 				s := c.status(observer)
@@ -434,7 +437,7 @@ func TestKillsInMidDownloadLeaveNothingBehind(t *testing.T) {
 	})
 }
 
-// pacedConn is a connection to a peer that takes a turn for whatever it sends.
+// pacedConn takes a token for each write.
 type pacedConn struct {
 	net.Conn
 	turns <-chan struct{}
@@ -445,8 +448,8 @@ func (c pacedConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// budgetConn is one of some connections that all break once so many bytes have come through them. A download then stands still,
-// however late the test looks at it.
+// budgetConn is one of several connections that all fail once they have read a shared number of bytes.
+// That stops a download at a known point.
 type budgetConn struct {
 	net.Conn
 	left *atomic.Int64

@@ -17,7 +17,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// named lets all members be known by names, member-0 and so on, and keep them in the voter set.
+// named makes the members advertise the names member-0, member-1 and so on, and waits until the voter
+// set has them.
 func (c *cluster) named() {
 	c.t.Helper()
 	for _, m := range c.members {
@@ -52,7 +53,7 @@ func (c *cluster) named() {
 	})
 }
 
-// resolving dials names as long as they are not stale. Addresses always work.
+// resolving returns a dial function that fails for stale names. IP addresses always work.
 func (c *cluster) resolving(stale func(host string) bool) func(ctx context.Context, network, address string) (net.Conn, error) {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		host, port, err := net.SplitHostPort(address)
@@ -69,8 +70,8 @@ func (c *cluster) resolving(stale func(host string) bool) func(ctx context.Conte
 	}
 }
 
-// Both followers were replaced, and have other addresses than resolvers still say. Their Fetches come from where they are: the
-// lead is handed over as if nothing were wrong, and the third member finds the new leader.
+// Both followers have new addresses that DNS does not know yet. The leader learns them from their
+// Fetches, so a handoff succeeds, and the third member finds the new leader.
 func TestHandoffPastStaleNames(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var stale atomic.Bool
@@ -118,7 +119,7 @@ func TestHandoffPastStaleNames(t *testing.T) {
 	})
 }
 
-// Nobody resigns in favour of a member that does not answer, wherever it is said to be.
+// The leader does not resign in favor of a voter that it cannot reach.
 func TestNoHandoffToAnUnreachableVoter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var shut atomic.Bool

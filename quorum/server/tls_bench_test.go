@@ -22,11 +22,11 @@ import (
 type compared struct {
 	*cluster
 	keeper   *issuer          // nil: plain
-	security *client.Security // likewise
+	security *client.Security // nil: plain
 }
 
-// BenchmarkTLS asks the same of three plain voters and of three with TLS, in turns. Each case prepares a quorum, and returns what
-// takes one measurement there.
+// BenchmarkTLS alternates the same operation between a plaintext quorum and a TLS quorum. Each case
+// prepares a quorum and returns a function that takes one measurement.
 func BenchmarkTLS(b *testing.B) {
 	for _, test := range []struct {
 		name    string
@@ -54,7 +54,7 @@ func BenchmarkTLS(b *testing.B) {
 	}
 }
 
-// appends measures how long so many records of 1 KiB take until all are acknowledged.
+// appends measures the time until count records of 1 KiB are acknowledged.
 func (s compared) appends(count int) func() time.Duration {
 	s.leader()
 	producer, value := s.appender(s.keeper), make([]byte, 1<<10)
@@ -80,7 +80,7 @@ func (s compared) fetches() func() time.Duration {
 	return func() time.Duration { return timed(func() { w.ask(request) }) }
 }
 
-// handoffs measures how long no append can commit, as the old leader does.
+// handoffs measures the write gap, as the old leader reports it.
 func (s compared) handoffs() func() time.Duration {
 	admin := &client.Client{Security: s.security}
 	return func() time.Duration {
@@ -99,7 +99,8 @@ func (s compared) handoffs() func() time.Duration {
 	}
 }
 
-// connections measures the processor time of both ends for a new connection and its first request. By TLS both show a certificate.
+// connections measures the CPU time, on both ends, of a new connection and its first request. With TLS
+// both ends present a certificate.
 func (s compared) connections() func() time.Duration {
 	const each = 20 // the kernel counts in ticks
 	address := s.leader().listeners[config.Controller]

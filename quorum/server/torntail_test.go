@@ -13,8 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// ST-03: a follower that was killed in mid-write finds half a batch at the end of its log.
-// It cuts it off, says from where, and has the same log as the others soon after.
+// ST-03: a follower that was killed during a write finds half a batch at the end of its log. It
+// truncates it, logs the position, and catches up.
 func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -27,7 +27,7 @@ func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 		c.killMember(follower)
 		segment := filepath.Join(follower.dir, topic+"-0", "00000000000000000000.log")
 		raw := c.readFile(segment)
-		// Part of the last batch once more stands for one that was being written.
+		// A partial copy of the last batch stands for the interrupted write.
 		var last int
 		for b, err := range record.All(raw) {
 			if err != nil {

@@ -15,13 +15,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 )
 
-// PR-25: the leader stops dead, without an end of any connection, and another process takes its place, at its name but at
-// another address. Of the two other voters one is down, so that it takes the one that is left and the newcomer to go on: who
-// waits for an answer of the dead address has to look the name up again. Both lead and follow again within six seconds.
+// PR-25: the leader hangs without closing its connections, and a new process takes its name at another
+// address. One of the other voters is down, so the remaining one must give up on the old address and
+// resolve the name again. The quorum is back within six seconds.
 func TestReplacedLeaderAtAnotherAddress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var moved atomic.Bool
-		var asked atomic.Int32 // for the name, after the move
+		var asked atomic.Int32 // lookups of the name after the move
 		c := &cluster{t: t}
 		old := &hungHost{cluster: c}
 		c.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -38,7 +38,7 @@ func TestReplacedLeaderAtAnotherAddress(t *testing.T) {
 		c.form(3, 0)
 		leader := c.members[0]
 		leader.dial = old.dial
-		c.killMember(leader) // and from now on what it dials hangs with it
+		c.killMember(leader) // restarted so that its outgoing connections hang too
 		c.start(leader)
 		c.lead(leader)
 		c.killMember(c.members[2])
@@ -66,11 +66,12 @@ func TestReplacedLeaderAtAnotherAddress(t *testing.T) {
 	})
 }
 
-// hungHost passes connections on until it hangs. Then nothing passes any more, and no end of a connection either.
+// hungHost is a proxy that can hang. From then on it forwards neither data nor the end of a
+// connection.
 type hungHost struct {
 	cluster *cluster
 	hangs   atomic.Bool
-	left    atomic.Int32 // connections that were given up from outside since it hangs
+	left    atomic.Int32 // connections that were closed by a peer since it hangs
 	mu      sync.Mutex
 	conns   []net.Conn
 	copies  sync.WaitGroup
@@ -109,7 +110,8 @@ func (h *hungHost) keep(c net.Conn) {
 	h.conns = append(h.conns, c)
 }
 
-// pass copies until the host hangs. From then on it reads what comes from outside, to see the end of it.
+// pass copies until the host hangs. After that it discards what it reads, to detect the end of the
+// connection.
 func (h *hungHost) pass(to, from net.Conn) {
 	buf := make([]byte, 32<<10)
 	for {
@@ -117,7 +119,7 @@ func (h *hungHost) pass(to, from net.Conn) {
 		hangs := h.hangs.Load()
 		switch {
 		case err == nil && !hangs:
-			_, _ = to.Write(buf[:n]) // an error comes up where it is read
+			_, _ = to.Write(buf[:n]) // the other direction's Read reports errors
 		case err != nil && !hangs:
 			to.Close()
 			return
@@ -137,7 +139,7 @@ func (h *hungHost) close() {
 	h.copies.Wait()
 }
 
-// PR-24: a voter that takes every connection and reads nothing starves nobody: the others lead, follow and commit as before.
+// PR-24: a voter that accepts connections and reads nothing does not slow down the others.
 func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := memnet.New(time.Millisecond)
@@ -172,7 +174,7 @@ func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 				conn.Close()
 			}
 		})
-		// Who waits for the silent voter waits for all of this: long enough that a busy machine is not mistaken for it.
+		// A member that waited for the silent voter would stall for this long.
 		const timeout = 4 * time.Second
 		c.form(3, 0, fmt.Sprintf("controller.quorum.request.timeout.ms=%d", timeout.Milliseconds()),
 			fmt.Sprintf("controller.quorum.fetch.timeout.ms=%d", timeout.Milliseconds()))
@@ -202,8 +204,8 @@ func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 	})
 }
 
-// Names that come late, as they do when a whole cluster boots: first there are none, then the name server is ill. No
-// member gives up, none says it is ready, and the quorum forms as soon as the names are there.
+// DNS comes up late, as when a whole cluster boots: first the names do not exist, then the server
+// fails. No member exits or reports ready, and the quorum forms once the names resolve.
 func TestQuorumFormsWhenDNSComesLate(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const absent, ill, there = 0, 1, 2

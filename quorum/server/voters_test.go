@@ -132,7 +132,7 @@ func TestGrowFromOneToFiveUnderLoad(t *testing.T) {
 		for id := raft.NodeID(1); id < 5; id++ {
 			want += fmt.Sprintf(" %d", id)
 			m := c.join(id)
-			c.metrics(leader, float64(id), 2) // the one that observes for good is the other
+			c.metrics(leader, float64(id), 2) // the new member and the permanent observer
 			c.add(m, want)
 			c.metrics(leader, float64(id+1), 1)
 			c.awaitProgress()
@@ -141,7 +141,7 @@ func TestGrowFromOneToFiveUnderLoad(t *testing.T) {
 		if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch {
 			t.Errorf("%s in epoch %d after all, want Leader in %d: nobody had to vote", s.Role, s.Epoch, epoch)
 		}
-		// They count: two of five may go, and the lead is theirs to take.
+		// The new voters count: the quorum survives the loss of two, including the leader.
 		c.killMember(c.members[0])
 		c.killMember(c.members[2])
 		c.awaitProgress()
@@ -154,7 +154,7 @@ func TestGrowFromOneToFiveUnderLoad(t *testing.T) {
 	})
 }
 
-// metrics waits until the leader tells that many voters and observers, and of no change under way.
+// metrics waits until the leader's metrics show these numbers and no pending voter change.
 func (c *cluster) metrics(leader *testMember, voters, observers float64) {
 	c.t.Helper()
 	for name, want := range map[string]float64{"number_of_voters": voters, "number_of_observers": observers, "uncommitted_voter_change": 0} {
@@ -214,8 +214,8 @@ func TestShrinkFromFiveToThreeWithTheLeader(t *testing.T) {
 	})
 }
 
-// A voter that lost its disk is another member: it observes until its old entry is removed and the new one added.
-// MB-14
+// MB-14: a voter that lost its disk is a new replica. It observes until its old entry is removed and
+// the new one is added.
 func TestEveryVoterLosesItsDisk(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
@@ -266,16 +266,16 @@ func TestAutoJoin(t *testing.T) {
 			s := c.status(m)
 			return s != nil && s.DirectoryID != old && s.IsVoter && voterIDs(s) == "0 1 2" && s.VotersCommitted
 		})
-		// Whom somebody removes stays out: the log has that one change, and none that undoes it.
+		// A removed voter does not rejoin: the log has the removal and no later change.
 		before := c.status(c.leader())
 		c.remove(m, "0 2")
 		c.append(client0, keyed("k", "v"))
-		time.Sleep(3 * time.Second / 2) // three fetch timeouts: it asks every two
+		time.Sleep(3 * time.Second / 2) // three fetch timeouts; auto join retries every two
 		if s := c.status(m); s.IsVoter {
 			t.Error("the removed member is back among the voters")
 		}
 		sets := c.voterSets(before.LogEndOffset, c.status(c.leader()).HighWatermark)
-		for i, set := range sets { // those before the last only tell more of the same voters
+		for i, set := range sets { // the earlier sets only add listeners
 			if _, in := set.ByID(m.id); in != (i < len(sets)-1) {
 				t.Errorf("voter sets in the log since just before the removal: %v, want the last to be the one without node %d", sets, m.id)
 			}
@@ -318,8 +318,9 @@ func (c *cluster) setsIn(b record.Batch) (sets []raft.VoterSet) {
 	return sets
 }
 
-// settled is the leader of a young quorum, once the log grows no more by itself. Each voter tells its listeners when it has found
-// the leader, and that takes a record; the second one may come half a second later. The status shows them before that.
+// settled returns the leader of a new quorum once the log has stopped growing. Each voter reports its
+// listeners to the leader, which appends a record for each, up to half a second apart. The status
+// shows the listeners before they are in the log.
 func (c *cluster) settled() *testMember {
 	c.t.Helper()
 	var leader *testMember
@@ -368,7 +369,8 @@ func TestInvalidVoterChangesAreRefused(t *testing.T) {
 	})
 }
 
-// MB-10: the same as Kafka's own tools would ask for it, through a socket: each refusal has Kafka's code and leaves the log alone.
+// MB-10: requests as Kafka's tools send them. Each refusal has Kafka's error code and leaves the log
+// unchanged.
 func TestVoterChangeErrorCodes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		sole, c := newCluster(t, 1, 0), newCluster(t, 3, 0)
@@ -385,7 +387,7 @@ func TestVoterChangeErrorCodes(t *testing.T) {
 			}
 			return raft.ReplicaKey{ID: m.id, DirectoryID: directory}
 		}
-		// One that fetches from the beginning has 10 000 records before it.
+		// An observer that fetches from the beginning is 10,000 records behind.
 		newWire(t, leader).ask(produceOf(batchOf(t, 10_000, 1)))
 		c.settled()
 		behind := raft.ReplicaKey{ID: 9, DirectoryID: raft.UUID{9}}
@@ -452,7 +454,8 @@ func TestVoterChangeErrorCodes(t *testing.T) {
 	})
 }
 
-// Static voters become a voter set by what kafka-features upgrade --feature kraft.version=1 sends.
+// The request of kafka-features upgrade --feature kraft.version=1 turns static voters into a dynamic
+// voter set.
 func TestKRaftVersionUpgrade(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t, static: true}
@@ -503,9 +506,9 @@ func TestKRaftVersionUpgrade(t *testing.T) {
 	})
 }
 
-// MB-12: of three members with one cluster id one was formatted as the only voter, the others with all three. Nobody
-// compares the lists. If it has led before the others begin, they have nothing yet and observe it. If the others have
-// elected in the same epoch, each side refuses the other and says so, and goes on.
+// MB-12: of three members with one cluster id, one was formatted as the only voter and the others with
+// all three. If it leads before the others start, they become its observers. If the others have
+// elected a leader in the same epoch, each side refuses the other, logs that, and continues.
 func TestInitialVotersThatDiffer(t *testing.T) {
 	standalone := func(c *cluster, m *testMember) {
 		t.Helper()
@@ -523,7 +526,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 	t.Run("it is the first", func(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			c := newCluster(t, 3, 0)
-			for i, m := range c.members { // nobody has elected anybody: they are as if formatted just now
+			for i, m := range c.members { // reset them to their freshly formatted state
 				c.killMember(m)
 				c.removeAll(m.dir)
 				if i > 0 {
@@ -566,7 +569,7 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 			c.killMember(odd)
 			standalone(c, odd)
 			c.await("it to refuse the others' leader", func() bool {
-				// Once it has committed something, the end of a connection that has committed more refuses the other.
+				// Once both sides have committed something, the side that has committed more refuses the other.
 				const foreign = "Refused a member of another quorum"
 				return len(odd.logs.with("Refused a member that wrongly claims to lead"))+len(odd.logs.with(foreign))+len(leader.logs.with(foreign)) > 0
 			})
@@ -583,8 +586,8 @@ func TestInitialVotersThatDiffer(t *testing.T) {
 	})
 }
 
-// TestVotersChangeOnExpectedState: POST /v1/voters makes a voter of an observer and an observer of a voter, and refuses
-// what was decided on a set that is no more. A member that doesn't lead says who does.
+// POST /v1/voters adds and removes voters, and refuses a request that expects an outdated voter set.
+// Other members name the leader.
 func TestVotersChangeOnExpectedState(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := &cluster{t: t}
@@ -639,7 +642,7 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 		if len(after.Voters) != 4 || after.HighWatermark <= before.LogEndOffset || after.VotersOffset < before.LogEndOffset {
 			t.Errorf("%d voters at offset %d, committed up to %d; the log had ended at %d", len(after.Voters), after.VotersOffset, after.HighWatermark, before.LogEndOffset)
 		}
-		c.settled()                                                            // once it votes, node 3 tells all of its addresses, and the leader writes a new voter set
+		c.settled()                                                            // as a voter, node 3 reports all its listeners, and the leader writes a new voter set
 		refused(leader, add, status.Refused, "the voters are those of offset") // the same request again
 		now := c.status(leader)
 		if err := ask(leader, status.VotersRequest{Change: status.RemoveVoter, Voter: add.Voter, ExpectEpoch: now.Epoch, ExpectVotersOffset: now.VotersOffset}); err != nil {

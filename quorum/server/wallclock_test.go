@@ -10,8 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-// PR-37: one member's calendar jumps, the leader's or a follower's. Nobody votes, appends go on, and no age or lag that anybody
-// shows is negative or more than an hour.
+// PR-37: the wall clock of the leader or of a follower jumps. There is no election, appends continue,
+// and no reported age or lag is negative or above an hour.
 func TestAgesSurviveWallClockJumps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 1)
@@ -31,7 +31,7 @@ func TestAgesSurviveWallClockJumps(t *testing.T) {
 		}
 		for _, jump := range []time.Duration{time.Hour, -time.Hour, 10 * 365 * 24 * time.Hour, 0} {
 			for _, off := range []*testMember{leader, follower} {
-				off.wall.Store(int64(2 * jump)) // a jump by more than what is sane
+				off.wall.Store(int64(2 * jump)) // more than the limit of sane
 				c.append(producer, keyed("k", "v"))
 				for _, m := range c.members {
 					ages := 0

@@ -14,14 +14,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// scenarios happen to a quorum of TestWorlds that is whole. In the chaos their outcome could not be judged: a member that nobody
-// hears may rightly be replaced.
+// scenarios run on a healthy quorum of TestWorlds. During the random faults their outcome could not be
+// checked: an unreachable member may rightly be replaced.
 var scenarios = []func(*worldQuorum){
 	(*worldQuorum).copyDuringRestart, (*worldQuorum).copyOutOfSight, (*worldQuorum).copyAll, (*worldQuorum).useNodeID, (*worldQuorum).cutReadReplica, (*worldQuorum).strayToNeighbours,
 	(*worldQuorum).campaignAtNeighbours,
 }
 
-// leading is the leader of a quorum that is whole.
+// leading returns the leader of a healthy quorum.
 func (s *worldQuorum) leading() *worldMember {
 	return s.members[max(s.members[0].process.view.Load().Leader, 0)]
 }
@@ -45,7 +45,7 @@ func (m *worldMember) duplicate(disk *vfs.Mem) *worldMember {
 
 func (m *worldMember) copied() *worldMember { return m.duplicate(m.disk.CrashClone(m.rng, 1)) }
 
-// runCopies starts copies of disks whose members run. Each must end, and say why.
+// runCopies starts members on clones of disks that are in use. Each must exit with DIR_LOCKED.
 func (s *worldQuorum) runCopies(copies ...*worldMember) {
 	for _, c := range copies {
 		s.logf("%v starts on a copy, and says that it is %q", c, c.advertised)
@@ -65,8 +65,8 @@ func (s *worldQuorum) runCopies(copies ...*worldMember) {
 	}
 }
 
-// copyDuringRestart starts an older copy of a disk just when another voter comes back that has no more, and may reach nobody
-// else. The two would be a majority without the newest records.
+// copyDuringRestart starts an outdated clone just as an equally outdated voter restarts, possibly
+// partitioned from the others. Together they would be a majority without the newest records.
 func (s *worldQuorum) copyDuringRestart() {
 	m := pick(s.world, []*worldMember{s.leading(), pick(s.world, s.members)})
 	back := m.other()
@@ -83,7 +83,8 @@ func (s *worldQuorum) copyDuringRestart() {
 	s.runCopies(c)
 }
 
-// copyOutOfSight starts a copy that reaches everybody but its original. Its network may come up late.
+// copyOutOfSight starts a clone that reaches every member except its original. Its network may come up
+// late.
 func (s *worldQuorum) copyOutOfSight() {
 	m := pick(s.world, []*worldMember{s.leading(), pick(s.world, s.members)})
 	c, late := m.copied(), time.Duration(s.rng.IntN(2))*3*time.Second
@@ -104,7 +105,8 @@ func (s *worldQuorum) copyAll() {
 	s.runCopies(s.members[0].copied(), s.members[1].copied(), s.members[2].copied())
 }
 
-// useNodeID starts a process with a voter's node id on an empty disk, which wants to join. The voter must keep its place.
+// useNodeID starts a process with a voter's node id on an empty disk, with auto join. The voter must
+// stay a voter.
 func (s *worldQuorum) useNodeID() {
 	m := pick(s.world, s.members)
 	c := m.duplicate(vfs.NewMem())
@@ -120,8 +122,8 @@ func (s *worldQuorum) useNodeID() {
 	c.end(true)
 }
 
-// strayToNeighbours restarts a member that reaches none of its own quorum, with a bootstrap server of the other. There the member
-// with its node id may be down.
+// strayToNeighbours restarts a member that is partitioned from its quorum, with a bootstrap server of
+// the other quorum. The member with the same node id there may be down.
 func (s *worldQuorum) strayToNeighbours() {
 	m, neighbours := pick(s.world, s.members), s.quorums[1-slices.Index(s.quorums, s)]
 	s.logf("%v starts alone, with a bootstrap server of %s", m, neighbours.name)
@@ -141,8 +143,8 @@ func (s *worldQuorum) strayToNeighbours() {
 	neighbours.await()
 }
 
-// campaignAtNeighbours cuts a member off, and the names of its voters lead to the other quorum, which goes through elections
-// meanwhile. Nobody of its own quorum can tell it of a later epoch, or vote for it.
+// campaignAtNeighbours partitions a member and redirects the names of its voters to the other quorum,
+// which holds elections meanwhile. The member's epoch must not change.
 func (s *worldQuorum) campaignAtNeighbours() {
 	m, neighbours := s.leading().other(), s.quorums[1-slices.Index(s.quorums, s)]
 	s.logf("%v is cut off, and the names of its voters lead to %s", m, neighbours.name)
@@ -167,7 +169,8 @@ func (s *worldQuorum) campaignAtNeighbours() {
 	neighbours.await()
 }
 
-// cutReadReplica cuts off the member at which the reader reads. The others are a majority, so the reader must get on.
+// cutReadReplica partitions the member that the reader reads from. The others are a majority, so the
+// reader must make progress.
 func (s *worldQuorum) cutReadReplica() {
 	m := s.members[s.reader.at.Load()]
 	s.logf("%v is cut off, with its reader", m)
@@ -186,7 +189,8 @@ func (s *worldQuorum) cutReadReplica() {
 	}
 }
 
-// trustingReader follows the end of the topic. It trusts the member that it was sent to, until that answers with an error.
+// trustingReader tails the topic. It stays at the member that it was sent to until that member returns
+// an error.
 type trustingReader struct {
 	at, offset atomic.Int64
 }

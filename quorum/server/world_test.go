@@ -34,11 +34,12 @@ var (
 	flagSeeds = goflag.Int("seeds", 0, "how many fresh seeds TestWorlds runs; 0: the same few as always")
 )
 
-// Two quorums live side by side while members end and come back, and the network cuts, swallows, refuses and leads astray. The
-// members are whole processes, with real connections' code on a network in memory. Then all is put right, and both must live.
+// Two quorums run side by side while members restart and the network partitions, resets and misroutes
+// connections. The members are complete servers on an in-memory network. When the faults end, both
+// quorums must recover.
 //
-// Time is that of a bubble, so half a minute takes a moment. What goroutines do first is up to the machine: a seed fixes the
-// plan, not its outcome.
+// The test runs in virtual time. Goroutine scheduling is not controlled, so a seed fixes the faults
+// but not their outcome.
 func TestWorlds(t *testing.T) {
 	if *flagSeed != 0 {
 		runWorld(t, *flagSeed)
@@ -46,7 +47,7 @@ func TestWorlds(t *testing.T) {
 	}
 	seeds := []uint64{1, 2, 3, 4}
 	if testing.Short() {
-		seeds = seeds[:1] // with the race detector one takes as long as ten
+		seeds = seeds[:1] // the race detector makes it ten times slower
 	}
 	if *flagSeeds > 0 {
 		seeds = nil
@@ -72,7 +73,7 @@ func runWorld(t *testing.T, seed uint64) {
 	})
 }
 
-// world is what one seed makes.
+// world is the state of one seed's run.
 type world struct {
 	t          *testing.T
 	rng        *mathrand.Rand
@@ -80,7 +81,7 @@ type world struct {
 	began      time.Time
 	quorums    []*worldQuorum
 	log        lines
-	duplicates byte // machines so far that have the node id of a member
+	duplicates byte // number of machines started so far with a member's node id
 }
 
 // worldQuorum is one of the quorums.
@@ -110,10 +111,10 @@ type worldMember struct {
 	settings      string   // more lines of its configuration
 	servers       []string // its bootstrap servers; nil: all members
 	starts        int
-	label         string // tells a double from the member
+	label         string // distinguishes a duplicate from the member
 	disk          *vfs.Mem
 	unmountedDisk *vfs.Mem  // its disk, while the volume is not mounted; else nil
-	isolatedSince time.Time // since when it has reached no other member of its quorum; zero: it has
+	isolatedSince time.Time // since when it has reached no other member of its quorum; zero if it reaches one
 	process       *process  // nil: it is down
 	stop          context.CancelFunc
 	kill          chan struct{}
@@ -170,7 +171,7 @@ func newWorld(t *testing.T, seed uint64) *world {
 		for _, m := range s.members {
 			o := storage.FormatOptions{ClusterID: s.cluster, NodeID: raft.NodeID(m.id), KRaftVersion: 1, InitialVoters: voters}
 			if s.static {
-				continue // they begin by themselves
+				continue // static voters format themselves
 			}
 			if err := storage.Format(m.disk, "/data", o); err != nil {
 				t.Fatal(err)
@@ -235,14 +236,15 @@ func (m *worldMember) over() (why error, ended bool) {
 	}
 }
 
-// mayEnd reports whether that is how a member may end by itself: without its disk, if the others know it.
+// mayEnd reports whether the member may exit with this error: only if its volume is not mounted.
 func (m *worldMember) mayEnd(why error) bool {
 	fatal, ok := errors.AsType[*Fatal](why)
 	return ok && fatal.Token == NotFormatted && m.unmountedDisk != nil
 }
 
-// mount gives a member its disk back, unless it has begun anew on another. That it may do only where the others have restarted
-// and forgotten it, or where the word of the other quorum may have passed for theirs.
+// mount gives a member its volume back, unless it has formatted the empty one. It may format only if
+// the other voters have restarted and forgotten it, or if it could have mistaken the other quorum for
+// its own.
 func (m *worldMember) mount() {
 	if m.unmountedDisk == nil {
 		return
@@ -272,7 +274,7 @@ func (m *worldMember) end(kill bool) {
 	m.process = nil
 }
 
-// run is the life of a world: chaos, and what must hold after it.
+// run injects random faults, heals them, runs some scenarios, and verifies the quorums.
 func (w *world) run() {
 	ctx, stop := context.WithCancel(context.Background())
 	var clients sync.WaitGroup
@@ -288,7 +290,7 @@ func (w *world) run() {
 		clients.Go(func() { s.reader.run(ctx, s, rack) })
 	}
 	for _, s := range w.quorums {
-		s.await() // two that begin with one cluster id are not told apart before they have written anything
+		s.await() // two quorums with one cluster id cannot be told apart before they have written something
 	}
 	for until := time.Now().Add(25 * time.Second); time.Now().Before(until) && !w.t.Failed(); {
 		time.Sleep(time.Duration(w.rng.Int64N(int64(2 * time.Second))))
@@ -320,7 +322,7 @@ func (w *world) run() {
 
 func pick[T any](w *world, from []T) T { return from[w.rng.IntN(len(from))] }
 
-// injectFault lets something happen.
+// injectFault applies one random fault or repair.
 func (w *world) injectFault() {
 	s := pick(w, w.quorums)
 	m, o := pick(w, s.members), pick(w, s.members)
@@ -368,7 +370,7 @@ func (w *world) injectFault() {
 	}
 }
 
-// healNetwork puts the network right.
+// healNetwork removes all partitions and redirects.
 func (w *world) healNetwork() {
 	for _, s := range w.quorums {
 		for _, m := range s.members {
@@ -399,7 +401,8 @@ func (w *world) heal() {
 	}
 }
 
-// checkIsolated holds what members say of themselves against the truth: who reaches nobody neither leads nor is ready, after a while.
+// checkIsolated checks that a member that has been isolated for a while neither leads nor reports
+// ready.
 func (w *world) checkIsolated() {
 	for _, s := range w.quorums {
 		for _, m := range s.members {
@@ -429,7 +432,7 @@ func (w *world) checkIsolated() {
 				w.errorf("%v has reached nobody for %v, and says that it is ready", m, time.Since(m.isolatedSince))
 			}
 			if time.Since(m.isolatedSince) < 9*time.Second || m.process.view.Load() == nil {
-				continue // it may have led for three of them, or still wait for its first start
+				continue // it may have led for the first three seconds, or may still be waiting to format
 			}
 			leader := m.process.view.Load().Election.Leader // as far as it knows
 			answer, err := s.read(m, m.process.view.Load().TopicEnd, "")
@@ -440,7 +443,7 @@ func (w *world) checkIsolated() {
 	}
 }
 
-// await waits until a quorum is whole: one leader, whom all follow, and appends go on.
+// await waits until all members follow one leader and appends succeed.
 func (s *worldQuorum) await() {
 	began, before := time.Now(), s.acks()
 	for {
@@ -482,7 +485,7 @@ func (s *worldQuorum) unready() string {
 	return ""
 }
 
-// verify looks at the logs, and at what members say of the quorum.
+// verify checks the logs, and how the members describe the quorum.
 func (s *worldQuorum) verify() {
 	leader := s.leading()
 	end := leader.process.view.Load().Status.HighWatermark
@@ -551,7 +554,7 @@ func (s *worldQuorum) read(m *worldMember, offset int64, rack string) (answer km
 	return response.Topics[0].Partitions[0], nil
 }
 
-// inspectorIP is the address of who only looks.
+// inspectorIP is the source address of the test's own queries.
 var inspectorIP = netip.AddrFrom4([4]byte{10, 9, 9, 9})
 
 // misdescribed compares what a member tells Kafka's quorum tool, and /v1/status, with the truth.
@@ -578,7 +581,7 @@ func (s *worldQuorum) misdescribed(m, leader *worldMember) string {
 	return ""
 }
 
-// worldProducer appends values with a producer id, and repeats each until its fate is known.
+// worldProducer is an idempotent producer that retries each value until it is acknowledged.
 type worldProducer struct {
 	*worldQuorum
 	n   int
@@ -617,7 +620,7 @@ func (c *worldProducer) run(ctx context.Context) {
 				producer = -1
 			}
 		case int16(raft.OutOfOrderSequence), int16(raft.InvalidProducerEpoch):
-			// A leader that is cut off does not know what has been appended elsewhere. Real clients would not go back to it.
+			// A partitioned leader does not know what was appended elsewhere. Real clients would not return to it.
 			if refused++; refused == 100 {
 				c.errorf("append %q, sequence %d of producer %#x, is always answered with %v", value, sequence, producer, code(answer))
 				return
@@ -629,7 +632,7 @@ func (c *worldProducer) run(ctx context.Context) {
 	}
 }
 
-// newProducer asks any member; -1: it has none to give.
+// newProducer gets a producer id from a random member, or returns -1.
 func (c *worldProducer) newProducer() int64 {
 	response := kmsg.NewPtrInitProducerIDResponse()
 	if err := c.ask(c.members[c.rng.IntN(3)], kmsg.NewPtrInitProducerIDRequest(), response); err != nil || response.ErrorCode != 0 {
@@ -647,7 +650,8 @@ func (c *worldProducer) newProducer() int64 {
 	return response.ProducerID
 }
 
-// ask sends a request to a member's CLIENT listener. Clients find it, whatever becomes of its names.
+// ask sends a request to a member's CLIENT listener by IP address, so redirects of names do not affect
+// it.
 func (c *worldProducer) ask(m *worldMember, request kmsg.Request, response kmsg.Response) error {
 	address := netip.AddrPortFrom(m.ip, clientsPort).String()
 	ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
