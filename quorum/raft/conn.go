@@ -20,18 +20,8 @@ type conn struct {
 	emptyFetches int         // fetches of this role that were answered and told nothing
 }
 
-// backoffSteps bounds how often the back-off of a failing destination doubles: with Kafka's 20 ms it ends at 200 ms, and a
-// voter without any peer stays below 50 steps a second.
-const backoffSteps = 10
-
-func (n *Node) backoff(failures int) time.Duration {
-	return min(n.cfg.RetryBackoff<<min(failures-1, 8), backoffSteps*n.cfg.RetryBackoff)
-}
-
-// shortDelay draws the pause before a lost fast election is tried again.
-func (n *Node) shortDelay() time.Duration {
-	return n.cfg.RetryBackoff/4 + time.Duration(n.cfg.Rand.Int64N(int64(n.cfg.RetryBackoff)))
-}
+// abandon forgets the request in flight. Its outcome will be ignored.
+func (c *conn) abandon() { c.correlation, c.request = 0, nil }
 
 func (n *Node) conn(id NodeID) *conn {
 	for i := range n.conns {
@@ -54,7 +44,7 @@ func (n *Node) idle(c *conn) bool {
 			c.failures++
 		}
 		n.missed(c)
-		c.correlation, c.request = 0, nil // a later outcome is ignored
+		c.abandon() // a later outcome is ignored
 	}
 	if n.now < c.notBefore {
 		n.wake(c.notBefore)
@@ -74,7 +64,7 @@ func (n *Node) transmit(c *conn, e Endpoint, r Request) {
 
 func (n *Node) backOff(c *conn) {
 	c.failures++
-	c.notBefore = n.now.Add(n.backoff(c.failures))
+	c.notBefore = n.now.Add(n.cfg.backoff(c.failures))
 }
 
 // onOutcome dispatches an outcome to its request's handler. An unknown correlation belongs to a
@@ -89,7 +79,7 @@ func (n *Node) onOutcome(o Outcome) {
 	}
 	c := &n.conns[i]
 	request, called := c.request, c.called()
-	c.correlation, c.request = 0, nil
+	c.abandon()
 	switch {
 	case called && o.Response != nil:
 		c.failures, c.notBefore = 0, 0 // somebody is there; a Fetch will show whether it is of this quorum
@@ -158,7 +148,9 @@ func (n *Node) onFailure(c *conn, request Request, f Failure) {
 	}
 	switch request.(type) {
 	case VoteRequest:
-		n.onVoteFailure(c, f)
+		if f == UnsupportedByPeer && n.role == Prospective {
+			n.becomeCandidate() // that peer does not support pre-vote
+		}
 	case FetchRequest, FetchSnapshotRequest:
 		n.onFetchFailure(c, f)
 	case ApiVersionsRequest:
@@ -235,7 +227,7 @@ func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	}
 	// Two requests to the leader are normally a back-off and one bootstrap request apart. A longer pause
 	// proves nothing, so it does not count.
-	usual := max(n.cfg.FetchTimeout/2, 3*backoffSteps*n.cfg.RetryBackoff)
+	usual := max(n.cfg.safeFetchPause(), 3*n.cfg.backoffMax())
 	if pause := time.Duration(n.now - n.refusedLast); pause > usual && n.refusedSince != Instant(Unknown) {
 		n.refusedSince = n.refusedSince.Add(pause)
 	}

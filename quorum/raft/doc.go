@@ -67,7 +67,8 @@
 //
 // Elections:
 //
-//   - When the leader is silent, refuses connections or resigns, voters campaign in rank order (timeouts.go).
+//   - A refused connection to the leader starts an election at once. In any failover, rejected pre-votes and split votes
+//     are retried quickly, and a prospective yields to a better one (failover.go).
 //   - EndQuorumEpoch carries endpoints and makes followers grant pre-votes. The first successor skips its pre-vote. If no
 //     election follows within 150 ms, the resigned leader names the next successor first.
 //   - A handoff checks that the target is reachable, pauses writes, and waits for the target to catch up. A leader hands
@@ -101,7 +102,7 @@
 // # Reading order
 //
 // types.go, event.go, ready.go and config.go are the API. node.go is the main loop, and roles.go has every role
-// transition. Then read timeouts.go, election.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch), fetch.go (follower),
+// transition. Then read timeouts.go, election.go, failover.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch), fetch.go (follower),
 // replicate.go and linger.go (leader), history.go (log divergence), snapshot.go, watermark.go (commit rule), propose.go
 // (writes), voters.go (voter sets), membership.go and changevoters.go (their changes on the leader), join.go (on
 // followers), handoff.go, leave.go, conn.go (requests in flight), discovery.go (where requests go), rollback.go (disk

@@ -15,13 +15,12 @@ const (
 type tally struct {
 	voters  VoterSet
 	ballots []ballot
-	gone    []bool // the last attempt to reach that voter failed
 }
 
 // newTally starts with this replica's own vote, if it is a voter. A replica that is being removed
 // needs a majority of the others.
 func newTally(voters VoterSet, self ReplicaKey) tally {
-	t := tally{voters: voters, ballots: make([]ballot, len(voters)), gone: make([]bool, len(voters))}
+	t := tally{voters: voters, ballots: make([]ballot, len(voters))}
 	if voters.Contains(self) {
 		t.ballots[t.index(self.ID)] = granted
 	}
@@ -46,17 +45,6 @@ func (t *tally) won() bool { return t.count(granted) >= t.voters.Majority() }
 
 // lost reports whether too many voters have rejected for a majority to be possible.
 func (t *tally) lost() bool { return len(t.voters)-t.count(rejected) < t.voters.Majority() }
-
-// hopeless is lost, with voters that cannot be reached right now counted as rejecting.
-func (t *tally) hopeless() bool {
-	open := 0
-	for i, b := range t.ballots {
-		if b == granted || b == undecided && !t.gone[i] {
-			open++
-		}
-	}
-	return open < t.voters.Majority()
-}
 
 func (t *tally) granting() []NodeID {
 	var ids []NodeID
@@ -128,18 +116,13 @@ func (n *Node) onVote(r VoteRequest) VoteResponse {
 			n.election = n.randomElectionTimeout()
 		}
 	}
-	if r.PreVote && !grants && n.onlyHeir(r) {
-		n.follower.timeout = n.now
+	switch {
+	case r.PreVote && grants:
+		n.yieldTo(r)
+	case r.PreVote:
+		n.resumeFailover()
 	}
 	return VoteResponse{Header: n.header(NoError), Granted: grants}
-}
-
-// onlyHeir reports whether a request shows that nobody but this follower can succeed a leader that is gone: the third of three
-// voters has a shorter log. Then there is no rank to wait for. Among more voters two could think so, and would split the vote.
-func (n *Node) onlyHeir(r VoteRequest) bool {
-	voters := n.voters.current()
-	return n.role == Follower && n.follower.cause == causeFailover && len(voters) == 3 && voters.Contains(r.Replica) &&
-		r.Replica.ID != n.state.Leader && r.Last.Compare(n.log.position()) < 0
 }
 
 // voteAsObserver responds to a Vote of a later epoch without entering that epoch. An observer enters
@@ -155,8 +138,7 @@ func (n *Node) voteAsObserver(r VoteRequest) VoteResponse {
 	return VoteResponse{Header: h, Granted: r.PreVote && n.grants(r)}
 }
 
-// grants decides whether to grant a vote or pre-vote. It changes no state: a pre-vote must not even
-// reset a timer.
+// grants decides whether to grant a vote or pre-vote. It changes no state.
 func (n *Node) grants(r VoteRequest) bool {
 	if n.cfg.Self.ID == None {
 		return false // an anonymous reader cannot persist a vote
@@ -219,46 +201,16 @@ func (n *Node) onVoteResponse(c *conn, r VoteResponse) {
 		n.backOff(c) // an error is not a rejection: retry
 		return
 	}
-	n.tally.gone[i] = false
 	switch {
 	case r.Granted:
 		n.tally.ballots[i] = granted
 		n.maybeWin()
-	case n.role == Prospective && n.now < n.campaign.eager:
-		c.notBefore = n.now.Add(n.cfg.RetryBackoff / eagerTries)
-	case n.role == Prospective && n.campaign.retries > 0:
-		// The leader is known to be gone, and this voter is about to notice as well.
-		n.campaign.retries--
-		c.notBefore = n.now.Add(n.shortDelay())
+	case n.role == Prospective && n.retryPreVote(c):
 	default:
 		n.tally.ballots[i] = rejected
 		if n.role == Prospective && n.tally.lost() {
 			n.losePreVote(false)
-			return
 		}
-		n.hasten()
 	}
-}
-
-func (n *Node) onVoteFailure(c *conn, f Failure) {
-	if f == UnsupportedByPeer && n.role == Prospective {
-		n.becomeCandidate()
-		return
-	}
-	if i := n.tally.index(c.id); i >= 0 && (f == Refused || f == Disconnected || f == Misdirected) {
-		n.tally.gone[i] = true
-		n.hasten()
-	}
-}
-
-// hasten shortens the wait of a candidate that cannot win any more, if the leader is known to be gone: then the others
-// campaign as well, and a full timer would only add to the outage.
-func (n *Node) hasten() {
-	if n.role != Candidate || n.campaign.retries == 0 || n.persistTook > 0 || !n.tally.hopeless() {
-		return
-	}
-	if at := n.now.Add(n.cfg.RetryBackoff + n.shortDelay()); at < n.election {
-		n.campaign.retries--
-		n.election = at
-	}
+	n.retrySplitVote(c)
 }

@@ -76,52 +76,16 @@ func (n *Node) onEnd(r EndQuorumEpochRequest) Header {
 	case place == 0 && n.mayElect() && (n.role == Follower || n.role == Prospective):
 		// The resigning leader has chosen this log as the best, so a pre-vote would only cost a round trip.
 		if n.role == Follower {
-			n.becomeProspective(causeResign)
+			n.campaign.cause = causeResign
+			n.startFailover()
 		}
-		n.campaign.retries = fastRetries
 		if n.role == Prospective {
 			n.becomeCandidate()
 		}
 	case n.role == Follower:
-		n.follower.hasFetched = false
-		n.follower.cause = causeResign
-		n.follower.timeout = min(n.follower.timeout, n.now.Add(n.successorDelay(place, len(r.Successors))))
+		n.suspectLeader(causeResign, n.campaignAt(delayInput{trigger: leaderResigned, place: place, successors: len(r.Successors)}))
 	}
 	return n.header(NoError)
-}
-
-// successorDelay spreads the voters after a resignation: Kafka's formula for those on the list. Without a list (the leader
-// restarted) they start by rank, so that they do not all collide.
-func (n *Node) successorDelay(place, count int) time.Duration {
-	longest := n.cfg.ElectionBackoffMax
-	switch {
-	case count == 0:
-		return time.Duration(n.rank()) * n.cfg.RetryBackoff
-	case place == 0:
-		return 0
-	case place < 0:
-		return longest
-	case count > 32 || place > 32:
-		return longest
-	}
-	ms := longest.Milliseconds() >> (count - 1) << (place - 1)
-	return min(longest, time.Duration(ms)*time.Millisecond)
-}
-
-// rank is this voter's place among the voters other than the leader, by id. The last one is a replica whose disk is below
-// its reserve.
-func (n *Node) rank() int {
-	voters := n.voters.current()
-	if n.belowReserve {
-		return len(voters)
-	}
-	rank := 0
-	for _, v := range voters {
-		if v.Key.ID < n.cfg.Self.ID && v.Key.ID != n.state.Leader {
-			rank++
-		}
-	}
-	return rank
 }
 
 // sendBegin announces the leader. Later it reminds voters that have not fetched for half a fetch
@@ -130,7 +94,7 @@ func (l *leaderState) sendBegin(n *Node) {
 	if n.now < l.begin {
 		return
 	}
-	period := n.cfg.FetchTimeout / 2
+	period := n.cfg.announceInterval()
 	l.begin = n.now.Add(period)
 	for i, v := range l.set {
 		p := &l.voters[i]

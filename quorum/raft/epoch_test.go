@@ -21,7 +21,7 @@ func TestResignationRelaxesPreVotes(t *testing.T) {
 			respond(m, FetchResponse{Header: Header{Error: NotLeaderOrFollower, Epoch: 7, Leader: 2}})
 		},
 		"its process is gone": func(m *member) {
-			m.node.voters.sets[0].set = testVoters(0, 1, 2, 3) // rank 1: not at once
+			m.node.belowReserve = true // so that it does not campaign at once
 			m.node.Step(m.node.now, ConnectionLost{Peer: 2, Refused: true})
 			m.take()
 		},
@@ -49,25 +49,22 @@ func TestResignationRelaxesPreVotes(t *testing.T) {
 	}
 }
 
-// TestSuccessorDelay is Kafka's formula (kraft-spec 4.3) and, without a list, the rank.
+// TestSuccessorDelay checks Kafka's formula.
 func TestSuccessorDelay(t *testing.T) {
 	_, n := followerOf(t)
 	for count, want := range map[int][]int{2: {0, 500}, 3: {0, 250, 500}, 4: {0, 125, 250, 500}, 6: {0, 31, 62, 124, 248, 496}} {
 		var got []int
 		for place := range count {
-			got = append(got, int(n.successorDelay(place, count)/time.Millisecond))
+			got = append(got, int(successorDelay(n.cfg.ElectionBackoffMax, place, count)/time.Millisecond))
 		}
 		if !slices.Equal(got, want) {
 			t.Errorf("%d successors: %v, want %v", count, got, want)
 		}
 	}
-	if got := n.successorDelay(-1, 2); got != time.Second {
+	if got := successorDelay(n.cfg.ElectionBackoffMax, -1, 2); got != time.Second {
 		t.Errorf("not listed: %v", got)
 	}
-	if got := n.successorDelay(-1, 0); got != 0 { // the lowest id besides the leader's
-		t.Errorf("empty list: %v", got)
-	}
-	if got := n.successorDelay(80, 90); got != time.Second {
+	if got := successorDelay(n.cfg.ElectionBackoffMax, 80, 90); got != time.Second {
 		t.Errorf("absurd list: %v", got)
 	}
 }

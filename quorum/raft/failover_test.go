@@ -19,33 +19,38 @@ func TestAVoterThatHasYetToNoticeIsAskedAgainAtOnce(t *testing.T) {
 		n.now = n.Deadline()
 		do(m, Deadline{})
 	}
-	if most := eagerTries + fastRetries + 1; soon != 3 || asked > most {
+	if most := 70; soon != 3 || asked > most {
 		t.Errorf("asked %d times within 5ms and %d times in all, want 3 and %d at most", soon, asked, most)
 	}
 }
 
-func TestTheOnlyHeirDoesNotWaitForItsRank(t *testing.T) {
+func TestProspectiveYieldsOnlyToABetterCandidate(t *testing.T) {
 	for name, c := range map[string]struct {
-		voters VoterSet
-		gone   bool
-		end    int64 // of the asker's log; ours ends at 2
-		want   Role
+		from NodeID
+		end  int64 // of the sender's log; this replica's ends at 2
+		want Role  // after the sender has granted this replica's pre-vote
 	}{
-		"the other has less":  {testVoters(1, 2, 3), true, 1, Prospective},
-		"it has as much":      {testVoters(1, 2, 3), true, 2, Follower},
-		"the leader is there": {testVoters(1, 2, 3), false, 1, Follower},
-		"others may elect it": {testVoters(1, 2, 3, 4, 5), true, 1, Follower},
+		"a longer log":            {4, 3, Prospective},
+		"an equal log, lower id":  {1, 2, Prospective},
+		"an equal log, higher id": {4, 2, Candidate},
+		"a shorter log":           {1, 1, Candidate},
 	} {
-		m := newMember(testConfig(3, c.voters), dynamic(c.voters))
+		voters := testVoters(2, 3, c.from)
+		m := newMember(testConfig(3, voters), dynamic(voters))
 		m.state, m.log = ElectionState{7, 2, NoReplica}, []testBatch{{Batch: batch(0, 7)}, {Batch: batch(1, 7)}}
 		if err := m.boot(0); err != nil {
 			t.Fatal(err)
 		}
 		m.take()
-		do(m, ConnectionLost{Peer: 2, Refused: c.gone})
-		ask(t, m, VoteRequest{ClusterID: testCluster, Voter: testKey(3), Replica: testKey(1), Epoch: 7, Last: OffsetAndEpoch{c.end, 7}, PreVote: true})
-		if do(m, Deadline{}); m.node.role != c.want {
-			t.Errorf("%s: %s, want %s", name, m.node.role, c.want)
+		do(m, ConnectionLost{Peer: 2, Refused: true})
+		n, asked := m.node, m.node.conn(c.from).correlation
+		ask(t, m, VoteRequest{ClusterID: testCluster, Voter: testKey(3), Replica: testKey(c.from), Epoch: 7, Last: OffsetAndEpoch{c.end, 7}, PreVote: true})
+		if do(m, Outcome{Correlation: asked, Response: vote(7, true)}); n.role != c.want {
+			t.Errorf("%s: %s, want %s", name, n.role, c.want)
+		}
+		n.now = n.now.Add(n.cfg.usualElection())
+		if do(m, Deadline{}); n.conn(c.from).correlation == 0 {
+			t.Errorf("%s: no request to node %d after the time of an election", name, c.from)
 		}
 	}
 }

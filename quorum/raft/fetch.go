@@ -1,21 +1,15 @@
 package raft
 
-import (
-	"slices"
-	"time"
-)
+import "slices"
 
 // followerState is the state of following one leader.
 type followerState struct {
-	epoch       Epoch
-	timeout     Instant       // fetch timer: voters campaign when it ends
-	keepAliveAt Instant       // with a flush still running: when to tell the leader that we are there
-	cause       electionCause // what a campaign started by it would be called
-	// hasFetched means that the leader has served a Fetch, so pre-votes are rejected (KIP-996). Any sign
-	// that the leader is gone clears it.
+	began       Instant // when the replica started to follow it
+	timeout     Instant // the fetch timer: a voter campaigns when it expires
+	keepAliveAt Instant // when to send a keep-alive Fetch if a flush is still running
+	// hasFetched means that the leader has served a Fetch, so pre-votes are rejected (KIP-996). Any sign that the leader is
+	// gone clears it.
 	hasFetched bool
-	began      Instant // when it was first followed
-	failover   bool    // fast failover was used up in this epoch
 	update     Instant // when the next request about the voter set may be sent
 	updated    bool    // this leader knows the replica's endpoints and directory id
 	probeAt    Instant // when the leader's advertised address may be probed again
@@ -39,20 +33,6 @@ type fetchState struct {
 	durable     int64   // the durable log end when that Fetch was sent
 }
 
-// fetchTimeout is when a silent leader is given up. All followers of an idle leader hear from it last at nearly the same
-// moment, so their timers are set apart by rank: else they would campaign together and split the vote. Below the disk
-// reserve a replica lets others go first.
-func (n *Node) fetchTimeout() Instant {
-	t := n.cfg.FetchTimeout
-	if n.belowReserve {
-		t *= 2
-	}
-	if n.electable() {
-		t += time.Duration(n.rank()) * n.cfg.RetryBackoff
-	}
-	return n.now.Add(t)
-}
-
 // sendFetch sends the next Fetch as soon as possible. A Fetch offset is an acknowledgement, so the log
 // must be durable up to it, unless this replica can never be a voter.
 //
@@ -67,7 +47,7 @@ func (n *Node) sendFetch() {
 			return
 		}
 		n.missed(c)
-		c.correlation, c.request = 0, nil
+		c.abandon()
 		f.correlation = 0
 		if c.id == n.state.Leader {
 			f.asking = n.now.Add(n.cfg.ElectionTimeout)
@@ -128,7 +108,7 @@ func (n *Node) recall() {
 	if n.now < n.fetch.recall {
 		return
 	}
-	n.fetch.recall = n.now.Add(2 * n.cfg.FetchTimeout)
+	n.fetch.recall = n.now.Add(n.cfg.slowRetry())
 	for _, s := range n.cfg.Bootstrap {
 		if c := n.conn(s.ID); c.failures > 1 && c.correlation == 0 {
 			n.transmit(c, Endpoint{Name: n.cfg.Listener, Host: s.Host, Port: s.Port}, ApiVersionsRequest{})
@@ -241,10 +221,10 @@ func (n *Node) against(s *Destination) int64 {
 func (n *Node) fetchMissed(wait bool) {
 	f := &n.fetch
 	if f.misses++; f.misses == 1 {
-		f.recall = n.now.Add(2 * n.cfg.FetchTimeout)
+		f.recall = n.now.Add(n.cfg.slowRetry())
 	}
 	if wait {
-		f.notBefore = n.now.Add(n.backoff(f.misses))
+		f.notBefore = n.now.Add(n.cfg.backoff(f.misses))
 	}
 }
 
@@ -260,7 +240,7 @@ func (n *Node) leaderHeard() {
 	f.misses, n.conn(n.state.Leader).notBefore = 0, n.now
 	if f.correlation != 0 && f.to != n.state.Leader {
 		c := n.conn(f.to)
-		c.correlation, c.request = 0, nil
+		c.abandon()
 		f.correlation = 0
 	}
 }
@@ -281,7 +261,7 @@ func (n *Node) onFetchFailure(c *conn, failure Failure) {
 	}
 	n.fetchMissed(again)
 	if gone {
-		n.leaderGone()
+		n.onLeaderExited()
 	}
 }
 
@@ -291,27 +271,7 @@ func (n *Node) onConnectionLost(l ConnectionLost) {
 		w.refused = true
 	}
 	if l.Refused && n.role == Follower && l.Peer == n.state.Leader {
-		n.leaderGone()
-	}
-}
-
-// leaderGone starts fast failover: the leader's process has ended and nothing listens in its place. Voters start by rank,
-// so that one of them is through before the next begins. Once an epoch: a leader that only we cannot reach stays leader.
-func (n *Node) leaderGone() {
-	f := &n.follower
-	f.hasFetched = false // each time: after a false alarm here, others must still get our pre-vote
-	if f.failover {
-		return
-	}
-	f.failover = true
-	if !n.electable() {
-		return
-	}
-	f.cause = causeFailover
-	n.campaign.retries, n.campaign.eager = fastRetries, n.now.Add(n.cfg.RetryBackoff)
-	f.timeout = min(f.timeout, n.now.Add(time.Duration(n.rank())*n.cfg.RetryBackoff))
-	if n.mayElect() && n.now >= f.timeout {
-		n.becomeProspective(causeFailover)
+		n.onLeaderExited()
 	}
 }
 
@@ -330,8 +290,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		c.emptyFetches++
 		if h.Error == NotLeaderOrFollower && role == Follower && c.id == leader && h.Epoch == epoch {
 			// The leader has resigned. Grant pre-votes from now on, and do not retry at once.
-			n.follower.hasFetched = false
-			n.follower.cause = causeResign
+			n.suspectLeader(causeResign, Never)
 			n.backOff(c)
 		}
 		n.fetchMissed(true)
@@ -359,10 +318,9 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 // leaderAnswered restarts the fetch timer after a successful response from the leader.
 func (n *Node) leaderAnswered() {
 	n.follower.timeout = n.fetchTimeout()
-	n.follower.keepAliveAt = n.now.Add(n.cfg.FetchTimeout / 4)
-	n.follower.cause = causeTimer
+	n.follower.keepAliveAt = n.now.Add(n.cfg.keepAliveInterval())
 	n.follower.hasFetched = true
-	n.campaign.retries = 0
+	n.campaign = campaign{}
 	n.refusedSince, n.contradiction = Instant(Unknown), ""
 }
 
@@ -456,7 +414,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 		return
 	}
 	if n.belowReserve {
-		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 2) // keep the leader informed, but store nothing
+		n.fetch.notBefore = n.now.Add(n.cfg.safeFetchPause()) // keep the leader informed, but store nothing
 		return
 	}
 	a := Append{Fetched: correlation, Base: n.log.end}

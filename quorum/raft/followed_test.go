@@ -241,7 +241,7 @@ func TestNextLeaderIsFound(t *testing.T) {
 			respond(m, FetchResponse{Header: h})
 		}
 	}
-	if limit := elected.Add(2 * n.backoff(backoffSteps)); n.state.Leader != 3 || n.now > limit {
+	if limit := elected.Add(2 * n.cfg.backoffMax()); n.state.Leader != 3 || n.now > limit {
 		t.Errorf("leader %d after %v, want 3 after %v at most", n.state.Leader, time.Duration(n.now), time.Duration(limit))
 	}
 }

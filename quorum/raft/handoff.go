@@ -191,7 +191,7 @@ func (n *Node) convergeOrPause() {
 	if t.status.Phase == HandoffConverging {
 		n.probeTarget(t)
 		if !t.reached && t.misses > maxTargetProbes {
-			p.unreachableUntil = n.now.Add(2 * n.cfg.FetchTimeout)
+			p.unreachableUntil = n.now.Add(n.cfg.slowRetry())
 			n.abortHandoff(fmt.Sprintf("node %d does not answer at %s", p.key.ID, n.addressesOf(p.key.ID)))
 			return
 		}

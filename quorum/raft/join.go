@@ -40,7 +40,7 @@ func (n *Node) sendMembership() bool {
 	if !ok || !n.idle(c) {
 		return false
 	}
-	f.update = n.now.Add(2 * n.cfg.FetchTimeout)
+	f.update = n.now.Add(n.cfg.slowRetry())
 	n.transmit(c, n.reach(c.id, e), r)
 	return true
 }
@@ -96,7 +96,7 @@ func (n *Node) confirmEndpoint() Request {
 		return UpdateRaftVoterRequest{ClusterID: n.clusterID, Epoch: n.state.Epoch, Voter: entry}
 	}
 	if c := n.conn(endpointProbe); n.now >= n.follower.probeAt && n.idle(c) {
-		n.follower.probeAt = n.now.Add(2 * n.cfg.FetchTimeout)
+		n.follower.probeAt = n.now.Add(n.cfg.slowRetry())
 		n.transmit(c, said, ApiVersionsRequest{})
 	}
 	return nil
@@ -134,7 +134,7 @@ func (n *Node) onUpdateVoterResponse(c *conn, r UpdateRaftVoterResponse) {
 		n.follower.updated = true
 		n.follower.timeout = n.fetchTimeout()
 	case RequestTimedOut: // another change is in progress: retry soon
-		n.follower.update = min(n.follower.update, n.now.Add(n.cfg.FetchTimeout/4))
+		n.follower.update = min(n.follower.update, n.now.Add(n.cfg.keepAliveInterval()))
 	default: // retry at the usual interval, without delaying the next Fetch
 	}
 }

@@ -43,17 +43,6 @@ func (n *Node) onReserve(r Reserve) {
 	})
 }
 
-// shortenElectionTimer shortens a timer that was drawn while others were to go first.
-func (n *Node) shortenElectionTimer() {
-	switch {
-	case !n.electable() || n.role == Leader:
-	case n.role == Follower:
-		n.follower.timeout = min(n.follower.timeout, n.fetchTimeout())
-	default:
-		n.election = min(n.election, n.randomElectionTimeout())
-	}
-}
-
 // diskHandoffAt returns when the leader should hand off because of its disk, or Never. A disk is slow
 // if a flush has run for a fetch timeout while a majority of the other voters stored the same records
 // in a third of that time. Without such a majority no voter would do better; and when all disks are

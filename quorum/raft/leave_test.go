@@ -57,7 +57,7 @@ func TestRemovedLeaderGoes(t *testing.T) {
 			t.Fatalf("%s, sends %+v", m.node.role, out.sends)
 		}
 		// Nobody tells an observer who leads, so it asks, in its old epoch; and it is Resigned no longer than others.
-		m.node.Step(m.node.now.Add(discoveryDelay*m.node.cfg.RetryBackoff), Deadline{})
+		m.node.Step(m.node.now.Add(5*m.node.cfg.RetryBackoff), Deadline{})
 		if sends := m.take().sends; !slices.ContainsFunc(sends, func(s Send) bool { _, ok := s.Request.(FetchRequest); return ok }) {
 			t.Errorf("sends %+v, want a Fetch", sends)
 		}

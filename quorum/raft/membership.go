@@ -276,7 +276,7 @@ func (n *Node) probe(c *change) refusal {
 	}
 	n.beginChange(c)
 	if c.kind == ChangeUpdate {
-		c.deadline = min(c.deadline, n.now.Add(n.cfg.FetchTimeout/2)) // the voter sends no Fetch until it has the response
+		c.deadline = min(c.deadline, n.now.Add(n.cfg.safeFetchPause())) // the voter sends no Fetch until it has the response
 	}
 	n.transmit(to, e, ApiVersionsRequest{})
 	return refusal{}

@@ -298,7 +298,7 @@ func (n *Node) onDeadline() {
 		}
 	case Follower:
 		if n.mayElect() && n.now >= n.follower.timeout {
-			n.becomeProspective(n.follower.cause)
+			n.startFailover()
 		}
 	case Leader:
 		n.leader.onDeadline(n)
@@ -517,14 +517,3 @@ func (n *Node) Advance() {
 
 // Deadline is the instant at which Step(now, Deadline{}) is due; Never if no timer with an action runs.
 func (n *Node) Deadline() Instant { return n.deadline }
-
-// randomElectionTimeout draws an election timer. A replica whose disk is below its reserve is more patient while there are
-// others: it campaigns last, but it does campaign. A vote must be on disk at its giver's, so there is time for that, too.
-func (n *Node) randomElectionTimeout() Instant {
-	least := n.cfg.ElectionTimeout + 2*n.persistTook
-	t := least + time.Duration(n.cfg.Rand.Int64N(int64(least)))
-	if n.belowReserve && !n.alone() {
-		t *= 4
-	}
-	return n.now.Add(t)
-}

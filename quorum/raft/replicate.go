@@ -177,7 +177,7 @@ func (l *leaderState) resetCheckQuorum(n *Node) {
 
 // window is how long a leader keeps leading without requests from a majority.
 func (l *leaderState) window(n *Node) time.Duration {
-	w := n.cfg.FetchTimeout * 3 / 2
+	w := n.cfg.checkQuorumWindow()
 	if n.highWatermark == Unknown {
 		w += 2 * n.persistTook // followers persist the new leader before they fetch
 	}

@@ -13,36 +13,6 @@ import "fmt"
 //	Leader      --silent majority, handoff, shutdown, own removal-->  Resigned
 //	Resigned    --election timer-->  Unattached of the next epoch, or of the same if it is no longer a voter
 
-// electionCause is why a campaign began.
-type electionCause uint8
-
-const (
-	causeTimer electionCause = iota
-	causeResign
-	causeFailover
-)
-
-// campaign outlives the roles that it passes through.
-type campaign struct {
-	cause electionCause
-	// retries is how many lost rounds may be tried again after a short delay: the leader is known to be gone, so others
-	// are about to notice, and waiting out a full timer would be wrong.
-	retries int
-	// eager: until then a refused pre-vote is asked for again almost at once, and that uses up no retry. All followers see a
-	// process end within a moment.
-	eager Instant
-}
-
-// discoveryDelay is how many retry back-offs a voter gives an election before it asks bootstrap servers who leads.
-const discoveryDelay = 5
-
-// fastRetries bounds the short delays of one campaign, so that a replica that alone cannot reach the leader soon waits
-// like everybody else.
-const fastRetries = 10
-
-// eagerTries bounds how often a voter is asked while a campaign is eager.
-const eagerTries = 10
-
 // start chooses the role after a restart.
 func (n *Node) start() {
 	switch s := n.state; {
@@ -164,7 +134,7 @@ func (n *Node) onNamedLeader(epoch Epoch) bool {
 // again later.
 func (n *Node) distrust(format string, args ...any) {
 	n.contradiction = fmt.Sprintf(format, args...)
-	n.distrustUntil = n.now.Add(2 * n.cfg.FetchTimeout)
+	n.distrustUntil = n.now.Add(n.cfg.slowRetry())
 	n.becomeUnattached(n.state.Epoch, n.state.Leader)
 }
 
@@ -193,7 +163,7 @@ func (n *Node) becomeUnattached(epoch Epoch, leader NodeID) {
 	if n.electable() {
 		// An election is in progress and its winner will announce itself. Search for a leader only if none
 		// does.
-		n.fetch.notBefore = n.now.Add(discoveryDelay * n.cfg.RetryBackoff)
+		n.fetch.notBefore = n.now.Add(n.cfg.usualElection())
 	}
 	n.onLeaderKnown()
 }
@@ -204,7 +174,7 @@ func (n *Node) becomeProspective(cause electionCause) {
 	n.setRole(Prospective)
 	n.tally = newTally(n.voters.current(), n.cfg.Self)
 	n.election = n.randomElectionTimeout()
-	n.fetch.notBefore = n.now.Add(discoveryDelay * n.cfg.RetryBackoff)
+	n.fetch.notBefore = n.now.Add(n.cfg.usualElection())
 	n.maybeWin()
 }
 
@@ -235,7 +205,7 @@ func (n *Node) standForElection() {
 	n.setRole(Candidate)
 	n.tally = newTally(n.voters.current(), n.cfg.Self)
 	n.election = n.randomElectionTimeout()
-	n.fetch.notBefore = n.now.Add(2 * n.cfg.ElectionTimeout)
+	n.fetch.notBefore = n.now.Add(n.cfg.longestElection())
 }
 
 // becomeLeader starts the epoch in the log with a control batch. Until that batch commits, the high
@@ -258,22 +228,17 @@ func (n *Node) becomeLeader() {
 
 // becomeFollower follows a leader. The vote of the epoch stays recorded.
 func (n *Node) becomeFollower(epoch Epoch, leader NodeID, endpoints []Endpoint) {
+	if epoch > n.state.Epoch || leader != n.state.Leader {
+		n.campaign = campaign{}
+	}
 	if epoch > n.state.Epoch {
 		n.enter(ElectionState{Epoch: epoch, Leader: leader, Voted: NoReplica})
 	}
 	n.state.Leader = leader
 	n.leaderEndpoints = endpoints
-	n.campaign = campaign{}
 	n.announced(leader, endpoints)
 	n.setRole(Follower)
-	n.follower = followerState{
-		timeout:     n.fetchTimeout(),
-		keepAliveAt: n.now.Add(n.cfg.FetchTimeout / 4),
-		update:      n.now,
-		began:       n.now,
-		failover:    n.follower.failover && n.follower.epoch == epoch,
-		epoch:       epoch,
-	}
+	n.follower = followerState{timeout: n.fetchTimeout(), keepAliveAt: n.now.Add(n.cfg.keepAliveInterval()), update: n.now, began: n.now}
 	n.onLeaderKnown()
 }
 
@@ -283,9 +248,9 @@ func (n *Node) becomeResigned(successors []ReplicaKey) {
 	n.setRole(Resigned)
 	n.election = n.randomElectionTimeout()
 	n.resigned = newResignedState(n, successors)
-	n.fetch.notBefore = n.now.Add(2 * n.cfg.ElectionTimeout) // as a candidate
+	n.fetch.notBefore = n.now.Add(n.cfg.longestElection()) // as a candidate
 	if !n.electable() {
-		n.fetch.notBefore = n.now.Add(discoveryDelay * n.cfg.RetryBackoff)
+		n.fetch.notBefore = n.now.Add(n.cfg.usualElection())
 	}
 	n.onLeaderKnown()
 }

@@ -112,7 +112,7 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 	}
 	switch {
 	case d.whole: // any response to a keep-alive shows that the leader is alive
-		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 4)
+		n.fetch.notBefore = n.now.Add(n.cfg.keepAliveInterval())
 	case r.Error == SnapshotNotFound, r.Error == NoError && (r.Snapshot.Offset < 0 || r.Snapshot.Epoch < 0):
 		n.dropDownload() // the leader has deleted it: the next Fetch names a newer one
 	case r.Error == PositionOutOfRange, r.Error == NoError && d.size != Unknown && r.Size != d.size && r.Snapshot == d.id:
@@ -131,7 +131,7 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 		d.size, d.position = r.Size, d.position+int64(r.Bytes)
 		if d.position == d.size {
 			d.whole, n.ready.Verify = true, true
-			n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 4)
+			n.fetch.notBefore = n.now.Add(n.cfg.keepAliveInterval())
 		}
 	}
 	n.fetch.misses = 0
@@ -147,7 +147,7 @@ func (n *Node) onSnapshotVerified(v SnapshotVerified) {
 	if v.Failed {
 		n.dropDownload()
 		n.fetchMissed(true)
-		n.fetch.notBefore = n.now.Add(n.cfg.FetchTimeout / 2) // this disk is full, or the leader's copy is damaged
+		n.fetch.notBefore = n.now.Add(n.cfg.safeFetchPause()) // this disk is full, or the leader's copy is damaged
 		return
 	}
 	n.download = nil

@@ -112,7 +112,7 @@ var coreBugs = slices.Concat(addressBugs, []planted{
 	},
 	{
 		name: "a silent leader is not given up", within: 100, finds: []string{"CommitsAfterHealing", "ValuesNotStuck"},
-		edits:   []edit{{"raft/fetch.go", "		t += time.Duration(n.rank()) * n.cfg.RetryBackoff\n	}\n	return n.now.Add(t)", "		t += time.Duration(n.rank()) * n.cfg.RetryBackoff\n	}\n	if BUG {\n		return Never\n	}\n	return n.now.Add(t)"}},
+		edits:   []edit{{"raft/timeouts.go", "	case leaderActive:\n", "	case leaderActive:\n		if BUG {\n			return 1000 * time.Hour\n		}\n"}},
 		arrange: func(p *plan) { p.voters = max(p.voters, 3) },
 	},
 	{
