@@ -51,7 +51,7 @@ linters:
     depguard:
       rules: # the arrows of ARCHITECTURE.md, "Who may import whom"
         pure-quorum: # the core takes values and returns values
-          files: ["**/quorum/raft/*.go", "**/quorum/record/*.go", "**/quorum/group/*.go", "!$test"]
+          files: ["**/quorum/raft/*.go", "**/addrbook/*.go", "**/fencing/*.go", "**/quorum/record/*.go", "**/quorum/group/*.go", "!$test"]
           deny:
             - {pkg: "net", desc: "the core does no I/O"}
             - {pkg: "os", desc: "the core does no I/O"}
@@ -60,6 +60,8 @@ linters:
             - {pkg: "context", desc: "nothing in the core blocks"}
         raft:
           files: ["**/quorum/raft/*.go", "!$test"]
+          list-mode: lax
+          allow: ["github.com/kraft-operator/kraft-operator/quorum/raft/internal"]
           deny: [{pkg: "github.com/kraft-operator/kraft-operator", desc: "raft is the standard library and itself"}]
         wire:
           files: ["**/quorum/wire/*.go", "!$test"]

@@ -5,19 +5,17 @@ import (
 	"time"
 )
 
-// conn tracks the requests to one destination. At most one is in flight. A role change discards all
-// conns, so that late outcomes match no correlation and are ignored.
+// conn tracks the requests to one destination. At most one is in flight. A role change discards all conns, so that late
+// outcomes match no correlation and are ignored.
 type conn struct {
-	id           NodeID
-	to           Endpoint    // where the newest request went
-	sent         Instant     // … and when
-	fetched      Instant     // when the newest Fetch did; 0: none has
-	correlation  Correlation // of the request in flight; 0: none
-	request      Request     // in flight
-	timeout      Instant     // of the request in flight
-	notBefore    Instant     // the end of the back-off
-	failures     int         // in a row
-	emptyFetches int         // fetches of this role that were answered and told nothing
+	id          NodeID
+	to          Endpoint    // where the last request went
+	sent        Instant     // when it was sent
+	correlation Correlation // of the request in flight; 0: none
+	request     Request     // in flight
+	timeout     Instant     // of the request in flight
+	notBefore   Instant     // the end of the back-off
+	failures    int         // consecutive
 }
 
 // abandon forgets the request in flight. Its outcome will be ignored.
@@ -39,9 +37,6 @@ func (n *Node) idle(c *conn) bool {
 		if n.now < c.timeout {
 			n.wake(c.timeout)
 			return false
-		}
-		if c.called() {
-			c.failures++
 		}
 		n.missed(c)
 		c.abandon() // a later outcome is ignored
@@ -78,32 +73,30 @@ func (n *Node) onOutcome(o Outcome) {
 		return
 	}
 	c := &n.conns[i]
-	request, called := c.request, c.called()
+	request := c.request
 	c.abandon()
 	switch {
-	case called && o.Response != nil:
-		c.failures, c.notBefore = 0, 0 // somebody is there; a Fetch will show whether it is of this quorum
-		return
-	case o.Failure == UnsupportedByPeer:
-		n.found(c.id, c.to, true) // it is there
+	case o.Failure == UnsupportedByPeer && c.id >= 0:
+		n.found(c.id, c.to, false) // the address works
 	case o.Response == nil:
 		n.missed(c)
-		if w := n.wayTo(c.id, c.to); w != nil {
-			w.refused = o.Failure == Refused
+		if o.Failure == Refused {
+			n.addrs.Refused(c.id.peer(), c.to.addr())
 		}
 	}
 	if o.Response == nil {
 		n.onFailure(n.conn(c.id), request, o.Failure)
 		return
 	}
-	n.placed(c, o)
+	n.learnAddress(c, o)
 	c = n.conn(c.id)
 	c.failures, c.notBefore = 0, 0
 	switch r := o.Response.(type) {
 	case VoteResponse:
 		n.onVoteResponse(c, r)
 	case FetchResponse:
-		n.onFetchResponse(c, o.Correlation, r)
+		sent, _ := request.(FetchRequest)
+		n.onFetchResponse(c, o.Correlation, sent.Offset, r)
 	case FetchSnapshotResponse:
 		n.onFetchSnapshotResponse(c, o.Correlation, r)
 	case BeginQuorumEpochResponse:
@@ -124,26 +117,24 @@ func (n *Node) onOutcome(o Outcome) {
 	}
 }
 
-// placed learns from an answer who is at the address that it came from.
-func (n *Node) placed(c *conn, o Outcome) {
-	switch {
-	case o.From != nil && o.From.Key == n.cfg.Self:
-		c.emptyFetches += selfWeight // a server that we know by another name
-	case headerOf(o.Response).Error == InvalidVoterKey:
-		n.missed(c) // it has that id, but runs on another disk
-	case o.From != nil && headerOf(o.Response).TopError != InconsistentClusterID:
-		n.hear(o.From.Key.ID, c.to).named = true
-		n.found(o.From.Key.ID, c.to, true)
-	case c.id < 0:
-	case o.Stranger():
-		n.avoid(c)
-	default:
-		n.found(c.id, c.to, true)
+// forgetConns abandons all requests in flight. An overdue one counts as a failure of its address.
+func (n *Node) forgetConns() {
+	for i := range n.conns {
+		c := &n.conns[i]
+		overdue := n.cfg.ElectionTimeout / 2
+		if f, ok := c.request.(FetchRequest); ok {
+			overdue += f.MaxWait
+		}
+		if c.correlation != 0 && n.now >= c.sent.Add(overdue) {
+			n.missed(c)
+		}
 	}
+	clear(n.conns)
+	n.conns = n.conns[:0]
 }
 
 func (n *Node) onFailure(c *conn, request Request, f Failure) {
-	if !n.elsewhere(c, f) {
+	if !n.retriesElsewhere(c, f) {
 		n.backOff(c)
 	}
 	switch request.(type) {
@@ -237,7 +228,7 @@ func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	if n.refusedSince == Instant(Unknown) {
 		n.refusedSince = n.now
 	}
-	if n.only(c) && n.now >= n.refusedSince.Add(n.cfg.FetchTimeout) {
+	if !n.hasAlternative(c) && n.now >= n.refusedSince.Add(n.cfg.FetchTimeout) {
 		n.fatal(reason, "leader %d refuses our requests with "+why, c.id, n.cfg.Self.ID)
 	}
 }

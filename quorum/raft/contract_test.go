@@ -89,8 +89,8 @@ func TestRestartsOfNonVoters(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if len(n.cfg.Bootstrap) != 2 || n.cfg.Bootstrap[0].ID >= 0 {
-		t.Errorf("bootstrap servers %+v, want the two others", n.cfg.Bootstrap)
+	if sends := n.Ready().Sends; len(n.cfg.Bootstrap) != 3 || len(sends) != 1 || sends[0].To.ID >= 0 || sends[0].To.Host == "n1" {
+		t.Errorf("bootstrap servers %+v and requests %+v, want the voters and one request to another", n.cfg.Bootstrap, sends)
 	}
 
 	cfg = testConfig(1, set)

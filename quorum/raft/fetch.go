@@ -15,22 +15,18 @@ type followerState struct {
 	probeAt    Instant // when the leader's advertised address may be probed again
 }
 
-// fetchState paces fetching from the leader and the bootstrap servers. At most one Fetch is in flight
-// in total.
+// fetchState paces fetching from the leader and the bootstrap servers. At most one Fetch is in flight in total. Every change
+// of role or epoch resets it.
 type fetchState struct {
 	to          NodeID
 	correlation Correlation // in flight; 0: none
-	epoch       Epoch       // of the request in flight
 	misses      int         // consecutive fetches that failed or were rejected
 	notBefore   Instant
-	recall      Instant // if the misses go on until then, the bootstrap servers that have failed are called again
-	asking      Instant // until then others are asked who leads: the leader has let a whole request timeout pass
+	searchUntil Instant // a Fetch to the leader has timed out: use the bootstrap servers until then
 	stalled     bool    // observer only: the next batch would exceed the limit of unsynced bytes
 	hurried     Instant // observer only: it is catching up until then, so flushes are not delayed
 	probe       bool    // the next Fetch asks for the leader's newest snapshot
 	probing     bool    // the Fetch in flight asks for it
-	keepAlive   bool    // the Fetch in flight is a keep-alive, sent during a flush
-	durable     int64   // the durable log end when that Fetch was sent
 }
 
 // sendFetch sends the next Fetch as soon as possible. A Fetch offset is an acknowledgement, so the log
@@ -49,12 +45,9 @@ func (n *Node) sendFetch() {
 		n.missed(c)
 		c.abandon()
 		f.correlation = 0
-		if c.id == n.state.Leader {
-			f.asking = n.now.Add(n.cfg.ElectionTimeout)
-		}
 		n.backOff(c)
 		n.fetchMissed(f.misses > 0)
-		n.probeBootstrap()
+		n.fetchTimedOut(c)
 	}
 	if n.sendMembership() {
 		return
@@ -77,153 +70,24 @@ func (n *Node) sendFetch() {
 	if !ok {
 		return
 	}
-	f.to, f.epoch = c.id, n.state.Epoch
-	f.durable = n.flushed
-	f.keepAlive, f.probing = keepAlive, f.probe && !keepAlive
-	f.probe = f.probe && keepAlive
-	n.transmit(c, e, n.nextFetch())
-	f.correlation, c.fetched = c.correlation, n.now
-	n.wake(c.timeout) // an observer may have no other timer
+	f.to, f.probing, f.probe = c.id, f.probe && !keepAlive, f.probe && keepAlive
+	n.transmit(c, e, n.nextFetch(keepAlive))
+	f.correlation = c.correlation
 }
 
-// probeBootstrap asks all bootstrap servers at once whether they are there, after a Fetch has met silence. A server gets no Fetch
-// while that question is open, so the next one goes to a server that answers. Else each machine that is gone would cost a request
-// timeout of its own.
-func (n *Node) probeBootstrap() {
-	if len(n.cfg.Bootstrap) < 2 {
-		return
+// fetchTimedOut starts a search at the bootstrap servers.
+func (n *Node) fetchTimedOut(c *conn) {
+	if c.id == n.state.Leader {
+		n.fetch.searchUntil = n.now.Add(n.cfg.ElectionTimeout)
 	}
-	for _, s := range slices.Concat(n.cfg.Bootstrap, n.selfAddr) {
-		c := n.conn(s.ID)
-		if c.called() {
-			c.failures++ // it has not answered the last time either
-		}
-		n.transmit(c, Endpoint{Name: n.cfg.Listener, Host: s.Host, Port: s.Port}, ApiVersionsRequest{})
-	}
-}
-
-// recall asks the bootstrap servers that have failed whether they are back, once the others have long been of no use. Each failure
-// counts against a server, so after a long absence it would be asked last, although it may be the only one that knows the leader.
-func (n *Node) recall() {
-	if n.now < n.fetch.recall {
-		return
-	}
-	n.fetch.recall = n.now.Add(n.cfg.slowRetry())
-	for _, s := range n.cfg.Bootstrap {
-		if c := n.conn(s.ID); c.failures > 1 && c.correlation == 0 {
-			n.transmit(c, Endpoint{Name: n.cfg.Listener, Host: s.Host, Port: s.Port}, ApiVersionsRequest{})
-		}
-	}
-}
-
-// called reports whether a bootstrap server has yet to answer callRoll.
-func (c *conn) called() bool {
-	_, asked := c.request.(ApiVersionsRequest)
-	return asked && c.id < 0 && c.id != endpointProbe
-}
-
-// leadersTurn reports whether the next Fetch goes to the known leader. While nothing comes it takes turns with the bootstrap
-// servers: a leader whose machine is gone never answers again, and to an observer nobody announces the next one. A server
-// that did not answer ends no turn while others have not failed: a stale connection ends at once, and a leader that is
-// gone costs a whole request timeout. After one of those, servers are asked for as long as an election takes: the next
-// leader is found as soon as there is one, and so is another way to a leader that is there. If the leader is found at
-// none of its addresses, every server is asked once, however many there are.
-func (n *Node) leadersTurn() bool {
-	f := &n.fetch
-	switch {
-	case f.misses == 0 || len(n.cfg.Bootstrap) == 0:
-		return true
-	case f.to == n.state.Leader:
-		return false
-	case n.conn(f.to).failures == 0:
-		unasked := func(s Destination) bool { return n.conn(s.ID).fetched == 0 }
-		return n.now >= f.asking && (!n.lost(n.state.Leader) || !slices.ContainsFunc(n.cfg.Bootstrap, unasked))
-	}
-	leader, _ := Find(n.leaderEndpoints, n.cfg.Listener)
-	return !slices.ContainsFunc(n.cfg.Bootstrap, func(s Destination) bool {
-		return n.conn(s.ID).failures == 0 && (s.Host != leader.Host || s.Port != leader.Port)
-	})
-}
-
-// failureWeight is how much a failure counts against a server. An answer that tells nothing counts 1; a failure may take a whole
-// request timeout.
-const failureWeight = 4
-
-// selfWeight counts against a server that has turned out to be this replica. It also counts against one at the address that this
-// replica advertises. That may be another member all the same, so it is asked when the others have been of no use for long.
-const selfWeight = 64
-
-// fetchTarget is the leader, if it is known and it is its turn, else a bootstrap server: any replica tells who leads.
-func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
-	if n.role == Follower && n.leadersTurn() {
-		if e, ok := Find(n.leaderEndpoints, n.cfg.Listener); ok {
-			c := n.conn(n.state.Leader)
-			if n.idle(c) {
-				return c, n.reach(c.id, e), true
-			}
-			if c.correlation != 0 || n.fetch.misses == 0 {
-				// Wait for the request in flight, or for the short back-off of a leader that has served the last Fetch. A server
-				// that is gone would hold this Fetch until the fetch timer ends.
-				return nil, Endpoint{}, false
-			}
-		}
-	}
-	servers := n.cfg.Bootstrap
-	if len(servers) == 0 && (len(n.selfAddr) == 0 || n.alone()) {
-		return nil, Endpoint{}, false
-	}
-	first := n.cfg.Rand.IntN(max(len(servers), 1))
-	var best *Destination
-	least := int64(0)
-	consider := func(s *Destination, against int64) {
-		if c := n.conn(s.ID); n.idle(c) && (best == nil || against < least) {
-			best, least = s, against
-		}
-	}
-	if n.role == Follower && n.lost(n.state.Leader) {
-		// They know who leads, but not where we could find it. One of them may be the leader, under a name that leads there.
-		for i := range servers {
-			s := &servers[(first+i)%len(servers)]
-			consider(s, int64(n.conn(s.ID).fetched))
-		}
-		for i := range n.selfAddr {
-			consider(&n.selfAddr[i], int64(n.conn(n.selfAddr[i].ID).fetched))
-		}
-	} else {
-		for i := range servers {
-			s := &servers[(first+i)%len(servers)]
-			consider(s, n.against(s))
-		}
-		for i := range n.selfAddr {
-			consider(&n.selfAddr[i], selfWeight+n.against(&n.selfAddr[i]))
-		}
-	}
-	if best == nil {
-		return nil, Endpoint{}, false
-	}
-	return n.conn(best.ID), Endpoint{Name: n.cfg.Listener, Host: best.Host, Port: best.Port}, true
-}
-
-// against is what speaks against asking a server. It is how often that failed: while some machines are gone, chance alone may
-// choose them many times in a row. But one that answers and knows no leader, since it is cut off itself, is not asked for
-// ever: others may be back.
-func (n *Node) against(s *Destination) int64 {
-	c := n.conn(s.ID)
-	failed := failureWeight*c.failures + c.emptyFetches
-	if leader, ok := Find(n.leaderEndpoints, n.cfg.Listener); ok && s.Host == leader.Host && s.Port == leader.Port {
-		failed += n.fetch.misses // under its other name
-	}
-	return int64(failed)
+	n.probeBootstrap()
 }
 
 // fetchMissed backs off after a Fetch that failed or was rejected. After the leader's first failure a
 // bootstrap server is tried at once; each further miss waits longer.
 func (n *Node) fetchMissed(wait bool) {
 	f := &n.fetch
-	if f.misses++; f.misses == 1 {
-		f.recall = n.now.Add(n.cfg.slowRetry())
-	}
-	if wait {
+	if f.misses++; wait {
 		f.notBefore = n.now.Add(n.cfg.backoff(f.misses))
 	}
 }
@@ -234,7 +98,7 @@ func (n *Node) fetchMissed(wait bool) {
 // with the bootstrap servers if all of the leader's addresses keep failing.
 func (n *Node) leaderHeard() {
 	f := &n.fetch
-	if len(n.cfg.Bootstrap) > 0 && n.lost(n.state.Leader) {
+	if n.hasBootstrapServers() && n.addrs.Lost(n.state.Leader.peer()) {
 		return
 	}
 	f.misses, n.conn(n.state.Leader).notBefore = 0, n.now
@@ -248,16 +112,15 @@ func (n *Node) leaderHeard() {
 func (n *Node) onFetchFailure(c *conn, failure Failure) {
 	again := n.fetch.misses > 0
 	n.fetch.correlation = 0
-	w := n.wayTo(c.id, c.to)
-	gone := failure == Refused && n.role == Follower && c.id == n.state.Leader && (n.only(c) || w != nil && w.answered)
-	if !gone && n.elsewhere(c, failure) {
+	gone := failure == Refused && n.role == Follower && c.id == n.state.Leader &&
+		(!n.hasAlternative(c) || n.addrs.EverResponded(c.id.peer(), c.to.addr()))
+	if !gone && n.retriesElsewhere(c, failure) {
 		return // a refusal at an address that never worked does not show that the leader has exited
 	}
 	if n.now >= c.sent.Add(n.cfg.RequestTimeout/2) { // this failure was nearly as slow as a timeout
-		if c.id == n.state.Leader {
-			n.fetch.asking = n.now.Add(n.cfg.ElectionTimeout)
-		}
-		n.probeBootstrap()
+		n.fetchTimedOut(c)
+	} else {
+		n.probeFailed()
 	}
 	n.fetchMissed(again)
 	if gone {
@@ -267,10 +130,11 @@ func (n *Node) onFetchFailure(c *conn, failure Failure) {
 
 // onConnectionLost starts a fast failover if the leader refuses connections.
 func (n *Node) onConnectionLost(l ConnectionLost) {
-	if w := n.wayTo(l.Peer, n.conn(l.Peer).to); w != nil && w.missed != 0 && l.Refused {
-		w.refused = true
+	if !l.Refused {
+		return
 	}
-	if l.Refused && n.role == Follower && l.Peer == n.state.Leader {
+	n.addrs.Refused(l.Peer.peer(), n.conn(l.Peer).to.addr())
+	if n.role == Follower && l.Peer == n.state.Leader {
 		n.onLeaderExited()
 	}
 }
@@ -287,18 +151,18 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		if n.role != role || n.state.Epoch != epoch || n.ready.Fatal != nil {
 			return false // the response changed the role or epoch
 		}
-		c.emptyFetches++
+		n.unhelpful(c)
 		if h.Error == NotLeaderOrFollower && role == Follower && c.id == leader && h.Epoch == epoch {
 			// The leader has resigned. Grant pre-votes from now on, and do not retry at once.
 			n.suspectLeader(causeResign, Never)
 			n.backOff(c)
 		}
 		n.fetchMissed(true)
-		n.recall()
+		n.probeFailed()
 		return false
 	}
 	if c.id < 0 && h.Error == NoError && n.state.Leader != None {
-		n.found(n.state.Leader, c.to, true) // only the leader responds without an error, so this is one of its addresses
+		n.found(n.state.Leader, c.to, false) // only the leader responds without an error, so this is one of its addresses
 		c = n.conn(c.id)
 	}
 	switch {
@@ -308,7 +172,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		n.becomeFollower(n.state.Epoch, n.state.Leader, n.leaderEndpoints) // the leader is alive after all
 		return false
 	case n.role != Follower:
-		c.emptyFetches++
+		n.unhelpful(c)
 		n.fetchMissed(true)
 		return false
 	}
@@ -324,7 +188,9 @@ func (n *Node) leaderAnswered() {
 	n.refusedSince, n.contradiction = Instant(Unknown), ""
 }
 
-func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse) {
+// onFetchResponse handles the response to a Fetch from offset from.
+func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r FetchResponse) {
+	keepAlive := from < n.log.end
 	followed := n.role == Follower
 	if !n.fetchAnswered(c, correlation, &r.Header) {
 		// The response that revealed the leader may be the only one that this process gets from it.
@@ -336,7 +202,7 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 	}
 	switch {
 	case r.Error != NoError:
-		c.emptyFetches++
+		n.unhelpful(c)
 		n.backOff(c)
 		n.fetchMissed(true)
 		return
@@ -344,7 +210,7 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 		n.fetch.misses = 0
 		n.onSnapshotFound(r.Snapshot)
 	case r.Snapshot != nil:
-		if n.fetch.keepAlive && n.log.holds(*r.Snapshot) {
+		if keepAlive && n.log.holds(*r.Snapshot) {
 			n.fetch.misses = 0 // the leader's log now starts between the durable end and the end of this log
 			break
 		}
@@ -361,12 +227,12 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, r FetchResponse
 		} else {
 			n.fetch.misses = 0
 		}
-	case n.fetch.keepAlive:
+	case keepAlive:
 		// The follower already has these records. The response confirms only that the logs match up to the
 		// requested offset. Later records may be from another leader, even if they have been flushed since.
 		n.fetch.misses = 0
 		if r.HighWatermark >= 0 {
-			n.follow(min(r.HighWatermark, max(n.fetch.durable, n.highWatermark)))
+			n.follow(min(r.HighWatermark, max(from, n.highWatermark)))
 		}
 	case n.foreignLog(r.Batches):
 		n.distrust("the log of leader %d of epoch %d begins with none of the voters that this member was formatted with: it leads another quorum with the same cluster id",
@@ -420,7 +286,7 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 	a := Append{Fetched: correlation, Base: n.log.end}
 	end, epoch, size := n.log.end, n.log.lastEpoch(), 0
 	for _, b := range batches {
-		if b.BaseOffset < end || b.LastOffset < b.BaseOffset || b.LastOffset >= maxOffset || b.Epoch < epoch || b.Epoch > n.fetch.epoch {
+		if b.BaseOffset < end || b.LastOffset < b.BaseOffset || b.LastOffset >= maxOffset || b.Epoch < epoch || b.Epoch > n.state.Epoch {
 			break
 		}
 		if n.unsynced+size+b.Bytes > maxGroup && n.unsynced+size > 0 {

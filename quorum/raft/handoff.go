@@ -97,7 +97,7 @@ func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, 
 		i := l.voterIndex(k)
 		why := l.whyIneligible(n, i)
 		if why == "" && n.now < l.voters[i].unreachableUntil {
-			why = fmt.Sprintf("node %d does not answer at %s", k.ID, n.addressesOf(k.ID))
+			why = fmt.Sprintf("node %d does not answer at %s", k.ID, n.addrs.Describe(k.ID.peer()))
 		}
 		if why == "" {
 			return k, ""
@@ -192,7 +192,7 @@ func (n *Node) convergeOrPause() {
 		n.probeTarget(t)
 		if !t.reached && t.misses > maxTargetProbes {
 			p.unreachableUntil = n.now.Add(n.cfg.slowRetry())
-			n.abortHandoff(fmt.Sprintf("node %d does not answer at %s", p.key.ID, n.addressesOf(p.key.ID)))
+			n.abortHandoff(fmt.Sprintf("node %d does not answer at %s", p.key.ID, n.addrs.Describe(p.key.ID.peer())))
 			return
 		}
 		// The target is close enough to pause: it lacks at most the newest batch group.
@@ -211,7 +211,7 @@ func (n *Node) convergeOrPause() {
 	case t.status.Phase == HandoffPausing:
 		n.abortHandoff(fmt.Sprintf("node %d had not fetched the last %d offsets after a pause of %v", p.key.ID, n.log.end-p.end, t.maxPause))
 	case !t.reached && p.fetches > t.fetches:
-		n.abortHandoff(fmt.Sprintf("node %d fetches, but did not answer at %s within %v", p.key.ID, n.addressesOf(p.key.ID), time.Duration(n.now-t.began)))
+		n.abortHandoff(fmt.Sprintf("node %d fetches, but did not answer at %s within %v", p.key.ID, n.addrs.Describe(p.key.ID.peer()), time.Duration(n.now-t.began)))
 	case p.fetches == t.fetches:
 		n.abortHandoff(fmt.Sprintf("node %d did not fetch within %v", p.key.ID, time.Duration(n.now-t.began)))
 	default:

@@ -91,7 +91,7 @@ const endpointProbe NodeID = -1 << 30
 func (n *Node) confirmEndpoint() Request {
 	entry, _ := n.voters.current().ByID(n.state.Leader)
 	said, _ := Find(n.leaderEndpoints, n.cfg.Listener)
-	if n.proven(n.state.Leader, said) {
+	if n.addrs.Confirmed(n.state.Leader.peer(), said.addr()) {
 		entry.Endpoints = moved(entry.Endpoints, said)
 		return UpdateRaftVoterRequest{ClusterID: n.clusterID, Epoch: n.state.Epoch, Voter: entry}
 	}

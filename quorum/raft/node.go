@@ -4,8 +4,9 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft/internal/addrbook"
 )
 
 const (
@@ -77,9 +78,7 @@ type Node struct {
 	handoff   handoffState
 
 	conns           []conn
-	ways            []way
-	selfAddr        []Destination // the bootstrap server that is known by our own address, if there is one
-	sign            uint64        // numbers what is seen of ways
+	addrs           addrbook.Book
 	lastCorrelation Correlation
 
 	belowReserve bool
@@ -124,20 +123,7 @@ func New(cfg Config, now Instant) (*Node, error) {
 	}
 	n.isVoter = voters.current().Contains(cfg.Self)
 	n.cfg.SnapshotMaxBytes = cmp.Or(cfg.SnapshotMaxBytes, cfg.FetchMaxBytes)
-	if len(n.cfg.Bootstrap) == 0 {
-		for i, v := range cfg.StaticVoters {
-			if e, ok := Find(v.Endpoints, cfg.Listener); ok {
-				n.cfg.Bootstrap = append(n.cfg.Bootstrap, Destination{ID: NodeID(-2 - i), Host: e.Host, Port: e.Port})
-			}
-		}
-	}
-	if own, ok := Find(cfg.Endpoints, cfg.Listener); ok {
-		named := func(d Destination) bool { return d.Host == own.Host && d.Port == own.Port }
-		if i := slices.IndexFunc(n.cfg.Bootstrap, named); i >= 0 {
-			n.selfAddr = n.cfg.Bootstrap[i : i+1 : i+1]
-		}
-		n.cfg.Bootstrap = slices.DeleteFunc(slices.Clone(n.cfg.Bootstrap), named)
-	}
+	n.addBootstrapServers()
 	n.saved.Epoch = -1 // force a Persist of the start-up state
 	n.start()
 	n.settle()

@@ -236,7 +236,9 @@ func (n *Node) becomeFollower(epoch Epoch, leader NodeID, endpoints []Endpoint) 
 	}
 	n.state.Leader = leader
 	n.leaderEndpoints = endpoints
-	n.announced(leader, endpoints)
+	if e, ok := Find(endpoints, n.cfg.Listener); ok {
+		n.addrs.Announced(leader.peer(), e.addr())
+	}
 	n.setRole(Follower)
 	n.follower = followerState{timeout: n.fetchTimeout(), keepAliveAt: n.now.Add(n.cfg.keepAliveInterval()), update: n.now, began: n.now}
 	n.onLeaderKnown()

@@ -8,7 +8,7 @@ import (
 // answerProbes lets those servers say that they are there, if they were asked.
 func answerProbes(m *member, servers []Destination) {
 	for _, s := range servers {
-		if m.node.conn(s.ID).called() {
+		if m.node.conn(s.ID).probing() {
 			reply(m, s.ID, ApiVersionsResponse{})
 		}
 	}
@@ -48,7 +48,9 @@ func TestAServerThatWasLongAwayIsAskedAgain(t *testing.T) {
 	if n.fetch.to == back {
 		back = m.cfg.Bootstrap[1].ID
 	}
-	n.conn(back).failures = 100
+	for range 100 {
+		n.addrs.Failed(back.peer(), m.cfg.Bootstrap[-2-back].addr())
+	}
 	for n.fetch.to != back && n.now < Instant(time.Hour) {
 		if n.fetch.correlation != 0 {
 			do(m, Outcome{Correlation: n.fetch.correlation, Response: FetchResponse{Header: Header{Error: NotLeaderOrFollower, Leader: None}, HighWatermark: Unknown}})

@@ -76,7 +76,7 @@ func (n *Node) onLearnSnapshot() {
 }
 
 // nextFetch builds the next Fetch or FetchSnapshot request.
-func (n *Node) nextFetch() Request {
+func (n *Node) nextFetch(keepAlive bool) Request {
 	if d := n.download; d != nil {
 		r := FetchSnapshotRequest{
 			ClusterID: n.clusterID, Replica: n.cfg.Self, Epoch: n.state.Epoch,
@@ -94,9 +94,9 @@ func (n *Node) nextFetch() Request {
 		Offset: n.log.end, LastFetchedEpoch: n.log.lastEpoch(), HighWatermark: n.highWatermark,
 		MaxWait: n.cfg.FetchMaxWait, MaxBytes: n.cfg.FetchMaxBytes, BelowReserve: n.belowReserve,
 	}
-	if n.fetch.keepAlive {
-		r.Offset, r.MaxWait, r.MaxBytes = n.fetch.durable, 0, 1
-		r.LastFetchedEpoch = n.log.epochBefore(n.fetch.durable)
+	if keepAlive {
+		r.Offset, r.MaxWait, r.MaxBytes = n.flushed, 0, 1
+		r.LastFetchedEpoch = n.log.epochBefore(n.flushed)
 	}
 	if n.fetch.probing {
 		// Fetch anonymously, so that the leader does not record this offset.

@@ -65,7 +65,7 @@ var coreBugs = slices.Concat(addressBugs, []planted{
 	},
 	{
 		name: "who stays in touch beside a flush acknowledges what is being flushed", within: 20, finds: []string{"FlushedIsDurable"},
-		edits: []edit{{"raft/snapshot.go", "		r.LastFetchedEpoch = n.log.epochBefore(n.fetch.durable)\n", "		r.LastFetchedEpoch = n.log.epochBefore(n.fetch.durable)\n		if BUG {\n			r.Offset, r.LastFetchedEpoch = n.log.end, n.log.lastEpoch()\n		}\n"}},
+		edits: []edit{{"raft/snapshot.go", "		r.LastFetchedEpoch = n.log.epochBefore(n.flushed)\n", "		r.LastFetchedEpoch = n.log.epochBefore(n.flushed)\n		if BUG {\n			r.Offset, r.LastFetchedEpoch = n.log.end, n.log.lastEpoch()\n		}\n"}},
 		arrange: func(p *plan) {
 			p.voters, p.stall, p.stallTold = 3, 1500*time.Millisecond, false
 			p.every[slowDisk] = time.Second
@@ -73,7 +73,7 @@ var coreBugs = slices.Concat(addressBugs, []planted{
 	},
 	{
 		name: "a leader vouches for what is flushed while it is asked", within: 400, finds: []string{"NoLogDivergence", "NoTruncationBelowHW"},
-		edits: []edit{{"raft/fetch.go", "max(n.fetch.durable, n.highWatermark)", "max(n.fetch.durable, n.highWatermark, map[bool]int64{true: n.flushed}[BUG])"}},
+		edits: []edit{{"raft/fetch.go", "max(from, n.highWatermark)", "max(from, n.highWatermark, map[bool]int64{true: n.flushed}[BUG])"}},
 		arrange: func(p *plan) { // leaders that are cut off with records that they go on flushing
 			p.voters, p.loss, p.delayMean, p.think, p.chaos, p.operations = 5, 0, 20*time.Millisecond, 10*time.Millisecond, 24*time.Second, 400
 			p.every = [faultKinds]time.Duration{}

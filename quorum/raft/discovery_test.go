@@ -101,7 +101,7 @@ func TestRefusedWhereItWasSeen(t *testing.T) {
 func TestAClaimIsNoReasonToLeave(t *testing.T) {
 	m, n := followerOf(t)
 	works, _ := Find(n.endpointsOf(3), n.cfg.Listener)
-	n.found(3, works, true)
+	n.found(3, works, false)
 	said := Endpoint{"CONTROLLER", "mistyped", 9093}
 	ask(t, m, begin(3, 8, []Endpoint{said}))
 	if c := n.conn(3); n.fetch.correlation == 0 || !c.to.same(works) {
