@@ -107,11 +107,11 @@ func (s *scope) wantEndpoints() {
 		s.obs.External.Addresses += id + "=" + address + "\n"
 	}
 	delete(bootstrap, "")
-	if firstRoute == routeTaken {
+	if firstRoute != routeWorks {
 		clear(bootstrap)
 	}
-	if firstRoute == routePending && s.outside.routeVersion == "" { // conflicts are unknown, so publish nothing new
-		bootstrap = map[string]bool{cmp.Or(s.mq.Status.External, status).Bootstrap: true}
+	if firstRoute == routePending {
+		bootstrap[cmp.Or(s.mq.Status.External, status).Bootstrap] = true // keep the previous address, if any
 	}
 	if status.Bootstrap = strings.Join(slices.Sorted(maps.Keys(bootstrap)), ","); status.Bootstrap == "" {
 		s.awaitAddress(firstService)

@@ -2,6 +2,7 @@ package controllers_test
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net"
 	"strings"
@@ -99,8 +100,12 @@ var _ = Describe("Clients outside the cluster", func() {
 		answer := func(accepted string) {
 			all, err := routes()
 			Expect(err).NotTo(HaveOccurred())
-			patch := fmt.Appendf(nil, `{"status":{"parents":[{"conditions":[{"type":"Accepted","status":%q,"reason":"NoMatchingParent"}]}]}}`, accepted)
 			for i := range all {
+				parents, _, _ := unstructured.NestedSlice(all[i].Object, "spec", "parentRefs")
+				parent, err := json.Marshal(parents[0])
+				Expect(err).NotTo(HaveOccurred())
+				patch := fmt.Appendf(nil, `{"status":{"parents":[{"parentRef":%s,"conditions":[{"type":"Accepted","status":%q,"reason":"NoMatchingParent"}]}]}}`,
+					parent, accepted)
 				Expect(c.Patch(ctx, &all[i], client.RawPatch(types.MergePatchType, patch))).To(Succeed())
 			}
 		}

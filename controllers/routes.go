@@ -3,6 +3,7 @@ package controllers
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
@@ -146,22 +147,24 @@ func (s *scope) wantRoute(e resources.ExternalEndpoint) routeState {
 	case resources.RouteKind(spec) == "":
 		return routeWorks
 	case s.outside.routeVersion == "":
-		if key := (objectName{plan.Kind(resources.RouteKind(spec)), e.Name()}); s.outside.live[key] != nil {
-			s.outside.wanted[key] = s.outside.live[key] // keep it while other routes cannot be listed
-		}
-		return routePending
+		return s.keepRoute(e)
 	}
 	want := e.Route(s.outside.routeVersion)
-	if other := resources.ConflictingRoute(resources.ReadRoute(want), s.outside.routes); other != nil {
-		// The route is not wanted, so an existing one is deleted. It would take over the other route's
-		// clients whenever that one is recreated.
-		s.externalPending(time.Time{}, "%s %s/%s already uses %s on Gateway %s, so clients would reach its backend: choose another external.port or external.host",
-			want.GetKind(), other.Namespace, other.Name, e.Address(nil, nil), spec.Gateway.Name)
+	ours := resources.ReadRoute(want)
+	if other := resources.ConflictingRoute(ours, s.outside.routes); other != nil {
+		uses := fmt.Sprintf("%s %s/%s already uses %s on Gateway %s", want.GetKind(), other.Namespace, other.Name, e.Address(nil, nil), spec.Gateway.Name)
+		if other.Accepted(ours) == nil { // the Gateway may still reject it, so it must not cost us a working route
+			s.externalPending(s.awaitedSince(s.mq), "%s; waiting for the Gateway to accept or reject it", uses)
+			return s.keepRoute(e)
+		}
+		// An existing route of ours is now surplus. It would take over the other route's clients whenever
+		// that one is recreated.
+		s.externalPending(time.Time{}, "%s, so clients would reach its backend: choose another external.port or external.host", uses)
 		return routeTaken
 	}
 	live := s.wantExternal(want).(*unstructured.Unstructured)
 	why := "its controller has not reported a status yet"
-	if c := resources.ReadRoute(live).Accepted(); c != nil {
+	if c := resources.ReadRoute(live).Accepted(ours); c != nil {
 		if c.Status != metav1.ConditionTrue {
 			why = c.Reason + parenthesis(c.Message)
 		} else if resources.Current(live, want) {
@@ -169,5 +172,13 @@ func (s *scope) wantRoute(e resources.ExternalEndpoint) routeState {
 		}
 	}
 	s.externalPending(s.awaitedSince(live), "Gateway %s has not accepted %s %s: %s", spec.Gateway.Name, live.GetKind(), e.Name(), why)
+	return routePending
+}
+
+// keepRoute leaves an endpoint's route as it is, or absent, while it is unknown whether its listener is free.
+func (s *scope) keepRoute(e resources.ExternalEndpoint) routeState {
+	if key := (objectName{plan.Kind(resources.RouteKind(s.mq.Spec.External)), e.Name()}); s.outside.live[key] != nil {
+		s.outside.wanted[key] = s.outside.live[key]
+	}
 	return routePending
 }

@@ -98,7 +98,8 @@ var _ = Describe("Settings of the spec", func() {
 		b := testQuorum(ns, "q").voters(1).observers(1).mode(v1alpha1.ModeTLS)
 		b.Spec.Security.ServerCertificateSecretName = new("company")
 		mq := b.create(ctx)
-		expectSecured(ctx, mq, v1alpha1.ReasonInvalidSecret)
+		Eventually(func() any { return refreshed(ctx, mq).Status.Conditions }).WithContext(ctx).Should(
+			ContainElement(HaveField("Message", ContainSubstring("waiting for Secret company"))))
 		secret := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "company"}, Type: corev1.SecretTypeTLS}
 		var pods map[string]types.UID
 		for round := range 2 {

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -18,7 +19,9 @@ type Record struct {
 	Authorities []*authority       `json:"authorities"` // the oldest first
 	Users       map[string]*user   `json:"users"`
 	Server      *serverCertificate `json:"server,omitempty"`
-	Secrets     []string           `json:"secrets"` // the Secrets that may exist; the operator is not allowed to list Secrets
+	// ServerAwaited is the time since which the operator has been waiting for the first server certificate.
+	ServerAwaited time.Time `json:"serverAwaited,omitzero"`
+	Secrets       []string  `json:"secrets"` // the Secrets that may exist; the operator is not allowed to list Secrets
 }
 
 const recordKey = "record.json"

@@ -57,7 +57,7 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 		}
 		given = given && r.Users[u.Name].Delivered
 	}
-	if reason, message := f.serverCertificateProblem(); reason != "" {
+	if reason, message := r.serverCertificateProblem(f); reason != "" {
 		return reason, message
 	}
 	before030 := f.members(func(m Member) bool { return m.Before030 })

@@ -64,16 +64,28 @@ func (r *Record) updateServerCertificate(f Facts) {
 	} else if s, _, err := parseServerCertificate(f.ServerSecret); err == nil {
 		r.Server = s
 	}
+	switch {
+	case f.Spec.ServerCertificateSecretName == nil, r.Server != nil:
+		r.ServerAwaited = time.Time{}
+	case r.ServerAwaited.IsZero():
+		r.ServerAwaited = f.Now
+	}
 }
 
+// issueTimeout is how long a missing Secret is not an error. A cert-manager Certificate is usually applied
+// together with the quorum, and its Secret appears a little later.
+const issueTimeout = 5 * time.Minute
+
 // serverCertificateProblem returns the reason why clients cannot use the user's certificate, if any.
-func (f Facts) serverCertificateProblem() (reason, message string) {
+func (r *Record) serverCertificateProblem(f Facts) (reason, message string) {
 	name := f.Spec.ServerCertificateSecretName
 	if name == nil {
 		return "", ""
 	}
 	_, leaf, err := parseServerCertificate(f.ServerSecret)
 	switch {
+	case f.ServerSecret == nil && f.Now.Sub(r.ServerAwaited) < issueTimeout:
+		return v1alpha1.ReasonMoving, fmt.Sprintf("waiting for Secret %s of serverCertificateSecretName to be created", *name)
 	case err != nil:
 		return v1alpha1.ReasonInvalidSecret, fmt.Sprintf("Secret %s of serverCertificateSecretName cannot be used: %v", *name, err)
 	case f.Now.After(leaf.NotAfter):

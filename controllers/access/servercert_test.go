@@ -37,7 +37,8 @@ func (w *world) expectServed(secret map[string][]byte) {
 func TestServerCertificateIsRenewedAndSurvivesItsSecret(t *testing.T) {
 	w := secured(t)
 	w.Spec.ServerCertificateSecretName = new("company")
-	w.until(v1alpha1.ReasonInvalidSecret, time.Minute)
+	w.until(v1alpha1.ReasonMoving, 2*time.Minute) // it may still be issued
+	w.until(v1alpha1.ReasonInvalidSecret, issueTimeout)
 	var last map[string][]byte
 	for range 2 {
 		last = tlsSecret("q", w.Now)

@@ -128,7 +128,9 @@ func TestConflictingRoute(t *testing.T) {
 		"all listeners":                {same, []*Route{route("shop/r", 1, on("kind: Gateway"))}, true},
 		"a Gateway of its own":         {same, []*Route{route("blog/r", 1, on("port: 9094"))}, false},
 		"a rejected route": {same, []*Route{
-			route("blog/r", 1, same+"\nstatus: {parents: [{conditions: [{type: Accepted, status: 'False'}]}]}"),
+			route("blog/r", 1, same+"\nstatus: {parents: ["+
+				"{parentRef: {name: own}, conditions: [{type: Accepted, status: 'True'}]},"+
+				"{parentRef: {name: edge, namespace: shop, port: 9094}, conditions: [{type: Accepted, status: 'False'}]}]}"),
 		}, false},
 		"the same host": {fmt.Sprintf(host, "a.test"), []*Route{route("shop/r", 1, fmt.Sprintf(host, "b.test, a.test"))}, true},
 		"another host":  {fmt.Sprintf(host, "a.test"), []*Route{route("shop/r", 1, fmt.Sprintf(host, "b.test"))}, false},

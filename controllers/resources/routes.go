@@ -20,6 +20,7 @@ type Route struct {
 	} `json:"spec"`
 	Status struct {
 		Parents []struct {
+			ParentRef  parentRef          `json:"parentRef"`
 			Conditions []metav1.Condition `json:"conditions"`
 		} `json:"parents"`
 	} `json:"status"`
@@ -40,11 +41,12 @@ func ReadRoute(u *unstructured.Unstructured) *Route {
 	return r
 }
 
-// Accepted returns the route's Accepted condition for its current generation, or nil if no Gateway has
-// reported one. It prefers a condition that is true.
-func (r *Route) Accepted() (accepted *metav1.Condition) {
+// Accepted returns r's Accepted condition for its current generation on the listener of ours, or nil if the
+// Gateway has not reported one. It prefers a condition that is true.
+func (r *Route) Accepted(ours *Route) (accepted *metav1.Condition) {
 	for _, parent := range r.Status.Parents {
 		switch c := apimeta.FindStatusCondition(parent.Conditions, "Accepted"); {
+		case !r.selectsListenerOf(parent.ParentRef, ours):
 		case c == nil, c.ObservedGeneration != 0 && c.ObservedGeneration < r.Generation:
 		case c.Status == metav1.ConditionTrue:
 			return c
@@ -67,7 +69,7 @@ func ConflictingRoute(want *Route, all []*Route) *Route {
 		if !r.usesListenerOf(want) {
 			continue
 		}
-		if c := r.Accepted(); isLive(r) || c == nil || c.Status != metav1.ConditionFalse {
+		if c := r.Accepted(want); isLive(r) || c == nil || c.Status != metav1.ConditionFalse {
 			rivals = append(rivals, r)
 		}
 	}
@@ -90,10 +92,13 @@ func (r *Route) usesListenerOf(ours *Route) bool {
 	if len(ours.Spec.Hostnames) > 0 && !slices.Contains(r.Spec.Hostnames, ours.Spec.Hostnames[0]) {
 		return false
 	}
+	return slices.ContainsFunc(r.Spec.ParentRefs, func(p parentRef) bool { return r.selectsListenerOf(p, ours) })
+}
+
+// selectsListenerOf reports whether one of r's parent references selects the Gateway port of ours.
+func (r *Route) selectsListenerOf(p parentRef, ours *Route) bool {
 	gateway := ours.Spec.ParentRefs[0]
-	return slices.ContainsFunc(r.Spec.ParentRefs, func(p parentRef) bool {
-		return cmp.Or(p.Kind, "Gateway") == "Gateway" && p.Name == gateway.Name &&
-			cmp.Or(p.Namespace, r.Namespace) == cmp.Or(gateway.Namespace, ours.Namespace) &&
-			(p.Port == gateway.Port || p.Port == 0 && p.SectionName == "")
-	})
+	return cmp.Or(p.Kind, "Gateway") == "Gateway" && p.Name == gateway.Name &&
+		cmp.Or(p.Namespace, r.Namespace) == cmp.Or(gateway.Namespace, ours.Namespace) &&
+		(p.Port == gateway.Port || p.Port == 0 && p.SectionName == "")
 }
