@@ -28,6 +28,9 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, erro
 		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d", len(raw), maxBytes)}
 	}
 	var c ClientBatch
+	if h, err := record.ParseHeader(raw); err == nil { // the count is not verified yet, so the size limits it too
+		c.keys = make([]state.KeyHash, 0, min(max(int(h.Count), 0), len(raw)/8))
+	}
 	conditional := false
 	b, err := record.CheckProduce(raw, mode, func(r record.Record) {
 		c.keys = append(c.keys, state.HashKey(r.Key))
