@@ -44,11 +44,11 @@ func TestDevByTLS(t *testing.T) {
 		{[]string{"voter", "add", "--node-id", "1000"}, admin, "is a voter now", true},
 		{[]string{"handoff"}, admin, "handed over to node 1000", true},
 		{[]string{"describe", "status"}, []string{admin[0], admin[1], client[2], client[3]}, "requires the certificate of a user with the role admin", false},
-		{[]string{"append", "k", "v"}, client[:2], "speaks TLS: want --command-config?", false},
-		{[]string{"describe", "status"}, admin[:2], "speaks TLS: want --command-config?", false},
-		{[]string{"append", "k", "v", "--command-config", empty}, client[:2], "speaks TLS, but " + empty + " sets no security.protocol", false},
-		{[]string{"describe", "status", "--command-config", empty}, admin[:2], "speaks TLS, but " + empty + " sets no security.protocol", false},
-		{[]string{"read", "--command-config", ""}, client[:2], "speaks TLS, but --command-config names no file", false},
+		{[]string{"append", "k", "v"}, client[:2], "requires TLS: set --command-config", false},
+		{[]string{"describe", "status"}, admin[:2], "requires TLS: set --command-config", false},
+		{[]string{"append", "k", "v", "--command-config", empty}, client[:2], "requires TLS, but " + empty + " sets no security.protocol", false},
+		{[]string{"describe", "status", "--command-config", empty}, admin[:2], "requires TLS, but " + empty + " sets no security.protocol", false},
+		{[]string{"read", "--command-config", ""}, client[:2], "requires TLS, but --command-config names no file", false},
 	} {
 		code, stdout, stderr := c.run(t, "", append(test.args, test.with...)...)
 		if !strings.Contains(stdout+stderr, test.want) || (code == 0) != test.ok {
@@ -168,10 +168,12 @@ func TestCommandConfig(t *testing.T) {
 		{"no password", scram + `username="app";`, "sasl.jaas.config: want"},
 		{"another mechanism", "security.protocol=SASL_SSL\nsasl.mechanism=PLAIN", "sasl.mechanism=PLAIN: want SCRAM-SHA-512"},
 		{"a password in plain", "security.protocol=SASL_PLAINTEXT", "want PLAINTEXT, SSL or SASL_SSL"},
-		{"a store of Java", "security.protocol=SSL\nssl.truststore.location=" + dir + "/trust.jks", "keytool -list -rfc -keystore " + dir + "/trust.jks"},
-		{"a key of Java", "security.protocol=SSL\nssl.keystore.location=" + dir + "/own.jks", "keytool -importkeystore"},
-		{"PKCS12", "security.protocol=SSL\nssl.keystore.location=" + dir + "/own.p12", "openssl pkcs12 -nodes -in " + dir + "/own.p12"},
-		{"an encrypted key", "security.protocol=SSL\nssl.keystore.key=-----BEGIN ENCRYPTED PRIVATE KEY-----\\nAAAA\\n-----END ENCRYPTED PRIVATE KEY-----", "openssl pkcs8"},
+		{"a store of Java", "security.protocol=SSL\nssl.truststore.location=" + dir + "/trust.jks", "the JKS store is damaged"},
+		{"a key of Java", "security.protocol=SSL\nssl.keystore.location=" + dir + "/own.jks", "the JKS store is damaged"},
+		{"PKCS12", "security.protocol=SSL\nssl.keystore.location=" + dir + "/own.p12", "cannot be read as PKCS12"},
+		{"an encrypted key", "security.protocol=SSL\nssl.keystore.key=-----BEGIN ENCRYPTED PRIVATE KEY-----\\nAAAA\\n-----END ENCRYPTED PRIVATE KEY-----", "set ssl.key.password"},
+		{"typographic quotes", scram + "username=“app” password=“secret”;", "username is in typographic quotes"},
+		{"a path of Windows", "security.protocol=SSL\nssl.truststore.location=C:\\certs\\trust.pem", "starts an escape sequence"},
 		{"a bad escape", "security.protocol=SSL\npassword=secret\\u12", "line 2: want four hexadecimal digits"},
 	} {
 		env, _, _ := world(t)
@@ -181,7 +183,7 @@ func TestCommandConfig(t *testing.T) {
 		switch {
 		case err != nil:
 			got = err.Error()
-		case s != nil && s.User != "":
+		case s.User != "":
 			got = s.User + " " + s.Password
 		}
 		if test.want == "" && got != "" || !strings.Contains(got, test.want) || err != nil && strings.Contains(got, "secret") {

@@ -20,6 +20,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/clientconfig"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
@@ -226,7 +227,10 @@ func (e *Env) remoteFlags(cmd *cobra.Command, flag, usage string) *remote {
 			return fmt.Errorf("--timeout %s: it must be above 0, e.g. 10s", r.timeout)
 		}
 		if r.bootstrap, err = servers(flag, r.bootstrap); err == nil && file != "" {
-			r.security, err = e.readCommandConfig(file)
+			var s clientconfig.Settings
+			if s, err = e.readCommandConfig(file); s.TLS != nil {
+				r.security = &client.Security{TLS: s.TLS, User: s.User, Password: s.Password}
+			}
 		}
 		return err
 	})

@@ -27,6 +27,10 @@ type Client struct {
 	Topic   string        // empty: __cluster_metadata
 	// Security is for quorums whose listeners use TLS. nil: plaintext.
 	Security *Security
+	// Bootstrap are CLIENT addresses, for calls of OpenLog and OpenTable that give none. Load sets them.
+	Bootstrap []string
+	// Rack is the client's zone. The leader prefers a member in that zone for its reads.
+	Rack string
 }
 
 const (
@@ -57,12 +61,59 @@ func (c *Client) topic() string {
 	return defaultTopic
 }
 
+func (c *Client) servers(bootstrap []string) []string {
+	if len(bootstrap) > 0 {
+		return bootstrap
+	}
+	return c.Bootstrap
+}
+
 // conn is one connection to a member, for one request at a time.
 type conn struct {
 	net.Conn
 	in       *bufio.Reader
 	versions wire.Versions
 	next     int32
+	address  string
+	cluster  string        // its id; known on CLIENT listeners only
+	epoch    int32         // a leader epoch of the log that this member has
+	timeout  time.Duration // for each request; 0: none
+	broken   bool          // a request ended without its response, so the connection cannot be used again
+}
+
+func newConn(nc net.Conn, address string) *conn {
+	return &conn{Conn: nc, in: bufio.NewReader(nc), address: address}
+}
+
+// during calls f, and closes the connection if the context ends meanwhile. Connection errors get the address as a prefix.
+func (k *conn) during(ctx context.Context, f func() error) error {
+	stop := context.AfterFunc(ctx, func() { _ = k.Close() })
+	err := f()
+	if !stop() {
+		k.broken = true
+	}
+	if _, responded := errors.AsType[*Error](err); responded || errors.Is(err, ErrLogChanged) || errors.Is(err, ErrNoConditions) {
+		return err
+	}
+	return withAddress(k.address, err)
+}
+
+// handshake exchanges ApiVersions.
+func (c *Client) handshake(ctx context.Context, k *conn) (err error) {
+	k.setDeadline(k.SetReadDeadline, 0)
+	if k.versions, err = transport.Handshake(k.Conn, k.in, clientID); err == nil {
+		return nil
+	}
+	if err = describeEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, k.address) {
+		return errWantsTLS
+	}
+	return fmt.Errorf("%w: is it a listener that speaks Kafka's protocol?", err)
+}
+
+func (k *conn) setDeadline(set func(time.Time) error, extra time.Duration) {
+	if k.timeout > 0 {
+		_ = set(time.Now().Add(k.timeout + extra)) // on a closed connection the next call fails
+	}
 }
 
 // withConn connects to a member and calls f. The limit covers both.
@@ -79,13 +130,8 @@ func (c *Client) withConn(ctx context.Context, limit time.Duration, address stri
 	defer nc.Close()
 	stop := context.AfterFunc(ctx, func() { _ = nc.SetDeadline(time.Unix(1, 0)) })
 	defer stop()
-	k := &conn{Conn: nc, in: bufio.NewReader(nc)}
-	if k.versions, err = transport.Handshake(nc, k.in, clientID); err != nil {
-		if err = describeEOF(err); errors.Is(err, errClosed) && c.wantsTLS(ctx, address) {
-			return withAddress(address, errWantsTLS)
-		}
-		err = fmt.Errorf("%w: is it a listener that speaks Kafka's protocol?", err)
-	} else {
+	k := newConn(nc, address)
+	if err = c.handshake(ctx, k); err == nil {
 		err = f(k)
 	}
 	if err != nil && ctx.Err() != nil {
@@ -124,16 +170,24 @@ var errClosed = errors.New("the connection was closed")
 // request sends req in the newest version that both sides support, at least lowest, and reads the
 // response into resp.
 func (k *conn) request(req kmsg.Request, lowest int16, resp kmsg.Response) error {
-	version, ok := k.versions.Pick(req.Key(), lowest, req.MaxVersion())
+	return k.requestBetween(req, lowest, req.MaxVersion(), 0, resp)
+}
+
+// requestBetween is request with a highest version, for a request that the member may hold for the time wait.
+func (k *conn) requestBetween(req kmsg.Request, lowest, highest int16, wait time.Duration, resp kmsg.Response) error {
+	version, ok := k.versions.Pick(req.Key(), lowest, highest)
 	if !ok {
 		return fmt.Errorf("does not serve %s version %d or newer", kmsg.NameForKey(req.Key()), lowest)
 	}
 	req.SetVersion(version)
 	resp.SetVersion(version)
 	k.next++
+	k.broken = true
+	k.setDeadline(k.SetWriteDeadline, 0)
 	if _, err := k.Write(kmsg.NewRequestFormatter(kmsg.FormatterClientID(clientID)).AppendRequest(nil, req, k.next)); err != nil {
 		return err
 	}
+	k.setDeadline(k.SetReadDeadline, wait)
 	frame, err := transport.ReadFrame(k.in)
 	if err != nil {
 		return err
@@ -141,6 +195,7 @@ func (k *conn) request(req kmsg.Request, lowest int16, resp kmsg.Response) error
 	if got, _ := wire.ReadCorrelation(frame); got != k.next {
 		return fmt.Errorf("answers request %d instead of %d", got, k.next)
 	}
+	k.broken = false
 	body := frame[4:]
 	if resp.IsFlexible() {
 		body, err = skipTags(body)
@@ -185,6 +240,14 @@ func check(code int16, message *string) error {
 		e.Message = *message
 	}
 	return e
+}
+
+// checkFor is check for a request that needs one of these roles. An authorization error names them.
+func checkFor(roles string, code int16, message *string) error {
+	if c := raft.ErrorCode(code); c == raft.ClusterAuthorization || c == wire.TopicAuthorization {
+		message = new(wantRole + roles)
+	}
+	return check(code, message)
 }
 
 // attempts collects the distinct errors of several members, to report them together.

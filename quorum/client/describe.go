@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"slices"
 	"strconv"
 	"time"
 
@@ -96,36 +97,74 @@ type view struct {
 	nodes  map[int32]string // CONTROLLER addresses of the members that are known
 }
 
+// hedgeAfter is how long view waits for an attempt before it starts another one.
+const hedgeAfter = 250 * time.Millisecond
+
+// view asks the bootstrap servers in turn. It does not wait for a slow attempt, which may be stuck on a silent member or leader,
+// and does not give it up either, because the network may just be slow.
 func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
-	var why error
-	// Move on to the next member after one second without a response. Each round doubles that timeout.
-	for limit := min(firstResponseTimeout, c.timeout()); ; limit = min(2*limit, c.timeout()) {
-		var failed attempts
-		again := false
-		for _, address := range bootstrap {
-			v, soon, err := c.viewBy(ctx, limit, address)
-			if err == nil {
-				return v, nil
+	type result struct {
+		server int
+		view   *view
+		soon   bool
+		err    error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results := make(chan result)
+	errs, hopeless := make([]error, len(bootstrap)), make([]bool, len(bootstrap))
+	running, turn, next := 0, 0, time.After(0)
+	defer func() {
+		for cancel(); running > 0; running-- {
+			<-results
+		}
+	}()
+	for done := ctx.Done(); slices.Contains(hopeless, false) && (done != nil || running > 0); {
+		select {
+		case <-done:
+			done, next = nil, nil // the running attempts end now, and say where they were stuck
+		case <-next:
+			for hopeless[turn%len(bootstrap)] {
+				turn++
 			}
-			failed.add(err)
-			again = again || soon || errors.Is(err, errSilent) && limit < c.timeout()
-		}
-		if why == nil || !expired(ctx) { // prefer the previous round's error to that of a round that the context cut short
-			why = failed.error("no leader was found")
-		}
-		if !again || !pause(ctx, retryAfter) {
-			return nil, why
+			go func(server int) {
+				v, soon, err := c.viewBy(ctx, bootstrap[server])
+				results <- result{server, v, soon, err}
+			}(turn % len(bootstrap))
+			running, turn, next = running+1, turn+1, time.After(hedgeAfter)
+		case r := <-results:
+			if running--; r.err == nil {
+				return r.view, nil
+			}
+			if errs[r.server] == nil || !expired(ctx) { // prefer an earlier error to that of an attempt that was cut short
+				errs[r.server], hopeless[r.server] = r.err, !r.soon
+			}
+			if done != nil && turn < len(bootstrap) {
+				next = time.After(0)
+			} else if done != nil {
+				next = time.After(retryAfter)
+			}
 		}
 	}
+	var failed attempts
+	for _, err := range errs {
+		if err != nil {
+			failed.add(err)
+		}
+	}
+	if len(failed) == 0 && ctx.Err() != nil {
+		failed.add(ctx.Err())
+	}
+	return nil, failed.error("no leader was found")
 }
 
 // viewBy asks one member for the leader's address, and then queries the leader. soon reports that the
 // error comes from an election in progress, so a retry may succeed.
-func (c *Client) viewBy(ctx context.Context, limit time.Duration, address string) (v *view, soon bool, err error) {
+func (c *Client) viewBy(ctx context.Context, address string) (v *view, soon bool, err error) {
 	v = &view{nodes: map[int32]string{}}
 	var clusterID string
 	var leaderID int32
-	err = c.withConn(ctx, limit, address, func(k *conn) error {
+	err = c.withConn(ctx, c.timeout(), address, func(k *conn) error {
 		cluster, err := k.describeCluster()
 		if err != nil {
 			return err
@@ -143,7 +182,7 @@ func (c *Client) viewBy(ctx context.Context, limit time.Duration, address string
 	if v.leader == "" {
 		return nil, true, fmt.Errorf("%s: knows no leader", address)
 	}
-	err = c.withConn(ctx, limit, v.leader, func(k *conn) error {
+	err = c.withConn(ctx, c.timeout(), v.leader, func(k *conn) error {
 		v.Quorum, err = c.describeQuorum(k)
 		return err
 	})

@@ -1,13 +1,14 @@
-// Package client is for programs that use a quorum from outside. The command line and the operator are two of them.
+// Package client is the Go client of a quorum. The command line and the operator use it too.
 //
-//   - A Log appends records and reads them, through CLIENT listeners. Any Kafka client does the same; this one waits for
-//     elections, limits silence instead of time, and says what a member answered when nothing gets on.
-//   - DescribeQuorum, AddVoter and RemoveVoter ask the leader, through CONTROLLER listeners, as Kafka's quorum tools do.
-//   - Status, Look and Agree ask members for their own view (HEALTH), Handoff moves the leadership (ADMIN).
+//   - Load configures a Client from a user's Secret or client.properties.
+//   - A Table holds the current value of each key in memory: Get, List, Watch, and writes with compare-and-set.
+//   - A Log appends records and reads their history. Any Kafka client can do the same; this one follows a failover within a
+//     second, has an idle timeout, and reports the members' errors when it times out.
+//   - DescribeQuorum, AddVoter and RemoveVoter query the leader through CONTROLLER listeners, like Kafka's quorum tools.
+//   - Status, Look and Agree query members for their own view (HEALTH). Handoff moves the leadership (ADMIN).
 //
-// Every call ends with its context. What an ended append came to is unknown: it may have been made all the same.
+// Every call ends with its context. The outcome of an interrupted append is unknown: it may still be committed.
 //
-// Others may rely on this package: what it exports goes on to work with later releases, with quorums that are older or newer.
-// The same holds for quorum/status, quorum/raft, api/v1alpha1 and controllers/quorumtest, and for no other package of this
-// module.
+// Others may rely on this package: what it exports keeps working in later releases, and with older and newer quorums. The same
+// holds for quorum/status, quorum/raft, api/v1alpha1 and controllers/quorumtest, and for no other package of this module.
 package client

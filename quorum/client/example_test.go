@@ -16,6 +16,31 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
+// A program keeps the current values in memory, and changes one by compare-and-set.
+func ExampleTable() {
+	quorum := startQuorum()
+	defer quorum.stop()
+	ctx := context.Background()
+
+	c := client.Client{} // or client.Load("/etc/quorum-user"), for a mounted user Secret
+	table, err := c.OpenTable(ctx, quorum.Client, client.TableOptions{Prefix: "flags/"})
+	if err != nil {
+		log.Panic(err)
+	}
+	defer table.Close()
+	if _, err := table.Put(ctx, "flags/regions", []byte("eu")); err != nil {
+		log.Panic(err)
+	}
+	addRegion := func(old []byte, _ bool) ([]byte, error) { return fmt.Appendf(nil, "%s,us", old), nil }
+	if _, err := table.Update(ctx, "flags/regions", addRegion); err != nil {
+		log.Panic(err)
+	}
+	for e := range table.List("") {
+		fmt.Printf("%s = %s\n", e.Key, e.Value)
+	}
+	// Output: flags/regions = eu,us
+}
+
 // A program appends to the log, and reads it from the beginning.
 func Example() {
 	quorum := startQuorum()

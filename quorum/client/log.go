@@ -8,15 +8,14 @@ import (
 	"math"
 	"net"
 	"slices"
-	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/wire"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
 // Record is one record of the log as a reader sees it.
@@ -35,6 +34,15 @@ type Header struct {
 	Value []byte
 }
 
+// The headers of a conditional write, which any Kafka client can send. A Table sets them by itself.
+const (
+	// HeaderIfUnchangedSince has an offset as decimal text. The leader appends the record's batch only if no record with the
+	// same key has that offset or a higher one. Otherwise it returns POLICY_VIOLATION.
+	HeaderIfUnchangedSince = record.IfUnchangedSince
+	// HeaderAlsoUnchanged names one more key that the record's condition applies to. It may be repeated.
+	HeaderAlsoUnchanged = record.AlsoUnchanged
+)
+
 // MaxRecordBytes is the largest size of a record, including key, value, headers and their length
 // prefixes. No quorum's message.max.bytes allows more.
 const MaxRecordBytes = 8 << 20
@@ -42,67 +50,45 @@ const MaxRecordBytes = 8 << 20
 // Log appends to and reads the log through CLIENT listeners, like any Kafka client. Its methods are
 // safe for concurrent use, except that only one read may run at a time. Call Close when done.
 type Log struct {
-	kafka   *kgo.Client
-	large   *largeRecords
+	kafka   *kgo.Client // for ordinary appends, which it batches and pipelines
+	session *session    // for reads, and for records that are sent alone
 	barrier *barrier
 	topic   string
 	from    int64
 	monitor *monitor
 
-	servers *servers
-}
-
-// servers are the bootstrap servers of a Log.
-type servers struct {
-	client    *Client
-	addresses []string
-}
-
-// wantTLS reports whether one of the servers requires TLS.
-func (s *servers) wantTLS(ctx context.Context) bool {
-	return slices.ContainsFunc(s.addresses, func(address string) bool { return s.client.wantsTLS(ctx, address) })
-}
-
-// largeRecords is a second Kafka client, for records that exceed the batch size of the first. It is
-// created on first use.
-type largeRecords struct {
-	options []kgo.Opt
-	mu      sync.Mutex
-	kafka   *kgo.Client
+	compacted *atomic.Bool
 }
 
 // OpenLog returns a Log without connecting yet. from is where Read starts: an offset, FromEarliest or
 // FromLatest.
 func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
-	l := &Log{topic: c.topic(), from: from, monitor: &monitor{}, barrier: &barrier{}, servers: &servers{c, bootstrap}}
+	bootstrap = c.servers(bootstrap)
+	s := c.newSession(bootstrap)
+	l := &Log{session: s, topic: c.topic(), from: from, monitor: s.monitor, barrier: &barrier{}, compacted: new(atomic.Bool)}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(bootstrap...),
 		kgo.ClientID(clientID),
 		kgo.DefaultProduceTopic(c.topic()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
+		kgo.ProducerBatchCompression(kgo.NoCompression()), // kafkajs and kafka-python cannot read the default, Snappy
 		kgo.MaxBufferedRecords(10000),
 		kgo.MaxBufferedBytes(16 << 20),
 		kgo.ProducerBatchMaxBytes(sharedBatch),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
 		kgo.AllowIdempotentProduceCancellation(), // an append ends with its context, even if its outcome is unknown
 		kgo.RequestRetries(math.MaxInt),          // an election outlasts the default of 20; the caller's context is the limit
-		// A frozen or dead member does not respond. After this timeout the other members have elected a new
-		// leader.
-		kgo.ProduceRequestTimeout(3 * time.Second),
+		kgo.ProduceRequestTimeout(produceTimeout),
 		kgo.RequestTimeoutOverhead(3 * time.Second),
-		kgo.MetadataMinAge(100 * time.Millisecond),  // look for a new leader at once, not only after 2.5 s
-		kgo.ConsumeResetOffset(kgo.NoResetOffset()), // an offset that does not exist is an error, not another offset
-		// Control records are not returned, but the reader needs them to see that it has reached the end.
-		kgo.KeepControlRecords(),
-		kgo.Dialer(l.monitor.watch(func(ctx context.Context, _, host string) (net.Conn, error) { return c.connect(ctx, host) })),
+		kgo.MetadataMinAge(100 * time.Millisecond), // look for a new leader at once, not only after 2.5 s
+		kgo.Dialer(s.dialMonitored),
 	}
 	options = append(options, c.saslOptions()...)
 	var err error
 	if l.kafka, err = kgo.NewClient(options...); err != nil {
 		return nil, err
 	}
-	l.large = &largeRecords{options: append(options, kgo.ProducerBatchMaxBytes(MaxRecordBytes))}
 	return l, nil
 }
 
@@ -116,21 +102,10 @@ const (
 	FromEarliest int64 = -2
 )
 
-func offset(from int64) kgo.Offset {
-	switch from {
-	case FromLatest:
-		return kgo.NewOffset().AtEnd()
-	case FromEarliest:
-		return kgo.NewOffset().AtStart()
-	default:
-		return kgo.NewOffset().At(from)
-	}
-}
-
 // Close closes all connections.
 func (l *Log) Close() {
 	l.kafka.Close()
-	l.large.close()
+	l.session.close()
 }
 
 // Ping checks that a bootstrap server responds, so that a wrong address is reported at once instead of
@@ -142,7 +117,8 @@ func (l *Log) Ping(ctx context.Context) error {
 			return nil
 		}
 		if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
-			if l.servers.wantTLS(ctx) {
+			wantsTLS := func(address string) bool { return l.session.client.wantsTLS(ctx, address) }
+			if slices.ContainsFunc(l.monitor.failover.bootstrap, wantsTLS) {
 				return errWantsTLS
 			}
 			return errors.New("the connection was closed: use the CLIENT address of a member")
@@ -166,15 +142,7 @@ func (e *SilenceError) Error() string { return fmt.Sprintf("nothing came for %s"
 // pending for the limit and no byte of them or of their responses was transferred. Time without
 // pending requests does not count.
 func (l *Log) WithSilence(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
-	ctx, cancel := context.WithCancelCause(parent)
-	go func() {
-		for pause(ctx, max(limit-l.monitor.idleTime(), time.Millisecond)) {
-			if l.monitor.idleTime() >= limit {
-				cancel(&SilenceError{limit})
-			}
-		}
-	}()
-	return ctx, func() { cancel(nil) }
+	return l.monitor.withSilence(parent, limit)
 }
 
 // Append appends one record and waits until it is committed. It returns its offset.
@@ -197,44 +165,71 @@ func (l *Log) AppendAsync(ctx context.Context, key, value []byte, done func(offs
 
 // AppendRecord is AppendAsync for a record with headers or its own timestamp. A zero timestamp means
 // now. Offset and Epoch are ignored.
-func (l *Log) AppendRecord(ctx context.Context, record Record, done func(offset int64, err error)) {
-	r := &kgo.Record{Key: record.Key, Value: record.Value, Timestamp: record.Timestamp}
-	size := len(r.Key) + len(r.Value)
-	for _, h := range record.Headers {
-		r.Headers = append(r.Headers, kgo.RecordHeader(h))
-		size += len(h.Key) + len(h.Value)
-	}
+func (l *Log) AppendRecord(ctx context.Context, r Record, done func(offset int64, err error)) {
 	l.monitor.addPending(1)
-	finished := func(r *kgo.Record, err error) {
+	finished := func(offset int64, err error) {
 		l.monitor.addPending(-1)
 		switch {
-		case errors.Is(err, kerr.MessageTooLarge):
-			done(-1, &Error{Code: raft.ErrorCode(kerr.MessageTooLarge.Code), Message: fmt.Sprintf("key, value and headers have %d bytes: "+
-				"including length prefixes, a record may take %d, or less where message.max.bytes is lower", size, MaxRecordBytes)})
+		case errors.Is(err, kerr.MessageTooLarge), hasCode(err, record.MessageTooLarge):
+			done(-1, tooLarge(r.size()))
 		case err != nil:
 			done(-1, simplifyFor(appendingRoles, err))
 		default:
-			done(r.Offset, nil)
+			done(offset, nil)
 		}
 	}
-	if size+perRecord+perHeader*len(r.Headers) <= sharedBatch {
-		generation := l.barrier.begin()
-		l.kafka.Produce(ctx, r, func(r *kgo.Record, err error) {
-			defer l.barrier.end(generation)
-			finished(r, err)
-		})
+	if r.needsOwnBatch() {
+		finished(l.AppendBatch(ctx, r))
 		return
 	}
-	// Send it alone, after all earlier appends have ended and before any later one starts.
-	large, err := l.large.client()
-	if err == nil {
-		err = l.barrier.wait(ctx)
+	batched := &kgo.Record{Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}
+	for _, h := range r.Headers {
+		batched.Headers = append(batched.Headers, kgo.RecordHeader(h))
 	}
-	if err == nil {
-		err = large.ProduceSync(ctx, r).FirstErr()
-	}
-	finished(r, err)
+	generation := l.barrier.begin()
+	l.kafka.Produce(ctx, batched, func(appended *kgo.Record, err error) {
+		defer l.barrier.end(generation)
+		finished(appended.Offset, err)
+	})
 }
+
+// AppendBatch appends the records atomically, after all appends that started before it, and returns the offset of the first. If
+// the error matches ErrUnknownOutcome they may be committed; after any other error they are not.
+func (l *Log) AppendBatch(ctx context.Context, records ...Record) (int64, error) {
+	if len(records) == 0 {
+		return -1, errors.New("a batch needs at least one record")
+	}
+	if err := l.barrier.wait(ctx); err != nil {
+		return -1, err
+	}
+	at, err := l.session.write(ctx, &batchWrite{records: records})
+	if err != nil {
+		return -1, err
+	}
+	return at.offset, nil
+}
+
+// needsOwnBatch reports whether franz-go cannot send the record: it is too large to share a batch, its condition must not reach
+// an old leader or fail other records, or its time would overflow, because franz-go counts nanoseconds.
+func (r Record) needsOwnBatch() bool {
+	overflows := !r.Timestamp.IsZero() && !time.Unix(0, r.Timestamp.UnixNano()).Equal(r.Timestamp)
+	return r.size()+perRecord+perHeader*len(r.Headers) > sharedBatch || r.conditional() || overflows
+}
+
+func (r Record) conditional() bool {
+	return slices.ContainsFunc(r.Headers, func(h Header) bool { return h.Key == HeaderIfUnchangedSince || h.Key == HeaderAlsoUnchanged })
+}
+
+func (r Record) size() int {
+	size := len(r.Key) + len(r.Value)
+	for _, h := range r.Headers {
+		size += len(h.Key) + len(h.Value)
+	}
+	return size
+}
+
+// produceTimeout is how long the leader may wait for a commit before the append is retried.
+const produceTimeout = 3 * time.Second
 
 // Records share batches of up to this size, and larger records are sent alone. Larger batches gain
 // nothing: on a slow network they delay each acknowledgement, and the followers' fetches.
@@ -244,69 +239,17 @@ const (
 	perHeader   = 10
 )
 
-func (l *largeRecords) client() (*kgo.Client, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.kafka != nil {
-		return l.kafka, nil
-	}
-	var err error
-	l.kafka, err = kgo.NewClient(l.options...)
-	return l.kafka, err
-}
-
-func (l *largeRecords) close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.kafka != nil {
-		l.kafka.Close()
-	}
-}
-
 // Flush waits until all appends have ended.
 func (l *Log) Flush(ctx context.Context) error { return l.kafka.Flush(ctx) }
 
 // End returns the offset after the last committed record. It waits for an election to finish, and for
 // the new leader to commit its first record: before that, the leader does not know what is committed.
 func (l *Log) End(ctx context.Context) (int64, error) {
-	l.monitor.addPending(1)
-	defer l.monitor.addPending(-1)
-	var why error
-	for {
-		end, err := l.end(ctx)
-		if err == nil {
-			return end, nil
-		}
-		if why == nil || !expired(ctx) { // prefer the previous error to that of an attempt that the context cut short
-			why = err
-		}
-		if code, ok := errors.AsType[*kerr.Error](err); ok && !code.Retriable || !pause(ctx, retryAfter) {
-			break
-		}
-	}
-	if trouble := l.Trouble(); trouble != nil && expired(ctx) {
-		return -1, trouble
-	}
-	if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
-		return -1, silence
-	}
-	return -1, simplifyFor(readingRoles, why)
-}
-
-func (l *Log) end(ctx context.Context) (int64, error) {
-	req := kmsg.NewPtrListOffsetsRequest()
-	p := kmsg.NewListOffsetsRequestTopicPartition()
-	p.Timestamp = wire.TimestampLatest
-	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: l.topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-	resp, err := req.RequestWith(ctx, l.kafka)
+	end, err := l.session.end(ctx)
 	if err != nil {
 		return -1, err
 	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return -1, fmt.Errorf("the end of topic %s was not answered", l.topic)
-	}
-	got := resp.Topics[0].Partitions[0]
-	return got.Offset, kerr.ErrorForCode(got.ErrorCode)
+	return end.offset, nil
 }
 
 // ReadOptions select what Records yields. The zero value selects everything that is committed now.
@@ -356,49 +299,54 @@ func (l *Log) Read(ctx context.Context, until int64, f func(Record) error) error
 	return l.read(ctx, l.from, until, f)
 }
 
-func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error) error {
-	l.kafka.AddConsumePartitions(map[string]map[int32]kgo.Offset{l.topic: {0: offset(from)}})
-	defer l.kafka.RemoveConsumePartitions(map[string][]int32{l.topic: {0}})
-	for {
-		if until >= 0 { // a reader that follows the log may wait for ever
-			l.monitor.addPending(1)
-		}
-		fetches := l.kafka.PollFetches(ctx)
-		if until >= 0 {
-			l.monitor.addPending(-1)
-		}
-		if err := ctx.Err(); err != nil {
-			if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
-				return silence
-			}
+// Compacted reports whether the current or last read has skipped offsets that compaction removed. A reader that resumed from an
+// offset may then have missed tombstones, which are kept only for delete.retention.ms.
+func (l *Log) Compacted() bool { return l.compacted.Load() }
+
+func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error) (err error) {
+	if from == FromLatest {
+		if from, err = l.End(ctx); err != nil {
 			return err
 		}
-		for _, e := range fetches.Errors() {
-			if code, ok := errors.AsType[*kerr.Error](e.Err); ok && !code.Retriable {
-				return simplifyFor(readingRoles, e.Err)
-			}
-			// A connection failure or an election: franz-go retries until the context ends.
+	}
+	r := l.session.newReader(max(from, 0))
+	defer r.close()
+	r.wanted.Store(until)
+	l.compacted.Store(false)
+	pending := 1
+	if until < 0 {
+		pending = 0 // a reader that follows the log may wait for ever
+	}
+	// The position decides when the read ends, because the records before until may have been compacted away.
+	for until < 0 || r.position.offset < until {
+		l.monitor.addPending(pending)
+		got, err := r.next(ctx)
+		l.monitor.addPending(-pending)
+		switch {
+		case from == FromEarliest && r.position.lastEpoch < 0 && r.position.offset < got.logStart:
+			r.seek(got.logStart) // with topic.mode=opaque, old records are deleted
+			continue
+		case err != nil:
+			return err
+		case got.gap:
+			l.compacted.Store(true)
 		}
-		for records := fetches.RecordIter(); !records.Done(); {
-			r := records.Next()
-			if until >= 0 && r.Offset >= until {
+		err = got.each(func(b record.Batch, rec record.Record) error {
+			if until >= 0 && rec.Offset >= until {
 				return nil
 			}
-			if !r.Attrs.IsControl() {
-				if err := f(recordOf(r)); err != nil {
-					return err
-				}
-			}
-			if until >= 0 && r.Offset+1 >= until {
-				return nil
-			}
+			return f(recordOf(b, rec))
+		})
+		if err != nil {
+			return err
 		}
 	}
+	return nil
 }
 
-func recordOf(r *kgo.Record) Record {
-	out := Record{Offset: r.Offset, Epoch: r.LeaderEpoch, Timestamp: r.Timestamp, Key: r.Key, Value: r.Value}
-	for _, h := range r.Headers {
+func recordOf(b record.Batch, r record.Record) Record {
+	out := Record{Offset: r.Offset, Epoch: int32(b.Epoch), Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers() {
 		out.Headers = append(out.Headers, Header(h))
 	}
 	return out

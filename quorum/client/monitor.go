@@ -18,24 +18,26 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// monitor is what the connections of one Log have in common: what members answered last, and when something got on last. The
-// Kafka client tries again for as long as it may and keeps both to itself, so its connections are watched.
+// monitor observes the connections of one Log or Table, and records the last error and the time of the last progress. franz-go
+// retries internally and exposes neither.
 type monitor struct {
 	mu          sync.Mutex
-	responseErr error              // what a member answered last, if that was an error
-	responseKey int16              // key of the request that it was the answer to
-	dialErr     error              // why a member could not be reached at last
-	silent      map[string]silence // addresses that were given up because nobody answered there
+	responseErr error              // the last error that a member returned
+	responseKey int16              // API key of the request that got responseErr
+	dialErr     error              // the last failure to reach a member
+	silent      map[string]silence // addresses that timed out
 
-	served atomic.Bool // a member has answered Metadata, so the settings were right
+	served atomic.Bool // a member has responded to Metadata, so the settings are correct
 
 	pending      int       // appends and reads that wait for a member
-	lastProgress time.Time // when one of them got on last
-	retrying     bool      // an attempt has failed: bytes on their way may be the same again, until one has succeeded
+	lastProgress time.Time // of one of them
+	retrying     bool      // an attempt failed; until one succeeds, bytes sent may be retransmissions and are not progress
+
+	failover failover
 }
 
-// lastError is why nothing gets on, as far as anybody said so; nil: nobody did. What a member says tells more than another's
-// silence.
+// lastError returns the likely reason for a lack of progress, or nil. An error response is more informative than a failed
+// connection.
 func (m *monitor) lastError() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -45,7 +47,7 @@ func (m *monitor) lastError() error {
 	return m.dialErr
 }
 
-// addPending notes that n more (or less) appends and reads wait for a member.
+// addPending adds n, which may be negative, to the number of pending appends and reads.
 func (m *monitor) addPending(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -55,8 +57,8 @@ func (m *monitor) addPending(n int) {
 	m.pending += n
 }
 
-// bytesMoved notes that part of a request or of an answer has gone over a connection. What was sent may still be on its way: a
-// kernel or a proxy takes it at once, and passes it on as fast as the link goes.
+// bytesMoved records that part of a request or response was transferred. A kernel or proxy accepts sent bytes at once and
+// forwards them at the speed of the network, so their transfer time counts as progress too.
 func (m *monitor) bytesMoved(sent int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -65,7 +67,7 @@ func (m *monitor) bytesMoved(sent int) {
 	}
 }
 
-// minBytesPerSecond is how many bytes a second a link carries at least if nothing else shows that it gets on.
+// minBytesPerSecond is the slowest network that transferTime allows for.
 const minBytesPerSecond = 100 << 10
 
 func transferTime(bytes int) time.Duration {
@@ -79,7 +81,7 @@ func later(a, b time.Time) time.Time {
 	return b
 }
 
-// attempted notes how an attempt to append or to read has ended.
+// attempted records the outcome of an attempt to append or read.
 func (m *monitor) attempted(succeeded bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -89,7 +91,7 @@ func (m *monitor) attempted(succeeded bool) {
 	}
 }
 
-// idleTime is for how long something has been awaited without getting on.
+// idleTime is how long pending requests have made no progress.
 func (m *monitor) idleTime() time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -99,21 +101,35 @@ func (m *monitor) idleTime() time.Duration {
 	return time.Since(m.lastProgress)
 }
 
-// A member that does not answer at once is left for another one after a second, and for a moment it is not asked again, which
-// the Kafka client would do first. If all are slow, each gets twice as long the next time.
+// withSilence implements Log.WithSilence.
+func (m *monitor) withSilence(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
+	ctx, cancel := context.WithCancelCause(parent)
+	go func() {
+		for pause(ctx, max(limit-m.idleTime(), time.Millisecond)) {
+			if m.idleTime() >= limit {
+				cancel(&SilenceError{limit})
+			}
+		}
+	}()
+	return ctx, func() { cancel(nil) }
+}
+
+// If a new connection gets no response within a second, the client tries another member. The address is skipped for a
+// moment, because franz-go would otherwise retry it first. Each further timeout doubles the limit, in case all members are
+// slow.
 const (
 	firstResponseTimeout    = time.Second
 	maxFirstResponseTimeout = 16 * time.Second
 	silentBackoff           = 250 * time.Millisecond
 )
 
-// silence is what is known of an address where nobody answered.
+// silence is the record of an address that timed out.
 type silence struct {
-	times int // since somebody did
+	times int // timeouts since its last response
 	since time.Time
 }
 
-// responseTimeout is how long to wait for the first answer of an address; 0: others are to be asked first.
+// responseTimeout is how long to wait for the first response from an address. 0: skip the address for now.
 func (m *monitor) responseTimeout(address string) time.Duration {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -124,7 +140,7 @@ func (m *monitor) responseTimeout(address string) time.Duration {
 	return min(firstResponseTimeout<<s.times, maxFirstResponseTimeout)
 }
 
-// recordResponse notes whether a member answered a new connection in time.
+// recordResponse records whether a member responded on a new connection in time.
 func (m *monitor) recordResponse(address string, inTime bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -139,29 +155,33 @@ func (m *monitor) recordResponse(address string, inTime bool) {
 	m.dialErr = fmt.Errorf("%s: %w", address, errSilent)
 }
 
-// anySilent reports whether a member may have been given up too early.
+// anySilent reports whether an address has timed out. That member may only be slow.
 func (m *monitor) anySilent() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return len(m.silent) > 0
 }
 
-// watch connects as dial does, and watches the connection.
+// watch wraps dial so that its connections are monitored.
 func (m *monitor) watch(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		timeout := m.responseTimeout(address)
-		if timeout == 0 {
+		if timeout == 0 || m.failover.avoids(address) {
 			return nil, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
 		}
 		within, cancel := context.WithTimeout(ctx, timeout)
 		defer cancel()
+		stall := m.failover.watch(address, cancel)
+		stall.expect(stallAfter)
 		c, err := dial(within, network, address)
+		stall.close()
 		switch {
 		case err == nil:
 			return newMonitoredConn(c, m, address, timeout), nil
-		case expired(ctx) && m.served.Load(): // the caller's time has ended just now, which says nothing of the member
+		case expired(ctx) && m.served.Load(): // the caller's deadline has just passed, which says nothing about the member
 		case within.Err() != nil && ctx.Err() == nil:
 			m.recordResponse(address, false)
+			err = &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded} // franz-go would not retry a cancellation
 		default:
 			m.mu.Lock()
 			m.dialErr = withAddress(address, err)
@@ -171,8 +191,8 @@ func (m *monitor) watch(dial DialFunc) DialFunc {
 	}
 }
 
-// retriable makes the end of a connection an error after which the Kafka client tries again, if the settings have worked before.
-// Before a first answer it would take io.EOF for a wrong setting, and fail all appends. But a member may just have ended.
+// retriable turns io.EOF into an error that franz-go retries, once the settings are known to work. franz-go takes an EOF
+// before the first response for a misconfiguration and fails all appends, but the member may simply have stopped.
 func (m *monitor) retriable(address string, err error) error {
 	if errors.Is(err, io.EOF) && m.served.Load() {
 		return fmt.Errorf("%s closed the connection: %w", address, net.ErrClosed)
@@ -180,41 +200,45 @@ func (m *monitor) retriable(address string, err error) error {
 	return err
 }
 
-// monitoredConn is a connection whose deadlines are limits of silence: each byte that goes over it extends them. It follows the
-// answers to what an append takes, and who leads.
+// monitoredConn is a connection whose deadlines are idle timeouts: every transferred byte extends them. It also decodes the
+// responses to Produce, InitProducerId and Metadata, for their errors and the topology.
 type monitoredConn struct {
 	net.Conn
 	monitor *monitor
 	address string
 	reading deadline
 	writing deadline
+	stall   *stallWatch
 
-	mu       sync.Mutex // of these two: one goroutine writes, another reads
-	inFlight map[int32]wire.Header
-	unread   int // bytes of requests since the last answer: the member may not have them yet
+	mu          sync.Mutex // guards the fields below it: one goroutine writes, another reads
+	inFlight    map[int32]wire.Header
+	unread      int   // bytes sent since the last response, which the member may not have received yet
+	lastKey     int16 // of the last request
+	outstanding int   // requests without a complete response
 
-	// What the reader knows.
-	firstTimeout time.Duration // for the first answer; 0: it has come
-	response     []byte        // what has come of the answer that is being read
-	skip         int           // bytes of one that need not be looked at
-	records      bool          // it is one that brings records
+	// State of the reading goroutine.
+	firstTimeout time.Duration // for the first response; 0 once it has arrived
+	response     []byte        // the part of the current response that has arrived
+	skip         int           // remaining bytes of a response that is not decoded
+	records      bool          // the skipped response carries records
 }
 
 func newMonitoredConn(c net.Conn, m *monitor, address string, timeout time.Duration) *monitoredConn {
 	return &monitoredConn{
 		Conn: c, monitor: m, address: address, firstTimeout: timeout, inFlight: map[int32]wire.Header{},
 		reading: deadline{set: c.SetReadDeadline}, writing: deadline{set: c.SetWriteDeadline},
+		stall: m.failover.watch(address, func() { _ = c.Close() }),
 	}
 }
 
-// writeAtOnce is how much is written before that counts as getting on.
+// writeAtOnce is the size of the chunks in which a request is written. Each chunk counts as progress.
 const writeAtOnce = 64 << 10
 
-// deadline is one of a connection's two. What moves extends it, unless it has been set to cut a call short.
+// deadline is a read or write deadline that progress extends, unless it was set in the past to interrupt a call.
 type deadline struct {
 	mu      sync.Mutex
 	set     func(time.Time) error
-	silence time.Duration // 0: nothing is extended
+	silence time.Duration // the idle timeout; 0: the deadline is not extended
 }
 
 func (d *deadline) until(t time.Time, extra time.Duration) error {
@@ -254,7 +278,7 @@ func (c *monitoredConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.writing.until(t, 0), c.reading.until(t, 0))
 }
 
-// Write is called with one request, as the Kafka client does.
+// Write expects exactly one request, which is how franz-go and conn call it.
 func (c *monitoredConn) Write(request []byte) (written int, err error) {
 	h, _, err := wire.ReadHeader(request[min(4, len(request)):])
 	if err != nil {
@@ -262,6 +286,10 @@ func (c *monitoredConn) Write(request []byte) (written int, err error) {
 	}
 	c.mu.Lock()
 	c.unread += len(request)
+	c.lastKey = h.Key
+	if c.outstanding++; c.outstanding == 1 {
+		c.stall.expect(c.stallLimit(h.Key))
+	}
 	switch h.Key {
 	case wire.Produce, wire.Fetch, wire.Metadata, wire.InitProducerID:
 		c.inFlight[h.Correlation] = h
@@ -277,6 +305,29 @@ func (c *monitoredConn) Write(request []byte) (written int, err error) {
 		}
 	}
 	return written, err
+}
+
+// stallLimit is how long a request may be without a response before the other members are asked who leads.
+func (c *monitoredConn) stallLimit(key int16) time.Duration {
+	switch {
+	case key != wire.Fetch:
+		return stallAfter
+	case c.address == c.monitor.failover.topology().leader:
+		return fetchWait + stallAfter
+	default:
+		return 0 // a busy observer must not send all its readers to the leader; the read deadline covers a dead one
+	}
+}
+
+// received restarts the stall timer after bytes have arrived that complete so many responses.
+func (c *monitoredConn) received(responses int) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.outstanding = max(c.outstanding-responses, 0); c.outstanding == 0 {
+		c.stall.expect(0)
+	} else {
+		c.stall.expect(c.stallLimit(c.lastKey))
+	}
 }
 
 func (c *monitoredConn) Read(p []byte) (int, error) {
@@ -296,6 +347,7 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 	if n > 0 {
 		c.reading.extend()
 	}
+	responses := 0
 	for data := p[:n]; len(data) > 0; {
 		if k := min(c.skip, len(data)); k > 0 {
 			data, c.skip = data[k:], c.skip-k
@@ -305,14 +357,20 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 			if c.records && c.skip == 0 {
 				c.monitor.attempted(true)
 			}
-			continue
+		} else {
+			data = c.scan(data)
 		}
-		data = c.scan(data)
+		if c.skip == 0 && len(c.response) == 0 {
+			responses++
+		}
+	}
+	if n > 0 {
+		c.received(responses)
 	}
 	return n, c.monitor.retriable(c.address, err)
 }
 
-// Close notes which attempts have ended without an answer.
+// Close records requests without a response as failed attempts.
 func (c *monitoredConn) Close() error {
 	c.mu.Lock()
 	for _, h := range c.inFlight {
@@ -322,13 +380,14 @@ func (c *monitoredConn) Close() error {
 		}
 	}
 	c.mu.Unlock()
+	c.stall.close()
 	return c.Conn.Close()
 }
 
-// emptyFetch is more than an answer to a Fetch takes that brings no records.
+// emptyFetch is an upper bound on the size of a Fetch response without records.
 const emptyFetch = 1 << 10
 
-// scan reads on in an answer, and returns what came after it.
+// scan consumes received bytes of the current response, and returns the bytes that follow it.
 func (c *monitoredConn) scan(data []byte) []byte {
 	const head = 8 // length, correlation
 	more := func(size int) bool {
@@ -339,7 +398,7 @@ func (c *monitoredConn) scan(data []byte) []byte {
 	if len(c.response) < head && !more(head) {
 		return data
 	}
-	size := max(4+int(binary.BigEndian.Uint32(c.response)), head) // whoever says less does not speak Kafka's protocol
+	size := max(4+int(binary.BigEndian.Uint32(c.response)), head) // a smaller size is not Kafka's protocol
 	correlation := int32(binary.BigEndian.Uint32(c.response[4:]))
 	c.mu.Lock()
 	h, wanted := c.inFlight[correlation]
@@ -362,7 +421,7 @@ func (c *monitoredConn) scan(data []byte) []byte {
 	return data
 }
 
-// recordResult keeps what an answer says of the one partition that there is.
+// recordResult records the error code of a response for the quorum's only partition.
 func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 	resp := kmsg.ResponseForKey(h.Key)
 	resp.SetVersion(h.Version)
@@ -371,7 +430,7 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 		body = body[min(1, len(body)):] // no tags
 	}
 	if resp.ReadFrom(body) != nil {
-		return // the Kafka client complains
+		return // the caller reports it
 	}
 	var code int16
 	var message *string
@@ -384,11 +443,12 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 		}
 		c.monitor.attempted(code == 0)
 	case *kmsg.InitProducerIDResponse:
-		if code = r.ErrorCode; raft.ErrorCode(code) == raft.ClusterAuthorization { // the Kafka client may keep this to itself, and wait
+		if code = r.ErrorCode; raft.ErrorCode(code) == raft.ClusterAuthorization { // franz-go may retry this without reporting it
 			message = new(wantRole + appendingRoles)
 		}
 	case *kmsg.MetadataResponse:
 		c.monitor.served.Store(true)
+		c.monitor.failover.learn(topologyOf(r))
 		for _, t := range r.Topics {
 			code = t.ErrorCode
 			for _, p := range t.Partitions {
@@ -404,7 +464,7 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 	switch err := check(code, message); {
 	case err != nil:
 		c.monitor.responseErr, c.monitor.responseKey = fmt.Errorf("%s answers %w", c.address, err), h.Key
-	case h.Key == wire.Produce || h.Key == c.monitor.responseKey: // that somebody leads does not mean that he takes anything
+	case h.Key == wire.Produce || h.Key == c.monitor.responseKey: // a successful Metadata response does not show that the leader accepts appends
 		c.monitor.responseErr = nil
 	}
 }

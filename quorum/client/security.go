@@ -7,6 +7,8 @@ import (
 	"net"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
@@ -47,7 +49,37 @@ func (c *Client) saslOptions() []kgo.Opt {
 	if c.Security == nil || c.Security.User == "" {
 		return nil
 	}
-	return []kgo.Opt{kgo.SASL(scram.Auth{User: c.Security.User, Pass: c.Security.Password}.AsSha512Mechanism())}
+	return []kgo.Opt{kgo.SASL(c.Security.mechanism())}
+}
+
+func (s *Security) mechanism() sasl.Mechanism {
+	return scram.Auth{User: s.User, Pass: s.Password}.AsSha512Mechanism()
+}
+
+// authenticate runs the SASL exchange on a new connection, if a user is configured.
+func (c *Client) authenticate(ctx context.Context, k *conn) error {
+	if c.Security == nil || c.Security.User == "" {
+		return nil
+	}
+	mechanism := c.Security.mechanism()
+	accepted := kmsg.NewPtrSASLHandshakeResponse()
+	if err := k.request(&kmsg.SASLHandshakeRequest{Mechanism: mechanism.Name()}, 1, accepted); err != nil {
+		return err
+	}
+	if err := check(accepted.ErrorCode, nil); err != nil {
+		return err
+	}
+	exchange, token, err := mechanism.Authenticate(ctx, k.address)
+	for done := false; err == nil && !done; {
+		resp := kmsg.NewPtrSASLAuthenticateResponse()
+		if err = k.request(&kmsg.SASLAuthenticateRequest{SASLAuthBytes: token}, 0, resp); err == nil {
+			err = check(resp.ErrorCode, resp.ErrorMessage)
+		}
+		if err == nil {
+			done, token, err = exchange.Challenge(resp.SASLAuthBytes)
+		}
+	}
+	return err
 }
 
 // wantsTLS checks whether a listener that closed a plaintext connection uses TLS. It aborts the
@@ -72,4 +104,4 @@ func (c *Client) wantsTLS(ctx context.Context, address string) (seen bool) {
 	return seen
 }
 
-var errWantsTLS = errors.New("the connection was closed, and the listener speaks TLS: want --command-config?")
+var errWantsTLS = errors.New("the connection was closed: the listener requires TLS")

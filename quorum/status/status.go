@@ -3,7 +3,7 @@
 //
 // Unknown offsets and epochs are -1, as in Kafka's protocol. UUIDs are Kafka's 22 characters of base64url.
 //
-// This package is a stable API: what it exports keeps working in later releases.
+// Others may rely on this package: what it exports keeps working in later releases.
 package status
 
 import (

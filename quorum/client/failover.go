@@ -1,0 +1,211 @@
+package client
+
+import (
+	"context"
+	"net"
+	"slices"
+	"strconv"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// A leader that loses power or its network closes no connections, so its clients would wait for their timeouts, long after
+// the other voters have elected a new leader. Shorter timeouts would break slow networks. Instead, while a request gets no
+// response, the client asks the other voters who leads, and gives the request up once they name another member.
+const (
+	stallAfter    = 300 * time.Millisecond // without a byte of the response
+	probeInterval = 100 * time.Millisecond
+	avoidFor      = 2 * time.Second // a member that was given up is not dialed again, unless it becomes the leader
+)
+
+// topology is the content of a Metadata response.
+type topology struct {
+	cluster string
+	epoch   int32
+	leader  string           // its address; empty: not known
+	members map[int32]string // addresses by node id
+	voters  []string
+}
+
+func topologyOf(resp *kmsg.MetadataResponse) topology {
+	t := topology{epoch: -1, members: map[int32]string{}}
+	if resp.ClusterID != nil {
+		t.cluster = *resp.ClusterID
+	}
+	for _, b := range resp.Brokers {
+		t.members[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
+	}
+	for _, topic := range resp.Topics {
+		for _, p := range topic.Partitions {
+			t.leader, t.epoch = t.members[p.Leader], p.LeaderEpoch
+			for _, id := range p.ISR {
+				if address, ok := t.members[id]; ok {
+					t.voters = append(t.voters, address)
+				}
+			}
+		}
+	}
+	return t
+}
+
+// failover keeps the newest topology, and aborts requests to a member that is silent and does not lead.
+type failover struct {
+	bootstrap []string
+	// probe calls report with each topology that a member returns, until the context ends. nil: requests are never aborted.
+	probe func(ctx context.Context, address string, report func(topology))
+
+	mu      sync.Mutex
+	known   topology
+	watches map[*stallWatch]struct{}
+	stalls  map[string]*stall    // by address
+	aborted map[string]time.Time // by address
+}
+
+// stall is the state of an address with overdue requests.
+type stall struct {
+	overdue    int
+	stopProbes context.CancelFunc
+}
+
+// learn takes over a topology unless it has no leader or is outdated, and reports whether it did.
+func (f *failover) learn(t topology) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if t.leader == "" || f.known.leader != "" && t.cluster == f.known.cluster && t.epoch < f.known.epoch {
+		return false
+	}
+	f.known = t
+	return true
+}
+
+// forget discards the leader of a topology after a request to it has failed, unless a newer one is known by now.
+func (f *failover) forget(t topology) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.known.leader == t.leader && f.known.epoch == t.epoch {
+		f.known.leader = ""
+	}
+}
+
+func (f *failover) topology() topology {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.known
+}
+
+// candidates lists the addresses that may know the leader: the voters, then the bootstrap servers.
+func (f *failover) candidates() []string {
+	all := slices.Clone(f.topology().voters)
+	for _, address := range f.bootstrap {
+		if !slices.Contains(all, address) {
+			all = append(all, address)
+		}
+	}
+	return all
+}
+
+// avoids reports whether the address was given up a moment ago.
+func (f *failover) avoids(address string) bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	at, ok := f.aborted[address]
+	return ok && time.Since(at) < avoidFor && address != f.known.leader
+}
+
+// stallWatch watches one dial or connection. Its fields are guarded by the failover's mutex.
+type stallWatch struct {
+	f       *failover
+	address string
+	abort   func()
+	timer   *time.Timer
+	due     time.Time // zero: no response is expected
+	overdue bool
+}
+
+// watch registers a dial or connection, which abort must interrupt. Call close when it has ended.
+func (f *failover) watch(address string, abort func()) *stallWatch {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.watches == nil {
+		f.watches, f.stalls, f.aborted = map[*stallWatch]struct{}{}, map[string]*stall{}, map[string]time.Time{}
+	}
+	w := &stallWatch{f: f, address: address, abort: abort}
+	f.watches[w] = struct{}{}
+	return w
+}
+
+// expect starts or restarts the wait for a response. 0: no response is expected.
+func (w *stallWatch) expect(within time.Duration) {
+	f := w.f
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if w.overdue {
+		w.overdue = false
+		s := f.stalls[w.address]
+		if s.overdue--; s.overdue == 0 {
+			s.stopProbes()
+			delete(f.stalls, w.address)
+		}
+	}
+	if _, open := f.watches[w]; !open || within == 0 || f.probe == nil {
+		if w.due = (time.Time{}); w.timer != nil {
+			w.timer.Stop()
+		}
+		return
+	}
+	if w.due = time.Now().Add(within); w.timer == nil {
+		w.timer = time.AfterFunc(within, w.expire)
+	} else {
+		w.timer.Reset(within)
+	}
+}
+
+func (w *stallWatch) close() {
+	w.f.mu.Lock()
+	delete(w.f.watches, w)
+	w.f.mu.Unlock()
+	w.expect(0)
+}
+
+// expire starts probing the other members, unless that is in progress for this address.
+func (w *stallWatch) expire() {
+	f := w.f
+	others := slices.DeleteFunc(f.candidates(), func(address string) bool { return address == w.address })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if w.overdue || w.due.IsZero() || time.Now().Before(w.due) {
+		return // expect was called while the timer fired
+	}
+	w.overdue = true
+	if s := f.stalls[w.address]; s != nil {
+		s.overdue++
+		return
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	f.stalls[w.address] = &stall{overdue: 1, stopProbes: cancel}
+	for _, other := range others {
+		go f.probe(ctx, other, func(t topology) {
+			if f.learn(t) && t.leader != w.address && ctx.Err() == nil {
+				f.abort(w.address)
+			}
+		})
+	}
+}
+
+// abort interrupts all dials and connections to an address, including idle ones, which would stall next.
+func (f *failover) abort(address string) {
+	f.mu.Lock()
+	f.aborted[address] = time.Now()
+	var aborts []func()
+	for w := range f.watches {
+		if w.address == address {
+			aborts = append(aborts, w.abort)
+		}
+	}
+	f.mu.Unlock()
+	for _, abort := range aborts {
+		abort()
+	}
+}

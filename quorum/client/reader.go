@@ -1,0 +1,267 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// ErrLogChanged means that records which a reader has seen are no longer in the log: the quorum was recovered, restored or
+// replaced. Read again from the beginning. A Table does that by itself.
+var ErrLogChanged = errors.New("the quorum was recovered, restored or replaced, and no longer has records that were read")
+
+var errUnreadable = errors.New("unreadable record batch")
+
+const (
+	fetchWait     = time.Second // of a long poll
+	fetchMaxBytes = 4 << 20
+
+	fetchVersion           = 12 // the newest that names the topic, which spares a look-up of its id
+	fetchVersionNoRedirect = 10 // the newest in which the leader cannot send a reader to another member (KIP-392)
+
+	stayOnReplica = 5 * time.Minute // then the leader may choose a better one
+	stayOnLeader  = 30 * time.Second
+)
+
+// reader fetches the log in order. It follows the leader's redirect to an observer, and returns to the leader when that
+// observer fails or lags.
+type reader struct {
+	session  *session
+	position cursor
+
+	conn         *conn
+	replica      string // the member that the leader sent the reader to; empty: none
+	replicaSince time.Time
+
+	// Other goroutines may set these.
+	wanted      atomic.Int64              // an offset that is committed, and that a caller waits for
+	leaderUntil atomic.Pointer[time.Time] // until then the reader is not to be redirected
+}
+
+// fetched is the result of one Fetch.
+type fetched struct {
+	requested time.Time
+	from      int64          // the position before; the first batch may start earlier
+	batches   []record.Batch // without control batches
+	end       int64          // of the committed records on the member that responded
+	logStart  int64
+	gap       bool // compaction has removed records, so the batches are from a snapshot
+}
+
+func (s *session) newReader(from int64) *reader {
+	r := &reader{session: s}
+	r.seek(from)
+	return r
+}
+
+func (r *reader) seek(offset int64) {
+	r.position = cursor{mark{epoch: -1, offset: offset}, -1}
+}
+
+func (r *reader) close() {
+	if r.conn != nil {
+		_ = r.conn.Close()
+		r.conn = nil
+	}
+}
+
+// preferLeader makes the reader fetch from the leader for a while.
+func (r *reader) preferLeader() { r.leaderUntil.Store(new(time.Now().Add(stayOnLeader))) }
+
+// next fetches the next batches, with retries. It returns none if nothing was committed within fetchWait, or if the leader has
+// changed and the reader has all that a caller waits for.
+func (r *reader) next(ctx context.Context) (f fetched, err error) {
+	err = r.session.retry(ctx, func() (err error) {
+		requested := time.Now()
+		f, err = r.attempt(ctx)
+		f.requested = requested
+		return err
+	})
+	return f, err
+}
+
+func (r *reader) attempt(ctx context.Context) (fetched, error) {
+	t, err := r.session.leader(ctx)
+	if err != nil {
+		return fetched{}, err
+	}
+	verified := r.position.cluster == t.cluster && r.position.epoch == t.epoch
+	version := int16(fetchVersion)
+	if until := r.leaderUntil.Load(); until != nil && time.Now().Before(*until) {
+		version = fetchVersionNoRedirect
+	}
+	if !verified || version == fetchVersionNoRedirect || time.Since(r.replicaSince) > stayOnReplica {
+		r.replica = ""
+	}
+	wait := fetchWait
+	if !verified && r.position.offset >= r.wanted.Load() {
+		wait = 0 // a caller may be waiting for the verification alone
+	}
+	var p kmsg.FetchResponseTopicPartition
+	err = r.on(ctx, t, func(k *conn) (err error) {
+		if !verified {
+			if err := r.session.verify(k, r.position, t.epoch); err != nil {
+				return err
+			}
+			r.position.cluster, r.position.epoch = t.cluster, t.epoch
+		}
+		p, err = r.fetch(k, version, wait)
+		return err
+	})
+	if err != nil {
+		r.failed(t, err)
+		return fetched{logStart: p.LogStartOffset}, err
+	}
+	if p.PreferredReadReplica >= 0 && r.replica == "" {
+		if r.replica, r.replicaSince = t.members[p.PreferredReadReplica], time.Now(); r.replica == "" {
+			r.session.monitor.failover.forget(t) // a member that joined after the last Metadata
+			return fetched{}, fmt.Errorf("the address of node %d is not known", p.PreferredReadReplica)
+		}
+		if wait == 0 {
+			return fetched{from: r.position.offset, end: p.HighWatermark}, nil
+		}
+		return r.attempt(ctx)
+	}
+	if r.replica != "" && len(p.RecordBatches) == 0 && r.position.offset < r.wanted.Load() {
+		r.preferLeader()
+	}
+	return r.parse(p)
+}
+
+// on calls f with a connection to the replica, or else to the leader.
+func (r *reader) on(ctx context.Context, t topology, f func(*conn) error) (err error) {
+	address := t.leader
+	if r.replica != "" {
+		address = r.replica
+	}
+	if r.conn != nil && (r.conn.address != address || r.conn.broken) {
+		r.close()
+	}
+	if r.conn == nil {
+		if r.conn, err = r.session.acquire(ctx, address); err != nil {
+			return err
+		}
+	}
+	if r.conn.cluster != t.cluster {
+		r.close()
+		return fmt.Errorf("%s is not a member of cluster %s", address, t.cluster)
+	}
+	return r.conn.during(ctx, func() error { return f(r.conn) })
+}
+
+// failed decides where to fetch after an error.
+func (r *reader) failed(t topology, err error) {
+	e, responded := errors.AsType[*Error](err)
+	election := responded && (e.Code == raft.FencedLeaderEpoch || e.Code == raft.UnknownLeaderEpoch || e.Code == raft.OffsetNotAvailable)
+	if r.replica != "" && !election {
+		r.preferLeader() // it would send the reader to the same member again
+	}
+	r.replica = ""
+	r.session.monitor.failover.forget(t)
+}
+
+// cursor is how far a log has been read.
+type cursor struct {
+	mark            // the next offset, and the leadership under which the log before it was last verified
+	lastEpoch int32 // of the batch before that offset; -1: nothing was read
+}
+
+// verify checks that the leader's log has all that was read up to the cursor (KIP-320). Committed records are missing only after
+// a recovery or restore. epoch is the leader's expected epoch, or -1 for any.
+func (s *session) verify(k *conn, c cursor, epoch int32) error {
+	if c.lastEpoch < 0 {
+		return nil
+	}
+	if c.cluster != k.cluster {
+		return ErrLogChanged
+	}
+	req, resp := kmsg.NewPtrOffsetForLeaderEpochRequest(), kmsg.NewPtrOffsetForLeaderEpochResponse()
+	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
+		Topic:      s.client.topic(),
+		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: epoch, LeaderEpoch: c.lastEpoch}},
+	}}
+	if err := k.request(req, 2, resp); err != nil {
+		return err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return errNoPartition
+	}
+	p := resp.Topics[0].Partitions[0]
+	if err := checkFor(readingRoles, p.ErrorCode, nil); err != nil {
+		return err
+	}
+	if p.LeaderEpoch != c.lastEpoch || p.EndOffset < c.offset {
+		return ErrLogChanged
+	}
+	return nil
+}
+
+// fetch sends one Fetch. It names the verified epoch, so a member rejects it after any later election.
+func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchResponseTopicPartition, error) {
+	p := kmsg.NewFetchRequestTopicPartition()
+	p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = r.position.epoch, r.position.offset, fetchMaxBytes
+	req, resp := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.Rack = int32(wait.Milliseconds()), 1, fetchMaxBytes, r.session.client.Rack
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.session.client.topic(), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	err := k.requestBetween(req, fetchVersionNoRedirect, version, wait, resp)
+	if err == nil {
+		err = checkFor(readingRoles, resp.ErrorCode, nil)
+	}
+	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
+		err = errNoPartition
+	}
+	if err != nil {
+		return kmsg.FetchResponseTopicPartition{}, err
+	}
+	got := resp.Topics[0].Partitions[0]
+	if raft.ErrorCode(got.ErrorCode) == raft.OffsetOutOfRange {
+		return got, check(got.ErrorCode, new(fmt.Sprintf("offset %d is not in the log, which has the offsets from %d on",
+			r.position.offset, got.LogStartOffset)))
+	}
+	return got, checkFor(readingRoles, got.ErrorCode, nil)
+}
+
+// parse checks the batches of a response, and moves the position past them, also past those without records.
+func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
+	f := fetched{from: r.position.offset, end: p.HighWatermark, logStart: p.LogStartOffset}
+	next, epoch := r.position.offset, r.position.lastEpoch
+	for b, err := range record.All(p.RecordBatches) {
+		if err != nil {
+			return fetched{}, fmt.Errorf("%w at offset %d: %w", errUnreadable, next, err)
+		}
+		if b.NextOffset() <= next {
+			continue
+		}
+		f.gap = f.gap || b.BaseOffset > next || int64(b.Count) < b.NextOffset()-b.BaseOffset
+		next, epoch = b.NextOffset(), int32(b.Epoch)
+		if !b.IsControl() {
+			f.batches = append(f.batches, b)
+		}
+	}
+	r.position.offset, r.position.lastEpoch = next, epoch
+	return f, nil
+}
+
+// each calls visit for every record. The record's bytes are part of the response.
+func (f fetched) each(visit func(record.Batch, record.Record) error) error {
+	for _, b := range f.batches {
+		for rec, err := range b.Records() {
+			if err != nil {
+				return fmt.Errorf("%w at offset %d: %w", errUnreadable, b.BaseOffset, err)
+			}
+			if rec.Offset >= f.from {
+				if err := visit(b, rec); err != nil {
+					return err
+				}
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,340 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"crypto/tls"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"net"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// session sends requests to CLIENT listeners without franz-go's client, for what that client hides or decides by itself: the
+// position of a reader, the boundaries of a batch, and which leader receives a retry.
+type session struct {
+	client  Client
+	monitor *monitor
+	slots   chan struct{} // limits the requests in flight to the leader; each uses its own connection
+
+	mu        sync.Mutex
+	idle      []idleConn
+	producers []producer // not in use
+	closed    bool
+}
+
+// idleConn is a connection to the leader that is not in use. The timer closes it.
+type idleConn struct {
+	*conn
+	timer *time.Timer
+}
+
+const (
+	maxInFlight = 16
+	keepIdleFor = 10 * time.Second // most tables only read, and a member's connections are limited
+)
+
+func (c *Client) newSession(bootstrap []string) *session {
+	s := &session{client: *c, monitor: &monitor{}, slots: make(chan struct{}, maxInFlight)}
+	s.monitor.failover.bootstrap, s.monitor.failover.probe = slices.Clone(bootstrap), s.probe
+	return s
+}
+
+func (s *session) dialMonitored(ctx context.Context, network, address string) (net.Conn, error) {
+	return s.monitor.watch(s.dial)(ctx, network, address)
+}
+
+func (s *session) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	return s.client.connect(ctx, address)
+}
+
+// connect opens an authenticated connection. It also fetches the topology, so that the connection's cluster id is known.
+func (s *session) connect(ctx context.Context, dial DialFunc, address string) (*conn, topology, error) {
+	nc, err := dial(ctx, "tcp", address)
+	if err != nil {
+		return nil, topology{}, withAddress(address, err)
+	}
+	k := newConn(nc, address)
+	k.timeout = s.client.timeout()
+	var t topology
+	err = k.during(ctx, func() (err error) {
+		if err = s.client.handshake(ctx, k); err != nil {
+			return err
+		}
+		if _, ok := k.versions.Of(wire.Metadata); !ok {
+			return errNotClientListener
+		}
+		if err = s.client.authenticate(ctx, k); err == nil {
+			t, err = s.metadata(k)
+		}
+		return err
+	})
+	if err != nil {
+		_ = k.Close()
+		return nil, topology{}, err
+	}
+	k.cluster, k.epoch = t.cluster, t.epoch
+	return k, t, nil
+}
+
+var errNotClientListener = errors.New("is a CONTROLLER listener: use the CLIENT address of a member")
+
+func (s *session) metadata(k *conn) (topology, error) {
+	req, resp := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrMetadataResponse()
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(s.client.topic())}}
+	if err := k.request(req, 7, resp); err != nil {
+		return topology{}, err
+	}
+	if len(resp.Topics) != 1 {
+		return topology{}, errNoPartition
+	}
+	code := resp.Topics[0].ErrorCode
+	if raft.ErrorCode(code) == raft.UnknownTopicOrPartition {
+		return topology{}, check(code, new("the quorum's topic is not "+s.client.topic()))
+	}
+	return topologyOf(resp), checkFor(readingRoles, code, nil)
+}
+
+var errNoPartition = errors.New("the response is not for exactly one partition")
+
+// probe implements failover.probe. Its connections are not monitored: their errors are not the caller's.
+func (s *session) probe(ctx context.Context, address string, report func(topology)) {
+	for began := time.Now(); ; {
+		if k, t, err := s.connect(ctx, s.dial, address); err == nil {
+			for err == nil {
+				report(t)
+				err = k.during(ctx, func() (err error) {
+					if !pause(ctx, probeInterval) {
+						return ctx.Err()
+					}
+					t, err = s.metadata(k)
+					return err
+				})
+			}
+			_ = k.Close()
+		}
+		if !pause(ctx, max(probeInterval, backoff(began))) {
+			return
+		}
+	}
+}
+
+// leader returns the known topology, or else asks the members until one names a leader. It moves on to the next member when
+// one has failed or is slow, without giving up the slow one.
+func (s *session) leader(ctx context.Context) (topology, error) {
+	f := &s.monitor.failover
+	if t := f.topology(); t.leader != "" {
+		return t, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	candidates := f.candidates()
+	results := make(chan error, len(candidates)) // no sender blocks after the return
+	var failures []error
+	for started := 0; len(failures) < len(candidates); {
+		var slow <-chan time.Time
+		if started < len(candidates) {
+			go func(address string) { results <- s.askForLeader(ctx, address) }(candidates[started])
+			started++
+			slow = time.After(probeInterval)
+		}
+		select {
+		case <-slow:
+		case err := <-results:
+			if t := f.topology(); t.leader != "" {
+				return t, nil
+			}
+			failures = append(failures, cmp.Or(err, errNoLeader))
+			if errors.Is(err, errNoLeader) && started == len(candidates) {
+				return topology{}, err // an election: asking again is faster than waiting for the member that caused it
+			}
+		}
+	}
+	// One misconfigured member does not make the failure permanent.
+	if i := slices.IndexFunc(failures, func(err error) bool { return !permanent(err) }); i >= 0 {
+		return topology{}, failures[i]
+	}
+	return topology{}, cmp.Or(append(failures, errors.New("there is no bootstrap server"))...)
+}
+
+var errNoLeader = errors.New("knows no leader")
+
+func (s *session) askForLeader(ctx context.Context, address string) error {
+	k, t, err := s.connect(ctx, s.dialMonitored, address) // the monitor learns the topology
+	if err != nil {
+		return err
+	}
+	if s.release(k); t.leader == "" {
+		return withAddress(address, errNoLeader)
+	}
+	return nil
+}
+
+// acquire returns an idle connection to the address, or a new one.
+func (s *session) acquire(ctx context.Context, address string) (*conn, error) {
+	s.mu.Lock()
+	for i, idle := range slices.Backward(s.idle) {
+		if idle.address == address && idle.timer.Stop() {
+			s.idle = slices.Delete(s.idle, i, i+1)
+			s.mu.Unlock()
+			return idle.conn, nil
+		}
+	}
+	s.mu.Unlock()
+	k, _, err := s.connect(ctx, s.dialMonitored, address)
+	return k, err
+}
+
+// release keeps a working connection to the leader for a while, and closes any other.
+func (s *session) release(k *conn) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.closed || k.broken || k.address != s.monitor.failover.topology().leader {
+		_ = k.Close()
+		return
+	}
+	s.idle = append(s.idle, idleConn{k, time.AfterFunc(keepIdleFor, func() { s.closeIdle(func(c *conn) bool { return c == k }) })})
+}
+
+func (s *session) closeIdle(matches func(*conn) bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.idle = slices.DeleteFunc(s.idle, func(idle idleConn) bool {
+		if !matches(idle.conn) {
+			return false
+		}
+		idle.timer.Stop()
+		_ = idle.Close()
+		return true
+	})
+}
+
+func (s *session) close() {
+	s.mu.Lock()
+	s.closed = true
+	s.mu.Unlock()
+	s.closeIdle(func(*conn) bool { return true })
+}
+
+// onLeader calls f with a connection to the leader, and retries until it succeeds or fails permanently.
+func (s *session) onLeader(ctx context.Context, f func(*conn, topology) error) error {
+	s.monitor.addPending(1)
+	defer s.monitor.addPending(-1)
+	select {
+	case s.slots <- struct{}{}:
+		defer func() { <-s.slots }()
+	case <-ctx.Done():
+		return s.interrupted(ctx, nil)
+	}
+	return s.retry(ctx, func() error {
+		t, err := s.leader(ctx)
+		if err != nil {
+			return err
+		}
+		k, err := s.acquire(ctx, t.leader)
+		if err == nil {
+			err = k.during(ctx, func() error { return f(k, t) })
+			if s.release(k); k.broken { // the other connections to that member are probably broken too
+				s.closeIdle(func(c *conn) bool { return c.address == k.address })
+			}
+		}
+		if err != nil && !permanent(err) {
+			s.monitor.failover.forget(t)
+		}
+		return err
+	})
+}
+
+// retry calls attempt until it succeeds or fails permanently, or the context ends.
+func (s *session) retry(ctx context.Context, attempt func() error) error {
+	var last error
+	for began := time.Now(); ; {
+		s.mu.Lock()
+		closed := s.closed
+		s.mu.Unlock()
+		if closed {
+			return ErrClosed
+		}
+		err := attempt()
+		if err == nil || permanent(err) {
+			return err
+		}
+		if !expired(ctx) {
+			last = err
+		}
+		if !pause(ctx, backoff(began)) {
+			return s.interrupted(ctx, last)
+		}
+	}
+}
+
+// backoff is the pause between attempts that have been failing since began. It is short during an election, and longer during
+// an outage, when all clients retry.
+func backoff(began time.Time) time.Duration {
+	d := min(max(time.Since(began)/8, 10*time.Millisecond), time.Second)
+	return d/2 + rand.N(d/2)
+}
+
+// interrupted is the error for a context that has ended, with the best explanation available.
+func (s *session) interrupted(ctx context.Context, last error) error {
+	err := ctx.Err()
+	if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
+		err = silence
+	} else if errors.Is(err, context.Canceled) {
+		return err
+	}
+	if why := cmp.Or(s.monitor.lastError(), last); why != nil {
+		return fmt.Errorf("%w: %w", err, why)
+	}
+	return err
+}
+
+// permanent reports whether a retry cannot help.
+func permanent(err error) bool {
+	if e, ok := errors.AsType[*Error](err); ok {
+		return e.Code == raft.UnknownTopicOrPartition || !kerr.IsRetriable(kerr.ErrorForCode(int16(e.Code)))
+	}
+	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
+		return true
+	}
+	return slices.ContainsFunc([]error{errWantsTLS, errNotClientListener, ErrNoConditions, ErrLogChanged, errUnreadable},
+		func(target error) bool { return errors.Is(err, target) })
+}
+
+// mark is an offset, with the leadership under which it is known to be part of the log. After a recovery or restore, the same
+// offset may name another record.
+type mark struct {
+	cluster string
+	epoch   int32
+	offset  int64
+}
+
+// end returns the offset after the last committed record. The leader proves that it still leads before it responds.
+func (s *session) end(ctx context.Context) (mark, error) {
+	var end mark
+	err := s.onLeader(ctx, func(k *conn, _ topology) error {
+		req, resp := kmsg.NewPtrListOffsetsRequest(), kmsg.NewPtrListOffsetsResponse()
+		p := kmsg.NewListOffsetsRequestTopicPartition()
+		p.Timestamp = wire.TimestampLatest
+		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: s.client.topic(), Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+		if err := k.request(req, 4, resp); err != nil {
+			return err
+		}
+		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+			return errNoPartition
+		}
+		got := resp.Topics[0].Partitions[0]
+		end = mark{k.cluster, got.LeaderEpoch, got.Offset}
+		return checkFor(readingRoles, got.ErrorCode, nil)
+	})
+	return end, err
+}

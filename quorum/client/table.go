@@ -1,0 +1,235 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tidwall/btree"
+)
+
+// ErrClosed is returned by the methods of a Table after Close.
+var ErrClosed = errors.New("the client is closed")
+
+// Table is the current value of each key, held in memory and kept up to date in the background.
+//
+// Get and List never block, and keep working while the quorum is unreachable. They always show a state that the log really
+// had, but it may be slightly old: call Sync first for a linearizable read. If the table may have missed a tombstone, or the
+// quorum was recovered or restored, it loads the keys again, and serves the old state until that is complete.
+//
+// All methods are safe for concurrent use. Call Close when done.
+type Table struct {
+	options TableOptions
+	session *session
+	reader  *reader
+	state   atomic.Pointer[tableState]
+	stop    context.CancelFunc
+	stopped chan struct{}
+
+	ends       chan sharedEnd // a lock that holds the last result of end
+	endsIssued atomic.Uint64
+
+	mu       sync.Mutex // guards watchers, and orders them with the publication of states
+	watchers map[*watcher]struct{}
+}
+
+// TableOptions configure a Table. The zero value loads all keys.
+type TableOptions struct {
+	// Prefix limits the table to the keys that start with it. The client filters them, so it saves memory but no traffic.
+	Prefix string
+	// IdleTimeout makes OpenTable, Sync and the writes fail with a *SilenceError after this long without progress. 0: only
+	// their context limits them.
+	IdleTimeout time.Duration
+	// Progress, if not nil, is called during the first load with the offset reached and the offset to reach.
+	Progress func(offset, end int64)
+}
+
+// Entry is a key with its current value.
+type Entry struct {
+	Key       string
+	Value     []byte // shared with the table: do not modify it
+	Offset    int64  // of the record that set the value
+	Timestamp time.Time
+}
+
+// TableStatus tells how current a Table is.
+type TableStatus struct {
+	Offset int64 // the table reflects all records before it
+	Keys   int
+	// LastContact is when the table last had all that a member knew to be committed. It advances about every second. A member
+	// stops serving readers a few seconds after it has lost its leader.
+	LastContact time.Time
+	// Err is set while the table cannot follow for a reason that needs attention, such as a revoked password. It keeps retrying.
+	Err error
+}
+
+type entries = btree.Map[string, Entry]
+
+// tableState is an immutable state of a Table.
+type tableState struct {
+	entries     *entries // nil until the first load is complete
+	position    cursor
+	lastContact time.Time
+	err         error
+	replaced    chan struct{} // closed when there is a newer state
+}
+
+// OpenTable loads the current values through the CLIENT listeners at the bootstrap addresses, or at c.Bootstrap if there are
+// none. It returns when the table has all that was committed before the call. It waits for an election, but fails at once if
+// all addresses refuse the connection. The context limits only the load.
+func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptions) (*Table, error) {
+	t := &Table{
+		options: o, session: c.newSession(c.servers(bootstrap)),
+		stopped: make(chan struct{}), ends: make(chan sharedEnd, 1), watchers: map[*watcher]struct{}{},
+	}
+	t.ends <- sharedEnd{}
+	t.reader = t.session.newReader(0)
+	t.state.Store(&tableState{replaced: make(chan struct{})})
+	ctx, cancel := t.limit(ctx)
+	defer cancel()
+	m := t.session.monitor
+	m.addPending(1)
+	defer m.addPending(-1)
+	if _, err := t.session.leader(ctx); err != nil && !m.served.Load() && !m.anySilent() {
+		t.session.close()
+		return nil, fmt.Errorf("load the table: %w", err)
+	}
+	background, stop := context.WithCancel(context.WithoutCancel(ctx))
+	t.stop = stop
+	go t.follow(background)
+	if err := t.waitFor(ctx, func(s *tableState) bool { return s.entries != nil }); err != nil {
+		t.Close()
+		return nil, fmt.Errorf("load the table: %w", err)
+	}
+	return t, nil
+}
+
+// Close stops following the log, and closes all connections. Get and List keep returning the last state.
+func (t *Table) Close() {
+	t.stop()
+	t.session.close()
+	<-t.stopped
+}
+
+// Get returns the entry of a key, from memory.
+func (t *Table) Get(key string) (Entry, bool) { return t.state.Load().entries.Get(key) }
+
+// List yields the entries whose keys start with the prefix, sorted by key. They are all from the state at the time of the call.
+func (t *Table) List(prefix string) iter.Seq[Entry] {
+	state := t.state.Load()
+	return func(yield func(Entry) bool) {
+		state.entries.Ascend(prefix, func(key string, e Entry) bool { return strings.HasPrefix(key, prefix) && yield(e) })
+	}
+}
+
+// Status tells how current the table is.
+func (t *Table) Status() TableStatus {
+	s := t.state.Load()
+	return TableStatus{Offset: s.position.offset, Keys: s.entries.Len(), LastContact: s.lastContact, Err: s.err}
+}
+
+// Sync waits until the table has all that was committed before the call. A Get or List after it is linearizable.
+func (t *Table) Sync(ctx context.Context) error {
+	ctx, cancel := t.limit(ctx)
+	defer cancel()
+	return t.sync(ctx)
+}
+
+func (t *Table) sync(ctx context.Context) error {
+	for {
+		end, err := t.end(ctx)
+		if err != nil {
+			return err
+		}
+		if reached, err := t.reach(ctx, end); reached || err != nil {
+			return err
+		}
+	}
+}
+
+// reach waits until the table's position has reached a mark. It gives up after a moment if the table follows another leader,
+// because then the mark may be outdated and unreachable.
+func (t *Table) reach(ctx context.Context, m mark) (bool, error) {
+	sameLeader := func(s *tableState) bool { return s.position.cluster == m.cluster && s.position.epoch == m.epoch }
+	reached := func(s *tableState) bool { return sameLeader(s) && s.position.offset >= m.offset }
+	if reached(t.state.Load()) {
+		return true, nil
+	}
+	t.reader.wanted.Store(m.offset)
+	t.session.monitor.addPending(1)
+	defer t.session.monitor.addPending(-1)
+	if err := t.waitFor(ctx, func(s *tableState) bool { return reached(s) || !sameLeader(s) }); err != nil {
+		return false, err
+	}
+	return t.waitBriefly(ctx, reached)
+}
+
+// sharedEnd is the result of the n-th request for the end of the log.
+type sharedEnd struct {
+	n   uint64
+	end mark
+}
+
+// end is session.end for concurrent callers: they share the result of a request that was sent after they called.
+func (t *Table) end(ctx context.Context) (mark, error) {
+	before := t.endsIssued.Load()
+	var last sharedEnd
+	select {
+	case last = <-t.ends:
+		defer func() { t.ends <- last }()
+	case <-ctx.Done():
+		return mark{}, t.session.interrupted(ctx, nil)
+	}
+	if last.n <= before {
+		n := t.endsIssued.Add(1)
+		end, err := t.session.end(ctx)
+		if err != nil {
+			return mark{}, err
+		}
+		last = sharedEnd{n, end}
+	}
+	return last.end, nil
+}
+
+// waitFor waits for a state that satisfies ok.
+func (t *Table) waitFor(ctx context.Context, ok func(*tableState) bool) error {
+	_, err := t.waitUntil(ctx, nil, ok)
+	return err
+}
+
+// waitBriefly is waitFor for a state that may never come. It reports whether it came.
+func (t *Table) waitBriefly(ctx context.Context, ok func(*tableState) bool) (bool, error) {
+	return t.waitUntil(ctx, time.After(retryAfter), ok)
+}
+
+func (t *Table) waitUntil(ctx context.Context, timeout <-chan time.Time, ok func(*tableState) bool) (bool, error) {
+	for {
+		s := t.state.Load()
+		if ok(s) {
+			return true, nil
+		}
+		if s.err != nil {
+			return false, s.err
+		}
+		select {
+		case <-s.replaced:
+		case <-timeout:
+			return false, nil
+		case <-ctx.Done():
+			return false, t.session.interrupted(ctx, nil)
+		}
+	}
+}
+
+// limit applies the idle timeout to a context.
+func (t *Table) limit(ctx context.Context) (context.Context, context.CancelFunc) {
+	if t.options.IdleTimeout <= 0 {
+		return ctx, func() {}
+	}
+	return t.session.monitor.withSilence(ctx, t.options.IdleTimeout)
+}

@@ -1,0 +1,151 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// A tombstone that compaction has removed shows only as a gap in the offsets, and compaction removes it no earlier than
+// delete.retention.ms after it was written. So a gap is harmless if the table was up to date just before. During a load gaps
+// are normal, and harmless as long as the load is not interrupted for long.
+const (
+	gapHarmlessFor     = 2 * fetchWait
+	gapHarmlessLoading = 30 * time.Second
+)
+
+// follower is the goroutine that applies the log to a Table.
+type follower struct {
+	*Table
+	working *entries // the next state; nil: a load must start
+	loading bool
+	events  []Event // since the last publication; none during a load
+	// publishAt is the position from which working is a state that the log really had. In the middle of a snapshot it is not,
+	// because keys are missing whose later records have not been read yet.
+	publishAt int64
+	currentAt time.Time // when a fetch last showed that no tombstone was missed
+}
+
+func (t *Table) follow(ctx context.Context) {
+	defer close(t.stopped)
+	defer t.reader.close()
+	f := &follower{Table: t}
+	for ctx.Err() == nil {
+		switch err := f.step(ctx); {
+		case err == nil || ctx.Err() != nil:
+		case errors.Is(err, ErrLogChanged), hasCode(err, raft.OffsetOutOfRange):
+			f.working = nil
+		default:
+			if errors.Is(err, errUnreadable) {
+				f.working = nil // it may have a part of a batch
+			}
+			t.publish(func(s *tableState) { s.err = err }, nil)
+			pause(ctx, time.Second)
+		}
+	}
+	t.publish(func(s *tableState) { s.err = ErrClosed }, nil)
+}
+
+// step fetches once, and publishes the result if it is complete.
+func (f *follower) step(ctx context.Context) error {
+	if f.working == nil {
+		end, err := f.session.end(ctx)
+		if err != nil {
+			return err
+		}
+		f.working, f.loading, f.events, f.publishAt, f.currentAt = new(entries), true, nil, end.offset, time.Now()
+		f.reader.seek(0)
+		f.reader.wanted.Store(end.offset)
+	}
+	got, err := f.reader.next(ctx)
+	if got.logStart > 0 {
+		return fmt.Errorf("the log starts at offset %d, so current values may be missing: a table needs topic.mode=keyed", got.logStart)
+	}
+	if err != nil {
+		return err
+	}
+	if got.gap && f.mayHaveMissedTombstone() {
+		f.working = nil
+		return nil
+	}
+	if got.gap {
+		f.publishAt = max(f.publishAt, got.end)
+	}
+	if err := got.each(f.apply); err != nil {
+		return err
+	}
+	position := f.reader.position
+	caughtUp := position.offset >= got.end
+	if caughtUp || f.loading {
+		f.currentAt = got.requested
+	}
+	if position.offset >= f.publishAt {
+		f.publishWorking(caughtUp)
+	} else if f.options.Progress != nil && f.state.Load().entries == nil {
+		f.options.Progress(position.offset, f.publishAt)
+	}
+	return nil
+}
+
+func (f *follower) mayHaveMissedTombstone() bool {
+	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
+	age := max(time.Since(f.currentAt), time.Since(f.currentAt.Round(0)))
+	if f.loading {
+		return age > gapHarmlessLoading && f.working.Len() > 0
+	}
+	return age > gapHarmlessFor+fetchWait // currentAt is the start of a long poll
+}
+
+func (f *follower) apply(_ record.Batch, r record.Record) error {
+	if prefix := f.options.Prefix; r.Key == nil || len(r.Key) < len(prefix) || string(r.Key[:len(prefix)]) != prefix {
+		return nil
+	}
+	e := Event{Kind: EventPut, Entry: Entry{Key: string(r.Key), Value: bytes.Clone(r.Value), Offset: r.Offset, Timestamp: time.UnixMilli(r.Timestamp)}}
+	if r.Value != nil {
+		f.working.Set(e.Key, e.Entry)
+	} else if _, existed := f.working.Delete(e.Key); existed {
+		e.Kind = EventDelete
+	} else {
+		return nil
+	}
+	if !f.loading {
+		f.events = append(f.events, e)
+	}
+	return nil
+}
+
+func (f *follower) publishWorking(caughtUp bool) {
+	if old := f.state.Load().entries; f.loading && old != nil {
+		f.events = difference(old, f.working)
+	}
+	f.publish(func(s *tableState) {
+		if f.loading || len(f.events) > 0 {
+			s.entries = f.working.Copy() // copy-on-write
+		}
+		if caughtUp || s.lastContact.IsZero() {
+			s.lastContact = time.Now()
+		}
+		s.position, s.err = f.reader.position, nil
+	}, f.events)
+	f.loading, f.events = false, nil
+}
+
+// publish replaces the state by a modified copy, and passes the events that lead to it to the watchers.
+func (t *Table) publish(modify func(*tableState), events []Event) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	old := t.state.Load()
+	next := *old
+	next.replaced = make(chan struct{})
+	modify(&next)
+	for w := range t.watchers {
+		w.add(events)
+	}
+	t.state.Store(&next)
+	close(old.replaced)
+}

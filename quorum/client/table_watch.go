@@ -1,0 +1,110 @@
+package client
+
+import (
+	"bytes"
+	"context"
+	"iter"
+)
+
+// Event is what Watch yields.
+type Event struct {
+	Kind EventKind
+	// Entry is the new entry for EventPut. For EventDelete it has the key, and the offset and time of the tombstone; the offset is
+	// -1 if the table did not see the tombstone itself. For EventLoaded it has only the table's offset.
+	Entry
+}
+
+// EventKind is the kind of an Event.
+type EventKind string
+
+// The kinds of Event.
+const (
+	EventPut    EventKind = "put"
+	EventDelete EventKind = "delete"
+	EventLoaded EventKind = "loaded" // the events so far were the current entries; changes follow
+)
+
+// Watch yields an EventPut for each current entry in key order, then EventLoaded, and then each change. It ends with an error:
+// that of the context, ErrClosed, or TableStatus.Err.
+//
+// A slow loop never blocks the table. If it falls far behind, or the table has to load again, Watch skips intermediate values
+// and yields the difference to the current state. Applying the events to a map always reproduces the table.
+func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
+	return func(yield func(Event, error) bool) {
+		w := &watcher{}
+		t.mu.Lock()
+		t.watchers[w] = struct{}{}
+		state := t.state.Load()
+		t.mu.Unlock()
+		defer func() {
+			t.mu.Lock()
+			defer t.mu.Unlock()
+			delete(t.watchers, w)
+		}()
+		events := append(difference(new(entries), state.entries), Event{Kind: EventLoaded, Entry: Entry{Offset: state.position.offset}})
+		for {
+			for _, e := range events {
+				if !yield(e, nil) {
+					return
+				}
+			}
+			seen := state
+			if err := t.waitFor(ctx, func(s *tableState) bool { return s.entries != seen.entries && ctx.Err() == nil }); err != nil {
+				yield(Event{}, err)
+				return
+			}
+			t.mu.Lock()
+			queued := *w
+			*w, state = watcher{}, t.state.Load()
+			t.mu.Unlock()
+			if events = queued.events; queued.bytes > maxQueuedBytes {
+				events = difference(seen.entries, state.entries)
+			}
+		}
+	}
+}
+
+// watcher holds the events that one Watch has not taken yet. It is guarded by the table's mutex.
+type watcher struct {
+	events []Event // nil after an overflow
+	bytes  int
+}
+
+const (
+	maxQueuedBytes = 16 << 20
+	eventOverhead  = 100
+)
+
+func (w *watcher) add(events []Event) {
+	for _, e := range events {
+		w.bytes += len(e.Key) + len(e.Value) + eventOverhead
+	}
+	if w.bytes > maxQueuedBytes {
+		w.events = nil
+	} else {
+		w.events = append(w.events, events...)
+	}
+}
+
+// difference returns the events that turn one state into another.
+func difference(from, to *entries) []Event {
+	var events []Event
+	from.Scan(func(key string, _ Entry) bool {
+		if _, kept := to.Get(key); !kept {
+			events = append(events, Event{Kind: EventDelete, Entry: Entry{Key: key, Offset: -1}})
+		}
+		return true
+	})
+	to.Scan(func(key string, e Entry) bool {
+		if old, existed := from.Get(key); !existed || !old.equal(e) {
+			events = append(events, Event{Kind: EventPut, Entry: e})
+		}
+		return true
+	})
+	return events
+}
+
+// equal compares the values too, because another log may have used the same offset.
+func (e Entry) equal(other Entry) bool {
+	return e.Offset == other.Offset && bytes.Equal(e.Value, other.Value)
+}

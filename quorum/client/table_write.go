@@ -1,0 +1,229 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// Put sets a key, and returns the record's offset. A nil value is stored as an empty one. Errors are those of Txn.
+func (t *Table) Put(ctx context.Context, key string, value []byte) (int64, error) {
+	return t.Txn(ctx, func(tx *Tx) error {
+		tx.Put(key, value)
+		return nil
+	})
+}
+
+// Delete removes a key, whether it exists or not, and returns the tombstone's offset. Errors are those of Txn.
+func (t *Table) Delete(ctx context.Context, key string) (int64, error) {
+	return t.Txn(ctx, func(tx *Tx) error {
+		tx.Delete(key)
+		return nil
+	})
+}
+
+// Update atomically replaces a key's value by the result of f, and returns the record's offset. It is a Txn on one key: f may
+// be called several times, and must not modify old. If f returns an error, nothing is written.
+func (t *Table) Update(ctx context.Context, key string, f func(old []byte, found bool) ([]byte, error)) (int64, error) {
+	return t.Txn(ctx, func(tx *Tx) error {
+		old, found := tx.Get(key)
+		value, err := f(old.Value, found)
+		tx.Put(key, value)
+		return err
+	})
+}
+
+// Txn runs f on the table's current state, and commits its writes atomically if no key that it read or wrote has changed since.
+// Otherwise it runs f again on a newer state, so f must have no other effects. At most one run is committed. Transactions are
+// linearizable, including those that only read or whose f returns an error.
+//
+// Txn returns the offset of the first record written, or -1 if there was none. By then the table shows the write, unless the
+// context ended after the commit. An error that matches ErrUnknownOutcome means that the write may be committed. After any other
+// error, including that of f, nothing was written.
+func (t *Table) Txn(ctx context.Context, f func(*Tx) error) (int64, error) {
+	ctx, cancel := t.limit(ctx)
+	defer cancel()
+	synced := false
+	for conflicts := 0; ; {
+		tx := &Tx{prefix: t.options.Prefix, state: t.state.Load(), read: map[string]bool{}, written: map[string]int{}}
+		err := f(tx)
+		switch {
+		case tx.err != nil:
+			return -1, tx.err
+		case err == nil && len(tx.records) > 0:
+			offset, err := t.commit(ctx, tx)
+			if !errors.Is(err, errConflict) {
+				return offset, err
+			}
+			if err := t.awaitConflict(ctx, tx.state.position, conflicts); err != nil {
+				return -1, err
+			}
+			conflicts++
+		case synced || len(tx.read) == 0:
+			return -1, err
+		default: // the leader checks nothing, so make sure that f saw current values
+			if err := t.sync(ctx); err != nil {
+				return -1, err
+			}
+			if synced = true; tx.unchangedIn(t.state.Load()) {
+				return -1, err
+			}
+		}
+	}
+}
+
+var errConflict = errors.New("the write was rejected, and no earlier attempt can be committed")
+
+// commit writes a transaction's records, and waits until the table shows them.
+func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
+	t.reader.preferLeader() // an observer's lag would delay every write, and cause conflicts
+	w := tx.batch()
+	at, err := t.session.write(ctx, w)
+	// A rejected retry does not prove that the earlier attempt failed. The log shows what became of it, once the write that
+	// caused the rejection is committed.
+	for tries := 0; hasCode(err, record.ConditionFailed) && w.uncertain && tries < 3; tries++ {
+		if t.attemptFailed(ctx, tx, w) {
+			return -1, errConflict
+		}
+		pause(ctx, retryAfter)
+		at, err = t.session.write(ctx, w)
+	}
+	switch {
+	case (hasCode(err, record.ConditionFailed) || errors.Is(err, ErrLogChanged)) && !w.uncertain:
+		return -1, errConflict
+	case err != nil:
+		return -1, err
+	}
+	first := at.offset
+	at.offset += int64(len(w.records))
+	if reached, err := t.reach(ctx, at); !reached && err == nil {
+		_ = t.sync(ctx) // the write is committed in any case
+	}
+	return first, nil
+}
+
+// attemptFailed reads the log from the transaction's position on, and reports whether it proves that the batch is not committed
+// and never will be. Every leader rejects it once the log has a later record with one of its keys, or a later record from before
+// that leader's election.
+func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
+	end, err := t.session.end(ctx)
+	if err != nil {
+		return false
+	}
+	r := t.session.newReader(0)
+	defer r.close()
+	r.position = tx.state.position
+	r.wanted.Store(end.offset)
+	failed, committed := false, errors.New("committed")
+	for r.position.offset < end.offset {
+		got, err := r.next(ctx)
+		if err != nil || got.gap {
+			return false
+		}
+		err = got.each(func(b record.Batch, rec record.Record) error {
+			if b.ProducerID == w.producer.id && b.BaseSequence == w.producer.sequence {
+				return committed // and the leader has forgotten the producer
+			}
+			_, written := tx.written[string(rec.Key)]
+			failed = failed || written || tx.read[string(rec.Key)] || int32(b.Epoch) < end.epoch
+			return nil
+		})
+		if err != nil {
+			return false
+		}
+	}
+	return failed
+}
+
+// awaitConflict waits until the table has moved on from the position at which a transaction was rejected.
+func (t *Table) awaitConflict(ctx context.Context, rejected cursor, earlierConflicts int) error {
+	if earlierConflicts > 0 { // without a random pause, all writers of a hot key retry together and all but one fail again
+		pause(ctx, rand.N(time.Millisecond<<min(earlierConflicts, 5)))
+	}
+	moved, err := t.waitBriefly(ctx, func(s *tableState) bool { return s.position != rejected && ctx.Err() == nil })
+	if moved || err != nil {
+		return err
+	}
+	return t.sync(ctx)
+}
+
+// Tx is one run of a transaction's function. It must not be used after that function has returned.
+type Tx struct {
+	prefix  string
+	state   *tableState
+	read    map[string]bool
+	records []Record
+	written map[string]int // index in records
+	err     error
+}
+
+// Get returns the entry of a key. It sees the transaction's own writes, whose offset is -1.
+func (tx *Tx) Get(key string) (Entry, bool) {
+	tx.checkKey(key)
+	if i, ok := tx.written[key]; ok {
+		value := tx.records[i].Value
+		return Entry{Key: key, Value: value, Offset: -1}, value != nil
+	}
+	tx.read[key] = true
+	return tx.state.entries.Get(key)
+}
+
+// Put sets a key. A nil value is stored as an empty one: only Delete removes a key.
+func (tx *Tx) Put(key string, value []byte) { tx.write(key, append([]byte{}, value...)) }
+
+// Delete removes a key.
+func (tx *Tx) Delete(key string) { tx.write(key, nil) }
+
+func (tx *Tx) write(key string, value []byte) {
+	tx.checkKey(key)
+	if i, ok := tx.written[key]; ok {
+		tx.records[i].Value = value
+		return
+	}
+	tx.written[key] = len(tx.records)
+	tx.records = append(tx.records, Record{Key: []byte(key), Value: value})
+}
+
+// checkKey fails the transaction for a key that the table does not hold, and would wrongly report as absent.
+func (tx *Tx) checkKey(key string) {
+	if !strings.HasPrefix(key, tx.prefix) {
+		tx.err = fmt.Errorf("key %q does not start with the table's prefix %q", key, tx.prefix)
+	}
+}
+
+func (tx *Tx) unchangedIn(s *tableState) bool {
+	for key := range tx.read {
+		before, existed := tx.state.entries.Get(key)
+		if now, exists := s.entries.Get(key); exists != existed || !now.equal(before) {
+			return false
+		}
+	}
+	return true
+}
+
+// batch returns the transaction's records with their conditions. A transaction that has read nothing needs none.
+func (tx *Tx) batch() *batchWrite {
+	w := &batchWrite{records: tx.records}
+	if len(tx.read) == 0 {
+		return w
+	}
+	w.basis = &tx.state.position
+	since := strconv.AppendInt(nil, tx.state.position.offset, 10)
+	for i := range w.records {
+		w.records[i].Headers = []Header{{Key: HeaderIfUnchangedSince, Value: since}}
+	}
+	for _, key := range slices.Sorted(maps.Keys(tx.read)) {
+		if _, written := tx.written[key]; !written {
+			w.records[0].Headers = append(w.records[0].Headers, Header{Key: HeaderAlsoUnchanged, Value: []byte(key)})
+		}
+	}
+	return w
+}
