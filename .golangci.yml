@@ -201,6 +201,7 @@ linters:
       # where the real clock enters: everything else takes the instant as an argument
       - {path: '(^|/)(quorum/(server|internal/admin|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack)/', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)(main|controllers/(observe|metadataquorum_controller))\.go$', text: 'time\.', linters: [forbidigo]}
+      - {path: '(^|/)quorum/internal/(backup|testweed)/', text: 'time\.', linters: [forbidigo]}
       - {path: '_test\.go$', text: 'time\.', linters: [forbidigo]}
     warn-unused: true
 issues:

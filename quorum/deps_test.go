@@ -12,7 +12,7 @@ import (
 var update = flag.Bool("update", false, "write deps.txt anew")
 
 // TestDependencies: the member links what deps.txt lists and nothing else. A new line there is a decision to review:
-// no Kubernetes, and at most 16 modules.
+// no Kubernetes, and at most 32 modules.
 func TestDependencies(t *testing.T) {
 	var modules []string
 	for line := range strings.Lines(list(t, "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", ".")) {
@@ -34,8 +34,8 @@ func TestDependencies(t *testing.T) {
 	if got != string(want) {
 		t.Errorf("the binary links\n%swhile deps.txt has\n%sif that is meant: go test ./quorum -update", got, want)
 	}
-	if len(modules) > 16 {
-		t.Errorf("%d modules, at most 16 are wanted", len(modules))
+	if len(modules) > 32 {
+		t.Errorf("%d modules, at most 32 are wanted", len(modules))
 	}
 	if strings.Contains(got, "k8s.io") {
 		t.Error("the member must not know Kubernetes")

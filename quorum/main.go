@@ -7,6 +7,8 @@ import (
 	"os"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
+
+	_ "golang.org/x/crypto/x509roots/fallback" // for backups to S3: the container image has no CA certificates
 )
 
 func main() { os.Exit(cli.Main()) }

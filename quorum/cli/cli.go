@@ -125,6 +125,7 @@ Any Kafka client can append to the log and read it, and Kafka's quorum tools can
 	root.SetErr(e.Stderr)
 	root.SetFlagErrorFunc(flagError)
 	root.AddCommand(newDev(e), newRandomUUID(e), newFormat(e), newRun(e), newDescribe(e), newAppend(e), newRead(e), newHandoff(e), newVoter(e), newTrace(e), newDump(e), newVerify(e), newRecover(e), newCertificate(e), newVersion(e))
+	root.AddCommand(newBackup(e), newRestore(e))
 	return root
 }
 

@@ -29,7 +29,11 @@ func TestExamplesRun(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	backups := t.TempDir()
+	t.Setenv("XDG_CACHE_HOME", t.TempDir())
+	mustRun(t, "backup", "run", backups, "--once", "--scratch", t.TempDir(), "--bootstrap-controller", a.Controller[0])
 	here := strings.NewReplacer(
+		"/mnt/backups/orders", backups,
 		"127.0.0.1:9092", a.Client[0], "q-0:9092", a.Client[0], "127.0.0.1:9093", a.Controller[0], "q-0:9093 ", a.Controller[0]+" ",
 		"/var/lib/quorum", filepath.Join(dir, "0"), "member.properties", observer+".properties",
 		"--node-id 3", "--node-id 1000", "4l9dYQEMTIiR0pzmRNAbvg", meta.DirectoryID.String(), "q-3:9093", a.Controller[3],
@@ -46,7 +50,8 @@ func TestExamplesRun(t *testing.T) {
 		}
 		for line := range strings.Lines(strings.ReplaceAll(cmd.Example, "\\\n", "")) {
 			line = strings.TrimSpace(line)
-			if cmd.Name() == "dev" || cmd.Name() == "run" || strings.Contains(line, "--follow") || strings.Contains(line, "--accept") {
+			if cmd.Name() == "dev" || cmd.Name() == "run" || strings.Contains(line, "--follow") || strings.Contains(line, "--accept") ||
+				strings.Contains(line, "s3://") {
 				continue
 			}
 			t.Run(line, func(t *testing.T) {

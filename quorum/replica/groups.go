@@ -8,6 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
 // groups holds the consumer group coordinator while this member leads, and the requests that wait for
@@ -129,7 +130,7 @@ func (r *Replica) canWriteGroups() bool {
 
 // Groups tells how things stand with consumer groups.
 func (r *Replica) Groups() GroupStatus {
-	s := GroupStatus{Complete: r.groupState.Complete(), Bytes: r.groupState.Bytes()}
+	s := GroupStatus{Complete: r.groupState.Complete(), Bytes: r.groupState.Bytes(), Restored: r.groupState.Value(status.RestoredKey)}
 	if c := r.groups.coordinator; c != nil {
 		s.Coordinates, s.Groups = true, c.Len()
 	}
@@ -142,6 +143,7 @@ type GroupStatus struct {
 	Groups      int
 	Complete    bool // no committed offset can be missing here
 	Bytes       int
+	Restored    []byte // the record that a restore wrote, or nil; never modified
 }
 
 // keepCoordinator sees to it that there is a coordinator if, and only if, this member leads and knows what was before.

@@ -237,6 +237,7 @@ func (l *Loop) Lost(lost raft.ConnectionLost) { l.step(replica.Core{Event: lost}
 // Replied handles a peer's response, or the failure of a request.
 func (l *Loop) Replied(r transport.Reply) {
 	defer r.Recycle() // the replica keeps no reference to the frame
+	defer l.reportFetch(r.Outcome.Response)
 	l.noteOutcome(r)
 	if piece, ok := r.Outcome.Response.(raft.FetchSnapshotResponse); ok {
 		l.step(replica.FetchedSnapshot{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: piece, Data: r.Records})

@@ -39,6 +39,8 @@ type Options struct {
 	Rand     *mathrand.Rand   // for election timers and group member IDs; nil means randomly seeded
 	// OnListen, if set, is called with the bound addresses before any request is served.
 	OnListen func(advertised []raft.Endpoint)
+	// OnFetch, if set, is called on the loop after each response of the leader. It must not block. A backup uses it.
+	OnFetch func(Fetched)
 }
 
 // ErrKilled is what Run returns after Options.Kill.

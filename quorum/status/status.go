@@ -67,6 +67,8 @@ type Member struct {
 	Recent  []Event  `json:"recent,omitempty"`  // events that this process has observed, oldest first; at most 16
 	Disk    Disk     `json:"disk"`
 	Access  *Access  `json:"access,omitempty"` // absent: the member has no certificate, and all listeners are plaintext
+
+	Restored *Restored `json:"restored,omitempty"` // absent unless the quorum was created from a backup
 }
 
 // Access describes the certificates and users that a member has loaded.

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -54,6 +55,9 @@ func (s *Handlers) Status(v *published.View) status.Member {
 		Recent:          v.Recent,
 		Disk:            s.Disk(),
 		Access:          s.Access(),
+	}
+	if v.Groups.Restored != nil {
+		_ = json.Unmarshal(v.Groups.Restored, &m.Restored) // only a restore writes this record
 	}
 	return m
 }

@@ -1,0 +1,169 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"regexp"
+	"syscall"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+)
+
+func newBackup(e *Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "backup run|list|verify",
+		Short: "Back up a quorum continuously, and inspect its backups",
+		Example: `  quorum backup run /mnt/backups/orders --bootstrap-controller 127.0.0.1:9093
+  quorum backup list /mnt/backups/orders`,
+		Args: cobra.NoArgs,
+		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	cmd.AddCommand(newBackupRun(e), newBackupList(e), newBackupVerify(e))
+	return cmd
+}
+
+// backupRun holds the flags of `quorum backup run`.
+type backupRun struct {
+	*location
+	options             backup.Options
+	once                bool
+	health              string
+	logLevel, logFormat string
+	out                 *output
+}
+
+var notInWriter = regexp.MustCompile(`[^A-Za-z0-9_-]`)
+
+func newBackupRun(e *Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "run URL --bootstrap-controller HOST:PORT",
+		Short: "Copy a quorum's committed records to a directory or to S3",
+		Long: `Follow a quorum as an observer, and copy its committed records and consumer groups to URL until SIGINT or SIGTERM.
+The backup regularly restores what it has stored and compares it. Only then does it delete what is older than --retention.
+Problems with the quorum or the store do not end the command: it logs them, reports them on --health, and retries.
+
+With --once it stores everything that is committed now, checks it, and exits. It then deletes only if --retention is given.
+
+` + locationHelp,
+		Example: `  quorum backup run /mnt/backups/orders --bootstrap-controller 127.0.0.1:9093
+  quorum backup run s3://backups/orders --key-file backup.key --health :8080 --bootstrap-controller 127.0.0.1:9093
+  quorum backup run /mnt/backups/before-upgrade --once --bootstrap-controller 127.0.0.1:9093`,
+		Annotations: map[string]string{handlesShutdown: "it stores the last records first"},
+	}
+	r := &backupRun{location: e.locationFlags(cmd), out: outputFlag(cmd)}
+	r.scratchFlag(cmd)
+	f, o := cmd.Flags(), &r.options
+	f.StringSliceVar(&o.Bootstrap, "bootstrap-controller", nil, "CONTROLLER addresses of some members: HOST:PORT,… (required)")
+	f.BoolVar(&r.once, "once", false, "store and check one complete copy, and exit")
+	f.DurationVar(&o.Interval, "interval", 5*time.Second, "how often new records are stored, from 1s to 1m")
+	f.DurationVar(&o.Retention, "retention", 14*24*time.Hour, "how far back restores must reach; 0s deletes nothing")
+	f.StringVar(&o.Writer, "writer", "", "identifies this backup's history; keep it the same across restarts (default: the host name)")
+	f.StringVar(&o.Owner, "name", "", "name of the quorum, shown by quorum backup list and checked by quorum restore --own")
+	f.StringVar(&o.Topic, "topic", storage.DefaultTopic, "name of the quorum's topic (topic.name)")
+	f.StringVar(&o.TopicID, "topic-id", storage.DefaultTopicID.String(), "id of the quorum's topic (topic.id)")
+	f.Int32Var((*int32)(&o.NodeID), "node-id", 9999, "node id of the backup's observer")
+	f.StringVar(&o.AccessFile, "access-file", "", "access.properties of that observer, for TLS (default: QUORUM_ACCESS_FILE)")
+	f.StringVar(&r.health, "health", "", "HOST:PORT at which to serve /v1/backup, /metrics and /livez")
+	f.StringVar(&r.logLevel, "log-level", "", "debug, info, warn or error (default: info, or warn with --once)")
+	f.StringVar(&r.logFormat, "log-format", "text", "text or json")
+	checkFirst(cmd, func() (err error) {
+		switch {
+		case o.Interval < time.Second || o.Interval > time.Minute:
+			return fmt.Errorf("--interval %s: want 1s to 1m", o.Interval)
+		case o.Retention < 0:
+			return fmt.Errorf("--retention %s: want a duration such as 336h, or 0s", o.Retention)
+		case notInWriter.MatchString(o.Writer):
+			return fmt.Errorf("--writer %q: want only letters, digits, - and _", o.Writer)
+		}
+		o.Bootstrap, err = servers("bootstrap-controller", o.Bootstrap)
+		return err
+	})
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		e.ignoreSIGPIPE()
+		err := r.run(cmd)
+		if errors.Is(err, server.ErrKilled) {
+			return exitCode{err, signalled + int(syscall.SIGKILL)}
+		} else if err != nil {
+			e.reportFailure("BACKUP_FAILED", err)
+		}
+		return err
+	}
+	return cmd
+}
+
+func (r *backupRun) run(cmd *cobra.Command) (err error) {
+	e, o := r.env, r.options
+	var keys backup.Keys
+	if o.Store, keys, err = r.open(cmd); err != nil {
+		return err
+	}
+	// A pipe can be read only once.
+	o.Keys = func() (backup.Keys, error) { return keys, nil }
+	if info, err := e.FS.Stat(r.keyFile); r.keyFile != "" && err == nil && info.Size > 0 && !r.once {
+		o.Keys = r.keys
+	}
+	if o.Scratch, err = r.scratchDir(); err != nil {
+		return err
+	}
+	level := slog.LevelInfo
+	if r.once {
+		level = slog.LevelWarn
+	}
+	if o.Log, _, err = newLogger(e.Stderr, cmp.Or(r.logLevel, level.String()), r.logFormat); err != nil {
+		return err
+	}
+	if o.Writer == "" {
+		host, ok := e.LookupEnv("HOSTNAME")
+		if !ok {
+			host, _ = os.Hostname()
+		}
+		o.Writer = notInWriter.ReplaceAllString(cmp.Or(host, "backup"), "-")
+	}
+	if o.AccessFile == "" {
+		o.AccessFile, _ = e.LookupEnv("QUORUM_ACCESS_FILE")
+	}
+	o.FS, o.Dial, o.Kill, o.AccessFile = e.FS, e.Dial, e.Kill, filepath.ToSlash(o.AccessFile)
+	if r.once {
+		return r.runOnce(cmd, o)
+	}
+	if r.health != "" {
+		if o.Health, err = e.Listen(cmd.Context(), "tcp", r.health); err != nil {
+			return fmt.Errorf("--health: %w", err)
+		}
+		defer o.Health.Close()
+	}
+	return backup.Run(cmd.Context(), o)
+}
+
+func (r *backupRun) runOnce(cmd *cobra.Command, o backup.Options) error {
+	if !cmd.Flags().Changed("retention") {
+		o.Retention = 0
+	}
+	progress := r.env.progressLine()
+	o.Progress = func(doing string, bytes int64) { progress.show("%s: %d MiB", doing, bytes>>20) }
+	history, chain, err := backup.Once(cmd.Context(), o)
+	if progress.end(); err != nil {
+		return fmt.Errorf("back up to %s: %w", r.url, err)
+	}
+	if *r.out == asJSON {
+		return PrintJSON(r.env.Stdout, checkedChain{History: history, Chain: chain})
+	}
+	_, err = fmt.Fprintf(r.env.Stdout, "stored and checked %s/%s: all records before offset %d, as of %s\n",
+		history, chain.Name, chain.ToOffset, backup.FormatTime(chain.To))
+	return err
+}
+
+// reportFailure writes an error to the termination log, from which the operator copies it into a condition.
+func (e *Env) reportFailure(token raft.FatalReason, err error) {
+	e.writeTerminationLog(&server.Fatal{Token: token, Message: oneLine(err)})
+}

@@ -1,0 +1,199 @@
+package cli
+
+import (
+	"cmp"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"path"
+	"strings"
+	"text/tabwriter"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
+)
+
+// backupListing is what `quorum backup list -o json` prints.
+type backupListing struct {
+	Histories []listedHistory `json:"histories"`
+	Latest    *listedPoint    `json:"latest,omitempty"`  // what a restore without further options would choose
+	Problem   string          `json:"problem,omitempty"` // why there is no such point
+}
+
+type listedHistory struct {
+	*backup.History
+	Holes []backup.Span `json:"holes"`
+}
+
+type listedPoint struct {
+	History string `json:"history"`
+	Time    string `json:"time"`
+	Offset  int64  `json:"offset"`
+}
+
+func newBackupList(e *Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "list URL",
+		Short: "Show the times and offsets that a backup can restore",
+		Long: `Show the histories at URL, their chains, and the holes between chains. A history is what one backup stored of one quorum.
+A chain is a full copy and the changes after it; it can restore any second from FROM to TO. The command needs no key.
+
+` + locationHelp,
+		Example: `  quorum backup list /mnt/backups/orders
+  quorum backup list s3://backups/orders --endpoint https://s3.example.com -o json`,
+	}
+	l, o := e.locationFlags(cmd), outputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		catalog, keys, err := l.catalog(cmd)
+		if err != nil {
+			return err
+		}
+		listing := backupListing{Histories: []listedHistory{}}
+		for _, h := range catalog.Histories {
+			listing.Histories = append(listing.Histories, listedHistory{h, h.Holes()})
+		}
+		if points, err := catalog.Choose(cmd.Context(), backup.Request{}, keys); err != nil {
+			listing.Problem = err.Error()
+		} else {
+			listing.Latest = &listedPoint{points[0].Chain.History(), backup.FormatTime(points[0].Time), points[0].Offset}
+		}
+		if *o == asJSON {
+			return PrintJSON(e.Stdout, listing)
+		}
+		_, err = fmt.Fprint(e.Stdout, listing)
+		return err
+	}
+	return cmd
+}
+
+func (l *location) catalog(cmd *cobra.Command) (*backup.Catalog, backup.Keys, error) {
+	s, keys, err := l.open(cmd)
+	if err != nil {
+		return nil, nil, err
+	}
+	catalog, err := backup.List(cmd.Context(), s)
+	if err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", l.url, err)
+	}
+	return catalog, keys, nil
+}
+
+func (l backupListing) String() string {
+	var b strings.Builder
+	for _, h := range l.Histories {
+		fmt.Fprintf(&b, "history %s", h.Name)
+		if h.Owner != "" {
+			fmt.Fprintf(&b, " of %q", h.Owner)
+		}
+		t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+		fmt.Fprint(t, "\nCHAIN\tFROM\tTO\tOFFSETS\tSIZE\tKEY\n")
+		for _, c := range h.Chains {
+			fmt.Fprintf(t, "%s\t%s\t%s\t%d-%d\t%.1f MiB\t%s\n", c.Name, backup.FormatTime(c.From), backup.FormatTime(c.To),
+				c.FromOffset, c.ToOffset, float64(c.Bytes)/(1<<20), cmp.Or(c.Key, "none"))
+		}
+		_ = t.Flush() // writes to memory
+		for _, hole := range h.Holes {
+			fmt.Fprintf(&b, "hole: from %s to %s\n", backup.FormatTime(hole.From), backup.FormatTime(hole.To))
+		}
+		for _, c := range h.Chains {
+			if c.Damage != "" {
+				fmt.Fprintf(&b, "damage: %s\n", c.Damage)
+			}
+		}
+		b.WriteString("\n")
+	}
+	if l.Latest == nil {
+		return b.String() + "no latest point: " + l.Problem + "\n"
+	}
+	return b.String() + fmt.Sprintf("latest point: %s, offset %d, in history %s\n", l.Latest.Time, l.Latest.Offset, l.Latest.History)
+}
+
+// checkedChain is a chain that was restored for a check.
+type checkedChain struct {
+	History string `json:"history"`
+	*backup.Chain
+	Error string `json:"error,omitempty"`
+}
+
+func newBackupVerify(e *Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "verify URL",
+		Short: "Test that a backup restores",
+		Long: `Restore the chain with the latest point, or with --all every chain, into a scratch directory, check the result, and remove
+it. The exit code is 1 if a chain does not restore.
+
+` + locationHelp,
+		Example: `  quorum backup verify /mnt/backups/orders
+  quorum backup verify s3://backups/orders --all --key-file backup.key`,
+		Annotations: map[string]string{handlesShutdown: "it removes its scratch directory"},
+	}
+	l, o := e.locationFlags(cmd), outputFlag(cmd)
+	l.scratchFlag(cmd)
+	all := cmd.Flags().Bool("all", false, "verify every chain")
+	history := cmd.Flags().String("history", "", "verify only this history")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		results, err := l.verify(cmd, *history, *all)
+		if err != nil {
+			return err
+		}
+		var text strings.Builder
+		failed := 0
+		for _, r := range results {
+			outcome := fmt.Sprintf("ok: restores offset %d, as of %s", r.ToOffset, backup.FormatTime(r.To))
+			if r.Error != "" {
+				outcome, failed = "FAILED: "+r.Error, failed+1
+			}
+			fmt.Fprintf(&text, "%s/%s %s\n", r.History, r.Name, outcome)
+		}
+		if *o == asJSON {
+			err = PrintJSON(e.Stdout, results)
+		} else {
+			_, err = fmt.Fprint(e.Stdout, text.String())
+		}
+		if failed > 0 {
+			return fmt.Errorf("%d of %d chains do not restore", failed, len(results))
+		}
+		return err
+	}
+	return cmd
+}
+
+func (l *location) verify(cmd *cobra.Command, history string, all bool) ([]checkedChain, error) {
+	catalog, keys, err := l.catalog(cmd)
+	if err != nil {
+		return nil, err
+	}
+	var results []checkedChain
+	for _, h := range catalog.Histories {
+		for _, c := range h.Chains {
+			if all && cmp.Or(history, h.Name) == h.Name {
+				results = append(results, checkedChain{History: h.Name, Chain: c})
+			}
+		}
+	}
+	if len(results) == 0 {
+		points, err := catalog.Choose(cmd.Context(), backup.Request{History: history}, keys)
+		if err != nil {
+			return nil, fmt.Errorf("%s: %w", l.url, err)
+		}
+		results = []checkedChain{{History: points[0].Chain.History(), Chain: points[0].Chain}}
+	}
+	scratch, err := l.scratchDir()
+	if err != nil {
+		return nil, err
+	}
+	progress := l.env.progressLine()
+	defer progress.end()
+	for i, r := range results {
+		err := catalog.Verify(cmd.Context(), r.Chain, keys, l.env.FS, path.Join(scratch, "verify-"+rand.Text()), func(done, total int64) {
+			progress.show("chain %d of %d: read %d of %d MiB", i+1, len(results), done>>20, total>>20)
+		})
+		if _, damage := errors.AsType[*backup.DamageError](err); damage {
+			results[i].Error = oneLine(err)
+		} else if err != nil {
+			return nil, fmt.Errorf("verify %s/%s: %w", r.History, r.Name, err)
+		}
+	}
+	return results, nil
+}

@@ -1,0 +1,120 @@
+package cli
+
+import (
+	"encoding/json"
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+const archive = "../internal/backup/testdata/format-1"
+
+// memberFile writes the properties of a member with an empty directory.
+func memberFile(t *testing.T, lines ...string) (file, dir string) {
+	file, dir = filepath.Join(t.TempDir(), "quorum.properties"), filepath.Join(t.TempDir(), "data")
+	lines = append(lines, "node.id=0", "log.dirs="+dir, "listeners=CONTROLLER://q-0:9093", "controller.quorum.bootstrap.servers=q-0:9093")
+	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return file, dir
+}
+
+func TestListVerifyAndRestoreAnArchive(t *testing.T) {
+	var listing struct {
+		Histories []backup.History
+		Latest    listedPoint
+	}
+	if err := json.Unmarshal([]byte(mustRun(t, "backup", "list", archive+"/plain", "-o", "json")), &listing); err != nil {
+		t.Fatal(err)
+	}
+	chain := listing.Histories[0].Chains[0]
+	if text := mustRun(t, "backup", "list", archive+"/plain"); !strings.Contains(text, chain.Name+"  "+backup.FormatTime(chain.From)) {
+		t.Errorf("the table lacks the chain:\n%s", text)
+	}
+	if text := mustRun(t, "backup", "list", archive+"/encrypted"); !strings.Contains(text, "latest point: ") {
+		t.Errorf("without the key:\n%s", text)
+	}
+	scratch := t.TempDir()
+	mustRun(t, "backup", "verify", archive+"/plain", "--all", "--scratch", scratch)
+	if code, stdout, _ := onDisk(t, "backup", "verify", archive+"/encrypted", "--scratch", scratch); code != 1 || !strings.Contains(stdout, "no key was given") {
+		t.Errorf("verify without the key: code %d, %s", code, stdout)
+	}
+	if left, _ := os.ReadDir(scratch); len(left) > 0 {
+		t.Errorf("verify left %v behind", left)
+	}
+
+	file, dir := memberFile(t)
+	mustRun(t, "restore", archive+"/plain", "-c", file, "--dry-run")
+	if _, err := os.Stat(dir); err == nil {
+		t.Error("a dry run created the directory")
+	}
+	var first, second backup.Result
+	for _, result := range []*backup.Result{&first, &second} {
+		if err := json.Unmarshal([]byte(mustRun(t, "restore", archive+"/plain", "-c", file, "--to-time", listing.Latest.Time, "-o", "json")), result); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if first.Offset != listing.Latest.Offset || first.Existed || !second.Existed || second.ClusterID != first.ClusterID {
+		t.Errorf("restored %+v, and again %+v; the listing has %+v", first, second, listing.Latest)
+	}
+	mustRun(t, "verify", dir)
+}
+
+func TestRestoreStartsEmptyOnlyFromAnEmptyLocation(t *testing.T) {
+	file, dir := memberFile(t)
+	foreign := t.TempDir()
+	if err := os.WriteFile(filepath.Join(foreign, "notes.txt"), nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for location, want := range map[string]string{
+		filepath.Join(foreign, "missing"): "does not exist", foreign: "notes.txt", archive + "/encrypted": "no key",
+	} {
+		if code, _, stderr := onDisk(t, "restore", location, "-c", file, "--if-empty", "start"); code != 1 || !strings.Contains(stderr, want) {
+			t.Errorf("%s: code %d, %s", location, code, stderr)
+		}
+	}
+	if _, err := storage.ReadMeta(vfs.OS, dir); err == nil {
+		t.Fatal("the directory was formatted")
+	}
+	file, dir = memberFile(t)
+	empty := t.TempDir()
+	if code, _, stderr := onDisk(t, "restore", empty, "-c", file); code != 1 || !strings.Contains(stderr, "is empty") {
+		t.Errorf("code %d, %s", code, stderr)
+	}
+	for range 2 {
+		mustRun(t, "restore", empty, "-c", file, "--if-empty", "start")
+	}
+	mustRun(t, "verify", dir)
+}
+
+func TestBackupCommandsRefuseBadInput(t *testing.T) {
+	file, _ := memberFile(t)
+	observer, _ := memberFile(t, "observer.only=true")
+	run := []string{"backup", "run", t.TempDir(), "--scratch", t.TempDir(), "--bootstrap-controller", "q-0:9093"}
+	restore := []string{"restore", archive + "/plain", "-c", file}
+	for want, args := range map[string][]string{
+		"want one URL":                {"backup", "list"},
+		"want a path":                 {"backup", "list", "gs://bucket"},
+		"--config is missing":         {"restore", archive},
+		"want 1s to 1m":               append(run, "--interval", "1h"),
+		"want only letters":           append(run, "--writer", "../x"),
+		"--key-file is empty":         append(run, "--key-file", ""),
+		"is not a key":                append(run, "--key-file", file),
+		"want a time with a zone":     append(restore, "--to-time", "2026-12-26T10:00:00"),
+		`--to-time ""`:                append(restore, "--to-time", ""),
+		"want at least 1":             append(restore, "--to-offset", "0"),
+		"want only one of":            append(restore, "--to-offset", "5", "--to-time", "2026-12-26T10:00:00Z"),
+		"cannot be combined":          append(restore, "--if-empty", "start", "--history", "h"),
+		"observer.only":               append(restore, "-c", observer),
+		"nearest covered: 2000-01-01": append(restore, "--to-time", "2026-12-26 11:00:00+01:00"),
+	} {
+		if code, _, stderr := onDisk(t, args...); code == 0 || !strings.Contains(stderr, want) {
+			t.Errorf("%v: code %d, %s; want %q", args, code, stderr, want)
+		}
+	}
+}

@@ -1,0 +1,323 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"strings"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+// maxMarkAge is how much older than the requested time a mark may be.
+const maxMarkAge = 5 * time.Second
+
+// Request selects the point to restore. The zero value selects the latest one.
+type Request struct {
+	History  string
+	Chain    string
+	ToTime   time.Time // the last mark at or before it
+	ToOffset int64     // all records before it
+}
+
+func (r Request) String() string { return status.RestoreRequest(r.ToTime, r.ToOffset) }
+
+// Point is a state of the quorum in one chain.
+type Point struct {
+	Chain  *Chain
+	Time   time.Time // of the last mark at or before the point
+	Offset int64
+}
+
+// AmbiguousError reports a request that has more than one possible result.
+type AmbiguousError struct{ Reason string }
+
+func (e *AmbiguousError) Error() string { return "ambiguous: " + e.Reason }
+
+func ambiguous(reason string, args ...any) error {
+	return &AmbiguousError{fmt.Sprintf(reason, args...)}
+}
+
+// Choose resolves a request. All returned points are the same state in different chains, so a later one can stand in if an
+// earlier one turns out to be damaged. Choose never guesses, and never falls back to an older state.
+func (c *Catalog) Choose(ctx context.Context, r Request, keys Keys) ([]Point, error) {
+	chains, err := c.candidates(r)
+	if err != nil {
+		return nil, err
+	}
+	ch := &chooser{catalog: c, keys: keys, chains: chains}
+	var points []Point
+	switch {
+	case !r.ToTime.IsZero():
+		points, err = ch.atTime(ctx, r.ToTime)
+	case r.ToOffset > 0:
+		points, err = ch.atOffset(ctx, r.ToOffset)
+	default:
+		points, err = ch.latest()
+	}
+	if err != nil {
+		return nil, err
+	}
+	slices.SortStableFunc(points, func(a, b Point) int {
+		return cmp.Or(b.Time.Compare(a.Time), b.Chain.From.Compare(a.Chain.From)) // a newer chain has less to replay
+	})
+	best := points[0]
+	for _, other := range chains {
+		rival := slices.ContainsFunc(points, func(p Point) bool { return p.Chain == other })
+		if other != best.Chain && (rival || other.overlaps(best.Chain)) {
+			if err := ch.compare(ctx, best, other); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return slices.DeleteFunc(points, func(p Point) bool { return p.Offset != best.Offset }), nil
+}
+
+// candidates returns the chains to choose from. Several histories count as one if each continues the one before: they have the
+// same origin and do not overlap in time.
+func (c *Catalog) candidates(r Request) ([]*Chain, error) {
+	if c.Empty() {
+		return nil, ErrEmpty
+	} else if len(c.Histories) == 0 {
+		return nil, fmt.Errorf("the location holds no complete backup, only objects such as %s: check the URL", c.example)
+	}
+	var histories []*History
+	var chains []*Chain
+	for _, h := range c.Histories {
+		matching := slices.DeleteFunc(slices.Clone(h.Chains), func(c *Chain) bool { return r.Chain != "" && c.Name != r.Chain })
+		if (r.History == "" || h.Name == r.History) && len(matching) > 0 {
+			histories, chains = append(histories, h), append(chains, matching...)
+		}
+	}
+	if len(chains) == 0 {
+		return nil, fmt.Errorf("%s not found: the location holds %s", strings.Trim(r.History+"/"+r.Chain, "/"), describe(c.Histories...))
+	}
+	for i, h := range histories {
+		for _, earlier := range histories[:i] {
+			switch {
+			case h.Origin != earlier.Origin:
+				return nil, ambiguous("the location holds unrelated histories, so name one: %s", describe(earlier, h))
+			case h.Span().From.Before(earlier.Span().To):
+				return nil, ambiguous("two histories were written at the same time, so name one: %s", describe(earlier, h))
+			}
+		}
+	}
+	return chains, nil
+}
+
+// describe names histories. It omits their ends, so that the text stays the same while a backup runs.
+func describe(histories ...*History) string {
+	var parts []string
+	for _, h := range histories {
+		parts = append(parts, fmt.Sprintf("%s (%s)", h.Name, strings.TrimSpace(h.Owner+" since "+FormatTime(h.Span().From))))
+	}
+	return strings.Join(parts, " and ")
+}
+
+type chooser struct {
+	catalog *Catalog
+	keys    Keys
+	chains  []*Chain
+}
+
+func (ch *chooser) latest() ([]Point, error) {
+	top := slices.MaxFunc(ch.chains, func(a, b *Chain) int { return cmp.Or(a.end().Compare(b.end()), a.To.Compare(b.To)) })
+	var points []Point
+	for _, c := range ch.chains {
+		switch {
+		case c.end() != top.end() && c.From.After(top.To) && !c.fromWrongClock():
+			return nil, ambiguous("the quorum was rolled back, so name a time, an offset or a chain: %s ends at offset %d at %s, "+
+				"but the later %s ends at offset %d", top.path(), top.ToOffset, FormatTime(top.To), c.path(), c.ToOffset)
+		case c.end() == top.end() && c.damage == nil:
+			points = append(points, Point{c, c.To, c.ToOffset})
+		}
+	}
+	if len(points) == 0 {
+		return nil, ch.catalog.withLastGoodPoint(top, top.intact, top.damage)
+	}
+	return points, nil
+}
+
+func (ch *chooser) atTime(ctx context.Context, t time.Time) ([]Point, error) {
+	var points []Point
+	var before, after time.Time // the nearest marks
+	var failure error
+	for _, c := range ch.chains {
+		p, next, err := ch.marksAround(ctx, c, t)
+		if err != nil {
+			failure = err
+		} else if t.Sub(p.Time) <= maxMarkAge {
+			points = append(points, p)
+		}
+		if p.Time.After(before) {
+			before = p.Time
+		}
+		if !next.IsZero() && (after.IsZero() || next.Before(after)) {
+			after = next
+		}
+	}
+	if failure != nil { // a chain that ended before the time may lack the last mark of the unreadable one
+		points = slices.DeleteFunc(points, func(p Point) bool { return p.Chain.To.Before(t) })
+	}
+	if len(points) > 0 {
+		return points, nil
+	} else if failure != nil {
+		return nil, failure
+	}
+	var nearest []string
+	for _, m := range []time.Time{before, after} {
+		if !m.IsZero() {
+			nearest = append(nearest, FormatTime(m))
+		}
+	}
+	return nil, fmt.Errorf("the backup does not cover %s; nearest covered: %s", FormatTime(t), strings.Join(nearest, " and "))
+}
+
+// marksAround returns the chain's last mark at or before t, and the time of its first mark after t. Either may be zero.
+func (ch *chooser) marksAround(ctx context.Context, c *Chain, t time.Time) (p Point, next time.Time, err error) {
+	if t.Before(c.From) {
+		return Point{}, c.From, nil
+	} else if t.Sub(c.To) > maxMarkAge {
+		return Point{Time: c.To}, time.Time{}, nil
+	}
+	// The mark is in the first object that reaches t, or it is the last mark of the object before.
+	reaches := sort.Search(len(c.log)-1, func(i int) bool { return c.log[i].time >= t.UnixMilli() })
+	for i := reaches; i >= 0 && p.Chain == nil; i-- {
+		o, err := ch.read(ctx, c, i)
+		if err != nil {
+			return Point{}, time.Time{}, err
+		}
+		for _, m := range o.Marks {
+			if at := unixMilli(m.Time); !at.After(t) {
+				p = Point{c, at, m.Offset}
+			} else if next.IsZero() {
+				next = at
+			}
+		}
+	}
+	return p, next, nil
+}
+
+func (ch *chooser) atOffset(ctx context.Context, offset int64) ([]Point, error) {
+	var points []Point
+	var failure error
+	var ranges []string
+	for _, c := range ch.chains {
+		if ranges = append(ranges, fmt.Sprintf("%d to %d", c.FromOffset, c.ToOffset)); offset < c.FromOffset || offset > c.ToOffset {
+			continue
+		}
+		b, err := ch.batchBefore(ctx, c, offset)
+		switch {
+		case err != nil:
+			failure = err
+		case b.end != offset:
+			return nil, fmt.Errorf("offset %d is inside a batch of %s: restore to offset %d or %d", offset, c.path(), b.base, b.end)
+		default:
+			points = append(points, Point{c, b.marked, offset})
+		}
+	}
+	if len(points) > 0 {
+		return points, nil
+	}
+	return nil, cmp.Or(failure, fmt.Errorf("the backup does not cover offset %d, only %s", offset, strings.Join(slices.Compact(ranges), ", ")))
+}
+
+// compare refuses a point if another chain has a different log up to it.
+func (ch *chooser) compare(ctx context.Context, p Point, other *Chain) error {
+	offset := min(p.Offset, other.ToOffset)
+	if offset < max(p.Chain.FromOffset, other.FromOffset) {
+		return nil // they have no batch in common
+	}
+	a, errA := ch.batchBefore(ctx, p.Chain, offset)
+	b, errB := ch.batchBefore(ctx, other, offset)
+	if failed, ok := errors.AsType[*StoreError](errors.Join(errA, errB)); ok {
+		return failed
+	}
+	if errA != nil || errB != nil {
+		return nil //nolint:nilerr // a damaged chain proves nothing; the restore reports the damage if it needs that object
+	}
+	if a.end != b.end || a.epoch != b.epoch || a.crc != b.crc && a.crc != 0 && b.crc != 0 {
+		return ambiguous("two chains have different records before offset %d, so name a time or a chain: %s (from %s) and %s (from %s)",
+			offset, p.Chain.path(), FormatTime(p.Chain.From), other.path(), FormatTime(other.From))
+	}
+	return nil
+}
+
+// batchID identifies a batch.
+type batchID struct {
+	base, end int64
+	epoch     raft.Epoch
+	crc       uint32    // 0 if unknown
+	marked    time.Time // the last mark at or before its end
+}
+
+// batchBefore finds the batch that contains offset-1. The offset must be within the chain's range.
+func (ch *chooser) batchBefore(ctx context.Context, c *Chain, offset int64) (batchID, error) {
+	i := sort.Search(len(c.log), func(i int) bool { return c.log[i].end >= offset })
+	o, err := ch.read(ctx, c, i)
+	if err != nil {
+		return batchID{}, err
+	}
+	if i == 0 {
+		return batchID{end: offset, epoch: c.log[0].epoch, crc: c.manifest.LastCRC, marked: c.From}, nil
+	}
+	id := batchID{marked: unixMilli(c.log[i-1].time)}
+	for _, m := range o.Marks {
+		if m.Offset <= offset {
+			id.marked = unixMilli(m.Time)
+		}
+	}
+	body, err := newDecoder().decode(o)
+	if err != nil {
+		return batchID{}, err
+	}
+	for h, err := range record.Headers(body) {
+		if err == nil && h.NextOffset() >= offset {
+			id.base, id.end, id.epoch, id.crc = h.BaseOffset, h.NextOffset(), h.Epoch, h.CRC
+			return id, nil
+		}
+	}
+	return batchID{}, damaged(o.Name, "does not contain offset %d", offset-1)
+}
+
+// read returns a decrypted object of a chain's log, if no object before it is missing.
+func (ch *chooser) read(ctx context.Context, c *Chain, i int) (*object, error) {
+	if i >= c.intact {
+		return nil, ch.catalog.withLastGoodPoint(c, c.intact, c.damage)
+	}
+	o, err := fetch(ctx, ch.catalog.store, c.logName(i))
+	if err == nil {
+		err = o.decrypt(ch.keys)
+	}
+	if err != nil {
+		return nil, ch.catalog.withLastGoodPoint(c, i, err)
+	}
+	return o, nil
+}
+
+// withLastGoodPoint adds to a chain's damage the last point that is unaffected, given how many of its log objects are good.
+func (c *Catalog) withLastGoodPoint(chain *Chain, good int, err error) error {
+	if _, ok := errors.AsType[*DamageError](err); !ok {
+		return err
+	}
+	var last logEntry
+	for _, other := range c.history(chain.history).Chains {
+		n := other.intact
+		if other == chain {
+			n = good
+		}
+		if n > 0 && !other.From.After(chain.From) && other.log[n-1].time >= last.time {
+			last = other.log[n-1]
+		}
+	}
+	if last.end == 0 {
+		return err
+	}
+	return fmt.Errorf("%w; the last point before it is %s, or offset %d", err, FormatTime(unixMilli(last.time)), last.end)
+}

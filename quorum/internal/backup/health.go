@@ -1,0 +1,147 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/http"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+// staleAfter is the age of the newest stored mark at which a backup no longer counts as current.
+const staleAfter = 3 * time.Minute
+
+// problem is one thing that can be wrong, independently of the others. The most urgent comes first.
+type problem int
+
+const (
+	putFailing problem = iota
+	notFollowing
+	readFailing
+	keysUnreadable
+	checkFailed // this and the following ones are findings of a check
+	ambiguousHistory
+	clockWrong
+	cannotDelete
+	problemCount
+)
+
+// problems gives each problem's reason in the status, and its label in quorum_backup_errors_total.
+var problems = [problemCount]struct{ reason, operation string }{
+	putFailing:       {status.BackupStoreFailing, "put"},
+	notFollowing:     {status.BackupNotFollowing, "follow"},
+	readFailing:      {status.BackupStoreFailing, "get"},
+	keysUnreadable:   {status.BackupCheckFailed, "keys"},
+	checkFailed:      {status.BackupCheckFailed, "check"},
+	ambiguousHistory: {status.BackupAmbiguous, "choose"},
+	clockWrong:       {status.BackupClockWrong, "clock"},
+	cannotDelete:     {status.BackupCannotDelete, "delete"},
+}
+
+// health collects what the goroutines of a backup report.
+type health struct {
+	log  *slog.Logger
+	wall func() time.Time
+
+	mu      sync.Mutex
+	state   status.Backup // without reason and message
+	current [problemCount]error
+	counts  [problemCount]int64
+}
+
+// report sets or clears a problem, and logs changes.
+func (h *health) report(p problem, err error) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	before := h.current[p]
+	changed := err != nil && (before == nil || before.Error() != err.Error())
+	if changed {
+		h.log.Warn("The backup has a problem", "reason", problems[p].reason, "err", err)
+	} else if err == nil && before != nil {
+		h.log.Info("A problem of the backup is resolved", "reason", problems[p].reason)
+	}
+	if changed || err != nil && p != notFollowing { // notFollowing is a state that is polled
+		h.counts[p]++
+	}
+	h.current[p] = err
+}
+
+func (h *health) hasFinding() bool {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	return slices.ContainsFunc(h.current[checkFailed:], func(err error) bool { return err != nil })
+}
+
+func (h *health) stored(history string, last logEntry) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	// While two chains are written, the older one may report last.
+	if at := unixMilli(last.time); history != h.state.History || !at.Before(h.state.Time) || h.state.Time.After(h.wall().Add(maxClockSkew)) {
+		h.state.History, h.state.Offset, h.state.Time = history, last.end, at
+	}
+}
+
+func (h *health) verified(oldest time.Time) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.OldestTime, h.state.VerifiedTime = oldest, h.wall().UTC()
+}
+
+func (h *health) status() status.Backup {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	s := h.state
+	i := slices.IndexFunc(h.current[:], func(err error) bool { return err != nil })
+	switch stale := h.wall().Sub(s.Time) > staleAfter; {
+	case i >= 0 && (problem(i) < checkFailed || !stale):
+		s.Reason, s.Message = problems[i].reason, h.current[i].Error()
+	case s.Time.IsZero():
+		s.Reason, s.Message = status.BackupStarting, "the backup is copying the quorum's data"
+	case stale:
+		s.Reason, s.Message = status.BackupNotFollowing, "the backup is more than three minutes behind the quorum"
+	case s.VerifiedTime.IsZero():
+		s.Reason, s.Message = status.BackupStarting, "the backup is checking its first chain"
+	default:
+		s.Reason, s.Message = status.BackupCurrent, "the backup is current and has passed its last check"
+	}
+	return s
+}
+
+// serve answers HTTP requests until ctx ends.
+func (h *health) serve(ctx context.Context, listener net.Listener) {
+	mux := http.NewServeMux()
+	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { fmt.Fprintln(w, "ok") })
+	mux.HandleFunc("GET /metrics", h.serveMetrics)
+	mux.HandleFunc("GET "+status.BackupPath, func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Type", "application/json")
+		_ = json.NewEncoder(w).Encode(h.status()) // fails only if the client is gone
+	})
+	s := &http.Server{Handler: mux, ReadTimeout: 10 * time.Second, WriteTimeout: 10 * time.Second, IdleTimeout: time.Minute}
+	defer context.AfterFunc(ctx, func() { _ = s.Close() })()
+	if err := s.Serve(listener); ctx.Err() == nil {
+		h.log.Error("Stopped serving the backup's status", "err", err)
+	}
+}
+
+func (h *health) serveMetrics(w http.ResponseWriter, _ *http.Request) {
+	h.mu.Lock()
+	s, counts := h.state, h.counts
+	h.mu.Unlock()
+	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
+	gauge := func(name, help string, value int64) {
+		fmt.Fprintf(w, "# HELP %[1]s %[2]s\n# TYPE %[1]s gauge\n%[1]s %[3]d\n", name, help, max(value, 0))
+	}
+	gauge("quorum_backup_offset", "All records before this offset are stored.", s.Offset)
+	gauge("quorum_backup_mark_time_seconds", "The newest time that can be restored; 0 if there is none.", s.Time.Unix())
+	gauge("quorum_backup_verified_time_seconds", "When the last check passed; 0 if none has.", s.VerifiedTime.Unix())
+	fmt.Fprint(w, "# HELP quorum_backup_errors_total Failed operations.\n# TYPE quorum_backup_errors_total counter\n")
+	for i, p := range problems {
+		fmt.Fprintf(w, "quorum_backup_errors_total{operation=%q} %d\n", p.operation, counts[i])
+	}
+}

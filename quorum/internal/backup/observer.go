@@ -1,0 +1,245 @@
+package backup
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"path"
+	"slices"
+	"sort"
+	"strconv"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// maxMarks limits the marks in memory. At one per second, they outlast a store outage of a day and a half.
+const maxMarks = 1 << 17
+
+// observer is an ordinary member that cannot vote, serves no clients and compacts nothing. Finding the leader, truncating an
+// uncommitted tail, snapshots and TLS are therefore the server's own code. The observer adds the marks.
+type observer struct {
+	clusterID string
+	wall      func() time.Time
+	kill      chan struct{}
+	exited    chan struct{}
+	err       error // why it exited
+
+	mu        sync.Mutex
+	dir       *storage.Dir // nil until the first response
+	committed int64
+	marks     []observedMark // the last response of each second
+	contact   time.Time      // of the last good response, or the start
+	refused   raft.ErrorCode // since then
+	steppedBy time.Duration  // how far the wall clock is behind the last mark
+}
+
+// observedMark is a mark and the newest snapshot at its time. A snapshot can contain group records that are newer than its
+// offset, but not newer than a later mark. So each pair is a valid base for a chain.
+type observedMark struct {
+	mark
+	snapshot raft.OffsetAndEpoch
+}
+
+// startObserver starts an observer on an empty directory.
+func (p *process) startObserver(ctx context.Context) (*observer, error) {
+	clusterID, host, err := p.identify(ctx)
+	if err != nil {
+		return nil, err
+	}
+	dir := path.Join(p.scratch, "observer")
+	if err := emptyDirectory(p.FS, dir); err != nil {
+		return nil, err
+	}
+	properties, err := config.Render(map[string]string{
+		"node.id":                             strconv.Itoa(int(p.NodeID)),
+		"cluster.id":                          clusterID,
+		"observer.only":                       "true",
+		"topic.mode":                          string(config.Opaque),
+		"topic.name":                          p.Topic,
+		"topic.id":                            p.TopicID,
+		"listeners":                           config.Controller + "://" + net.JoinHostPort(host, "0"),
+		"controller.quorum.bootstrap.servers": strings.Join(p.Bootstrap, ","),
+		"log.dirs":                            dir,
+		"log.ballast.bytes":                   "0",
+		"log.fill.ahead.bytes":                "0",
+		"metadata.log.segment.bytes":          strconv.FormatInt(max(p.limits.keepBytes/8, 1<<20), 10),
+		"metadata.max.retention.bytes":        strconv.FormatInt(p.limits.keepBytes, 10),
+
+		"metadata.log.max.record.bytes.between.snapshots": strconv.FormatInt(p.limits.keepBytes/32, 10),
+	})
+	if err != nil {
+		return nil, err
+	}
+	cfg, err := config.Parse("the backup's observer", properties, config.Host{})
+	if err != nil {
+		return nil, &server.Fatal{Token: server.ConfigInvalid, Message: err.Error(), Err: err}
+	}
+	o := &observer{clusterID: clusterID, wall: p.wall, kill: make(chan struct{}), exited: make(chan struct{}), contact: time.Now()}
+	go func() {
+		defer close(o.exited)
+		o.err = server.Run(context.WithoutCancel(ctx), server.Options{
+			Config: cfg, FS: p.FS, Log: p.Log, Listen: listenNowhere, Dial: p.Dial, AccessFile: p.AccessFile,
+			Kill: o.kill, OnFetch: o.onFetch,
+		})
+	}()
+	return o, nil
+}
+
+// identify returns the cluster id, and a host that the observer may advertise.
+func (p *process) identify(ctx context.Context) (clusterID, host string, err error) {
+	if p.AccessFile == "" {
+		ctx, cancel := context.WithTimeout(ctx, noContactAfter)
+		defer cancel()
+		q, err := (&client.Client{Dial: p.Dial, Topic: p.Topic}).DescribeQuorum(ctx, p.Bootstrap)
+		if err != nil {
+			return "", "", err
+		}
+		return q.ClusterID, "backup.invalid", nil
+	}
+	file := path.Join(path.Dir(p.AccessFile), identity.MemberFile)
+	invalid := func(err error) error {
+		return &server.Fatal{Token: server.ConfigInvalid, Message: fmt.Sprintf("%s: %v", file, err), Err: err}
+	}
+	text, err := vfs.ReadFile(p.FS, file)
+	if err != nil {
+		return "", "", invalid(err)
+	}
+	_, chain, err := identity.ReadKeyPair(text)
+	if err != nil {
+		return "", "", invalid(err)
+	}
+	name, err := identity.NameOf(chain[0])
+	if err != nil {
+		return "", "", invalid(err)
+	}
+	hosts := slices.Clone(chain[0].DNSNames)
+	for _, ip := range chain[0].IPAddresses {
+		hosts = append(hosts, ip.String())
+	}
+	return name.Cluster, append(hosts, "backup.invalid")[0], nil
+}
+
+// stop discards the observer. Its directory is never used again, so it needs no clean shutdown.
+func (o *observer) stop() {
+	close(o.kill)
+	<-o.exited
+}
+
+func (o *observer) onFetch(f server.Fetched) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.refused = f.Refused; f.Refused != raft.NoError {
+		return
+	}
+	o.dir, o.committed, o.contact = f.Dir, max(o.committed, f.HighWatermark), time.Now()
+	if f.LeaderHighWatermark <= 0 {
+		return
+	}
+	// Rounded up, so that nothing in the mark was committed after its time.
+	m := observedMark{mark: mark{Time: o.wall().UnixMilli() + 1, Offset: max(f.LeaderHighWatermark, o.committed)}}
+	if all := f.Dir.Checkpoints(); len(all) > 0 {
+		m.snapshot = all[len(all)-1].ID
+	}
+	if n := len(o.marks); n > 0 {
+		last := o.marks[n-1]
+		o.steppedBy = time.Duration(last.Time-m.Time) * time.Millisecond
+		if m.Time < last.Time || m.Time == last.Time && m.Offset == last.Offset {
+			return // the clock stepped back; marks resume when it has caught up
+		}
+		if m.Offset = max(m.Offset, last.Offset); m.Time/1000 == last.Time/1000 {
+			o.marks = o.marks[:n-1]
+		} else if n == maxMarks {
+			o.marks = slices.Delete(o.marks, 0, maxMarks/8)
+		}
+	}
+	o.marks = append(o.marks, m)
+}
+
+// position returns the directory, and the offset below which its log is committed.
+func (o *observer) position() (*storage.Dir, int64) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.dir, o.committed
+}
+
+// reached returns the marks at or below an offset. The caller holds the lock.
+func (o *observer) reached(offset int64) []observedMark {
+	return o.marks[:sort.Search(len(o.marks), func(i int) bool { return o.marks[i].Offset > offset })]
+}
+
+// base returns the newest mark that the observer's log has reached, if the log still connects it to its snapshot.
+func (o *observer) base() (observedMark, bool) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	marks := o.reached(o.committed)
+	if len(marks) == 0 {
+		return observedMark{}, false
+	}
+	m := marks[len(marks)-1]
+	return m, m.snapshot.Offset <= m.Offset && o.dir.Log.Start() <= m.snapshot.Offset
+}
+
+// marksAfter returns up to limit marks that are newer than a mark and do not go beyond an offset.
+func (o *observer) marksAfter(after mark, upTo int64, limit int) []mark {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	all := o.reached(upTo)
+	all = all[sort.Search(len(all), func(i int) bool { return all[i].Time > after.Time || all[i].Offset > after.Offset }):]
+	var marks []mark
+	for _, m := range all[:min(len(all), limit)] {
+		marks = append(marks, m.mark)
+	}
+	return marks
+}
+
+// silence returns how long there has been no good response from the leader, and the likely cause.
+func (o *observer) silence() (time.Duration, string) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	why := "no leader responds; the backup's log has the details"
+	if o.refused == raft.ThrottlingQuotaExceeded {
+		why = "the leader refuses another observer: raise quorum.max.observers, or remove one"
+	} else if o.refused != raft.NoError {
+		why = "the quorum refuses the backup with " + wire.ErrorName(o.refused)
+	}
+	return time.Since(o.contact), why
+}
+
+// clockSteppedBack reports whether the wall clock is so far behind the marks that waiting for it makes no sense.
+func (o *observer) clockSteppedBack() bool {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.steppedBy > maxClockSkew
+}
+
+// listenNowhere gives the observer the listener that every member must have, without opening a port. No peer connects to it.
+func listenNowhere(context.Context, string, string) (net.Listener, error) {
+	return &closedPort{closed: make(chan struct{})}, nil
+}
+
+type closedPort struct {
+	once   sync.Once
+	closed chan struct{}
+}
+
+func (l *closedPort) Accept() (net.Conn, error) {
+	<-l.closed
+	return nil, net.ErrClosed
+}
+
+func (l *closedPort) Close() error {
+	l.once.Do(func() { close(l.closed) })
+	return nil
+}
+
+func (l *closedPort) Addr() net.Addr { return &net.TCPAddr{} }

@@ -1,0 +1,341 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"path"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+const (
+	pollInterval   = 250 * time.Millisecond
+	noContactAfter = 15 * time.Second // the backup then reports NotFollowing
+	// restartAfter is how long an observer may hear no leader before it is replaced. An observer never follows a quorum whose
+	// log was rolled back, as by a recovery, so only one with an empty directory can continue.
+	restartAfter  = time.Minute
+	restartPause  = 2 * time.Second
+	shutdownGrace = 15 * time.Second
+	maxClockSkew  = time.Minute
+	keysInterval  = time.Minute
+)
+
+// Options configure a backup.
+type Options struct {
+	Store store.Store
+	// Keys returns the encryption keys. It is called every minute, and a new first key starts a new chain. Nil: no encryption.
+	Keys      func() (Keys, error)
+	Writer    string // tells this backup's history from others of the same cluster id; no dots or slashes
+	Owner     string // stored in each manifest; see RestoreOptions.Owner
+	Interval  time.Duration
+	Retention time.Duration // 0 deletes nothing
+
+	Bootstrap  []string // addresses of CONTROLLER listeners
+	NodeID     raft.NodeID
+	Topic      string
+	TopicID    string // if empty, the default
+	AccessFile string
+
+	FS      vfs.FS
+	Scratch string // an absolute path, in which the backup creates its own subdirectory
+	Dial    func(ctx context.Context, network, address string) (net.Conn, error)
+	Health  net.Listener    // may be nil
+	Kill    <-chan struct{} // if closed, Run returns at once, as if the process were killed
+	Log     *slog.Logger
+	// Progress is called while a base is stored and while a chain is checked. It may be nil.
+	Progress func(doing string, bytes int64)
+
+	wall   func() time.Time // the clock of marks and retention
+	limits limits
+}
+
+// limits are fixed in production, and small in tests.
+type limits struct {
+	keepBytes     int64 // of log and snapshots that the observer keeps for an outage of the store
+	chainAge      time.Duration
+	chainObjects  int32
+	chainBytes    int64
+	checkInterval time.Duration
+}
+
+var defaultLimits = limits{
+	keepBytes: 1 << 30, chainAge: 24 * time.Hour, chainObjects: 20_000, chainBytes: 256 << 20, checkInterval: 6 * time.Hour,
+}
+
+type process struct {
+	Options
+	scratch     string
+	putAttempts int // 0 means no limit
+	keys        atomic.Pointer[Keys]
+	health      *health
+	checker     checker
+}
+
+// newProcess locks and empties the scratch directory. The caller must call release.
+func newProcess(o Options) (p *process, release func(), err error) {
+	if o.limits = cmp.Or(o.limits, defaultLimits); o.wall == nil {
+		o.wall = time.Now
+	}
+	if o.Progress == nil {
+		o.Progress = func(string, int64) {}
+	}
+	p = &process{Options: o, scratch: path.Join(o.Scratch, "quorum-backup"), health: &health{log: o.Log, wall: o.wall}}
+	p.checker = checker{queue: make(chan *chainWriter, checkQueue), damaged: map[string]error{}}
+	if err := p.loadKeys(); err != nil {
+		return nil, nil, err
+	}
+	if err := o.FS.MkdirAll(o.Scratch); err != nil {
+		return nil, nil, err
+	}
+	lock, err := o.FS.Lock(p.scratch + lockFile)
+	if err != nil {
+		return nil, nil, fmt.Errorf("scratch directory %s: %w: each backup needs its own", o.Scratch, err)
+	}
+	release = func() {
+		_ = removeAll(o.FS, p.scratch) // the next start removes what remains
+		_ = lock.Close()
+	}
+	if err := emptyDirectory(o.FS, p.scratch); err != nil {
+		release()
+		return nil, nil, err
+	}
+	return p, release, nil
+}
+
+func (p *process) loadKeys() (err error) {
+	var keys Keys
+	if p.Keys != nil {
+		keys, err = p.Keys()
+	}
+	if err == nil {
+		p.keys.Store(&keys)
+	}
+	return err
+}
+
+func (p *process) currentKeys() Keys { return *p.keys.Load() }
+
+// Run backs up continuously. When ctx ends, it stores what remains and returns. Trouble with the quorum or the store never ends
+// it: that is reported on the health listener and in the log.
+func Run(ctx context.Context, o Options) error {
+	p, release, err := newProcess(o)
+	if err != nil {
+		return err
+	}
+	defer release()
+	var background sync.WaitGroup
+	defer background.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	writing, abort := context.WithCancelCause(context.WithoutCancel(ctx)) // outlives ctx by the grace period
+	defer abort(nil)
+	background.Go(func() {
+		select {
+		case <-o.Kill:
+			abort(server.ErrKilled)
+			cancel()
+		case <-ctx.Done():
+			sleep(writing, shutdownGrace)
+			abort(errors.New("the store did not accept the last records in time"))
+		}
+	})
+	if o.Health != nil {
+		background.Go(func() { p.health.serve(writing, o.Health) })
+	}
+	background.Go(func() { p.runChecks(ctx) })
+	background.Go(func() {
+		for sleep(ctx, keysInterval) {
+			p.health.report(keysUnreadable, p.loadKeys())
+		}
+	})
+	for {
+		err := p.follow(ctx, writing)
+		if fatal, ok := errors.AsType[*server.Fatal](err); ok && fatal.Token == server.ConfigInvalid {
+			return err
+		}
+		if ctx.Err() == nil {
+			p.health.report(notFollowing, err)
+		}
+		if !sleep(ctx, restartPause) {
+			return context.Cause(writing)
+		}
+	}
+}
+
+// session is the life of one observer and the chains that are written from it.
+type session struct {
+	*process
+	observer *observer
+	current  *chainWriter // has its manifest
+	next     *chainWriter // is writing its base; current continues meanwhile
+	writers  sync.WaitGroup
+	stored   int64 // the highest offset that a chain of this session has stored
+}
+
+// follow runs one session, until ctx ends or the observer must be replaced.
+func (p *process) follow(ctx, writing context.Context) error {
+	o, err := p.startObserver(ctx)
+	if err != nil {
+		return err
+	}
+	defer o.stop()
+	s := &session{process: p, observer: o}
+	defer s.close()
+	for err == nil && sleep(ctx, pollInterval) {
+		err = s.step(writing)
+	}
+	if silence, _ := o.silence(); err == nil && silence < noContactAfter {
+		sleep(writing, time.Second) // the leader responds within this time, with everything acknowledged before the shutdown
+	}
+	if err == nil && s.current == nil {
+		_ = s.rotate(writing) // a short-lived backup still stores what it has
+	}
+	return err
+}
+
+func (s *session) step(writing context.Context) error {
+	select {
+	case <-s.observer.exited:
+		return s.observer.err
+	default:
+	}
+	if err := s.rotate(writing); err != nil {
+		return err
+	}
+	silence, why := s.observer.silence()
+	if silence < noContactAfter {
+		if dir, _ := s.observer.position(); dir != nil {
+			s.health.report(notFollowing, nil)
+		}
+	} else {
+		s.health.report(notFollowing, errors.New(why))
+	}
+	// The observer may hold the only copy of the newest records, so it stays until they are stored.
+	_, committed := s.observer.position()
+	switch drained := s.next == nil && (s.current == nil || s.stored >= committed); {
+	case drained && silence >= restartAfter:
+		return errors.New(why)
+	case s.observer.clockSteppedBack():
+		return errors.New("the clock stepped back, so the backup starts a new chain")
+	}
+	return nil
+}
+
+// rotate promotes a chain that has completed its base, retires chains that have ended, and starts a new one when it is due.
+func (s *session) rotate(writing context.Context) error {
+	if w := s.next; w != nil && w.written.Load() != nil {
+		s.Log.Info("Stored the base of a new chain", "chain", w.path(), "offset", w.base.Offset, "bytes", w.written.Load().baseBytes)
+		s.checker.adopt(w)
+		if s.current != nil {
+			close(s.current.closing)
+		}
+		s.current, s.next = w, nil
+	}
+	if s.current != nil {
+		s.stored = s.current.written.Load().last.end
+	}
+	for _, slot := range []**chainWriter{&s.current, &s.next} {
+		if w := *slot; w != nil && w.ended() {
+			if *slot = nil; !logGone(w.err) {
+				return w.err
+			}
+			s.Log.Warn("Ended a chain early: its next records left the scratch directory before they were stored", "chain", w.path())
+		}
+	}
+	if base, ok := s.observer.base(); ok && s.next == nil && (s.current == nil || s.due(base)) {
+		w := s.newChain(s.observer, base)
+		s.next = w
+		s.writers.Go(func() {
+			w.err = w.run(writing)
+			close(w.done)
+			s.checker.enqueue(w)
+		})
+	}
+	return nil
+}
+
+// due reports whether the current chain should be replaced.
+func (s *session) due(base observedMark) bool {
+	w, stored := s.current, s.current.written.Load()
+	age := time.Since(w.started)
+	return age >= s.limits.chainAge || stored.last.number >= s.limits.chainObjects ||
+		base.snapshot.Offset > w.base.snapshot.Offset && stored.logBytes > max(s.limits.chainBytes, stored.baseBytes) ||
+		w.key.ID != s.currentKeys().current().ID ||
+		w.damaged.Load() && age >= recheckInterval
+}
+
+// close waits until the chains have stored what remains.
+func (s *session) close() {
+	for _, w := range []*chainWriter{s.current, s.next} {
+		if w != nil {
+			close(w.closing)
+		}
+	}
+	s.writers.Wait()
+}
+
+func (w *chainWriter) ended() bool {
+	select {
+	case <-w.done:
+		return true
+	default:
+		return false
+	}
+}
+
+// Once stores one chain with everything that is committed, checks it, and applies the retention. Unlike Run, it fails when the
+// quorum or the store does.
+func Once(ctx context.Context, o Options) (history string, chain *Chain, err error) {
+	p, release, err := newProcess(o)
+	if err != nil {
+		return "", nil, err
+	}
+	defer release()
+	p.putAttempts = 2
+	w, err := p.writeOnce(ctx)
+	if err != nil {
+		return "", nil, err
+	}
+	catalog, chain, err := p.check(ctx, w)
+	if err != nil {
+		return "", nil, fmt.Errorf("check %s: %w", w.path(), err)
+	}
+	if err := p.checkClock(); err != nil {
+		return "", nil, err
+	}
+	return w.history, chain, p.deleteExpired(ctx, catalog, chain)
+}
+
+func (p *process) writeOnce(ctx context.Context) (*chainWriter, error) {
+	o, err := p.startObserver(ctx)
+	if err != nil {
+		return nil, err
+	}
+	defer o.stop()
+	for sleep(ctx, pollInterval) {
+		if base, ok := o.base(); ok {
+			w := p.newChain(o, base)
+			close(w.closing)
+			return w, w.run(ctx)
+		}
+		select {
+		case <-o.exited:
+			return nil, o.err
+		default:
+		}
+		if silence, why := o.silence(); silence >= noContactAfter {
+			return nil, errors.New(why)
+		}
+	}
+	return nil, context.Cause(ctx)
+}
