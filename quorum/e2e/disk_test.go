@@ -222,7 +222,7 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 	}
 	q.fill(old)
 	if ends() == before {
-		t.Error("nobody has got an EndQuorumEpoch: the full leader did not leave by itself")
+		t.Error("no member received an EndQuorumEpoch: the full leader did not leave by itself")
 	}
 	if got := old.metric("quorum_disk_full"); got != 1 {
 		t.Errorf("with a full disk quorum_disk_full is %v, want 1", got)
@@ -242,7 +242,7 @@ func TestDiskFullOnTheLeader(t *testing.T) {
 		return s != nil && s.Ready && !s.Disk.BelowReserve
 	})
 	if code, why := old.ready(); code != http.StatusOK {
-		t.Errorf("with room again /readyz answers %d %q", code, why)
+		t.Errorf("with free space again /readyz answers %d %q", code, why)
 	}
 	q.settled()
 	q.livesOn()
@@ -281,7 +281,7 @@ func TestDiskFullEverywhere(t *testing.T) {
 	q.livesOn()
 	for _, p := range q.members {
 		if s := p.status(); s != nil && (s.Role == "Leader" || s.Epoch != epochs[p.id] || s.Disk.FreeBytes != 0) {
-			t.Errorf("without room member %d is %s of epoch %d, was in %d: %+v", p.id, s.Role, s.Epoch, epochs[p.id], s.Disk)
+			t.Errorf("without free space member %d is %s of epoch %d, was in %d: %+v", p.id, s.Role, s.Epoch, epochs[p.id], s.Disk)
 		}
 	}
 	if n := l.total.Load(); n != before {

@@ -91,7 +91,7 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 		c.start(follower)
 		c.await("the follower to see who listens there", func() bool { return len(follower.logs.with("TLS handshake with a member failed")) > 0 })
 		if n := impostor.received.Load(); n > 0 {
-			t.Errorf("the impostor was told %d bytes", n)
+			t.Errorf("the impostor received %d bytes", n)
 		}
 		leadersAddress.Store(nil)
 		c.append(client, keyed("b", "2"))
@@ -120,7 +120,7 @@ func TestMembersDoNotBootstrapFromAnObserver(t *testing.T) {
 			c.start(m)
 			c.await("some connections to the bootstrap server", func() bool { return impostor.connections.Load() >= 3 })
 			if n := impostor.received.Load(); n > 0 {
-				t.Fatalf("member %d told the impostor %d bytes", m.id, n)
+				t.Fatalf("member %d sent the impostor %d bytes", m.id, n)
 			}
 			c.await("the member to say why", func() bool { return len(m.logs.with("want a voter")) > 0 })
 			c.killMember(m)

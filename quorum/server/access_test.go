@@ -392,7 +392,7 @@ func served(route string, code int) bool {
 // row, fails the test.
 func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Caller) bool {
 	t.Helper()
-	const all = "voter observer admin append read stranger plain"
+	const all = "voter observer admin append read anonymous plain"
 	for callers, keys := range map[identity.Listener]map[string][]int16{
 		identity.Controller: {
 			all:                          {wire.ApiVersions},
@@ -412,11 +412,11 @@ func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Calle
 				wire.OffsetForLeaderEpoch, wire.FindCoordinator, wire.JoinGroup, wire.SyncGroup, wire.Heartbeat, wire.LeaveGroup,
 				wire.ConsumerGroupHeartbeat, wire.OffsetCommit, wire.OffsetFetch, wire.ListGroups, wire.DescribeGroups, wire.ConsumerGroupDescribe,
 			},
-			"voter observer admin append read stranger": {wire.SaslHandshake, wire.SaslAuthenticate},
-			"voter observer admin append read plain":    {wire.DescribeQuorum},
-			"voter observer admin append plain":         {wire.InitProducerID},
-			"admin append plain":                        {wire.Produce},
-			"admin plain":                               {wire.DeleteGroups, wire.OffsetDelete},
+			"voter observer admin append read anonymous": {wire.SaslHandshake, wire.SaslAuthenticate},
+			"voter observer admin append read plain":     {wire.DescribeQuorum},
+			"voter observer admin append plain":          {wire.InitProducerID},
+			"admin append plain":                         {wire.Produce},
+			"admin plain":                                {wire.DeleteGroups, wire.OffsetDelete},
 		},
 	}[at] {
 		if slices.Contains(keys, key) {

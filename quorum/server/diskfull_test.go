@@ -97,18 +97,18 @@ func TestLeaderThatMeetsAQuotaHandsOver(t *testing.T) {
 			t.Errorf("%d writes met the quota, want one, which was then stored", n)
 		}
 		if code, why := c.health(leader, "/readyz"); code != http.StatusServiceUnavailable || !strings.Contains(why, "disk") {
-			t.Errorf("without room /readyz answers %d %q, want 503 and the disk", code, why)
+			t.Errorf("without free space /readyz answers %d %q, want 503 and the disk", code, why)
 		}
 		c.awaitProgress()
 		end := c.status(leader).LogEndOffset
 		c.awaitProgress()
 		if got := c.status(leader).LogEndOffset; got != end {
-			t.Errorf("without room the member has stored up to %d, after %d", got, end)
+			t.Errorf("without free space the member has stored up to %d, after %d", got, end)
 		}
 		quota.Store(0)
 		c.await("it to store again", func() bool { s := c.status(leader); return s != nil && s.LogEndOffset > end && s.Ready })
 		if held, err := vfs.Exists(c.disk, ballast); !held || err != nil {
-			t.Errorf("with room again the ballast is there: %v, %v", held, err)
+			t.Errorf("with free space again the ballast is there: %v, %v", held, err)
 		}
 		c.leader()
 		l.end()

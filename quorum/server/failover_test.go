@@ -126,7 +126,7 @@ func TestKillOfTheLeaderUnderLoad(t *testing.T) {
 			t.Errorf("epoch %d after the kill, %d before", s.Epoch, before.Epoch)
 		}
 		if gap > 2*time.Second {
-			t.Errorf("longest gap without an acknowledged append is %v: nobody noticed the refused connection", gap)
+			t.Errorf("longest gap without an acknowledged append is %v: no follower noticed the refused connection", gap)
 		}
 	})
 }
@@ -191,7 +191,7 @@ func TestObserverServesReads(t *testing.T) {
 			t.Fatalf("read %d records", len(got))
 		}
 		if after := c.metric(observer, `quorum_requests_total{listener="CLIENT",request="Fetch"}`); after <= before {
-			t.Errorf("the observer served %v fetches before and %v after the read: nobody was sent to it", before, after)
+			t.Errorf("the observer served %v fetches before and %v after the read: no reader was sent to it", before, after)
 		}
 	})
 }

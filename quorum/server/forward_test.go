@@ -49,7 +49,7 @@ func TestResponsesOfAnotherQuorumAreNotForwarded(t *testing.T) {
 		}
 		here.Store("")
 		if second := a.producerID(asked); first == second || min(first, second) < 1<<62 {
-			t.Errorf("producer ids %#x and %#x, want two that nobody else has", first, second)
+			t.Errorf("producer ids %#x and %#x, want two unique ones", first, second)
 		}
 	})
 }

@@ -234,7 +234,7 @@ func TestGroupsAfterSnapshotsWithoutGroupState(t *testing.T) {
 					return
 				}
 				for _, m := range c.members[:forgetful] { // each of them now knows the group, and could lead
-					c.await("its notes", func() bool { return c.metric(m, "quorum_notes_complete") == 1 })
+					c.await("its group records", func() bool { return c.metric(m, "quorum_notes_complete") == 1 })
 				}
 			})
 		})

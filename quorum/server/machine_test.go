@@ -154,9 +154,9 @@ func (c *cluster) bytesIn(dir string) (total int64) {
 
 // loadProducerID gets the client its producer id before it produces. franz-go holds a mutex during that request, and a second
 // goroutine that waits for a mutex stops the bubble's clock, so the response would never arrive.
-func (c *cluster) loadProducerID(client *kgo.Client) {
+func (c *cluster) loadProducerID(producer *kgo.Client) {
 	c.t.Helper()
 	if !c.sockets {
-		c.await("a producer id", func() bool { _, _, err := client.ProducerID(c.t.Context()); return err == nil })
+		c.await("a producer id", func() bool { _, _, err := producer.ProducerID(c.t.Context()); return err == nil })
 	}
 }

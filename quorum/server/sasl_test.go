@@ -26,15 +26,15 @@ import (
 func TestClientsLogIn(t *testing.T) {
 	c, k := newSecureSocketCluster(t, 3, 1)
 	c.leader()
-	nobody := c.withTLS(k.tls(identity.Name{}))
+	noCertificate := c.withTLS(k.tls(identity.Name{}))
 	// A large append may be the first request after a login.
-	c.append(c.client(nobody, login("append", "append"), kgo.ProducerBatchCompression(kgo.NoCompression())), keyed("a", strings.Repeat("1", 100<<10)))
+	c.append(c.client(noCertificate, login("append", "append"), kgo.ProducerBatchCompression(kgo.NoCompression())), keyed("a", strings.Repeat("1", 100<<10)))
 	c.append(c.client(c.withTLS(k.tls(identity.Name{Kind: identity.User, User: "admin"}))), keyed("b", "2"))
-	if got := c.readAll(2, nobody, login("read", "read")); string(got[1].Value) != "2" {
+	if got := c.readAll(2, noCertificate, login("read", "read")); string(got[1].Value) != "2" {
 		t.Errorf("read %+v", got)
 	}
 	for user, password := range map[string]string{"append": "wrong", "who": "who"} {
-		if err := c.client(nobody, login(user, password)).Ping(t.Context()); !errors.Is(err, kerr.SaslAuthenticationFailed) {
+		if err := c.client(noCertificate, login(user, password)).Ping(t.Context()); !errors.Is(err, kerr.SaslAuthenticationFailed) {
 			t.Errorf("%s with password %s: %v", user, password, err)
 		}
 	}
@@ -42,9 +42,9 @@ func TestClientsLogIn(t *testing.T) {
 		opts []kgo.Opt
 		want error
 	}{
-		"a reader":       {[]kgo.Opt{nobody, login("read", "read"), kgo.DisableIdempotentWrite()}, kerr.TopicAuthorizationFailed},
-		"no role":        {[]kgo.Opt{nobody, login("none", "none")}, kerr.TopicAuthorizationFailed},
-		"no login":       {[]kgo.Opt{nobody}, kerr.TopicAuthorizationFailed},
+		"a reader":       {[]kgo.Opt{noCertificate, login("read", "read"), kgo.DisableIdempotentWrite()}, kerr.TopicAuthorizationFailed},
+		"no role":        {[]kgo.Opt{noCertificate, login("none", "none")}, kerr.TopicAuthorizationFailed},
+		"no login":       {[]kgo.Opt{noCertificate}, kerr.TopicAuthorizationFailed},
 		"a member's key": {[]kgo.Opt{c.withTLS(k.tls(k.member(1000)))}, kerr.TopicAuthorizationFailed},
 	} {
 		ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)

@@ -57,7 +57,7 @@ func TestReplacedLeaderAtAnotherAddress(t *testing.T) {
 		took := time.Since(began)
 		t.Logf("whole again after %v, epoch %d to %d, the name was looked up %d times", took, before.Epoch, after.Epoch, asked.Load())
 		if asked.Load() == 0 {
-			t.Error("nobody looked the name up again")
+			t.Error("no member resolved the name again")
 		}
 		c.await("the Fetch of the other voter to be given up", func() bool { return old.left.Load() > 0 })
 		if took >= 6*time.Second {
@@ -196,10 +196,10 @@ func TestSilentPeerDoesNotBlockTheQuorum(t *testing.T) {
 			t.Errorf("%s of epoch %d, was Leader of %d", s.Role, s.Epoch, before.Epoch)
 		}
 		if swallowed.Load() == 0 {
-			t.Error("nobody spoke to the silent voter: the test shows nothing")
+			t.Error("no member dialed the silent voter, so the test is void")
 		}
 		if gap > timeout/2 {
-			t.Errorf("longest gap without an acknowledged append is %v: somebody waited for the silent voter", gap)
+			t.Errorf("longest gap without an acknowledged append is %v: a member waited for the silent voter", gap)
 		}
 	})
 }

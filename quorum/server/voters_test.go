@@ -139,7 +139,7 @@ func TestGrowFromOneToFiveUnderLoad(t *testing.T) {
 		}
 		grown := time.Now()
 		if s := c.status(leader); s.Role != "Leader" || s.Epoch != epoch {
-			t.Errorf("%s in epoch %d after all, want Leader in %d: nobody had to vote", s.Role, s.Epoch, epoch)
+			t.Errorf("%s in epoch %d after all, want Leader in %d: no election was needed", s.Role, s.Epoch, epoch)
 		}
 		// The new voters count: the quorum survives the loss of two, including the leader.
 		c.killMember(c.members[0])
@@ -449,7 +449,7 @@ func TestVoterChangeErrorCodes(t *testing.T) {
 			}
 		}
 		if s := c.status(leader); s.LogEndOffset < 10_000 {
-			t.Errorf("the log ends at %d: nobody was far behind", s.LogEndOffset)
+			t.Errorf("the log ends at %d: the observer was not far behind", s.LogEndOffset)
 		}
 	})
 }

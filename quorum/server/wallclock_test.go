@@ -26,7 +26,7 @@ func TestAgesSurviveWallClockJumps(t *testing.T) {
 		sane := func(m *testMember, what string, seconds float64) {
 			t.Helper()
 			if seconds != -1 && (seconds < 0 || seconds > 3600) { // -1: not known
-				t.Errorf("member %d, calendars off by %v and %v: %s is %v s", m.id, time.Duration(leader.wall.Load()), time.Duration(follower.wall.Load()), what, seconds)
+				t.Errorf("member %d, wall clocks off by %v and %v: %s is %v s", m.id, time.Duration(leader.wall.Load()), time.Duration(follower.wall.Load()), what, seconds)
 			}
 		}
 		for _, jump := range []time.Duration{time.Hour, -time.Hour, 10 * 365 * 24 * time.Hour, 0} {

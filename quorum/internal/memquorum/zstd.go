@@ -9,11 +9,13 @@ func init() {
 	if err != nil {
 		panic(err)
 	}
-	for batch := range record.All(raw) {
-		for _, err := range batch.Records() {
-			if err != nil {
-				panic(err)
-			}
+	batch, err := record.Parse(raw)
+	if err != nil {
+		panic(err)
+	}
+	for _, err := range batch.Records() {
+		if err != nil {
+			panic(err)
 		}
 	}
 }
