@@ -199,7 +199,7 @@ linters:
       - {path: '_test\.go', text: 'comparing with', linters: [errorlint]} # decoded error codes, and io.EOF as it came
       - {path: 'quorum/server/fatal\.go', linters: [errname]} # server.Fatal reads better
       # where the real clock enters: everything else takes the instant as an argument
-      - {path: '(^|/)(quorum/(server|internal/admin|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack)/', text: 'time\.', linters: [forbidigo]}
+      - {path: '(^|/)(quorum/(server|internal/(admin|memnet|memquorum)|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack)/', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)(main|controllers/(observe|metadataquorum_controller))\.go$', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)quorum/internal/(backup|testweed)/', text: 'time\.', linters: [forbidigo]}
       - {path: '_test\.go$', text: 'time\.', linters: [forbidigo]}
