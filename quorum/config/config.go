@@ -36,6 +36,7 @@ type ReadReplicas string
 
 // The choices of client.read.replicas.
 const (
+	ReadAuto      ReadReplicas = "auto"      // an observer in the client's rack, else any observer, else a voter
 	ReadRack      ReadReplicas = "rack"      // a member in the client's rack, else the leader
 	ReadObservers ReadReplicas = "observers" // spread over the observers
 	ReadLeader    ReadReplicas = "leader"

@@ -50,10 +50,10 @@ func TestDefaults(t *testing.T) {
 		ElectionTimeout: time.Second, ElectionBackoffMax: time.Second, FetchTimeout: 2 * time.Second, FetchMaxBytes: 1 << 20,
 		FetchMaxWait: 500 * time.Millisecond, FetchLinger: 10 * time.Millisecond, RequestTimeout: 2 * time.Second, RetryBackoff: 20 * time.Millisecond,
 		ShutdownTimeout: 5 * time.Second, HandoffMaxPause: 250 * time.Millisecond, HandoffCatchUpTimeout: 10 * time.Second,
-		TopicMode: Keyed, TopicName: "__cluster_metadata", TopicID: raft.UUID{15: 1}, ReadReplicas: ReadRack,
+		TopicMode: Keyed, TopicName: "__cluster_metadata", TopicID: raft.UUID{15: 1}, ReadReplicas: ReadAuto,
 		ProducerIDExpiry: 24 * time.Hour, DeleteRetention: 24 * time.Hour, OffsetsRetention: 7 * 24 * time.Hour, MaxPendingAppends: 10000,
-		MaxBatchBytes: 8 << 20, MaxRequestBytes: 100 << 20, MaxQueuedBytes: 64 << 20, MaxConnections: 1000, MaxConnectionsIP: math.MaxInt32,
-		MaxConnectionRate: 200, MaxConnectionsIdle: 10 * time.Minute, MaxObservers: 128, LogLevel: "info", LogFormat: "text",
+		MaxBatchBytes: 8 << 20, MaxRequestBytes: 100 << 20, MaxQueuedBytes: 64 << 20, MaxConnections: 8000, MaxConnectionsIP: math.MaxInt32,
+		MaxConnectionRate: 1000, MaxConnectionsIdle: 10 * time.Minute, MaxObservers: 128, LogLevel: "info", LogFormat: "text",
 	}
 	if diff := cmp.Diff(want, parse(t, minimal)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

@@ -41,12 +41,13 @@ const (
 
 // Coordinator manages all groups. It exists only on the quorum's leader.
 type Coordinator struct {
-	o      Options
-	groups map[string]*state
-	sizes  map[string]int // size of each group record, by key
-	size   int            // sum of sizes
-	lastID uint32         // counter for member ids
-	next   raft.Instant   // no timeout expires before this
+	o       Options
+	groups  map[string]*state
+	sizes   map[string]int // size of each group record, by key
+	size    int            // sum of sizes
+	evicted int            // groups deleted by evict
+	lastID  uint32         // counter for member ids
+	next    raft.Instant   // no timeout expires before this
 
 	now  raft.Instant // time of the current Step
 	wall int64        // wall-clock time of the current Step, in Unix milliseconds
@@ -75,6 +76,7 @@ type state struct {
 	members    []*member
 	emptySince int64 // Unix milliseconds at which the last member left
 
+	used      int64 // Unix milliseconds of the last commit request or of its creation; not stored
 	position  Position
 	committed int64 // Unix milliseconds of the last offset commit
 
@@ -194,7 +196,7 @@ func (c *Coordinator) Deadline() raft.Instant { return c.next }
 func (c *Coordinator) scheduleTick(t raft.Instant) { c.next = min(c.next, t) }
 
 // idleEvery is how often empty groups are checked for expiry.
-const idleEvery = 10 * time.Minute
+const idleEvery = time.Minute
 
 // Tick handles timeouts: it expires members, ends joining phases and deletes idle groups.
 func (c *Coordinator) Tick(now raft.Instant, wall time.Time) Output {
@@ -211,29 +213,6 @@ func (c *Coordinator) Tick(now raft.Instant, wall time.Time) Output {
 		}
 	}
 	return c.out
-}
-
-// group returns a group, creating it if needed. It returns nil if the limits allow no more groups.
-func (c *Coordinator) group(name string) *state {
-	g := c.groups[name]
-	if g == nil && len(c.groups) < maxGroups && c.size < maxRecordBytes {
-		g = &state{name: name, position: NoPosition, emptySince: c.wall}
-		c.groups[name] = g
-	}
-	return g
-}
-
-// expireGroup deletes an empty group that has been idle for the retention time, or that has nothing
-// stored.
-func (c *Coordinator) expireGroup(g *state) {
-	if len(g.pendingIDs) > 0 {
-		return
-	}
-	last := max(g.emptySince, g.committed)
-	if c.sizes[groupKey(g.name)]+c.sizes[offsetKey(g.name)] > 0 && c.wall-last < c.o.Retention.Milliseconds() {
-		return
-	}
-	c.deleteGroup(g)
 }
 
 func (c *Coordinator) deleteGroup(g *state) {

@@ -32,6 +32,7 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 		refuse(code)
 		return
 	}
+	g.used = c.wall
 	// An unchanged offset is not written, because a client may commit it every few seconds forever. For a
 	// group without members it is rewritten occasionally, since nothing else shows that the group is in
 	// use.

@@ -132,7 +132,7 @@ func (r *Replica) canWriteGroups() bool {
 func (r *Replica) Groups() GroupStatus {
 	s := GroupStatus{Complete: r.groupState.Complete(), Bytes: r.groupState.Bytes(), Restored: r.groupState.Value(status.RestoredKey)}
 	if c := r.groups.coordinator; c != nil {
-		s.Coordinates, s.Groups = true, c.Len()
+		s.Coordinates, s.Groups, s.Usage, s.Evicted = true, c.Len(), c.Usage(), c.Evicted()
 	}
 	return s
 }
@@ -141,7 +141,9 @@ func (r *Replica) Groups() GroupStatus {
 type GroupStatus struct {
 	Coordinates bool // this member is their coordinator; else it counts none
 	Groups      int
-	Complete    bool // no committed offset can be missing here
+	Usage       float64 // used share of the limits on groups
+	Evicted     int     // groups that this coordinator has deleted to admit new ones
+	Complete    bool    // no committed offset can be missing here
 	Bytes       int
 	Restored    []byte // the record that a restore wrote, or nil; never modified
 }

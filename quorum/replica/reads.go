@@ -3,6 +3,7 @@ package replica
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -14,6 +15,13 @@ type parkedRead struct {
 	until   raft.Instant
 }
 
+// Each timeout costs a scan of all parked reads. With manyReads or more, timeouts are therefore rounded down to a multiple
+// of timeoutGrain, so that one scan serves many.
+const (
+	manyReads    = 100
+	timeoutGrain = 20 * time.Millisecond
+)
+
 // read answers a client's Fetch, or parks it.
 func (r *Replica) read(e Read) {
 	if r.tryRead(e, false) {
@@ -23,7 +31,14 @@ func (r *Replica) read(e Read) {
 		r.tryRead(e, true)
 		return
 	}
-	r.reads = append(r.reads, parkedRead{request: e, until: r.now.Add(e.MaxWait)})
+	until := r.now.Add(e.MaxWait)
+	if len(r.reads) >= manyReads && e.MaxWait >= 4*timeoutGrain {
+		until -= until % raft.Instant(timeoutGrain)
+	}
+	if len(r.reads) == 0 || until < r.readsDue {
+		r.readsDue = until
+	}
+	r.reads = append(r.reads, parkedRead{request: e, until: until})
 }
 
 // releaseReads completes every parked read that has enough records or has timed out.
@@ -31,12 +46,19 @@ func (r *Replica) releaseReads(grown bool) {
 	if r.now >= r.throttle.due() {
 		grown, r.throttle.waits = true, false
 	}
+	if !grown && r.now < r.readsDue {
+		return
+	}
 	end, served := r.TopicEnd(), 0
+	r.readsDue = raft.Never
 	r.reads = slices.DeleteFunc(r.reads, func(p parkedRead) bool {
 		late := p.until <= r.now
 		done := (late || grown) && r.tryRead(p.request, late)
 		if done && p.request.Offset < end {
 			served++
+		}
+		if !done {
+			r.readsDue = min(r.readsDue, p.until)
 		}
 		return done
 	})
@@ -49,6 +71,9 @@ func (r *Replica) tryRead(e Read, last bool) bool {
 	end := r.TopicEnd()
 	result := ReadResult{HighWatermark: max(end, min(e.Offset, r.highWatermark)), LogStart: r.topicStart(), Records: []byte{}}
 	if result.Error = r.checkRead(e); result.Error != raft.NoError {
+		if result.Error == raft.OffsetNotAvailable && !r.leads && !last {
+			return false // the client comes from a member that is slightly ahead
+		}
 		result.Header = r.header(result.Error)
 		r.answer(e.ID, result)
 		return true
@@ -115,11 +140,10 @@ func (r *Replica) checkEpoch(believed raft.Epoch) raft.ErrorCode {
 
 // nextRead is when the next parked read is due.
 func (r *Replica) nextRead() raft.Instant {
-	next := r.throttle.due()
-	for _, p := range r.reads {
-		next = min(next, p.until)
+	if len(r.reads) == 0 {
+		return r.throttle.due()
 	}
-	return next
+	return min(r.throttle.due(), r.readsDue)
 }
 
 // listOffsets is served only by the leader. To return the latest offset, the leader first confirms

@@ -62,6 +62,7 @@ type Replica struct {
 	// nextTimeout is at or before the earliest timeout of a proposal.
 	nextTimeout raft.Instant
 	reads       []parkedRead
+	readsDue    raft.Instant // earliest timeout in reads
 	throttle    readThrottle
 	barriers    map[raft.RequestID]struct{}
 	writes      *state.RecentWrites

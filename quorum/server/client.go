@@ -43,7 +43,9 @@ func (s *server) handleClient(r *request) error {
 		if body.Others && s.topicLog.allow(s.now()) { // the Metadata response has no field for an error message
 			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
 		}
-		r.reply(s.metadata())
+		m := s.metadata()
+		s.withStandIns(r, m)
+		r.reply(m)
 		return nil
 	case *wire.DescribeClusterRequest:
 		r.reply(s.describeCluster(config.Client))
@@ -65,6 +67,7 @@ func (s *server) handleClient(r *request) error {
 // request.noAck).
 func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 	r.noAck = p.Acks == 0
+	r.conn.Protect()
 	arrived := s.now()
 	if p.Acks < -1 || p.Acks > 1 {
 		r.reply(&wire.ProduceResponse{Error: invalidRequiredAcks, Message: fmt.Sprintf("acks is %d: want -1, 0 or 1", p.Acks), Hint: noHint})
@@ -142,14 +145,11 @@ func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 // clientFetch serves records below the high watermark, or redirects the consumer to another member.
 func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	v := s.view.Load()
-	if id := readReplica(s.cfg.ReadReplicas, v, f.Rack, f.Offset, r.conn.ID); id != raft.None && r.Version >= preferredReadReplicaSince && r.route.reaches(id) {
-		r.reply(&wire.ClientFetchResponse{HighWatermark: v.TopicEnd, LogStart: v.LogStart, ReadReplica: id, Hint: noHint})
-		return nil
-	}
 	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.TopicEnd && v.Stalled() {
 		// Clients that predate preferred replicas would never leave a follower. Among newer clients, some look
 		// up the leader after this error, and others (franz-go) move only if the response names a preferred
 		// replica.
+		s.readers.Forget(r.conn)
 		elsewhere := raft.None
 		if v.Election.Leader != v.Self.ID && (f.LeaderEpoch < 0 || f.LeaderEpoch == v.Election.Epoch) {
 			elsewhere = v.Election.Leader
@@ -157,6 +157,11 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		r.reply(&wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: elsewhere, Hint: v.Hint(config.Client)})
 		return nil
 	}
+	if resp := s.routeReader(r, f, v); resp != nil {
+		r.reply(resp)
+		return nil
+	}
+	r.onStop = s.releaseReader
 	read := replica.Read{
 		ID:          r.id,
 		LeaderEpoch: f.LeaderEpoch,

@@ -119,13 +119,14 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 		if r.Tag != nil && f.Epoch == l.epoch {
 			l.members.recordFetch(l.now(), l.epoch, f.Replica, r.Tag, r.conn.From.Load())
 			l.groupRecords[f.Replica.ID] = r.Tag.GroupRecords
+			l.recordLoad(f.Replica.ID, r.conn.ID, r.Tag.Load)
 		}
 	}
 	if r.Tag != nil {
 		f.BelowReserve = r.Tag.BelowReserve
 	}
 	ask(l, r, r.inbound(f), func(fetched replica.FetchResult) {
-		extra := wire.Extra{}
+		extra := wire.Extra{Pool: l.poolFor(f.Replica.ID)}
 		if l.leads && r.Tag != nil && r.Tag.TableVersion != l.members.version {
 			extra.Table = l.members.table(l.view.Load().Voters)
 		}
@@ -135,6 +136,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 		}
 	})
 	l.repairGroupRecords()
+	l.maintainReaders()
 }
 
 // refuses returns an error code if the sender is a duplicate of another member or belongs to another

@@ -21,17 +21,35 @@ func connectionsForFiles(listener string, files int) int {
 	return max(share, 1)
 }
 
+// baseConnections is the default limit of the listeners that serve no readers.
+const baseConnections = 1000
+
+// wantedConnections returns the configured limit of a listener. The default of max.connections is sized for readers, so it
+// applies only to the client listeners.
+func (s *server) wantedConnections(listener string) int {
+	if _, set := s.cfg.Set["max.connections"]; !set && listener != config.Client {
+		return min(s.cfg.MaxConnections, baseConnections)
+	}
+	return s.cfg.MaxConnections
+}
+
 // connectionLimit returns the maximum number of connections of a listener.
 func (s *server) connectionLimit(listener string) int {
 	most := connectionsForFiles(listener, openFiles())
 	if listener == config.Client && s.cfg.ServesExternal() {
 		most = max(most/2, 1) // EXTERNAL gets the other half
 	}
-	if most < s.cfg.MaxConnections {
+	return min(s.wantedConnections(listener), most)
+}
+
+// checkedConnectionLimit is connectionLimit with a warning if the open-file limit lowers it.
+func (s *server) checkedConnectionLimit(listener string) int {
+	limit := s.connectionLimit(listener)
+	if limit < s.wantedConnections(listener) {
 		s.Log.Warn("The limit of open files allows fewer connections than max.connections: raise it (ulimit -n)", "listener", listener,
-			"connections", most)
+			"connections", limit)
 	}
-	return min(s.cfg.MaxConnections, most)
+	return limit
 }
 
 // fileRetryTimeout is how long the log retries opening a file. It is shorter than the liveness

@@ -66,9 +66,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 			if listed, ok := done.(group.Listed); ok && listed.Error == group.NotCoordinator {
 				done = s.listElsewhere()
 			}
-			if group.ErrorOf(done) == raft.UnknownServerError && s.groupLog.allow(s.now()) {
-				s.Log.Warn("Refused a consumer group: all groups together take too much room", "peer", r.conn.Remote.String())
-			}
+			s.reportGroupLimit(r, group.ErrorOf(done))
 			if beat, ok := done.(group.ConsumerBeat); ok && beat.Error == group.GroupIDNotFound && s.groupLog.allow(s.now()) {
 				// librdkafka does not show the response's message.
 				s.Log.Warn("Refused a consumer with group.protocol=consumer", "peer", r.conn.Remote.String(), "reason", beat.Message)
@@ -76,6 +74,32 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 			r.reply(from.visibleGroups(done))
 		})
 	})
+}
+
+// reportGroupLimit counts and logs a request that was refused because of a limit. Most of these responses have no field
+// for a message.
+func (s *server) reportGroupLimit(r *request, code raft.ErrorCode) {
+	if code != group.GroupMaxSizeReached && code != group.InvalidCommitOffsetSize && code != raft.UnknownServerError {
+		return
+	}
+	s.metrics.RefusedGroups.Add(1)
+	if s.groupLog.allow(s.now()) {
+		s.Log.Warn("Refused a consumer group request at a limit: delete unused groups, or read without a group",
+			"peer", r.conn.Remote.String(), "reason", group.Limits)
+	}
+}
+
+// groupUsageWarning is the share of the limits on groups at which the leader warns.
+const groupUsageWarning = 0.8
+
+// logGroupUsage warns before the limits on groups are reached, and when groups are evicted because of them.
+func (l *Loop) logGroupUsage(before, after replica.GroupStatus) {
+	switch {
+	case after.Evicted > before.Evicted && l.groupUsageLog.allow(l.now()):
+		l.Log.Warn("Deleted idle consumer groups with generated ids to admit new ones", "reason", group.Limits)
+	case after.Usage >= groupUsageWarning && before.Usage < groupUsageWarning && l.groupUsageLog.allow(l.now()):
+		l.Log.Warn("Consumer groups have used 80% of their limits: delete unused groups", "reason", group.Limits)
+	}
 }
 
 // listElsewhere handles ListGroups on a member that is not the coordinator. Tools query every member

@@ -36,7 +36,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 			ErrorLog:          slog.NewLogLogger(p.Log.Handler(), slog.LevelDebug),
 		}
 		servers = append(servers, h)
-		l = limitListener(l, p.connectionLimit(name))
+		l = limitListener(l, p.checkedConnectionLimit(name))
 		if name == config.Admin {
 			h.ReadHeaderTimeout = h.ReadTimeout // a TLS handshake may be queued behind others
 			l = p.guard(h, l)
@@ -75,14 +75,15 @@ func (s *server) admin() *admin.Handlers {
 // adminMember implements admin.Member.
 type adminMember struct{ *server }
 
-func (m adminMember) View() *view            { return m.view.Load() }
-func (m adminMember) Ready() (bool, string)  { return m.ready() }
-func (m adminMember) Now() raft.Instant      { return m.now() }
-func (m adminMember) Queued() int            { return m.host.Queued() }
-func (m adminMember) ClusterID() string      { return m.codecs.controller.ClusterID }
-func (m adminMember) Disk() status.Disk      { return m.disk(m.view.Load()) }
-func (m adminMember) Access() *status.Access { return m.accessStatus() }
-func (m adminMember) NewID() raft.RequestID  { return m.newID() }
+func (m adminMember) View() *view             { return m.view.Load() }
+func (m adminMember) Ready() (bool, string)   { return m.ready() }
+func (m adminMember) Now() raft.Instant       { return m.now() }
+func (m adminMember) Queued() int             { return m.host.Queued() }
+func (m adminMember) ClusterID() string       { return m.codecs.controller.ClusterID }
+func (m adminMember) Disk() status.Disk       { return m.disk(m.view.Load()) }
+func (m adminMember) Access() *status.Access  { return m.accessStatus() }
+func (m adminMember) Readers() (n, limit int) { return m.readers.Load() }
+func (m adminMember) NewID() raft.RequestID   { return m.newID() }
 
 func (m adminMember) Ask(ctx context.Context, id raft.RequestID, event raft.Event) (any, error) {
 	return awaitLoop(ctx, m.server, func(l *Loop, done func(any)) {

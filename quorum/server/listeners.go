@@ -34,7 +34,9 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 			p.Log.Log(context.Background(), level, "Closed connection", "listener", name, "peer", c.Remote.String(), "err", why)
 			if name == p.cfg.ControllerListener {
 				_ = p.Post(func(l *Loop) { l.claims.closed(raft.ConnID(c.ID)) })
+				_ = p.Post(func(l *Loop) { l.dropLoad(c.ID) })
 			}
+			p.readers.Forget(c)
 		}
 		servers = append(servers, t)
 		p.workers.Go(func() {
@@ -104,7 +106,7 @@ func (p *process) limits(listener string, inFlight int) transport.Limits {
 	l.FrameBytes = p.cfg.MaxRequestBytes
 	l.QueuedBytes = p.cfg.MaxQueuedBytes
 	l.InFlight = inFlight
-	l.Connections = p.connectionLimit(listener)
+	l.Connections = p.checkedConnectionLimit(listener)
 	l.PerIP = p.cfg.MaxConnectionsIP
 	l.AcceptRate = p.cfg.MaxConnectionRate
 	l.Idle = p.cfg.MaxConnectionsIdle

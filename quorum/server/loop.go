@@ -30,6 +30,7 @@ type Loop struct {
 	claims  claims
 	lookout lookout
 	trace   admin.Trace
+	pool    readerPool
 
 	waiting map[raft.RequestID]waiter // requests that await a result from the replica
 	jobs    map[*replica.Job]struct{} // running jobs
@@ -88,6 +89,7 @@ func (l *Loop) Due() raft.Instant {
 func (l *Loop) Tick() {
 	l.step(replica.Tick{})
 	l.repairGroupRecords()
+	l.maintainReaders()
 }
 
 // Stop begins a graceful shutdown. A leader first hands off its leadership; other members stop
@@ -193,6 +195,7 @@ func (l *Loop) apply(out replica.Output) {
 				BelowReserve: l.replica.BelowReserve(),
 				GroupRecords: l.groupRecordsState(),
 				Fingerprint:  l.newestMark(),
+				Load:         l.ownLoad(),
 				Uptime:       time.Duration(l.now()),
 			}
 		}
@@ -205,6 +208,9 @@ func (l *Loop) apply(out replica.Output) {
 func (l *Loop) syncLeadership() {
 	l.members.self.Rack = l.rack()
 	leads, epoch := l.replica.Leads()
+	if leads != l.leads || epoch != l.epoch {
+		l.resetPool(epoch)
+	}
 	if leads {
 		l.lastLeaderSeen = l.now()
 		if !l.leads || l.epoch != epoch {
@@ -263,6 +269,9 @@ func (l *Loop) Replied(r transport.Reply) {
 	if r.Table != nil && !l.leads && r.Table.Version > l.members.version {
 		l.members.learn(r.Table)
 		l.step(replica.Core{Event: located(r.Table)})
+	}
+	if r.Pool != nil && !l.leads && fetch.Epoch == l.epoch {
+		l.usePool(fetch.Leader, l.view.Load().Voters, r.Pool)
 	}
 	l.step(replica.Fetched{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: fetch, Records: r.Records})
 	if fetch.TopError == raft.NoError && fetch.Error == raft.NoError && fetch.Diverging == nil && fetch.Epoch == l.epoch {

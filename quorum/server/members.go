@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -128,37 +127,4 @@ func (m *members) table(voters raft.VoterSet) *wire.MemberTable {
 
 func same(a, b wire.Member) bool {
 	return a.Key == b.Key && a.Rack == b.Rack && a.BelowReserve == b.BelowReserve && a.Silent == b.Silent && a.Address == b.Address && slices.Equal(a.Listeners, b.Listeners)
-}
-
-// belowReserve reports whether a member has stopped storing records because its disk is nearly full.
-func belowReserve(t *wire.MemberTable, id raft.NodeID) bool {
-	return slices.ContainsFunc(t.Members, func(m wire.Member) bool { return m.Key.ID == id && m.BelowReserve })
-}
-
-// readReplica chooses where a consumer should read; None: here. Only a leader chooses, and only a member that has what
-// the consumer asks for, so that the consumer is not sent on again.
-//
-// spread, any number that tells consumers apart, keeps each at one member.
-func readReplica(mode config.ReadReplicas, v *view, rack string, offset int64, spread uint64) raft.NodeID {
-	if v.Role != raft.Leader || mode == config.ReadLeader {
-		return raft.None
-	}
-	var fit []raft.NodeID
-	for _, p := range v.Progress {
-		n, reachable := v.Node(p.Key.ID, config.Client)
-		_, votes := v.Voters.ByID(p.Key.ID)
-		switch {
-		case !reachable || p.LogEnd < offset || belowReserve(v.Table, p.Key.ID) || p.LastFetch+raft.Instant(v.FetchTimeout) < v.Now:
-		case mode == config.ReadObservers && votes:
-		case mode == config.ReadRack && (rack == "" || n.Rack != rack):
-		case mode == config.ReadRack && p.Key.ID == v.Self.ID:
-			return raft.None // the leader itself is as near
-		default:
-			fit = append(fit, p.Key.ID)
-		}
-	}
-	if len(fit) == 0 {
-		return raft.None
-	}
-	return fit[spread%uint64(len(fit))]
 }

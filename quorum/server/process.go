@@ -194,7 +194,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	p.servers.Store(&servers)
 	p.beginLookout(l)
 
-	err := p.runLoop(ctx, l)
+	err := p.runLoop(p.afterReaderDrain(ctx), l)
 	p.end() // unblocks goroutines that wait in Post
 	close(p.flushes)
 

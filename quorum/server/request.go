@@ -1,6 +1,7 @@
 package server
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 
@@ -25,6 +26,7 @@ type request struct {
 	// flight until its result is known, or such a client could exhaust memory. An error closes the
 	// connection, as in Kafka: that is the only way to make the client look up the leader again.
 	noAck  bool
+	onStop func(*request) bool  // may respond if the member stops first, and reports whether it did
 	errors *admin.RequestCounts // counts error responses to clients; nil for peers
 }
 
@@ -61,6 +63,7 @@ func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byt
 	case err != nil:
 		return err
 	case decoded.Answer != nil:
+		conn.Software = cmp.Or(decoded.Software, conn.Software)
 		in.Reply(decoded.Answer)
 		return nil
 	case decoded.Body == nil:
@@ -134,11 +137,13 @@ func (r *request) recycle() {
 
 // drop abandons the request because the loop has ended.
 func (r *request) drop() {
-	if r.noAck {
+	switch {
+	case r.noAck:
 		r.in.Drop()
-		return
+	case r.onStop != nil && r.onStop(r):
+	default:
+		r.in.Close(errEnded)
 	}
-	r.in.Close(errEnded)
 }
 
 // waiter receives the replica's result for one request. Neither function may block.

@@ -12,6 +12,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/readers"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -71,6 +72,9 @@ type server struct {
 	rackFromFile      atomic.Pointer[string]                        // contents of RackFile
 	serverCertificate atomic.Pointer[serverCertificate]             // nil without identity.ServerFile
 
+	readers         *readers.Balancer
+	drainingReaders atomic.Bool // the member is about to stop, and wants no more readers
+
 	lastID   atomic.Uint64
 	renewals atomic.Int32  // calls of requestCommittedWrite since the file was last written
 	forwards atomic.Int64  // client requests that are being forwarded to the leader
@@ -83,6 +87,8 @@ type server struct {
 	callerLog       logLimiter             // a caller was rejected
 	groupLog        logLimiter             // a group request was rejected
 	foreignLog      logLimiter             // a member of another quorum was rejected
+	readerLog       logLimiter             // a reader was refused
+	groupUsageLog   logLimiter             // groups are near their limits
 	topicLog        logLimiter             // a client asked for another topic
 }
 
@@ -110,6 +116,7 @@ func newServer(o Options, host Host) *server {
 		checks:  make(chan struct{}, maxChecks),
 	}
 	s.lookingID = lookingPrefix + rand.Text()
+	s.readers = readers.New(s.cfg.NodeID, s.cfg.ReadReplicas, readerCapacity(s.connectionLimit(config.Client)))
 	s.opening.Store(new("is opening the directory"))
 	return s
 }

@@ -28,6 +28,7 @@ func (l *Loop) Publish() {
 		LeaderContact:  l.leaderContact,
 		LastLeaderSeen: l.lastLeaderSeen,
 		CaughtUp:       l.caughtUp,
+		Readers:        l.pool.counts,
 		Draining:       l.stopping,
 		FetchTimeout:   int64(l.cfg.FetchTimeout),
 	}
@@ -87,6 +88,7 @@ func (l *Loop) logChanges(before, v *view) {
 	if n := v.Snapshots.Newest; n.ID != before.Snapshots.Newest.ID {
 		l.Log.Info("Got a new snapshot", "offset", n.ID.Offset, "epoch", n.ID.Epoch, "bytes", n.Size, "records", n.Records)
 	}
+	l.logGroupUsage(before.Groups, v.Groups)
 	if before.LogStart != v.LogStart {
 		l.Log.Info("Advanced the log start offset", "offset", v.LogStart)
 	}

@@ -57,6 +57,10 @@ type Member struct {
 	Voters          []Replica `json:"voters"`              // sorted by node id; progress is known on the leader only
 	Observers       []Replica `json:"observers"`           // leader only; sorted by node id
 
+	// Readers is the number of consumers that read at this member, and MaxReaders the limit. Both are absent before 0.3.0.
+	Readers    *int32 `json:"readers,omitempty"`
+	MaxReaders *int32 `json:"maxReaders,omitempty"`
+
 	VoterChange *VoterChange `json:"voterChange,omitempty"` // leader: the voter change in progress
 	Snapshot    *Snapshot    `json:"snapshot,omitempty"`    // the newest one; absent if there is none
 	Download    *Download    `json:"download,omitempty"`    // the snapshot that is being fetched from the leader
@@ -142,6 +146,7 @@ type Replica struct {
 	Lag            int64      `json:"lag"`                    // the leader's log end minus this replica's, in offsets
 	LastFetchMs    int64      `json:"lastFetchMs"`            // time since its last Fetch; 0 for the leader
 	LastCaughtUpMs int64      `json:"lastCaughtUpMs"`         // time since it was last in sync; 0 for the leader
+	Readers        *int32     `json:"readers,omitempty"`      // consumers that read there; absent if unknown
 	BelowReserve   bool       `json:"belowReserve,omitempty"` // its disk is below its reserve
 }
 

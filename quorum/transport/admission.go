@@ -94,6 +94,19 @@ func (c *Conn) idleSince() int64 {
 	return c.quiet.Load()
 }
 
+func (c *Conn) unprotectedIdleSince() int64 {
+	if c.protected.Load() {
+		return 0
+	}
+	return c.idleSince()
+}
+
+// Protect makes c the last idle connection to be evicted.
+func (c *Conn) Protect() { c.protected.Store(true) }
+
+// SetExpendable makes c the first connection to be evicted, even while it is active, unless it is protected.
+func (c *Conn) SetExpendable(expendable bool) { c.expendable.Store(expendable) }
+
 // halfSentSince returns when a partly received request last made progress, in Unix nanoseconds, or 0
 // if there is none.
 func (c *Conn) halfSentSince() int64 { return c.awaited.Load() }
@@ -113,17 +126,29 @@ func (s *Server) longest(of netip.Addr, since func(*Conn) int64) *Conn {
 
 // evictionCandidate chooses the connection to close for a new one:
 //
-//   - First, an idle connection of the address that has the most connections.
+//   - First, an expendable connection.
+//   - Next, an idle connection of the address that has the most connections.
 //   - Next, an idle connection of any address, unless the newcomer comes from that busiest address,
 //     which could otherwise displace all other clients.
+//   - Next, a protected connection, by the same two rules.
 //   - Last, a connection of the busiest address with a half-sent request, provided that the address
 //     keeps at least as many connections as the newcomer's. Otherwise it could lock out others with
 //     requests that it never finishes.
 func (s *Server) evictionCandidate(newcomer netip.Addr) *Conn {
+	for c := range s.conns {
+		if c.expendable.Load() && !c.protected.Load() {
+			return c
+		}
+	}
 	busiest := s.busiest()
-	c := s.longest(busiest, (*Conn).idleSince)
-	if c == nil && newcomer != busiest {
-		c = s.longest(netip.Addr{}, (*Conn).idleSince)
+	var c *Conn
+	for _, idle := range []func(*Conn) int64{(*Conn).unprotectedIdleSince, (*Conn).idleSince} {
+		if c == nil {
+			c = s.longest(busiest, idle)
+		}
+		if c == nil && newcomer != busiest {
+			c = s.longest(netip.Addr{}, idle)
+		}
 	}
 	if c == nil && s.perIP[busiest] > s.perIP[newcomer]+1 {
 		c = s.longest(busiest, (*Conn).halfSentSince)

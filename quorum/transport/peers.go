@@ -21,6 +21,7 @@ type Reply struct {
 	Outcome raft.Outcome
 	To      raft.Destination
 	Records []byte            // of a Fetch response, unchecked; owned by the receiver
+	Pool    []wire.ReaderLoad // of a Fetch response; nil if there was none
 	Table   *wire.MemberTable // of a Fetch response; nil if there was none
 
 	frame []byte // the buffer that contains Records
@@ -480,7 +481,7 @@ func (c *conn) responses() error {
 		c.inFlight = c.inFlight[1:]
 		c.mu.Unlock()
 		outcome := raft.Outcome{Correlation: p.correlation, Response: reply.Response, From: c.from()}
-		c.peer.reportReply(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table, frame: frame})
+		c.peer.reportReply(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table, Pool: reply.Pool, frame: frame})
 		if outcome.Stranger() {
 			return ErrMisdirected // a new connection may reach the intended member
 		}

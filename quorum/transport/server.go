@@ -98,6 +98,8 @@ type Conn struct {
 	TLS *tls.ConnectionState
 	// Session is per-connection state that belongs to Handle.
 	Session any
+	// Software is the name of the client library. Like Session, it belongs to Handle.
+	Software string
 	// Authenticated is set by Handle once the client of a TLS connection has authenticated. Until then
 	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up the budget.
 	Authenticated bool
@@ -111,6 +113,8 @@ type Conn struct {
 	closed chan struct{}
 	once   sync.Once
 	why    error // why it ended; set before closed is closed
+
+	protected, expendable atomic.Bool // see Protect and SetExpendable
 
 	open    atomic.Int32 // requests in flight, from their first byte to the end of their response
 	quiet   atomic.Int64 // when the last response was sent, in Unix nanoseconds

@@ -44,6 +44,7 @@ type Extra struct {
 	Records      [][]byte     // Fetch: whole batches; FetchSnapshot: bytes of the snapshot. Sent as they are and not copied
 	SectionBytes int          // FetchSnapshot, or Fetch that Splits: size of the file section that the sender inserts after the frame's first piece
 	Table        *MemberTable // Fetch of a replica: sent if not nil
+	Pool         []ReaderLoad // Fetch of a replica: sent if not empty
 	Now          raft.Instant // DescribeQuorum: the current monotonic and wall-clock time
 	Wall         time.Time
 }
@@ -117,6 +118,7 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	if err := read(r.Header, body, req); err != nil {
 		return err
 	}
+	r.Software = req.ClientSoftwareName
 	resp := kmsg.NewPtrApiVersionsResponse()
 	if r.Version >= 3 && !(software.MatchString(req.ClientSoftwareName) && software.MatchString(req.ClientSoftwareVersion)) {
 		resp.ErrorCode = int16(raft.InvalidRequest)

@@ -62,6 +62,7 @@ func (c *Codec) refuseFetch(r *Request, code raft.ErrorCode) Frame {
 
 func (c *Codec) clientFetchResponse(r *Request, f *ClientFetchResponse) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
+	resp.ThrottleMillis = int32(f.Throttle.Milliseconds())
 	for _, t := range r.echo.([]topicEcho) {
 		topic := kmsg.FetchResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, e := range t.partitions {

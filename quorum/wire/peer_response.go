@@ -15,6 +15,7 @@ import (
 type Reply struct {
 	Response raft.Response
 	Records  []byte       // Fetch: as they came, unchecked; FetchSnapshot: bytes of the snapshot. They alias the frame
+	Pool     []ReaderLoad // Fetch: nil if the peer sent none
 	Table    *MemberTable // Fetch: nil if the peer sent none
 }
 
@@ -116,6 +117,9 @@ func (c *Codec) peerFetchResponse(h Header, r raft.FetchResponse, x Extra) *kmsg
 	resp.Topics = []kmsg.FetchResponseTopic{{TopicID: c.TopicID, Partitions: []kmsg.FetchResponseTopicPartition{p}}}
 	if e, ok := c.endpoint(r.Header); ok && h.Version >= 17 {
 		resp.Brokers = []kmsg.FetchResponseBroker{{NodeID: int32(r.Leader), Host: e.Host, Port: int32(e.Port)}}
+	}
+	if len(x.Pool) > 0 {
+		resp.UnknownTags.Set(poolTag, appendLoads(nil, x.Pool...))
 	}
 	if x.Table != nil {
 		setTag(&resp.UnknownTags, appendMemberTable(nil, x.Table))
@@ -308,7 +312,7 @@ func (c *Codec) DecodeResponse(h Header, frame []byte) (Reply, error) {
 func (c *Codec) decodeFetchResponse(r *kmsg.FetchResponse) Reply {
 	ours := len(r.Topics) == 1 && len(r.Topics[0].Partitions) == 1 && r.Topics[0].TopicID == c.TopicID && r.Topics[0].Partitions[0].Partition == 0
 	out := raft.FetchResponse{Header: top(r.ErrorCode, ours)}
-	var reply Reply
+	reply := Reply{Pool: readPool(&r.UnknownTags)}
 	if value, ok := findTag(&r.UnknownTags); ok {
 		reply.Table = readMemberTable(value)
 	}

@@ -86,10 +86,13 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(t.TableVersion))
 	dst = appendListeners(dst, t.Listeners)
 	dst = appendCompact(dst, t.Rack)
-	dst = append(dst, flag(t.BelowReserve), 1+flag(t.Fingerprint.Next > 0)+flag(t.Uptime > 0), groupRecordsField, 1, byte(t.GroupRecords))
+	dst = append(dst, flag(t.BelowReserve), 1+flag(t.Fingerprint.Next > 0)+flag(t.Uptime > 0)+flag(t.Load != nil), groupRecordsField, 1, byte(t.GroupRecords))
 	dst = appendFingerprint(dst, t.Fingerprint)
 	if t.Uptime > 0 {
 		dst = binary.BigEndian.AppendUint64(append(dst, uptimeField, 8), uint64(t.Uptime))
+	}
+	if t.Load != nil {
+		dst = appendLoads(append(dst, loadField, loadSize), *t.Load)
 	}
 	return dst
 }
@@ -100,6 +103,7 @@ const (
 	groupRecordsField = 0
 	fingerprintField  = 1
 	uptimeField       = 2
+	loadField         = 3
 )
 
 func readFetchTag(value []byte) *FetchTag {
@@ -112,6 +116,9 @@ func readFetchTag(value []byte) *FetchTag {
 		}
 		if number == fingerprintField && len(value) == fingerprintSize {
 			t.Fingerprint = readFingerprint(value)
+		}
+		if number == loadField && len(value) == loadSize {
+			t.Load = &readLoads(value)[0]
 		}
 		if number == uptimeField && len(value) == 8 {
 			t.Uptime = time.Duration(binary.BigEndian.Uint64(value))

@@ -104,6 +104,8 @@ type Request struct {
 	// From is the introduction in an ApiVersions request, if any. It identifies the sender of all later
 	// requests on the connection.
 	From *Introduction
+	// Software is the client software name in an ApiVersions request, if any.
+	Software string
 	// Answer is the complete response if decoding was enough to produce it, as for ApiVersions or a
 	// request for another topic. If Body and Answer are both nil, the request was a Produce with acks=0
 	// for another topic, and the connection must be closed.
@@ -121,7 +123,15 @@ type FetchTag struct {
 	BelowReserve bool // its disk is below its reserve
 	GroupRecords GroupRecords
 	Fingerprint  Fingerprint
+	Load         *ReaderLoad   // nil if not reported
 	Uptime       time.Duration // of the sender's process; 0 if not reported
+}
+
+// ReaderLoad is how many consumers read at a member, and how many may. A replica reports its own in its Fetch. The leader
+// returns the loads of all members that can serve readers in tagged field 4097 of the response.
+type ReaderLoad struct {
+	ID                raft.NodeID
+	Readers, Capacity int32
 }
 
 // Fingerprint identifies a committed batch by the offset after it and its checksum. The zero value
@@ -225,6 +235,7 @@ type (
 		Error         raft.ErrorCode
 		HighWatermark int64
 		LogStart      int64
+		Throttle      time.Duration // how long the client must wait before its next request
 		Diverging     *raft.OffsetAndEpoch
 		ReadReplica   raft.NodeID // the member to read from instead; None: this one
 		Hint          LeaderHint  // shown from version 12 on (the address from 16 on) with an error

@@ -35,6 +35,8 @@ type Member interface {
 	Now() raft.Instant
 	// Queued returns the number of events waiting for the loop.
 	Queued() int
+	// Readers returns the number of consumers that read at this member, and the limit.
+	Readers() (n, limit int)
 	// Access describes the access files in use, or is nil if there are none.
 	Access() *status.Access
 	// NewID returns an ID for an event that is passed to Ask.

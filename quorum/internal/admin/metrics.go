@@ -33,6 +33,9 @@ type Metrics struct {
 	RejectedBatches    atomic.Uint64
 	RefusedConnections atomic.Uint64
 	RefusedObservers   atomic.Uint64
+	RefusedReaders     atomic.Uint64
+	ReaderRedirects    atomic.Uint64
+	RefusedGroups      atomic.Uint64
 	RefusedCallers     atomic.Uint64
 	KeyConflicts       atomic.Uint64
 	Rollbacks          atomic.Uint64
@@ -175,10 +178,15 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: after the last record below the high watermark.", float64(v.TopicEnd))
 	e.gauge("quorum_parked_fetches", "Fetches of replicas that wait for records.", float64(v.ParkedFetches))
 	e.gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.Counts.Reads))
+	readers, limit := s.Readers()
+	e.gauge("quorum_readers", "Consumers that read at this member.", float64(readers))
+	e.gauge("quorum_readers_max", "Consumers that may read at this member: three quarters of max.connections.", float64(limit))
 	e.gauge("quorum_pending_appends", "Appends that wait for the high watermark.", float64(v.Counts.Proposals))
 	e.gauge("quorum_producers", "Idempotent producers that are remembered.", float64(v.Counts.Producers))
 	if v.Groups.Coordinates {
 		e.gauge("quorum_groups", "Consumer groups; on the leader only.", float64(v.Groups.Groups))
+		e.gauge("quorum_groups_usage_ratio", "Used share of the limits on consumer groups (count or size); on the leader only.", v.Groups.Usage)
+		e.counter("quorum_evicted_groups_total", "Idle groups deleted in this epoch to admit new ones; on the leader only.", uint64(v.Groups.Evicted))
 	}
 	e.gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.Groups.Bytes))
 	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has repeated them.", flag(v.Groups.Complete))
@@ -201,6 +209,9 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	e.counter("quorum_dropped_fetches_total", "Fetch responses with corrupt or misplaced records.", m.DroppedBatches.Load())
 	e.counter("quorum_rejected_batches_total", "Client batches that failed validation.", m.RejectedBatches.Load())
 	e.counter("quorum_refused_connections_total", "Connections that were rejected or evicted because of a limit.", m.RefusedConnections.Load())
+	e.counter("quorum_reader_redirects_total", "Consumers that were sent to another member.", m.ReaderRedirects.Load())
+	e.counter("quorum_refused_readers_total", "Fetches that were refused because quorum_readers_max was reached.", m.RefusedReaders.Load())
+	e.counter("quorum_refused_groups_total", "Requests that were refused because of the limits on consumer groups.", m.RefusedGroups.Load())
 	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.RefusedObservers.Load())
 	e.counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.RefusedCallers.Load())
 	e.counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.KeyConflicts.Load())

@@ -14,6 +14,7 @@ import (
 // Status builds the response of /v1/status.
 func (s *Handlers) Status(v *published.View) status.Member {
 	ready, reason := v.Ready()
+	readers, maxReaders := s.Readers()
 	m := status.Member{
 		NodeID:       int32(v.Self.ID),
 		DirectoryID:  directoryID(v.Self.DirectoryID),
@@ -46,6 +47,8 @@ func (s *Handlers) Status(v *published.View) status.Member {
 		LeaderContactMs: s.contactAge(v),
 		PendingAppends:  v.PendingAppends,
 		ParkedFetches:   v.ParkedFetches + v.Counts.Reads,
+		Readers:         new(int32(readers)),
+		MaxReaders:      new(int32(maxReaders)),
 		Voters:          s.replicas(v, true),
 		Observers:       s.replicas(v, false),
 		Snapshot:        snapshotStatus(v),
@@ -139,6 +142,12 @@ func (s *Handlers) replicaOf(v *published.View, key raft.ReplicaKey) status.Repl
 	r := status.Replica{
 		NodeID: int32(key.ID), DirectoryID: directoryID(key.DirectoryID),
 		LogEndOffset: -1, Lag: -1, LastFetchMs: -1, LastCaughtUpMs: -1,
+	}
+	if n, known := v.Readers[key.ID]; known {
+		r.Readers = &n
+	} else if key == v.Self {
+		n, _ := s.Readers()
+		r.Readers = new(int32(n))
 	}
 	for _, m := range v.Table.Members {
 		if m.Key.ID == key.ID {

@@ -22,6 +22,7 @@ type View struct {
 	DiskLow    bool   // free space is below log.reserve.bytes
 	DiskAdvice string // what to do if the disk is below its reserve
 	Groups     replica.GroupStatus
+	Readers    map[raft.NodeID]int32 // leader only: as the other members last reported
 	Table      *wire.MemberTable
 
 	LeaderContact  raft.Instant   // last successful Fetch response from the leader; -1 for never

@@ -1,0 +1,252 @@
+package readers
+
+import (
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+const (
+	// idleAfter is how long a connection counts as a reader after a Fetch. It exceeds the longest wait of a Fetch.
+	idleAfter = 6 * time.Second
+	// checkEvery is how often the placement of a reader is reconsidered. It also keeps a reader from bouncing between
+	// two members whose pools differ.
+	checkEvery = 3 * time.Second
+	// movesPerSecond limits rebalancing, so that the counts in the pool keep up with it.
+	movesPerSecond = 100
+
+	// A client that fetches again within returnWindow of a redirect cannot follow redirects, or could not reach the
+	// target. It is served here for holdMin, doubling up to holdMax, before the next attempt.
+	returnWindow = 30 * time.Second
+	holdMin      = 10 * time.Second
+	holdMax      = 4 * time.Minute
+)
+
+// Balancer tracks the readers of one member. It is safe for concurrent use.
+type Balancer struct {
+	self raft.NodeID
+	mode config.ReadReplicas
+
+	mu       sync.Mutex
+	capacity int
+	conns    map[any]*reader
+	count    int // conns that are served here
+	pool     pool
+
+	moves      int // since movesSince
+	movesSince raft.Instant
+}
+
+type reader struct {
+	served     bool
+	redirected bool // the last Fetch was redirected
+	to raft.NodeID // … to this member
+	lastFetch  raft.Instant
+	nextCheck  raft.Instant
+	hold       time.Duration
+}
+
+// New returns the Balancer of a member that can serve capacity readers.
+func New(self raft.NodeID, mode config.ReadReplicas, capacity int) *Balancer {
+	return &Balancer{self: self, mode: mode, capacity: capacity, conns: map[any]*reader{}, pool: pool{leader: raft.None}}
+}
+
+// Fetch describes a consumer's Fetch.
+type Fetch struct {
+	Conn    any                    // identifies the connection; must be comparable
+	Rack    string                 // client.rack
+	Movable bool                   // the response may name a preferred read replica
+	Reaches func(raft.NodeID) bool // whether the client has an address for a member
+}
+
+// Action is what to do with a Fetch.
+type Action uint8
+
+// The actions.
+const (
+	Serve    Action = iota
+	Redirect        // to Decision.To
+	Refuse          // this member is full, and the reader cannot go elsewhere
+)
+
+// Decision is the result of Route.
+type Decision struct {
+	Action Action
+	To     raft.NodeID
+	// Returned is set if the client came back from the previous redirect, although its target is in the pool.
+	Returned bool
+}
+
+// Route decides where a Fetch is served, and counts the connection as a reader if that is here.
+func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	r := b.conns[f.Conn]
+	if r == nil {
+		r = &reader{}
+		b.conns[f.Conn] = r
+	}
+	d := Decision{To: raft.None, Returned: r.redirected && now < r.lastFetch.Add(returnWindow) && b.pool.index(r.to) >= 0}
+	switch {
+	case d.Returned:
+		r.hold = min(max(2*r.hold, holdMin), holdMax)
+		r.nextCheck = now.Add(r.hold)
+	case r.redirected:
+		r.hold = 0
+	}
+	r.lastFetch = now
+	if f.Movable {
+		d.To = b.target(now, r, f)
+	}
+	switch {
+	case d.To != raft.None:
+		d.Action = Redirect
+		b.pool.addSent(now, d.To)
+	case b.isFull(r):
+		d.Action = Refuse
+	}
+	r.redirected, r.to = d.Action == Redirect, d.To
+	b.setServed(r, d.Action == Serve)
+	return d
+}
+
+// isFull reports whether serving r would exceed the capacity.
+func (b *Balancer) isFull(r *reader) bool { return !r.served && b.count >= b.capacity }
+
+func (b *Balancer) setServed(r *reader, served bool) {
+	switch {
+	case served && !r.served:
+		b.count++
+	case !served && r.served:
+		b.count--
+	}
+	r.served = served
+}
+
+// target returns the member that r should move to, or None.
+func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
+	here, inPool := b.pool.find(b.self)
+	mustLeave := b.isFull(r) || !inPool
+	if now < r.nextCheck && (r.hold > 0 || !mustLeave) {
+		return raft.None
+	}
+	leads, arrived := b.self == b.pool.leader, !r.served
+	r.nextCheck = now.Add(checkEvery)
+	if arrived && !leads && !mustLeave {
+		return raft.None // another member has just chosen this one
+	}
+	best, ok := b.best(now, f)
+	if !ok {
+		return raft.None
+	}
+	ownRank := b.rank(here, f.Rack)
+	switch {
+	case mustLeave, leads && best.rank < ownRank:
+		return best.id
+	case best.id == b.pool.leader:
+		return raft.None // the leader has other work
+	case best.rank < ownRank, best.rank == ownRank && best.isDueFrom(b.count):
+		if b.mayMove(now) {
+			return best.id
+		}
+		r.nextCheck = b.movesSince.Add(time.Second)
+	}
+	return raft.None
+}
+
+func (b *Balancer) mayMove(now raft.Instant) bool {
+	if now >= b.movesSince.Add(time.Second) {
+		b.moves, b.movesSince = 0, now
+	}
+	b.moves++
+	return b.moves <= movesPerSecond
+}
+
+// choice is the least loaded of the other members that have the best rank for a reader.
+type choice struct {
+	id      raft.NodeID
+	rank    int
+	readers int
+
+	members, total int // all members of that rank with free capacity, and their readers
+}
+
+// isDueFrom reports whether a member of the same rank with that many readers should give one up. Differences below a
+// tenth of the mean are not worth a new connection.
+func (c choice) isDueFrom(readers int) bool {
+	mean := float64(c.total+readers) / float64(c.members+1)
+	return float64(readers) > mean && readers-c.readers >= 2+int(mean/10)
+}
+
+func (b *Balancer) best(now raft.Instant, f Fetch) (best choice, ok bool) {
+	for _, m := range b.pool.members {
+		readers, rank := m.readers(now), b.rank(m.Member, f.Rack)
+		if m.ID == b.self || readers >= m.Capacity || rank == never || ok && rank > best.rank || !f.Reaches(m.ID) {
+			continue
+		}
+		if !ok || rank < best.rank {
+			best, ok = choice{id: m.ID, rank: rank, readers: readers}, true
+		}
+		if readers < best.readers {
+			best.id, best.readers = m.ID, readers
+		}
+		best.members, best.total = best.members+1, best.total+readers
+	}
+	return best, ok
+}
+
+const never = 100 // the rank of a member that gets no readers
+
+// rank orders the members for a reader in the given rack; lower is better. Without observers the leader is preferred
+// to a follower, which learns of each commit later.
+func (b *Balancer) rank(m Member, rack string) int {
+	observer, near, leader := !m.Voter, rack != "" && m.Rack == rack, m.ID == b.pool.leader
+	var preferred []bool
+	switch b.mode {
+	case config.ReadAuto:
+		preferred = []bool{observer && near, observer, near && leader, near, leader, true}
+	case config.ReadRack:
+		preferred = []bool{near && leader, near, leader, true}
+	case config.ReadObservers:
+		preferred = []bool{observer, leader, true}
+	case config.ReadLeader:
+		preferred = []bool{leader}
+	}
+	if i := slices.Index(preferred, true); i >= 0 {
+		return i
+	}
+	return never
+}
+
+// Forget stops counting a connection.
+func (b *Balancer) Forget(conn any) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	if r := b.conns[conn]; r != nil {
+		b.setServed(r, false)
+		delete(b.conns, conn)
+	}
+}
+
+// Expire stops counting the connections that no longer fetch. Call it about once a second.
+func (b *Balancer) Expire(now raft.Instant) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, r := range b.conns {
+		if now > r.lastFetch.Add(idleAfter) {
+			b.setServed(r, false)
+		}
+	}
+	maps.DeleteFunc(b.pool.departed, func(_ raft.NodeID, at raft.Instant) bool { return now > at.Add(departedFor) })
+}
+
+// Load returns the number of readers and the limit.
+func (b *Balancer) Load() (readers, capacity int) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.count, b.capacity
+}

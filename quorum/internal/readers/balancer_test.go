@@ -1,0 +1,214 @@
+package readers
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+const leader raft.NodeID = 0
+
+// world has a Balancer for each member, and readers that follow every redirect. Pools are one second old.
+type world struct {
+	mode      config.ReadReplicas
+	now       raft.Instant
+	members   []Member
+	balancers map[raft.NodeID]*Balancer
+	readers   []*consumer
+
+	redirects, refusals int
+}
+
+type consumer struct {
+	rack string
+	at   raft.NodeID
+}
+
+// newWorld has voters 0, 1 and 2 in the racks a, b and c.
+func newWorld(mode config.ReadReplicas, capacity int) *world {
+	w := &world{mode: mode, now: raft.Instant(time.Hour), balancers: map[raft.NodeID]*Balancer{}}
+	for i, rack := range []string{"a", "b", "c"} {
+		w.add(Member{ID: raft.NodeID(i), Rack: rack, Voter: true, Capacity: capacity})
+	}
+	return w
+}
+
+func (w *world) add(m Member) {
+	w.members = append(w.members, m)
+	w.balancers[m.ID] = New(m.ID, w.mode, m.Capacity)
+}
+
+func (w *world) addObservers(capacity int, racks ...string) {
+	for _, rack := range racks {
+		w.add(Member{ID: raft.NodeID(1000 + len(w.balancers) - 3), Rack: rack, Capacity: capacity})
+	}
+}
+
+func (w *world) addReaders(n int, rack string) {
+	for range n {
+		w.readers = append(w.readers, &consumer{rack: rack})
+	}
+}
+
+func everywhere(raft.NodeID) bool { return true }
+
+// run lets the readers fetch twice a second, and returns how many read at each member afterwards.
+func (w *world) run(d time.Duration) map[raft.NodeID]int {
+	w.redirects, w.refusals = 0, 0
+	for end := w.now.Add(d); w.now < end; {
+		for _, b := range w.balancers {
+			b.Expire(w.now)
+			b.SetPool(w.now, 1, leader, w.members)
+		}
+		for i, m := range w.members {
+			w.members[i].Readers, _ = w.balancers[m.ID].Load()
+		}
+		for range 2 {
+			w.now = w.now.Add(time.Second / 2)
+			for _, c := range w.readers {
+				switch d := w.balancers[c.at].Route(w.now, Fetch{Conn: c, Rack: c.rack, Movable: true, Reaches: everywhere}); d.Action {
+				case Redirect:
+					c.at = d.To
+					w.redirects++
+				case Refuse:
+					w.refusals++
+				case Serve:
+				}
+			}
+		}
+	}
+	counts := map[raft.NodeID]int{}
+	for id, b := range w.balancers {
+		if n, _ := b.Load(); n > 0 {
+			counts[id] = n
+		}
+	}
+	return counts
+}
+
+func TestReadersGoToTheBestMembers(t *testing.T) {
+	type counts = map[raft.NodeID]int
+	for _, c := range []struct {
+		name      string
+		mode      config.ReadReplicas
+		observers []string
+		rack      string
+		want      counts
+	}{
+		{"any observer", config.ReadAuto, []string{"a", "b", ""}, "", counts{1000: 4, 1001: 4, 1002: 4}},
+		{"observers in the rack", config.ReadAuto, []string{"a", "b", "b"}, "b", counts{1001: 6, 1002: 6}},
+		{"an observer before a voter in the rack", config.ReadAuto, []string{"a"}, "c", counts{1000: 12}},
+		{"a voter in the rack", config.ReadAuto, nil, "c", counts{2: 12}},
+		{"the leader", config.ReadAuto, nil, "", counts{0: 12}},
+		{"rack mode without a rack", config.ReadRack, []string{"a"}, "", counts{0: 12}},
+		{"rack mode in the leader's rack", config.ReadRack, []string{"a"}, "a", counts{0: 12}},
+		{"rack mode", config.ReadRack, []string{"b"}, "b", counts{1: 6, 1000: 6}},
+		{"observers mode ignores racks", config.ReadObservers, []string{"a", "b"}, "b", counts{1000: 6, 1001: 6}},
+		{"leader mode", config.ReadLeader, []string{"b"}, "b", counts{0: 12}},
+	} {
+		w := newWorld(c.mode, 100)
+		w.addObservers(100, c.observers...)
+		w.addReaders(12, c.rack)
+		if diff := cmp.Diff(c.want, w.run(20*time.Second)); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", c.name, diff)
+		}
+	}
+}
+
+func TestNewObserversGetTheirShareAndThenNothingMoves(t *testing.T) {
+	for _, c := range []struct{ readers, before, added int }{{12, 2, 4}, {10, 5, 1}, {7, 1, 1}, {1000, 20, 1}, {5000, 1, 5}, {3000, 3, 3}} {
+		w := newWorld(config.ReadAuto, 6000)
+		w.addObservers(6000, make([]string, c.before)...)
+		w.addReaders(c.readers, "")
+		w.run(10 * time.Second)
+		w.addObservers(6000, make([]string, c.added)...)
+		counts, share := w.run(time.Minute), c.readers/(c.before+c.added)
+		for _, m := range w.members[3:] {
+			if n := counts[m.ID]; n < share*9/10 || n > share*11/10+1 {
+				t.Errorf("%+v: observer %d has %d readers, want about %d", c, m.ID, n, share)
+			}
+		}
+		if w.redirects > c.readers {
+			t.Errorf("%+v: %d moves, want at most one per reader", c, w.redirects)
+		}
+		if w.run(10 * time.Second); w.redirects > 0 {
+			t.Errorf("%+v: %d moves in a balanced pool", c, w.redirects)
+		}
+	}
+}
+
+func TestReadersStayInTheirRackWhateverTheLoad(t *testing.T) {
+	w := newWorld(config.ReadAuto, 100)
+	w.addObservers(100, "a", "b")
+	w.addReaders(50, "a")
+	w.addReaders(10, "")
+	if diff := cmp.Diff(map[raft.NodeID]int{1000: 50, 1001: 10}, w.run(time.Minute)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+}
+
+func TestMemberOutsideThePoolSendsItsReadersAway(t *testing.T) {
+	w := newWorld(config.ReadAuto, 100)
+	w.addObservers(100, "", "")
+	w.addReaders(12, "")
+	w.run(10 * time.Second)
+	w.members = w.members[:4]
+	if diff := cmp.Diff(map[raft.NodeID]int{1000: 12}, w.run(time.Second)); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
+	}
+	b := w.balancers[leader]
+	if diff := cmp.Diff([]raft.NodeID{1001}, b.Departed()); diff != "" {
+		t.Errorf("departed (-want +got):\n%s", diff)
+	}
+	if b.Expire(w.now.Add(departedFor + time.Second)); len(b.Departed()) > 0 {
+		t.Errorf("%v are remembered for ever", b.Departed())
+	}
+}
+
+func TestReadersOverflowAndAreRefusedLast(t *testing.T) {
+	w := newWorld(config.ReadAuto, 10)
+	w.addObservers(10, "")
+	w.addReaders(40, "")
+	want := map[raft.NodeID]int{0: 10, 1: 10, 2: 10, 1000: 10}
+	w.run(time.Minute)
+	if diff := cmp.Diff(want, w.run(5*time.Second)); diff != "" || w.refusals > 0 {
+		t.Errorf("%d refusals, and (-want +got):\n%s", w.refusals, diff)
+	}
+	w.addReaders(1, "")
+	if diff := cmp.Diff(want, w.run(5*time.Second)); diff != "" || w.refusals != 10 {
+		t.Errorf("%d refusals, want 10, and (-want +got):\n%s", w.refusals, diff)
+	}
+}
+
+func TestClientThatIgnoresRedirectsIsServed(t *testing.T) {
+	w := newWorld(config.ReadAuto, 100)
+	w.addObservers(100, "")
+	w.run(time.Second)
+	var redirected []time.Duration
+	for d := time.Duration(0); d < 100*time.Second; d += time.Second {
+		if w.balancers[leader].Route(w.now.Add(d), Fetch{Conn: 1, Movable: true, Reaches: everywhere}).Action != Serve {
+			redirected = append(redirected, d/time.Second)
+		}
+	}
+	if diff := cmp.Diff([]time.Duration{0, 11, 32, 73}, redirected); diff != "" {
+		t.Errorf("seconds at which it was redirected (-want +got):\n%s", diff)
+	}
+}
+
+func TestIdleAndClosedConnectionsAreNoReaders(t *testing.T) {
+	b := New(leader, config.ReadAuto, 3)
+	for conn := range 3 {
+		b.Route(0, Fetch{Conn: conn})
+	}
+	b.Route(raft.Instant(idleAfter), Fetch{Conn: 0})
+	b.Route(raft.Instant(idleAfter), Fetch{Conn: 1})
+	b.Forget(1)
+	b.Expire(raft.Instant(idleAfter + time.Second))
+	if n, _ := b.Load(); n != 1 {
+		t.Errorf("%d readers, want 1", n)
+	}
+}

@@ -1,0 +1,14 @@
+// Package readers decides at which member each consumer reads.
+//
+// A reader is a client connection that has fetched recently. Every member counts its readers and reports the count in
+// its own Fetch. The leader builds the pool, the list of members that are in sync with their counts, and returns it to
+// every replica about once a second. Each member runs a [Balancer] on its copy of the pool, and moves a reader by naming
+// a preferred read replica (KIP-392) in a Fetch response:
+//
+//   - Consumers start at the leader, which sends each to the least loaded member of the best rank (see rank).
+//   - A member with more than its share moves readers to one with less, which fills new observers.
+//   - A member that is missing from the pool, because it lags or is stopping, moves all its readers away.
+//   - A full member sends new readers elsewhere, and refuses them if it cannot.
+//
+// The package does no I/O and reads no clock. See docs/adr/0025-readers.md for the alternatives.
+package readers

@@ -1,0 +1,221 @@
+package server
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/readers"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// This file connects package readers to the member: it builds and distributes the pool, and turns the balancer's
+// decisions into Fetch responses.
+
+const (
+	poolEvery = time.Second // how often the leader rebuilds the pool and sends it to each replica
+	// refusedReaderPause is the throttle time of a refused Fetch. The client waits on its side, so its connection is idle.
+	refusedReaderPause = time.Second
+	// readerDrainTime is how long a stopping member keeps running, so that the leader has stopped sending readers to it
+	// before it sends its own to the leader.
+	readerDrainTime = time.Second
+
+	replicaNotAvailable raft.ErrorCode = 9
+	// franzGo is the software name of franz-go, which needs help to leave a preferred read replica (see withStandIns).
+	franzGo = "kgo"
+)
+
+// readerCapacity is how many of a client listener's connections may be readers. A reader's connection is never idle and
+// so cannot be evicted; the remaining quarter keeps the listener open to writers.
+func readerCapacity(connections int) int { return max(connections*3/4, 1) }
+
+// routeReader decides whether this member serves a consumer's Fetch. If not, it returns the response to send.
+func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *wire.ClientFetchResponse {
+	d := s.readers.Route(s.now(), readers.Fetch{
+		Conn: r.conn, Rack: f.Rack, Reaches: r.route.reaches,
+		// Only the leader can tell a client that its offset is out of range.
+		Movable: r.Version >= preferredReadReplicaSince && (v.Role != raft.Leader || f.Offset >= 0 && f.Offset <= v.Committed),
+	})
+	r.conn.SetExpendable(d.Action == readers.Refuse)
+	retry := &wire.ClientFetchResponse{Error: replicaNotAvailable, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint}
+	switch {
+	case d.Action == readers.Redirect:
+		s.metrics.ReaderRedirects.Add(1)
+		return redirectTo(d.To, v)
+	case d.Action == readers.Refuse:
+		s.metrics.RefusedReaders.Add(1)
+		if s.readerLog.allow(s.now()) {
+			_, capacity := s.readers.Load()
+			s.Log.Warn("Refused a reader: readers use three quarters of max.connections; add observers or raise that limit",
+				"peer", r.conn.Remote.String(), "connections", capacity)
+		}
+		retry.Throttle = refusedReaderPause
+		return retry
+	case d.Returned && r.conn.Software == franzGo:
+		return retry // it has an outdated address for the target, and the error makes it refresh its metadata
+	}
+	return nil
+}
+
+func redirectTo(id raft.NodeID, v *view) *wire.ClientFetchResponse {
+	return &wire.ClientFetchResponse{HighWatermark: v.TopicEnd, LogStart: -1, ReadReplica: id, Hint: noHint}
+}
+
+// releaseReader ends a waiting Fetch when the member stops. The reader goes to the leader without seeing an error.
+func (s *server) releaseReader(r *request) bool {
+	v := s.view.Load()
+	leader := v.LeaderForClients()
+	if leader == raft.None || leader == v.Self.ID || r.Version < preferredReadReplicaSince {
+		return false
+	}
+	r.reply(redirectTo(leader, v))
+	return true
+}
+
+// withStandIns lists each member that has left the pool under the leader's address.
+//
+// franz-go keeps fetching from its preferred read replica for 30 minutes, even if that is unreachable or missing from
+// the metadata, unless the leader changes. With this address its next Fetch arrives at the leader, which redirects it.
+// Other clients return to the leader by themselves and get the true list.
+func (s *server) withStandIns(r *request, m *wire.MetadataResponse) {
+	i := slices.IndexFunc(m.Brokers, func(n wire.Node) bool { return n.ID == m.Leader })
+	if r.conn.Software != franzGo || i < 0 {
+		return
+	}
+	standIn := m.Brokers[i]
+	for _, id := range s.readers.Departed() {
+		standIn.ID = id
+		m.Brokers = append(slices.DeleteFunc(m.Brokers, func(n wire.Node) bool { return n.ID == id }), standIn)
+	}
+}
+
+// readerReport is what the leader knows about the readers of one replica.
+type readerReport struct {
+	wire.ReaderLoad
+	conn     uint64       // on which the replica fetches
+	poolSent raft.Instant // when the replica last got the pool
+}
+
+// readerPool is the loop's part of reader placement.
+type readerPool struct {
+	reports map[raft.NodeID]*readerReport // leader only
+	loads   []wire.ReaderLoad             // leader only: the pool as replicas get it
+	counts  map[raft.NodeID]int32         // leader only: for the view, so never changed in place
+	next    raft.Instant                  // when maintainReaders runs next
+}
+
+// ownLoad is what this member reports to the leader. A capacity of 0 asks the leader to send no readers.
+func (s *server) ownLoad() *wire.ReaderLoad {
+	n, capacity := s.readers.Load()
+	if s.drainingReaders.Load() {
+		capacity = 0
+	}
+	return &wire.ReaderLoad{ID: s.cfg.NodeID, Readers: int32(n), Capacity: int32(capacity)}
+}
+
+// resetPool forgets the pool of an earlier epoch.
+func (l *Loop) resetPool(epoch raft.Epoch) {
+	l.pool = readerPool{reports: map[raft.NodeID]*readerReport{}}
+	l.readers.SetPool(l.now(), epoch, raft.None, nil)
+}
+
+// recordLoad stores the load in a replica's Fetch. Members of release 0.2.0 report none, and get no readers.
+func (l *Loop) recordLoad(id raft.NodeID, conn uint64, load *wire.ReaderLoad) {
+	if load == nil {
+		return
+	}
+	report := l.pool.reports[id]
+	if report == nil {
+		report = &readerReport{}
+		l.pool.reports[id] = report
+	}
+	if report.Capacity != load.Capacity {
+		l.pool.next = 0
+	}
+	report.ReaderLoad, report.conn = *load, conn
+	report.ID = id
+}
+
+// dropLoad takes a replica out of the pool as soon as its connection closes, since its process has probably exited.
+func (l *Loop) dropLoad(conn uint64) {
+	for id, report := range l.pool.reports {
+		if report.conn == conn {
+			delete(l.pool.reports, id)
+			l.pool.next = 0
+			l.maintainReaders()
+		}
+	}
+}
+
+// maxReaderLag is how long a member may lag behind the leader before it loses its readers.
+func (s *server) maxReaderLag() time.Duration { return 2 * s.cfg.FetchTimeout }
+
+// maintainReaders expires idle readers and, on the leader, rebuilds the pool.
+func (l *Loop) maintainReaders() {
+	now := l.now()
+	if now < l.pool.next {
+		return
+	}
+	l.pool.next = now.Add(poolEvery)
+	l.readers.Expire(now)
+	if !l.leads {
+		return
+	}
+	st := l.replica.Status()
+	l.pool.loads = []wire.ReaderLoad{*l.ownLoad()}
+	l.pool.counts = map[raft.NodeID]int32{}
+	for id, report := range l.pool.reports {
+		l.pool.counts[id] = report.Readers
+	}
+	for _, p := range st.Progress {
+		report, m := l.pool.reports[p.Key.ID], l.members.byID[p.Key.ID]
+		_, serves := raft.Find(m.Listeners, config.Client)
+		inSync := p.LastCaughtUp >= 0 && now < p.LastCaughtUp.Add(l.maxReaderLag())
+		if report != nil && report.Capacity > 0 && m.Key == p.Key && serves && inSync && !m.BelowReserve {
+			l.pool.loads = append(l.pool.loads, report.ReaderLoad)
+		}
+	}
+	l.usePool(l.cfg.NodeID, st.Voters, l.pool.loads)
+}
+
+// poolFor returns the pool if a replica is due to get it. A new leader waits until all replicas have had time to catch
+// up, because one that is missing from the pool sends its readers away.
+func (l *Loop) poolFor(id raft.NodeID) []wire.ReaderLoad {
+	now, report := l.now(), l.pool.reports[id]
+	if report == nil || now < report.poolSent.Add(poolEvery) || now < l.ledSince.Add(l.maxReaderLag()) {
+		return nil
+	}
+	report.poolSent = now
+	return l.pool.loads
+}
+
+func (l *Loop) usePool(leader raft.NodeID, voters raft.VoterSet, loads []wire.ReaderLoad) {
+	var pool []readers.Member
+	for _, load := range loads {
+		_, votes := voters.ByID(load.ID)
+		pool = append(pool, readers.Member{
+			ID: load.ID, Rack: l.members.byID[load.ID].Rack, Voter: votes, Readers: int(load.Readers), Capacity: int(load.Capacity),
+		})
+	}
+	l.readers.SetPool(l.now(), l.epoch, leader, pool)
+}
+
+// afterReaderDrain returns a context that ends with ctx, or slightly later if this member must first leave the pool.
+func (p *process) afterReaderDrain(ctx context.Context) context.Context {
+	drained, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	p.workers.Go(func() {
+		defer cancel()
+		select {
+		case <-ctx.Done():
+		case <-p.done:
+			return
+		}
+		if n, _ := p.readers.Load(); n > 0 && p.view.Load().Role == raft.Follower {
+			p.drainingReaders.Store(true)
+			sleeper(p.ended, p.Kill)(min(readerDrainTime, p.cfg.ShutdownTimeout))
+		}
+	})
+	return drained
+}

@@ -1,0 +1,189 @@
+package server_test
+
+import (
+	"maps"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+const readersTopic = "__cluster_metadata"
+
+// audience is a writer that appends five times a second, and franz-go consumers with default settings.
+type audience struct {
+	t       *testing.T
+	q       *memquorum.Quorum
+	running sync.WaitGroup
+	written atomic.Int64
+	read    []*atomic.Int64
+}
+
+func newAudience(t *testing.T, q *memquorum.Quorum) *audience {
+	a := &audience{t: t, q: q}
+	t.Cleanup(a.running.Wait)
+	return a
+}
+
+func (a *audience) client(opts ...kgo.Opt) *kgo.Client {
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(a.q.Addresses(config.Client)[0]), kgo.Dialer(a.q.Net.Dial))...)
+	if err != nil {
+		a.t.Fatal(err)
+	}
+	return c
+}
+
+func (a *audience) write() {
+	c := a.client(kgo.DefaultProduceTopic(readersTopic))
+	a.running.Go(func() {
+		defer c.Close()
+		for ctx := a.t.Context(); ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+			record := kgo.KeyStringRecord("k", strconv.FormatInt(a.written.Load(), 10))
+			done := make(chan error, 1)
+			c.Produce(ctx, record, func(_ *kgo.Record, err error) { done <- err })
+			select {
+			case err := <-done:
+				if err != nil && ctx.Err() == nil {
+					a.t.Errorf("append: %v", err)
+				}
+				a.written.Add(1)
+			case <-ctx.Done():
+			}
+		}
+	})
+}
+
+func (a *audience) addReaders(n int, opts ...kgo.Opt) {
+	for range n {
+		c, next := a.client(append(opts, kgo.ConsumeTopics(readersTopic))...), new(atomic.Int64)
+		a.read = append(a.read, next)
+		a.running.Go(func() {
+			defer c.Close()
+			for {
+				fetches := c.PollFetches(a.t.Context())
+				if a.t.Context().Err() != nil {
+					return
+				}
+				if err := fetches.Err(); err != nil {
+					a.t.Errorf("a reader sees the error %v", err)
+				}
+				for r := range fetches.RecordsAll() {
+					if want := strconv.FormatInt(next.Add(1)-1, 10); string(r.Value) != want {
+						a.t.Errorf("a reader gets record %s, want %s", r.Value, want)
+					}
+				}
+			}
+		})
+	}
+}
+
+// expect waits until the members have these numbers of readers, and that many readers have all records written so far.
+func (a *audience) expect(within time.Duration, want map[raft.NodeID]int32) {
+	a.t.Helper()
+	written, deadline := a.written.Load()+5, time.Now().Add(within)
+	for {
+		got, missing := map[raft.NodeID]int32{}, int32(0)
+		for _, m := range a.q.Members {
+			if s := m.Status(); s != nil && *s.Readers > 0 {
+				got[m.ID] = *s.Readers
+				missing += *s.Readers
+			}
+		}
+		for _, n := range a.read {
+			if n.Load() >= written {
+				missing--
+			}
+		}
+		if maps.Equal(got, want) && missing == 0 {
+			return
+		}
+		if time.Now().After(deadline) {
+			a.t.Fatalf("after %v the readers are at %v, want %v; %d are behind", within, got, want, missing)
+		}
+		time.Sleep(time.Second)
+	}
+}
+
+type spread = map[raft.NodeID]int32
+
+func TestReadersFollowThePool(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 3, Observers: 2})
+		leader, a := q.Leader(), newAudience(t, q)
+		a.write()
+		a.addReaders(6)
+		a.expect(20*time.Second, spread{1000: 3, 1001: 3})
+		q.Await("the leader's status to list the readers", func() bool {
+			n := leader.Status().Observers[0].Readers
+			return n != nil && *n == 3
+		})
+
+		q.Add(1002).Start()
+		a.expect(time.Minute, spread{1000: 2, 1001: 2, 1002: 2})
+
+		q.Members[5].Stop()
+		a.expect(3*time.Second, spread{1000: 3, 1001: 3})
+
+		q.Members[4].Kill()
+		a.expect(20*time.Second, spread{1000: 6})
+
+		q.Members[4].Start()
+		a.expect(time.Minute, spread{1000: 3, 1001: 3})
+
+		for _, voter := range q.Members[:3] {
+			q.Net.Cut(q.Members[3].IP, voter.IP, false)
+			q.Net.Cut(voter.IP, q.Members[3].IP, false)
+		}
+		a.expect(20*time.Second, spread{1001: 6})
+
+		q.Members[4].Kill()
+		a.expect(20*time.Second, spread{leader.ID: 6})
+
+		q.Members[5].Start()
+		a.expect(time.Minute, spread{1002: 6})
+
+		leader.Stop()
+		a.expect(20*time.Second, spread{1002: 6})
+	})
+}
+
+func TestReadersPreferObserversInTheirRack(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.New(t, memquorum.Options{Voters: 1, Observers: 2})
+		for i, m := range q.Members {
+			m.Properties = append(m.Properties, "broker.rack="+[]string{"a", "a", "b"}[i])
+			m.Start()
+		}
+		q.Leader()
+		a := newAudience(t, q)
+		a.write()
+		a.addReaders(4, kgo.Rack("b"))
+		a.addReaders(1, kgo.Rack("a"))
+		a.expect(20*time.Second, spread{1000: 1, 1001: 4})
+	})
+}
+
+func TestReadersCannotLockOutWriters(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1, Properties: []string{"max.connections=20"}})
+		leader, a := q.Leader(), newAudience(t, q)
+		for range 30 {
+			a.addReaders(1)
+			time.Sleep(200 * time.Millisecond)
+		}
+		time.Sleep(10 * time.Second)
+		a.write()
+		time.Sleep(10 * time.Second)
+		if s := leader.Status(); a.written.Load() < 40 || *s.Readers != 15 || *s.MaxReaders != 15 {
+			t.Errorf("%d appends in 10 s beside %d of %d readers, want 40 or more beside 15 of 15", a.written.Load(), *s.Readers, *s.MaxReaders)
+		}
+	})
+}
