@@ -83,6 +83,33 @@ spec:
         summary: The leader of {{ $labels.namespace }}/{{ $labels.quorum }} changed {{ $value }} times in 15 minutes.
         description: Each election pauses appends briefly. A slow disk, a busy node or the network is the usual cause.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftleadershipunstable
+    - alert: KraftReadersNearLimit
+      expr: quorum_readers / quorum_readers_max > 0.9
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $labels.namespace }}/{{ $labels.pod }} has nearly as many readers as max.connections allows.'
+        description: Further readers go to other members, and finally to the voters. Add observers.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftreadersnearlimit
+    - alert: KraftClientsRefused
+      expr: rate(quorum_refused_readers_total[2m]) > 0 or rate(quorum_refused_connections_total[2m]) > 0
+      for: 5m
+      labels:
+        severity: warning
+      annotations:
+        summary: '{{ $labels.namespace }}/{{ $labels.pod }} refuses readers or connections.'
+        description: It has reached max.connections or another limit, which its log names.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftclientsrefused
+    - alert: KraftGroupsNearLimit
+      expr: quorum_groups_usage_ratio > 0.8 or rate(quorum_refused_groups_total[5m]) > 0
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: Consumer groups of {{ $labels.namespace }}/{{ $labels.quorum }} are near their limits.
+        description: The limits are 1000 groups, 250 members per group and 1 MiB for all groups.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftgroupsnearlimit
     - alert: KraftDiskBelowReserve
       expr: quorum_disk_below_reserve == 1
       for: 1m

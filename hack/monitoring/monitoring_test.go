@@ -49,6 +49,10 @@ quorum_leader_contact_seconds{namespace="sick",quorum="q"} 90
 quorum_replica_key_conflicts_total{namespace="sick",quorum="q"} N
 quorum_disks_gone_back_total{namespace="sick",quorum="q"} N
 kafka_server_raft_metrics_current_epoch{namespace="sick",quorum="q"} N
+quorum_readers{namespace="sick",quorum="q"} 5900
+quorum_readers_max{namespace="sick",quorum="q"} 6000
+quorum_refused_readers_total{namespace="sick",quorum="q"} N
+quorum_groups_usage_ratio{namespace="sick",quorum="q"} 0.9
 quorum_disk_below_reserve{namespace="sick",quorum="q"} 1
 quorum_fsync_seconds_bucket{namespace="sick",quorum="q",le="0.5"} 0
 quorum_fsync_seconds_bucket{namespace="sick",quorum="q",le="1"} N

@@ -50,7 +50,7 @@ var clientErrors = []struct {
 	{"Produce", "INVALID_REQUIRED_ACKS", false, "fffffff", "`acks` is none of all, 1 and 0"},
 	{"Produce", "UNSUPPORTED_COMPRESSION_TYPE", false, "fffffff", "an unknown codec"},
 	{"InitProducerID", "COORDINATOR_LOAD_IN_PROGRESS", true, "rrrrrrr", "no leader is known"},
-	{"Fetch", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "the member cannot serve this client"},
+	{"Fetch", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "the member is cut off, has reached its limit of readers, or cannot serve this old client"},
 	{"Fetch", "OFFSET_NOT_AVAILABLE", true, "rrrrrrr", "the member does not know yet that so much is committed"},
 	{"Fetch", "FENCED_LEADER_EPOCH", true, "rrr-rrr", "the client believes in an earlier leader"},
 	{"Fetch", "UNKNOWN_LEADER_EPOCH", true, "rrr-rrr", "the member has not heard of the client's leader yet"},

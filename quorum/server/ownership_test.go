@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -15,7 +16,7 @@ func TestPanicInTheLoopEndsTheProcessAlthoughTheCallerRecovers(t *testing.T) {
 	const inChild, why = "TEST_PANIC_IN_LOOP", "a planted bug"
 	if os.Getenv(inChild) != "" {
 		// Without runLoop, this goroutine is certain to run the event itself.
-		p := newProcess(Options{FS: vfs.OS})
+		p := newProcess(Options{FS: vfs.OS, Config: &config.Config{}})
 		p.idle <- &ownedLoop{Loop: &Loop{server: p.server}, due: raft.Never}
 		defer func() { fmt.Fprintln(os.Stderr, "the caller recovered:", recover()) }() // as net/http does
 		if err := p.Post(func(*Loop) { panic(why) }); err != nil {

@@ -22,7 +22,6 @@ const (
 	// before it sends its own to the leader.
 	readerDrainTime = time.Second
 
-	replicaNotAvailable raft.ErrorCode = 9
 	// franzGo is the software name of franz-go, which needs help to leave a preferred read replica (see withStandIns).
 	franzGo = "kgo"
 )
@@ -39,7 +38,7 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		Movable: r.Version >= preferredReadReplicaSince && (v.Role != raft.Leader || f.Offset >= 0 && f.Offset <= v.Committed),
 	})
 	r.conn.SetExpendable(d.Action == readers.Refuse)
-	retry := &wire.ClientFetchResponse{Error: replicaNotAvailable, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint}
+	retry := &wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint}
 	switch {
 	case d.Action == readers.Redirect:
 		s.metrics.ReaderRedirects.Add(1)
