@@ -43,9 +43,7 @@ func (s *server) handleClient(r *request) error {
 		if body.Others && s.topicLog.allow(s.now()) { // the Metadata response has no field for an error message
 			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
 		}
-		m := s.metadata()
-		s.withStandIns(r, m)
-		r.reply(m)
+		r.reply(s.metadataFor(r))
 		return nil
 	case *wire.DescribeClusterRequest:
 		r.reply(s.describeCluster(config.Client))
@@ -289,5 +287,17 @@ func (s *server) metadata() *wire.MetadataResponse {
 			m.InSync = append(m.InSync, n.ID)
 		}
 	}
+	return m
+}
+
+// metadataFor adapts the metadata to one client. The addresses are rewritten first, so that stand-ins get the leader's
+// address on the client's listener.
+func (s *server) metadataFor(r *request) *wire.MetadataResponse {
+	m := s.metadata()
+	if r.route != nil {
+		r.route.apply(m)
+		r.route = nil
+	}
+	s.addStandIns(r, m)
 	return m
 }

@@ -2,7 +2,6 @@ package server
 
 import (
 	"context"
-	"slices"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -21,9 +20,6 @@ const (
 	// readerDrainTime is how long a stopping member keeps running, so that the leader has stopped sending readers to it
 	// before it sends its own to the leader.
 	readerDrainTime = time.Second
-
-	// franzGo is the software name of franz-go, which needs help to leave a preferred read replica (see withStandIns).
-	franzGo = "kgo"
 )
 
 // readerCapacity is how many of a client listener's connections may be readers. A reader's connection is never idle and
@@ -33,7 +29,7 @@ func readerCapacity(connections int) int { return max(connections*3/4, 1) }
 // routeReader decides whether this member serves a consumer's Fetch. If not, it returns the response to send.
 func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *wire.ClientFetchResponse {
 	d := s.readers.Route(s.now(), readers.Fetch{
-		Conn: r.conn, Rack: f.Rack, Reaches: r.route.reaches,
+		Conn: r.conn, Rack: f.Rack, Reaches: r.route.reaches, Blind: r.maybeKafkaJS(),
 		// Only the leader can tell a client that its offset is out of range.
 		Movable: r.Version >= preferredReadReplicaSince && (v.Role != raft.Leader || f.Offset >= 0 && f.Offset <= v.Committed),
 	})
@@ -52,8 +48,8 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		}
 		retry.Throttle = refusedReaderPause
 		return retry
-	case d.Returned && r.conn.Software == franzGo:
-		return retry // it has an outdated address for the target, and the error makes it refresh its metadata
+	case d.Action == readers.Refresh, d.Returned && r.isFranzGo():
+		return retry // makes the client refresh its metadata; franz-go returns only if it lacks the target's address
 	}
 	return nil
 }
@@ -71,23 +67,6 @@ func (s *server) releaseReader(r *request) bool {
 	}
 	r.reply(redirectTo(leader, v))
 	return true
-}
-
-// withStandIns lists each member that has left the pool under the leader's address.
-//
-// franz-go keeps fetching from its preferred read replica for 30 minutes, even if that is unreachable or missing from
-// the metadata, unless the leader changes. With this address its next Fetch arrives at the leader, which redirects it.
-// Other clients return to the leader by themselves and get the true list.
-func (s *server) withStandIns(r *request, m *wire.MetadataResponse) {
-	i := slices.IndexFunc(m.Brokers, func(n wire.Node) bool { return n.ID == m.Leader })
-	if r.conn.Software != franzGo || i < 0 {
-		return
-	}
-	standIn := m.Brokers[i]
-	for _, id := range s.readers.Departed() {
-		standIn.ID = id
-		m.Brokers = append(slices.DeleteFunc(m.Brokers, func(n wire.Node) bool { return n.ID == id }), standIn)
-	}
 }
 
 // readerReport is what the leader knows about the readers of one replica.

@@ -43,6 +43,9 @@ func (a *audience) client(opts ...kgo.Opt) *kgo.Client {
 
 func (a *audience) write() {
 	c := a.client(kgo.DefaultProduceTopic(readersTopic))
+	if _, _, err := c.ProducerID(a.t.Context()); err != nil { // done later, it would hold a mutex and stop the virtual clock
+		a.t.Fatal(err)
+	}
 	a.running.Go(func() {
 		defer c.Close()
 		for ctx := a.t.Context(); ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {

@@ -5,4 +5,6 @@
 // [Member]. Package server owns the sockets and authenticates the callers of ADMIN.
 //
 // Start with http.go, which has the routes. metrics.go lists every metric, and status.go builds /v1/status.
+//
+// Do not rely on this package: it may change with any release.
 package admin

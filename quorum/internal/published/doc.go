@@ -2,4 +2,6 @@
 //
 // Request handlers, probes and metrics read the latest View without locking, so they cost the loop nothing and still
 // work when it is stuck. This package also holds what is derived from views alone: readiness and recent events.
+//
+// Do not rely on this package: it may change with any release.
 package published

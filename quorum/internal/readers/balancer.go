@@ -43,8 +43,9 @@ type Balancer struct {
 
 type reader struct {
 	served     bool
-	redirected bool // the last Fetch was redirected
-	to raft.NodeID // … to this member
+	redirected bool        // the last Fetch was redirected
+	to         raft.NodeID // … to this member
+	refreshed  bool        // the last Fetch got Refresh
 	lastFetch  raft.Instant
 	nextCheck  raft.Instant
 	hold       time.Duration
@@ -57,9 +58,11 @@ func New(self raft.NodeID, mode config.ReadReplicas, capacity int) *Balancer {
 
 // Fetch describes a consumer's Fetch.
 type Fetch struct {
-	Conn    any                    // identifies the connection; must be comparable
-	Rack    string                 // client.rack
-	Movable bool                   // the response may name a preferred read replica
+	Conn    any    // identifies the connection; must be comparable
+	Rack    string // client.rack
+	Movable bool   // the response may name a preferred read replica
+	// Blind is set if the client would stall on a redirect to a member that is missing from its cached metadata.
+	Blind   bool
 	Reaches func(raft.NodeID) bool // whether the client has an address for a member
 }
 
@@ -70,6 +73,7 @@ type Action uint8
 const (
 	Serve    Action = iota
 	Redirect        // to Decision.To
+	Refresh         // make the client refresh its metadata; its next Fetch is redirected
 	Refuse          // this member is full, and the reader cannot go elsewhere
 )
 
@@ -103,6 +107,8 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		d.To = b.target(now, r, f)
 	}
 	switch {
+	case d.To != raft.None && f.Blind && !r.refreshed && b.pool.isNew(now, d.To):
+		d.Action, r.nextCheck = Refresh, now
 	case d.To != raft.None:
 		d.Action = Redirect
 		b.pool.addSent(now, d.To)
@@ -110,7 +116,8 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		d.Action = Refuse
 	}
 	r.redirected, r.to = d.Action == Redirect, d.To
-	b.setServed(r, d.Action == Serve)
+	r.refreshed = d.Action == Refresh
+	b.setServed(r, d.Action == Serve || r.served && r.refreshed)
 	return d
 }
 
@@ -134,7 +141,7 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	if now < r.nextCheck && (r.hold > 0 || !mustLeave) {
 		return raft.None
 	}
-	leads, arrived := b.self == b.pool.leader, !r.served
+	leads, arrived := b.self == b.pool.leader, !r.served && !r.refreshed
 	r.nextCheck = now.Add(checkEvery)
 	if arrived && !leads && !mustLeave {
 		return raft.None // another member has just chosen this one

@@ -76,7 +76,7 @@ func (w *world) run(d time.Duration) map[raft.NodeID]int {
 					w.redirects++
 				case Refuse:
 					w.refusals++
-				case Serve:
+				case Serve, Refresh:
 				}
 			}
 		}
@@ -196,6 +196,20 @@ func TestClientThatIgnoresRedirectsIsServed(t *testing.T) {
 	}
 	if diff := cmp.Diff([]time.Duration{0, 11, 32, 73}, redirected); diff != "" {
 		t.Errorf("seconds at which it was redirected (-want +got):\n%s", diff)
+	}
+}
+
+func TestBlindClientRefreshesItsMetadataOnlyForANewMember(t *testing.T) {
+	w := newWorld(config.ReadAuto, 100)
+	w.addObservers(100, "")
+	w.run(time.Second)
+	route := func(conn int) Action {
+		return w.balancers[leader].Route(w.now, Fetch{Conn: conn, Movable: true, Blind: true, Reaches: everywhere}).Action
+	}
+	got := []Action{route(1), route(1)}
+	w.run(newFor)
+	if diff := cmp.Diff([]Action{Refresh, Redirect, Redirect}, append(got, route(2))); diff != "" {
+		t.Errorf("(-want +got):\n%s", diff)
 	}
 }
 

@@ -11,4 +11,6 @@
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
 //
 // The package does no I/O and reads no clock. See docs/adr/0025-readers.md for the alternatives.
+//
+// Do not rely on this package: it may change with any release.
 package readers

@@ -19,6 +19,8 @@ type Member struct {
 const (
 	// reportDelay is the longest time until a redirected reader shows in its new member's count.
 	reportDelay = 3 * time.Second
+	// newFor is twice the time for which clients cache metadata by default.
+	newFor = 10 * time.Minute
 	// departedFor exceeds the 30 minutes for which franz-go keeps a preferred read replica.
 	departedFor = 35 * time.Minute
 )
@@ -33,6 +35,7 @@ type pool struct {
 // entry is a Member plus the readers that were sent there since its count last changed.
 type entry struct {
 	Member
+	since  raft.Instant // when it joined the pool
 	sent   int
 	sentAt raft.Instant // of the first of them
 }
@@ -55,6 +58,11 @@ func (p *pool) find(id raft.NodeID) (Member, bool) {
 	return Member{ID: id}, false
 }
 
+// isNew reports whether a member may be missing from a client's cached metadata.
+func (p *pool) isNew(now raft.Instant, id raft.NodeID) bool {
+	return id != p.leader && now < p.members[p.index(id)].since.Add(newFor)
+}
+
 func (p *pool) addSent(now raft.Instant, id raft.NodeID) {
 	e := &p.members[p.index(id)]
 	if e.sent == 0 || now > e.sentAt.Add(reportDelay) {
@@ -73,10 +81,14 @@ func (b *Balancer) SetPool(now raft.Instant, epoch raft.Epoch, leader raft.NodeI
 	}
 	b.pool = pool{epoch: epoch, leader: leader, departed: old.departed}
 	for _, m := range members {
-		e := entry{Member: m}
-		if i := old.index(m.ID); i >= 0 && old.members[i].Readers == m.Readers {
-			e.sent, e.sentAt = old.members[i].sent, old.members[i].sentAt
+		e := entry{since: now}
+		if i := old.index(m.ID); i >= 0 {
+			e = old.members[i]
 		}
+		if e.Readers != m.Readers {
+			e.sent = 0
+		}
+		e.Member = m
 		b.pool.members = append(b.pool.members, e)
 		delete(b.pool.departed, m.ID)
 	}
