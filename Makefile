@@ -184,6 +184,10 @@ endef
 bench-peers: ## Measure the quorum beside hashicorp/raft and etcd, ROUNDS=3 times; BENCH=-help shows more flags
 	$(call side-by-side,peers,$(SYSTEMS))
 
+.PHONY: bench-readers
+bench-readers: ## Measure 10 to 5,000 readers on default limits, beside etcd's watchers; SYSTEMS=ours leaves etcd out
+	$(call side-by-side,fanout,$(SYSTEMS))
+
 .PHONY: bench-growth
 bench-growth: ## Measure what readers cost, and 1, 10 and 100 times the keys, bytes, members, clients and groups
 	$(call side-by-side,growth,ours)

@@ -73,6 +73,26 @@ func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
 	return etcdClient{kv}, err
 }
 
+// watch gives each reader its own client and connection, as separate programs would have.
+func (etcd) watch(_ context.Context, c *cluster, _ *member) (reading, error) {
+	return func(ctx context.Context, i int, got func(int, []byte)) error {
+		kv, err := clientv3.New(clientv3.Config{Endpoints: []string{c.members[i%voters].Client}, Logger: zap.NewNop()})
+		if err != nil {
+			return err
+		}
+		defer kv.Close()
+		for response := range kv.Watch(ctx, "", clientv3.WithPrefix()) {
+			if err := response.Err(); err != nil {
+				return err
+			}
+			for _, e := range response.Events {
+				got(1, e.Kv.Value)
+			}
+		}
+		return ctx.Err()
+	}, nil
+}
+
 type etcdClient struct{ kv *clientv3.Client }
 
 func (c etcdClient) put(ctx context.Context, b batch) error {

@@ -26,8 +26,9 @@ type workload struct {
 	batch            int // values in an append
 	valueBytes       int
 	keys             int64
-	total            int64 // values after which the writers end; 0: they go on
-	faults           bool  // writers pause between appends, give up on slow ones, and go on after errors
+	interval         time.Duration // between the starts of a writer's appends; 0: none
+	total            int64         // values after which the writers end; 0: they go on
+	faults           bool          // writers pause between appends, give up on slow ones, and go on after errors
 }
 
 const (
@@ -140,6 +141,9 @@ func (l *load) write(ctx context.Context, to client) {
 		case !l.faults && ctx.Err() == nil:
 			l.cluster.fail(fmt.Errorf("append: %w", err))
 		}
+		if l.interval > 0 {
+			pause(ctx, began+l.interval-now())
+		}
 		if l.faults {
 			time.Sleep(faultPause)
 		}
@@ -185,10 +189,12 @@ func (l *load) during(wait func()) (figures, error) {
 		return usageOf(pids...), usageOf(l.leader.process.Pid), usageOf(os.Getpid())
 	}
 	allBefore, leaderBefore, selfBefore := look()
+	observersBefore := usageOf(pids[voters:]...)
 	began, earlier := now(), len(l.acknowledged())
 	wait()
 	took, acked := now()-began, l.acknowledged()[earlier:]
 	all, leader, self := look()
+	observers := usageOf(pids[voters:]...)
 	if len(acked) == 0 {
 		return nil, errors.New("no append was acknowledged: want a longer -duration")
 	}
@@ -197,7 +203,7 @@ func (l *load) during(wait func()) (figures, error) {
 		latencies[i] = milliseconds(s.to - s.from)
 	}
 	values := float64(len(acked) * l.batch)
-	return figures{
+	f := figures{
 		rate:      values / took.Seconds(),
 		p50:       quantile(latencies, 0.5),
 		p99:       quantile(latencies, 0.99),
@@ -207,7 +213,12 @@ func (l *load) during(wait func()) (figures, error) {
 		switches:  float64(all.switches-allBefore.switches) / values,
 		calls:     float64(all.calls-allBefore.calls) / values,
 		memory:    float64(leader.residentKiB) / 1024,
-	}, nil
+	}
+	if n := len(pids) - voters; n > 0 {
+		f[observerCPU] = float64((observers.cpu - observersBefore.cpu).Microseconds()) / values
+		f[observerMemory] = float64(observers.residentKiB) / 1024 / float64(n)
+	}
+	return f, nil
 }
 
 func randomBytes(n int) []byte {

@@ -71,11 +71,11 @@ func followAt(ctx context.Context, l *load, m *member, n int, d time.Duration) (
 	if err != nil {
 		return nil, err
 	}
-	return besideFollowers(ctx, l, n, fetching(m, s.Committed, math.MaxInt64), d)
+	return besideFollowers(ctx, l, n, fetching(l.cluster, m, s.Committed, math.MaxInt64), d)
 }
 
-// besideFollowers measures commits and n readers that follow them.
-func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.Duration) (figures, error) {
+// besideFollowers measures commits and n readers that follow them. atEnd runs while the readers are still connected.
+func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.Duration, atEnd ...func()) (figures, error) {
 	r := startReaders(ctx, l.cluster, n, read)
 	defer r.stop()
 	if err := await(ctx, "a record at each reader", func() bool { return r.served.Load() == int64(n) }); err != nil {
@@ -93,6 +93,9 @@ func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.D
 	})
 	if err != nil {
 		return nil, err
+	}
+	for _, look := range atEnd {
+		look()
 	}
 	r.stop()
 	late := staleness(l.acknowledged(), slices.Concat(r.arrived...), window)
@@ -116,7 +119,7 @@ func replay(ctx context.Context, c *cluster) (figures, error) {
 		var speed float64
 		f, err := l.during(func() {
 			began := now()
-			r := startReaders(ctx, c, 10, fetching(l.leader, 0, s.filled))
+			r := startReaders(ctx, c, 10, fetching(c, l.leader, 0, s.filled))
 			defer r.stop()
 			r.running.Wait()
 			speed = megabytesASecond(r.values.Load(), now()-began)

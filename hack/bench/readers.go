@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
-	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -52,46 +51,59 @@ func (r *readers) stop() {
 	r.running.Wait()
 }
 
-// fetching reads the offsets from one member. It looks only at the heads of batches, which leaves the processors to the members.
-func fetching(m *member, from, until int64) reading {
-	return func(ctx context.Context, _ int, got func(int, []byte)) error {
-		conn, err := dial(ctx, m.Client)
-		if err != nil {
-			return err
+// fetching reads a range of offsets. It starts at the given member and follows redirects. It decodes only the headers of
+// batches, which leaves the CPUs to the members.
+func fetching(c *cluster, first *member, from, until int64) reading {
+	return func(ctx context.Context, _ int, got func(int, []byte)) (err error) {
+		for id, offset := first.ID, from; offset < until && err == nil; {
+			id, err = fetchAt(ctx, c.members[id], &offset, until, got)
 		}
-		defer conn.Close()
-		defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-		in := bufio.NewReader(conn)
-		request := kmsg.NewPtrFetchRequest()
-		request.Version, request.MinBytes, request.MaxWaitMillis = fetchVersion, 1, 500
-		request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
-		p := &request.Topics[0].Partitions[0]
-		p.FetchOffset, p.PartitionMaxBytes = from, 1<<20
-		var frame []byte
-		for p.FetchOffset < until {
-			if _, err := conn.Write(formatter.AppendRequest(frame[:0], request, 0)); err != nil {
-				return err
-			}
-			if frame, err = readFrame(in, frame); err != nil {
-				return err
-			}
-			batches, err := fetched(frame[4:])
-			if err != nil {
-				return fmt.Errorf("fetch from offset %d: %w", p.FetchOffset, err)
-			}
-			for b := new(kmsg.RecordBatch); b.ReadFrom(batches) == nil; batches = batches[lengthEnd+b.Length:] {
-				const control = 1 << 5
-				if b.Attributes&control == 0 && b.NumRecords > 0 {
-					got(int(b.NumRecords), b.Records[:len(b.Records)-1]) // without the count of headers
-				}
-				p.FetchOffset = b.FirstOffset + int64(b.LastOffsetDelta) + 1
-			}
-		}
-		return nil
+		return err
 	}
 }
 
-func fetched(answer []byte) ([]byte, error) {
+// fetchAt reads at one member until it reaches the end or is redirected. It returns the member to continue at.
+func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got func(int, []byte)) (next int, err error) {
+	conn, err := dial(ctx, m.Client)
+	if err != nil {
+		return 0, err
+	}
+	defer conn.Close()
+	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
+	in := bufio.NewReader(conn)
+	request := kmsg.NewPtrFetchRequest()
+	request.Version, request.MinBytes, request.MaxWaitMillis = fetchVersion, 1, 500
+	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
+	p := &request.Topics[0].Partitions[0]
+	p.PartitionMaxBytes = 1 << 20
+	var frame []byte
+	for *offset < until {
+		p.FetchOffset = *offset
+		if _, err := conn.Write(formatter.AppendRequest(frame[:0], request, 0)); err != nil {
+			return 0, err
+		}
+		if frame, err = readFrame(in, frame); err != nil {
+			return 0, err
+		}
+		found, err := fetched(frame[4:])
+		if err != nil {
+			return 0, fmt.Errorf("fetch from offset %d: %w", *offset, err)
+		}
+		if found.PreferredReadReplica >= 0 {
+			return int(found.PreferredReadReplica), nil
+		}
+		for b, batches := new(kmsg.RecordBatch), found.RecordBatches; b.ReadFrom(batches) == nil; batches = batches[lengthEnd+b.Length:] {
+			const control = 1 << 5
+			if b.Attributes&control == 0 && b.NumRecords > 0 {
+				got(int(b.NumRecords), b.Records[:len(b.Records)-1]) // without the count of headers
+			}
+			*offset = b.FirstOffset + int64(b.LastOffsetDelta) + 1
+		}
+	}
+	return m.ID, nil
+}
+
+func fetched(answer []byte) (*kmsg.FetchResponseTopicPartition, error) {
 	response := kmsg.FetchResponse{Version: fetchVersion}
 	if err := response.UnsafeReadFrom(answer); err != nil {
 		return nil, err
@@ -99,11 +111,8 @@ func fetched(answer []byte) ([]byte, error) {
 	if len(response.Topics) != 1 || len(response.Topics[0].Partitions) != 1 {
 		return nil, errNoPartition
 	}
-	p := response.Topics[0].Partitions[0]
-	if p.PreferredReadReplica >= 0 {
-		return nil, errors.New("the member sends the reader to another")
-	}
-	return p.RecordBatches, kerr.ErrorForCode(p.ErrorCode)
+	p := &response.Topics[0].Partitions[0]
+	return p, kerr.ErrorForCode(p.ErrorCode)
 }
 
 // inGroups makes each reader a franz-go consumer with a group of its own, which follows the log and commits ten times a second.

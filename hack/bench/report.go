@@ -15,21 +15,24 @@ import (
 type unit struct{ name, label string }
 
 var (
-	rate      = unit{"values/s", "values/s"}
-	p50       = unit{"p50-ms", "commit p50, ms"}
-	p99       = unit{"p99-ms", "commit p99, ms"}
-	cpu       = unit{"cpu-us/value", "CPU a value, µs"}
-	leaderCPU = unit{"leader-us/value", "leader's CPU a value, µs"}
-	clientCPU = unit{"client-us/value", "clients' CPU a value, µs"}
-	switches  = unit{"switches/value", "context switches a value"}
-	calls     = unit{"rw-calls/value", "reads and writes a value"}
-	memory    = unit{"leader-MiB", "leader's memory, MiB"}
-	staleP50  = unit{"stale-p50-ms", "reader behind p50, ms"}
-	staleP99  = unit{"stale-p99-ms", "reader behind p99, ms"}
-	readRate  = unit{"read-MB/s", "all readers, MB/s"}
-	joinRate  = unit{"MB/s", "MB/s"}
-	gap       = unit{"gap-ms", "longest gap, ms"}
-	quietGap  = unit{"quiet-gap-ms", "longest quiet gap, ms"}
+	rate           = unit{"values/s", "values/s"}
+	p50            = unit{"p50-ms", "commit p50, ms"}
+	p99            = unit{"p99-ms", "commit p99, ms"}
+	cpu            = unit{"cpu-us/value", "CPU a value, µs"}
+	leaderCPU      = unit{"leader-us/value", "leader's CPU a value, µs"}
+	clientCPU      = unit{"client-us/value", "clients' CPU a value, µs"}
+	switches       = unit{"switches/value", "context switches a value"}
+	calls          = unit{"rw-calls/value", "reads and writes a value"}
+	memory         = unit{"leader-MiB", "leader's memory, MiB"}
+	observerCPU    = unit{"observers-us/value", "observers' CPU a value, µs"}
+	observerMemory = unit{"observer-MiB", "an observer's memory, MiB"}
+	readerMemory   = unit{"KiB/reader", "memory a reader, KiB"}
+	staleP50       = unit{"stale-p50-ms", "reader behind p50, ms"}
+	staleP99       = unit{"stale-p99-ms", "reader behind p99, ms"}
+	readRate       = unit{"read-MB/s", "all readers, MB/s"}
+	joinRate       = unit{"MB/s", "MB/s"}
+	gap            = unit{"gap-ms", "longest gap, ms"}
+	quietGap       = unit{"quiet-gap-ms", "longest quiet gap, ms"}
 )
 
 // figures are what one turn has measured.

@@ -134,6 +134,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 		}
 	}
 	choose("peers", peerScenarios())
+	choose("fanout", fanoutScenarios())
 	choose("growth", growthScenarios())
 	if len(unknown) > 0 {
 		return nil, fmt.Errorf("-scenarios %q: want %s", unknown[0], scenarioNames())
@@ -143,7 +144,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 
 func scenarioNames() string {
 	var names []string
-	for _, s := range slices.Concat(peerScenarios(), growthScenarios()) {
+	for _, s := range slices.Concat(peerScenarios(), fanoutScenarios(), growthScenarios()) {
 		names = append(names, s.name)
 	}
 	return "peers, growth, a family such as writers, or some of " + strings.Join(names, " ")
