@@ -119,7 +119,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 		if r.Tag != nil && f.Epoch == l.epoch {
 			l.members.recordFetch(l.now(), l.epoch, f.Replica, r.Tag, r.conn.From.Load())
 			l.groupRecords[f.Replica.ID] = r.Tag.GroupRecords
-			l.recordLoad(f.Replica.ID, r.conn.ID, r.Tag.Load)
+			l.recordLoad(f, r.conn.ID, r.Tag.Load)
 		}
 	}
 	if r.Tag != nil {

@@ -73,6 +73,7 @@ func (s *server) releaseReader(r *request) bool {
 type readerReport struct {
 	wire.ReaderLoad
 	conn     uint64       // on which the replica fetches
+	caughtUp bool // it has reached the end of the log once
 	poolSent raft.Instant // when the replica last got the pool
 }
 
@@ -100,7 +101,8 @@ func (l *Loop) resetPool(epoch raft.Epoch) {
 }
 
 // recordLoad stores the load in a replica's Fetch. Members of release 0.2.0 report none, and get no readers.
-func (l *Loop) recordLoad(id raft.NodeID, conn uint64, load *wire.ReaderLoad) {
+func (l *Loop) recordLoad(f raft.FetchRequest, conn uint64, load *wire.ReaderLoad) {
+	id := f.Replica.ID
 	if load == nil {
 		return
 	}
@@ -109,7 +111,8 @@ func (l *Loop) recordLoad(id raft.NodeID, conn uint64, load *wire.ReaderLoad) {
 		report = &readerReport{}
 		l.pool.reports[id] = report
 	}
-	if report.Capacity != load.Capacity {
+	if arrived := !report.caughtUp && f.Offset >= l.dir.Log.End(); arrived || report.Capacity != load.Capacity {
+		report.caughtUp = report.caughtUp || arrived
 		l.pool.next = 0
 	}
 	report.ReaderLoad, report.conn = *load, conn
@@ -150,7 +153,7 @@ func (l *Loop) maintainReaders() {
 	for _, p := range st.Progress {
 		report, m := l.pool.reports[p.Key.ID], l.members.byID[p.Key.ID]
 		_, serves := raft.Find(m.Listeners, config.Client)
-		inSync := p.LastCaughtUp >= 0 && now < p.LastCaughtUp.Add(l.maxReaderLag())
+		inSync := p.LastCaughtUp >= 0 && now < p.LastCaughtUp.Add(l.maxReaderLag()) && now < p.LastFetch.Add(l.cfg.FetchTimeout)
 		if report != nil && report.Capacity > 0 && m.Key == p.Key && serves && inSync && !m.BelowReserve {
 			l.pool.loads = append(l.pool.loads, report.ReaderLoad)
 		}

@@ -44,7 +44,7 @@ type Balancer struct {
 type reader struct {
 	served     bool
 	redirected bool        // the last Fetch was redirected
-	to         raft.NodeID // … to this member
+	to         raft.NodeID // target of the last redirect
 	refreshed  bool        // the last Fetch got Refresh
 	lastFetch  raft.Instant
 	nextCheck  raft.Instant
@@ -101,6 +101,8 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		r.nextCheck = now.Add(r.hold)
 	case r.redirected:
 		r.hold = 0
+	case r.hold > 0 && b.pool.index(r.to) < 0: // the target was at fault
+		r.hold, r.nextCheck = 0, now
 	}
 	r.lastFetch = now
 	if f.Movable {
@@ -110,12 +112,12 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 	case d.To != raft.None && f.Blind && !r.refreshed && b.pool.isNew(now, d.To):
 		d.Action, r.nextCheck = Refresh, now
 	case d.To != raft.None:
-		d.Action = Redirect
+		d.Action, r.to = Redirect, d.To
 		b.pool.addSent(now, d.To)
 	case b.isFull(r):
 		d.Action = Refuse
 	}
-	r.redirected, r.to = d.Action == Redirect, d.To
+	r.redirected = d.Action == Redirect
 	r.refreshed = d.Action == Refresh
 	b.setServed(r, d.Action == Serve || r.served && r.refreshed)
 	return d
@@ -193,6 +195,9 @@ func (b *Balancer) best(now raft.Instant, f Fetch) (best choice, ok bool) {
 	for _, m := range b.pool.members {
 		readers, rank := m.readers(now), b.rank(m.Member, f.Rack)
 		if m.ID == b.self || readers >= m.Capacity || rank == never || ok && rank > best.rank || !f.Reaches(m.ID) {
+			continue
+		}
+		if f.Blind && m.ID != b.pool.leader && now < m.since.Add(listedAfter) {
 			continue
 		}
 		if !ok || rank < best.rank {

@@ -202,7 +202,7 @@ func TestClientThatIgnoresRedirectsIsServed(t *testing.T) {
 func TestBlindClientRefreshesItsMetadataOnlyForANewMember(t *testing.T) {
 	w := newWorld(config.ReadAuto, 100)
 	w.addObservers(100, "")
-	w.run(time.Second)
+	w.run(listedAfter)
 	route := func(conn int) Action {
 		return w.balancers[leader].Route(w.now, Fetch{Conn: conn, Movable: true, Blind: true, Reaches: everywhere}).Action
 	}

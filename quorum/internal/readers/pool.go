@@ -19,6 +19,8 @@ type Member struct {
 const (
 	// reportDelay is the longest time until a redirected reader shows in its new member's count.
 	reportDelay = 3 * time.Second
+	// listedAfter is how long it takes until the metadata of every member lists a new one.
+	listedAfter = 2 * time.Second
 	// newFor is twice the time for which clients cache metadata by default.
 	newFor = 10 * time.Minute
 	// departedFor exceeds the 30 minutes for which franz-go keeps a preferred read replica.
