@@ -18,10 +18,11 @@ func (r *request) maybeKafkaJS() bool {
 }
 
 // addStandIns lists each member that has left the pool under the leader's address. The client's next Fetch for that
-// member then arrives at the leader, which redirects it. Other clients get the true list.
+// member then arrives at the leader, which redirects it. Other clients get the true list. A stalled member lists no
+// stand-ins, because its pool is outdated.
 func (s *server) addStandIns(r *request, m *wire.MetadataResponse) {
 	i := slices.IndexFunc(m.Brokers, func(n wire.Node) bool { return n.ID == m.Leader })
-	if i < 0 || !r.isFranzGo() && !r.maybeKafkaJS() {
+	if i < 0 || s.view.Load().Stalled() || !r.isFranzGo() && !r.maybeKafkaJS() {
 		return
 	}
 	standIn := m.Brokers[i]
