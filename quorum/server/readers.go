@@ -73,7 +73,7 @@ func (s *server) releaseReader(r *request) bool {
 type readerReport struct {
 	wire.ReaderLoad
 	conn     uint64       // on which the replica fetches
-	caughtUp bool // it has reached the end of the log once
+	caughtUp bool         // it has reached the end of the log once
 	poolSent raft.Instant // when the replica last got the pool
 }
 

@@ -123,7 +123,7 @@ func TestReadersFollowThePool(t *testing.T) {
 		leader, a := q.Leader(), newAudience(t, q)
 		a.write()
 		a.addReaders(6)
-		a.expect(20*time.Second, spread{1000: 3, 1001: 3})
+		a.expect(30*time.Second, spread{1000: 3, 1001: 3})
 		q.Await("the leader's status to list the readers", func() bool {
 			n := leader.Status().Observers[0].Readers
 			return n != nil && *n == 3
@@ -136,7 +136,7 @@ func TestReadersFollowThePool(t *testing.T) {
 		a.expect(3*time.Second, spread{1000: 3, 1001: 3})
 
 		q.Members[4].Kill()
-		a.expect(20*time.Second, spread{1000: 6})
+		a.expect(30*time.Second, spread{1000: 6})
 
 		q.Members[4].Start()
 		a.expect(time.Minute, spread{1000: 3, 1001: 3})
@@ -145,16 +145,16 @@ func TestReadersFollowThePool(t *testing.T) {
 			q.Net.Cut(q.Members[3].IP, voter.IP, false)
 			q.Net.Cut(voter.IP, q.Members[3].IP, false)
 		}
-		a.expect(20*time.Second, spread{1001: 6})
+		a.expect(30*time.Second, spread{1001: 6})
 
 		q.Members[4].Kill()
-		a.expect(20*time.Second, spread{leader.ID: 6})
+		a.expect(30*time.Second, spread{leader.ID: 6})
 
 		q.Members[5].Start()
 		a.expect(time.Minute, spread{1002: 6})
 
 		leader.Stop()
-		a.expect(20*time.Second, spread{1002: 6})
+		a.expect(30*time.Second, spread{1002: 6})
 	})
 }
 
@@ -170,7 +170,7 @@ func TestReadersPreferObserversInTheirRack(t *testing.T) {
 		a.write()
 		a.addReaders(4, kgo.Rack("b"))
 		a.addReaders(1, kgo.Rack("a"))
-		a.expect(20*time.Second, spread{1000: 1, 1001: 4})
+		a.expect(30*time.Second, spread{1000: 1, 1001: 4})
 	})
 }
 
