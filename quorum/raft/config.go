@@ -17,6 +17,8 @@ type Config struct {
 	KRaft        VersionRange
 	ObserverOnly bool // never becomes a voter, so its Fetch need not wait for the flush
 	AutoJoin     bool // an observer asks to become a voter, replacing the entry of its lost disk if there is one
+	// HoldElections starts a voter that has other voters as if it had received Hold{Elections: true}.
+	HoldElections bool
 
 	StaticVoters VoterSet      // controller.quorum.voters; used until the log or checkpoint has a voter set
 	Bootstrap    []Destination // controller.quorum.bootstrap.servers, ids -2, -3, …; if empty, the static voters
@@ -92,7 +94,8 @@ func (c *Config) validate(voters voterHistory) error {
 	case len(voters.current()) == 0 && len(c.Bootstrap) == 0:
 		return errors.New("neither voters nor bootstrap servers: set controller.quorum.bootstrap.servers or controller.quorum.voters")
 	case voters.version() < c.KRaft.Min || voters.version() > c.KRaft.Max:
-		return fmt.Errorf("kraft.version of the log is %d: this version supports %d to %d", voters.version(), c.KRaft.Min, c.KRaft.Max)
+		return &Fatal{Reason: InconsistentState, Message: fmt.Sprintf("kraft.version of the log is %d: this version supports %d to %d",
+			voters.version(), c.KRaft.Min, c.KRaft.Max)}
 	}
 	return nil
 }

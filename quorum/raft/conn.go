@@ -54,6 +54,9 @@ func (n *Node) transmit(c *conn, e Endpoint, r Request) {
 	c.correlation, c.request, c.timeout = n.lastCorrelation, r, n.now.Add(n.cfg.RequestTimeout)
 	c.to, c.sent = e, n.now
 	n.wake(c.timeout)
+	if n.hold.Requests {
+		return // it times out like a lost request
+	}
 	n.ready.Sends = append(n.ready.Sends, Send{Correlation: c.correlation, To: Destination{ID: c.id, Host: e.Host, Port: e.Port}, Request: r})
 }
 

@@ -21,6 +21,8 @@
 //     snapshot covers. It reports both, with SnapshotCreated and Cleaned.
 //  8. Messages that have already arrived are delivered before a Deadline that is due, so that a late wake-up does not look
 //     like a silent leader. A leader checks its check-quorum timer before any event by itself.
+//  9. The core assumes that no other process runs on a copy of its disk. A driver that checks this at start-up sets
+//     Config.HoldElections, and sends Hold{} when the check has passed.
 //
 // The core knows positions (offset, epoch, size), never payload bytes. It has no clock, socket, disk, goroutine or logger.
 // It is deterministic: all randomness comes from Config.Rand, and it never iterates over a map.

@@ -93,6 +93,9 @@ func (n *Node) onVote(r VoteRequest) VoteResponse {
 	if code := n.refuseCluster(r.ClusterID); code != NoError {
 		return VoteResponse{Header: topError(code)}
 	}
+	if n.hold.Elections {
+		return VoteResponse{Header: topError(BrokerNotAvailable)}
+	}
 	last := r.Last.Epoch
 	if r.Last.Offset < 0 || last < 0 || last > r.Epoch || last == r.Epoch && !r.PreVote {
 		return VoteResponse{Header: n.header(InvalidRequest)}
@@ -171,8 +174,8 @@ func (n *Node) grants(r VoteRequest) bool {
 
 // sendVotes sends Vote to every voter that has not responded yet, until the round is decided.
 func (n *Node) sendVotes() {
-	if n.role == Candidate && n.tally.lost() {
-		return // wait for the election timer
+	if n.hold.Elections || n.role == Candidate && n.tally.lost() {
+		return // wait for the release, or for the election timer
 	}
 	pre := n.role == Prospective
 	if !pre && n.flushed < n.log.end {

@@ -110,6 +110,9 @@ func (l *leaderState) sendBegin(n *Node) {
 
 // sendEnd sends EndQuorumEpoch to the other voters until each has responded.
 func (n *Node) sendEnd() {
+	if n.hold.Elections {
+		return
+	}
 	r := &n.resigned
 	if n.now >= r.again {
 		r.successors = append(slices.Clone(r.successors[1:]), r.successors[0])

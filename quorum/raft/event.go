@@ -152,6 +152,16 @@ type Reserve struct {
 	Full  bool // no space for the first record of an epoch: the replica votes but does not campaign
 }
 
+// Hold restricts a replica while its driver is not sure that it is the only process with its directory id. Each Hold replaces
+// the previous one, and the zero value lifts all restrictions.
+type Hold struct {
+	// Elections stops it from campaigning, voting and announcing a resignation. It still fetches. Candidates that ask for its
+	// vote get BROKER_NOT_AVAILABLE and retry.
+	Elections bool
+	// Requests drops all requests that it would send.
+	Requests bool
+}
+
 // UpgradeKRaft asks the leader to raise kraft.version, which enables adding and removing voters
 // (KIP-853). Its answer is an UpgradeResult, sent when the change is committed or rejected.
 type UpgradeKRaft struct {
@@ -172,6 +182,7 @@ func (Persisted) event()      {}
 func (Barrier) event()        {}
 func (Handoff) event()        {}
 func (Shutdown) event()       {}
+func (Hold) event()           {}
 func (Reserve) event()        {}
 func (UpgradeKRaft) event()   {}
 

@@ -113,7 +113,7 @@ func (n *Node) onChange(cluster *string, c *change) {
 		return
 	case c.kind == ChangeRemove: // there is nothing to probe
 		n.beginChange(c)
-		n.hold(c)
+		n.queueChange(c)
 		return
 	case c.kind == ChangeUpdate && c.voter.Key.ID == n.cfg.Self.ID:
 		n.onEndpointConfirmed(c)
@@ -142,7 +142,7 @@ func (n *Node) onEndpointConfirmed(c *change) {
 	}
 	c.voter = n.ownEntry()
 	n.beginChange(c)
-	n.hold(c)
+	n.queueChange(c)
 }
 
 // updated counts a voter's UpdateRaftVoter for check-quorum, as Kafka does. An update that is appended
@@ -326,7 +326,7 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 				return
 			}
 		}
-		n.hold(c)
+		n.queueChange(c)
 	}
 }
 
@@ -348,9 +348,9 @@ func (n *Node) beginChange(c *change) {
 	n.leader.change = c
 }
 
-// hold queues the change's record ahead of the waiting proposals. It may still have to wait for the
+// queueChange puts the change's record ahead of the waiting proposals. It may still have to wait for the
 // running flush.
-func (n *Node) hold(c *change) {
+func (n *Node) queueChange(c *change) {
 	set := n.voters.current()
 	var records []ControlRecord
 	switch c.kind {
@@ -404,7 +404,7 @@ func (n *Node) changeTimedOut() {
 	switch c := n.leader.change; {
 	case c.replaces && c.probing(): // the voter has stayed silent
 		c.deadline = max(c.limit, n.now.Add(n.cfg.RetryBackoff))
-		n.hold(c)
+		n.queueChange(c)
 	case c.offset != Unknown:
 		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may be yet, look at the voters", c, c.offset, n.cfg.RequestTimeout))
 	case c.held:
@@ -484,7 +484,7 @@ func (n *Node) onUpgrade(u UpgradeKRaft) {
 		return
 	}
 	n.beginChange(c)
-	n.hold(c)
+	n.queueChange(c)
 }
 
 // upgradedVoters builds the voter set from the entries that the static voters have reported to this

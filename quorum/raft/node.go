@@ -2,7 +2,6 @@ package raft
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
 	"time"
 
@@ -71,6 +70,7 @@ type Node struct {
 	fetch     fetchState    // Follower, Unattached, Prospective; Resigned once removed
 	download  *download     // Follower; nil: none
 	tally     tally         // Prospective, Candidate
+	hold      Hold
 	campaign  campaign
 	leader    *leaderState // Leader, else nil
 	resigned  resignedState
@@ -95,15 +95,16 @@ type Node struct {
 }
 
 // New returns a Node that starts from the state that storage recovered. The first Ready holds the
-// start-up work.
+// start-up work. The error is a *Fatal if that state is unusable, and a plain error if the
+// configuration is.
 func New(cfg Config, now Instant) (*Node, error) {
 	history, err := newLogHistory(cfg.Log)
 	if err != nil {
-		return nil, err
+		return nil, &Fatal{Reason: InconsistentState, Message: err.Error()}
 	}
 	voters, err := newVoterHistory(cfg)
 	if err != nil {
-		return nil, err
+		return nil, &Fatal{Reason: InconsistentState, Message: err.Error()}
 	}
 	if err := cfg.validate(voters); err != nil {
 		return nil, err
@@ -122,13 +123,14 @@ func New(cfg Config, now Instant) (*Node, error) {
 		n.highWatermark, n.committed = s.Offset, s.Offset
 	}
 	n.isVoter = voters.current().Contains(cfg.Self)
+	n.hold.Elections = cfg.HoldElections && n.isVoter && !n.alone()
 	n.cfg.SnapshotMaxBytes = cmp.Or(cfg.SnapshotMaxBytes, cfg.FetchMaxBytes)
 	n.addBootstrapServers()
 	n.saved.Epoch = -1 // force a Persist of the start-up state
 	n.start()
 	n.settle()
 	if n.ready.Fatal != nil {
-		return nil, errors.New(n.ready.Fatal.Message)
+		return nil, n.ready.Fatal
 	}
 	return n, nil
 }
@@ -180,6 +182,8 @@ func (n *Node) happen(ev Event) {
 		n.onShutdown(ev)
 	case Reserve:
 		n.onReserve(ev)
+	case Hold:
+		n.hold = ev
 	case ChangeVoters:
 		n.onChangeVoters(ev)
 	case UpgradeKRaft:
@@ -247,12 +251,12 @@ func (n *Node) wakeForTimers() {
 	n.wake(n.shutdown)
 }
 
-// mayElect reports whether an expired timer may start an election. It may not on an observer, during
-// shutdown, on a full disk, before the log is flushed (see sendVotes), while committed records are
-// missing, or in the last epoch. Timers keep running meanwhile, so the election starts as soon as the
-// obstacle is gone.
+// mayElect reports whether an expired timer may start an election. It may not on an observer, during a Hold or a shutdown, on
+// a full disk, before the log is flushed (see sendVotes), while committed records are missing, or in the last epoch. Timers
+// keep running meanwhile, so the election starts as soon as the obstacle is gone.
 func (n *Node) mayElect() bool {
-	return n.electable() && !n.stopping && !n.full && n.flushed == n.log.end && n.reaches(n.missingCommitted) && n.state.Epoch < maxEpoch
+	return n.electable() && !n.hold.Elections && !n.stopping && !n.full && n.flushed == n.log.end &&
+		n.reaches(n.missingCommitted) && n.state.Epoch < maxEpoch
 }
 
 // onDeadline acts on every timer that has expired.

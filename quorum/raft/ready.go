@@ -121,6 +121,9 @@ type Fatal struct {
 	Message string
 }
 
+// Error makes a Fatal the error of New.
+func (f *Fatal) Error() string { return f.Message }
+
 // Role is a replica's state (KIP-595, KIP-996).
 type Role uint8
 
@@ -167,6 +170,7 @@ type Status struct {
 	Stranger        string          // the last impossible leadership claim: by a member of another quorum, or by a process with a duplicate id
 	WentBack        *WentBack       // the last voter whose disk was rolled back: a follower of this leader, or this replica; nil if none
 	Lacks           OffsetAndEpoch  // a committed position beyond the log's end, or zero; the replica votes only for logs that reach it
+	Hold            Hold            // the restrictions in effect
 	ParkedFetches   int
 	PendingAppends  int
 	Elections       ElectionCounts

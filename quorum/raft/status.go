@@ -12,6 +12,7 @@ func (n *Node) Status() Status {
 		Handoff:        n.handoff.status,
 		PendingAppends: len(n.proposals.held) + len(n.proposals.appended),
 		Elections:      n.elections,
+		Hold:           n.hold,
 		BelowReserve:   n.belowReserve, Full: n.full, Stopping: n.stopping, Contradiction: n.contradiction, Stranger: n.foreignLeader, WentBack: n.rollback,
 	}
 	if n.state.Leader == n.cfg.Self.ID && n.role != Leader {

@@ -31,49 +31,10 @@ func (s *server) handlePeer(r *request) error {
 // askCore passes a request to the Raft core.
 func (s *server) askCore(r *request, body raft.Request) error {
 	return s.host.Post(func(l *Loop) {
-		if _, vote := body.(raft.VoteRequest); !vote || !l.takesVote(r) {
-			l.serveCore(r, body)
+		if l.admits(r, body) {
+			ask(l, r, r.inbound(body), func(result any) { r.replyWith(result, wire.Extra{Now: l.now(), Wall: l.Wall()}) })
 		}
 	})
-}
-
-func (l *Loop) serveCore(r *request, body raft.Request) {
-	if refusalOf(body, raft.NoError) != nil {
-		if code := l.refuses(r); code != raft.NoError {
-			r.reply(refusalOf(body, code))
-			return
-		}
-	}
-	if begin, ok := body.(raft.BeginQuorumEpochRequest); ok {
-		if from := r.conn.From.Load(); from != nil && from.Key.ID == begin.Leader {
-			l.leaderFrom, l.leaderOf = *from, begin.Epoch
-		}
-	}
-	ask(l, r, r.inbound(body), func(result any) {
-		r.replyWith(result, wire.Extra{Now: l.now(), Wall: l.Wall()})
-	})
-}
-
-// refusalOf builds an error response to an election or voter-change request. It returns nil for other
-// requests.
-func refusalOf(body raft.Request, code raft.ErrorCode) raft.Response {
-	h := raft.Header{TopError: code, Leader: raft.None}
-	switch body.(type) {
-	case raft.VoteRequest:
-		return raft.VoteResponse{Header: h}
-	case raft.BeginQuorumEpochRequest:
-		return raft.BeginQuorumEpochResponse{Header: h}
-	case raft.EndQuorumEpochRequest:
-		return raft.EndQuorumEpochResponse{Header: h}
-	case raft.UpdateRaftVoterRequest:
-		return raft.UpdateRaftVoterResponse{Header: h}
-	case raft.AddRaftVoterRequest:
-		return raft.AddRaftVoterResponse{Error: code}
-	case raft.RemoveRaftVoterRequest:
-		return raft.RemoveRaftVoterResponse{Error: code}
-	default:
-		return nil
-	}
 }
 
 // inbound wraps a peer's request in an event for the replica.
@@ -105,8 +66,7 @@ func (s *server) fetchSnapshot(r *request, f raft.FetchSnapshotRequest) error {
 // and includes the table in the response if the sender's copy is outdated.
 func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	st := l.view.Load()
-	if code := l.refuses(r); l.leads && code != raft.NoError || code == raft.InconsistentClusterID {
-		r.reply(raft.FetchResponse{Header: raft.Header{TopError: code, Leader: raft.None}, HighWatermark: raft.Unknown})
+	if !l.admits(r, f) {
 		return
 	}
 	if l.leads && f.Replica.ID >= 0 && f.Replica.ID != st.Self.ID {
@@ -115,7 +75,7 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 			r.reply(raft.FetchResponse{Header: raft.Header{TopError: raft.ThrottlingQuotaExceeded, Leader: raft.None}})
 			return
 		}
-		l.claimed(r.conn, f.Replica, r.Tag)
+		l.reportConflict(r, l.guard.OnFetch(l.now(), r.peer(), f.Replica))
 		if r.Tag != nil && f.Epoch == l.epoch {
 			l.members.recordFetch(l.now(), l.epoch, f.Replica, r.Tag, r.conn.From.Load())
 			l.groupRecords[f.Replica.ID] = r.Tag.GroupRecords
@@ -137,26 +97,6 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 	})
 	l.repairGroupRecords()
 	l.maintainReaders()
-}
-
-// refuses returns an error code if the sender is a duplicate of another member or belongs to another
-// quorum. A member of another quorum must not even learn the leader, because it would persist that
-// leader for its own epoch.
-func (l *Loop) refuses(r *request) raft.ErrorCode {
-	var code raft.ErrorCode
-	if l.leads {
-		code = l.doubled(r.conn, r.Tag)
-	} else {
-		code = l.doublesLeader(r.conn)
-	}
-	if code != raft.NoError {
-		return code
-	}
-	if c := l.claims.byConn[raft.ConnID(r.conn.ID)]; r.Tag != nil && (c == nil || !c.ours) && l.contradicts(r.Tag.Fingerprint) {
-		l.logForeign(r.conn.Remote.String())
-		return raft.InconsistentClusterID
-	}
-	return raft.NoError
 }
 
 // maxDirectoriesPerObserver limits the directory ids that fetch under one node id. An observer without a persistent disk gets a

@@ -33,6 +33,9 @@ const (
 
 // fatalOf converts an error from the log directory into a Fatal.
 func fatalOf(dir string, err error) *Fatal {
+	if core, ok := errors.AsType[*raft.Fatal](err); ok {
+		return &Fatal{core.Reason, core.Message, err}
+	}
 	var fault *storage.Fault
 	switch {
 	case errors.As(err, &fault) && fault.Token == storage.NotFormatted:

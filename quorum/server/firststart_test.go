@@ -13,7 +13,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
-	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // A static voter whose volume is not mounted must not vote. It exits if the leader remembers it, and
@@ -156,36 +155,4 @@ func withStaticVoters(t *testing.T, story func(*worldQuorum)) {
 			t.Log(s.log.String())
 		}
 	})
-}
-
-func TestWhetherAStaticVoterIsNew(t *testing.T) {
-	const orFormat = ". To start a new member without an answer from all voters, run `quorum format`"
-	var voters raft.VoterSet
-	for id := range raft.NodeID(5) {
-		voters = append(voters, raft.Voter{Key: raft.ReplicaKey{ID: id}})
-	}
-	table := func(mine raft.UUID) *wire.MemberTable {
-		return &wire.MemberTable{Members: []wire.Member{{Key: raft.ReplicaKey{ID: 0, DirectoryID: mine}}}}
-	}
-	for name, test := range map[string]struct {
-		words    []word
-		isNew    bool
-		why, err string
-	}{
-		"all are new":                 {words: []word{{voter: 1}, {voter: 2}, {voter: 3}, {voter: 4}}, isNew: true},
-		"one may come yet":            {words: []word{{voter: 1}, {voter: 2}, {voter: 4}}, why: "no answer from node 3" + orFormat},
-		"most are new":                {words: []word{{voter: 1}, {voter: 4}}, why: "no answer from node 2 3" + orFormat},
-		"too few come":                {words: []word{{voter: 1}}, why: "no answer from node 2 3 4" + orFormat},
-		"one is not new":              {words: []word{{voter: 1}, {voter: 2}, {voter: 3}, {voter: 4, epoch: 7}}, why: "the quorum is at epoch 7, and no leader says that this member is new. If it is, or if its data is lost for good, run `quorum format`"},
-		"a leader goes on without it": {words: []word{{voter: 1, epoch: 7, table: table(raft.UUID{})}, {voter: 2, epoch: 7}, {voter: 3, epoch: 7}, {voter: 4}}, isNew: true},
-		"one may know a later leader": {words: []word{{voter: 1, epoch: 7, table: table(raft.UUID{})}, {voter: 2, epoch: 7}, {voter: 3, epoch: 7}}, why: "no answer from node 4" + orFormat},
-		"a leader remembers it":       {words: []word{{voter: 1, epoch: 7, table: table(raft.UUID{1})}}, err: "node 0 has run on another"},
-		"a leader was there before":   {words: []word{{voter: 1, epoch: 6, table: table(raft.UUID{})}, {voter: 2, epoch: 7}}, why: "the quorum is at epoch 7, and no leader says that this member is new. If it is, or if its data is lost for good, run `quorum format`"},
-		"voters have directory ids":   {words: []word{{voter: 1, epoch: 7, level: 1, table: table(raft.UUID{1})}}, isNew: true},
-	} {
-		isNew, why, err := judge(test.words, voters, 0)
-		if isNew != test.isNew || why != test.why || (err != nil) != (test.err != "") || err != nil && !strings.Contains(err.Error(), test.err) {
-			t.Errorf("%s: new %t, waits for %q, error %v; want %t, %q, %q", name, isNew, why, err, test.isNew, test.why, test.err)
-		}
-	}
 }

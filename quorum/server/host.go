@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/fencing"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
@@ -30,6 +31,8 @@ type Host interface {
 	// Send sends a request of the core to another member. The result is reported with Loop.Replied, and a
 	// lost connection with Loop.Lost. tag is nil except for Fetch requests.
 	Send(s raft.Send, tag *wire.FetchTag)
+	// Probe asks the member at an address whether it knows another process with this directory id. It blocks.
+	Probe(to raft.Peer, timeout time.Duration) fencing.ProbeResult
 	// Call sends a request frame to another member's CLIENT listener. It calls done, on any goroutine,
 	// with the response frame (without its length prefix) or an error. It is an error if a different
 	// member is listening at the address.

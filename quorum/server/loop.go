@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/fencing"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -27,8 +28,7 @@ type Loop struct {
 	*server
 	replica *replica.Replica
 	members *members
-	claims  claims
-	lookout lookout
+	guard   *fencing.Guard
 	trace   admin.Trace
 	pool    readerPool
 
@@ -44,18 +44,10 @@ type Loop struct {
 	ledSince       raft.Instant // when this member last became leader
 	epoch          raft.Epoch
 	leaderContact  raft.Instant
-	leaderFrom     raft.Peer    // who led when it last said so, and where it came from
-	leaderOf       raft.Epoch   // … and which epoch that was
-	refusedSince   raft.Instant // since when others say that they know another process of this directory …
-	refusedLast    raft.Instant // … and when one last did; 0: none does
 	lastLeaderSeen raft.Instant // when this member last heard from a leader of any epoch, or was the leader
 	caughtUp       bool
 	nextPrune      raft.Instant
 	late           raft.Instant // the last deadline that was met late
-
-	mark      wire.Fingerprint // shown to the leader
-	nextMark  raft.Instant     // when to look for a newer one
-	strangers logLimiter       // whether to log that one was refused
 
 	groupRecords    map[raft.NodeID]wire.GroupRecords // leader only: what each member has reported in this epoch
 	nextGroupRepair raft.Instant                      // leader only: when to check those reports again
@@ -66,7 +58,7 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 		server:         s,
 		replica:        r,
 		members:        newMembers(wire.Member{Key: r.Status().Self, Listeners: s.advertised, Rack: s.cfg.Rack}),
-		claims:         newClaims(s.cfg.FetchTimeout),
+		guard:          fencing.New(r, s.dir.Log, s.raftConfig()),
 		waiting:        map[raft.RequestID]waiter{},
 		jobs:           map[*replica.Job]struct{}{},
 		leaderContact:  -1,
@@ -82,12 +74,13 @@ func (l *Loop) Start() { l.apply(l.replica.Start(l.now())) }
 
 // Due returns when the loop must run next.
 func (l *Loop) Due() raft.Instant {
-	return min(l.replica.Deadline(), l.now().Add(beatEvery))
+	return min(l.replica.Deadline(), l.guard.Deadline(), l.now().Add(beatEvery))
 }
 
 // Tick fires the timers that have expired.
 func (l *Loop) Tick() {
 	l.step(replica.Tick{})
+	l.probeForOriginal()
 	l.repairGroupRecords()
 	l.maintainReaders()
 }
@@ -115,7 +108,6 @@ func (l *Loop) End() {
 		w.drop()
 	}
 	clear(l.waiting)
-	l.lookout.drop()
 	for job := range l.jobs {
 		job.Cancel()
 	}
@@ -183,9 +175,6 @@ func (l *Loop) apply(out replica.Output) {
 		w.reply(a.Result)
 	}
 	for _, send := range out.Sends {
-		if l.lookout.holdsSend(send) {
-			continue
-		}
 		var tag *wire.FetchTag
 		if _, ok := send.Request.(raft.FetchRequest); ok {
 			tag = &wire.FetchTag{
@@ -194,8 +183,8 @@ func (l *Loop) apply(out replica.Output) {
 				Rack:         l.rack(),
 				BelowReserve: l.replica.BelowReserve(),
 				GroupRecords: l.groupRecordsState(),
-				Fingerprint:  l.newestMark(),
 				Load:         l.ownLoad(),
+				Fingerprint:  l.guard.Fingerprint(l.now()),
 				Uptime:       time.Duration(l.now()),
 			}
 		}
@@ -244,22 +233,14 @@ func (l *Loop) Lost(lost raft.ConnectionLost) { l.step(replica.Core{Event: lost}
 func (l *Loop) Replied(r transport.Reply) {
 	defer r.Recycle() // the replica keeps no reference to the frame
 	defer l.reportFetch(r.Outcome.Response)
-	l.noteOutcome(r)
+	l.guard.OnOutcome(l.now(), r.To.ID, r.Outcome)
+	defer l.applyFencing() // after the core has seen the outcome, which may make an election unnecessary
 	if piece, ok := r.Outcome.Response.(raft.FetchSnapshotResponse); ok {
 		l.step(replica.FetchedSnapshot{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: piece, Data: r.Records})
 		if piece.TopError == raft.NoError && piece.Error == raft.NoError && piece.Epoch == l.epoch {
 			l.leaderContact, l.lastLeaderSeen = l.now(), l.now()
 		}
 		return
-	}
-	switch said := r.Outcome.Response.(type) {
-	case raft.VoteResponse:
-		l.heed(said.Header)
-	case raft.EndQuorumEpochResponse:
-		l.heed(said.Header)
-	case raft.FetchResponse:
-		l.heed(said.Header)
-	default: // other requests are never rejected as coming from a duplicate process
 	}
 	fetch, ok := r.Outcome.Response.(raft.FetchResponse)
 	if !ok {
@@ -275,11 +256,10 @@ func (l *Loop) Replied(r transport.Reply) {
 	}
 	l.step(replica.Fetched{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: fetch, Records: r.Records})
 	if fetch.TopError == raft.NoError && fetch.Error == raft.NoError && fetch.Diverging == nil && fetch.Epoch == l.epoch {
-		l.leaderContact, l.lastLeaderSeen, l.refusedLast = l.now(), l.now(), 0
+		l.leaderContact, l.lastLeaderSeen = l.now(), l.now()
 		if fetch.HighWatermark >= 0 && l.dir.Log.End() >= fetch.HighWatermark {
 			l.caughtUp = true
 		}
-		l.joinElections() // the leader accepts this process as the member
 	}
 }
 

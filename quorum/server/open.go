@@ -15,6 +15,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/group"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/fencing"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -171,6 +172,7 @@ func (s *server) raftConfig() raft.Config {
 		KRaft:              kraftVersions,
 		ObserverOnly:       s.cfg.ObserverOnly,
 		AutoJoin:           s.cfg.AutoJoin,
+		HoldElections:      true, // until the guard has checked for a clone
 		StaticVoters:       s.cfg.StaticVoters,
 		Bootstrap:          s.cfg.Bootstrap,
 		ElectionTimeout:    s.cfg.ElectionTimeout,
@@ -212,7 +214,7 @@ func (s *server) codec(serves wire.Serves, listener string) *wire.Codec {
 			return wire.Features{KRaftVersion: v.KRaftVersion, Epoch: max(v.VotersOffset, 0)}
 		},
 	}
-	c.Fingerprint, c.Foreign = s.committedMark, s.foreign
+	c.Fingerprint, c.Foreign = func() wire.Fingerprint { return fencing.LastCommitted(s.dir.Log) }, s.isForeign
 	if a := s.access.Load(); !s.cfg.ObserverOnly && (a == nil || a.name.Kind == identity.Voter) {
 		c.KRaft = &kraftVersions
 	}

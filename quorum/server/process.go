@@ -192,7 +192,6 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	p.followServerCertificate()
 	servers := p.serveKafka(listeners)
 	p.servers.Store(&servers)
-	p.beginLookout(l)
 
 	err := p.runLoop(p.afterReaderDrain(ctx), l)
 	p.end() // unblocks goroutines that wait in Post

@@ -54,7 +54,7 @@ func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byt
 		denied, err = s.permit(listener, conn, decoded)
 	}
 	if err == nil && decoded.From != nil && decoded.From.ClusterID == codec.ClusterID {
-		if s.foreign(decoded.From, conn.Remote.String()) {
+		if s.isForeign(decoded.From, conn.Remote.String()) {
 			return fmt.Errorf("node %s is of another quorum with this cluster id", decoded.From.Key)
 		}
 		conn.From.Store(&raft.Peer{Key: decoded.From.Key, Address: addressOf(conn.Remote, decoded.From.Port)})

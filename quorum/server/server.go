@@ -56,7 +56,7 @@ type server struct {
 	host  Host
 	began time.Time
 
-	lookingID string // the client id with which this process looks for its original
+	probeID string // the client id of this process's clone probes
 
 	advertised []raft.Endpoint
 	port       uint16                                           // local port of the controller listener
@@ -86,6 +86,7 @@ type server struct {
 	observerPeerLog logLimiter             // an observer responded where a voter was expected
 	callerLog       logLimiter             // a caller was rejected
 	groupLog        logLimiter             // a group request was rejected
+	cloneLog        logLimiter             // a clone of the leader was rejected
 	foreignLog      logLimiter             // a member of another quorum was rejected
 	readerLog       logLimiter             // a reader was refused
 	groupUsageLog   logLimiter             // groups are near their limits
@@ -115,8 +116,8 @@ func newServer(o Options, host Host) *server {
 		reading: make(chan struct{}, maxReading),
 		checks:  make(chan struct{}, maxChecks),
 	}
-	s.lookingID = lookingPrefix + rand.Text()
 	s.readers = readers.New(s.cfg.NodeID, s.cfg.ReadReplicas, readerCapacity(s.connectionLimit(config.Client)))
+	s.probeID = probeIDPrefix + rand.Text()
 	s.opening.Store(new("is opening the directory"))
 	return s
 }

@@ -97,6 +97,9 @@ func (w *world) heal() {
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && m.stopping }) {
 		limit += stopTimeout // a member is still stopping, and its log may be needed
 	}
+	if w.plan.fencing {
+		limit += w.plan.fetchTimeout // a voter that starts waits for two rounds of probes if an address is silent
+	}
 	if w.plan.every[slowDisks] > 0 {
 		limit += slowDiskAllowance
 	}

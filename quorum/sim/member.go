@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/group"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/fencing"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -36,6 +37,7 @@ type member struct {
 
 	powered     bool // the machine is on
 	restored    bool // its disk has been rolled back
+	clone       bool // its disk is a copy of a running member's
 	barred      bool // it is never started again
 	up          bool // the process runs
 	life        int  // number of the process
@@ -49,7 +51,9 @@ type member struct {
 
 	// State of the running process.
 	replica  *replica.Replica
-	self     *raft.Peer // how it identifies itself to peers
+	guard    *fencing.Guard // nil in a plan without fencing
+	probesAt raft.Instant   // when the guard's next round is scheduled
+	self     *raft.Peer     // how it identifies itself to peers
 	clock    clock
 	tickAt   time.Duration
 	ticks    int // of this second
@@ -150,6 +154,7 @@ func (m *member) config() replica.Config {
 			Self: m.key, ClusterID: clusterID, RequireID: true,
 			Endpoints: m.endpoints(), Listener: listener, KRaft: raft.VersionRange{Max: 1},
 			ObserverOnly:    !m.voter,
+			HoldElections:   p.fencing,
 			AutoJoin:        p.autoJoin && m.voter,
 			ElectionTimeout: p.electionTimeout, FetchTimeout: p.fetchTimeout, ElectionBackoffMax: time.Second,
 			RequestTimeout: p.requestTimeout, RetryBackoff: p.retryBackoff, AppendLinger: p.linger,
@@ -208,7 +213,8 @@ func (m *member) start() {
 	}
 	m.disk.hidesFullDisk = m.w.plan.hidesFullDisk
 	m.disk.failed = nothing
-	r, err := replica.Open(m.disk, dataDir, options, m.config(), m.clock.read(m.w.now))
+	cfg := m.config()
+	r, err := replica.Open(m.disk, dataDir, options, cfg, m.clock.read(m.w.now))
 	if err != nil && m.disk.full && errors.Is(err, storage.ErrDiskFull) {
 		m.up = false
 		m.disk.release()
@@ -222,6 +228,10 @@ func (m *member) start() {
 		return
 	}
 	m.replica = r
+	if m.w.plan.fencing {
+		m.guard, m.probesAt = fencing.New(r, r.Dir().Log, cfg.Raft), raft.Never
+		m.applyFencing()
+	}
 	m.w.oracle.started(m)
 	m.finish(0, r.Start(m.clock.read(m.w.now)), "starts, process %d", m.life)
 }
@@ -274,7 +284,7 @@ func (m *member) die(power bool) {
 // end discards the process's state.
 func (m *member) end() {
 	m.up = false
-	m.replica, m.waits = nil, nil
+	m.replica, m.guard, m.waits = nil, nil, nil
 	for _, k := range m.peers {
 		k.dead = true
 	}

@@ -6,6 +6,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // network carries requests and responses over simulated TCP connections between hosts: members first,
@@ -181,11 +182,12 @@ func (n *network) ended(c *conn) {
 type exchange struct {
 	conn    *conn
 	payload any
-	spoken  *spoken       // set if the request is encoded on the wire
-	served  time.Duration // when the listener received it
-	open    bool          // the dialer waits for the outcome
-	done    bool          // the listener has responded
-	waited  bool          // the response was not immediate
+	tag     *wire.FetchTag // of a Fetch, in a plan with fencing
+	spoken  *spoken        // set if the request is encoded on the wire
+	served  time.Duration  // when the listener received it
+	open    bool           // the dialer waits for the outcome
+	done    bool           // the listener has responded
+	waited  bool           // the response was not immediate
 	answer  any
 	outcome func(answer any, f raft.Failure)
 }
@@ -318,7 +320,7 @@ func (k *caller) transmit(x *exchange) {
 		again := &conn{dialer: c.dialer, listener: c.listener, kind: c.kind, life: c.life, closed: true}
 		k.n.last++
 		again.id = k.n.last
-		copied := &exchange{conn: again, payload: x.payload, spoken: x.spoken}
+		copied := &exchange{conn: again, payload: x.payload, tag: x.tag, spoken: x.spoken}
 		k.n.w.in(k.n.delay(c.dialer, c.listener.host)+k.n.dice.about(500*time.Millisecond), func() { again.arrived(copied) })
 	}
 }

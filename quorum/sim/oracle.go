@@ -631,6 +631,9 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 	case raft.VoteResponse:
 		request := x.payload.(raft.VoteRequest)
 		o.coverVote(m, request, r)
+		if r.Granted {
+			m.takesPartInElection(r)
+		}
 		if !r.Granted || request.PreVote {
 			return
 		}
@@ -673,7 +676,7 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 
 func (o *oracle) coverVote(m *member, request raft.VoteRequest, r raft.VoteResponse) {
 	switch voted, ok := o.votes[ballot{m.key, request.Epoch}]; {
-	case r.Granted || r.Error != raft.NoError:
+	case r.Granted || r.Error != raft.NoError || r.TopError != raft.NoError:
 	case request.PreVote:
 		o.w.saw(preVoteRefused)
 	case ok && voted != request.Replica.ID:

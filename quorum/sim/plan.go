@@ -58,6 +58,8 @@ type plan struct {
 	apart    bool // bootstrap servers have different host names than the voters
 	// neighbours means that some addresses lead to another quorum.
 	neighbours bool
+	// fencing means that members check for cloned disks and foreign peers, as real ones do.
+	fencing bool
 
 	aside    bool                      // a member that stays partitioned after healing can still reach the observers
 	autoJoin bool                      // eligible non-voters ask to become voters
@@ -67,7 +69,7 @@ type plan struct {
 
 // generation is the version of the plan generator. New choices and faults are drawn last, and only for
 // new generations, so that the seeds in testdata keep producing the plans with which they failed.
-const generation = 15
+const generation = 16
 
 // draw makes the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -194,6 +196,9 @@ func drawAs(seed uint64, generation int) plan {
 	if generation >= 15 {
 		p.fillAhead = oneOf[int64](d, 0, 2<<10, 8<<10)
 	}
+	if generation >= 16 {
+		p.fencing = d.chance(0.4) && !p.wire // only members that identify themselves can be fenced
+	}
 	return p
 }
 
@@ -209,6 +214,7 @@ func (p plan) String() string {
 	fmt.Fprintf(&b, "  %v\n", p.snapshots)
 	fmt.Fprintf(&b, "  ballast %d bytes; full disks are untold %v\n", p.ballast, p.hidesFullDisk)
 	fmt.Fprintf(&b, "  addresses go wrong %v, to another quorum too %v, bootstrap servers have names of their own %v\n", p.misnamed, p.neighbours, p.apart)
+	fmt.Fprintf(&b, "  members check for clones %v\n", p.fencing)
 	if p.consumers > 0 {
 		fmt.Fprintf(&b, "  %d consumers, of the newer protocol %v, silent while they are busy %v\n", p.consumers, p.newer, p.busy)
 	}

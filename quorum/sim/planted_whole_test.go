@@ -9,18 +9,18 @@ import (
 	"testing"
 )
 
-// noMarks lets members connect without showing what they have committed.
-var noMarks = edit{"server/open.go", "s.committedMark, s.foreign\n", "s.committedMark, s.foreign\n	if BUG {\n		c.Fingerprint = nil\n	}\n"}
+// noFingerprints lets members connect without showing what they have committed.
+var noFingerprints = edit{"server/open.go", "s.isForeign\n", "s.isForeign\n	if BUG {\n		c.Fingerprint = nil\n	}\n"}
 
 // wholeBugs take away what protects a quorum outside its replicas. What may find one is a part of a complaint of TestWorlds.
 var wholeBugs = []planted{
 	{
 		name: "a voter that starts does not look for its original", within: 20, finds: []string{"the copy", "was acknowledged", "ended by itself"},
-		edits: []edit{{"server/original.go", "	if !st.IsVoter ||", "	if BUG || !st.IsVoter ||"}},
+		edits: []edit{{"raft/node.go", "cfg.HoldElections &&", "!BUG && cfg.HoldElections &&"}},
 	},
 	{
 		name: "a leader counts the copy of a follower", within: 40, finds: []string{"the copy"},
-		edits: []edit{{"server/claims.go", "	case first == nil:", "	case first == nil, BUG:"}},
+		edits: []edit{{"internal/fencing/sessions.go", "		if older == nil {", "		if older == nil || BUG {"}},
 	},
 	{
 		name: "a static voter formats an empty directory", within: 40, finds: []string{"has formatted", "was acknowledged"},
@@ -36,16 +36,16 @@ var wholeBugs = []planted{
 	},
 	{
 		name: "a leader serves the members of another quorum with its cluster id", within: 100, finds: []string{"another quorum", "was acknowledged", "put right", "want three voters"},
-		edits: []edit{{"server/controller.go", " && l.contradicts(r.Tag.Fingerprint)", " && !BUG && l.contradicts(r.Tag.Fingerprint)"}, noMarks},
+		edits: []edit{{"internal/fencing/guard.go", "&& contradicts(g.log", "&& !BUG && contradicts(g.log"}, noFingerprints},
 	},
 	{
 		name: "members of two quorums with one cluster id keep a connection", within: 40, finds: []string{"by the word of"},
-		edits: []edit{noMarks},
+		edits: []edit{noFingerprints},
 	},
 	{
 		name: "a process with a used node id replaces the voter", within: 40, finds: []string{"has lost its place"},
 		edits: []edit{
-			{"server/claims.go", "	case from.Key == self:", "	case BUG && first != nil && first.key != from.Key && from.Key != self:\n		return raft.NoError\n	case from.Key == self:"},
+			{"internal/fencing/sessions.go", "		v.Conflict, v.Other, v.OtherAddress =", "		if BUG && older.key != c.From.Key {\n			return Verdict{}\n		}\n		v.Conflict, v.Other, v.OtherAddress ="},
 			{"raft/membership.go", "	case !c.replaces:", "	case !c.replaces, BUG:"},
 		},
 	},

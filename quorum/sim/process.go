@@ -236,7 +236,15 @@ func (m *member) serve(x *exchange) {
 		}
 		delete(m.requests, id)
 		x.reply(answer)
+	case cloneProbe:
+		delete(m.requests, id)
+		x.reply(m.answerProbe(x))
 	case raft.Request:
+		if rejection := m.fence(x, p); rejection != nil {
+			delete(m.requests, id)
+			x.reply(rejection)
+			return
+		}
 		if refusal := m.w.strands(m, p); refusal != nil {
 			delete(m.requests, id)
 			x.reply(refusal)
@@ -246,10 +254,7 @@ func (m *member) serve(x *exchange) {
 			p = b.receive(m, p)
 		}
 		m.w.oracle.heard(m, p)
-		var from *raft.Peer
-		if at := x.conn.dialer; at < len(m.w.members) {
-			from = m.w.members[at].introduced(m)
-		}
+		from := m.callerOf(x).From
 		m.step(replica.Core{Event: raft.Inbound{ID: id, Conn: x.conn.id, From: from, Request: p}}, "<- %d: %s", m.w.hostName(x.conn.dialer), about{p})
 	case clientCall:
 		e := p.event(id)
@@ -294,7 +299,7 @@ func (m *member) send(s raft.Send) {
 	m.w.trace.member(m, "-> %d: %s%s", to, about{s.Request}, bootstrap(s.To))
 	life := m.life
 	_, probe := s.Request.(raft.ApiVersionsRequest)
-	x := &exchange{payload: s.Request}
+	x := &exchange{payload: s.Request, tag: m.tagFor(s.Request)}
 	x.outcome = func(answer any, f raft.Failure) {
 		if !m.up || m.life != life {
 			return
@@ -341,6 +346,7 @@ func bootstrap(d raft.Destination) string {
 func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure, who *raft.Peer) {
 	w := m.w
 	m.seen.outcome(s.Correlation)
+	m.reportToGuard(s, answer, f, who)
 	switch r := answer.(type) {
 	case nil:
 		m.step(replica.Core{Event: raft.Outcome{Correlation: s.Correlation, Failure: f}}, "request to %d failed (%d): %s", to, f, about{s.Request})

@@ -1,0 +1,176 @@
+package fencing
+
+import (
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+// A voter that starts cannot tell from its disk whether that is a clone whose original runs elsewhere. If both took part in
+// elections, two majorities could have no process in common. So the voter first probes the address of every voter, including
+// its own, and every bootstrap server. Meanwhile it fetches, but holds its elections.
+
+// roundInterval is the pause between two rounds of probes.
+const roundInterval = 200 * time.Millisecond
+
+// ProbeResult is what one probe shows about an original. The largest result of a round counts.
+type ProbeResult uint8
+
+// The results of a probe.
+const (
+	NoResponse    ProbeResult = iota
+	NoOriginal                // the member knows no other process with this directory id
+	Undecided                 // the member has to contact its leader first
+	OriginalKnown             // the member has recently heard from such a process
+	OriginalFound             // that process has responded itself
+)
+
+// ResultOf interprets the error code that AnswerProbe returned at a peer. sameKey says that the peer has this replica's key.
+func ResultOf(code raft.ErrorCode, sameKey bool) ProbeResult {
+	switch {
+	case code == raft.DuplicateVoter && sameKey:
+		return OriginalFound
+	case code == raft.DuplicateVoter:
+		return OriginalKnown
+	case code == raft.BrokerNotAvailable:
+		return Undecided
+	case sameKey:
+		return NoResponse // this process has reached itself
+	}
+	return NoOriginal
+}
+
+// cloneCheck is the state of a voter's search for its original.
+type cloneCheck struct {
+	targets []raft.Peer
+	hold    raft.Hold // what the core should hold back
+	told    raft.Hold // what the core was last told
+	isClone bool
+
+	nextRound raft.Instant
+	pending   int         // probes of the current round without a result
+	result    ProbeResult // of the current round so far
+	contact   bool        // another member has been heard from, so the network is up
+
+	// Peers have rejected this process as a duplicate from rejectedSince to rejectedLast. 0: they do not.
+	rejectedSince, rejectedLast raft.Instant
+}
+
+func newCloneCheck(st raft.Status, cfg raft.Config) cloneCheck {
+	c := cloneCheck{hold: st.Hold, told: st.Hold}
+	add := func(id raft.NodeID, host string, port uint16) {
+		at := raft.Endpoint{Host: host, Port: port}
+		if !slices.ContainsFunc(c.targets, func(p raft.Peer) bool { return p.Address == at }) {
+			c.targets = append(c.targets, raft.Peer{Key: raft.ReplicaKey{ID: id}, Address: at})
+		}
+	}
+	for _, v := range st.Voters {
+		if e, ok := raft.Find(v.Endpoints, cfg.Listener); ok {
+			add(v.Key.ID, e.Host, e.Port)
+		}
+	}
+	for _, d := range cfg.Bootstrap {
+		add(d.ID, d.Host, d.Port)
+	}
+	return c
+}
+
+// Hold returns what the core must hold back, and whether that has changed since the last call.
+func (g *Guard) Hold() (hold raft.Hold, changed bool) {
+	c := &g.check
+	changed, c.told = c.hold != c.told, c.hold
+	return c.hold, changed
+}
+
+// IsClone reports whether the process must exit because another one runs with its directory id.
+func (g *Guard) IsClone() bool { return g.check.isClone }
+
+// Deadline returns when the next round of probes is due, or raft.Never.
+func (g *Guard) Deadline() raft.Instant {
+	if c := &g.check; c.hold.Elections && c.pending == 0 && !c.isClone && len(c.targets) > 0 {
+		return c.nextRound
+	}
+	return raft.Never
+}
+
+// ProbeTimeout is how long the driver waits for a probe before it reports NoResponse.
+func (g *Guard) ProbeTimeout() time.Duration { return g.fetchTimeout / 2 }
+
+// StartRound returns the addresses to probe, or nil if no round is due.
+func (g *Guard) StartRound(now raft.Instant) []raft.Peer {
+	if now < g.Deadline() {
+		return nil
+	}
+	c := &g.check
+	c.pending, c.result, c.nextRound = len(c.targets), NoResponse, raft.Never
+	if c.contact {
+		c.result = NoOriginal // silence counts only in a round that starts while the network is up
+	}
+	return c.targets
+}
+
+// OnProbe records the result of one probe.
+func (g *Guard) OnProbe(now raft.Instant, result ProbeResult) {
+	c := &g.check
+	if result == OriginalFound {
+		// Go silent at once, but finish the round: its probes let the leader report the clone.
+		c.hold = raft.Hold{Elections: true, Requests: true}
+	}
+	c.result = max(c.result, result)
+	if c.pending--; c.pending > 0 {
+		return
+	}
+	c.nextRound = min(c.nextRound, now.Add(roundInterval))
+	switch c.result {
+	case OriginalFound:
+		c.isClone = true
+	case OriginalKnown: // possibly the previous process on this disk, which its peers soon forget
+		if leads, _ := g.member.Leads(); !leads {
+			c.onDuplicateError(now, g.fetchTimeout)
+		}
+	case NoOriginal:
+		c.release()
+	case NoResponse, Undecided:
+	}
+}
+
+// AnswerProbe responds to the probe of another process that is starting.
+func (g *Guard) AnswerProbe(now raft.Instant, c Caller) Verdict {
+	switch leads, epoch := g.member.Leads(); {
+	case c.From == nil:
+	case c.From.Key == g.self, c.From.Key == g.leader.serving && g.leaderIsActive(now, epoch):
+		return Verdict{Code: raft.DuplicateVoter}
+	case leads:
+		return g.checkDuplicate(now, c)
+	case g.leader.triedEpoch < epoch && g.member.Status().Role == raft.Follower:
+		return Verdict{Code: raft.BrokerNotAvailable}
+	}
+	return Verdict{}
+}
+
+// onContact records that the network is up, and brings the next round forward the first time.
+func (c *cloneCheck) onContact(now raft.Instant) {
+	if !c.contact {
+		c.contact, c.nextRound = true, now
+	}
+}
+
+// onServed ends the check, because the leader accepts this process as the member.
+func (c *cloneCheck) onServed() {
+	c.rejectedLast = 0
+	c.release()
+}
+
+func (c *cloneCheck) release() { c.hold.Elections = c.hold.Requests }
+
+// onDuplicateError records that a peer knows another process with this directory id. If peers keep saying so for longer than
+// they remember a process that has exited, both are running and this one is the newer. It has to exit, because it could vote
+// in an epoch in which the other has voted.
+func (c *cloneCheck) onDuplicateError(now raft.Instant, fetchTimeout time.Duration) {
+	if c.rejectedLast == 0 || now > c.rejectedLast.Add(fetchTimeout) {
+		c.rejectedSince = now
+	}
+	c.rejectedLast = now
+	c.isClone = c.isClone || now > c.rejectedSince.Add(2*fetchTimeout)
+}
