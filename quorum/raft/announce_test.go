@@ -133,14 +133,14 @@ func TestBeginQuorumEpochByRole(t *testing.T) {
 // endpoints than before: no new transition, yet the next Fetch goes to where it is. Fewer, or as many, change nothing.
 func TestMoreEndpointsRefreshAFollower(t *testing.T) {
 	m, n := followerOf(t) // knows the CONTROLLER endpoint of the voter set
-	timer := n.follower.timeout
+	timer := n.election
 	moved := []Endpoint{{"CLIENT", "m2", 9092}, {"CONTROLLER", "m2", 9999}}
 	if got := ask(t, m, begin(2, 7, testEndpoints(2)[1:])).(BeginQuorumEpochResponse); got.Error != NoError || n.leaderEndpoints[0].Host != "n2" {
 		t.Errorf("%+v, endpoints %v", got, n.leaderEndpoints)
 	}
 	got := ask(t, m, begin(2, 7, moved)).(BeginQuorumEpochResponse)
-	if got.Error != NoError || n.role != Follower || n.follower.timeout != timer {
-		t.Fatalf("%+v, %s, fetch timer moved %v", got, n.role, n.follower.timeout != timer)
+	if got.Error != NoError || n.role != Follower || n.election != timer {
+		t.Fatalf("%+v, %s, fetch timer moved %v", got, n.role, n.election != timer)
 	}
 	out := respond(m, FetchResponse{HighWatermark: 0})
 	if len(out.sends) != 1 || out.sends[0].To != (Destination{2, "m2", 9999}) {

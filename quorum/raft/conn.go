@@ -21,6 +21,11 @@ type conn struct {
 // abandon forgets the request in flight. Its outcome will be ignored.
 func (c *conn) abandon() { c.correlation, c.request = 0, nil }
 
+// unusedFor reports whether no request was sent within the last d.
+func (c *conn) unusedFor(now Instant, d time.Duration) bool {
+	return c.to.Host == "" || now >= c.sent.Add(d)
+}
+
 func (n *Node) conn(id NodeID) *conn {
 	for i := range n.conns {
 		if n.conns[i].id == id {
@@ -108,7 +113,7 @@ func (n *Node) onOutcome(o Outcome) {
 		n.onEndResponse(c, r)
 	case UpdateRaftVoterResponse:
 		if n.role == Follower && c.id == n.state.Leader { // no Fetch could be sent meanwhile, so do not count that time
-			n.follower.timeout = n.follower.timeout.Add(time.Duration(n.now - c.sent))
+			n.election = n.election.Add(time.Duration(n.now - c.sent))
 		}
 		n.onUpdateVoterResponse(c, r)
 	case AddRaftVoterResponse, RemoveRaftVoterResponse:

@@ -93,7 +93,7 @@ func TestBeginAndEndErrors(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, n := followerOf(t)
-			timer := n.follower.timeout
+			timer := n.election
 			var h Header
 			if c.begin != nil {
 				if c.begin.Voter == (ReplicaKey{}) {
@@ -106,7 +106,7 @@ func TestBeginAndEndErrors(t *testing.T) {
 			if got := (answer{max(h.Error, h.TopError), n.state.Epoch, n.state.Leader}); got != c.want {
 				t.Errorf("%+v, want %+v", got, c.want)
 			}
-			if c.want.epoch == 7 && n.follower.timeout != timer {
+			if c.want.epoch == 7 && n.election != timer {
 				t.Error("the fetch timer moved") // C-083
 			}
 		})

@@ -193,7 +193,7 @@ func TestChangeOfVotersWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestVoterThatSaysTwoThings: C-238. Its request and what answers at its address must agree on the versions that it supports.
+// TestVoterThatSaysTwoThings: C-238. Its request and the listener at its address must agree on the versions that it supports.
 func TestVoterThatSaysTwoThings(t *testing.T) {
 	m, n := leaderOf(t)
 	do(m, Inbound{ID: 70, Request: UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: Voter{Key: testKey(2), Endpoints: testEndpoints(7), KRaft: VersionRange{0, 1}}}})

@@ -201,8 +201,7 @@ func (n *Node) probeFailed() {
 	}
 	for _, s := range n.cfg.Bootstrap {
 		c := n.conn(s.ID)
-		due := c.to.Host == "" || n.now >= c.sent.Add(n.cfg.safeFetchPause())
-		if due && c.correlation == 0 && n.addrs.Failing(addrbook.Bootstrap, s.addr()) {
+		if c.unusedFor(n.now, n.cfg.safeFetchPause()) && c.correlation == 0 && n.addrs.Failing(addrbook.Bootstrap, s.addr()) {
 			n.probeServer(s)
 		}
 	}

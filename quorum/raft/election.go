@@ -154,7 +154,7 @@ func (n *Node) grants(r VoteRequest) bool {
 		case Follower:
 			// Grant once the leader has been silent for a fetch timeout. A replica that does not know yet that it
 			// is a voter never campaigns, and must not keep a dead leader in place.
-			return (!n.follower.hasFetched || n.now >= n.follower.timeout) && upToDate
+			return (!n.follower.hasFetched || n.now >= n.election) && upToDate
 		case Unattached, Prospective, Candidate, Resigned:
 			return upToDate
 		}
@@ -186,7 +186,7 @@ func (n *Node) sendVotes() {
 	epoch := n.state.Epoch
 	for i, v := range n.tally.voters {
 		if n.tally.ballots[i] == undecided {
-			n.sendToVoter(v, VoteRequest{ClusterID: n.clusterID, Voter: v.Key, Replica: n.cfg.Self, Epoch: epoch, Last: n.log.position(), PreVote: pre})
+			n.sendToVoter(v, VoteRequest{ClusterID: &n.cfg.ClusterID, Voter: v.Key, Replica: n.cfg.Self, Epoch: epoch, Last: n.log.position(), PreVote: pre})
 		}
 	}
 }

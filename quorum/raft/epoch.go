@@ -102,7 +102,7 @@ func (l *leaderState) sendBegin(n *Node) {
 			continue
 		}
 		n.sendToVoter(v, BeginQuorumEpochRequest{
-			ClusterID: n.clusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Endpoints: n.cfg.Endpoints,
+			ClusterID: &n.cfg.ClusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Endpoints: n.cfg.Endpoints,
 		})
 	}
 	l.forgetObservers(n.now)
@@ -125,7 +125,7 @@ func (n *Node) sendEnd() {
 			continue
 		}
 		n.sendToVoter(v, EndQuorumEpochRequest{
-			ClusterID: n.clusterID, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Successors: r.successors, Endpoints: n.cfg.Endpoints,
+			ClusterID: &n.cfg.ClusterID, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Successors: r.successors, Endpoints: n.cfg.Endpoints,
 		})
 	}
 	if n.role == Resigned {

@@ -38,7 +38,7 @@ func (n *Node) startFailover() {
 // suspectLeader makes a follower grant pre-votes from now on, and campaign no later than at.
 func (n *Node) suspectLeader(cause electionCause, at Instant) {
 	n.follower.hasFetched, n.campaign.cause = false, cause
-	n.follower.timeout = min(n.follower.timeout, at)
+	n.election = min(n.election, at)
 }
 
 // onLeaderExited starts a fast failover when the leader refuses connections. It does so only once until the leader responds
@@ -49,7 +49,7 @@ func (n *Node) onLeaderExited() {
 		return
 	}
 	n.suspectLeader(causeFailover, n.campaignAt(delayInput{trigger: leaderExited}))
-	if n.mayElect() && n.now >= n.follower.timeout {
+	if n.mayElect() && n.now >= n.election {
 		n.startFailover()
 	}
 }
@@ -74,7 +74,7 @@ func (n *Node) yieldTo(r VoteRequest) {
 	if order := r.Last.Compare(n.log.position()); order == 0 && r.Replica.ID > n.cfg.Self.ID {
 		return
 	}
-	if n.role == Follower && n.mayElect() && n.now >= n.follower.timeout {
+	if n.role == Follower && n.mayElect() && n.now >= n.election {
 		n.startFailover() // the request arrived just before the Deadline
 	}
 	if n.role != Prospective || !n.inFailover() {

@@ -4,15 +4,12 @@ import "slices"
 
 // followerState is the state of following one leader.
 type followerState struct {
-	began       Instant // when the replica started to follow it
-	timeout     Instant // the fetch timer: a voter campaigns when it expires
 	keepAliveAt Instant // when to send a keep-alive Fetch if a flush is still running
 	// hasFetched means that the leader has served a Fetch, so pre-votes are rejected (KIP-996). Any sign that the leader is
 	// gone clears it.
 	hasFetched bool
 	update     Instant // when the next request about the voter set may be sent
 	updated    bool    // this leader knows the replica's endpoints and directory id
-	probeAt    Instant // when the leader's advertised address may be probed again
 }
 
 // fetchState paces fetching from the leader and the bootstrap servers. At most one Fetch is in flight in total. Every change
@@ -181,7 +178,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 
 // leaderAnswered restarts the fetch timer after a successful response from the leader.
 func (n *Node) leaderAnswered() {
-	n.follower.timeout = n.fetchTimeout()
+	n.election = n.fetchTimeout()
 	n.follower.keepAliveAt = n.now.Add(n.cfg.keepAliveInterval())
 	n.follower.hasFetched = true
 	n.campaign = campaign{}
@@ -249,7 +246,7 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r F
 		if r.HighWatermark >= 0 {
 			n.learnCommitted(r.HighWatermark, r.Diverging != nil)
 		}
-		if r.HighWatermark < 0 && !n.electable() && n.now >= n.follower.began.Add(n.cfg.FetchTimeout) {
+		if r.HighWatermark < 0 && !n.electable() && n.now >= n.since.Add(n.cfg.FetchTimeout) {
 			n.fetch.misses++ // this leader may be cut off from the voters: ask a bootstrap server for a newer one
 		}
 	}

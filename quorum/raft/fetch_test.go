@@ -77,7 +77,7 @@ func TestFollowerHighWatermark(t *testing.T) {
 func TestLateFetchResponseIsIgnored(t *testing.T) {
 	m, n := followerOf(t)
 	late := n.fetch.correlation
-	n.Step(n.follower.timeout, Deadline{})
+	n.Step(n.election, Deadline{})
 	m.take()
 	if n.role != Prospective {
 		t.Fatal(n.role)
@@ -92,7 +92,7 @@ func TestLateFetchResponseIsIgnored(t *testing.T) {
 // (C-159, C-160, C-161), and there is never more than one fetch in flight (C-164).
 func TestFetchFailover(t *testing.T) {
 	m, n := followerOf(t)
-	n.follower.timeout = Never
+	n.election = Never
 	n.Step(n.now, Outcome{Correlation: n.fetch.correlation, Failure: Disconnected})
 	if sends := m.take().sends; len(sends) != 1 || sends[0].To.ID >= 0 {
 		t.Fatalf("after the failure: %+v, want a bootstrap server", sends)
@@ -102,7 +102,7 @@ func TestFetchFailover(t *testing.T) {
 		t.Fatal("no pause after a fetch that brought nothing")
 	}
 	n.Step(n.Deadline(), Deadline{})
-	n.follower.timeout = Never
+	n.election = Never
 	sends := m.take().sends
 	if len(sends) != 1 || sends[0].To.ID != 2 {
 		t.Fatalf("after the pause: %+v, want the leader", sends)
@@ -126,13 +126,13 @@ func TestLeaderHeardEndsTheSearch(t *testing.T) {
 	if len(sends) != 1 || sends[0].To.ID >= 0 {
 		t.Fatalf("after the failure: %+v, want a bootstrap server", sends)
 	}
-	patience, heard := n.follower.timeout, n.now.Add(time.Second)
+	patience, heard := n.election, n.now.Add(time.Second)
 	n.Step(heard, Inbound{ID: 1, Request: begin(2, 7, nil)})
 	again := m.take().sends
 	if len(again) != 1 || again[0].To.ID != 2 {
 		t.Fatalf("after the leader was heard: %+v, want one Fetch to it", again)
 	}
-	if n.follower.timeout != patience {
+	if n.election != patience {
 		t.Error("a leader that we only hear has won patience")
 	}
 	n.Step(heard, Outcome{Correlation: sends[0].Correlation, Response: FetchResponse{Header: Header{Error: NotLeaderOrFollower, Epoch: 7, Leader: None}}})

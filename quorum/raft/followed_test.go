@@ -25,9 +25,9 @@ func TestWhatRestartsTheFetchTimer(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			m, n := followerOf(t)
 			n.now = n.now.Add(100 * time.Millisecond)
-			before := n.follower.timeout
+			before := n.election
 			respond(m, c.response)
-			if restarted := n.follower.timeout != before; restarted != c.restarts || n.role != Follower || n.follower.hasFetched != c.restarts {
+			if restarted := n.election != before; restarted != c.restarts || n.role != Follower || n.follower.hasFetched != c.restarts {
 				t.Errorf("%s, restarted %v, fetched %v; want %v", n.role, restarted, n.follower.hasFetched, c.restarts)
 			}
 		})
@@ -79,7 +79,7 @@ func TestHighWatermarkSurvivesElections(t *testing.T) {
 		role Role
 		do   func()
 	}{
-		{Prospective, func() { n.Step(n.follower.timeout, Deadline{}) }},
+		{Prospective, func() { n.Step(n.election, Deadline{}) }},
 		{Follower, func() { n.Step(n.election, Deadline{}) }},
 		{Unattached, func() {
 			n.Step(n.now, Inbound{ID: 1, Request: VoteRequest{ClusterID: testCluster, Voter: testKey(1), Replica: testKey(3), Epoch: 8, Last: OffsetAndEpoch{9, 7}}})

@@ -102,7 +102,7 @@ func TestPatienceEndsWithRoom(t *testing.T) {
 		do(m, Reserve{Below: true})
 		switch n.role { // a timer of that time
 		case Follower:
-			n.follower.timeout = n.fetchTimeout()
+			n.election = n.fetchTimeout()
 		default:
 			n.election = n.randomElectionTimeout()
 		}

@@ -28,9 +28,9 @@ type handoffState struct {
 	gapStart   Instant // start of the write gap: the pause or, on the successor, the arrival of EndQuorumEpoch
 	deadline   Instant // of the current phase
 	maxPause   time.Duration
-	fetches    uint64 // the target's fetch count at the start; a new Fetch must show that it is alive
-	reached    bool   // the target has responded to a probe, so it will receive the resignation
-	misses     int    // failed probes
+	fetched    bool // the target has fetched since the start, so it is alive
+	reached    bool // the target has responded to a probe, so it will receive the resignation
+	misses     int  // failed probes
 }
 
 func (t *handoffState) active() bool {
@@ -112,7 +112,7 @@ func (l *leaderState) whyIneligible(n *Node, i int) string {
 	p := &l.voters[i]
 	switch {
 	case i == l.own:
-		return fmt.Sprintf("node %d leads already", n.cfg.Self.ID)
+		return fmt.Sprintf("node %d is already the leader", n.cfg.Self.ID)
 	case p.lastFetch == Instant(Unknown):
 		return fmt.Sprintf("node %d has not fetched in epoch %d", p.key.ID, n.state.Epoch)
 	case n.now >= p.lastFetch.Add(n.cfg.FetchTimeout):
@@ -153,7 +153,6 @@ func (n *Node) beginHandoff(h Handoff, target ReplicaKey) {
 		status:     HandoffStatus{ID: h.ID, Phase: HandoffConverging, From: n.cfg.Self.ID, Target: target, To: None, FromEpoch: n.state.Epoch},
 		candidates: h.Candidates,
 		began:      n.now, deadline: n.now.Add(catchUp), maxPause: maxPause,
-		fetches: p.fetches,
 	}
 	n.leader.wakeFetches(n, p)
 }
@@ -196,7 +195,7 @@ func (n *Node) convergeOrPause() {
 			return
 		}
 		// The target is close enough to pause: it lacks at most the newest batch group.
-		if t.reached && p.fetches > t.fetches && p.end >= l.groupStart {
+		if t.reached && t.fetched && p.end >= l.groupStart {
 			t.status.Phase = HandoffPausing
 			t.status.Converge = time.Duration(n.now - t.began)
 			t.gapStart, t.deadline = n.now, n.now.Add(t.maxPause)
@@ -210,9 +209,9 @@ func (n *Node) convergeOrPause() {
 		n.wake(t.deadline)
 	case t.status.Phase == HandoffPausing:
 		n.abortHandoff(fmt.Sprintf("node %d had not fetched the last %d offsets after a pause of %v", p.key.ID, n.log.end-p.end, t.maxPause))
-	case !t.reached && p.fetches > t.fetches:
+	case !t.reached && t.fetched:
 		n.abortHandoff(fmt.Sprintf("node %d fetches, but did not answer at %s within %v", p.key.ID, n.addrs.Describe(p.key.ID.peer()), time.Duration(n.now-t.began)))
-	case p.fetches == t.fetches:
+	case !t.fetched:
 		n.abortHandoff(fmt.Sprintf("node %d did not fetch within %v", p.key.ID, time.Duration(n.now-t.began)))
 	default:
 		n.abortHandoff(fmt.Sprintf("node %d was still %d offsets behind after %v", p.key.ID, n.log.end-p.end, time.Duration(n.now-t.began)))
@@ -228,7 +227,7 @@ const maxTargetProbes = 4
 // only the opposite direction.
 func (n *Node) probeTarget(t *handoffState) {
 	if v, ok := n.leader.set.ByID(t.status.Target.ID); ok && !t.reached {
-		n.sendToVoter(v, BeginQuorumEpochRequest{ClusterID: n.clusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Endpoints: n.cfg.Endpoints})
+		n.sendToVoter(v, BeginQuorumEpochRequest{ClusterID: &n.cfg.ClusterID, Voter: v.Key, Leader: n.cfg.Self.ID, Epoch: n.state.Epoch, Endpoints: n.cfg.Endpoints})
 	}
 }
 
@@ -262,7 +261,7 @@ func (n *Node) abortHandoff(why string) {
 func (t *handoffState) lostLeadership(n *Node) {
 	if t.active() {
 		t.status.Phase = HandoffAborted
-		t.status.Message = fmt.Sprintf("node %d lost the lead to epoch %d", n.cfg.Self.ID, n.state.Epoch)
+		t.status.Message = fmt.Sprintf("node %d lost leadership in epoch %d", n.cfg.Self.ID, n.state.Epoch)
 	}
 }
 

@@ -42,11 +42,11 @@ func (n *Node) check(b before) {
 	case n.role == Leader && now.Epoch == b.state.Epoch && b.role == Resigned:
 		fail("led an epoch again after resigning")
 	case n.role == Follower && (now.Leader == None || now.Leader == n.cfg.Self.ID):
-		fail("follows nobody")
+		fail("follower without a leader")
 	case !n.electable() && (n.role == Prospective || n.role == Candidate):
 		fail("an observer took part in elections")
 	case n.full && (n.role == Prospective || n.role == Candidate):
-		fail("campaigned without room to open an epoch")
+		fail("campaigned on a full disk")
 	case n.removed() && !n.handoff.active():
 		fail("leads on, although the set of offset %d without it is committed", n.voters.offset())
 	case n.flushed > n.log.end:
@@ -62,7 +62,7 @@ func (n *Node) check(b before) {
 	case n.log.latest != nil && n.log.latest.Offset > n.committed:
 		fail("the snapshot %+v is not committed", *n.log.latest)
 	case n.download != nil && n.role != Follower:
-		fail("downloads a snapshot without following anybody")
+		fail("downloads a snapshot without being a follower")
 	case n.role == Leader && n.highWatermark != Unknown && n.highWatermark <= n.leader.epochStart:
 		fail("committed without a record of its own epoch, which starts at %d", n.leader.epochStart)
 	}

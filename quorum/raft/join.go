@@ -65,12 +65,12 @@ func (n *Node) membershipRequest() Request {
 		return nil
 	case known:
 		// The voter set has this node id with the directory id of a lost disk. Remove that entry first.
-		return RemoveRaftVoterRequest{ClusterID: n.clusterID, Voter: entry.Key}
+		return RemoveRaftVoterRequest{ClusterID: &n.cfg.ClusterID, Voter: entry.Key}
 	default:
 		// Ask for the response at append time, because this replica's next Fetch may be needed for the commit.
-		return AddRaftVoterRequest{ClusterID: n.clusterID, Voter: n.cfg.Self, Endpoints: n.cfg.Endpoints}
+		return AddRaftVoterRequest{ClusterID: &n.cfg.ClusterID, Voter: n.cfg.Self, Endpoints: n.cfg.Endpoints}
 	}
-	return UpdateRaftVoterRequest{ClusterID: n.clusterID, Epoch: n.state.Epoch, Voter: n.ownEntry()}
+	return UpdateRaftVoterRequest{ClusterID: &n.cfg.ClusterID, Epoch: n.state.Epoch, Voter: n.ownEntry()}
 }
 
 // leaderMoved reports whether the leader advertises a different address than its entry in the voter
@@ -93,10 +93,9 @@ func (n *Node) confirmEndpoint() Request {
 	said, _ := Find(n.leaderEndpoints, n.cfg.Listener)
 	if n.addrs.Confirmed(n.state.Leader.peer(), said.addr()) {
 		entry.Endpoints = moved(entry.Endpoints, said)
-		return UpdateRaftVoterRequest{ClusterID: n.clusterID, Epoch: n.state.Epoch, Voter: entry}
+		return UpdateRaftVoterRequest{ClusterID: &n.cfg.ClusterID, Epoch: n.state.Epoch, Voter: entry}
 	}
-	if c := n.conn(endpointProbe); n.now >= n.follower.probeAt && n.idle(c) {
-		n.follower.probeAt = n.now.Add(n.cfg.slowRetry())
+	if c := n.conn(endpointProbe); c.unusedFor(n.now, n.cfg.slowRetry()) && n.idle(c) {
 		n.transmit(c, said, ApiVersionsRequest{})
 	}
 	return nil
@@ -129,10 +128,10 @@ func (n *Node) onUpdateVoterResponse(c *conn, r UpdateRaftVoterResponse) {
 		// next leader.
 		n.follower.updated = true
 		n.follower.hasFetched = true
-		n.follower.timeout = n.fetchTimeout()
+		n.election = n.fetchTimeout()
 	case UnsupportedVersion:
 		n.follower.updated = true
-		n.follower.timeout = n.fetchTimeout()
+		n.election = n.fetchTimeout()
 	case RequestTimedOut: // another change is in progress: retry soon
 		n.follower.update = min(n.follower.update, n.now.Add(n.cfg.keepAliveInterval()))
 	default: // retry at the usual interval, without delaying the next Fetch

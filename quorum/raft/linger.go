@@ -9,8 +9,9 @@ import "slices"
 
 // serveParked notifies every parked fetch of new records or a higher high watermark.
 func (l *leaderState) serveParked(n *Node) {
-	l.parked, l.scratch = l.scratch[:0], l.parked
-	for _, f := range l.scratch {
+	parked := l.parked
+	l.parked = parked[:0] // notify parks each fetch at most once, so it only overwrites those already visited
+	for _, f := range parked {
 		l.notify(n, f)
 	}
 }

@@ -51,7 +51,7 @@ func (n *Node) onRemoveVoter(in Inbound, r RemoveRaftVoterRequest) {
 // if it has taken over the request.
 func (n *Node) awaitsSilence(c *change) bool {
 	p := n.leader.voter(c.voter.Key)
-	last := n.leader.began
+	last := n.since
 	if p != nil {
 		last = max(last, p.lastFetch, p.heard) // heard also covers snapshot downloads
 	}
@@ -224,7 +224,7 @@ func (n *Node) refuseNonLeader() refusal {
 	case leader != None:
 		return refuse(NotLeaderOrFollower, "node %d does not lead: ask node %d, the leader of epoch %d", n.cfg.Self.ID, leader, n.state.Epoch)
 	}
-	return refuse(NotLeaderOrFollower, "node %d does not lead, nor does it know who does: ask again when a leader is elected", n.cfg.Self.ID)
+	return refuse(NotLeaderOrFollower, "node %d does not lead and knows no leader: retry when one is elected", n.cfg.Self.ID)
 }
 
 // refuseNow returns why the leader cannot start a change at this moment. A later request may succeed.
@@ -244,7 +244,7 @@ func (n *Node) refuseNow(kind ChangeKind) refusal {
 }
 
 func refuseForHandoff(target ReplicaKey) refusal {
-	return refuse(RequestTimedOut, "the lead is being handed over to node %d: ask it", target.ID)
+	return refuse(RequestTimedOut, "leadership is being handed off to node %d: retry there", target.ID)
 }
 
 // refuseNewcomer returns why a replica cannot become a voter. A new voter counts at once, and commits
@@ -260,7 +260,7 @@ func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 	case n.now > p.lastFetch.Add(n.cfg.FetchTimeout):
 		return refuse(RequestTimedOut, "node %s has not fetched for %v: want at most %v", key, time.Duration(n.now-p.lastFetch).Round(time.Millisecond), n.cfg.FetchTimeout)
 	case p.lastCaughtUp == Instant(Unknown) || n.now > p.lastCaughtUp.Add(n.cfg.FetchTimeout):
-		return refuse(RequestTimedOut, "node %s is %d offsets behind and had not all of the log within the last %v: wait until it has caught up", key, n.log.end-p.end, n.cfg.FetchTimeout)
+		return refuse(RequestTimedOut, "node %s is %d offsets behind and was not caught up within the last %v: wait until it has caught up", key, n.log.end-p.end, n.cfg.FetchTimeout)
 	}
 	return refusal{}
 }
@@ -272,7 +272,7 @@ func (n *Node) probe(c *change) refusal {
 	e, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 	to := n.conn(c.voter.Key.ID)
 	if !n.idle(to) {
-		return refuse(RequestTimedOut, "node %d is being asked something else: try again", c.voter.Key.ID)
+		return refuse(RequestTimedOut, "node %d has another request in flight: try again", c.voter.Key.ID)
 	}
 	n.beginChange(c)
 	if c.kind == ChangeUpdate {
@@ -295,13 +295,13 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	e, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 	switch {
 	case f == Misdirected:
-		n.endChange(refuse(RequestTimedOut, "what answers at %s:%d is not the %s listener of node %d: it is of another quorum, of another member, or for clients", e.Host, e.Port, n.cfg.Listener, key.ID))
+		n.endChange(refuse(RequestTimedOut, "the listener at %s:%d is not the %s listener of node %d: it belongs to another quorum or member, or serves clients", e.Host, e.Port, n.cfg.Listener, key.ID))
 	case r == nil:
 		n.endChange(refuse(RequestTimedOut, "node %d cannot be reached at %s:%d", key.ID, e.Host, e.Port))
 	case who != nil && who.Key != key:
 		n.endChange(refuse(RequestTimedOut, "at %s:%d is node %s, not %s", e.Host, e.Port, who.Key, key))
 	case who == nil && n.leader.identified(key):
-		n.endChange(refuse(RequestTimedOut, "what answers at %s:%d does not say that it is node %s", e.Host, e.Port, key))
+		n.endChange(refuse(RequestTimedOut, "the listener at %s:%d does not identify itself as node %s", e.Host, e.Port, key))
 	case r.Error != NoError:
 		n.endChange(refuse(RequestTimedOut, "node %d at %s:%d answers ApiVersions with error %d", key.ID, e.Host, e.Port, r.Error))
 	case r.KRaft == nil:
@@ -309,7 +309,7 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	case version < r.KRaft.Min || version > r.KRaft.Max:
 		n.endChange(refuse(InvalidRequest, "node %d at %s:%d supports kraft.version %d to %d: the quorum's is %d", key.ID, e.Host, e.Port, r.KRaft.Min, r.KRaft.Max, version))
 	case c.kind == ChangeUpdate && *r.KRaft != c.voter.KRaft:
-		n.endChange(refuse(InvalidRequest, "node %d says kraft.version %v, what answers at %s:%d says %v", key.ID, c.voter.KRaft, e.Host, e.Port, *r.KRaft))
+		n.endChange(refuse(InvalidRequest, "node %d says kraft.version %v, the listener at %s:%d says %v", key.ID, c.voter.KRaft, e.Host, e.Port, *r.KRaft))
 	case version == 0:
 		n.leader.known = n.leader.known.with(c.voter) // static voters: kept for an upgrade
 		n.updated(c)
@@ -406,9 +406,9 @@ func (n *Node) changeTimedOut() {
 		c.deadline = max(c.limit, n.now.Add(n.cfg.RetryBackoff))
 		n.queueChange(c)
 	case c.offset != Unknown:
-		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may be yet, look at the voters", c, c.offset, n.cfg.RequestTimeout))
+		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may still commit, so check the voters", c, c.offset, n.cfg.RequestTimeout))
 	case c.held:
-		n.endChange(refuse(RequestTimedOut, "the disk of node %d took no record within %v: nothing was changed", n.cfg.Self.ID, n.cfg.RequestTimeout))
+		n.endChange(refuse(RequestTimedOut, "the disk of node %d accepted no record within %v: nothing was changed", n.cfg.Self.ID, n.cfg.RequestTimeout))
 	default:
 		e, _ := Find(c.voter.Endpoints, n.cfg.Listener)
 		n.endChange(refuse(RequestTimedOut, "node %d did not answer at %s:%d within %v: nothing was changed", c.voter.Key.ID, e.Host, e.Port, n.cfg.RequestTimeout))
@@ -420,9 +420,9 @@ func (n *Node) abandonChange(c *change) {
 	switch {
 	case c == nil || c.offset != Unknown && c.early:
 	case c.offset != Unknown:
-		n.answerChange(c, refuse(NotLeaderOrFollower, "node %d lost the lead before %s was committed: it may be yet, look at the voters", n.cfg.Self.ID, c))
+		n.answerChange(c, refuse(NotLeaderOrFollower, "node %d lost leadership before %s was committed: it may still commit, so check the voters", n.cfg.Self.ID, c))
 	default:
-		n.answerChange(c, refuse(NotLeaderOrFollower, "node %d lost the lead: nothing was changed", n.cfg.Self.ID))
+		n.answerChange(c, refuse(NotLeaderOrFollower, "node %d lost leadership: nothing was changed", n.cfg.Self.ID))
 	}
 }
 
@@ -498,7 +498,7 @@ func (n *Node) upgradedVoters(version int16) (VoterSet, refusal) {
 		}
 		switch {
 		case !known:
-			return nil, refuse(InvalidUpdateVersion, "node %d has not told its directory id to this leader: it must run, have one, and support kraft.version %d", v.Key.ID, version)
+			return nil, refuse(InvalidUpdateVersion, "node %d has not reported its directory id to this leader: it must run, have one, and support kraft.version %d", v.Key.ID, version)
 		case version < entry.KRaft.Min || version > entry.KRaft.Max:
 			return nil, refuse(InvalidUpdateVersion, "node %d supports kraft.version %d to %d: want %d", v.Key.ID, entry.KRaft.Min, entry.KRaft.Max, version)
 		}

@@ -119,7 +119,7 @@ func TestVoterChangeRefusals(t *testing.T) {
 		"remove: no directory":     {leader, RemoveRaftVoterRequest{Voter: ReplicaKey{ID: 2}}, InvalidRequest, "node 2 has no directory id"},
 		"add: no endpoint":         {leader, addTo(func(r *AddRaftVoterRequest) { r.Endpoints = r.Endpoints[:1] }), InvalidRequest, "no endpoint for listener CONTROLLER"},
 		"add: to a follower":       {follower, addition(4), NotLeaderOrFollower, "ask node 2, the leader of epoch 7"},
-		"remove: without leader":   {lost, removal(2), NotLeaderOrFollower, "ask again when a leader is elected"},
+		"remove: without leader":   {lost, removal(2), NotLeaderOrFollower, "retry when one is elected"},
 		"add: unsettled":           {elected, addition(4), RequestTimedOut, "epoch 1 has not committed its first record yet"},
 		"remove: kraft.version 0":  {oldRules, removal(2), UnsupportedVersion, "kraft.version is 0: upgrade it to 1"},
 		"add: is a voter":          {leader, addition(2), DuplicateVoter, "is a voter already"},
@@ -141,12 +141,12 @@ func TestVoterChangeRefusals(t *testing.T) {
 		"remove: while one is removed":  {after(change(removal(3))), removal(2), RequestTimedOut, "the removal of voter 3@"},
 		"add: while one is updated":     {after(corrected), addition(4), RequestTimedOut, "an update of voter 2@"},
 		"remove: while one is updated":  {after(corrected), removal(3), RequestTimedOut, "an update of voter 2@"},
-		"remove: in a handoff":          {after(func(*member) Event { return Handoff{ID: 99, Target: NoReplica} }), removal(2), RequestTimedOut, "handed over to node 2"},
+		"remove: in a handoff":          {after(func(*member) Event { return Handoff{ID: 99, Target: NoReplica} }), removal(2), RequestTimedOut, "handed off to node 2"},
 		"remove: last voter":            {sole, removal(1), VoterNotFound, "node 1 is the last voter"},
 		"remove: no voter":              {leader, removal(4), VoterNotFound, "node 4 is no voter"},
 		"remove: another disk":          {leader, RemoveRaftVoterRequest{Voter: ReplicaKey{2, UUID{9}}}, VoterNotFound, "with directory id EAAAAAAAAAAAAAAAAAAAAg, not CQAAAAAAAAAAAAAAAAAAAA"},
 		"remove: the set is unsettled":  {after(uncommitted), removal(2), RequestTimedOut, "the voter set at offset 3 is not committed yet"},
-		"add: the connection is in use": {after(busy), addition(4), RequestTimedOut, "node 4 is being asked something else"},
+		"add: the connection is in use": {after(busy), addition(4), RequestTimedOut, "node 4 has another request in flight"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := c.prepare(t)
@@ -230,9 +230,9 @@ func TestChangeOfALeaderThatLosesTheLead(t *testing.T) {
 		says    string
 	}{
 		"probing":      {addition(4), func(*member) {}, NotLeaderOrFollower, "nothing was changed"},
-		"appended":     {removal(3), func(*member) {}, NotLeaderOrFollower, "it may be yet"},
+		"appended":     {removal(3), func(*member) {}, NotLeaderOrFollower, "it may still commit"},
 		"answered":     {AddRaftVoterRequest{Voter: testKey(4), Endpoints: testEndpoints(4)}, func(m *member) { outcome(t, m, 4, ApiVersionsResponse{KRaft: &VersionRange{0, 1}}) }, pending, ""},
-		"early answer": {addition(4), func(m *member) { outcome(t, m, 4, ApiVersionsResponse{KRaft: &VersionRange{0, 1}}) }, NotLeaderOrFollower, "it may be yet"},
+		"early answer": {addition(4), func(m *member) { outcome(t, m, 4, ApiVersionsResponse{KRaft: &VersionRange{0, 1}}) }, NotLeaderOrFollower, "it may still commit"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, n := leaderAnd(t, 4)
@@ -255,7 +255,7 @@ func TestChangeTimesOut(t *testing.T) {
 		says    string
 	}{
 		"while it was probed":  {addition(4), "node 4 did not answer at n4:9093 within 2s: nothing was changed"},
-		"before it was commit": {removal(3), "is in the log at offset 3 but was not committed within 2s: it may be yet"},
+		"before it was commit": {removal(3), "is in the log at offset 3 but was not committed within 2s: it may still commit"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, n := leaderAnd(t, 4)
@@ -368,7 +368,7 @@ func TestAdditionAtTheAddressOfAnotherSaysSo(t *testing.T) {
 	m, n := leaderAnd(t, 4)
 	do(m, Inbound{ID: 60, Request: addition(4)})
 	n.Step(n.now, Outcome{Correlation: n.conn(4).correlation, Failure: Misdirected})
-	const want = "what answers at n4:9093 is not the CONTROLLER listener of node 4"
+	const want = "the listener at n4:9093 is not the CONTROLLER listener of node 4"
 	if code, message := changeResult(answerTo(m.take().answers, 60)); code != RequestTimedOut || !strings.Contains(message, want) {
 		t.Errorf("error %d %q, want %q", code, message, want)
 	}

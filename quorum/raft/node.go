@@ -24,11 +24,11 @@ const (
 
 // Node is one replica. It is not safe for concurrent use: one goroutine owns it.
 type Node struct {
-	cfg       Config
-	clusterID *string
-	now       Instant // of the current Step
+	cfg Config
+	now Instant // of the current Step
 
 	role    Role
+	since   Instant       // when the role began
 	state   ElectionState // what quorum-state holds once the pending Persist is done
 	saved   ElectionState // the value of the last Ready.Persist
 	isVoter bool          // by the newest voter set, committed or not
@@ -64,7 +64,8 @@ type Node struct {
 	rollback        *WentBack // the last voter whose disk was rolled back: a follower of this replica, or this replica
 	refusedSince    Instant   // the leader has rejected every request since then, not counting long pauses; Unknown if it has not
 	refusedLast     Instant   // the time of the last rejection
-	election        Instant   // election timer of Unattached, Prospective, Candidate, Resigned; Never for observers
+	// election is when the replica campaigns next. On a follower it is the fetch timer; a leader does not use it.
+	election Instant
 
 	follower  followerState // Follower
 	fetch     fetchState    // Follower, Unattached, Prospective; Resigned once removed
@@ -110,7 +111,7 @@ func New(cfg Config, now Instant) (*Node, error) {
 		return nil, err
 	}
 	n := &Node{
-		cfg: cfg, clusterID: &cfg.ClusterID, now: now,
+		cfg: cfg, now: now,
 		state: cfg.State, log: history, flushed: history.end,
 		voters: voters, highWatermark: Unknown, committed: Unknown, missingCommitted: cfg.Log.Lacks, savedMissing: cfg.Log.Lacks,
 		election: Never, shutdown: Never, deadline: Never, refusedSince: Instant(Unknown),
@@ -236,13 +237,9 @@ func (n *Node) wake(at Instant) { n.deadline = min(n.deadline, at) }
 // nothing must be left out, or the driver would spin.
 func (n *Node) wakeForTimers() {
 	switch n.role {
-	case Unattached, Prospective, Candidate, Resigned:
+	case Unattached, Prospective, Candidate, Follower, Resigned:
 		if n.mayElect() || n.role == Prospective || n.role == Resigned && !n.stopping && !n.electable() {
 			n.wake(n.election)
-		}
-	case Follower:
-		if n.mayElect() {
-			n.wake(n.follower.timeout)
 		}
 	case Leader:
 		n.leader.wake(n)
@@ -287,7 +284,7 @@ func (n *Node) onDeadline() {
 			n.becomeUnattached(n.state.Epoch, n.state.Leader) // no longer a voter: find the next leader by fetching
 		}
 	case Follower:
-		if n.mayElect() && n.now >= n.follower.timeout {
+		if n.mayElect() && n.now >= n.election {
 			n.startFailover()
 		}
 	case Leader:
@@ -421,7 +418,7 @@ func (n *Node) onPersisted() {
 			n.election = n.randomElectionTimeout()
 		}
 	case Follower:
-		n.follower.timeout = n.fetchTimeout()
+		n.election = n.fetchTimeout()
 	case Leader:
 		n.leader.resetCheckQuorum(n)
 	}

@@ -13,7 +13,6 @@ type progress struct {
 	leaderEnd        int64   // the leader's log end when the replica first fetched from that offset
 	asked            Instant // the time of that Fetch
 	lastCaughtUp     Instant
-	fetches          uint64  // valid ones
 	heard            Instant // its last request as a voter; Unknown if there was none
 	belowReserve     bool
 	identified       bool           // it identifies itself on its connections
@@ -62,13 +61,10 @@ type leaderState struct {
 	own        int        // the leader's index in voters; -1 if it is being removed
 	observers  []progress // by key
 
-	began       Instant // when it was elected
 	checkQuorum Instant // resign at this time, unless a majority fetches first
-	grace       Instant // the earliest value of checkQuorum
 	begin       Instant // next round of BeginQuorumEpoch
 
 	parked   []parkedFetch
-	scratch  []parkedFetch
 	barriers []waitingBarrier // by clock
 	clock    uint64           // counts barriers
 	change   *change
@@ -76,11 +72,10 @@ type leaderState struct {
 
 	overtaken    Instant // when the high watermark last rose; used only while the leader's own flush lags behind it
 	handoffRetry Instant // on a full or slow disk: when to try a handoff again
-	values       []int64
 }
 
 func newLeaderState(n *Node, epochStart int64) *leaderState {
-	l := &leaderState{epochStart: epochStart, groupStart: epochStart, began: n.now, begin: n.now, handoffRetry: n.now, checkQuorum: Never}
+	l := &leaderState{epochStart: epochStart, groupStart: epochStart, begin: n.now, handoffRetry: n.now, checkQuorum: Never}
 	l.track(n)
 	return l
 }
@@ -109,8 +104,22 @@ func (l *leaderState) track(n *Node) {
 	if n.isVoter {
 		l.own = l.voterIndex(n.cfg.Self)
 	}
-	l.values = make([]int64, len(l.set))
 	l.resetCheckQuorum(n) // the majority has changed, possibly to or from a sole voter
+}
+
+// usualVoters is the capacity of the stack buffers for values.
+const usualVoters = 9
+
+// values appends one value for each voter to buf: own for the leader, and of(p) for the others.
+func (l *leaderState) values(buf []int64, own int64, of func(*progress) int64) []int64 {
+	for i := range l.voters {
+		if i == l.own {
+			buf = append(buf, own)
+		} else {
+			buf = append(buf, of(&l.voters[i]))
+		}
+	}
+	return buf
 }
 
 // voterIndex finds a voter by key; an entry without a directory id matches by id alone.
@@ -170,8 +179,7 @@ func (l *leaderState) forgetObservers(now Instant) {
 func (l *leaderState) resetCheckQuorum(n *Node) {
 	l.checkQuorum = Never
 	if !n.alone() {
-		l.grace = n.now.Add(l.window(n))
-		l.checkQuorum = l.grace
+		l.checkQuorum = n.now.Add(l.window(n))
 	}
 }
 
@@ -192,14 +200,9 @@ func (l *leaderState) markSeen(n *Node, p *progress) {
 	if l.checkQuorum == Never {
 		return
 	}
-	for i := range l.voters {
-		l.values[i] = int64(l.voters[i].heard)
-		if i == l.own {
-			l.values[i] = int64(n.now)
-		}
-	}
-	if since := Instant(quorumValue(l.values)); since != Instant(Unknown) {
-		l.checkQuorum = max(l.grace, since.Add(l.window(n)))
+	heard := func(p *progress) int64 { return int64(p.heard) }
+	if since := Instant(quorumValue(l.values(make([]int64, 0, usualVoters), int64(n.now), heard))); since != Instant(Unknown) {
+		l.checkQuorum = max(l.checkQuorum, since.Add(l.window(n)))
 	}
 }
 
@@ -367,7 +370,9 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 	p.end, p.lastFetch = r.Offset, n.now
 	p.belowReserve = r.BelowReserve
 	p.identified, p.lastConn = in.From != nil, in.Conn
-	p.fetches++
+	if n.handoff.active() && p == l.voter(n.handoff.status.Target) {
+		n.handoff.fetched = true
+	}
 	if p.answered > 0 && p.conn == in.Conn {
 		p.confirmed = max(p.confirmed, p.answered)
 	}
@@ -393,13 +398,8 @@ func (l *leaderState) serve(n *Node, f parkedFetch) {
 // advance recomputes the high watermark and completes what waited for it.
 func (n *Node) advance() {
 	l := n.leader
-	for i := range l.voters {
-		l.values[i] = l.voters[i].end
-		if i == l.own {
-			l.values[i] = n.flushed
-		}
-	}
-	to := commitPoint(n.highWatermark, l.epochStart, l.values)
+	ends := l.values(make([]int64, 0, usualVoters), n.flushed, func(p *progress) int64 { return p.end })
+	to := commitPoint(n.highWatermark, l.epochStart, ends)
 	if to == n.highWatermark {
 		return
 	}
@@ -470,13 +470,8 @@ func (l *leaderState) finishBarriers(n *Node) {
 	if len(l.barriers) == 0 {
 		return
 	}
-	for i := range l.voters {
-		l.values[i] = int64(l.voters[i].confirmed)
-		if i == l.own {
-			l.values[i] = int64(l.clock)
-		}
-	}
-	reached := uint64(quorumValue(l.values))
+	confirmed := func(p *progress) int64 { return int64(p.confirmed) }
+	reached := uint64(quorumValue(l.values(make([]int64, 0, usualVoters), int64(l.clock), confirmed)))
 	done := 0
 	for done < len(l.barriers) && l.barriers[done].clock <= reached {
 		n.answer(l.barriers[done].id, BarrierResult{Header: n.clientHeader(NoError), HighWatermark: n.highWatermark})

@@ -51,7 +51,7 @@ func (n *Node) start() {
 // election state.
 func (n *Node) setRole(r Role) {
 	old := n.role
-	n.role = r
+	n.role, n.since = r, n.now
 	n.forgetConns()
 	n.tally = tally{}
 	n.fetch = fetchState{}
@@ -100,7 +100,7 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 			n.becomeUnattached(epoch, leader)
 		}
 	case n.state.Leader != leader:
-		n.foreignLeader = fmt.Sprintf("node %d is said to lead epoch %d, which node %d leads: it is of another quorum with this cluster id, or was formatted with other initial controllers",
+		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, which node %d leads: it belongs to another quorum with this cluster id, or was formatted with other initial controllers",
 			leader, epoch, n.state.Leader)
 		return false
 	case n.role == Unattached && len(endpoints) > 0 && n.now >= n.distrustUntil:
@@ -119,7 +119,7 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 // peer may mean another disk with the same node id; detectOwnRollback finds out from the log.
 func (n *Node) onNamedLeader(epoch Epoch) bool {
 	if epoch == n.state.Epoch {
-		n.foreignLeader = fmt.Sprintf("node %d is said to lead epoch %d, and this node %d does not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
+		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, but this node %d is not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
 		return false
 	}
 	n.enter(ElectionState{Epoch: epoch, Leader: n.cfg.Self.ID, Voted: NoReplica})
@@ -240,7 +240,8 @@ func (n *Node) becomeFollower(epoch Epoch, leader NodeID, endpoints []Endpoint) 
 		n.addrs.Announced(leader.peer(), e.addr())
 	}
 	n.setRole(Follower)
-	n.follower = followerState{timeout: n.fetchTimeout(), keepAliveAt: n.now.Add(n.cfg.keepAliveInterval()), update: n.now, began: n.now}
+	n.election = n.fetchTimeout()
+	n.follower = followerState{keepAliveAt: n.now.Add(n.cfg.keepAliveInterval()), update: n.now}
 	n.onLeaderKnown()
 }
 

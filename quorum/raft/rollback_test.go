@@ -23,7 +23,7 @@ func TestWhatALogLacksIsWrittenDownOnce(t *testing.T) {
 func TestLateAnswerOfTheLeaderEndsACampaignWithoutCommittedRecords(t *testing.T) {
 	m, n := followerOf(t)
 	late := Outcome{Correlation: n.fetch.correlation, Response: FetchResponse{Header: n.header(NoError), HighWatermark: 40}}
-	n.Step(n.follower.timeout, Deadline{})
+	n.Step(n.election, Deadline{})
 	if m.take(); n.role != Prospective {
 		t.Fatalf("it is %v, want Prospective", n.role)
 	}

@@ -124,7 +124,7 @@ func TestLostPreVote(t *testing.T) {
 			n.Step(n.Deadline(), Deadline{}) // first the search for a leader, perhaps
 			m.take()
 			for n.role != Prospective {
-				n.Step(max(n.now, n.election, n.follower.timeout), Deadline{})
+				n.Step(max(n.now, n.election, n.election), Deadline{})
 				m.take()
 			}
 			// A rejection is no reason to forget anything.
@@ -137,8 +137,8 @@ func TestLostPreVote(t *testing.T) {
 			if c.role == Unattached && n.election < at.Add(n.cfg.ElectionTimeout) {
 				t.Errorf("election timer ends after %v, want a new one", time.Duration(n.election-at))
 			}
-			if c.role == Follower && (n.follower.timeout < at.Add(n.cfg.FetchTimeout) || n.follower.hasFetched) {
-				t.Errorf("fetch timer ends after %v, fetched %v: want a new one, and no trust yet", time.Duration(n.follower.timeout-at), n.follower.hasFetched)
+			if c.role == Follower && (n.election < at.Add(n.cfg.FetchTimeout) || n.follower.hasFetched) {
+				t.Errorf("fetch timer ends after %v, fetched %v: want a new one, and no trust yet", time.Duration(n.election-at), n.follower.hasFetched)
 			}
 			// C-045, C-046: the vote of the epoch stays given, whatever roles were passed through.
 			other := VoteRequest{ClusterID: testCluster, Voter: testKey(1), Replica: testKey(2), Epoch: 7, Last: OffsetAndEpoch{9, 6}}
@@ -162,7 +162,7 @@ func TestNoSecondVoteOverRoles(t *testing.T) {
 			t.Errorf("%s: gave a second vote, state %+v", n.role, n.state)
 		}
 		if n.role == Follower {
-			n.Step(n.follower.timeout, Deadline{})
+			n.Step(n.election, Deadline{})
 		} else {
 			n.Step(n.election, Deadline{})
 		}

@@ -46,10 +46,10 @@ func TestAnswersBesideAFlush(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			m, n := flushingFollower(t)
-			before := n.follower.timeout
+			before := n.election
 			out := respond(m, c.response)
-			if n.role != Follower || n.follower.timeout <= before || n.fetch.misses > 0 {
-				t.Errorf("%s, patience restarted %v, %d misses", n.role, n.follower.timeout > before, n.fetch.misses)
+			if n.role != Follower || n.election <= before || n.fetch.misses > 0 {
+				t.Errorf("%s, patience restarted %v, %d misses", n.role, n.election > before, n.fetch.misses)
 			}
 			if n.highWatermark != c.committed || n.log.end != c.end || n.flushed != c.flushed || (n.download != nil) != c.download || len(out.ready.Appends) > 0 {
 				t.Errorf("high watermark %d, log end %d, flushed %d, %d appends, downloads %v", n.highWatermark, n.log.end, n.flushed, len(out.ready.Appends), n.download != nil)
@@ -100,7 +100,7 @@ func TestLeaderThatLowersTheHighWatermark(t *testing.T) {
 // Covers ST-14 of docs/conformance.md.
 func TestCampaignWaitsForTheFlush(t *testing.T) {
 	m, n := flushingFollower(t)
-	n.Step(n.follower.timeout.Add(10*n.cfg.FetchTimeout), Deadline{})
+	n.Step(n.election.Add(10*n.cfg.FetchTimeout), Deadline{})
 	if m.take(); n.role != Follower {
 		t.Fatalf("%s with an unsynced tail", n.role)
 	}
@@ -201,7 +201,7 @@ func TestPatienceBeginsWithTheVoteOnDisk(t *testing.T) {
 	}
 	m, n = nodeOf(t, ElectionState{7, None, NoReplica}, 5, 6, 6)
 	ask(t, m, begin(2, 8, testEndpoints(2)))
-	if after(m, n, 10*time.Second); n.role != Follower || n.now.Add(n.cfg.FetchTimeout) > n.follower.timeout {
-		t.Errorf("%s, its fetch timer ends in %v, want a whole fetch timeout", n.role, time.Duration(n.follower.timeout-n.now))
+	if after(m, n, 10*time.Second); n.role != Follower || n.now.Add(n.cfg.FetchTimeout) > n.election {
+		t.Errorf("%s, its fetch timer ends in %v, want a whole fetch timeout", n.role, time.Duration(n.election-n.now))
 	}
 }

@@ -79,7 +79,7 @@ func (n *Node) onLearnSnapshot() {
 func (n *Node) nextFetch(keepAlive bool) Request {
 	if d := n.download; d != nil {
 		r := FetchSnapshotRequest{
-			ClusterID: n.clusterID, Replica: n.cfg.Self, Epoch: n.state.Epoch,
+			ClusterID: &n.cfg.ClusterID, Replica: n.cfg.Self, Epoch: n.state.Epoch,
 			Snapshot: d.id, Position: d.position, MaxBytes: n.cfg.SnapshotMaxBytes,
 		}
 		if d.whole {
@@ -90,7 +90,7 @@ func (n *Node) nextFetch(keepAlive bool) Request {
 		return r
 	}
 	r := FetchRequest{
-		ClusterID: n.clusterID, Replica: n.cfg.Self, Epoch: n.state.Epoch,
+		ClusterID: &n.cfg.ClusterID, Replica: n.cfg.Self, Epoch: n.state.Epoch,
 		Offset: n.log.end, LastFetchedEpoch: n.log.lastEpoch(), HighWatermark: n.highWatermark,
 		MaxWait: n.cfg.FetchMaxWait, MaxBytes: n.cfg.FetchMaxBytes, BelowReserve: n.belowReserve,
 	}

@@ -121,7 +121,7 @@ func (n *Node) shortenElectionTimer() {
 	switch {
 	case !n.electable() || n.role == Leader:
 	case n.role == Follower:
-		n.follower.timeout = min(n.follower.timeout, n.fetchTimeout())
+		n.election = min(n.election, n.fetchTimeout())
 	default:
 		n.election = min(n.election, n.randomElectionTimeout())
 	}

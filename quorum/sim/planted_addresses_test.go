@@ -51,8 +51,8 @@ var addressBugs = []planted{
 	{
 		name: "a Fetch counts for two windows", within: 400, finds: []string{"CheckQuorum"},
 		edits: []edit{{
-			"raft/replicate.go", "		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
-			"		if BUG && since.Add(l.window(n)) > l.grace {\n			l.resetCheckQuorum(n)\n		}\n		l.checkQuorum = max(l.grace, since.Add(l.window(n)))\n",
+			"raft/replicate.go", "		l.checkQuorum = max(l.checkQuorum, since.Add(l.window(n)))\n",
+			"		if BUG && since.Add(l.window(n)) > l.checkQuorum {\n			l.resetCheckQuorum(n)\n		}\n		l.checkQuorum = max(l.checkQuorum, since.Add(l.window(n)))\n",
 		}},
 		arrange: func(p *plan) { p.voters, p.every[split], p.every[slowDisks] = 5, time.Second, 0 },
 	},

@@ -83,7 +83,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, []planted{
 	},
 	{
 		name: "the leader counts what it has not on disk", within: 20, finds: []string{"MajorityReachedHighWatermark"},
-		edits: []edit{{"raft/replicate.go", "			l.values[i] = n.flushed\n", "			l.values[i] = n.flushed\n			if BUG {\n				l.values[i] = n.log.end\n			}\n"}},
+		edits: []edit{{"raft/replicate.go", "usualVoters), n.flushed,", "usualVoters), max(n.flushed, map[bool]int64{true: n.log.end}[BUG]),"}},
 	},
 	{
 		name: "a process votes in the epoch of a vote that a crash has taken", within: 200, finds: []string{"OneVotePerEpoch", "SingleLeader"},
@@ -149,7 +149,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, []planted{
 	},
 	{
 		name: "a leader that is removed counts itself", within: 60, finds: []string{"MajorityReachedHighWatermark"},
-		edits:   []edit{{"raft/replicate.go", "	to := commitPoint(n.highWatermark, l.epochStart, l.values)\n", "	values := l.values\n	if BUG && l.own < 0 {\n		values = append(slices.Clone(values), n.flushed)\n	}\n	to := commitPoint(n.highWatermark, l.epochStart, values)\n"}},
+		edits:   []edit{{"raft/replicate.go", "	to := commitPoint(n.highWatermark, l.epochStart, ends)\n", "	values := ends\n	if BUG && l.own < 0 {\n		values = append(slices.Clone(values), n.flushed)\n	}\n	to := commitPoint(n.highWatermark, l.epochStart, values)\n"}},
 		arrange: reconfigured,
 	},
 	{
