@@ -113,5 +113,5 @@
 // testdata/scripts holds golden scripts, each with one scenario. Start with election, prevote, fast_failover,
 // divergence_two_epochs and handoff_three_voters. docs/conformance.md explains the ids in their names.
 //
-// This package is public: its exported names stay compatible in later releases.
+// Others may rely on this package: its exported names stay compatible in later releases.
 package raft

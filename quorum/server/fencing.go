@@ -100,10 +100,9 @@ func (r *request) peer() fencing.Caller {
 	return fencing.Caller{Conn: raft.ConnID(r.conn.ID), From: r.conn.From.Load(), Remote: r.conn.Remote, Tag: r.Tag}
 }
 
-// reportConflict logs and counts the conflict in a verdict, if there is one.
+// reportConflict counts and logs the conflict in a verdict, if there is one.
 func (l *Loop) reportConflict(r *request, v fencing.Verdict) {
-	var message string
-	switch sameDisk := v.Member == v.Other; v.Conflict {
+	switch v.Conflict {
 	case fencing.NoConflict:
 		return
 	case fencing.ForeignCluster:
@@ -111,23 +110,29 @@ func (l *Loop) reportConflict(r *request, v fencing.Verdict) {
 		return
 	case fencing.CloneOfLeader:
 		v.Repeated = !l.cloneLog.allow(l.now())
-		message = "Refused a second process on the leader's directory or its copy: stop one of the two"
-	case fencing.SecondProcess:
+	case fencing.SecondProcess, fencing.Alternating:
 		l.metrics.KeyConflicts.Add(1)
-		message = "Refused a second process with one node id: stop it, give it another id, or check which quorum it belongs to"
-		if sameDisk {
-			message = "Refused a second process on one directory or its copy: stop one of the two"
-		}
-	case fencing.Alternating:
-		l.metrics.KeyConflicts.Add(1)
-		message = "Two processes run with one node id: stop one"
-		if sameDisk {
-			message = "Two processes run on one directory or its copy: stop one, because both may vote"
-		}
 	}
-	if !v.Repeated {
-		//nolint:sloglint // the message is one of the constants above
-		l.Log.Error(message, "member", v.Member.String(), "peer", r.conn.Remote.String(), "otherMember", v.Other.String(), "rival", v.OtherAddress)
+	if v.Repeated {
+		return
+	}
+	member, peer, other := v.Member.String(), r.conn.Remote.String(), v.Other.String()
+	switch sameDisk := v.Member == v.Other; {
+	case v.Conflict == fencing.CloneOfLeader:
+		l.Log.Error("Refused a second process on the leader's directory or its copy: stop one of the two",
+			"member", member, "peer", peer, "rival", v.OtherAddress)
+	case v.Conflict == fencing.SecondProcess && sameDisk:
+		l.Log.Error("Refused a second process on one directory or its copy: stop one of the two",
+			"member", member, "peer", peer, "rival", v.OtherAddress)
+	case v.Conflict == fencing.SecondProcess:
+		l.Log.Error("Refused a second process with one node id: stop it, give it another id, or check which quorum it belongs to",
+			"member", member, "peer", peer, "otherMember", other, "rival", v.OtherAddress)
+	case sameDisk:
+		l.Log.Error("Two processes run on one directory or its copy: stop one, because both may vote",
+			"member", member, "peer", peer, "rival", v.OtherAddress)
+	default:
+		l.Log.Error("Two processes run with one node id: stop one",
+			"member", member, "peer", peer, "otherMember", other, "rival", v.OtherAddress)
 	}
 }
 

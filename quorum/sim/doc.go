@@ -33,5 +33,5 @@
 // scenario_test.go has single scripted scenarios; failover_test.go, handoff_test.go and observers_test.go check timing.
 // A plain go test runs few seeds of each. make sim runs many, and make sim-bugs runs the planted bugs.
 //
-// This package is internal to the project and may change in any release.
+// Do not rely on this package: it may change with any release.
 package sim

@@ -19,4 +19,6 @@
 // request to the core, and OnOutcome before it passes an outcome. When Deadline has passed, it probes the addresses that
 // StartRound returns, and reports each result to OnProbe. After each of these calls it passes any change of Hold to the
 // core, and exits if IsClone is true. Hold is the only way in which a Guard affects the core.
+//
+// Do not rely on this package: it may change with any release.
 package fencing

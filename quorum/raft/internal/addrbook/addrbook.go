@@ -9,6 +9,8 @@
 //  3. addresses that failed, in turn.
 //
 // The bootstrap servers are the addresses of one more peer, Bootstrap. The package is deterministic and has no clock.
+//
+// Do not rely on this package: it may change with any release.
 package addrbook
 
 import (
