@@ -54,8 +54,8 @@ func TestVotersThatFetchAreLeftAlone(t *testing.T) {
 	}
 }
 
-// TestBeginQuorumEpochByRole: C-082, C-085 and C-088. Who hears of a leader for the first time follows it and fetches from the
-// endpoint that came with the news, whatever the voter set says.
+// TestBeginQuorumEpochByRole: C-082, C-085 and C-088. A replica that learns of a new leader follows
+// it, and fetches from the endpoint in the request, not the one in the voter set.
 func TestBeginQuorumEpochByRole(t *testing.T) {
 	moved := []Endpoint{{"CLIENT", "m3", 9092}, {"CONTROLLER", "m3", 9999}}
 	for name, c := range map[string]struct {
@@ -148,8 +148,8 @@ func TestMoreEndpointsRefreshAFollower(t *testing.T) {
 	}
 }
 
-// TestLeaderWithoutEndpoint: B-10, B-05, B-07. A vote's answer may tell who leads without saying where; that is remembered, and
-// BeginQuorumEpoch, the leader's heartbeat, brings the rest.
+// TestLeaderWithoutEndpoint: B-10, B-05, B-07. A Vote response may name the leader without its
+// address. The replica remembers the id, and learns the address from the next BeginQuorumEpoch.
 func TestLeaderWithoutEndpoint(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, testKey(1)}, 6)
 	reply(m, 2, VoteResponse{Header: Header{Epoch: 7, Leader: 9}})
@@ -222,8 +222,8 @@ func TestResignationIsRepeatedToThoseWhoDidNotAnswer(t *testing.T) {
 	}
 }
 
-// TestOrderOfSuccessors: C-093, PR-15. Voters only, the leader not among them, by how much of the log they have; those nobody
-// has heard of last, and equals by id. Observers never, however much they have.
+// TestOrderOfSuccessors: C-093, PR-15. Successors are the other voters, ordered by log length and then
+// by id. Voters that have never fetched come last. Observers are never listed.
 func TestOrderOfSuccessors(t *testing.T) {
 	set := testVoters(1, 2, 3, 4, 5)
 	m := newMember(testConfig(1, set), dynamic(set))

@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestBootstrapListsAreOnlyForDiscovery: whoever stands in a member's bootstrap list, fewer than the voters, more,
-// strangers or nobody that is there, the voters are those of its log, and it follows their leader.
+// TestBootstrapListsAreOnlyForDiscovery: a member uses the voters in its log and follows their leader,
+// even if its bootstrap list is incomplete or wrong.
 //
 // Covers MB-15 of docs/conformance.md.
 func TestBootstrapListsAreOnlyForDiscovery(t *testing.T) {
@@ -34,7 +34,7 @@ func TestBootstrapListsAreOnlyForDiscovery(t *testing.T) {
 			if s := n.Status(); len(s.Voters) != 3 || !s.IsVoter {
 				t.Fatalf("voters %v", s.Voters)
 			}
-			// Nobody on the list answers: it campaigns among the voters all the same.
+			// No bootstrap server responds, but it still campaigns among the voters.
 			var asked []NodeID
 			for n.role == Unattached && n.now < Instant(10*time.Second) {
 				n.Step(n.Deadline(), Deadline{})

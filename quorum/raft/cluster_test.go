@@ -141,7 +141,7 @@ func newWorld(seed uint64) *world {
 	for i := range observers {
 		ids = append(ids, NodeID(voters+i))
 	}
-	everybody := testVoters(ids...) // who may be asked for the leader
+	everybody := testVoters(ids...) // the bootstrap servers
 	for i := range voters + observers {
 		cfg := testConfig(NodeID(i), everybody)
 		cfg.Rand = rand.New(rand.NewPCG(seed, uint64(100+i)))
@@ -449,7 +449,7 @@ func (w *world) send(m *member, s Send) {
 
 func (w *world) newID() RequestID { w.nextID++; return w.nextID }
 
-// client proposes, asks for barriers and hands over, at whoever believes to lead (or not).
+// client sends proposals, barriers and handoffs to members, whether they lead or not.
 func (w *world) client() error {
 	if w.quiet {
 		return nil

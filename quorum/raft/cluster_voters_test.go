@@ -6,15 +6,15 @@ import (
 	"time"
 )
 
-// voterAsked is a voter change that somebody asked for and that is not answered yet.
+// voterAsked is a requested voter change without a response yet.
 type voterAsked struct {
 	key     ReplicaKey
 	add     bool
 	settled bool // the answer comes when it is committed
 }
 
-// changeVoters lets an administrator, who knows no more than the replica that is asked, add or remove a voter, or a disk
-// fail. Like a sane one it never lets go of more voters than a set in force can do without.
+// changeVoters adds or removes a voter, or fails a disk. The administrator knows only what the
+// contacted replica knows, and never loses a majority of a voter set in effect.
 func (w *world) changeVoters() error {
 	if !w.faults {
 		return nil
@@ -84,7 +84,7 @@ func (w *world) voterAnswer(m *member, asked voterAsked, r Response) error {
 	return nil
 }
 
-// loseDisk lets a member start anew with an empty directory.
+// loseDisk restarts a member with an empty directory.
 func (w *world) loseDisk(m *member) error {
 	if w.now < m.joining.Add(5*time.Second) {
 		return nil // it may be on its way into a voter set

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// TestCommonResponseHandling is kraft-spec 2, steps 0 to 6, on the answers to a candidate's votes.
+// TestCommonResponseHandling checks the rules for all responses, using a candidate's Vote responses.
 func TestCommonResponseHandling(t *testing.T) {
 	for name, c := range map[string]struct {
 		response VoteResponse

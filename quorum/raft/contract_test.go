@@ -66,8 +66,8 @@ func TestNewRefusesTheRest(t *testing.T) {
 	}
 }
 
-// TestRestartsOfNonVoters: an old leader whose directory is no voter's any more waits to be told who leads; static voters
-// are the bootstrap list if there is no other; and a log behind a snapshot is committed up to there.
+// TestRestartsOfNonVoters: a former leader that is no longer a voter waits to learn the leader; static
+// voters are the default bootstrap list; and a log is committed up to its snapshot.
 func TestRestartsOfNonVoters(t *testing.T) {
 	set := testVoters(2, 3)
 	m := newMember(testConfig(1, set), dynamic(set))

@@ -54,7 +54,7 @@ func TestRemovedLeaderDoesNotCount(t *testing.T) {
 	if n.highWatermark != before {
 		t.Errorf("high watermark %d with one voter of three beyond %d", n.highWatermark, before)
 	}
-	// One voter's fetches keep nobody in office, and a window later it resigns.
+	// One voter's fetches are not a majority, so the leader resigns after the window.
 	for n.role == Leader && n.now < Instant(time.Minute) {
 		fetch(m, 2, 2, before)
 		m.ends(n.now.Add(500 * time.Millisecond))

@@ -72,8 +72,9 @@ func TestAnAddressIsLookedAtNowAndThen(t *testing.T) {
 	}
 }
 
-// TestRefusedWhereItWasSeen: the next leader was seen coming from an address where nobody listens, as behind a NAT. Its
-// follower asks it at once where it says that it is, and takes it for gone only if that fails, too.
+// TestRefusedWhereItWasSeen: the next leader connects from an address that refuses connections, as
+// behind a NAT. Its follower retries at the advertised address at once, and suspects the leader only
+// if that fails too.
 func TestRefusedWhereItWasSeen(t *testing.T) {
 	for _, failure := range []Failure{Refused, Misdirected} {
 		m, n := followerOf(t)

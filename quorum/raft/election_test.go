@@ -36,7 +36,8 @@ func ask(t testing.TB, m *member, r Request) any {
 
 var testCluster = new("test")
 
-// TestStartUp is kraft-spec 1.1: which state quorum-state, log and voter set lead to (C-002 to C-015).
+// TestStartUp checks the initial role for each combination of quorum-state, log and voter set (C-002
+// to C-015).
 func TestStartUp(t *testing.T) {
 	other := testKey(2)
 	for name, c := range map[string]struct {
@@ -160,8 +161,8 @@ func TestCandidateAsksWithWhatIsDurable(t *testing.T) {
 	}
 }
 
-// TestGranting is the table of kraft-spec 1.3 (C-030 to C-047, C-060 to C-069). Voter 1 has a log that ends at (3, 4) and is
-// in epoch 5.
+// TestGranting checks when votes and pre-votes are granted (C-030 to C-047, C-060 to C-069). Voter 1
+// has a log that ends at (3, 4) and is in epoch 5.
 func TestGranting(t *testing.T) {
 	good, shorter, older := OffsetAndEpoch{3, 4}, OffsetAndEpoch{2, 4}, OffsetAndEpoch{9, 3}
 	enters := func(n *Node) { n.becomeUnattached(5, None) }
@@ -234,8 +235,8 @@ func win(n *Node) {
 	n.settle()
 }
 
-// TestProspectiveFollowsALeaderItHears: C-074. The known leader's own word ends a pre-vote round at once, in the same epoch
-// and in a later one; the round's late answers mean nothing (C-053).
+// TestProspectiveFollowsALeaderItHears: C-074. A message from the leader ends a pre-vote round at
+// once, in the same or a later epoch. Late responses to that round are ignored (C-053).
 func TestProspectiveFollowsALeaderItHears(t *testing.T) {
 	for _, epoch := range []Epoch{5, 6} {
 		m, n := nodeOf(t, ElectionState{5, 2, NoReplica}, 1, 2, 4)
@@ -432,8 +433,8 @@ func commonRun(a, b []time.Duration) (longest int) {
 	return longest
 }
 
-// TestPreVotesDoNotFeedPatience: the leader is gone. A voter whose log is behind, and whose timers are short, asks the
-// other for a pre-vote every 50 ms. That one loses its own patience in time all the same, and leads.
+// TestPreVotesDoNotFeedPatience: the leader is gone. A voter with a shorter log and short timers asks
+// the other for a pre-vote every 50 ms. The other's timer still expires on time, and it is elected.
 //
 // Covers PR-10 of docs/conformance.md.
 func TestPreVotesDoNotFeedPatience(t *testing.T) {
@@ -494,7 +495,7 @@ func TestPreVotesDoNotFeedPatience(t *testing.T) {
 			w.after(50*time.Millisecond, asks)
 			r := VoteRequest{ClusterID: testCluster, Voter: testKey(2), Replica: testKey(1), Epoch: max(epoch, behind.node.state.Epoch), Last: behind.node.log.position(), PreVote: true}
 			id := w.newID()
-			w.served[id] = servedRequest{1, 2, 0, nil} // nobody waits for the answer
+			w.served[id] = servedRequest{1, 2, 0, nil} // the response is ignored
 			return w.step(other, Inbound{ID: id, Conn: 1 << 40, Request: r})
 		}
 		if err := asks(); err != nil {
@@ -516,8 +517,9 @@ func TestPreVotesDoNotFeedPatience(t *testing.T) {
 	}
 }
 
-// TestObserverEntersAnEpochOnlyToVote: whoever asks may be gone for good the next moment, and an observer could never leave
-// its epoch again. But the asker may also know what the observer has not heard yet: that it is a voter (PR-31).
+// TestObserverEntersAnEpochOnlyToVote: the candidate may fail at any moment, and an observer could
+// never leave its epoch. But the candidate may also know, before the observer does, that it has become
+// a voter (PR-31).
 func TestObserverEntersAnEpochOnlyToVote(t *testing.T) {
 	set := testVoters(1, 2, 3)
 	longer, shorter := OffsetAndEpoch{20, 7}, OffsetAndEpoch{5, 7}

@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestResignationRelaxesPreVotes: EndQuorumEpoch, and NOT_LEADER_OR_FOLLOWER of the leader itself, make a follower grant
-// pre-votes; its leader and its vote stay (kraft-spec 12.1 row 1).
+// TestResignationRelaxesPreVotes: EndQuorumEpoch, or NOT_LEADER_OR_FOLLOWER from the leader, makes a
+// follower grant pre-votes. Its recorded leader and vote stay.
 func TestResignationRelaxesPreVotes(t *testing.T) {
 	preVote := VoteRequest{ClusterID: testCluster, Voter: testKey(1), Replica: testKey(3), Epoch: 7, Last: OffsetAndEpoch{3, 6}, PreVote: true}
 	for name, resign := range map[string]func(m *member){
@@ -69,8 +69,8 @@ func TestSuccessorDelay(t *testing.T) {
 	}
 }
 
-// TestLeadershipOfAnotherQuorum: nothing that somebody says of an epoch whose leader is known changes it, or ends this member.
-// The answer is one that ends no member of Kafka's or an older one of ours either.
+// TestLeadershipOfAnotherQuorum: no message changes the known leader of an epoch or makes this member
+// exit. The error in the response is not fatal for Kafka or for our older releases either.
 func TestLeadershipOfAnotherQuorum(t *testing.T) {
 	for name, r := range map[string]Request{
 		"begin: another leader": BeginQuorumEpochRequest{ClusterID: testCluster, Voter: testKey(1), Leader: 3, Epoch: 7, Endpoints: testEndpoints(3)},

@@ -55,7 +55,8 @@ func TestProspectiveYieldsOnlyToABetterCandidate(t *testing.T) {
 	}
 }
 
-// Node 2 was killed, and leads again. It was seen coming from an address where nobody listens, as behind a NAT.
+// Node 2 was killed and leads again. It connects from an address that refuses connections, as behind a
+// NAT.
 func TestARefusalFromBeforeARestartIsNoSignOfDeath(t *testing.T) {
 	for _, failure := range []Failure{Refused, Disconnected} {
 		m, n := followerOf(t)

@@ -60,7 +60,8 @@ func TestOnlyBatchesThatContinueTheLog(t *testing.T) {
 	}
 }
 
-// TestFollowerHighWatermark: the smaller of its log end and what the leader says (C-125, kraft-spec 3.2).
+// TestFollowerHighWatermark: it is the smaller of the follower's log end and the leader's high
+// watermark (C-125).
 func TestFollowerHighWatermark(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{HighWatermark: 9})
@@ -176,7 +177,8 @@ func TestOldFlushIsIgnored(t *testing.T) {
 	}
 }
 
-// TestLeaderlessEpochIsNoNewsToAnObserver: whoever is in it may be cut off for good, and an observer could never leave it.
+// TestLeaderlessEpochIsNoNewsToAnObserver: the members in that epoch may be cut off permanently, and
+// an observer could never leave it.
 func TestLeaderlessEpochIsNoNewsToAnObserver(t *testing.T) {
 	for name, test := range map[string]struct {
 		self         NodeID
@@ -231,8 +233,8 @@ func TestObserverDoesNotWaitForFlush(t *testing.T) {
 	}
 }
 
-// TestNobodySpins: every role, left alone for a minute with nobody answering or with every peer refused, takes few
-// steps, and after each expired deadline the next one lies ahead (C-166, B-33, B-34).
+// TestNobodySpins: in every role, a replica whose peers are silent or refuse connections for a minute
+// takes few steps, and each new deadline is in the future (C-166, B-33, B-34).
 //
 // Covers PR-20 of docs/conformance.md.
 func TestNobodySpins(t *testing.T) {
@@ -318,7 +320,7 @@ func TestNobodySpins(t *testing.T) {
 	}
 }
 
-// TestObserverGivesUpOnAFetch: an observer has no other timer, so a Fetch that nobody answers must wake it by itself.
+// TestObserverGivesUpOnAFetch: an observer has no other timer, so the request timeout must wake it.
 func TestObserverGivesUpOnAFetch(t *testing.T) {
 	m := newMember(testConfig(4, testVoters(1)), []ControlAt{{-1, KRaftVersion{1}}})
 	if err := m.boot(0); err != nil {

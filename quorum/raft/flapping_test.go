@@ -38,7 +38,8 @@ func TestFlappingObservers(t *testing.T) {
 		t.Fatalf("%s of epoch %d", n.role, n.state.Epoch)
 	}
 	n.leader.resetCheckQuorum(n)
-	// Two live twins of one id are tracked apart: nobody is a ghost that fetches.
+	// Two running observers with one node id are tracked separately, and neither is dropped while it
+	// fetches.
 	for range 3 {
 		for _, dir := range []byte{1, 2} {
 			n.Step(n.now, Inbound{ID: 1, Conn: ConnID(dir), Request: FetchRequest{ClusterID: testCluster, Replica: ReplicaKey{5000, UUID{dir}}, Epoch: 1, Offset: n.log.end, LastFetchedEpoch: 1}})

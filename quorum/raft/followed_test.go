@@ -116,9 +116,9 @@ func TestUnattachedVoterFindsTheLeader(t *testing.T) {
 	}
 }
 
-// TestObserverGoesBackToTheLeader: B-14, C-161. The leader fails to answer for a while; the observer asks a bootstrap
-// server between its tries, is sent back, and stays with the leader once that answers: hardly another request to anybody
-// else.
+// TestObserverGoesBackToTheLeader: B-14, C-161. While the leader does not respond, the observer
+// alternates between it and the bootstrap servers. Once the leader responds, the observer stays with
+// it.
 //
 // Covers PR-28 of docs/conformance.md.
 func TestObserverGoesBackToTheLeader(t *testing.T) {
@@ -166,9 +166,9 @@ func TestObserverGoesBackToTheLeader(t *testing.T) {
 	}
 }
 
-// TestLeaderBehindABlackHole: what is sent to the leader's own address gets lost, a bootstrap server is the leader under
-// another one. The observer has data as soon as it has given the first request up and asked each of the others once; from
-// then on it hardly asks anybody else.
+// TestLeaderBehindABlackHole: packets to the leader's advertised address are dropped, but one
+// bootstrap address reaches it. The observer gets data after one timeout and one request to each other
+// server, and then stays with that address.
 //
 // Covers PR-28 of docs/conformance.md.
 func TestLeaderBehindABlackHole(t *testing.T) {
@@ -330,8 +330,8 @@ func TestLogsThatNoLeaderCouldHave(t *testing.T) {
 	}
 }
 
-// TestMembersOfTheSameName: what a peer says about our own id. A voter whose disk went back hears that it has led since: it
-// leads no more, and tells the others. Who is no voter hears of the one that had its id before.
+// TestMembersOfTheSameName: a peer names this node id as leader. A voter whose disk was rolled back
+// resigns and notifies the others. A non-voter takes it to mean an earlier replica with its id.
 func TestMembersOfTheSameName(t *testing.T) {
 	for name, c := range map[string]struct {
 		voters []NodeID

@@ -2,8 +2,8 @@ package raft
 
 import "testing"
 
-// TestCampaignEndsWithTheRoom: whoever wins opens its epoch by a record, so without room for one it does not try. The
-// vote that a candidate has given itself stays given.
+// TestCampaignEndsWithTheRoom: the winner must write a record to start its epoch, so a replica with a
+// full disk stops campaigning. Its vote for itself stays recorded.
 //
 // Covers ST-02 of docs/conformance.md.
 func TestCampaignEndsWithTheRoom(t *testing.T) {
@@ -44,8 +44,8 @@ func TestCampaignEndsWithTheRoom(t *testing.T) {
 	}
 }
 
-// TestLeaderWithoutRoomForItsEpoch: the record that opens the epoch could not be appended at once, and now there is no
-// room for it. Nobody else stands up while somebody leads, so it resigns.
+// TestLeaderWithoutRoomForItsEpoch: the disk fills up before the epoch's first record is appended. No
+// other voter campaigns while there is a leader, so it resigns.
 //
 // Covers ST-02 of docs/conformance.md.
 func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
@@ -70,7 +70,7 @@ func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
 // Covers ST-02 of docs/conformance.md.
 func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
 	m, n := leaderOf(t)
-	for _, id := range []NodeID{2, 3} { // nobody to hand over to
+	for _, id := range []NodeID{2, 3} { // no voter can take over
 		n.leader.voter(testKey(id)).belowReserve = true
 	}
 	end := n.log.end
@@ -85,8 +85,8 @@ func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
 	}
 }
 
-// TestPatienceEndsWithRoom: below its reserve a replica lets others campaign first. Its timer was drawn then; once
-// there is room again, it waits no longer than anybody. A sole voter has nobody to wait for.
+// TestPatienceEndsWithRoom: below its reserve a replica has a longer timer. Once there is free space
+// again, the running timer is shortened. A sole voter never waits longer.
 //
 // Covers ST-02 of docs/conformance.md.
 func TestPatienceEndsWithRoom(t *testing.T) {
@@ -124,8 +124,8 @@ func TestPatienceEndsWithRoom(t *testing.T) {
 	}
 }
 
-// TestFullLeaderWaitsForNoVoterChangeInVain: a change whose record has no room is called off. One that is in the log holds up
-// the handoff until it is committed, and no longer.
+// TestFullLeaderWaitsForNoVoterChangeInVain: a change whose record does not fit on the disk is
+// cancelled. One that is in the log delays the handoff only until it is committed.
 //
 // Covers ST-01 of docs/conformance.md.
 func TestFullLeaderWaitsForNoVoterChangeInVain(t *testing.T) {

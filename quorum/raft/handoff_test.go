@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestRefusedHandoffShows: whoever looks at the status hours later sees that a handoff was asked for, and why there was none.
+// TestRefusedHandoffShows: the status keeps a rejected handoff and its reason.
 func TestRefusedHandoffShows(t *testing.T) {
 	_, n := leaderOf(t)
 	n.Step(n.now, Handoff{ID: 60, Target: ReplicaKey{ID: 9}, DryRun: true})

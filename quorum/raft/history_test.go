@@ -10,7 +10,7 @@ func historyOf(end int64, epochs ...OffsetAndEpoch) logHistory {
 	return logHistory{end: end, epochs: epochs}
 }
 
-// TestValidate is C-170 and the vectors of kraft-spec 5.3.
+// TestValidate checks how a leader compares a follower's position with its log (C-170).
 func TestValidate(t *testing.T) {
 	plain := historyOf(2, OffsetAndEpoch{0, 1}, OffsetAndEpoch{1, 3})
 	snapshot := &OffsetAndEpoch{Offset: 10, Epoch: 4}

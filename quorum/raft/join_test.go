@@ -4,11 +4,12 @@ import (
 	"testing"
 )
 
-// TestAutoJoinIsAskedFor: only who is told to joins by itself, and only if it may become a voter (C-245).
+// TestAutoJoinIsAskedFor: a replica joins by itself only with AutoJoin, and only if it may become a
+// voter (C-245).
 func TestAutoJoinIsAskedFor(t *testing.T) {
 	for name, c := range map[string]struct {
 		change func(*Config)
-		log    []ControlRecord // beside the voters 2 and 3
+		log    []ControlRecord // in addition to the voters 2 and 3
 		joins  bool
 	}{
 		"told to":              {func(*Config) {}, nil, true},

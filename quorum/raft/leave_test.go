@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestRemovedLeaderGoes: once its removal is committed it leaves, whoever may take over, and whether or not anybody still
-// waits for the answer.
+// TestRemovedLeaderGoes: a leader steps down once its removal is committed, even without an eligible
+// successor or after the request has timed out.
 //
 // Covers MB-02 of docs/conformance.md.
 func TestRemovedLeaderGoes(t *testing.T) {
@@ -56,7 +56,8 @@ func TestRemovedLeaderGoes(t *testing.T) {
 		if m.node.role != Resigned || len(out.sends) != 2 {
 			t.Fatalf("%s, sends %+v", m.node.role, out.sends)
 		}
-		// Nobody tells an observer who leads, so it asks, in its old epoch; and it is Resigned no longer than others.
+		// No leader announces itself to an observer, so it fetches in its old epoch. It stays Resigned no
+		// longer than a voter.
 		m.node.Step(m.node.now.Add(5*m.node.cfg.RetryBackoff), Deadline{})
 		if sends := m.take().sends; !slices.ContainsFunc(sends, func(s Send) bool { _, ok := s.Request.(FetchRequest); return ok }) {
 			t.Errorf("sends %+v, want a Fetch", sends)

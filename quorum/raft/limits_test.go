@@ -30,7 +30,8 @@ func TestNoRequestUsesUpTheEpochs(t *testing.T) {
 	}
 }
 
-// Who is too far behind to believe a request learns the epoch by asking, also after a recovery.
+// A replica that is too far behind to accept an epoch from a request learns it from a response, even
+// after a recovery.
 func TestWhichAnswersTellOfALaterEpoch(t *testing.T) {
 	for _, c := range []struct {
 		own, told Epoch

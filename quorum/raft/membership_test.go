@@ -175,7 +175,7 @@ func static(set VoterSet) VoterSet {
 func uncommitted(m *member) Event {
 	m.node.Step(m.node.now, Inbound{ID: 98, Request: removal(3)})
 	m.take()
-	for range 3 { // node 3 is no voter any more, so node 2 alone keeps the leader in office
+	for range 3 { // node 3 is no longer a voter, so node 2 alone satisfies check-quorum
 		m.node.Step(m.node.now.Add(700*time.Millisecond), Inbound{ID: 97, Conn: 2, Request: FetchRequest{
 			ClusterID: testCluster, Replica: testKey(2), Epoch: 1, Offset: 3, LastFetchedEpoch: 1, MaxBytes: 1 << 20,
 		}})
@@ -198,8 +198,8 @@ func busy(m *member) Event {
 	return Deadline{}
 }
 
-// TestHeldChangeIsWithdrawn: a change whose record waits for the flush before it may time out there. Then nobody must find it
-// in the log later, after an answer that says that nothing was changed.
+// TestHeldChangeIsWithdrawn: a change may time out while its record waits for a flush. The response
+// says that nothing was changed, so the record must never be appended.
 func TestHeldChangeIsWithdrawn(t *testing.T) {
 	m, n := leaderOf(t)
 	m.payloads[50] = "a"
@@ -311,8 +311,8 @@ func TestSoleVoterAfterARemovalStaysInOffice(t *testing.T) {
 	}
 }
 
-// TestFiftyRounds: an observer becomes a voter and an observer again while writes go on. Each round ends where it should,
-// and nobody else notices.
+// TestFiftyRounds: an observer is added and removed repeatedly during writes. Each round ends with the
+// right voters and disturbs no other member.
 //
 // Covers MB-16 of docs/conformance.md.
 func TestFiftyRounds(t *testing.T) {
@@ -363,7 +363,7 @@ func TestFiftyRounds(t *testing.T) {
 	}
 }
 
-// Who is told that an address cannot be reached looks at the network.
+// "Cannot be reached" would send the administrator looking for a network problem.
 func TestAdditionAtTheAddressOfAnotherSaysSo(t *testing.T) {
 	m, n := leaderAnd(t, 4)
 	do(m, Inbound{ID: 60, Request: addition(4)})
@@ -374,7 +374,8 @@ func TestAdditionAtTheAddressOfAnotherSaysSo(t *testing.T) {
 	}
 }
 
-// TestAdditionIsProbed: who is to be added must answer, offer the finalized kraft.version, and be caught up still.
+// TestAdditionIsProbed: a new voter must respond, support the current kraft.version, and still be
+// caught up.
 func TestAdditionIsProbed(t *testing.T) {
 	for name, c := range map[string]struct {
 		response Response
@@ -479,7 +480,7 @@ func TestUpgradeRefusals(t *testing.T) {
 	}
 }
 
-// TestUpdateRaftVoterErrors is kraft-spec 8.4 up to the probe (C-238).
+// TestUpdateRaftVoterErrors checks the rejections that come before the probe (C-238).
 func TestUpdateRaftVoterErrors(t *testing.T) {
 	base := UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: Voter{Key: testKey(2), Endpoints: testEndpoints(7), KRaft: VersionRange{0, 1}}}
 	follower := func(t *testing.T) *member { m, _ := followerOf(t); return m }
@@ -580,8 +581,8 @@ func TestVoterChangeProbe(t *testing.T) {
 	}
 }
 
-// TestUpdateRestartsCheckQuorum: C-239. A voter that corrects its entry follows this leader: its word counts like a Fetch,
-// whether it changes the voters, changes what the leader has heard of static ones, or changes nothing.
+// TestUpdateRestartsCheckQuorum: C-239. UpdateRaftVoter counts for check-quorum like a Fetch, whether
+// or not it changes anything.
 func TestUpdateRestartsCheckQuorum(t *testing.T) {
 	changed := Voter{Key: testKey(2), Endpoints: testEndpoints(7), KRaft: VersionRange{0, 1}}
 	same := Voter{Key: testKey(2), Endpoints: testEndpoints(2)[1:], KRaft: VersionRange{0, 1}}

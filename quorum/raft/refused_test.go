@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// TestNotAuthorizedIsFatal: C-056, as far as it is our own leader that says so, and nothing else for a whole fetch timeout: then
-// no retry mends it, and a member that nobody listens to must say so. Anybody may stand at a bootstrap server's address.
+// TestNotAuthorizedIsFatal: C-056. The error is fatal only if the replica's own leader returns it for
+// a whole fetch timeout. A bootstrap address may lead to an unrelated server.
 func TestNotAuthorizedIsFatal(t *testing.T) {
 	m, n := followerOf(t)
 	refusal := FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown}
@@ -33,7 +33,7 @@ func TestNotAuthorizedIsFatal(t *testing.T) {
 	t.Errorf("refused by everybody, %d times at bootstrap servers, it goes on for ever", strangers)
 }
 
-// A stranger may stand at the leader's address now and then, while the leader is out of reach.
+// The leader's address may sometimes lead to an unrelated server while the leader is unreachable.
 func TestRefusalsWithSilenceBetweenAreNotFatal(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown})
@@ -119,7 +119,8 @@ func updating(t *testing.T) (*member, NodeID) {
 	return m, 2
 }
 
-// TestUpdateVoterAnswers: C-241, C-242. What an answer makes of the one who asked, and when it asks again.
+// TestUpdateVoterAnswers: C-241, C-242. It checks the effect of each response on the voter, and when
+// the voter retries.
 func TestUpdateVoterAnswers(t *testing.T) {
 	for name, c := range map[string]struct {
 		response UpdateRaftVoterResponse
@@ -165,8 +166,8 @@ func TestUpdateVoterAnswers(t *testing.T) {
 	}
 }
 
-// TestTheNextLeaderBeginsAfresh: whatever the leader of one epoch did, the first refusal by the next one ends nobody, and the
-// status does not name a contradiction that is over.
+// TestTheNextLeaderBeginsAfresh: a new epoch forgets the previous leader's rejections and
+// contradictions.
 func TestTheNextLeaderBeginsAfresh(t *testing.T) {
 	refusal := FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown}
 	for name, elect := range map[string]func(*member){

@@ -72,9 +72,9 @@ func TestOneParkedFetchForEachReplica(t *testing.T) {
 	}
 }
 
-// TestFetchOffsetGoesBack (KAFKA-12181): who had 500 records and lost them fetches from 0 again: an observer, a voter, and a
-// voter that was added again under the directory id of its new disk. The leader leads on, answers with records, or with the id
-// of a snapshot if it has one, and its high watermark stays.
+// TestFetchOffsetGoesBack (KAFKA-12181): a replica that has lost its 500 records fetches from 0 again,
+// as an observer, a voter, or a voter with a new directory id. The leader responds with records or a
+// snapshot id, and its high watermark stays.
 //
 // Covers PR-04 of docs/conformance.md.
 func TestFetchOffsetGoesBack(t *testing.T) {
@@ -136,7 +136,7 @@ func TestFetchOffsetGoesBack(t *testing.T) {
 	}
 }
 
-// TestCaughtUp is DescribeQuorum's LastCaughtUp (kraft-spec 2.6, C-221, C-222).
+// TestCaughtUp checks DescribeQuorum's LastCaughtUp (C-221, C-222).
 func TestCaughtUp(t *testing.T) {
 	m, n := leaderOf(t)
 	at := func(d time.Duration) {
@@ -290,8 +290,8 @@ func TestDiskThatWentBackIsTold(t *testing.T) {
 	}
 }
 
-// TestNoVoteBelowWhatIsCommitted: a follower has heard what is committed, and has not all of it: its disk went back. It neither
-// votes for somebody who lacks it, nor campaigns.
+// TestNoVoteBelowWhatIsCommitted: after a disk rollback a follower knows of committed records that it
+// lacks. It neither campaigns nor votes for a candidate that lacks them.
 func TestNoVoteBelowWhatIsCommitted(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{HighWatermark: 40})

@@ -47,7 +47,8 @@ func TestADiskThatWentBackIsServedThoughItsConnectionsTakeTurns(t *testing.T) {
 	}
 }
 
-// Nobody can elect a leader that has left the voters. So it must not go while it alone has committed records.
+// A removed leader can never be elected again, so it must stay while only it has some committed
+// records.
 func TestRemovedLeaderStaysUntilTheVotersHaveWhatIsCommitted(t *testing.T) {
 	m, n := leaderOf(t)
 	for _, id := range []NodeID{3, 1} {

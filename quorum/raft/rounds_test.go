@@ -26,7 +26,8 @@ func vote(epoch Epoch, granted bool) VoteResponse {
 	return VoteResponse{Header: Header{Epoch: epoch, Leader: None}, Granted: granted}
 }
 
-// TestTally is C-055: even quorums need one more than half, and a round is lost once those who may still say yes are too few.
+// TestTally is C-055: an even number of voters needs one more than half, and a round is lost once too
+// many have rejected.
 func TestTally(t *testing.T) {
 	for _, c := range []struct {
 		voters, yes, no int // yes counts our own
@@ -231,7 +232,8 @@ func TestObserverVotes(t *testing.T) {
 	}
 }
 
-// TestLeaderAnswersVotesOfStrangers: C-033, C-035, C-039, and C-085 of a response: a higher epoch ends an office, whoever asks.
+// TestLeaderAnswersVotesOfStrangers: C-033, C-035, C-039, and C-085 for a response. A higher epoch
+// deposes the leader, even if a non-voter sends it.
 func TestLeaderAnswersVotesOfStrangers(t *testing.T) {
 	m, n := leaderOf(t)
 	r := VoteRequest{ClusterID: testCluster, Voter: testKey(1), Replica: testKey(9), Epoch: 1, Last: OffsetAndEpoch{99, 0}}

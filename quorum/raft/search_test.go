@@ -14,7 +14,7 @@ func answerProbes(m *member, servers []Destination) {
 	}
 }
 
-// However many machines are silent beside the leader's, an observer loses one request timeout.
+// An observer loses only one request timeout, however many machines are silent.
 func TestSilentServersCostNoTimeOfTheirOwn(t *testing.T) {
 	set := testVoters(2, 3, 4, 5, 6, 7, 8)
 	for alive := 1; alive < len(set); alive++ {

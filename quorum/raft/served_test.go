@@ -124,7 +124,8 @@ func TestWhatIsParked(t *testing.T) {
 	}
 }
 
-// TestReaderWithoutAnIDIsNotTracked: C-141. It is served and parked like anybody, and nobody remembers it.
+// TestReaderWithoutAnIDIsNotTracked: C-141. Its fetches are served and parked, but the leader keeps no
+// progress for it.
 func TestReaderWithoutAnIDIsNotTracked(t *testing.T) {
 	m, n := leaderOf(t)
 	read := func(offset int64) []Answer {
@@ -152,7 +153,8 @@ func TestReaderWithoutAnIDIsNotTracked(t *testing.T) {
 	}
 }
 
-// TestFetchesAreAnsweredByNobodyElse: C-098, C-131. Only a leader serves; everybody else names the leader that it knows.
+// TestFetchesAreAnsweredByNobodyElse: C-098, C-131. Only a leader serves fetches. Other replicas name
+// the leader that they know.
 func TestFetchesAreAnsweredByNobodyElse(t *testing.T) {
 	for name, c := range map[string]struct {
 		state  ElectionState
@@ -220,7 +222,8 @@ func TestLoneAppend(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		// Linger, the leader's fsync and a follower's beside a round trip, and the next fetch.
+		// Linger, the leader's fsync, a follower's fsync and round trip in parallel with it, and the next
+		// fetch.
 		if limit := linger + 2*flush + 4*oneWay; longest < linger || longest > limit {
 			t.Errorf("%d voters: the longest of 1000 lone appends took %v, want between %v and %v", voters, longest, linger, limit)
 		}

@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// flushingFollower is followerOf that has fetched two records more and flushes them, and has just asked again beside that.
+// flushingFollower returns a follower that is flushing two new records and has just sent a keep-alive
+// Fetch.
 func flushingFollower(t *testing.T) (*member, *Node) {
 	t.Helper()
 	m, n := followerOf(t)
@@ -68,8 +69,8 @@ func TestAnswersBesideAFlush(t *testing.T) {
 	}
 }
 
-// TestFlushEndsBeforeTheAnswer: the flush is done while the Fetch beside it is under way. The leader has been asked only
-// for what was durable before, so its answer says nothing of the rest: that may be another leader's.
+// TestFlushEndsBeforeTheAnswer: the flush ends while the keep-alive Fetch is in flight. The response
+// confirms only the previously durable records; the rest may be from another leader.
 //
 // Covers ST-14 of docs/conformance.md.
 func TestFlushEndsBeforeTheAnswer(t *testing.T) {
@@ -85,7 +86,8 @@ func TestFlushEndsBeforeTheAnswer(t *testing.T) {
 	}
 }
 
-// TestLeaderThatLowersTheHighWatermark is found out beside a flush, too.
+// TestLeaderThatLowersTheHighWatermark: the follower also detects that in the response to a
+// keep-alive.
 //
 // Covers ST-14 of docs/conformance.md.
 func TestLeaderThatLowersTheHighWatermark(t *testing.T) {
@@ -132,7 +134,7 @@ func TestSlowLeader(t *testing.T) {
 			do(m, Propose{ID: 50, Records: 1, Bytes: 10})
 			began := n.now
 			n.now = began.Add(c.others)
-			n.leader.resetCheckQuorum(n) // they have been heard beside their flushes
+			n.leader.resetCheckQuorum(n) // they have sent keep-alives during their flushes
 			for _, id := range []NodeID{2, 3} {
 				fetch(m, id, ConnID(id), n.log.end)
 			}
@@ -159,8 +161,8 @@ func TestSlowLeader(t *testing.T) {
 	}
 }
 
-// TestPatienceBeginsWithTheVoteOnDisk: whoever was long in writing down its vote, or who leads, could ask and hear nobody
-// meanwhile, and gives others as long for theirs; but not as long as a machine sleeps.
+// TestPatienceBeginsWithTheVoteOnDisk: after a slow write of quorum-state a replica restarts its
+// timers and allows the others as much time, up to a limit.
 //
 // Covers ST-14 of docs/conformance.md.
 func TestPatienceBeginsWithTheVoteOnDisk(t *testing.T) {

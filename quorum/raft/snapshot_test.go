@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// What a snapshot makes a replica forget of the voters changes nothing about what it does: who is in force, whether it may
-// still be a voter for others, whether it was one once.
+// Trimming old voter sets after a snapshot changes neither the current set, nor whether the replica
+// may count as a voter, nor whether it was one.
 func TestForgettingOldVotersChangesNothing(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	leaving, was := 0, 0

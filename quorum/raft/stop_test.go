@@ -63,8 +63,8 @@ func TestStopDuringAHandoff(t *testing.T) {
 	}
 }
 
-// TestStopBeforeTheEpochIsSettled: a new leader that is told to stop hands over once its epoch has committed, or, if it never
-// does, resigns when its time is over: not without a word.
+// TestStopBeforeTheEpochIsSettled: a new leader that is asked to stop hands off once its epoch has
+// committed. If that never happens, it sends EndQuorumEpoch at the shutdown deadline.
 func TestStopBeforeTheEpochIsSettled(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{0, None, NoReplica})
 	win(n)
@@ -129,8 +129,8 @@ func do(m *member, ev Event) takeover {
 	return m.take()
 }
 
-// TestStopWithAControlBatchHeld: the disk is slow, so a record of the sole voter's own waits for its place when the time is
-// up. Its writes are answered, and nobody else.
+// TestStopWithAControlBatchHeld: on a slow disk, a sole voter's control batch is still queued at the
+// shutdown deadline. Only the clients' writes get responses.
 func TestStopWithAControlBatchHeld(t *testing.T) {
 	m, n := leaderOfSet(t, 1)
 	m.payloads[50], m.payloads[51] = "x", "y"

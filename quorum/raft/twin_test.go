@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestTwinOfAVoter: a second process runs with a voter's id on a disk of its own. Asked as that voter it says that it
-// is not; its fetches are an observer's, so it commits nothing and keeps nobody in office; and the voter's own progress is
-// untouched.
+// TestTwinOfAVoter: a second process runs with a voter's node id on another disk. It rejects requests
+// meant for the voter. Its fetches count as an observer's, for neither commits nor check-quorum, and
+// leave the voter's progress unchanged.
 //
 // Covers MB-11 of docs/conformance.md.
 func TestTwinOfAVoter(t *testing.T) {
@@ -46,7 +46,7 @@ func TestTwinOfAVoter(t *testing.T) {
 		t.Errorf("in office for %v by the fetches of a twin", time.Duration(n.now))
 	}
 
-	// The twin itself, by its own voter set an observer: who takes it for the voter is told.
+	// The twin is an observer by its own voter set, and rejects a request meant for the voter.
 	cfg := testConfig(2, testVoters(1, 2, 3))
 	cfg.Self = twin
 	other := newMember(cfg, dynamic(testVoters(1, 2, 3)))
@@ -63,7 +63,7 @@ func TestTwinOfAVoter(t *testing.T) {
 	}
 }
 
-// A new leader has heard of nobody. A voter that has yet to find it has a whole fetch timeout for that, and no longer.
+// A new leader has seen no voter yet. Each has exactly one fetch timeout to find it.
 func TestSilenceCountsFromTheStartOfTheOffice(t *testing.T) {
 	for _, lives := range []bool{true, false} {
 		m, n := nodeOf(t, ElectionState{0, None, NoReplica})

@@ -13,10 +13,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// ST-15: thirty days of one record a day, with a snapshot within the hour. Leader, follower and observer stay small, and of
-// what stands behind its newest snapshot, which a restart has to replay, none has anything that is older than an hour. Each
-// fifth day the leader starts anew and another leads. Fetches wait for minutes here, not half a second: the days are long
-// enough. The limit of log and snapshots is 100 KiB, a thousandth of the scenario's, and so are segments and records.
+// ST-15: one record a day for thirty days, each followed by a snapshot within an hour. The directories
+// stay small, and a restart replays nothing older than an hour. Every fifth day the leader restarts.
+// To keep the run short, fetches wait for minutes, and the limit of 100 KiB for log and snapshots, the
+// segments and the records are a thousandth of the scenario's.
 func TestThirtyQuietDaysLeaveLittle(t *testing.T) {
 	const (
 		retained = 100 << 10

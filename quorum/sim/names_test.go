@@ -14,8 +14,9 @@ func (m *member) readdressed(name string) {
 	m.start()
 }
 
-// Members advertise names that are nobody's, one after the other, and each has led since. Then one of three is lost for good,
-// and the leader dies: the two that are left find each other by the bootstrap servers.
+// One after another, the members advertise names that do not resolve, and each then leads. Then one of
+// three is lost and the leader is killed. The remaining two must find each other through the bootstrap
+// servers.
 func TestVotersFindEachOtherBehindWrongNames(t *testing.T) {
 	for _, prefix := range []string{"typo-", "dark-"} {
 		t.Run(prefix, func(t *testing.T) {
@@ -80,8 +81,8 @@ func testTheWayThatWorksIsKept(t *testing.T, r release) {
 	}
 }
 
-// A member whose leader says for a whole fetch timeout that it may not read ends, and says so. Here its leader's names lead to
-// somebody else's listener.
+// A member exits with an error if its leader denies it access for a whole fetch timeout. Here the
+// leader's names lead to an unrelated listener.
 func TestMemberThatIsTurnedAwayEnds(t *testing.T) {
 	p := quiet(103, 3)
 	p.misnamed, p.observers, p.operations = true, 1, 1<<30

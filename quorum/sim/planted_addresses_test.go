@@ -96,8 +96,9 @@ func misnamed(p *plan) {
 	p.every[misroute], p.every[readdress] = 700*time.Millisecond, 700*time.Millisecond
 }
 
-// rollbackPlan and backAndAlone let a disk go back while another voter is cut off, and then the leader dies, who alone has all.
-// With every other seed the member of that disk loses power, too.
+// rollbackPlan and rollbackThenLeaderDies roll a disk back while another voter is cut off. Then the
+// leader dies, which alone has all records. With every second seed the rolled-back member also loses
+// power.
 func rollbackPlan(p *plan) {
 	p.voters, p.spares, p.observers, p.kraftVersion, p.wire, p.misnamed = 3, 0, 0, 1, false, false
 	p.every = [faultKinds]time.Duration{}

@@ -22,7 +22,7 @@ var driverBugs = []planted{
 	},
 	{
 		name: "quorum-state is lost in a crash", within: 40, finds: []string{"MonotonicEpoch", "OneVotePerEpoch", "SingleLeader", "UniquePosition", "RecoversFromCrash", "NoIllegalState"},
-		ignored: []string{"CommitsAfterHealing"}, // a leader that has forgotten that it led gets no pre-vote from who still names it
+		ignored: []string{"CommitsAfterHealing"}, // a leader that has forgotten its leadership gets no pre-votes from its followers
 		plant: func() *plant {
 			return &plant{afterCrash: func(m *member, _ *raft.ElectionState) {
 				if m.disk.state != nil {
@@ -97,7 +97,7 @@ var driverBugs = []planted{
 		plant: func() *plant { return &plant{pipelined: true, script: staleFetches} },
 		arrange: func(p *plan) {
 			staleFetchPlan(p)
-			p.release = kip1166 // who knows a second address of the leader asks there next, on another connection
+			p.release = kip1166 // a follower that knows a second address of the leader would use another connection
 		},
 	},
 	{

@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Who tests the tester? Each planted bug is one that an implementation could have, and says in its name what the code
-// does wrong. It must be found within a number of seeds, by the invariants or the histories that watch every run.
+// planted is a deliberate bug that tests the simulation itself. Its name says what the code does
+// wrong. The invariants or the history check must find it within a number of seeds.
 type planted struct {
 	name   string
 	within int
@@ -123,8 +123,8 @@ func TestPlantedPatchesStillApply(t *testing.T) {
 	plantAll(t, wholeBugs)
 }
 
-// No bug in one place brings a leader to load a snapshot: who leads has all that is committed, and members that make their
-// own snapshots ask for one only when they lack something. So the oracle is shown one that did.
+// No single planted bug makes a leader load a snapshot, because a leader has all committed records. So
+// the test fakes that state for the oracle.
 func TestLeaderThatLoadsASnapshotIsSeen(t *testing.T) {
 	p := quiet(1, 3)
 	p.snapshots = snapshotPlan{bytes: 1000, retained: 1, maxBytes: 1000}

@@ -11,7 +11,8 @@ import (
 
 // More public bug reports replayed, of links and machines that are slow rather than broken.
 
-// PR-19 (KAFKA-14145): on a quiet log everybody hears of a commit after three trips of a message, not after a fetch has waited.
+// PR-19 (KAFKA-14145): on an idle log, all members learn of a commit within three message delays,
+// without waiting for a Fetch to time out.
 func TestCommitIsHeardOfAtOnce(t *testing.T) {
 	p := quiet(19, 3)
 	p.observers, p.operations, p.clients = 2, 3, 1
@@ -44,7 +45,8 @@ func TestCommitIsHeardOfAtOnce(t *testing.T) {
 	}
 }
 
-// PR-26 (openraft 525): a voter that nobody could reach when the quorum began is as good as any once it listens.
+// PR-26 (openraft 525): a voter that was unreachable when the quorum started joins as soon as it
+// listens.
 func TestLateVoterIsFoundAtOnce(t *testing.T) {
 	for _, late := range []time.Duration{time.Second, 10 * time.Second, 10 * time.Minute} {
 		p := quiet(26, 3)
@@ -80,9 +82,9 @@ func TestLateVoterIsFoundAtOnce(t *testing.T) {
 
 var flagLoadedHandoffs = flag.Int("loaded-handoffs", 200, "how often TestHandoffsUnderLoad hands the lead over")
 
-// PR-30 (hashicorp/raft 581, 493, 487): the lead is handed over again and again while clients append, and now and then the
-// successor dies as it hears of it. No append is acknowledged that is not committed (the oracle looks), the first successor
-// wins unless it died, and whoever leads takes appends.
+// PR-30 (hashicorp/raft 581, 493, 487): leadership is handed off repeatedly during appends, and
+// sometimes the successor dies when it is named. Only committed appends are acknowledged, the first
+// successor wins unless it died, and each new leader accepts appends.
 func TestHandoffsUnderLoad(t *testing.T) {
 	rounds := *flagLoadedHandoffs
 	if !*flagLong {

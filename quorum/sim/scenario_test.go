@@ -128,7 +128,7 @@ func TestElectionsEnd(t *testing.T) {
 	}
 }
 
-// PR-09 (KIP-996): a follower that was cut off and comes back, again and again, disturbs nobody.
+// PR-09 (KIP-996): a follower that is repeatedly cut off and reconnected does not disturb the leader.
 func TestReturningFollowerDoesNotDisturb(t *testing.T) {
 	p := quiet(9, 3)
 	p.operations, p.think, p.clients = 1<<30, time.Second, 1
@@ -150,8 +150,9 @@ func TestReturningFollowerDoesNotDisturb(t *testing.T) {
 	}
 }
 
-// PR-11 (hashicorp/raft 605): a leader resigns, with one voter dead, and its EndQuorumEpoch gets lost. Soon it leads again or
-// is replaced, counted from the resignation; and whoever was told that it serves no more refuses it no pre-vote because of it.
+// PR-11 (hashicorp/raft 605): a leader resigns while one voter is dead, and its EndQuorumEpoch is
+// lost. It must soon be re-elected or replaced, and a follower that has learned of the resignation
+// must grant it pre-votes.
 func TestUnheardResignationEndsSoon(t *testing.T) {
 	for name, resign := range map[string]func(old *member){
 		"lives on": func(old *member) {
@@ -216,8 +217,8 @@ func TestUnheardResignationEndsSoon(t *testing.T) {
 
 var flagPowerCuts = flag.Int("powercuts", 60, "how many quorums TestPowerCutsLoseNothing runs, each with some thirty power cuts")
 
-// PR-13 (KAFKA-10533, KAFKA-17332): power is cut from one or from everybody, over and over; what was acknowledged stays.
-// Meanwhile members become voters and cease to be: a Fetch of one that was none a moment ago counts, too.
+// PR-13 (KAFKA-10533, KAFKA-17332): repeated power failures of one or all members lose no acknowledged
+// record. Voters are added and removed meanwhile, so the fetches of new voters count too.
 func TestPowerCutsLoseNothing(t *testing.T) {
 	seeds := *flagPowerCuts
 	if !*flagLong {
@@ -261,7 +262,7 @@ func TestFlushToldAfterATruncation(t *testing.T) {
 	}
 }
 
-// PR-20 (KAFKA-17751, KAFKA-19605): nobody is busy with doing nothing.
+// PR-20 (KAFKA-17751, KAFKA-19605): no member spins while it is idle.
 func TestNobodySpins(t *testing.T) {
 	idle := func(w *world, role raft.Role, m *member) {
 		t.Helper()
@@ -354,7 +355,7 @@ func TestChainPartitionChangesNothing(t *testing.T) {
 	}
 }
 
-// PR-34 (redpanda 2071): restarts of followers under load, gentle or not, move the lead to nobody.
+// PR-34 (redpanda 2071): restarting or killing followers under load does not change the leader.
 func TestFollowerRestartsKeepTheLeader(t *testing.T) {
 	p := quiet(34, 3)
 	p.operations, p.think, p.clients, p.window = 1<<30, 17*time.Millisecond, 6, 5
@@ -394,8 +395,9 @@ func TestFollowerRestartsKeepTheLeader(t *testing.T) {
 	w.holds(t)
 }
 
-// ST-02 (ArcadeDB 5345): all disks are full to the last byte, and everybody is restarted. Nobody ends, nobody campaigns, and
-// whoever has room again is voted for by those that have none; with a majority that has room, appends are committed.
+// ST-02 (ArcadeDB 5345): all disks are completely full, and all members restart. None exits or
+// campaigns. A member that gets space again is elected by those without, and appends commit once a
+// majority has space.
 func TestDiskFullEverywhere(t *testing.T) {
 	p := quiet(102, 3)
 	p.operations = 1 << 30

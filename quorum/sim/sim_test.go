@@ -31,7 +31,7 @@ func needs(t *testing.T, enabled *bool, target string) {
 	}
 }
 
-// firstSeed is random only where somebody asks for a search: a plain go test says the same each time.
+// firstSeed is random only when the flags ask for a search, so that a plain go test is repeatable.
 func firstSeed() uint64 {
 	if *flagFrom == 0 && (*flagSeeds > 0 || *flagHours > 0) {
 		return rand.Uint64() >> 1
@@ -124,8 +124,9 @@ func TestEverythingHappens(t *testing.T) {
 	}
 }
 
-// TestLogsThatElectNobody: a disk is lost with records that only an observer has, while a follower has a newer set in which
-// that observer votes. No demand is made of such a quorum; but one that can elect somebody is no such quorum.
+// TestLogsThatElectNobody: a lost disk leaves records that only an observer has, while a follower has
+// a newer set in which that observer votes. Such a quorum is not required to recover, but the
+// exemption must not apply to one that can elect a leader.
 func TestLogsThatElectNobody(t *testing.T) {
 	needs(t, flagLong, "make sim")
 	// It takes a rare order of events, which any change of the core may shift. So the plan is tried with other delays, too.
@@ -145,7 +146,7 @@ func TestLogsThatElectNobody(t *testing.T) {
 		t.Error("somebody can be elected by now")
 	}
 	for _, m := range w.members {
-		if m.id == 3 { // whose vote is wanted, and who has more than the candidate
+		if m.id == 3 { // its vote is needed, and its log is longer than the candidate's
 			m.disk.log = shadow{}
 		}
 	}
