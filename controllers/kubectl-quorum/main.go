@@ -8,7 +8,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -32,8 +31,8 @@ func newRoot(c *cluster, env *cli.Env) *cobra.Command {
 		Example: `  kubectl quorum status orders             # show the members, the leader and any problems
   kubectl quorum explain orders            # show why it is waiting, and the operator's next step
   kubectl quorum handoff orders --to 1     # move leadership to member 1
-  kubectl quorum append orders greeting hello
-  kubectl quorum read orders
+  kubectl quorum put orders greeting hello
+  kubectl quorum get orders greeting
   kubectl quorum report orders             # collect state and logs for a bug report`,
 		Annotations:       map[string]string{cobra.CommandDisplayNameAnnotation: "kubectl quorum"},
 		Version:           version.Number,
@@ -43,9 +42,7 @@ func newRoot(c *cluster, env *cli.Env) *cobra.Command {
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		return fmt.Errorf("%w (see %s --help)", err, cmd.CommandPath())
-	})
+	root.SetFlagErrorFunc(cli.FlagError)
 	c.bind(root.PersistentFlags())
 	root.AddCommand(newStatus(c), newExplain(c), newReport(c))
 	root.AddCommand(cli.Remote(env, c.locate)...)

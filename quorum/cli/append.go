@@ -6,12 +6,14 @@ import (
 	"errors"
 	"fmt"
 	"iter"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	batches "github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -37,32 +39,43 @@ func newAppend(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   appendName + " [KEY VALUE]",
 		Short: "Append one record, or lines of standard input",
-		Long: `Append one record, or each line of standard input: KEY, a tab, VALUE. A line without a tab deletes its key; empty
-lines are skipped.
+		Long: `Append one record, or each line of standard input: KEY, a tab, VALUE. A line without a tab deletes its key, and empty lines
+are skipped. If no line has a tab and the lines look like another format (k=v, CSV, JSON), the command refuses them. With
+--input keys each line is a key to delete, whatever it looks like.
 
-Everything else in a line is taken as it is, but for one form: $'line 1\nline 2' is how "quorum read" writes a value that a line
-cannot hold, and is read as that value. So the output of "quorum read" can be appended elsewhere. With --input json the input
-is JSON instead, as "quorum read -o json" writes it, with headers and times.
+A line is taken as it is, with one exception: $'line 1\nline 2' is how "quorum read" quotes a value that does not fit on a line,
+and is read as that value. So the output of "quorum read" can be appended to another quorum. With --input json the input is
+JSON as "quorum read -o json" writes it, with headers and timestamps. A record with an "offset" is taken for a copy, and loses
+the headers of a conditional write.
 
-A record that was appended is on a majority of the voters' disks. Records keep their order. If one fails, the command stops and
-says how many were appended before it; one that nobody acknowledged in time may have been appended all the same. It goes on
-for as long as it gets on: --timeout is for silence.`,
+An appended record is on the disks of a majority of the voters. Records keep their order. If one fails, the command stops and
+prints how many were appended before it; a record that timed out may still have been appended. --timeout is an idle timeout:
+the command runs as long as it makes progress.` + conditionHelp,
 		Example: `  quorum append greeting hello --bootstrap-server 127.0.0.1:9092
   quorum append offset -5 --bootstrap-server 127.0.0.1:9092
   quorum append --bootstrap-server 127.0.0.1:9092 -- greeting --hello   # after -- nothing is a flag
+  quorum append owner alice --if-absent --bootstrap-server 127.0.0.1:9092
   quorum append greeting --delete --bootstrap-server 127.0.0.1:9092
   quorum append schema --value-file schema.json --bootstrap-server 127.0.0.1:9092
   printf 'a\t1\nb\t2\na\n' | quorum append --bootstrap-server 127.0.0.1:9092
   quorum read -o json --bootstrap-server q-0:9092 | quorum append --input json --bootstrap-server 127.0.0.1:9092`,
-		Args: func(_ *cobra.Command, args []string) error { return f.check(args) },
 	}
-	r := e.remoteFlags(cmd, "bootstrap-server", "CLIENT addresses of one or more members: HOST:PORT,…")
-	cmd.Flags().StringVarP(&f.input, "input", "i", "text", "form of standard input: text or json")
+	r := e.remoteFlags(cmd, "bootstrap-server", clientAddresses)
+	cmd.Flags().StringVarP(&f.input, "input", "i", "text", "format of standard input: text, json, or keys to delete")
 	cmd.Flags().StringVar(&f.valueFile, "value-file", "", "file with the value of KEY; -: standard input")
 	cmd.Flags().BoolVar(&f.tombstone, "delete", false, "delete KEY: append a record without a value")
-	o := outputFlag(cmd)
+	c, o := conditionFlags(cmd), outputFlag(cmd)
+	cmd.Args = func(_ *cobra.Command, args []string) error {
+		if c.isSet() && len(args) == 0 {
+			return errors.New("the --if flags need a KEY: they do not apply to standard input")
+		}
+		return f.check(args)
+	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		records, err := e.recordsToAppend(f, args)
+		if c.isSet() {
+			return e.put(cmd.Context(), r, f, args, c, *o)
+		}
+		records, err := e.recordsToAppend(cmd.Context(), r, f, args)
 		if err != nil {
 			return err
 		}
@@ -75,8 +88,8 @@ for as long as it gets on: --timeout is for silence.`,
 func (f appendFlags) check(args []string) error {
 	alone := f.tombstone || f.valueFile != ""
 	switch {
-	case f.input != "text" && f.input != "json":
-		return fmt.Errorf("--input %q: want text or json", f.input)
+	case f.input != "text" && f.input != "json" && f.input != "keys":
+		return fmt.Errorf("--input %q: expected text, json or keys", f.input)
 	case f.tombstone && f.valueFile != "":
 		return errors.New("--delete and --value-file exclude each other: a deletion has no value")
 	case alone && len(args) != 1:
@@ -86,29 +99,45 @@ func (f appendFlags) check(args []string) error {
 	case len(args) > 2:
 		return fmt.Errorf("%d arguments: want KEY and VALUE; a text with spaces needs quotes", len(args))
 	case len(args) > 0 && args[0] == "":
-		return errors.New("KEY is empty: a record needs a key")
+		return errEmptyKey
 	}
 	return nil
 }
 
-func (e *Env) recordsToAppend(f appendFlags, args []string) (iter.Seq2[input, error], error) {
-	if len(args) == 0 {
-		if f.input == "json" {
-			return readJSON(e.Stdin), nil
-		}
-		return readLines(e.Stdin), nil
+func (e *Env) recordsToAppend(ctx context.Context, r *remote, f appendFlags, args []string) (iter.Seq2[input, error], error) {
+	switch {
+	case len(args) > 0:
+		one, err := e.recordOfArgs(f, args)
+		return func(yield func(input, error) bool) { yield(input{Record: one}, nil) }, err
+	case f.input == "json":
+		return readJSON(e.Stdin), nil
+	case f.input == "keys":
+		return onlyTombstones(readLines(e.Stdin)), nil
 	}
-	one := input{Record: client.Record{Key: []byte(args[0])}}
+	return refuseOtherFormats(readLines(e.Stdin), func(keys []string) bool { return r.hasKeys(ctx, keys) }), nil
+}
+
+func (e *Env) recordOfArgs(f appendFlags, args []string) (r client.Record, err error) {
+	r.Key = []byte(args[0])
 	if f.valueFile != "" {
-		value, err := e.readFile(f.valueFile, client.MaxRecordBytes)
-		if err != nil {
-			return nil, err
-		}
-		one.Value = value
+		r.Value, err = e.readFile(f.valueFile, client.MaxRecordBytes)
 	} else if !f.tombstone {
-		one.Value = []byte(args[1])
+		r.Value = []byte(args[1])
 	}
-	return func(yield func(input, error) bool) { yield(one, nil) }, nil
+	return r, err
+}
+
+// hasKeys reports whether all the keys are known to exist.
+func (r *remote) hasKeys(ctx context.Context, keys []string) bool {
+	t, err := r.openTable(ctx, "")
+	if err != nil {
+		return false
+	}
+	t.Close()
+	return !slices.ContainsFunc(keys, func(key string) bool {
+		_, exists := t.Get(key)
+		return !exists
+	})
 }
 
 func (e *Env) append(ctx context.Context, r *remote, records iter.Seq2[input, error], o output) error {
@@ -127,13 +156,13 @@ func (e *Env) append(ctx context.Context, r *remote, records iter.Seq2[input, er
 	err = cmp.Or(a.wait(), ended)
 	a.progress.end()
 	if err != nil {
-		return fmt.Errorf("append: %w (%s)", err, a.summary())
+		err = fmt.Errorf("append: %w (%s)", err, a.summary())
+		if rejected, ok := errors.AsType[*client.Error](err); ok && rejected.Code == batches.ConditionFailed {
+			return exitCode{err, conditionFailed}
+		}
+		return err
 	}
-	if o == asJSON {
-		return PrintJSON(e.Stdout, a.result)
-	}
-	_, err = fmt.Fprintln(e.Stdout, a.result)
-	return err
+	return e.printResult(o, a.result, a.result.String())
 }
 
 // String is the summary that the command prints.

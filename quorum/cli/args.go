@@ -3,6 +3,7 @@ package cli
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -16,7 +17,7 @@ var negative = regexp.MustCompile(`^-\.?[0-9]`).MatchString
 // -5 is not parsed as a flag.
 func numbersAreValues(root *cobra.Command, args []string) []string {
 	cmd, rest, err := root.Find(args)
-	if err != nil || cmd.Name() != appendName {
+	if err != nil || !takesValues(cmd) {
 		return args
 	}
 	flags, values, found := []string{cmd.Name()}, []string{"--"}, false
@@ -43,6 +44,11 @@ func numbersAreValues(root *cobra.Command, args []string) []string {
 	return append(flags, values...)
 }
 
+// takesValues reports whether a command's arguments are keys and values, which may start with a dash.
+func takesValues(cmd *cobra.Command) bool {
+	return slices.Contains([]string{appendName, "put", "delete", "get", "list", "watch"}, cmd.Name())
+}
+
 // takesNext reports whether the argument after a flag is its value.
 func takesNext(flags *pflag.FlagSet, a string) bool {
 	if name, long := strings.CutPrefix(a, "--"); long {
@@ -57,9 +63,12 @@ func takesNext(flags *pflag.FlagSet, a string) bool {
 	return false
 }
 
-// flagError adds advice to an error about an unknown flag.
-func flagError(cmd *cobra.Command, err error) error {
-	if cmd.Name() == appendName {
+// FlagError adds advice to an error about a flag. It is for cobra's SetFlagErrorFunc.
+func FlagError(cmd *cobra.Command, err error) error {
+	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+		return cobra.NoArgs(cmd, args) // the flag belongs to a command that does not exist
+	}
+	if takesValues(cmd) {
 		return fmt.Errorf("%w (see %s --help; put values that start with a dash at the end, after --)", err, cmd.CommandPath())
 	}
 	return fmt.Errorf("%w (see %s --help)", err, cmd.CommandPath())

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"net"
 	"path"
 	"path/filepath"
 	"strings"
@@ -86,6 +87,12 @@ func (f *certificateFlags) check() error {
 	if f.prefix != "" {
 		if err := identity.CheckGroupPrefix(f.prefix); err != nil {
 			return fmt.Errorf("--group-prefix: %w", err)
+		}
+	}
+	for _, host := range f.hosts {
+		_, _, err := config.ParseAddress(net.JoinHostPort(host, "1"))
+		if err != nil || strings.Contains(host, ":") && net.ParseIP(host) == nil {
+			return fmt.Errorf("--host %q: expected a host name or IP address of the member, without a port", host)
 		}
 	}
 	if f.cluster != "" {
@@ -219,7 +226,8 @@ func (env *Env) openKeyring(dir, cluster string, now time.Time) (*keyring, error
 		return nil, fmt.Errorf("%s: %w", k.path(keyFile), err)
 	}
 	if k.cluster = k.authority.Cluster(); cluster != "" && cluster != k.cluster {
-		return nil, fmt.Errorf("%s is for cluster %s: use another directory for %s", dir, k.cluster, cluster)
+		return nil, fmt.Errorf("%s is for cluster %s: use another directory for %s. If ca.key is a CA of your own: "+
+			"members need one that this command creates, and docs/security.md shows how clients can use yours", dir, k.cluster, cluster)
 	}
 	if k.trusted, err = env.readFile(k.path(server.AuthorityFile), config.MaxBytes); err != nil {
 		return nil, err

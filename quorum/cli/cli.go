@@ -13,14 +13,10 @@ import (
 	"iter"
 	"net"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
-	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/clientconfig"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
@@ -99,7 +95,12 @@ func leaves(cmd *cobra.Command) iter.Seq[*cobra.Command] {
 
 // oneLine joins the lines of an error, so that a log collector keeps it together.
 func oneLine(err error) string {
-	return strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), " ")
+	line := strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), " ")
+	const keep = 1000 // bytes at each end of an error that quotes a huge input
+	if len(line) > 3*keep {
+		line = strings.ToValidUTF8(line[:keep]+" … "+line[len(line)-keep:], "")
+	}
+	return line
 }
 
 func newRoot(e *Env) *cobra.Command {
@@ -110,8 +111,8 @@ func newRoot(e *Env) *cobra.Command {
 
 Any Kafka client can append to the log and read it, and Kafka's quorum tools can describe it.`,
 		Example: `  quorum dev                                                  # a whole quorum on loopback, to try things out
-  quorum append greeting hello --bootstrap-server 127.0.0.1:9092
-  quorum read --bootstrap-server 127.0.0.1:9092
+  quorum put greeting hello --bootstrap-server 127.0.0.1:9092
+  quorum get greeting --bootstrap-server 127.0.0.1:9092
   quorum describe status --bootstrap-controller 127.0.0.1:9093`,
 		Version:           version.Number,
 		Args:              cobra.NoArgs,
@@ -123,8 +124,10 @@ Any Kafka client can append to the log and read it, and Kafka's quorum tools can
 	root.SetIn(e.Stdin)
 	root.SetOut(e.Stdout)
 	root.SetErr(e.Stderr)
-	root.SetFlagErrorFunc(flagError)
-	root.AddCommand(newDev(e), newRandomUUID(e), newFormat(e), newRun(e), newDescribe(e), newAppend(e), newRead(e), newHandoff(e), newVoter(e), newTrace(e), newDump(e), newVerify(e), newRecover(e), newCertificate(e), newVersion(e))
+	root.SetFlagErrorFunc(FlagError)
+	root.AddCommand(newDev(e), newRandomUUID(e), newFormat(e), newRun(e), newDescribe(e),
+		newGet(e), newList(e), newWatch(e), newPut(e), newDelete(e), newAppend(e), newRead(e),
+		newHandoff(e), newVoter(e), newTrace(e), newDump(e), newVerify(e), newRecover(e), newCertificate(e), newVersion(e))
 	root.AddCommand(newBackup(e), newRestore(e))
 	return root
 }
@@ -196,48 +199,4 @@ func checkFirst(cmd *cobra.Command, check func() error) {
 		}
 		return next(cmd, args)
 	}
-}
-
-// remote holds the flags of commands that connect to a running quorum.
-type remote struct {
-	env       *Env
-	bootstrap []string
-	topic     string
-	timeout   time.Duration
-	security  *client.Security // nil: plaintext
-}
-
-func (e *Env) remoteFlags(cmd *cobra.Command, flag, usage string) *remote {
-	r := &remote{env: e}
-	if flag == "bootstrap-server" { // the name that Kafka's tools use
-		usage += " (or --bootstrap)"
-		cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-			if name == "bootstrap" {
-				name = "bootstrap-server"
-			}
-			return pflag.NormalizedName(name)
-		})
-	}
-	cmd.Flags().StringSliceVar(&r.bootstrap, flag, nil, usage)
-	cmd.Flags().StringVar(&r.topic, "topic", "__cluster_metadata", "name of the quorum's topic (topic.name)")
-	cmd.Flags().DurationVar(&r.timeout, "timeout", 10*time.Second, "fail after this long without a response")
-	var file string
-	cmd.Flags().StringVar(&file, "command-config", "", "properties file with certificates and credentials, as for Kafka's tools (default: plaintext)")
-	checkFirst(cmd, func() (err error) {
-		if r.timeout <= 0 {
-			return fmt.Errorf("--timeout %s: it must be above 0, e.g. 10s", r.timeout)
-		}
-		if r.bootstrap, err = servers(flag, r.bootstrap); err == nil && file != "" {
-			var s clientconfig.Settings
-			if s, err = e.readCommandConfig(file); s.TLS != nil {
-				r.security = &client.Security{TLS: s.TLS, User: s.User, Password: s.Password}
-			}
-		}
-		return err
-	})
-	return r
-}
-
-func (r *remote) client() *client.Client {
-	return &client.Client{Dial: r.env.Dial, Topic: r.topic, Timeout: min(r.timeout, 3*time.Second), Security: r.security}
 }

@@ -57,18 +57,18 @@ func TestBadInput(t *testing.T) {
 		{[]string{"fromat"}, `quorum: unknown command "fromat" for "quorum"…`},
 		{[]string{"describe", "stauts"}, `quorum: unknown command "stauts" for "quorum describe"…`},
 		{[]string{"append", "", "value", "--bootstrap", closed}, "quorum: KEY is empty: a record needs a key"},
-		{[]string{"describe", "status"}, "quorum: --bootstrap-controller is missing: want HOST:PORT,…"},
+		{[]string{"describe", "status"}, "quorum: --bootstrap-controller is missing: give HOST:PORT,… or set QUORUM_BOOTSTRAP_CONTROLLER"},
 		{[]string{"describe", "status", "--bootstrap-controller", "nowhere"}, `quorum: --bootstrap-controller "nowhere": want HOST:PORT,…`},
 		{[]string{"describe", "status", "--bootstrap-controller", closed}, "quorum: no leader was found: " + closed + ": connect: connection refused"},
 		{[]string{"describe", "status", "-o", "yaml", "--bootstrap-controller", closed}, `quorum: invalid argument "yaml" for "-o, --output" flag: want table or json (see quorum describe status --help)`},
 		{[]string{"describe", "status", "--timeout", "0s", "--bootstrap-controller", closed}, "quorum: --timeout 0s: it must be above 0, e.g. 10s"},
 		{[]string{"append", "k"}, "quorum: 1 argument: KEY needs a VALUE, --value-file FILE or --delete; without arguments, records are read from standard input"},
-		{[]string{"append", "k", "v"}, "quorum: --bootstrap-server is missing: want HOST:PORT,…"},
+		{[]string{"append", "k", "v"}, "quorum: --bootstrap-server is missing: give HOST:PORT,… or set QUORUM_BOOTSTRAP_SERVER"},
 		{[]string{"append", "k", "v", "--bootstrap", closed}, "quorum: no member answers: …"},
 		{[]string{"append", "k", "v", "w"}, "quorum: 3 arguments: want KEY and VALUE; a text with spaces needs quotes"},
 		{[]string{"append", "k", "v", "--delete"}, "quorum: 2 arguments: --delete and --value-file need one, KEY"},
 		{[]string{"append", "k", "-x"}, "quorum: unknown shorthand flag: 'x' in -x (see quorum append --help; put values that start with a dash at the end, after --)"},
-		{[]string{"append", "--input", "csv"}, `quorum: --input "csv": want text or json`},
+		{[]string{"append", "--input", "csv"}, `quorum: --input "csv": expected text, json or keys`},
 		{[]string{"read", "--from", "yesterday", "--bootstrap", closed}, `quorum: --from "yesterday": want earliest, latest or an offset of at least 0`},
 		{[]string{"read", "--from", "-5", "--bootstrap", closed}, `quorum: --from "-5": want earliest, latest or an offset of at least 0`},
 		{[]string{"read", "--bootstrap", closed}, "quorum: no member answers: …"},
@@ -77,14 +77,19 @@ func TestBadInput(t *testing.T) {
 		{[]string{"handoff", "--bootstrap-controller", closed}, "quorum: no leader was found: …"},
 		{[]string{"handoff", "extra"}, `quorum: unknown command "extra" for "quorum handoff"`},
 		{[]string{"voter", "add", "--bootstrap-controller", closed}, "quorum: --node-id is missing: want the node id of the member, at least 0"},
-		{[]string{"voter", "add", "--node-id", "3"}, "quorum: --bootstrap-controller is missing: want HOST:PORT,…"},
+		{[]string{"voter", "add", "--node-id", "3"}, "quorum: --bootstrap-controller is missing: give HOST:PORT,… or set QUORUM_BOOTSTRAP_CONTROLLER"},
 		{[]string{"voter", "add", "--node-id", "3", "--bootstrap-controller", closed}, "quorum: add voter 3: no leader was found: " + closed + ": connect: connection refused"},
 		{[]string{"voter", "add", "--node-id", "3", "--directory-id", "x"}, `quorum: --directory-id: uuid "x": want 22 characters of base64url`},
-		{[]string{"voter", "add", "--node-id", "3", "--endpoint", "q-3:9093"}, `quorum: --endpoint "q-3:9093": want NAME://HOST:PORT, e.g. CONTROLLER://q-3:9093`},
+		{[]string{"voter", "add", "--node-id", "3", "--endpoint", "q-3:9093"}, `quorum: --endpoint: "q-3:9093" is not a valid NAME://HOST:PORT: expected for example CONTROLLER://q-3:9093`},
+		{[]string{"voter", "add", "--node-id", "3", "--endpoint", "CONTROLLER://0.0.0.0:9093"}, `quorum: --endpoint: "0.0.0.0:9093" cannot be reached…`},
+		{[]string{"voter", "add", "--node-id", "3", "--endpoint", "A://q:1,A://q:2"}, `quorum: --endpoint: A appears twice…`},
 		{[]string{"voter", "add", "--node-id", "3", "--config", "/etc/q", "--bootstrap-controller", closed}, "quorum: if any flags in the group [config node-id] are set none of the others can be; [config node-id] were all set"},
 		{[]string{"voter", "add", "--config", "/etc/none", "--bootstrap-controller", closed}, "quorum: /etc/none: file does not exist"},
 		{[]string{"voter", "add", "--config", "/etc/q", "--bootstrap-controller", closed}, "quorum: NOT_FORMATTED: /data has no meta.properties: run `quorum format` first"},
 		{[]string{"voter", "remove", "--node-id", "-3"}, "quorum: --node-id -3: want the node id of the member, at least 0"},
+		{[]string{"format", "-c", "/etc/q", "-s", "-t", "my quorum"}, `quorum: --cluster-id "my quorum": expected 1 to 128…`},
+		{[]string{"format", "-c", "/etc/q", "-t", "c", "-I", "1@0.0.0.0:9093:4l9dYQEMTIiR0pzmRNAbvg"}, `quorum: --initial-controllers: "1@0.0.0.0:9093:4l9dYQEMTIiR0pzmRNAbvg": "0.0.0.0:9093" cannot be reached…`},
+		{[]string{"certificate", "/new", "--node-id", "0", "--host", "q-0:9092"}, `quorum: --host "q-0:9092": expected a host name…`},
 		{[]string{"format"}, "quorum: --config is missing: want the member's properties file"},
 		{[]string{"format", "-c", "/etc/none"}, "quorum: /etc/none: file does not exist"},
 		{[]string{"run", "-c", "/etc/none"}, "quorum: CONFIG_INVALID: /etc/none: file does not exist"},
@@ -187,7 +192,7 @@ func TestFormat(t *testing.T) {
 		{"not among the voters", properties, "-t c -I 7@q-7:9093:b8tRS7h4TJ2Vt43Dp85v2A", "--initial-controllers has no entry for node.id=1 of /etc/q"},
 		{"no directory id", properties, "-t c -I 1@q-1:9093", `--initial-controllers: "1@q-1:9093": "9093" is no directory id: want ID@HOST:PORT:DIRECTORY-ID`},
 		{"no node id", properties, "-t c -I q-1:9093:b8tRS7h4TJ2Vt43Dp85v2A", `--initial-controllers: "q-1:9093:b8tRS7h4TJ2Vt43Dp85v2A": no node id: want ID@HOST:PORT:DIRECTORY-ID`},
-		{"bad port", properties, "-t c -I 1@q-1:99999:b8tRS7h4TJ2Vt43Dp85v2A", `--initial-controllers: "1@q-1:99999:b8tRS7h4TJ2Vt43Dp85v2A": "q-1:99999" is no HOST:PORT: want ID@HOST:PORT:DIRECTORY-ID`},
+		{"bad port", properties, "-t c -I 1@q-1:99999:b8tRS7h4TJ2Vt43Dp85v2A", `--initial-controllers: "1@q-1:99999:b8tRS7h4TJ2Vt43Dp85v2A": "q-1:99999": port "99999" is not from 0 to 65535: want ID@HOST:PORT:DIRECTORY-ID`},
 		{"a node twice", properties, "-t c -I " + oneVoter + ",1@q-2:9093:b8tRS7h4TJ2Vt43Dp85v2A", "--initial-controllers: voter set: node id 1 appears twice"},
 		{"a directory twice", properties, "-t c -I " + oneVoter + ",2@q-2:9093:Nkij_D9XRiYKNb41SiJo7Q", `--initial-controllers: "2@q-2:9093:Nkij_D9XRiYKNb41SiJo7Q": node 1 has the same directory id: want ID@HOST:PORT:DIRECTORY-ID`},
 		{"two directory ids", properties, "-t c -I " + oneVoter + " --directory-id b8tRS7h4TJ2Vt43Dp85v2A", "--directory-id b8tRS7h4TJ2Vt43Dp85v2A: --initial-controllers has Nkij_D9XRiYKNb41SiJo7Q for node 1: want the same"},
@@ -456,7 +461,7 @@ func TestQuorumEndToEnd(t *testing.T) {
 		}
 		env, _, stderr = world(t, "append", "--bootstrap", q.clients)
 		env.Stdin = strings.NewReader("x\t1\n\tno key\n")
-		if code := Run(t.Context(), env); code == 0 || stderr.String() != "quorum: append: line 2: the key is empty: want KEY, a tab, VALUE (1 record was appended)\n" {
+		if code := Run(t.Context(), env); code == 0 || stderr.String() != "quorum: append: line 2: the key is empty: expected KEY, a tab, VALUE (1 record was appended)\n" {
 			t.Errorf("a line without a key: code %d, %s", code, stderr)
 		}
 

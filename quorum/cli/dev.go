@@ -122,19 +122,23 @@ func (q *devQuorum) printUsage(kept bool, form output) error {
 	}
 	fmt.Fprintf(&b, "\nStatus page: http://%s/\n", q.address(first, config.Health))
 
-	client, controller := " --bootstrap-server "+q.address(first, config.Client), " --bootstrap-controller "+q.address(first, config.Controller)
+	variables := [][2]string{
+		{envServer, strings.Join(q.addresses(config.Client), ",")}, {envController, strings.Join(q.addresses(config.Controller), ",")},
+	}
 	kcat := "kcat"
 	if q.access != "" {
-		client += " --command-config " + q.userFile(clientProperties)
-		controller += " --command-config " + q.userFile(adminProperties)
-		kcat += " -F " + q.userFile(librdkafkaProperties)
+		variables = append(variables, [2]string{envConfig, q.userFile(clientProperties)}, [2]string{envControllerConfig, q.userFile(adminProperties)})
+		kcat += " -F " + shellWord(q.userFile(librdkafkaProperties))
 		fmt.Fprintf(&b, "\nClient credentials for TLS: %s\n", q.userFile(clientProperties))
 	}
-	commands := []string{"append greeting hello" + client, "read --follow" + client, "describe status" + controller, "handoff" + controller}
+	commands := []string{"put flags/checkout on", "get flags/checkout", "watch flags/", "describe status", "handoff"}
 	if q.count(true) > 0 {
-		commands = append(commands, fmt.Sprintf("voter add --node-id %d%s", firstObserver, controller))
+		commands = append(commands, fmt.Sprintf("voter add --node-id %d", firstObserver))
 	}
 	b.WriteString("\nThings to try, in another terminal:\n")
+	for _, v := range variables {
+		fmt.Fprintf(&b, "  export %s=%s\n", v[0], shellWord(v[1]))
+	}
 	for _, c := range commands {
 		fmt.Fprintf(&b, "  %s %s\n", cmp.Or(q.env.Called, "quorum"), c)
 	}
@@ -147,6 +151,14 @@ Ctrl-C ends it.
 `, q.address(first, config.Client), first.cfg.TopicName, kcat)
 	_, err := io.WriteString(q.env.Stdout, b.String())
 	return err
+}
+
+// shellWord quotes text for a POSIX shell, if it needs that.
+func shellWord(s string) string {
+	if strings.Trim(s, "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789/.,:_-") == "" {
+		return s
+	}
+	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
 }
 
 func plural(n int, noun string) string {

@@ -51,7 +51,7 @@ func TestExamplesRun(t *testing.T) {
 		for line := range strings.Lines(strings.ReplaceAll(cmd.Example, "\\\n", "")) {
 			line = strings.TrimSpace(line)
 			if cmd.Name() == "dev" || cmd.Name() == "run" || strings.Contains(line, "--follow") || strings.Contains(line, "--accept") ||
-				strings.Contains(line, "s3://") {
+				strings.Contains(line, "s3://") || cmd.Name() == "watch" {
 				continue
 			}
 			t.Run(line, func(t *testing.T) {

@@ -118,6 +118,9 @@ func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 	if o.ClusterID == "" {
 		return o, errors.New("--cluster-id is missing: want the quorum's id")
 	}
+	if !config.ValidClusterID(o.ClusterID) {
+		return o, fmt.Errorf("--cluster-id %q: expected 1 to 128 printable ASCII characters without spaces", o.ClusterID)
+	}
 	if f.directoryID != "" {
 		var err error
 		if o.DirectoryID, err = raft.ParseUUID(f.directoryID); err != nil {
@@ -211,9 +214,9 @@ func parseControllers(list, listener string) (raft.VoterSet, error) {
 		if err != nil || directory.IsZero() {
 			return nil, bad(fmt.Sprintf("%q is no directory id", rest[cut+1:]))
 		}
-		host, port, err := config.ParseHostPort(rest[:cut])
-		if err != nil || host == "" || port == 0 {
-			return nil, bad(fmt.Sprintf("%q is no HOST:PORT", rest[:cut]))
+		host, port, err := config.ParseAddress(rest[:cut])
+		if err != nil {
+			return nil, bad(err.Error())
 		}
 		for _, v := range voters {
 			if v.Key.DirectoryID == directory {

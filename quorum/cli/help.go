@@ -77,16 +77,30 @@ This page shows what ` + "`quorum COMMAND --help`" + ` prints. The tests run the
 
 | code | meaning |
 |---|---|
-| 0 | success; also when a signal stops ` + "`read --follow`, `run` or `dev`" + ` |
+| 0 | success; also when a signal stops ` + "`watch`, `read --follow`, `run` or `dev`" + ` |
 | 1 | failure; standard error has the reason, in one line |
 | 2 | the command line is wrong, and nothing was done |
-| 3 | ` + "`voter add` and `voter remove`" + ` only: the time was up, or the command was interrupted, before it was known whether the change is made |
+| 3 | the outcome is unknown: the change may have been made. Only ` + "`put`, `delete`, `append --if-…`, `voter add` and `voter remove`" + ` |
+| 4 | ` + "`get`" + `: the key does not exist |
+| 5 | the condition of a write does not hold, and nothing was written |
 | 128 + n | signal n ended the command: 130 for Ctrl-C, 141 for a closed pipe |
+
+## Environment variables
+
+A flag overrides its variable. ` + "`kubectl quorum`" + ` ignores them, and ` + "`quorum dev`" + ` prints them for its quorum.
+
+| variable | flag |
+|---|---|
+| ` + "`QUORUM_BOOTSTRAP_SERVER` | `--bootstrap-server`; without both, `bootstrap.servers` of `--command-config` applies" + ` |
+| ` + "`QUORUM_BOOTSTRAP_CONTROLLER` | `--bootstrap-controller`" + ` |
+| ` + "`QUORUM_COMMAND_CONFIG` | `--command-config`" + ` |
+| ` + "`QUORUM_CONTROLLER_COMMAND_CONFIG` | `--command-config` of the commands with `--bootstrap-controller`; it overrides `QUORUM_COMMAND_CONFIG`" + ` |
+| ` + "`QUORUM_TOPIC` | `--topic`" + ` |
 
 ## In pipes and scripts
 
 * Results go to standard output, progress and errors to standard error. ` + "`-o json`" + ` prints the result for programs.
-* ` + "`append` and `read`" + ` may take long: their ` + "`--timeout`" + ` is an idle timeout. For the other commands it limits the total time.
+* Commands that read or write records may take long: their ` + "`--timeout`" + ` is an idle timeout. For the other commands it limits the total time.
 * A file option takes ` + "`-`" + ` for standard input, and pipes such as ` + "`<(command)`" + `.
 * ` + "`quorum read | quorum append`" + ` copies keys and values byte for byte; with ` + "`-o json` and `--input json`" + ` also headers and times.
 * No command prints colours or asks questions.

@@ -104,9 +104,11 @@ func interruptible(cmd *cobra.Command, args []string, run func(*cobra.Command, [
 
 // Exit codes other than 0 and 1. docs/cli.md lists them.
 const (
-	badUsage       = 2   // the command line is wrong: nothing was done
-	unknownOutcome = 3   // the request may or may not have taken effect
-	signalled      = 128 // plus the number of the signal, as in a shell
+	badUsage        = 2 // the command line is wrong: nothing was done
+	unknownOutcome  = 3 // the request may or may not have taken effect
+	noSuchKey       = 4
+	conditionFailed = 5
+	signalled       = 128 // plus the number of the signal, as in a shell
 )
 
 // exitCode is an error with its own exit code.

@@ -3,7 +3,6 @@ package cli
 import (
 	"bufio"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
@@ -19,20 +18,20 @@ func newRead(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "read",
 		Short: "Print the records of the log",
-		Long: `Print the records of the log in order: KEY, a tab, VALUE; only the key if it is deleted. A key or value that would break
-the line or a terminal is written as a shell has it: $'line 1\nline 2'. "quorum append" takes these lines and appends the same
-keys and values.
+		Long: `Print the history of the log in order, including overwritten values until they are compacted. For current values use
+"quorum get", "list" or "watch". A line is KEY, a tab, VALUE, or only KEY for a tombstone. A key or value that would break the
+line or a terminal is quoted as in a shell: $'line 1\nline 2'. "quorum append" reads these lines.
 
-With -o json each record is one line of JSON, with offset, epoch, time and headers; bytes that are no UTF-8 stand in base64
-beside the text.
+With -o json each record is one line of JSON, with offset, epoch, timestamp and headers. Bytes that are not UTF-8 are also given
+in base64.
 
-It ends at what is committed when it begins; with --follow it waits for more until it is interrupted.`,
+The command stops at the end of what was committed when it started. With --follow it waits for more until it is interrupted.`,
 		Example: `  quorum read --bootstrap-server 127.0.0.1:9092
   quorum read --from latest --follow -o json --bootstrap-server 127.0.0.1:9092
-  quorum read -o json --bootstrap-server 127.0.0.1:9092 | jq -r 'select(.key == "greeting").value'`,
+  quorum read -o json --bootstrap-server 127.0.0.1:9092 | jq 'select(.key == "greeting")'   # the history of one key`,
 		Args: cobra.NoArgs,
 	}
-	r := e.remoteFlags(cmd, "bootstrap-server", "CLIENT addresses of one or more members: HOST:PORT,…")
+	r := e.readerFlags(cmd)
 	cmd.Flags().StringVar(&from, "from", "earliest", "where to begin: earliest, latest or an offset")
 	cmd.Flags().BoolVarP(&what.Follow, "follow", "f", false, "wait for new records")
 	o := outputFlag(cmd)
@@ -65,11 +64,20 @@ func (e *Env) read(ctx context.Context, r *remote, what client.ReadOptions, o ou
 	}
 	defer log.Close()
 	out := bufio.NewWriter(e.Stdout)
-	encoder := json.NewEncoder(out)
-	encoder.SetEscapeHTML(false)
+	encoder := jsonLines(out)
 	ctx, cancel := log.WithSilence(ctx, r.timeout)
 	defer cancel()
+	warned := what.From <= 0 // a reader that starts at the beginning has no keys to forget
+	warn := func() {
+		if !warned && log.Compacted() {
+			warned = true
+			fmt.Fprintf(e.Stderr, "warning: the log is compacted from offset %d on, so tombstones older than delete.retention.ms "+
+				"may be missing; for the current values use quorum list\n", what.From)
+		}
+	}
+	defer warn()
 	for rec, err := range log.Records(ctx, what) {
+		warn()
 		if err != nil {
 			err = errors.Join(out.Flush(), err)
 			if what.Follow && errors.Is(err, context.Canceled) {

@@ -32,7 +32,7 @@ var strange = []client.Record{
 	{Key: []byte("می‌خواهم"), Value: []byte(`$'a\nb'`)},
 	{Key: []byte("\ufeffmark"), Value: []byte("ends in\r")},
 	{Key: []byte("headers"), Value: []byte("v"), Timestamp: time.UnixMilli(1e12), Headers: []client.Header{
-		{Key: "trace", Value: []byte("1")}, {Key: "trace", Value: []byte{0xff}}, {Key: "none"}, {Key: "empty", Value: []byte{}},
+		{Key: "trace", Value: []byte("1")}, {Key: "trace", Value: []byte{0xff}}, {Key: "none"}, {Key: "\xff"}, {Key: "empty", Value: []byte{}},
 	}},
 }
 
@@ -58,7 +58,7 @@ func TestRecordsComeBackAsTheyWere(t *testing.T) {
 		}
 	}
 	if diff := cmp.Diff(strange, readAll(t, readJSON(&values)), cmp.Comparer(func(a, b time.Time) bool {
-		return a.Equal(b) || a.IsZero() // JSON has a number where the record had no time
+		return a.UnixMilli() == b.UnixMilli()
 	})); diff != "" {
 		t.Errorf("JSON (-want +got)\n%s", diff)
 	}
@@ -118,15 +118,24 @@ func TestInputThatIsRefused(t *testing.T) {
 		json     bool
 		in, want string
 	}{
-		{false, "a\t1\n\n\tno key\n", "line 3: the key is empty: want KEY, a tab, VALUE"},
-		{false, "a\t1\n" + strings.Repeat("x", maxLine+1), "line 2: it is longer than any record: want KEY, a tab, VALUE in each line; --value-file takes a whole file as one value"},
+		{false, "a\t1\n\n\tno key\n", "line 3: the key is empty: expected KEY, a tab, VALUE"},
+		{false, "a\t1\n" + strings.Repeat("x", maxLine+1), "line 2: it is longer than any record: expected KEY, a tab, VALUE in each line; --value-file takes a whole file as one value"},
 		{true, `{"key":"a","valeu":"1"}`, `record 1: json: unknown field "valeu"`},
-		{true, `{"key":"a","value":"1"}{"key":"a"}`, `record 2: there is no "value": want text, or null to delete the key`},
-		{true, `{"value":"1"}`, `record 1: there is no "key": want text, or null`},
-		{true, `{"key":"a","value":{"b":1}}`, "record 1: want text in quotes, or null: tojson of jq makes text of other values"},
-		{true, `[{"key":"a","value":"1"}`, "the array has no end: is the input whole?"},
-		{true, `[{"key":"a","value":"1"},`, "the array has no end: is the input whole?"},
-		{true, `[{"key":"a","value":"1"}] [{"key":"b","value":"2"}]`, "something follows the array, and was not read: want one array, or records one after the other (jq '.[]' makes them of arrays)"},
+		{true, `{"key":"a","value":"1"}{"key":"a"}`, `record 2: there is no "value": expected text, or null to delete the key`},
+		{true, `{"value":"1"}`, `record 1: there is no "key": expected text, or null`},
+		{true, `{"key":"a","value":{"b":1}}`, "record 1: expected text in quotes, or null: jq's tojson turns other values into text"},
+		{true, `[{"key":"a","value":"1"}`, "the array has no end: is the input complete?"},
+		{true, `[{"key":"a","value":"1"},`, "the array has no end: is the input complete?"},
+		{true, `[{"key":"a","value":"1"}] [{"key":"b","value":"2"}]`, "something follows the array, and was not read: expected one array, or a stream of records (jq '.[]' makes one)"},
+		{false, "\xff\xfea\x00\t\x00\x00\xd8b\x00", "line 1: the input starts as UTF-16, but is damaged or cut off here"},
+		{false, "\xff\xfe\x00\x00a\x00\x00\x00", "line 1: the input is UTF-32: convert it with iconv -f UTF-32 -t UTF-8"},
+		{true, "{\"key\":\"Z\xfcrich\",\"value\":null}", `record 1: it is not UTF-8: convert it with iconv, or put binary data into "keyBase64" and "valueBase64"`},
+		{true, `{"key":"\\ud800\ud83d\ude00","value":"\ud83d"}`, `record 1: \ud83d is half of a surrogate pair, which UTF-8 cannot hold: use "valueBase64"`},
+		{true, `{"key":"a","value":"1","Value":null}`, `record 1: the field "Value" appears twice`},
+		{true, `{"key":"a","value":"edited","valueBase64":"/w=="}`, `record 1: "value" and "valueBase64" differ: remove one of them`},
+		{true, `{"key":"a","value":"1","timestamp":"today"}`, `record 1: "timestamp" must be a whole number of milliseconds since 1970`},
+		{true, `{"key":"a","value":"1","headers":{"a":"1"}}`, `record 1: "headers" must be a list such as [{"key":"a","value":"1"}]: jq's to_entries makes one from an object`},
+		{true, `{"key":"a","value":"` + strings.Repeat("x", maxJSON), "record 1: it is longer than any record: is it the right file?"},
 		{true, "a\t1", "record 1: invalid character 'a' looking for beginning of value"},
 	} {
 		from := readLines(strings.NewReader(test.in))

@@ -12,7 +12,10 @@ import (
 // itself. Instead of the flags bootstrap-server and bootstrap-controller they take a name as their
 // first argument. locate turns the name into the addresses of the CLIENT or CONTROLLER listeners.
 func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]string, error)) []*cobra.Command {
-	commands := []*cobra.Command{newDescribe(env), newHandoff(env), newAppend(env), newRead(env), newVoter(env), newTrace(env)}
+	commands := []*cobra.Command{
+		newGet(env), newList(env), newWatch(env), newPut(env), newDelete(env), newAppend(env), newRead(env),
+		newDescribe(env), newHandoff(env), newVoter(env), newTrace(env),
+	}
 	for _, cmd := range commands {
 		takeName(cmd, locate)
 	}
@@ -22,7 +25,7 @@ func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]
 // These patterns rewrite the examples to the form with a name: kubectl quorum voter add orders
 // --node-id 3.
 var (
-	ofRemote  = regexp.MustCompile(`\bquorum (append|read|handoff|trace|(?:describe|voter) [a-z]+)`)
+	ofRemote  = regexp.MustCompile(`\bquorum (get|list|watch|put|delete|append|read|handoff|trace|(?:describe|voter) [a-z]+)`)
 	atAddress = regexp.MustCompile(` --bootstrap[a-z-]* \S+`)
 )
 
@@ -38,6 +41,10 @@ func takeName(cmd *cobra.Command, locate func(*cobra.Command, string, string) ([
 	if cmd.Flags().Lookup(flag) == nil {
 		return // only its subcommands connect
 	}
+	if cmd.Annotations == nil {
+		cmd.Annotations = map[string]string{}
+	}
+	cmd.Annotations[ignoresEnvironment] = "true"
 	name, rest, _ := strings.Cut(cmd.Use, " ")
 	cmd.Use = strings.TrimSpace(name + " NAME " + rest)
 	if err := cmd.Flags().MarkHidden(flag); err != nil {

@@ -8,6 +8,7 @@ import (
 	"io"
 	"log/slog"
 	"path/filepath"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -94,7 +95,7 @@ func (env *Env) runMember(ctx context.Context, file, access, level, format strin
 // newLogger writes to w. The level can be changed while it is in use.
 func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar, error) {
 	levels := new(slog.LevelVar)
-	if err := levels.UnmarshalText([]byte(level)); err != nil {
+	if err := levels.UnmarshalText([]byte(level)); err != nil || strings.ContainsAny(level, "+-") {
 		return nil, nil, fmt.Errorf("log level %q: want debug, info, warn or error", level)
 	}
 	options := &slog.HandlerOptions{Level: levels}

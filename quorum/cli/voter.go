@@ -112,14 +112,16 @@ If you omit the directory id or the endpoints, the command looks them up.
 }
 
 func parseEndpoints(list []string) ([]client.Endpoint, error) {
-	var all []client.Endpoint
-	for _, text := range list {
-		name, address, ok := strings.Cut(text, "://")
-		host, port, err := config.ParseHostPort(address)
-		if !ok || name == "" || err != nil || host == "" || port == 0 {
-			return nil, fmt.Errorf("--endpoint %q: want NAME://HOST:PORT, e.g. CONTROLLER://q-3:9093", text)
-		}
-		all = append(all, client.Endpoint{Name: name, Host: host, Port: port})
+	if len(list) == 0 {
+		return nil, nil
+	}
+	parsed, err := config.ParseEndpoints(strings.Join(list, ","))
+	if err != nil {
+		return nil, fmt.Errorf("--endpoint: %w: expected for example CONTROLLER://q-3:9093", err)
+	}
+	all := make([]client.Endpoint, len(parsed))
+	for i, e := range parsed {
+		all[i] = client.Endpoint{Name: e.Name, Host: e.Host, Port: e.Port}
 	}
 	return all, nil
 }

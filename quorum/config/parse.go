@@ -272,7 +272,8 @@ func distance(a, b string) int {
 }
 
 // clusterID, listenerName, topicName and oneDir validate the values that they are named after.
-func clusterID(s string) bool {
+// ValidClusterID reports whether s may be the value of cluster.id.
+func ValidClusterID(s string) bool {
 	for _, r := range s {
 		if r <= ' ' || r > '~' {
 			return false
@@ -336,12 +337,9 @@ func parseServers(value string) ([]raft.Destination, error) {
 	}
 	var out []raft.Destination
 	for i, p := range parts {
-		host, port, err := ParseHostPort(p)
+		host, port, err := ParseAddress(p)
 		if err != nil {
 			return nil, err
-		}
-		if wildcard(host) || port == 0 {
-			return nil, fmt.Errorf("%q cannot be reached", p)
 		}
 		out = append(out, raft.Destination{ID: raft.NodeID(-2 - i), Host: host, Port: port})
 	}
@@ -387,6 +385,25 @@ func parseProtocolMap(_ *Config, value string) error {
 		}
 	}
 	return nil
+}
+
+// ParseAddress is ParseHostPort for an address that other members must be able to dial.
+func ParseAddress(s string) (host string, port uint16, err error) {
+	if host, port, err = ParseHostPort(s); err == nil && (wildcard(host) || port == 0) {
+		err = fmt.Errorf("%q cannot be reached", s)
+	}
+	return host, port, err
+}
+
+// ParseEndpoints parses NAME://HOST:PORT,… by the rules of advertised.listeners.
+func ParseEndpoints(value string) ([]raft.Endpoint, error) {
+	endpoints, err := parseListeners(value)
+	for _, e := range endpoints {
+		if _, _, err := ParseAddress(hostPort(e)); err != nil {
+			return nil, err
+		}
+	}
+	return endpoints, err
 }
 
 // ParseHostPort splits HOST:PORT. IPv6 addresses are in brackets, and the host may be empty.
