@@ -44,8 +44,9 @@ type client struct {
 // clientCall is a client's request in flight.
 type clientCall struct {
 	what      string
-	operation any   // *appendOp or *readOp, if it serves one
-	offset    int64 // of a read
+	operation any           // *appendOp or *readOp, if it serves one
+	offset    int64         // of a read
+	sent      time.Duration // of an update
 	event     func(raft.RequestID) replica.Event
 }
 
@@ -58,8 +59,9 @@ type appendOp struct {
 	sequence int32
 	raw      []byte // as the client made it
 	called   time.Duration
-	floor    int64 // the highest offset that any client had seen when it began; its own must be higher
-	acked    int   // acknowledgements sent by members
+	floor    int64   // the highest offset that any client had seen when it began; its own must be higher
+	acked    int     // acknowledgements sent by members
+	update   *update // set for an updater's batch
 }
 
 func (op *appendOp) String() string {
@@ -73,6 +75,7 @@ type readOp struct {
 	floor    int64
 	latest   int64 // answer to the barrier; -1 until it comes
 	attempts int
+	done     func() // called after a successful read, if not nil
 }
 
 func newClient(w *world, id int) *client {
@@ -264,6 +267,9 @@ func (c *client) catchUp(op *readOp) {
 		c.w.counts.reads++
 		c.w.trace.client(c, "read %s = %q", op.key, c.view[op.key])
 		c.w.history.read(c, op, c.view[op.key])
+		if op.done != nil {
+			op.done()
+		}
 		return
 	}
 	from := c.position

@@ -16,6 +16,7 @@ type history struct {
 	floor      int64
 	operations []porcupine.Operation
 	open       []*appendOp // without an outcome
+	updates    []*appendOp
 	numbers    map[string]int
 }
 
@@ -93,6 +94,7 @@ var register = porcupine.Model{
 // check searches for an order of all operations that explains what the clients saw. An append without
 // a response took effect if and only if it was committed, and no later than its commit.
 func (h *history) check(w *world) {
+	h.checkUpdates(w)
 	for _, op := range h.open {
 		if p, ok := w.oracle.values[op.values[0]]; ok {
 			h.put(op, int64(p.at))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
@@ -483,6 +484,9 @@ func (o *oracle) commit(m *member, earlier raft.VoterSet, n int, b *batch) {
 		}
 		o.producers[b.ProducerID] = b.BaseSequence + b.Count
 	}
+	if o.w.plan.updaters {
+		o.conditionsHold(b)
+	}
 	for offset, r := range records(b.raw) {
 		if first, ok := o.values[r.value]; ok {
 			o.w.violate("AckedOnce", "%q stands at offset %d and again at %d", r.value, first.offset, b.base+int64(offset))
@@ -650,6 +654,8 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 		switch r.Error {
 		case raft.NoError:
 			o.acked(m, op, r.BaseOffset)
+		case record.ConditionFailed:
+			o.rejects(m, x.payload.(clientCall), op)
 		case raft.RequestTimedOut:
 			o.w.saw(appendTimedOut)
 		case raft.KafkaStorageError:

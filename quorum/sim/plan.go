@@ -16,6 +16,7 @@ type plan struct {
 	// spares are members that start as non-voters and may be added as voters.
 	spares       int
 	clients      int
+	updaters     bool  // each client also makes conditional writes. Not drawn: see TestUpdatesUnderFaults
 	consumers    int   // of one group; 0: there are no groups. Not drawn: see TestGroupsUnderFaults
 	newer        bool  // the consumers use the newer protocol (KIP-848)
 	busy         bool  // classic protocol only: the partition's owner may be silent for longer than a session, and then commit

@@ -8,7 +8,7 @@ import (
 )
 
 // coreBugs are put into the code under test itself.
-var coreBugs = slices.Concat(addressBugs, fencingBugs, []planted{
+var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	{
 		name: "what is on a majority is committed, whatever its epoch", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW", "Linearizable"},
 		ignored: []string{"EpochStartFirst", "OneChangeAtATime"},

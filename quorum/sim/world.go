@@ -49,6 +49,8 @@ type counts struct {
 	committed int // batches
 	acked     int
 	reads     int
+	updated   int // transactions of updaters that were acknowledged
+	conflicts int // … and rejected
 
 	operations int // operations in the clients' histories
 	unknown    int // histories that porcupine gave up on
@@ -127,6 +129,9 @@ func (w *world) boot() {
 	}
 	for _, c := range w.clients {
 		w.in(d.between(0, time.Second), c.turn)
+		if w.plan.updaters {
+			w.in(time.Second, newUpdater(c).turn)
+		}
 	}
 	w.in(time.Second, w.sweep)
 }
