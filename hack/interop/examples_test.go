@@ -26,6 +26,7 @@ func examples(t *testing.T) map[string]string {
 func TestExamplesOfTheClientsPage(t *testing.T) {
 	inTurn(t, asking)
 	secure, plain := startDev(t, "--tls"), startDev(t)
+	quorum().output(t, "append", "deleted", "--delete", "--bootstrap-server", plain.bootstrap) // no example may fail on a tombstone
 	login := regexp.MustCompile(`(?m)^.*(//|#) login$`)
 	kcat, _ := exec.LookPath("kcat")
 	lib, python := os.Getenv("KAFKA_LIB"), os.Getenv("CLIENTS_PYTHON")

@@ -1,0 +1,120 @@
+// Command flags is an example: a feature-flag service that answers from a client.Table.
+//
+//	go run ./docs/examples/flags -bootstrap 127.0.0.1:9092    # or -config /etc/orders, a mounted user Secret
+//
+//	curl -X PUT -d on localhost:8000/flags/checkout
+//	curl localhost:8000/flags/checkout
+//	curl -X POST localhost:8000/flags/checkout/toggle
+//
+// Do not rely on the Go code of this command: copy it.
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"flag"
+	"io"
+	"log"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+const prefix = "flags/"
+
+func main() {
+	config := flag.String("config", "", "a client.properties, or a mounted user Secret")
+	bootstrap := flag.String("bootstrap", "", "CLIENT addresses, if the configuration has none")
+	listen := flag.String("listen", "127.0.0.1:8000", "address of this service")
+	flag.Parse()
+	log.Fatal(run(context.Background(), *config, *bootstrap, *listen))
+}
+
+func run(ctx context.Context, config, bootstrap, listen string) (err error) {
+	c := &client.Client{}
+	if config != "" {
+		if c, err = client.Load(config); err != nil {
+			return err
+		}
+	}
+	if bootstrap != "" {
+		c.Bootstrap = strings.Split(bootstrap, ",")
+	}
+	table, err := c.OpenTable(ctx, nil, client.TableOptions{Prefix: prefix, IdleTimeout: 10 * time.Second})
+	if err != nil {
+		return err
+	}
+	defer table.Close()
+	go logChanges(ctx, table)
+	server := http.Server{Addr: listen, Handler: routes(table), ReadHeaderTimeout: 10 * time.Second}
+	return server.ListenAndServe()
+}
+
+func logChanges(ctx context.Context, table *client.Table) {
+	for event, err := range table.Watch(ctx) {
+		if err != nil {
+			log.Printf("stopped watching: %v", err)
+			return
+		}
+		log.Printf("%s %q %q", event.Kind, event.Key, event.Value)
+	}
+}
+
+func routes(table *client.Table) http.Handler {
+	mux := http.NewServeMux()
+	// Reads come from memory, so they also work while the quorum is unreachable.
+	mux.HandleFunc("GET /flags", func(w http.ResponseWriter, _ *http.Request) {
+		all := map[string]string{}
+		for e := range table.List(prefix) {
+			all[strings.TrimPrefix(e.Key, prefix)] = string(e.Value)
+		}
+		_ = json.NewEncoder(w).Encode(all)
+	})
+	mux.HandleFunc("GET /flags/{name}", func(w http.ResponseWriter, r *http.Request) {
+		e, found := table.Get(prefix + r.PathValue("name"))
+		if !found {
+			http.NotFound(w, r)
+			return
+		}
+		w.Header().Set("Content-Type", "text/plain")
+		_, _ = w.Write(e.Value)
+	})
+	mux.HandleFunc("PUT /flags/{name}", func(w http.ResponseWriter, r *http.Request) {
+		value, err := io.ReadAll(http.MaxBytesReader(w, r.Body, 4096))
+		if err != nil {
+			http.Error(w, err.Error(), http.StatusBadRequest)
+			return
+		}
+		_, err = table.Put(r.Context(), prefix+r.PathValue("name"), value)
+		respond(w, err)
+	})
+	mux.HandleFunc("DELETE /flags/{name}", func(w http.ResponseWriter, r *http.Request) {
+		_, err := table.Delete(r.Context(), prefix+r.PathValue("name"))
+		respond(w, err)
+	})
+	// Concurrent toggles, also in other replicas of this service, each see the result of the previous one.
+	mux.HandleFunc("POST /flags/{name}/toggle", func(w http.ResponseWriter, r *http.Request) {
+		_, err := table.Update(r.Context(), prefix+r.PathValue("name"), func(old []byte, _ bool) ([]byte, error) {
+			if string(old) == "on" {
+				return []byte("off"), nil
+			}
+			return []byte("on"), nil
+		})
+		respond(w, err)
+	})
+	return mux
+}
+
+func respond(w http.ResponseWriter, err error) {
+	switch {
+	case err == nil:
+		w.WriteHeader(http.StatusNoContent)
+	case errors.Is(err, client.ErrUnknownOutcome): // the caller must read the flag before it toggles again
+		http.Error(w, err.Error(), http.StatusGatewayTimeout)
+	default: // nothing was written
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	}
+}
