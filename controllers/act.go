@@ -156,7 +156,11 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.CreateRecoverPod:
 		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.RecoverPod(mq, from, a, r.DefaultImage) })
 	case plan.CreateFormatPod:
-		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.FormatPod(mq, from, a) })
+		return r.createFormatPod(ctx, s, a)
+	case plan.CreateBackupPod:
+		return s.backup.keepFailure(r.create(ctx, mq, s.backup.wanted))
+	case plan.DeleteBackupPod:
+		return s.backup.keepFailure(r.deleteBackupPod(ctx, s, a))
 	case plan.CreateMemberPod:
 		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.MemberPod(mq, from, a) })
 	case plan.CheckPod:

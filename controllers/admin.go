@@ -32,6 +32,8 @@ type QuorumAdmin interface {
 	// ChangeVoters asks a leader to add or remove a voter, and returns when that
 	// is committed. A *status.Problem is the leader's refusal.
 	ChangeVoters(ctx context.Context, leader Target, request status.VotersRequest) error
+	// Backup requests the state of the backup's Pod. It returns nil if that does not respond in time.
+	Backup(ctx context.Context, pod Target) *status.Backup
 }
 
 const (
@@ -74,6 +76,11 @@ func (a admin) HandOff(ctx context.Context, leader Target, request status.Handof
 
 func (a admin) ChangeVoters(ctx context.Context, leader Target, request status.VotersRequest) error {
 	return leader.client(limitResponses(a.handOff)).ChangeVoters(ctx, leader.address(resources.AdminPort), request)
+}
+
+func (a admin) Backup(ctx context.Context, pod Target) *status.Backup {
+	state, _ := limitResponses(a.look).BackupStatus(ctx, pod.address(resources.HealthPort))
+	return state
 }
 
 // client returns c with this member's TLS settings.

@@ -72,6 +72,7 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	switch wasTrue := was != nil && was.Status == metav1.ConditionTrue; {
 	case is.Status == metav1.ConditionTrue && !wasTrue && !formed:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
+		r.announceRestore(s)
 	case is.Status == metav1.ConditionTrue && !wasTrue:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
 	case is.Status != metav1.ConditionTrue && wasTrue:

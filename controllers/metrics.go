@@ -51,6 +51,7 @@ func observeMetrics(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStatu
 		}
 		conditionGauge.WithLabelValues(mq.Namespace, mq.Name, t).Set(value)
 	}
+	observeBackedUp(mq, s)
 	leader := -1.0
 	if s.Leader != nil {
 		leader = float64(s.Leader.NodeID)

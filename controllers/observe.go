@@ -38,6 +38,7 @@ type scope struct {
 	answers   []*status.Member
 	mounting  []int32   // members whose Pods mount their Secrets
 	security  *security // nil: the quorum has no certificates
+	backup    backup
 
 	labels     map[types.UID]map[string]string // labels to restore, by object
 	recoveries []v1alpha1.QuorumRecovery       // for this quorum, oldest first
@@ -92,7 +93,8 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	s.obs.Want = wantOf(mq, r.DefaultImage)
 	s.obs.Memory = memoryOf(mq)
 	for _, read := range []func(context.Context, *scope) error{
-		r.observeIdentity, r.observeClaims, r.observeRevisions, r.observePods, r.observeQuorum, r.observeExternal, r.observeRecoveries, r.observeShared,
+		r.observeIdentity, r.observeClaims, r.observeRevisions, r.observePods, r.observeBackup, r.observeQuorum,
+		r.observeExternal, r.observeRecoveries, r.observeShared,
 	} {
 		if err := read(ctx, s); err != nil {
 			return nil, err
@@ -263,6 +265,10 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 	}
 	for i := range pods {
 		pod := &pods[i]
+		if pod.Name == plan.BackupPodName(s.mq.Name) {
+			s.backup.live = pod
+			continue
+		}
 		zoneUnknown := false
 		if metav1.IsControlledBy(pod, s.mq) {
 			labels := resources.LabelsOfPod(s.mq, pod.Name)
@@ -469,7 +475,7 @@ func (s *scope) resolveImage() error {
 // cache is fetched from the API server, because an object with another owner and no label may have its
 // name.
 func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) error {
-	s.shared = resources.Shared(s.mq, plan.Budget(s.obs))
+	s.shared = append(resources.Shared(s.mq, plan.Budget(s.obs)), resources.BackupAccounts(s.mq)...)
 	for _, want := range s.shared {
 		live := want.DeepCopyObject().(resources.Object)
 		err := r.Get(ctx, client.ObjectKeyFromObject(want), live)
@@ -516,6 +522,7 @@ func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) 
 	s.answers = answers
 	s.obs.View = viewOf(answers, s.obs.Now)
 	s.obs.Survivors = survivorsOf(answers)
+	s.obs.Restored = restoredFact(answers)
 	s.handoff = newestHandoff(answers)
 	s.obs.Handoff = handoffFact(s.handoff, s.obs.Memory, s.obs.Now)
 	for i := range s.obs.Pods {

@@ -64,7 +64,7 @@ func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 		ClaimUID: types.UID(pod.Annotations[v1alpha1.AnnotationClaimUID]),
 		Revision: pod.Annotations[v1alpha1.AnnotationRevision],
 		Phase:    pod.Status.Phase, Created: pod.CreationTimestamp.Time, Terminating: pod.DeletionTimestamp != nil,
-		Token: token(pod),
+		Token: token(pod), Message: exitMessage(pod), Hash: pod.Annotations[resources.AnnotationHash],
 	}
 	p.Problem, p.Detail = problem(pod)
 	if c := containerStatus(pod); c != nil && c.State.Terminated != nil {

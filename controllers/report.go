@@ -69,6 +69,9 @@ func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStat
 	if c.Quorum != nil {
 		c.Quorum.HighWatermark, c.Quorum.LogEndOffset, c.Quorum.MaxLag = 0, 0, 0
 	}
+	if c.Backup != nil {
+		c.Backup.Offset, c.Backup.Time = 0, nil
+	}
 	if c.Membership != nil {
 		c.Membership.Committed = nil
 	}
@@ -123,6 +126,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.Rollout = rolloutStatus(s, out, next.Rollout)
 	setConditions(&next, s, out)
 	reportSecurity(&next, s)
+	reportBackup(&next, s)
 	return next
 }
 

@@ -81,6 +81,9 @@ func accessFacts(s *scope) access.Facts {
 		pods = append(pods, p.NodeID)
 	}
 	ids := slices.Clone(pods)
+	if mq.Spec.Backup != nil { // it gets a member's Secret, but no change waits for it
+		ids = append(ids, v1alpha1.BackupNodeID)
+	}
 	for _, c := range s.obs.Claims {
 		if !c.Parked {
 			ids = append(ids, c.NodeID)

@@ -55,6 +55,8 @@ type MetadataQuorumList struct {
 // +kubebuilder:validation:XValidation:rule="!has(self.external) || self.external.type != 'LoadBalancer' || (has(self.external.sourceRanges) && size(self.external.sourceRanges) > 0) || (has(self.security) && has(self.security.mode) && self.security.mode == 'TLS')",message="external.type LoadBalancer may expose the log to the internet: set security.mode to TLS, or list the allowed client networks in external.sourceRanges"
 // +kubebuilder:validation:XValidation:rule="!has(self.external) || !has(self.external.sourceRanges) || !has(self.external.ipFamilies) || (has(self.security) && has(self.security.mode) && self.security.mode == 'TLS') || self.external.ipFamilies.all(f, self.external.sourceRanges.exists(r, r.contains(':') == (f == 'IPv6')))",message="without security.mode TLS, external.sourceRanges needs a network of each family in external.ipFamilies"
 // +kubebuilder:validation:XValidation:rule="(has(self.topic) ? self.topic : '__cluster_metadata') == (has(oldSelf.topic) ? oldSelf.topic : '__cluster_metadata')",message="spec.topic is immutable: restore the old value, or create a new MetadataQuorum"
+// +kubebuilder:validation:XValidation:rule="!has(self.restore) || has(self.restore.from) || has(self.backup)",message="spec.restore needs a location: set restore.from or spec.backup"
+// +kubebuilder:validation:XValidation:rule="!has(self.restore) || !has(self.backup) || has(self.restore.validUntil) || !(has(self.restore.from) || has(self.restore.history) || has(self.restore.toTime) || has(self.restore.toOffset))",message="with spec.backup, a restore that sets from, history, toTime or toOffset needs restore.validUntil, so that this point is not restored again after a later disaster"
 type MetadataQuorumSpec struct {
 	// ClusterID makes the quorum adopt the existing PVCs of this cluster ID, and wait if there are none. A
 	// new quorum is never created with a given ID. If unset, the quorum adopts any PVCs that it finds, or
@@ -112,6 +114,16 @@ type MetadataQuorumSpec struct {
 	// Security configures TLS and users. If unset, all connections are plaintext and unauthenticated.
 	// +optional
 	Security *SecuritySpec `json:"security,omitempty"`
+
+	// Backup continuously copies the committed records to S3 or to a PVC. Adding, changing or removing
+	// it restarts no member. Deleting the resource deletes no backup.
+	// +optional
+	Backup *BackupSpec `json:"backup,omitempty"`
+
+	// Restore creates the quorum from a backup, with a new cluster ID. It applies only while the quorum
+	// has no PVCs with data, so it can stay in the manifest.
+	// +optional
+	Restore *RestoreSpec `json:"restore,omitempty"`
 
 	// Raft configures the timeouts of the consensus protocol. A change triggers a rolling update.
 	// +optional

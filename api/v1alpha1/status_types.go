@@ -58,12 +58,18 @@ type MetadataQuorumStatus struct {
 	// Security is the state of TLS. It is absent if the quorum has only ever been in mode Plain.
 	// +optional
 	Security *SecurityStatus `json:"security,omitempty"`
+	// Backup says what the backup can restore. The condition BackedUp says whether it is current.
+	// +optional
+	Backup *BackupStatus `json:"backup,omitempty"`
+	// Restore is set if the quorum was created from a backup.
+	// +optional
+	Restore *RestoreStatus `json:"restore,omitempty"`
 	// FailingSince is the time since which the API server or the quorum has been rejecting an action of
 	// the operator. After rollout.memberTimeout the quorum is Stalled.
 	// +optional
 	FailingSince *metav1.Time `json:"failingSince,omitempty"`
 	// Conditions holds Ready, Reconciling, Stalled, Bootstrapped, QuorumAvailable, SafeToRestart,
-	// FaultTolerant, Secured and Paused.
+	// FaultTolerant, Secured, BackedUp and Paused.
 	// +optional
 	// +listType=map
 	// +listMapKey=type

@@ -26,6 +26,15 @@ spec:
         summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} is stalled and needs manual action.
         description: The condition Stalled gives the cause and the fix.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumstalled
+    - alert: KraftBackupFailing
+      expr: kraft_operator_quorum_condition{type="BackedUp"} == 0
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: The backup of quorum {{ $labels.namespace }}/{{ $labels.name }} is failing.
+        description: The condition BackedUp gives the cause. The quorum itself is not affected.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftbackupfailing
     - alert: KraftQuorumNotReady
       expr: |-
         kraft_operator_quorum_condition{type="Ready"} == 0

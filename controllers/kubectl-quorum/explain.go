@@ -160,4 +160,7 @@ func (remoteMembers) ChangeVoters(context.Context, controllers.Target, status.Vo
 	return errNoAct
 }
 
+// Backup returns nil: no planned action depends on the backup's state.
+func (remoteMembers) Backup(context.Context, controllers.Target) *status.Backup { return nil }
+
 var errNoAct = errors.New("explain does not change the quorum")

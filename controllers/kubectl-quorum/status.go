@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"text/tabwriter"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -45,6 +46,7 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum) error {
 		}
 		fmt.Fprintln(w)
 	}
+	showBackup(w, s, time.Now())
 	if len(s.Members) > 0 {
 		fmt.Fprintln(w)
 		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)

@@ -24,6 +24,9 @@ func bootstrap(o Observation) (Step, bool) {
 	if !o.Identity.Sealed {
 		return initialClaims(o)
 	}
+	if step, ok := restoring(o); ok {
+		return step, true
+	}
 	return format(o)
 }
 
@@ -41,7 +44,7 @@ func createIdentity(o Observation) (Step, bool) {
 		claims = append(claims, c)
 	}
 	if len(claims) > 0 {
-		return adopt(claims)
+		return adopt(o, claims)
 	}
 	if o.Want.ClusterID != "" {
 		return stall(v1alpha1.ReasonClaimsMissing, "spec.clusterID asks for cluster %s, but it has no PVCs; restore them, or remove spec.clusterID to create a new cluster", o.Want.ClusterID)
@@ -54,13 +57,19 @@ func createIdentity(o Observation) (Step, bool) {
 			DirectoryID: deriveUUID(o.Want.UID, fmt.Sprintf("directory/%d", n)),
 		})
 	}
+	if o.Want.Restore != nil {
+		return planRestore(o, id)
+	}
 	return do(v1alpha1.ReasonBootstrapping, "creating the identity record", CreateIdentity{id})
 }
 
 // adopt rebuilds the identity record from the PVCs' annotations. The rule identityConflict has already
 // checked that they agree.
-func adopt(claims []Claim) (Step, bool) {
+func adopt(o Observation, claims []Claim) (Step, bool) {
 	id := Identity{ClusterID: claims[0].ClusterID, Image: claims[0].Image, Voters: slices.Clone(claims[0].Initial)}
+	if Restores(id.Voters) { // it starts with one voter, which must not be taken for its wanted size
+		id.Baseline = &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}
+	}
 	if id.Sealed = mayHaveLog(id.Voters, claims); id.Sealed {
 		id.Voters = sealed(id.Voters, claims)
 	}

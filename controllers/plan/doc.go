@@ -38,6 +38,7 @@
 //	growing                 a volume is being expanded
 //	settle                  a member is not ready, not caught up, or has just started
 //	externalPending         a load balancer or route is not ready
+//	notRestored             spec.restore names a point that the existing data is not from
 //
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
 // open. A closed gate's message becomes the condition's message.

@@ -34,6 +34,8 @@ type Observation struct {
 	Shared      []Shared // every shared object that should exist, by kind, then name
 	External    External
 	Security    Security
+	Backup      Backup
+	Restored    *Restored // nil if no member can tell
 	Conflicts   []Conflict
 	Orphans     []Orphan
 	Revision    Revision // the wanted revision, from which every Pod should be created
@@ -59,6 +61,7 @@ type Want struct {
 	Size        int64     // storage.size in bytes
 	Class, Mode string    // StorageClass and access mode of new PVCs; "" is the default class
 	RestartedAt time.Time // spec.rollout.restartedAt; zero: never
+	Restore     *Restore  // spec.restore, or nil
 
 	FetchTimeout    time.Duration // raft.fetchTimeout; a voter that lags for longer does not contribute
 	MinReady        time.Duration // rollout.minReadySeconds
@@ -109,6 +112,7 @@ type InitialVoter struct {
 	Claim       string    // name of its PVC
 	DirectoryID string    // planned: format writes it to the disk
 	ClaimUID    types.UID // from the seal; "" before it, or if the PVC was lost before the record was rebuilt
+	Restore     bool      // its PVC is restored from a backup instead of being formatted
 }
 
 // Claim is a PersistentVolumeClaim with this quorum's label. The identity fields come from labels and
@@ -225,6 +229,8 @@ type FormatPod struct {
 	Problem     string // as in Pod
 	Detail      string // as in Pod
 	Token       string // as in Pod
+	Message     string // its termination message, without the Token
+	Hash        string // of a restore's Pod: see Restore.Hash
 }
 
 // Kind is the kind of an object that the operator creates.

@@ -46,6 +46,7 @@ var rules = []func(Observation) (Step, bool){
 	growing,
 	settle,
 	externalPending,
+	notRestored,
 }
 
 // Next decides what to do for an observed quorum.
@@ -68,7 +69,7 @@ func Next(o Observation) Step {
 	if !decided && len(standing) > 0 {
 		step = standingStep(standing)
 	}
-	step.Actions = slices.Concat(writeSecrets(o, step), standing, keepParkedPods(standing, step.Actions))
+	step.Actions = slices.Concat(writeSecrets(o, step), standing, keepParkedPods(standing, step.Actions), backupActions(o))
 	return oneDisruption(withoutConflicts(o, step))
 }
 

@@ -47,14 +47,15 @@ type Recovery struct {
 // Verdict describes what a recovery would keep and lose. If ID is empty there is no verdict, and Why
 // explains it.
 type Verdict struct {
-	ID      string
-	Kept    Survivor
-	NodeID  int32 // the kept member's node ID after the recovery
-	Claim   string
-	Lost    []int32 // voters whose disks are gone
-	AtLeast int64   // number of offsets that are certainly lost
-	Unheard string  // observers that have disks but do not respond
-	Why     string
+	ID        string
+	Kept      Survivor
+	NodeID    int32 // the kept member's node ID after the recovery
+	Claim     string
+	Lost      []int32 // voters whose disks are gone
+	AtLeast   int64   // number of offsets that are certainly lost
+	Unheard   string  // observers that have disks but do not respond
+	BackupEnd int64   // all records before this offset are in the backup
+	Why       string
 }
 
 // Judge chooses the log to keep after a majority is lost: that of the member that Raft would elect.
@@ -107,6 +108,7 @@ func Judge(o Observation) Verdict {
 			v.NodeID = id
 		}
 	}
+	v.BackupEnd = o.Backup.Offset
 	v.ID = fmt.Sprintf("%s:%d:%d", v.Kept.DirectoryID, v.Kept.Epoch, v.Kept.End)
 	if c := o.Memory.Committed; cmp.Or(cmp.Compare(v.Kept.Epoch, c.Epoch), cmp.Compare(v.Kept.End, c.Offset)) < 0 {
 		v.AtLeast = max(1, c.Offset-v.Kept.End)
@@ -119,7 +121,7 @@ func (o Observation) howToSave(s Survivor) string {
 	c := o.mounted(s.NodeID)
 	keep := fmt.Sprintf("is parked. To keep that log, run: kubectl annotate -n %s pvc %s %s-", o.Want.Namespace, c.Name, v1alpha1.AnnotationParked)
 	if c.Deleting {
-		keep = "is being deleted, so the disk is deleted with the Pod. To keep that log, first set the reclaim policy of the volume to Retain; docs/operations.md has all steps"
+		keep = "is being deleted, so the disk is deleted with the Pod. To keep that log, first set the reclaim policy of the volume to Retain; docs/backup.md has all steps"
 	}
 	return fmt.Sprintf("member %d may have the best log, up to offset %d, but its PVC %s %s. To discard it instead, delete Pod %s", s.NodeID, s.End, c.Name, keep, o.pod(s.NodeID).Name)
 }
@@ -170,7 +172,7 @@ func (v Verdict) Sentence() string {
 	if v.Unheard != "" {
 		lost += ". These observers do not respond and may have more records, so start them first if you can: " + v.Unheard
 	}
-	return fmt.Sprintf("the log of member %d would be kept, up to offset %d in epoch %d; %s", v.Kept.NodeID, v.Kept.End, v.Kept.Epoch, lost)
+	return fmt.Sprintf("the log of member %d would be kept, up to offset %d in epoch %d; %s", v.Kept.NodeID, v.Kept.End, v.Kept.Epoch, lost+v.backupAdvice())
 }
 
 // recovering returns the PVC with the recovery mark, or nil if no recovery is in progress.

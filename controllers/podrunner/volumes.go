@@ -70,6 +70,11 @@ func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 			return nil, fmt.Errorf("mount volume %s of pod %s: %w", m.Name, p.key, err)
 		}
 		table[m.MountPath] = filepath.Join(dir, m.SubPath)
+		if _, err := os.Stat(table[m.MountPath]); err != nil { // an emptyDir, or a new subPath
+			if err := os.MkdirAll(table[m.MountPath], 0o700); err != nil {
+				return nil, err
+			}
+		}
 		if m.ReadOnly || dir == p.configDir(m.Name) {
 			readOnly = append(readOnly, m.MountPath)
 		}
@@ -93,6 +98,8 @@ func (p *pod) volume(ctx context.Context, name string) (string, error) {
 			return p.downwardVolume(ctx, name, v.DownwardAPI)
 		case v.PersistentVolumeClaim != nil:
 			return p.claimVolume(ctx, v.PersistentVolumeClaim.ClaimName)
+		case v.EmptyDir != nil:
+			return filepath.Join(p.dir, "empty", name), nil
 		case v.Secret != nil:
 			return p.secretVolume(ctx, name, v.Secret.SecretName)
 		case v.ConfigMap != nil:

@@ -24,6 +24,7 @@ type voterRecord struct {
 	NodeID      int32  `json:"nodeID"`
 	Claim       string `json:"claim"`
 	DirectoryID string `json:"directoryID"`
+	Restore     bool   `json:"restore,omitempty"`
 }
 
 // sealRecord is one entry of AnnotationSeal.
@@ -131,7 +132,7 @@ func ReadIdentity(cm *corev1.ConfigMap) (*plan.Identity, error) {
 func encodeVoters(voters []plan.InitialVoter) string {
 	out := make([]voterRecord, 0, len(voters))
 	for _, v := range voters {
-		out = append(out, voterRecord{v.NodeID, v.Claim, v.DirectoryID})
+		out = append(out, voterRecord{v.NodeID, v.Claim, v.DirectoryID, v.Restore})
 	}
 	return encode(out)
 }
@@ -146,7 +147,7 @@ func decodeVoters(s string) ([]plan.InitialVoter, error) {
 	}
 	var out []plan.InitialVoter
 	for _, v := range in {
-		out = append(out, plan.InitialVoter{NodeID: v.NodeID, Claim: v.Claim, DirectoryID: v.DirectoryID})
+		out = append(out, plan.InitialVoter{NodeID: v.NodeID, Claim: v.Claim, DirectoryID: v.DirectoryID, Restore: v.Restore})
 	}
 	return out, nil
 }

@@ -39,6 +39,7 @@ import (
 const sick = `
 kraft_operator_quorum_condition{namespace="sick",name="q",type="QuorumAvailable"} 0
 kraft_operator_quorum_condition{namespace="sick",name="q",type="Stalled"} 1
+kraft_operator_quorum_condition{namespace="sick",name="q",type="BackedUp"} 0
 kraft_operator_quorum_condition{namespace="sick",name="q",type="Ready"} 0
 kraft_operator_quorum_condition{namespace="sick",name="paused",type="Ready"} 0
 kraft_operator_quorum_condition{namespace="sick",name="paused",type="Paused"} 1

@@ -54,7 +54,7 @@ func stopped(t *testing.T, records int) (dir, leader string) {
 	}
 }
 
-// TestRecoverAfterTheMajorityIsLost does what docs/operations.md says, by its commands: two of three disks are gone, the one
+// TestRecoverAfterTheMajorityIsLost does what docs/backup.md says, by its commands: two of three disks are gone, the one
 // that is left goes on alone, and two new members get the lost votes.
 func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 	dir, left := stopped(t, 50)

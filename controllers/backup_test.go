@@ -1,0 +1,159 @@
+package controllers_test
+
+import (
+	"context"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"k8s.io/apimachinery/pkg/api/resource"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+	"sigs.k8s.io/yaml"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+
+	. "github.com/onsi/ginkgo/v2"
+	. "github.com/onsi/gomega"
+)
+
+// The faults of the store and of the backup itself are tested in quorum/internal/backup.
+var _ = Describe("A backup", Label("backup"), func() {
+	It("brings a quorum back from the same manifest after everything was deleted under load", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		startOperator(ctx, ns)
+		manifest := testQuorum(ns, "q")
+		manifest.Spec.Storage.WhenDeleted = new(v1alpha1.Delete)
+		manifest.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: backupLocation(ctx, ns)}
+		manifest.Spec.Restore = &v1alpha1.RestoreSpec{IfEmpty: new(v1alpha1.IfEmptyStartEmpty)}
+		mq := manifest.create(ctx)
+		first := expectCurrent(ctx, mq)
+		expectBackedUp(ctx, mq, status.BackupCurrent)
+		Expect(eventsOf(ctx, mq, "StartedEmpty")).To(HaveLen(1))
+
+		By("deleting the resource and its PVCs while a client appends")
+		writes := startAppender(ctx, mq)
+		Eventually(writes.count).WithContext(ctx).Should(BeNumerically(">", 50))
+		Expect(c.Delete(ctx, mq)).To(Succeed())
+		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
+		Eventually(func(g Gomega) {
+			g.Expect(podsOf(ctx, mq)).To(BeEmpty())
+			g.Expect(claimsOf(ctx, mq)).To(BeEmpty())
+		}).WithContext(ctx).Should(Succeed())
+		writes.stop()
+
+		By("applying the same manifest")
+		again := manifest.create(ctx)
+		live := expectCurrent(ctx, again)
+		Expect(live.Status.Quorum.Size).To(BeEquivalentTo(3))
+		Expect(live.Status.ClusterID).NotTo(Equal(first.Status.ClusterID))
+		Expect(live.Status.Restore.History).To(HavePrefix(first.Status.ClusterID))
+		Expect(eventsOf(ctx, again, "Restored")).To(HaveLen(1))
+		appendOne(ctx, again, "after")
+		read := readAll(ctx, again, "after")
+		Expect(len(read)).To(BeNumerically(">", len(writes.acked)), "acknowledged records are missing")
+		Expect(read[:len(writes.acked)]).To(Equal(writes.acked))
+		Expect(expectBackedUp(ctx, again, status.BackupCurrent).Status.Backup.History).To(HavePrefix(live.Status.ClusterID))
+	}, SpecTimeout(4*time.Minute))
+
+	It("restarts no member, and clones a quorum with TLS to a time before a bad write", func(ctx SpecContext) {
+		ns := newNamespace(ctx)
+		op := startOperator(ctx, ns)
+		mq := testQuorum(ns, "q").voters(1).mode(v1alpha1.ModeTLS).create(ctx)
+		expectCurrent(ctx, mq)
+		member := uidsOf(ctx, mq)["q-0"]
+		location := backupLocation(ctx, ns)
+		location.EncryptionSecretName = new("key")
+		key := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "key"}, StringData: map[string]string{"keys": ""}}
+		Expect(c.Create(ctx, key)).To(Succeed())
+		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) {
+			mq.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: location, Interval: &metav1.Duration{Duration: time.Second}}
+		})
+
+		By("reporting an empty key without touching Ready")
+		Eventually(func() string { return backedUp(refreshed(ctx, mq)).Message }).WithContext(ctx).Should(ContainSubstring("contains no key"))
+		expectCurrent(ctx, mq)
+		key.StringData = map[string]string{"keys": "dGhpcyBrZXkgaXMgb25seSBmb3IgdGhlIHRlc3RzISE=\n"}
+		Expect(c.Update(ctx, key)).To(Succeed())
+		expectBackedUp(ctx, mq, status.BackupCurrent)
+		expectSteadyState(ctx, op, mq)
+
+		appendOne(ctx, mq, "good")
+		before := metav1.NewTime(time.Now().Add(3 * time.Second).Truncate(time.Second))
+		time.Sleep(time.Until(before.Time))
+		appendOne(ctx, mq, "bad")
+
+		By("stalling on a time that the backup does not cover")
+		b := testQuorum(ns, "clone").voters(1)
+		b.Spec.Restore = &v1alpha1.RestoreSpec{From: &location, ToTime: new(metav1.NewTime(before.Add(-time.Hour)))}
+		clone := b.create(ctx)
+		Expect(expectStalled(ctx, clone, v1alpha1.ReasonRestoreFailed)).To(ContainSubstring("does not cover"))
+
+		By("losing the identity record, and correcting the time")
+		Expect(c.Delete(ctx, &corev1.ConfigMap{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "clone-identity"}})).To(Succeed())
+		change(ctx, clone, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Restore.ToTime = &before })
+		expectCurrent(ctx, clone)
+		appendOne(ctx, clone, "cloned")
+		Expect(readAll(ctx, clone, "cloned")).To(Equal([]string{"good", "cloned"}))
+		Expect(readAll(ctx, mq, "bad")).To(Equal([]string{"good", "bad"}))
+
+		By("never replacing existing data")
+		change(ctx, clone, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Restore.ToTime = new(metav1.Now()) })
+		expectStalled(ctx, clone, v1alpha1.ReasonNotRestored)
+
+		By("removing the backup")
+		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Backup = nil })
+		Eventually(func() any { return uidsOf(ctx, mq) }).WithContext(ctx).Should(And(HaveLen(1), HaveKeyWithValue("q-0", member)))
+		Expect(backedUp(expectCurrent(ctx, mq))).To(BeZero())
+	}, SpecTimeout(4*time.Minute))
+
+	DescribeTable("is validated by the API server", func(ctx SpecContext, spec, want string) {
+		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "q"}}
+		Expect(yaml.UnmarshalStrict([]byte(spec), &mq.Spec)).To(Succeed())
+		if err := c.Create(ctx, mq, client.DryRunAll); want == "" {
+			Expect(err).NotTo(HaveOccurred())
+		} else {
+			Expect(err).To(MatchError(ContainSubstring(want)))
+		}
+	},
+		Entry("the shortest form", `backup: {url: "s3://backups/orders", secretName: s3}`, ""),
+		Entry("another scheme", `backup: {url: "gs://backups"}`, "spec.backup.url"),
+		Entry("a file without a PVC", `backup: {url: "file:///orders"}`, "needs claimName"),
+		Entry("a path that leaves the PVC", `backup: {url: "file:///../x", claimName: c}`, "must not contain .."),
+		Entry("a long interval", `backup: {url: "s3://b", interval: 5m}`, "from 1s to 1m"),
+		Entry("no location", `restore: {}`, "needs a location"),
+		Entry("two points", `restore: {from: {url: "s3://b"}, toOffset: 1, toTime: "2026-12-26T10:00:00Z"}`, "only one of"),
+		Entry("a point that may be empty", `restore: {from: {url: "s3://b"}, toOffset: 1, ifEmpty: StartEmpty}`, "cannot be combined"),
+		Entry("a point that never expires", `{backup: {url: "s3://b"}, restore: {toOffset: 1}}`, "needs restore.validUntil"),
+	)
+})
+
+// backupLocation creates a PVC that belongs to no quorum.
+func backupLocation(ctx context.Context, ns string) v1alpha1.BackupLocation {
+	GinkgoHelper()
+	Expect(c.Create(ctx, &corev1.PersistentVolumeClaim{
+		ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "backups"},
+		Spec: corev1.PersistentVolumeClaimSpec{
+			AccessModes: []corev1.PersistentVolumeAccessMode{corev1.ReadWriteMany},
+			Resources:   corev1.VolumeResourceRequirements{Requests: corev1.ResourceList{corev1.ResourceStorage: resource.MustParse("1Gi")}},
+		},
+	})).To(Succeed())
+	return v1alpha1.BackupLocation{URL: "file:///q", ClaimName: new("backups")}
+}
+
+func backedUp(mq *v1alpha1.MetadataQuorum) metav1.Condition {
+	if c := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionBackedUp); c != nil {
+		return *c
+	}
+	return metav1.Condition{}
+}
+
+func expectBackedUp(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) (live *v1alpha1.MetadataQuorum) {
+	GinkgoHelper()
+	Eventually(func(g Gomega) {
+		live = refreshed(ctx, mq)
+		g.Expect(backedUp(live).Reason).To(Equal(reason), func() string { return describe(ctx, live) })
+	}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
+	return live
+}

@@ -1,0 +1,95 @@
+package plan
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+)
+
+// Backup is the state of the backup's Pod. No rule and no gate depends on it.
+type Backup struct {
+	Wanted bool   // spec.backup is set
+	Hash   string // of the wanted Pod; "" if that cannot be built at present
+	Pod    *BackupPod
+	Offset int64 // all records before it are stored, as last reported
+}
+
+// BackupPod is the Pod that runs `quorum backup run`.
+type BackupPod struct {
+	UID   types.UID
+	Hash  string
+	Ended bool // it has terminated and will not run again, for example after an eviction by the kubelet
+	// Deadline is when the grace period of a terminating Pod ends. It is zero for other Pods.
+	Deadline time.Time
+}
+
+// Actions on the backup's Pod. Their failures are reported by the condition BackedUp only.
+type (
+	// CreateBackupPod creates the wanted Pod.
+	CreateBackupPod struct{}
+	// DeleteBackupPod deletes a Pod that is outdated, has terminated, or is no longer wanted.
+	DeleteBackupPod struct {
+		UID   types.UID
+		Force bool // without a grace period
+	}
+)
+
+func (CreateBackupPod) traits() (impact, string) { return optional, "create the backup's Pod" }
+
+func (DeleteBackupPod) traits() (impact, string) { return optional, "delete the backup's Pod" }
+
+// BackupPodName is the Pod, and the ServiceAccount, of a quorum's backup.
+func BackupPodName(quorum string) string { return quorum + "-backup" }
+
+// forceDeleteAfter is how long after its grace period a Pod counts as stuck on a lost node. If it still
+// runs there, no harm is done: two backups never write the same object.
+const forceDeleteAfter = time.Minute
+
+// backupActions keeps the backup's Pod as the spec describes it.
+func backupActions(o Observation) []Action {
+	b := o.Backup
+	switch pod := b.Pod; {
+	case pod != nil && !pod.Deadline.IsZero():
+		if o.Now.Sub(pod.Deadline) > forceDeleteAfter {
+			return []Action{DeleteBackupPod{pod.UID, true}}
+		}
+	case pod != nil && (!b.Wanted || pod.Ended):
+		return []Action{DeleteBackupPod{UID: pod.UID}}
+	case !b.Wanted || BackupWaitsFor(o) != "" || b.Hash == "":
+	case pod == nil:
+		return []Action{CreateBackupPod{}}
+	case pod.Hash != b.Hash:
+		return []Action{DeleteBackupPod{UID: pod.UID}}
+	}
+	return nil
+}
+
+// BackupWaitsFor says why the backup's Pod is not created or replaced now, or returns "". Without a leader,
+// a new Pod could copy nothing, and the old one may hold records that are not stored yet.
+func BackupWaitsFor(o Observation) string {
+	switch {
+	case o.Identity == nil || !LeaderConfirmed(o):
+		return "a leader"
+	case !accountsCurrent(o):
+		return "its ServiceAccount"
+	case voterFreesQuota(o) || slices.ContainsFunc(voterSet(o), func(m member) bool { return m.missing(o) }):
+		return "a voter's Pod, which gets quota first"
+	}
+	return ""
+}
+
+// accountsCurrent reports whether the ServiceAccounts have their annotations. Workload identity is
+// configured when a Pod is created.
+func accountsCurrent(o Observation) bool {
+	return !slices.ContainsFunc(o.Shared, func(s Shared) bool { return s.Kind == KindServiceAccount && s.State != SharedCurrent })
+}
+
+// backupAdvice tells a user who is about to accept a recovery that a restore would lose less.
+func (v Verdict) backupAdvice() string {
+	if v.BackupEnd <= v.Kept.End {
+		return ""
+	}
+	return fmt.Sprintf(". The backup has more, up to offset %d: consider a restore instead (docs/backup.md)", v.BackupEnd)
+}

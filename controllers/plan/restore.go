@@ -1,0 +1,101 @@
+package plan
+
+import (
+	"cmp"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// A quorum with spec.restore is planned with one initial voter, which is marked in the identity record and
+// on every PVC. Its format Pod runs `quorum restore`, so its PVC is never formatted empty, whatever happens
+// to the spec. The usual rules then add the other voters.
+
+// Restore is spec.restore.
+type Restore struct {
+	Hash       string // of everything that affects the restore's Pod
+	Request    string // the point, as members report it in Restored
+	History    string
+	Specific   bool // it names a history, a time or an offset
+	ValidUntil time.Time
+}
+
+// Restored is what members report about the origin of their data. It is zero if they were not restored.
+type Restored struct {
+	Request, History string
+}
+
+// restoreRetry is the delay between attempts. Each one may download the whole backup.
+const restoreRetry = 30 * time.Second
+
+func (r *Restore) expired(now time.Time) bool {
+	return !r.ValidUntil.IsZero() && now.After(r.ValidUntil)
+}
+
+// Restores reports whether the initial voters get their data from a backup.
+func Restores(initial []InitialVoter) bool { return len(initial) == 1 && initial[0].Restore }
+
+// RanRestore reports whether this resource's own restore created the data, rather than that it adopted PVCs.
+func RanRestore(o Observation) bool {
+	return o.Identity != nil && Restores(o.Identity.Voters) && o.Identity.ClusterID == deriveUUID(o.Want.UID, "cluster")
+}
+
+// planRestore turns a new identity record into that of a restore.
+func planRestore(o Observation, id Identity) (Step, bool) {
+	if r := o.Want.Restore; r.expired(o.Now) {
+		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, so the point that it names may be outdated; "+
+			"choose the point again and set a later time, or remove spec.restore to start empty", r.ValidUntil.UTC().Format(time.RFC3339))
+	}
+	id.Voters = id.Voters[:1]
+	id.Voters[0].Restore = true
+	return do(v1alpha1.ReasonBootstrapping, "creating the identity record", CreateIdentity{id})
+}
+
+// restoring handles the states in which a restore differs from a format, and leaves the others to format.
+func restoring(o Observation) (Step, bool) {
+	if !Restores(o.Identity.Voters) {
+		return Step{}, false
+	}
+	m := membersOf(o, initialIDs(o))[0]
+	pod, claim, want := o.formatPod(m.id), m.claim, o.Want.Restore
+	switch {
+	case claim == nil || claim.Deleting || m.mayRun(o):
+		return Step{}, false
+	case pod != nil && (pod.Terminating || pod.ClaimUID != claim.UID || pod.Phase == corev1.PodSucceeded):
+		return Step{}, false
+	case want == nil:
+		return stall(v1alpha1.ReasonRestoreFailed, "spec.restore was removed before PVC %s was restored; "+
+			"add it again or, to start empty, delete this MetadataQuorum and that PVC", claim.Name)
+	case pod == nil && !accountsCurrent(o):
+		return wait(v1alpha1.ReasonRestoring, "waiting for the ServiceAccount of the restore")
+	case pod == nil:
+		return Step{}, false
+	case pod.Hash != want.Hash || pod.Revision != o.Revision.Name && replaceable(o):
+		return do(v1alpha1.ReasonRestoring, "restarting the restore, because the spec has changed", DeleteFormatPod{pod.Name, pod.UID})
+	case pod.Phase == corev1.PodFailed:
+		why := cmp.Or(pod.Message, o.describeProblem(pod.Problem, pod.Detail, pod.Claim))
+		s, ok := stall(v1alpha1.ReasonRestoreFailed, "Pod %s failed, and will be retried: %s", pod.Name, why)
+		if o.Now.Sub(pod.Finished) >= restoreRetry {
+			s.Actions = []Action{DeleteFormatPod{pod.Name, pod.UID}}
+		}
+		return s, ok
+	case pod.Phase == corev1.PodRunning:
+		return wait(v1alpha1.ReasonRestoring, "restoring PVC %s; to see the progress, or what it waits for: kubectl logs -n %s %s",
+			claim.Name, o.Want.Namespace, pod.Name)
+	}
+	return Step{}, false
+}
+
+// notRestored reports a spec.restore that names a point while the quorum runs on other data. The operator
+// never replaces existing data.
+func notRestored(o Observation) (Step, bool) {
+	want, got := o.Want.Restore, o.Restored
+	if want == nil || !want.Specific || want.expired(o.Now) || got == nil ||
+		got.Request == want.Request && cmp.Or(want.History, got.History) == got.History {
+		return Step{}, false
+	}
+	return stall(v1alpha1.ReasonNotRestored, "the quorum runs on existing PVCs, which are not from the point in spec.restore; "+
+		"remove spec.restore to keep this data, or restore into a new MetadataQuorum")
+}

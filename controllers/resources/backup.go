@@ -1,0 +1,246 @@
+package resources
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/runtime"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+// AnnotationHash is on the Pods of a backup and of a restore. It changes when the Pod must be replaced.
+const AnnotationHash = "kraft-operator.io/hash"
+
+const (
+	componentBackup = "backup"
+	storeDir        = "/backups"
+	credentialsDir  = "/run/kraft-operator/s3" //nolint:gosec // a path
+	keysDir         = "/run/kraft-operator/encryption"
+
+	// backupOutlivesMembers is the backup's preStop sleep. It is longer than the members' sleep and shutdown,
+	// so that the backup gets their last records when all Pods are deleted together.
+	backupOutlivesMembers = 12 // seconds
+)
+
+// BackupAccounts builds the ServiceAccounts of the backup and of the restore. They have no RBAC permissions,
+// and exist so that the members' account never gets access to the store.
+func BackupAccounts(mq *v1alpha1.MetadataQuorum) []Object {
+	var accounts []Object
+	add := func(name string, l *v1alpha1.BackupLocation) {
+		a := account(mq)
+		a.Name = name
+		setCustomMetadata(a, customMetadata{annotations: l.ServiceAccountAnnotations})
+		accounts = append(accounts, a)
+	}
+	if b := mq.Spec.Backup; b != nil {
+		add(plan.BackupPodName(mq.Name), &b.BackupLocation)
+	}
+	if r := mq.Spec.Restore; r != nil && r.From != nil {
+		add(restoreLocation(mq))
+	}
+	return accounts
+}
+
+// restoreLocation returns the location to restore, and the ServiceAccount that can read it.
+func restoreLocation(mq *v1alpha1.MetadataQuorum) (account string, l *v1alpha1.BackupLocation) {
+	if from := mq.Spec.Restore.From; from != nil {
+		return mq.Name + "-restore", from
+	}
+	return plan.BackupPodName(mq.Name), &mq.Spec.Backup.BackupLocation // the CRD requires one of the two
+}
+
+// BackupOptions are the inputs of BackupPod that are not in the spec.
+type BackupOptions struct {
+	Image       string // the operator's, because the members may run an older release
+	Secret      string // the backup's certificate; empty if the quorum has none
+	AssignedIDs bool   // see UnsetAssignedIDs
+	PullSecrets []corev1.LocalObjectReference
+}
+
+// BackupPod builds the Pod that runs `quorum backup run`. No Service or PDB selects it.
+func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error) {
+	b, name := mq.Spec.Backup, plan.BackupPodName(mq.Name)
+	// Render it like a member, so that the same fields are protected, and then remove what only members need.
+	like := &v1alpha1.MetadataQuorum{ObjectMeta: mq.ObjectMeta, Spec: v1alpha1.MetadataQuorumSpec{PodTemplate: backupTemplate(mq)}}
+	t, err := template(like, o.Image, v1alpha1.PoolVoters, "")
+	if invalid, ok := errors.AsType[*InvalidTemplateError](err); ok && b.PodTemplate != nil {
+		invalid.Field = "spec.backup.podTemplate"
+	}
+	if err != nil {
+		return nil, err
+	}
+	user, _ := userTemplate(like, v1alpha1.PoolVoters) // template has parsed it
+	labels := with(with(t.Labels, Labels(mq)), map[string]string{componentLabel: componentBackup})
+	pod := &corev1.Pod{TypeMeta: typeMeta("v1", "Pod"), ObjectMeta: meta(mq, name, labels), Spec: t.Spec}
+	s, c := &pod.Spec, &pod.Spec.Containers[0]
+	s.Subdomain, s.ServiceAccountName = "", name
+	s.Affinity, s.TopologySpreadConstraints, s.Tolerations = user.Spec.Affinity, user.Spec.TopologySpreadConstraints, user.Spec.Tolerations
+	s.SecurityContext.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch) // a PVC of backups has very many files
+	if len(s.ImagePullSecrets) == 0 {
+		s.ImagePullSecrets = o.PullSecrets
+	}
+	s.Volumes = slices.DeleteFunc(s.Volumes, func(v corev1.Volume) bool { return v.Name == "config" })
+	s.Volumes[0].VolumeSource = corev1.VolumeSource{EmptyDir: &corev1.EmptyDirVolumeSource{}}
+	c.VolumeMounts = slices.DeleteFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == "config" })
+	c.Ports = []corev1.ContainerPort{{Name: "health", ContainerPort: HealthPort, Protocol: corev1.ProtocolTCP}}
+	c.ReadinessProbe = nil
+	setDefault(&c.Lifecycle, corev1.Lifecycle{})
+	sleep := min(backupOutlivesMembers, *s.TerminationGracePeriodSeconds/2)
+	setDefault(&c.Lifecycle.PreStop, corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: sleep}})
+	UnsetAssignedIDs(like, pod, o.AssignedIDs)
+
+	writer, _, _ := strings.Cut(string(mq.UID), "-")
+	c.Args = slices.Concat([]string{"backup", "run"}, mountLocation(pod, &b.BackupLocation), []string{
+		fmt.Sprintf("--bootstrap-controller=%s.%s.svc:%d", PeersService(mq.Name), mq.Namespace, ControllerPort),
+		"--writer=" + writer, "--name=" + backupOwner(mq), fmt.Sprint("--node-id=", v1alpha1.BackupNodeID),
+		"--scratch=" + dataDir, fmt.Sprint("--health=:", HealthPort),
+	})
+	if topic := customTopic(mq); topic != nil {
+		c.Args = append(c.Args, "--topic="+*topic)
+	}
+	if b.Interval != nil {
+		c.Args = append(c.Args, "--interval="+b.Interval.Duration.String())
+	}
+	if b.Retention != nil {
+		c.Args = append(c.Args, "--retention="+b.Retention.Duration.String())
+	}
+	if o.Secret != "" {
+		MountSecret(pod, o.Secret)
+	}
+	pod.Annotations = with(t.Annotations, map[string]string{AnnotationHash: hashOf(t.ObjectMeta, s, b.ServiceAccountAnnotations)})
+	return pod, nil
+}
+
+// backupTemplate returns the user's template for the backup. By default, the backup inherits from the
+// members what a cluster may require of every Pod, but not their resources, sidecars or affinities.
+func backupTemplate(mq *v1alpha1.MetadataQuorum) *runtime.RawExtension {
+	if own := mq.Spec.Backup.PodTemplate; own != nil {
+		return own
+	}
+	members, err := userTemplate(mq, v1alpha1.PoolVoters)
+	if err != nil {
+		return mq.Spec.PodTemplate // for its error
+	}
+	m := members.Spec
+	return &runtime.RawExtension{Raw: []byte(encode(corev1.PodTemplateSpec{Spec: corev1.PodSpec{
+		ImagePullSecrets: m.ImagePullSecrets, NodeSelector: m.NodeSelector, Tolerations: m.Tolerations, SecurityContext: m.SecurityContext,
+	}}))}
+}
+
+func backupOwner(mq *v1alpha1.MetadataQuorum) string { return mq.Namespace + "/" + mq.Name }
+
+// mountLocation mounts what a location needs, and returns the arguments that name it.
+func mountLocation(pod *corev1.Pod, l *v1alpha1.BackupLocation) []string {
+	mount := func(m corev1.VolumeMount, source corev1.VolumeSource) {
+		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: m.Name, VolumeSource: source})
+		pod.Spec.Containers[0].VolumeMounts = append(pod.Spec.Containers[0].VolumeMounts, m)
+	}
+	mountSecret := func(volume, dir, secret string) {
+		source := &corev1.SecretVolumeSource{SecretName: secret}
+		if pod.Spec.SecurityContext.FSGroup != nil { // as in MountSecret
+			source.DefaultMode = new(int32(0o440))
+		}
+		mount(corev1.VolumeMount{Name: volume, MountPath: dir, ReadOnly: true}, corev1.VolumeSource{Secret: source})
+	}
+	args := []string{l.URL}
+	if l.ClaimName != nil { // the kubelet creates the subdirectory
+		within := strings.Trim(path.Clean(strings.TrimPrefix(l.URL, "file://")), "/")
+		args[0] = path.Join(storeDir, within)
+		mount(corev1.VolumeMount{Name: "kraft-operator-backups", MountPath: args[0], SubPath: within},
+			corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: *l.ClaimName}})
+	}
+	if l.Endpoint != nil {
+		args = append(args, "--endpoint="+*l.Endpoint)
+	}
+	if l.Region != nil {
+		args = append(args, "--region="+*l.Region)
+	}
+	if l.SecretName != nil {
+		mountSecret("kraft-operator-s3", credentialsDir, *l.SecretName)
+		args = append(args, "--credentials-dir="+credentialsDir)
+	}
+	if l.EncryptionSecretName != nil {
+		mountSecret("kraft-operator-encryption", keysDir, *l.EncryptionSecretName)
+		args = append(args, "--key-file="+keysDir+"/keys")
+	}
+	return args
+}
+
+// RestoreWanted converts spec.restore for the planner.
+func RestoreWanted(mq *v1alpha1.MetadataQuorum) *plan.Restore {
+	r := mq.Spec.Restore
+	if r == nil || r.From == nil && mq.Spec.Backup == nil {
+		return nil
+	}
+	_, location := restoreLocation(mq)
+	want := &plan.Restore{Hash: hashOf(location, restoreArgs(mq)), Specific: r.History != nil || r.ToTime != nil || r.ToOffset != nil}
+	var toTime time.Time
+	var toOffset int64
+	if r.ToTime != nil {
+		toTime = r.ToTime.Time
+	}
+	if r.ToOffset != nil {
+		toOffset = *r.ToOffset
+	}
+	if r.History != nil {
+		want.History = *r.History
+	}
+	if r.ValidUntil != nil {
+		want.ValidUntil = r.ValidUntil.Time
+	}
+	want.Request = status.RestoreRequest(toTime, toOffset)
+	return want
+}
+
+// restoreArgs returns the arguments that select the point.
+func restoreArgs(mq *v1alpha1.MetadataQuorum) (args []string) {
+	r := mq.Spec.Restore
+	if r.History != nil {
+		args = append(args, "--history="+*r.History)
+	} else if r.From == nil {
+		args = append(args, "--own="+backupOwner(mq))
+	}
+	if r.ToTime != nil {
+		args = append(args, "--to-time="+r.ToTime.UTC().Format(time.RFC3339Nano))
+	}
+	if r.ToOffset != nil {
+		args = append(args, "--to-offset="+strconv.FormatInt(*r.ToOffset, 10))
+	}
+	if r.IfEmpty != nil && *r.IfEmpty == v1alpha1.IfEmptyStartEmpty {
+		args = append(args, "--if-empty=start")
+	}
+	return args
+}
+
+// RestorePod builds the format Pod of a restored quorum's first voter. It runs the operator's image.
+func RestorePod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod, image string, assignedIDs bool) *corev1.Pod {
+	pod := FormatPod(mq, s, a)
+	UnsetAssignedIDs(mq, pod, assignedIDs)
+	account, location := restoreLocation(mq)
+	pod.Spec.ServiceAccountName = account
+	pod.Annotations[AnnotationHash] = RestoreWanted(mq).Hash
+	if location.ClaimName != nil {
+		pod.Spec.SecurityContext.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch)
+	}
+	args := slices.Concat([]string{"restore"}, mountLocation(pod, location), restoreArgs(mq), []string{
+		"--config=" + configDir + "/" + configFile, "--cluster-id=" + a.Cluster, "--directory-id=" + a.Initial[0].DirectoryID,
+	})
+	pod.Spec.Containers[0].Image, pod.Spec.Containers[0].Args = image, args
+	return pod
+}
+
+func hashOf(values ...any) string {
+	sum := sha256.Sum256([]byte(encode(values)))
+	return hex.EncodeToString(sum[:8])
+}

@@ -1,0 +1,96 @@
+package resources
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/labels"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+)
+
+func backupPod(t *testing.T, spec string) *corev1.Pod {
+	t.Helper()
+	pod, err := BackupPod(orders(spec), BackupOptions{Image: "operator:2"})
+	if err != nil {
+		t.Fatal(err)
+	}
+	return pod
+}
+
+func secretsOf(pod *corev1.Pod) (names []string) {
+	for _, v := range pod.Spec.Volumes {
+		if v.Secret != nil {
+			names = append(names, v.Secret.SecretName)
+		}
+	}
+	return names
+}
+
+func TestBackupPod(t *testing.T) {
+	pod := backupPod(t, `
+topic: flags
+podTemplate: {spec: {nodeSelector: {pool: a}, containers: [{name: sidecar, image: s}]}}
+backup: {url: "s3://b/orders", endpoint: "https://s3.example.com", region: r, secretName: s3, encryptionSecretName: key, retention: 0s}`)
+	want := "backup run s3://b/orders --endpoint=https://s3.example.com --region=r --credentials-dir=/run/kraft-operator/s3 " +
+		"--key-file=/run/kraft-operator/encryption/keys --bootstrap-controller=orders-peers.shop.svc:9093 --writer=7c9e6679 " +
+		"--name=shop/orders --node-id=9999 --scratch=/var/lib/quorum --health=:8080 --topic=flags --retention=0s"
+	if got := strings.Join(pod.Spec.Containers[0].Args, " "); got != want {
+		t.Errorf("arguments\n got %s\nwant %s", got, want)
+	}
+	s := pod.Spec
+	if len(s.Containers) != 1 || s.NodeSelector["pool"] != "a" || s.Affinity != nil || s.TopologySpreadConstraints != nil ||
+		s.ServiceAccountName != "orders-backup" || !slices.Equal(secretsOf(pod), []string{"s3", "key"}) || ClaimOf(pod) != "" {
+		t.Errorf("spec: %s", encode(s))
+	}
+	for _, selector := range []map[string]string{memberSelector("orders"), poolSelector("orders", v1alpha1.PoolObservers), poolSelector("orders", v1alpha1.PoolVoters)} {
+		if labels.SelectorFromSet(selector).Matches(labels.Set(pod.Labels)) {
+			t.Errorf("%v selects the backup", selector)
+		}
+	}
+	mq := orders(`backup: {url: "s3://b"}`)
+	member := MemberPod(mq, render(t, mq), plan.CreateMemberPod{})
+	if backup, members := s.Containers[0].Lifecycle.PreStop.Sleep.Seconds, member.Spec.Containers[0].Lifecycle.PreStop.Sleep.Seconds; backup < members+6 {
+		t.Errorf("the backup stops after %d s, but members may serve until %d s and then shut down for 5 s", backup, members)
+	}
+}
+
+func TestOnlyChangesOfTheBackupReplaceItsPod(t *testing.T) {
+	hash := func(spec string) string { return backupPod(t, spec).Annotations[AnnotationHash] }
+	for spec, replaced := range map[string]bool{
+		`{backup: {url: "s3://b"}, observers: {replicas: 3}, image: other, restore: {}}`: false,
+		`backup: {url: "s3://c"}`: true,
+		`backup: {url: "s3://b", serviceAccountAnnotations: {role: r}}`:      true,
+		`backup: {url: "s3://b", podTemplate: {metadata: {labels: {a: b}}}}`: true,
+	} {
+		if (hash(spec) != hash(`backup: {url: "s3://b"}`)) != replaced {
+			t.Errorf("%s: want replaced: %v", spec, replaced)
+		}
+	}
+	_, err := BackupPod(orders(`backup: {url: "s3://b", podTemplate: {spec: {hostNetwork: true}}}`), BackupOptions{})
+	if err == nil || !strings.HasPrefix(err.Error(), "spec.backup.podTemplate: spec.hostNetwork") {
+		t.Errorf("got %v", err)
+	}
+}
+
+func TestRestorePod(t *testing.T) {
+	for spec, want := range map[string]string{
+		`{backup: {url: "s3://b/orders"}, restore: {ifEmpty: StartEmpty}}`:                            "orders-backup: restore s3://b/orders --own=shop/orders --if-empty=start",
+		`{backup: {url: "s3://b/orders"}, restore: {history: c.w, toOffset: 7}}`:                      "orders-backup: restore s3://b/orders --history=c.w --to-offset=7",
+		`restore: {from: {url: "file:///a/b/", claimName: c}, toTime: "2026-12-26T11:00:00.5+01:00"}`: "orders-restore: restore /backups/a/b --to-time=2026-12-26T10:00:00.5Z",
+	} {
+		mq := orders(spec)
+		pod := RestorePod(mq, render(t, mq), plan.CreateFormatPod{Cluster: "new", Initial: []plan.InitialVoter{{DirectoryID: "d"}}}, "operator:2", false)
+		c := pod.Spec.Containers[0]
+		got := pod.Spec.ServiceAccountName + ": " + strings.Join(c.Args, " ")
+		if want += " --config=/etc/quorum/quorum.properties --cluster-id=new --directory-id=d"; got != want || c.Image != "operator:2" {
+			t.Errorf("%s: image %s\n got %s\nwant %s", spec, c.Image, got, want)
+		}
+		if !slices.ContainsFunc(BackupAccounts(mq), func(o Object) bool { return o.GetName() == pod.Spec.ServiceAccountName }) {
+			t.Errorf("%s: the ServiceAccount is not created", spec)
+		}
+	}
+}
