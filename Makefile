@@ -192,6 +192,11 @@ bench-readers: ## Measure 10 to 5,000 readers on default limits, beside etcd's w
 bench-growth: ## Measure what readers cost, and 1, 10 and 100 times the keys, bytes, members, clients and groups
 	$(call side-by-side,growth,ours)
 
+MEGABYTES ?= 10,1000
+.PHONY: bench-backup
+bench-backup: ## Measure the speed and memory of backup and restore at MEGABYTES=10,1000, and what a backup costs appends
+	go test -tags=interop ./quorum/internal/backup -run '^$$' -bench . -benchtime=10s -timeout=0 -megabytes=$(MEGABYTES)
+
 QUORUMS ?= 500
 .PHONY: bench-operator
 bench-operator: ## Measure one operator with QUORUMS=500 quorums: requests, processor time, memory, and how soon it acts

@@ -37,6 +37,7 @@ var faults = []step{
 	{"delete all pods at once, by force, three times", (*demo).deleteAll},
 	{"delete the resource, apply it again", (*demo).recreate},
 	{"read everything back", (*demo).readBack},
+	{"delete a namespace under load, restore it, and clone it", (*demo).backUpAndRestore},
 }
 
 // badImage: one member is lost to an image that cannot be pulled, the roll

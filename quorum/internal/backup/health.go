@@ -72,10 +72,11 @@ func (h *health) report(p problem, err error) {
 	h.current[p] = err
 }
 
+// hasFinding reports whether there is a problem that only another check can clear.
 func (h *health) hasFinding() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return slices.ContainsFunc(h.current[checkFailed:], func(err error) bool { return err != nil })
+	return slices.ContainsFunc(h.current[readFailing:], func(err error) bool { return err != nil })
 }
 
 func (h *health) stored(history string, last logEntry) {

@@ -443,3 +443,22 @@ func TestAChainLargerThanTheVolumeIsCompactedOnTheWay(t *testing.T) {
 		})
 	})
 }
+
+// A day of a busy quorum is 17,000 small objects, so the latency of the store must not add up.
+func TestObjectsAreDownloadedSixteenAtATime(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup(func(o *Options) { o.Interval = time.Second }).current()
+		w.putEverySecond(160)
+		must(w, b.sigterm())
+		slow := &faultyStore{Store: w.store}
+		slow.intercept(func(_ context.Context, _, _ string, do func() error) error {
+			time.Sleep(30 * time.Millisecond)
+			return do()
+		})
+		began := time.Now()
+		w.restoreAll(func(o *RestoreOptions) { o.Store = slow })
+		if roundTrips := time.Since(began) / (30 * time.Millisecond); roundTrips > 160/prefetchObjects+5 {
+			w.Errorf("160 objects took %d round trips", roundTrips)
+		}
+	})
+}

@@ -175,11 +175,12 @@ func Run(ctx context.Context, o Options) error {
 // session is the life of one observer and the chains that are written from it.
 type session struct {
 	*process
-	observer *observer
-	current  *chainWriter // has its manifest
-	next     *chainWriter // is writing its base; current continues meanwhile
-	writers  sync.WaitGroup
-	stored   int64 // the highest offset that a chain of this session has stored
+	observer    *observer
+	current     *chainWriter // has its manifest
+	next        *chainWriter // is writing its base; current continues meanwhile
+	abandonNext func()
+	writers     sync.WaitGroup
+	stored      int64 // the highest offset that a chain of this session has stored
 }
 
 // follow runs one session, until ctx ends or the observer must be replaced.
@@ -254,9 +255,11 @@ func (s *session) rotate(writing context.Context) error {
 	}
 	if base, ok := s.observer.base(); ok && s.next == nil && (s.current == nil || s.due(base)) {
 		w := s.newChain(s.observer, base)
-		s.next = w
+		ctx, cancel := context.WithCancel(writing)
+		s.next, s.abandonNext = w, cancel
 		s.writers.Go(func() {
-			w.err = w.run(writing)
+			defer cancel()
+			w.err = w.run(ctx)
 			close(w.done)
 			s.checker.enqueue(w)
 		})
@@ -276,6 +279,9 @@ func (s *session) due(base observedMark) bool {
 
 // close waits until the chains have stored what remains.
 func (s *session) close() {
+	if s.current != nil && s.next != nil && s.next.written.Load() == nil {
+		s.abandonNext() // its base may take long, and the current chain has the same records
+	}
 	for _, w := range []*chainWriter{s.current, s.next} {
 		if w != nil {
 			close(w.closing)

@@ -259,9 +259,9 @@ func TestANewChainStartsWithoutAHole(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			inWorld(t, memquorum.Options{Voters: 1, Properties: compacting}, func(w *world) {
 				b := w.startBackup(func(o *Options) { limit(&o.limits) }).current()
-				b.store.intercept(func(_ context.Context, op, name string, do func() error) error {
-					if op == "put" && strings.Contains(name, "/base/") {
-						time.Sleep(15 * time.Second)
+				b.store.intercept(func(ctx context.Context, op, name string, do func() error) error {
+					if op == "put" && strings.Contains(name, "/base/") && !sleep(ctx, 15*time.Second) {
+						return ctx.Err()
 					}
 					return do()
 				})
@@ -273,6 +273,8 @@ func TestANewChainStartsWithoutAHole(t *testing.T) {
 				if h := w.catalog().Histories[0]; len(h.Chains) < 2 || len(h.Holes()) > 0 {
 					w.Errorf("%d chains, holes %v", len(h.Chains), h.Holes())
 				}
+				must(w, b.sigterm())
+				w.restoreAll()
 			})
 		})
 	}

@@ -1,0 +1,226 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"os/exec"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	corev1 "k8s.io/api/core/v1"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+// The backup's PVC stands in for a bucket: its volume is retained when the namespace is deleted, and bound again by name.
+const (
+	backupNamespace = `
+{apiVersion: v1, kind: Namespace, metadata: {name: %[1]s, labels: {pod-security.kubernetes.io/enforce: restricted}}}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata: {name: backups, namespace: %[1]s}
+spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}, volumeName: %[2]q}
+`
+	backedUpQuorum = `
+apiVersion: kraft-operator.io/v1alpha1
+kind: MetadataQuorum
+metadata: {name: orders, namespace: %s}
+spec:
+  security: {mode: TLS}
+  rollout: {minReadySeconds: 1}
+  backup: {url: "file:///orders", claimName: backups}
+  restore: {ifEmpty: StartEmpty}
+`
+	clonedQuorum = `
+apiVersion: kraft-operator.io/v1alpha1
+kind: MetadataQuorum
+metadata: {name: clone, namespace: %s}
+spec:
+  voters: {replicas: 1}
+  rollout: {minReadySeconds: 1}
+  restore: {from: {url: "file:///orders", claimName: backups}, toTime: %q}
+`
+)
+
+// backUpAndRestore deletes a namespace under load, applies the same manifest, and reads everything back. It then clones that
+// quorum to a time before a bad write. It has its own namespace and its own client.
+func (d *demo) backUpAndRestore(ctx context.Context) (string, error) {
+	b := &demo{options: d.options, kube: d.kube, out: d.out, started: d.started, load: &load{pause: d.pause}, name: "orders"}
+	b.namespace += "-backup"
+	defer b.close()
+	volume, err := b.loseEverything(ctx)
+	var restored, cloned string
+	if err == nil {
+		restored, err = b.restoreFrom(ctx, volume)
+	}
+	if err == nil {
+		cloned, err = b.cloneBeforeBadWrite(ctx)
+	}
+	if err != nil {
+		b.diagnose(context.WithoutCancel(ctx))
+		return "", err
+	}
+	if err := b.kubectl(ctx, "patch", "pv", volume, "-p", `{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}`); err != nil {
+		return "", err
+	}
+	return restored + "; " + cloned, b.deleteNamespace(ctx)
+}
+
+// loseEverything starts a quorum with a backup, and deletes its namespace under load. It returns the backup's volume.
+func (d *demo) loseEverything(ctx context.Context) (volume string, err error) {
+	if err := d.deleteNamespace(ctx); err != nil {
+		return "", err
+	}
+	if _, err := d.applyBackedUp(ctx, ""); err != nil {
+		return "", err
+	}
+	var claim corev1.PersistentVolumeClaim
+	if err := d.kube.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: "backups"}, &claim); err != nil {
+		return "", err
+	}
+	volume = claim.Spec.VolumeName
+	if err := d.kubectl(ctx, "patch", "pv", volume, "-p", `{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}`); err != nil {
+		return "", err
+	}
+	connection, err := d.login(ctx)
+	if err != nil {
+		return "", err
+	}
+	if err := d.load.start(context.WithoutCancel(ctx), connection); err != nil {
+		return "", err
+	}
+	defer func() {
+		close(d.load.stop)
+		d.load.close()
+		d.load.group.Wait()
+	}()
+	if err := d.appending(ctx); err != nil {
+		return "", err
+	}
+	return volume, d.deleteNamespace(ctx)
+}
+
+func (d *demo) restoreFrom(ctx context.Context, volume string) (string, error) {
+	if err := d.kubectl(ctx, "patch", "pv", volume, "--type=json", "-p", `[{"op":"remove","path":"/spec/claimRef/uid"}]`); err != nil {
+		return "", err
+	}
+	mq, err := d.applyBackedUp(ctx, volume)
+	if err != nil {
+		return "", err
+	}
+	if mq.Status.Restore == nil {
+		return "", fmt.Errorf("cluster %s started empty", mq.Status.ClusterID)
+	}
+	if err := d.put(ctx, endOfStream, "good"); err != nil {
+		return "", err
+	}
+	connection, err := d.login(ctx)
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	d.load.failed = nil // appends may fail while the namespace is deleted
+	v, err := d.load.check(ctx, connection)
+	if err == nil && !v.good() {
+		err = fmt.Errorf("after the restore: %s", v)
+	}
+	return "restored " + v.String(), err
+}
+
+func (d *demo) cloneBeforeBadWrite(ctx context.Context) (string, error) {
+	before := time.Now().Add(3 * time.Second).Truncate(time.Second)
+	time.Sleep(time.Until(before))
+	if err := d.put(ctx, "flag", "bad"); err != nil {
+		return "", err
+	}
+	time.Sleep(6 * time.Second) // until the backup has it
+	began := time.Now()
+	if err := d.apply(ctx, fmt.Sprintf(clonedQuorum, d.namespace, before.UTC().Format(time.RFC3339))); err != nil {
+		return "", err
+	}
+	d.name = "clone"
+	if _, err := d.settled(ctx, 3*time.Minute); err != nil {
+		return "", err
+	}
+	took := time.Since(began)
+	if err := d.put(ctx, "cloned", "yes"); err != nil {
+		return "", err
+	}
+	values, err := d.valuesUpTo(ctx, "cloned")
+	if err == nil && (values[endOfStream] != "good" || values["flag"] != "") {
+		err = fmt.Errorf("the clone has %q and %q, want the good write without the bad one", values[endOfStream], values["flag"])
+	}
+	return "the clone lacks the bad write, and was ready in " + seconds(took), err
+}
+
+// applyBackedUp applies the manifest, and waits until the quorum is ready and backed up.
+func (d *demo) applyBackedUp(ctx context.Context, volume string) (mq *v1alpha1.MetadataQuorum, err error) {
+	if err := d.apply(ctx, fmt.Sprintf(backupNamespace, d.namespace, volume)+"---"+fmt.Sprintf(backedUpQuorum, d.namespace)); err != nil {
+		return nil, err
+	}
+	err = d.wait(ctx, 5*time.Minute, func(ctx context.Context) (missing string, err error) {
+		if mq, err = d.settled(ctx, 5*time.Minute); err != nil {
+			return "", err
+		}
+		if c := apimeta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionBackedUp); c == nil || c.Status != "True" {
+			return fmt.Sprintf("BackedUp=True: %v", c), nil
+		}
+		return "", nil
+	})
+	return mq, err
+}
+
+func (d *demo) apply(ctx context.Context, manifest string) error {
+	d.printf("   $ kubectl apply -f -")
+	command := exec.CommandContext(ctx, "kubectl", "apply", "-f", "-")
+	command.Stdin = strings.NewReader(manifest)
+	_, err := d.show(command)
+	return err
+}
+
+func (d *demo) deleteNamespace(ctx context.Context) error {
+	return d.kubectl(ctx, "delete", "namespace", d.namespace, "--ignore-not-found", "--wait", "--timeout=180s")
+}
+
+// withClient runs a function with a new client and a deadline.
+func (d *demo) withClient(ctx context.Context, use func(context.Context, *kgo.Client) error, options ...kgo.Opt) error {
+	ctx, cancel := context.WithTimeout(ctx, time.Minute)
+	defer cancel()
+	connection, err := d.login(ctx)
+	if err != nil {
+		return err
+	}
+	c, err := kafkaClient(connection, options...)
+	if err != nil {
+		return err
+	}
+	defer c.Close()
+	return use(ctx, c)
+}
+
+func (d *demo) put(ctx context.Context, key, value string) error {
+	return d.withClient(ctx, func(ctx context.Context, c *kgo.Client) error {
+		return c.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte(key), Value: []byte(value)}).FirstErr()
+	})
+}
+
+// valuesUpTo reads from the beginning until it has seen a key.
+func (d *demo) valuesUpTo(ctx context.Context, last string) (map[string]string, error) {
+	values := map[string]string{}
+	return values, d.withClient(ctx, func(ctx context.Context, c *kgo.Client) error {
+		for values[last] == "" {
+			fetches := c.PollFetches(ctx)
+			if err := fetches.Err(); err != nil {
+				return err
+			}
+			fetches.EachRecord(func(r *kgo.Record) { values[string(r.Key)] = string(r.Value) })
+		}
+		return nil
+	}, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
+}
