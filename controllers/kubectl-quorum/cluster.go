@@ -125,7 +125,10 @@ func (c *cluster) findMembers(ctx context.Context, mq *v1alpha1.MetadataQuorum) 
 	if err := c.List(ctx, &pods, client.InNamespace(mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: mq.Name}); err != nil {
 		return fmt.Errorf("list the members' Pods: %w", err)
 	}
-	c.members = slices.DeleteFunc(pods.Items, func(p corev1.Pod) bool { return p.Labels[v1alpha1.LabelFormat] != "" })
+	c.members = slices.DeleteFunc(pods.Items, func(p corev1.Pod) bool {
+		_, member := resources.NodeID(p.Labels) // the backup's Pod has no node ID
+		return !member || p.Labels[v1alpha1.LabelFormat] != ""
+	})
 	slices.SortFunc(c.members, func(a, b corev1.Pod) int { return cmp.Compare(nodeID(&a), nodeID(&b)) })
 	return nil
 }

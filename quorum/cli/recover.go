@@ -23,19 +23,20 @@ func newRecover(e *Env) *cobra.Command {
 	var node int32
 	cmd := &cobra.Command{
 		Use:   "recover DIR…",
-		Short: "Bring a quorum back whose majority of disks is gone for good",
-		Long: `Bring a quorum back when the disks of most of its voters are gone for good, from the directories (log.dirs) that are left.
+		Short: "Recover a quorum that has permanently lost a majority of its disks",
+		Long: `Recover a quorum from the remaining directories (log.dirs) after most of its voters have permanently lost their disks.
 
-Without --accept it only reads. It says whose log would be kept, where that log ends, and what is lost. With --accept, and the
-verdict's id, that directory becomes the only voter of the quorum. Start it, then the other members: they follow it, and
-become voters again by quorum voter add. The cluster id and the records stay.
+Without --accept the command only reads. It prints a verdict: whose log would be kept, where it ends, and what is lost. With
+--accept and the verdict's id, that directory becomes the only voter. Start it, then start the other members and add them
+with quorum voter add. The cluster id and the records stay. New records get offsets at least 10^9 higher, so that a reader
+that had seen lost records skips none of them.
 
-The lost voters must stay off for good, and so must copies of their disks. If most of them came back with records that this log
-has not, there would be two quorums. Each could acknowledge appends that the other never gets.
+The lost voters, and copies of their disks, must stay off. If a majority of them returned with records that this log lacks,
+there would be two quorums, and each could acknowledge appends that the other never gets.
 
-If a majority of the voters' disks is there, nothing needs to be recovered: start them. The command then refuses.
+If a majority of the voters' disks remains, the command refuses: start those voters instead.
 
-An observer's directory can become the voter, too. With --node-id it gets the id of a lost voter; then set node.id and
+An observer's directory can also become the voter. With --node-id it takes the id of a lost voter; then set node.id and
 remove observer.only in its properties file. After an interruption, run the same command again.`,
 		Example: `  quorum recover /var/lib/quorum
   quorum recover /var/lib/quorum --accept b8tRS7h4TJ2Vt43Dp85v2A:7:1234`,
@@ -70,15 +71,15 @@ type verdict struct {
 	ID        string        `json:"id"` // what --accept takes
 	Kept      survivor      `json:"kept"`
 	Committed *dumpPosition `json:"committed"` // newest position that any directory knows to be committed
-	Lost      []string      `json:"lost"`      // voters without a directory here
-	AtLeast   int64         `json:"atLeast"`   // offsets that are lost for certain; 0: nobody can tell
+	Lost      []string      `json:"lost"`      // voters whose directories were not given
+	AtLeast   int64         `json:"atLeast"`   // number of offsets that are certainly lost; 0 if unknown
 	Damaged   []string      `json:"damaged"`   // directories whose log cannot be kept, and why
-	Recovered bool          `json:"recovered"` // done: the member is the only voter
+	Recovered bool          `json:"recovered"` // the member is now the only voter
 
 	topic string
 }
 
-// survivor is a directory that is left.
+// survivor is a remaining directory.
 type survivor struct {
 	Directory   string     `json:"directory"`
 	ClusterID   string     `json:"clusterId"`
@@ -102,7 +103,7 @@ func (s survivor) last() raft.OffsetAndEpoch {
 	return raft.OffsetAndEpoch{Offset: s.End, Epoch: s.Epoch}
 }
 
-// voters are those that this log knows of last. Static ones have no directory id.
+// voters returns the newest voter set in this log. Static voters have no directory id.
 func (s survivor) voters() []raft.ReplicaKey {
 	if len(s.log.Voters) > 0 || s.log.State == nil {
 		return s.log.Voters
@@ -134,7 +135,7 @@ Start it: quorum run. Then start the other members, and make them voters again: 
 	return err
 }
 
-// judge reads all directories and finds the log to keep: the one whose member Raft would let lead.
+// judge reads all directories and chooses the log to keep: that of the member that Raft would elect.
 func (e *Env) judge(dirs []string) (*verdict, error) {
 	v := &verdict{Lost: []string{}, Damaged: []string{}}
 	var all []survivor
@@ -184,11 +185,12 @@ func (e *Env) judge(dirs []string) (*verdict, error) {
 	return v, v.findLost(whole)
 }
 
-// findLost names the voters without a directory here. If they are no majority, there is nothing to recover.
+// findLost lists the voters whose directories are missing. It fails if the others can still elect a
+// leader.
 func (v *verdict) findLost(whole []survivor) error {
 	voters := v.Kept.voters()
 	var here []string
-	electors := 0 // who knows of committed records that the kept log lacks does not vote for it
+	electors := 0 // a voter that knows of committed records beyond the kept log would not vote for it
 	for _, k := range voters {
 		i := slices.IndexFunc(whole, func(s survivor) bool {
 			return s.key() == k || k.DirectoryID.IsZero() && s.key().ID == k.ID
@@ -235,7 +237,7 @@ func (e *Env) survivor(dir string, progress *progressLine) (s survivor, err erro
 	return s, nil
 }
 
-// recover does what was accepted.
+// recover carries out an accepted verdict.
 func (v *verdict) recover(e *Env, accept string, node raft.NodeID) error {
 	k := v.Kept
 	switch {
