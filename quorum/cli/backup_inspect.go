@@ -89,8 +89,8 @@ func (l backupListing) String() string {
 		t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
 		fmt.Fprint(t, "\nCHAIN\tFROM\tTO\tOFFSETS\tSIZE\tKEY\n")
 		for _, c := range h.Chains {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d-%d\t%.1f MiB\t%s\n", c.Name, backup.FormatTime(c.From), backup.FormatTime(c.To),
-				c.FromOffset, c.ToOffset, float64(c.Bytes)/(1<<20), cmp.Or(c.Key, "none"))
+			fmt.Fprintf(t, "%s\t%s\t%s\t%d-%d\t%s\t%s\n", c.Name, backup.FormatTime(c.From), backup.FormatTime(c.To),
+				c.FromOffset, c.ToOffset, sizeText(c.Bytes), cmp.Or(c.Key, "none"))
 		}
 		_ = t.Flush() // writes to memory
 		for _, hole := range h.Holes {
@@ -107,6 +107,13 @@ func (l backupListing) String() string {
 		return b.String() + "no latest point: " + l.Problem + "\n"
 	}
 	return b.String() + fmt.Sprintf("latest point: %s, offset %d, in history %s\n", l.Latest.Time, l.Latest.Offset, l.Latest.History)
+}
+
+func sizeText(bytes int64) string {
+	if bytes < 10<<20 {
+		return fmt.Sprintf("%d KiB", (bytes+1023)>>10)
+	}
+	return fmt.Sprintf("%d MiB", bytes>>20)
 }
 
 // checkedChain is a chain that was restored for a check.

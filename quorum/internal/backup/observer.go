@@ -207,9 +207,13 @@ func (o *observer) silence() (time.Duration, string) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	why := "no leader responds; the backup's log has the details"
-	if o.refused == raft.ThrottlingQuotaExceeded {
+	switch o.refused {
+	case raft.NoError:
+	case raft.ThrottlingQuotaExceeded:
 		why = "the leader refuses another observer: raise quorum.max.observers, or remove one"
-	} else if o.refused != raft.NoError {
+	case raft.InvalidRequest:
+		why = "the quorum refuses the backup with INVALID_REQUEST: check that the topic's name and id are the quorum's"
+	default:
 		why = "the quorum refuses the backup with " + wire.ErrorName(o.refused)
 	}
 	return time.Since(o.contact), why
