@@ -24,7 +24,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		manifest := testQuorum(ns, "q")
-		manifest.Spec.Storage.WhenDeleted = new(v1alpha1.Delete)
+		manifest.Spec.Storage = &v1alpha1.StorageSpec{WhenDeleted: new(v1alpha1.Delete)}
 		manifest.Spec.Backup = &v1alpha1.BackupSpec{BackupLocation: backupLocation(ctx, ns)}
 		manifest.Spec.Restore = &v1alpha1.RestoreSpec{IfEmpty: new(v1alpha1.IfEmptyStartEmpty)}
 		mq := manifest.create(ctx)
