@@ -197,7 +197,7 @@ linters:
       # a server's context is that of its whole life, and its loop has no caller's to pass on
       - {path: '(^|/)(quorum/server|controllers/podrunner)/', linters: [containedctx, contextcheck]}
       - {path: '_test\.go', text: 'comparing with', linters: [errorlint]} # decoded error codes, and io.EOF as it came
-      - {path: 'quorum/server/fatal\.go', linters: [errname]} # server.Fatal reads better
+      - {path: 'quorum/(server/fatal|raft/ready)\.go', linters: [errname]} # Fatal reads better, and raft's is released
       # where the real clock enters: everything else takes the instant as an argument
       - {path: '(^|/)(quorum/(server|internal/(admin|memnet|memquorum)|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack)/', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)(main|controllers/(observe|metadataquorum_controller))\.go$', text: 'time\.', linters: [forbidigo]}

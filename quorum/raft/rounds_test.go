@@ -125,7 +125,7 @@ func TestLostPreVote(t *testing.T) {
 			n.Step(n.Deadline(), Deadline{}) // first the search for a leader, perhaps
 			m.take()
 			for n.role != Prospective {
-				n.Step(max(n.now, n.election, n.election), Deadline{})
+				n.Step(max(n.now, n.election), Deadline{})
 				m.take()
 			}
 			// A rejection is no reason to forget anything.
@@ -162,11 +162,7 @@ func TestNoSecondVoteOverRoles(t *testing.T) {
 		if ask(t, m, asked).(VoteResponse).Granted || n.state.Voted != testKey(3) {
 			t.Errorf("%s: gave a second vote, state %+v", n.role, n.state)
 		}
-		if n.role == Follower {
-			n.Step(n.election, Deadline{})
-		} else {
-			n.Step(n.election, Deadline{})
-		}
+		n.Step(n.election, Deadline{})
 		m.take()
 	}
 }

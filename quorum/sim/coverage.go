@@ -58,14 +58,14 @@ func (k coveragePoint) String() string {
 	return [...]string{
 		"log truncated", "diverging logs", "pre-vote refused", "vote refused", "second vote of an epoch refused", "candidate restarted",
 		"leader restarted", "torn tail cut", "handoff succeeded", "handoff aborted", "handoff refused",
-		"acknowledged after the office", "barrier answered", "barrier refused", "offset not available", "retry found its original",
-		"append timed out", "died inside a step", "fsync failed", "stopped gracefully", "segment rolled", "below the disk reserve", "append refused for want of room",
-		"flush told after a truncation",
+		"acknowledged by an old leader", "barrier answered", "barrier refused", "offset not available", "retry found its original",
+		"append timed out", "died inside a step", "fsync failed", "stopped gracefully", "segment rolled", "below the disk reserve", "append refused by a full disk",
+		"flush reported after a truncation",
 		"voter change granted", "voter change refused", "leader removed", "led without a vote", "kraft.version raised", "voter set taken back",
 		"snapshot made", "log cleaned", "snapshot offered", "download dropped", "snapshot installed", "compacted topic read",
-		"voted in again", "fetched beside a flush", "no room to open an epoch", "voted without room to lead", "fsync of quorum-state failed",
-		"kraft.version taken back", "room found in the ballast", "logs that elect nobody",
-		"ended by a stranger's refusal", "disk gone back",
+		"voted in again", "keep-alive during a flush", "no space to start an epoch", "voted with a full disk", "fsync of quorum-state failed",
+		"kraft.version taken back", "ballast released", "no electable log",
+		"exited as not authorized", "disk rolled back",
 	}[k]
 }
 
