@@ -43,13 +43,36 @@ const (
 const HTTP int16 = -1
 
 // Decide returns the verdict for a request. For a request that is not in the table it is Close.
-func Decide(at Listener, request int16, by Caller) Verdict { return table[at][request][by] }
+func Decide(at Listener, request int16, by Caller) Verdict {
+	if at == Client {
+		return decideClient(request, by)
+	}
+	return table[at][request][by]
+}
 
-// table lists which caller may send which request. It does not apply to plaintext connections before
-// StepTLS: those may send anything.
+// decideClient applies the senders in package wire's table of requests.
 //
 // Members forward some requests of their clients to the leader's CLIENT listener. Whatever a member
 // may send there, its clients can send through it.
+func decideClient(request int16, by Caller) Verdict {
+	senders, served := wire.SendersOf(request)
+	switch {
+	case !served, by == ByPlain && (request == wire.SaslHandshake || request == wire.SaslAuthenticate):
+		return Close
+	case by == ByPlain, senders.Includes(senderOf[by]):
+		return Allow
+	default:
+		return Deny
+	}
+}
+
+var senderOf = [callerCount]wire.Senders{
+	ByVoter: wire.Members, ByObserver: wire.Members, ByAnonymous: wire.Anonymous,
+	ByAdmin: wire.Admins, ByAppender: wire.Appenders, ByReader: wire.Readers,
+}
+
+// table lists which caller may send which request to the other listeners. It does not apply to plaintext
+// connections before StepTLS: those may send anything.
 var table = [...]map[int16][callerCount]Verdict{
 	Controller: {
 		// voter, observer, admin, append, read, anonymous, plain
@@ -65,47 +88,6 @@ var table = [...]map[int16][callerCount]Verdict{
 		wire.AddRaftVoter:     {Self, Close, Allow, Deny, Deny, Deny, Allow}, // a member adds itself with auto.join
 		wire.RemoveRaftVoter:  {Self, Close, Allow, Deny, Deny, Deny, Allow},
 		wire.UpdateFeatures:   {Close, Close, Allow, Deny, Deny, Deny, Allow},
-	},
-	Client: {
-		// voter, observer, admin, append, read, anonymous, plain
-		wire.ApiVersions:            {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.SaslHandshake:          {Allow, Allow, Allow, Allow, Allow, Allow, Close},
-		wire.SaslAuthenticate:       {Allow, Allow, Allow, Allow, Allow, Allow, Close},
-		wire.Metadata:               {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.DescribeCluster:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.DescribeQuorum:         {Allow, Allow, Allow, Allow, Allow, Deny, Allow},
-		wire.DescribeConfigs:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.DescribeLogDirs:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.Fetch:                  {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.ListOffsets:            {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.OffsetForLeaderEpoch:   {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.Produce:                {Deny, Deny, Allow, Allow, Deny, Deny, Allow},
-		wire.InitProducerID:         {Allow, Allow, Allow, Allow, Deny, Deny, Allow},
-		wire.FindCoordinator:        {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.JoinGroup:              {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.SyncGroup:              {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.Heartbeat:              {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.LeaveGroup:             {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.ConsumerGroupHeartbeat: {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.OffsetCommit:           {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.OffsetFetch:            {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.ListGroups:             {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.DescribeGroups:         {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.ConsumerGroupDescribe:  {Deny, Deny, Allow, Allow, Allow, Deny, Allow},
-		wire.DeleteGroups:           {Deny, Deny, Allow, Deny, Deny, Deny, Allow}, // this and the next affect other users
-		wire.OffsetDelete:           {Deny, Deny, Allow, Deny, Deny, Deny, Allow},
-		// These are not supported on this listener. The response explains what to do instead.
-		wire.CreateTopics:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.DeleteTopics:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.CreatePartitions:  {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.AlterConfigs:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.AlterConfigsByKey: {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.DescribeACLs:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.CreateACLs:        {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.DeleteACLs:        {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.AddRaftVoter:      {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.RemoveRaftVoter:   {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
-		wire.UpdateFeatures:    {Allow, Allow, Allow, Allow, Allow, Allow, Allow},
 	},
 	Administration: {
 		HTTP: {Deny, Deny, Allow, Deny, Deny, Deny, Allow},

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/group"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -51,8 +53,8 @@ func (s *server) handleClient(r *request) error {
 	case *wire.DescribeConfigsRequest:
 		r.reply(s.describeConfigs())
 		return nil
-	case *wire.DescribeLogDirsRequest:
-		r.reply(s.describeLogDirs())
+	case *kmsg.DescribeLogDirsRequest:
+		r.reply(s.describeLogDirs(body))
 		return nil
 	case raft.DescribeQuorumRequest:
 		return s.describeQuorum(r, body)

@@ -135,13 +135,21 @@ func TestEveryMemberDescribesTheQuorum(t *testing.T) {
 func TestDescribeLogDirs(t *testing.T) {
 	c := newSocketCluster(t, 1, 0)
 	m := c.leader()
-	response, err := c.raw(m, kmsg.NewPtrDescribeLogDirsRequest())
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range response.(*kmsg.DescribeLogDirsResponse).Dirs {
+	for name, topics := range map[string]int{"": 1, topic: 1, "foreign": 0} {
+		request := kmsg.NewPtrDescribeLogDirsRequest()
+		if name != "" {
+			request.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: name, Partitions: []int32{0}}}
+		}
+		response, err := c.raw(m, request)
+		if err != nil {
+			t.Fatal(err)
+		}
+		d := response.(*kmsg.DescribeLogDirsResponse).Dirs[0]
 		if d.Dir != m.dir || d.UsableBytes <= 0 || d.TotalBytes < d.UsableBytes {
 			t.Errorf("%s has %d bytes free of %d, want both of %s", d.Dir, d.UsableBytes, d.TotalBytes, m.dir)
+		}
+		if len(d.Topics) != topics || topics > 0 && d.Topics[0].Partitions[0].Size <= 0 {
+			t.Errorf("asked for topic %q: got %+v, want %d with a size", name, d.Topics, topics)
 		}
 	}
 }

@@ -2,8 +2,11 @@ package server
 
 import (
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -73,11 +76,23 @@ func (s *server) describeConfigs() *wire.DescribeConfigsResponse {
 }
 
 // describeLogDirs returns the disk usage of this member's log.
-func (s *server) describeLogDirs() *wire.DescribeLogDirsResponse {
+func (s *server) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.DescribeLogDirsResponse {
 	disk := s.disk(s.view.Load())
 	total, err := s.FS.VolumeSize(s.cfg.LogDir)
 	if err != nil || total == 0 {
 		total = -1 // unknown
 	}
-	return &wire.DescribeLogDirsResponse{Dir: s.cfg.LogDir, Size: disk.LogBytes, Total: total, Free: disk.FreeBytes}
+	dir := kmsg.NewDescribeLogDirsResponseDir()
+	dir.Dir, dir.TotalBytes, dir.UsableBytes = s.cfg.LogDir, total, disk.FreeBytes
+	ours := func(t kmsg.DescribeLogDirsRequestTopic) bool {
+		return t.Topic == s.cfg.TopicName && slices.Contains(t.Partitions, 0)
+	}
+	if req.Topics == nil || slices.ContainsFunc(req.Topics, ours) {
+		dir.Topics = []kmsg.DescribeLogDirsResponseDirTopic{{
+			Topic: s.cfg.TopicName, Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{{Size: disk.LogBytes}},
+		}}
+	}
+	resp := kmsg.NewPtrDescribeLogDirsResponse()
+	resp.Dirs = append(resp.Dirs, dir)
+	return resp
 }

@@ -13,7 +13,7 @@
 //
 // A request takes this path:
 //
-//	connection's goroutine   server.Handle      decodes it; responds from the view, or does slow validation
+//	connection's goroutine   server.handle      decodes it; responds from the view, or does slow validation
 //	the loop                 func(l *Loop)      ask(l, request, event, then) passes the event to the replica
 //	the loop                 then(result)       runs when the replica has the result, immediately or later
 //	any goroutine            request.reply      encodes the response and hands it to the connection

@@ -1,8 +1,9 @@
 package server
 
 import (
-	"encoding/binary"
 	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -71,45 +72,21 @@ func (s *server) forward(r *request, leader raft.Peer) {
 		r.reply(again)
 		return
 	}
-	s.forwardToLeader(leader, askForProducerID(), func(response []byte, err error) {
-		id, code := int64(0), raft.NoError
+	// Version 0 has no tagged fields, so the response's body follows its correlation ID.
+	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("quorum")).AppendRequest(nil, &kmsg.InitProducerIDRequest{TransactionTimeoutMillis: -1}, 1)
+	s.forwardToLeader(leader, frame, func(response []byte, err error) {
+		var got kmsg.InitProducerIDResponse
 		if err == nil {
-			id, code, err = producerIDIn(response)
+			err = got.ReadFrom(response[min(4, len(response)):])
 		}
 		switch {
 		case err != nil:
 			s.Log.Debug("Could not get a producer id from the leader", "leader", leader.Key.ID, "err", err)
 			r.reply(again)
-		case code != raft.NoError:
+		case got.ErrorCode != 0:
 			r.reply(again)
 		default:
-			r.reply(&wire.InitProducerIDResponse{ProducerID: id})
+			r.reply(&wire.InitProducerIDResponse{ProducerID: got.ProducerID})
 		}
 	})
-}
-
-// askForProducerID makes an InitProducerId of version 0, the one request that a member sends as a client: plain fields only.
-//
-//	request  length int32, key int16, version int16, correlation int32, client id string, transactional id null, timeout int32
-//	response length int32, correlation int32, throttle int32, error int16, producer id int64, producer epoch int16
-func askForProducerID() []byte {
-	const clientID = "quorum"
-	be := binary.BigEndian
-	request := be.AppendUint32(nil, 2+2+4+2+uint32(len(clientID))+2+4)
-	request = be.AppendUint16(request, uint16(wire.InitProducerID))
-	request = be.AppendUint16(request, 0)
-	request = be.AppendUint32(request, 1)
-	request = be.AppendUint16(request, uint16(len(clientID)))
-	request = append(request, clientID...)
-	request = be.AppendUint16(request, 0xffff)
-	return be.AppendUint32(request, 0xffffffff) // transaction timeout: none
-}
-
-// producerIDIn reads the response, which comes without its length.
-func producerIDIn(response []byte) (int64, raft.ErrorCode, error) {
-	if want := 4 + 4 + 2 + 8 + 2; len(response) != want {
-		return 0, 0, fmt.Errorf("InitProducerId answer of %d bytes, want %d", len(response), want)
-	}
-	be := binary.BigEndian
-	return int64(be.Uint64(response[10:])), raft.ErrorCode(be.Uint16(response[8:])), nil
 }

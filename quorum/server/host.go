@@ -11,9 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Host provides a member's clock, network and background goroutines. process implements it with the
-// real ones. A test can pass its own Host to Open and run a member without sockets, goroutines or real
-// time.
+// Host provides a member's clock, network and background goroutines. process implements it. The interface keeps the loop
+// and the request handlers from reaching into the process.
 //
 // Only Post may block (while the loop is busy) or call back before it returns (it may run the loop).
 type Host interface {
@@ -50,14 +49,3 @@ type Inbound interface {
 
 // errEnded closes the connection of a request that arrived after the loop ended.
 var errEnded = errors.New("the member has stopped")
-
-// Open opens a member's directory and returns its Loop, which the caller must drive (see Loop). It
-// ignores the options that only a process needs: Listen, Dial, Kill and OnListen.
-func Open(o Options, host Host) (*Loop, error) {
-	s := newServer(o, host)
-	s.advertised = s.cfg.Advertised
-	if e, ok := raft.Find(s.cfg.Listeners, s.cfg.ControllerListener); ok {
-		s.port = e.Port
-	}
-	return s.open(func(time.Duration) {})
-}

@@ -22,7 +22,7 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 		}
 		delete(listeners, name) // the transport closes it
 		t := &transport.Server{Limits: limits, Secure: p.secure(name), Unauthenticated: p.unauthenticatedLimits(name), Refused: p.refusalReporter(name)}
-		t.Handle = func(in *transport.Inbound) error { return p.handlePrefix(name, in.Conn, in.Frame, in.Size, in) }
+		t.Handle = func(in *transport.Inbound) error { return p.handle(name, in.Conn, in.Frame, in.Size, in) }
 		t.Closed = func(c *transport.Conn, why error) {
 			level := slog.LevelDebug
 			if errors.Is(why, transport.ErrUnreadable) { // the peer retries, but a disk fault must show in this member's log

@@ -30,15 +30,9 @@ type request struct {
 	errors *admin.RequestCounts // counts error responses to clients; nil for peers
 }
 
-// Handle processes a request frame from the given listener. If it returns an error, the connection is
-// closed.
-func (s *server) Handle(listener string, conn *transport.Conn, frame []byte, in Inbound) error {
-	return s.handlePrefix(listener, conn, frame, len(frame), in)
-}
-
-// handlePrefix is Handle for a frame of the given size. The frame is truncated if it is an oversized
-// Produce.
-func (s *server) handlePrefix(listener string, conn *transport.Conn, frame []byte, size int, in Inbound) error {
+// handle processes a request frame of the given size from a listener. The frame is truncated if it is an oversized
+// Produce. An error closes the connection.
+func (s *server) handle(listener string, conn *transport.Conn, frame []byte, size int, in Inbound) error {
 	codec, handle, told := s.codecs.client, s.handleClient, &s.metrics.ClientErrors
 	switch {
 	case listener == s.cfg.ControllerListener:

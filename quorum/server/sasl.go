@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kmsg"
+
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/group"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -120,8 +122,12 @@ func (s *server) deny(r *request) error {
 		r.reply(&wire.DescribeClusterResponse{Error: cluster, Controller: raft.None})
 	case *wire.DescribeConfigsRequest:
 		r.reply(&wire.DescribeConfigsResponse{Error: cluster})
-	case *wire.DescribeLogDirsRequest:
-		r.reply(&wire.DescribeLogDirsResponse{Error: cluster})
+	case kmsg.Request:
+		resp := wire.ErrorResponse(body, cluster)
+		if resp == nil {
+			return errAccess
+		}
+		r.reply(resp)
 	case *wire.UpdateFeaturesRequest:
 		r.reply(&wire.UpdateFeaturesResponse{Error: cluster, Message: noRole + ": want admin"})
 	case raft.DescribeQuorumRequest:

@@ -110,7 +110,8 @@ type Conn struct {
 	out    io.Writer       // socket, or TLS on top of it
 	ip     netip.Addr
 	queue  queue
-	closed chan struct{}
+	closed <-chan struct{}
+	cancel context.CancelFunc // closes closed
 	once   sync.Once
 	why    error // why it ended; set before closed is closed
 
@@ -134,7 +135,7 @@ func (s *Server) start() {
 		s.closed = make(chan struct{})
 		s.conns = map[*Conn]struct{}{}
 		s.perIP = map[netip.Addr]int{}
-		s.budget.init(s.Limits.QueuedBytes)
+		s.budget = newBudget(s.Limits.QueuedBytes)
 		s.unread = unread{most: s.Limits.QueuedBytes, by: map[*Conn]*backlog{}}
 	})
 }
@@ -201,17 +202,18 @@ func (s *Server) isDraining() bool {
 // add serves a connection. Call with mu held.
 func (s *Server) add(conn net.Conn, ip netip.Addr) {
 	s.nextID++
+	ctx, cancel := context.WithCancel(context.Background())
 	c := &Conn{
 		ID: s.nextID, Remote: conn.RemoteAddr(), of: s, net: conn, socket: nonblockingConn{Conn: conn}, ip: ip,
 		queue:  queue{slots: make(chan struct{}, max(s.Limits.InFlight, 1)), wake: make(chan struct{}, 1)},
-		closed: make(chan struct{}),
+		closed: ctx.Done(), cancel: cancel,
 	}
 	c.quiet.Store(time.Now().UnixNano())
 	s.conns[c] = struct{}{}
 	s.perIP[ip]++
 	s.wg.Go(func() {
 		tune(conn)
-		s.serve(c)
+		s.serve(ctx, c)
 	})
 }
 
@@ -234,11 +236,11 @@ func addressOf(a net.Addr) netip.Addr {
 }
 
 // serve reads on a goroutine of its own and writes on this one.
-func (s *Server) serve(c *Conn) {
+func (s *Server) serve(ctx context.Context, c *Conn) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer c.queue.end()
-		if err := s.read(c); !errors.Is(err, errClosing) && !errors.Is(err, ErrCloseAfterResponses) {
+		if err := s.read(ctx, c); !errors.Is(err, errClosing) && !errors.Is(err, ErrCloseAfterResponses) {
 			c.close(err) // while draining, queued requests still get their responses
 		}
 	})
@@ -259,13 +261,13 @@ func (s *Server) serve(c *Conn) {
 func (c *Conn) close(why error) {
 	c.once.Do(func() {
 		c.why = why
-		close(c.closed)
+		c.cancel()
 		_ = c.net.Close()
 	})
 }
 
 // read passes frames to Handle until the connection ends. It returns errClosing if Drain stopped it.
-func (s *Server) read(c *Conn) error {
+func (s *Server) read(ctx context.Context, c *Conn) error {
 	in := bufio.NewReaderSize(c.net, 4<<10)
 	wait := s.Limits.FirstByte
 	c.out = &c.socket
@@ -301,7 +303,7 @@ func (s *Server) read(c *Conn) error {
 			return err
 		}
 		c.open.Add(1)
-		frame, size, err := s.readFrame(c, in)
+		frame, size, err := s.readFrame(ctx, c, in)
 		if err != nil {
 			return err
 		}
@@ -338,7 +340,7 @@ func deadline(d time.Duration) time.Time {
 
 // readFrame returns the next frame, possibly truncated, and its full size. The returned bytes count
 // against QueuedBytes.
-func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, err error) {
+func (s *Server) readFrame(ctx context.Context, c *Conn, in *bufio.Reader) (frame []byte, size int, err error) {
 	defer c.awaited.Store(0)
 	s.await(c)
 	most := s.Limits.FrameBytes
@@ -361,7 +363,7 @@ func (s *Server) readFrame(c *Conn, in *bufio.Reader) (frame []byte, size int, e
 		kept = len(first)
 	}
 	c.awaited.Store(0) // waiting for the budget is not the peer's fault
-	if !s.budget.acquire(kept, c.closed) {
+	if !s.budget.acquire(ctx, kept) {
 		return nil, 0, c.why
 	}
 	frame = first

@@ -29,18 +29,14 @@ type (
 		Doc         string
 		Default     bool // the key is not set explicitly
 	}
-
-	// DescribeLogDirsRequest asks for the log's disk usage. Ours is true if the request includes the
-	// quorum's partition.
-	DescribeLogDirsRequest struct{ Ours bool }
-	// DescribeLogDirsResponse reports the log's disk usage.
-	DescribeLogDirsResponse struct {
-		Error       raft.ErrorCode
-		Dir         string
-		Size        int64
-		Total, Free int64 // of the file system; -1 if unknown
-	}
 )
+
+func (*Codec) decodeDescribeConfigs(r *Request, req *kmsg.DescribeConfigsRequest) {
+	req.Resources = deduplicate(req.Resources, func(asked kmsg.DescribeConfigsRequestResource) any {
+		return [2]any{asked.ResourceType, asked.ResourceName}
+	})
+	r.Body, r.echo = &DescribeConfigsRequest{}, req
+}
 
 func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) kmsg.Response {
 	req := r.echo.(*kmsg.DescribeConfigsRequest)
@@ -88,32 +84,5 @@ func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) 
 		}
 		resp.Resources = append(resp.Resources, out)
 	}
-	return resp
-}
-
-func (c *Codec) decodeDescribeLogDirs(r *Request, req *kmsg.DescribeLogDirsRequest) {
-	ours := req.Topics == nil
-	for _, t := range req.Topics {
-		for _, p := range t.Partitions {
-			ours = ours || c.named(t.Topic, p)
-		}
-	}
-	r.Body = &DescribeLogDirsRequest{Ours: ours}
-}
-
-func (c *Codec) describeLogDirsResponse(r *Request, d *DescribeLogDirsResponse) kmsg.Response {
-	resp := kmsg.NewPtrDescribeLogDirsResponse()
-	if d.Error != raft.NoError {
-		resp.ErrorCode = int16(d.Error)
-		return resp
-	}
-	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir, dir.TotalBytes, dir.UsableBytes = d.Dir, d.Total, d.Free
-	if r.Body.(*DescribeLogDirsRequest).Ours {
-		dir.Topics = []kmsg.DescribeLogDirsResponseDirTopic{{
-			Topic: c.Topic, Partitions: []kmsg.DescribeLogDirsResponseDirTopicPartition{{Size: d.Size}},
-		}}
-	}
-	resp.Dirs = append(resp.Dirs, dir)
 	return resp
 }

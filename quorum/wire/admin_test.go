@@ -119,23 +119,6 @@ func TestDescribeConfigs(t *testing.T) {
 	})
 }
 
-func TestDescribeLogDirs(t *testing.T) {
-	versions(t, Clients, DescribeLogDirs, func(t *testing.T, version int16) {
-		c := clientCodec()
-		for topic, want := range map[string]int{"": 1, c.Topic: 1, "foreign": 0} {
-			req := kmsg.NewPtrDescribeLogDirsRequest()
-			if topic != "" {
-				req.Topics = []kmsg.DescribeLogDirsRequestTopic{{Topic: topic, Partitions: []int32{0}}}
-			}
-			_, resp := answer(t, c, req, version, &DescribeLogDirsResponse{Dir: "/log", Size: 7, Total: -1, Free: 9}, Extra{})
-			dirs := resp.(*kmsg.DescribeLogDirsResponse).Dirs
-			if len(dirs) != 1 || dirs[0].Dir != "/log" || len(dirs[0].Topics) != want || want > 0 && dirs[0].Topics[0].Partitions[0].Size != 7 {
-				t.Errorf("%q: %+v", topic, dirs)
-			}
-		}
-	})
-}
-
 // A small request that asks for the same again and again gets no large answer.
 func TestWhatIsAskedAgainIsAnsweredOnce(t *testing.T) {
 	const often = 5000

@@ -10,70 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// decodeClient decodes the requests that only the CLIENT listener serves.
-func (c *Codec) decodeClient(r *Request, body []byte, missing int) error {
-	if r.Key == Produce {
-		return c.decodeProduce(r, body, missing)
-	}
-	if missing > 0 {
-		return fmt.Errorf("%w: %v: %d bytes are missing", ErrMalformed, r.Header, missing)
-	}
-	req := kmsg.RequestForKey(r.Key)
-	if err := read(r.Header, body, req); err != nil {
-		return err
-	}
-	switch req := req.(type) {
-	case *kmsg.FetchRequest:
-		c.decodeClientFetch(r, req)
-	case *kmsg.ListOffsetsRequest:
-		c.decodeListOffsets(r, req)
-	case *kmsg.MetadataRequest:
-		c.decodeMetadata(r, req)
-	case *kmsg.InitProducerIDRequest:
-		r.Body = &InitProducerIDRequest{Transactional: req.TransactionalID != nil, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
-	case *kmsg.OffsetForLeaderEpochRequest:
-		c.decodeOffsetForLeaderEpoch(r, req)
-	case *kmsg.DescribeConfigsRequest:
-		req.Resources = deduplicate(req.Resources, func(asked kmsg.DescribeConfigsRequestResource) any {
-			return [2]any{asked.ResourceType, asked.ResourceName}
-		})
-		r.Body, r.echo = &DescribeConfigsRequest{}, req
-	case *kmsg.DescribeLogDirsRequest:
-		c.decodeDescribeLogDirs(r, req)
-	case *kmsg.SASLHandshakeRequest:
-		r.Body = &SaslHandshakeRequest{Mechanism: req.Mechanism}
-	case *kmsg.SASLAuthenticateRequest:
-		r.Body = &SaslAuthenticateRequest{Token: req.SASLAuthBytes}
-	case *kmsg.FindCoordinatorRequest:
-		c.decodeFindCoordinator(r, req)
-	case *kmsg.OffsetCommitRequest:
-		c.decodeOffsetCommit(r, req)
-	case *kmsg.OffsetFetchRequest:
-		c.decodeOffsetFetch(r, req)
-	case *kmsg.OffsetDeleteRequest:
-		c.decodeOffsetDelete(r, req)
-	case *kmsg.JoinGroupRequest:
-		r.Body = joinOf(r.Version, req)
-	case *kmsg.SyncGroupRequest:
-		r.Body = syncOf(req)
-	case *kmsg.HeartbeatRequest:
-		r.Body = group.Heartbeat{Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), Generation: req.Generation}
-	case *kmsg.LeaveGroupRequest:
-		r.Body = leaveOf(r.Version, req)
-	case *kmsg.ConsumerGroupHeartbeatRequest:
-		r.Body = c.consumerHeartbeatOf(req)
-	case *kmsg.ListGroupsRequest:
-		r.Body = group.List{States: req.StatesFilter, Types: req.TypesFilter}
-	case *kmsg.DescribeGroupsRequest:
-		r.Body = group.Describe{Groups: deduplicate(req.Groups, itself)}
-	case *kmsg.ConsumerGroupDescribeRequest:
-		r.Body = group.Describe{Groups: deduplicate(req.Groups, itself), Consumer: true}
-	case *kmsg.DeleteGroupsRequest:
-		r.Body, r.echo = group.Delete{Groups: req.Groups}, req.Groups
-	default:
-		r.Answer = responseFrame(r.Header, c.refuseChange(req))
-	}
-	return nil
+func initProducerIDOf(req *kmsg.InitProducerIDRequest) *InitProducerIDRequest {
+	return &InitProducerIDRequest{Transactional: req.TransactionalID != nil, ProducerID: req.ProducerID, ProducerEpoch: req.ProducerEpoch}
 }
 
 // deduplicate removes repeated items from a request. Real clients send none, and a small request must
@@ -107,8 +45,8 @@ func (c *Codec) encodeClient(r *Request, response any, x Extra) Frame {
 		return responseFrame(r.Header, c.offsetForLeaderEpochResponse(r, resp))
 	case *DescribeConfigsResponse:
 		return responseFrame(r.Header, c.describeConfigsResponse(r, resp))
-	case *DescribeLogDirsResponse:
-		return responseFrame(r.Header, c.describeLogDirsResponse(r, resp))
+	case kmsg.Response:
+		return responseFrame(r.Header, resp)
 	case *FindCoordinatorResponse:
 		return responseFrame(r.Header, findCoordinatorResponse(r, resp))
 	case *SaslHandshakeResponse:

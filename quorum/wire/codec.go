@@ -72,21 +72,7 @@ func (c *Codec) DecodePrefix(frame []byte, size int) (*Request, error) {
 		}
 		return nil, fmt.Errorf("%v is not served by listener %s: versions %d to %d are", h, c.Listener, offered.Min, offered.Max)
 	}
-	switch {
-	case h.Key == ApiVersions:
-		err = c.decodeApiVersions(r, body)
-	case h.Key == DescribeCluster:
-		err = c.decodeDescribeCluster(r, body)
-	case h.Key == DescribeQuorum:
-		err = c.decodeDescribeQuorum(r, body)
-	case h.Key == UpdateFeatures && c.Serves == Peers:
-		err = c.decodeUpdateFeatures(r, body)
-	case c.Serves == Peers:
-		err = c.decodePeer(r, body)
-	default:
-		err = c.decodeClient(r, body, size-len(frame))
-	}
-	if err != nil {
+	if err := offered.decode(c, r, body, size-len(frame)); err != nil {
 		return nil, err
 	}
 	return r, nil

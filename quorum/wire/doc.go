@@ -1,6 +1,6 @@
 // Package wire translates between Kafka's protocol and this project's types: frames, headers, versions and messages.
 //
-// On the server side, only this package imports kmsg. Its input is untrusted, so every length is checked before memory
+// requests.go lists what each listener serves, and says how to add a request. Input is untrusted, so every length is checked before memory
 // is allocated for it. Requests for another topic or partition are answered here and never reach a handler.
 //
 //	Codec.Decode          request frame  → Request   (server side; may already contain the response)

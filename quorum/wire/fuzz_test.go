@@ -47,6 +47,10 @@ func FuzzDecodeRequest(f *testing.F) {
 		switch body := r.Body.(type) {
 		case group.Request:
 			f = c.Encode(r, group.Refuse(body, raft.NoError), Extra{})
+		case kmsg.Request:
+			f = c.Encode(r, body.ResponseKind(), Extra{})
+		case *DescribeConfigsRequest:
+			f = c.Encode(r, &DescribeConfigsResponse{}, Extra{})
 		case *FindCoordinatorRequest:
 			f = c.Encode(r, &FindCoordinatorResponse{}, Extra{})
 		case *DescribeClusterRequest:

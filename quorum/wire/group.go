@@ -9,16 +9,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-func joinOf(version int16, req *kmsg.JoinGroupRequest) group.Join {
+func joinOf(req *kmsg.JoinGroupRequest) group.Join {
 	join := group.Join{
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), ProtocolType: req.ProtocolType,
 		SessionTimeout:   milliseconds(req.SessionTimeoutMillis),
 		RebalanceTimeout: milliseconds(req.RebalanceTimeoutMillis),
 		// From version 4, a new member joins twice, so that a client that timed out leaves no ghost member
 		// (KIP-394).
-		WantsMemberIDOnly: version >= 4,
+		WantsMemberIDOnly: req.Version >= 4,
 	}
-	if version == 0 {
+	if req.Version == 0 {
 		join.RebalanceTimeout = join.SessionTimeout
 	}
 	for _, p := range req.Protocols {
@@ -38,12 +38,16 @@ func syncOf(req *kmsg.SyncGroupRequest) group.Sync {
 	return sync
 }
 
-func leaveOf(version int16, req *kmsg.LeaveGroupRequest) group.Leave {
+func heartbeatOf(req *kmsg.HeartbeatRequest) group.Heartbeat {
+	return group.Heartbeat{Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), Generation: req.Generation}
+}
+
+func leaveOf(req *kmsg.LeaveGroupRequest) group.Leave {
 	leave := group.Leave{Group: req.Group}
 	for _, m := range req.Members {
 		leave.Members = append(leave.Members, group.Leaver{Member: m.MemberID, Instance: deref(m.InstanceID)})
 	}
-	if version < 3 {
+	if req.Version < 3 {
 		leave.Members = []group.Leaver{{Member: req.MemberID}}
 	}
 	return leave

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-func (c *Codec) consumerHeartbeatOf(req *kmsg.ConsumerGroupHeartbeatRequest) group.ConsumerHeartbeat {
+func (c *Codec) decodeConsumerHeartbeat(r *Request, req *kmsg.ConsumerGroupHeartbeatRequest) {
 	beat := group.ConsumerHeartbeat{
 		Group: req.Group, Member: req.MemberID, Epoch: req.MemberEpoch, Instance: deref(req.InstanceID),
 		RebalanceTimeout: max(milliseconds(req.RebalanceTimeoutMillis), 0),
@@ -21,7 +21,23 @@ func (c *Codec) consumerHeartbeatOf(req *kmsg.ConsumerGroupHeartbeatRequest) gro
 			*beat.Has = *beat.Has || t.TopicID == c.TopicID && len(t.Partitions) > 0
 		}
 	}
-	return beat
+	r.Body = beat
+}
+
+func listOf(req *kmsg.ListGroupsRequest) group.List {
+	return group.List{States: req.StatesFilter, Types: req.TypesFilter}
+}
+
+func describeOf(req *kmsg.DescribeGroupsRequest) group.Describe {
+	return group.Describe{Groups: deduplicate(req.Groups, itself)}
+}
+
+func consumerDescribeOf(req *kmsg.ConsumerGroupDescribeRequest) group.Describe {
+	return group.Describe{Groups: deduplicate(req.Groups, itself), Consumer: true}
+}
+
+func (*Codec) decodeDeleteGroups(r *Request, req *kmsg.DeleteGroupsRequest) {
+	r.Body, r.echo = group.Delete{Groups: req.Groups}, req.Groups
 }
 
 func (c *Codec) decodeOffsetDelete(r *Request, req *kmsg.OffsetDeleteRequest) {

@@ -24,7 +24,7 @@ func TestFetchBetweenMembersInEachVersion(t *testing.T) {
 	}
 	c := peerCodec()
 	offered, _ := Peers.find(Fetch)
-	if offered != (Range{13, 18}) {
+	if offered.Range != (Range{13, 18}) {
 		t.Fatalf("offered %+v", offered)
 	}
 	for version := offered.Min; version <= offered.Max; version++ {

@@ -8,13 +8,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// saslOffers are the additional requests that a client listener offers over TLS. librdkafka skips the
-// handshake unless version 0 is listed.
-var saslOffers = []offer{
-	{SaslHandshake, Range{0, 1}},
-	{SaslAuthenticate, Range{0, 2}},
-}
-
 type (
 	// SaslHandshakeRequest selects the SASL mechanism. After a version 0 handshake, both sides send tokens
 	// with only a length prefix and no Kafka header.
@@ -34,6 +27,14 @@ type (
 		Token   []byte
 	}
 )
+
+func saslHandshakeOf(req *kmsg.SASLHandshakeRequest) *SaslHandshakeRequest {
+	return &SaslHandshakeRequest{Mechanism: req.Mechanism}
+}
+
+func saslAuthenticateOf(req *kmsg.SASLAuthenticateRequest) *SaslAuthenticateRequest {
+	return &SaslAuthenticateRequest{Token: req.SASLAuthBytes}
+}
 
 func saslHandshakeResponse(s *SaslHandshakeResponse) kmsg.Response {
 	out := kmsg.NewPtrSASLHandshakeResponse()

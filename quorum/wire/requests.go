@@ -1,0 +1,183 @@
+package wire
+
+import (
+	"fmt"
+	"reflect"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+// This file lists the requests that each listener serves.
+//
+// To serve another request on CLIENT, add a row with the decoder unchanged, and a case for its kmsg type to
+// handleClient in package server. That handler replies with the kmsg response. The row's versions appear in ApiVersions,
+// and its senders decide the authorization. DescribeLogDirs is an example.
+
+// offer is one request that a listener serves. Versions outside its range close the connection.
+type offer struct {
+	key int16
+	Range
+	senders Senders // on CLIENT only; package identity has the rules of the controller listener
+	decode  decoder
+}
+
+// Senders is the set of authenticated callers that may send a request to CLIENT.
+type Senders uint8
+
+// The sets of senders. A role includes the roles above it.
+const (
+	Admins    Senders = 1 << iota
+	appending         // the role append alone
+	reading           // the role read alone
+	Members           // other members, which forward the request for their own clients
+	Anonymous         // TLS clients that have not logged in
+
+	Appenders = Admins | appending
+	Readers   = Appenders | reading
+	Anyone    = Readers | Members | Anonymous
+)
+
+// Includes reports whether s contains all of other.
+func (s Senders) Includes(other Senders) bool { return s&other == other }
+
+// offers has the rows of each listener in the order of their keys. They are assigned in init, because the decoder of
+// ApiVersions reads them.
+var offers [2][]offer
+
+func init() {
+	// Fetch starts at version 13, because older versions carry the topic name and only the topic ID can be checked.
+	offers[Peers] = []offer{
+		{Fetch, Range{13, 18}, 0, whole((*Codec).decodePeer)},
+		{ApiVersions, Range{0, 5}, 0, whole((*Codec).decodeApiVersions)},
+		{Vote, Range{0, 2}, 0, whole((*Codec).decodePeer)},
+		{BeginQuorumEpoch, Range{0, 1}, 0, whole((*Codec).decodePeer)},
+		{EndQuorumEpoch, Range{0, 1}, 0, whole((*Codec).decodePeer)},
+		{DescribeQuorum, Range{0, 2}, 0, whole((*Codec).decodeDescribeQuorum)},
+		{UpdateFeatures, Range{0, 2}, 0, whole((*Codec).decodeUpdateFeatures)},
+		{FetchSnapshot, Range{0, 1}, 0, whole((*Codec).decodePeer)},
+		{DescribeCluster, Range{0, 2}, 0, whole((*Codec).decodeDescribeCluster)},
+		{AddRaftVoter, Range{0, 1}, 0, whole((*Codec).decodePeer)},
+		{RemoveRaftVoter, Range{0, 0}, 0, whole((*Codec).decodePeer)},
+		{UpdateRaftVoter, Range{0, 0}, 0, whole((*Codec).decodePeer)},
+	}
+	// Produce and FindCoordinator start at version 0, although Produce below version 3 is not served. librdkafka infers
+	// features from the ranges, and silently disables compression unless it sees these (KAFKA-18659).
+	offers[Clients] = []offer{
+		{Produce, Range{0, 13}, Appenders, (*Codec).decodeProduce},
+		{Fetch, Range{4, 18}, Readers, parsed((*Codec).decodeClientFetch)},
+		{ListOffsets, Range{1, 11}, Readers, parsed((*Codec).decodeListOffsets)},
+		{Metadata, Range{0, 13}, Readers, parsed((*Codec).decodeMetadata)},
+		{OffsetCommit, Range{2, 9}, Readers, parsed((*Codec).decodeOffsetCommit)}, // version 10 names topics only by ID
+		{OffsetFetch, Range{1, 9}, Readers, parsed((*Codec).decodeOffsetFetch)},
+		{FindCoordinator, Range{0, 6}, Readers, parsed((*Codec).decodeFindCoordinator)},
+		{JoinGroup, Range{0, 9}, Readers, converted(joinOf)},
+		{Heartbeat, Range{0, 4}, Readers, converted(heartbeatOf)},
+		{LeaveGroup, Range{0, 5}, Readers, converted(leaveOf)},
+		{SyncGroup, Range{0, 5}, Readers, converted(syncOf)},
+		{DescribeGroups, Range{0, 6}, Readers, converted(describeOf)},
+		{ListGroups, Range{0, 5}, Readers, converted(listOf)},
+		{ApiVersions, Range{0, 4}, Anyone, whole((*Codec).decodeApiVersions)},
+		{CreateTopics, Range{2, 7}, Anyone, unsupported},
+		{DeleteTopics, Range{1, 6}, Anyone, unsupported},
+		{InitProducerID, Range{0, 5}, Appenders | Members, converted(initProducerIDOf)},
+		{OffsetForLeaderEpoch, Range{2, 4}, Readers, parsed((*Codec).decodeOffsetForLeaderEpoch)},
+		{DescribeACLs, Range{1, 3}, Anyone, unsupported},
+		{CreateACLs, Range{1, 3}, Anyone, unsupported},
+		{DeleteACLs, Range{1, 3}, Anyone, unsupported},
+		{DescribeConfigs, Range{1, 4}, Readers, parsed((*Codec).decodeDescribeConfigs)},
+		{AlterConfigs, Range{0, 2}, Anyone, unsupported},
+		{DescribeLogDirs, Range{1, 4}, Readers, unchanged},
+		{CreatePartitions, Range{0, 3}, Anyone, unsupported},
+		{DeleteGroups, Range{0, 2}, Admins, parsed((*Codec).decodeDeleteGroups)},
+		{AlterConfigsByKey, Range{0, 1}, Anyone, unsupported},
+		{OffsetDelete, Range{0, 0}, Admins, parsed((*Codec).decodeOffsetDelete)},
+		{DescribeQuorum, Range{0, 2}, Readers | Members, whole((*Codec).decodeDescribeQuorum)},
+		{UpdateFeatures, Range{0, 2}, Anyone, unsupported},
+		{DescribeCluster, Range{0, 2}, Readers, whole((*Codec).decodeDescribeCluster)},
+		{ConsumerGroupHeartbeat, Range{0, 1}, Readers, parsed((*Codec).decodeConsumerHeartbeat)},
+		{ConsumerGroupDescribe, Range{0, 1}, Readers, converted(consumerDescribeOf)},
+		{AddRaftVoter, Range{0, 1}, Anyone, unsupported},
+		{RemoveRaftVoter, Range{0, 0}, Anyone, unsupported},
+	}
+}
+
+// saslOffers are the additional requests of CLIENT over TLS. librdkafka skips the handshake unless version 0 is listed.
+var saslOffers = []offer{
+	{SaslHandshake, Range{0, 1}, Anyone, converted(saslHandshakeOf)},
+	{SaslAuthenticate, Range{0, 2}, Anyone, converted(saslAuthenticateOf)},
+}
+
+// SendersOf returns who may send a request to CLIENT. It reports false if CLIENT does not serve the request.
+func SendersOf(key int16) (Senders, bool) {
+	o, ok := (&Codec{Serves: Clients, SASL: true}).find(key)
+	return o.senders, ok
+}
+
+func (c *Codec) find(key int16) (offer, bool) {
+	o, ok := c.Serves.find(key)
+	if !ok && c.SASL {
+		return find(saslOffers, key)
+	}
+	return o, ok
+}
+
+func (s Serves) find(key int16) (offer, bool) { return find(offers[s], key) }
+
+func find(among []offer, key int16) (offer, bool) {
+	for _, o := range among {
+		if o.key == key {
+			return o, true
+		}
+	}
+	return offer{}, false
+}
+
+// decoder sets r.Body or r.Answer. missing is the number of bytes that were cut off an oversized frame.
+type decoder func(c *Codec, r *Request, body []byte, missing int) error
+
+// whole adapts a decoder that needs the complete body.
+func whole(decode func(c *Codec, r *Request, body []byte) error) decoder {
+	return func(c *Codec, r *Request, body []byte, missing int) error {
+		if missing > 0 {
+			return fmt.Errorf("%w: %v: %d bytes are missing", ErrMalformed, r.Header, missing)
+		}
+		return decode(c, r, body)
+	}
+}
+
+// parsed adapts a decoder that starts from kmsg's type.
+func parsed[R kmsg.Request](decode func(c *Codec, r *Request, req R)) decoder {
+	return whole(func(c *Codec, r *Request, body []byte) error {
+		req := kmsg.RequestForKey(r.Key)
+		if err := read(r.Header, body, req); err != nil {
+			return err
+		}
+		decode(c, r, req.(R))
+		return nil
+	})
+}
+
+// converted adapts a function from kmsg's type to the body.
+func converted[R kmsg.Request, Body any](convert func(R) Body) decoder {
+	return parsed(func(_ *Codec, r *Request, req R) { r.Body = convert(req) })
+}
+
+var (
+	// unchanged makes kmsg's type the body.
+	unchanged = converted(func(req kmsg.Request) kmsg.Request { return req })
+	// unsupported responds with an explanation of what to do instead.
+	unsupported = parsed(func(c *Codec, r *Request, req kmsg.Request) { r.Answer = responseFrame(r.Header, c.refuseChange(req)) })
+)
+
+// ErrorResponse returns the response to req that has only a top-level error code, or nil if its type has none.
+func ErrorResponse(req kmsg.Request, code raft.ErrorCode) kmsg.Response {
+	resp := req.ResponseKind()
+	field := reflect.ValueOf(resp).Elem().FieldByName("ErrorCode")
+	if !field.IsValid() {
+		return nil
+	}
+	field.SetInt(int64(code))
+	return resp
+}
