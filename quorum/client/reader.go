@@ -119,10 +119,18 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 		r.failed(t, err)
 		return fetched{logStart: p.LogStartOffset}, err
 	}
-	if p.PreferredReadReplica >= 0 && r.replica == "" {
+	if p.PreferredReadReplica >= 0 { // also from an observer that is overloaded, lagging or stopping
+		if t.members[p.PreferredReadReplica] == "" { // it has joined since the last Metadata
+			r.session.monitor.failover.forget(t)
+			if t, err = r.session.leader(ctx); err != nil {
+				return fetched{}, err
+			}
+		}
 		if r.replica, r.replicaSince = t.members[p.PreferredReadReplica], time.Now(); r.replica == "" {
-			r.session.monitor.failover.forget(t) // a member that joined after the last Metadata
 			return fetched{}, fmt.Errorf("the address of node %d is not known", p.PreferredReadReplica)
+		}
+		if r.replica == t.leader {
+			r.replica = ""
 		}
 		if wait == 0 {
 			return fetched{from: r.position.offset, end: p.HighWatermark}, nil
@@ -221,6 +229,9 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 		return kmsg.FetchResponseTopicPartition{}, err
 	}
 	got := resp.Topics[0].Partitions[0]
+	if got.ErrorCode != 0 && resp.ThrottleMillis > 0 {
+		return got, check(got.ErrorCode, new("the member has as many readers as max.connections allows: add observers"))
+	}
 	if raft.ErrorCode(got.ErrorCode) == raft.OffsetOutOfRange {
 		return got, check(got.ErrorCode, new(fmt.Sprintf("offset %d is not in the log, which has the offsets from %d on",
 			r.position.offset, got.LogStartOffset)))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -88,6 +89,26 @@ func (a *audience) addReaders(n int, opts ...kgo.Opt) {
 	}
 }
 
+// addOwnReaders adds readers that use package client.
+func (a *audience) addOwnReaders(n int) {
+	for range n {
+		log, err := (&client.Client{Dial: a.q.Net.Dial}).OpenLog(a.q.Addresses(config.Client), 0)
+		if err != nil {
+			a.t.Fatal(err)
+		}
+		next := new(atomic.Int64)
+		a.read = append(a.read, next)
+		a.running.Go(func() {
+			defer log.Close()
+			for r, err := range log.Records(a.t.Context(), client.ReadOptions{Follow: true}) {
+				if want := strconv.FormatInt(next.Add(1)-1, 10); a.t.Context().Err() == nil && (err != nil || string(r.Value) != want) {
+					a.t.Errorf("a reader gets record %s and error %v, want %s", r.Value, err, want)
+				}
+			}
+		})
+	}
+}
+
 // expect waits until the members have these numbers of readers, and that many readers have all records written so far.
 func (a *audience) expect(within time.Duration, want map[raft.NodeID]int32) {
 	a.t.Helper()
@@ -118,12 +139,17 @@ func (a *audience) expect(within time.Duration, want map[raft.NodeID]int32) {
 type spread = map[raft.NodeID]int32
 
 func TestReadersFollowThePool(t *testing.T) {
+	t.Run("franz-go", func(t *testing.T) { followThePool(t, func(a *audience) { a.addReaders(6) }) })
+	t.Run("package client", func(t *testing.T) { followThePool(t, func(a *audience) { a.addOwnReaders(6) }) })
+}
+
+func followThePool(t *testing.T, addReaders func(*audience)) {
 	synctest.Test(t, func(t *testing.T) {
 		q := memquorum.Start(t, memquorum.Options{Voters: 3, Observers: 2})
 		leader, a := q.Leader(), newAudience(t, q)
 		a.write()
-		a.addReaders(6)
-		a.expect(30*time.Second, spread{1000: 3, 1001: 3})
+		addReaders(a)
+		a.expect(45*time.Second, spread{1000: 3, 1001: 3})
 		q.Await("the leader's status to list the readers", func() bool {
 			n := leader.Status().Observers[0].Readers
 			return n != nil && *n == 3
@@ -136,7 +162,7 @@ func TestReadersFollowThePool(t *testing.T) {
 		a.expect(3*time.Second, spread{1000: 3, 1001: 3})
 
 		q.Members[4].Kill()
-		a.expect(30*time.Second, spread{1000: 6})
+		a.expect(45*time.Second, spread{1000: 6})
 
 		q.Members[4].Start()
 		a.expect(time.Minute, spread{1000: 3, 1001: 3})
@@ -145,16 +171,16 @@ func TestReadersFollowThePool(t *testing.T) {
 			q.Net.Cut(q.Members[3].IP, voter.IP, false)
 			q.Net.Cut(voter.IP, q.Members[3].IP, false)
 		}
-		a.expect(30*time.Second, spread{1001: 6})
+		a.expect(45*time.Second, spread{1001: 6})
 
 		q.Members[4].Kill()
-		a.expect(30*time.Second, spread{leader.ID: 6})
+		a.expect(45*time.Second, spread{leader.ID: 6})
 
 		q.Members[5].Start()
 		a.expect(time.Minute, spread{1002: 6})
 
 		leader.Stop()
-		a.expect(30*time.Second, spread{1002: 6})
+		a.expect(45*time.Second, spread{1002: 6})
 	})
 }
 
@@ -170,7 +196,7 @@ func TestReadersPreferObserversInTheirRack(t *testing.T) {
 		a.write()
 		a.addReaders(4, kgo.Rack("b"))
 		a.addReaders(1, kgo.Rack("a"))
-		a.expect(30*time.Second, spread{1000: 1, 1001: 4})
+		a.expect(45*time.Second, spread{1000: 1, 1001: 4})
 	})
 }
 

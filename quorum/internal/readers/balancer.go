@@ -22,7 +22,7 @@ const (
 	// A client that fetches again within returnWindow of a redirect cannot follow redirects, or could not reach the
 	// target. It is served here for holdMin, doubling up to holdMax, before the next attempt.
 	returnWindow = 12 * time.Second // longer than the Java client's connection timeout
-	holdMin      = 10 * time.Second
+	holdMin      = 3 * time.Second
 	holdMax      = 4 * time.Minute
 )
 

@@ -194,7 +194,7 @@ func TestClientThatIgnoresRedirectsIsServed(t *testing.T) {
 			redirected = append(redirected, d/time.Second)
 		}
 	}
-	if diff := cmp.Diff([]time.Duration{0, 11, 32, 73}, redirected); diff != "" {
+	if diff := cmp.Diff([]time.Duration{0, 4, 11, 24, 49, 98}, redirected); diff != "" {
 		t.Errorf("seconds at which it was redirected (-want +got):\n%s", diff)
 	}
 }
