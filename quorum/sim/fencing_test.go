@@ -13,7 +13,7 @@ var fencingBugs = []planted{
 		plant: cloner, arrange: clonePlan,
 	},
 	{
-		name: "a leader serves the clone of a follower", within: 20, finds: []string{"ClonesAreFenced", "MajorityReachedHighWatermark"},
+		name: "a leader serves the clone of a follower", within: 20, finds: []string{"ClonesAreFenced", "RollbackIsReported"},
 		edits: []edit{{"internal/fencing/sessions.go", "		if older == nil {", "		if older == nil || BUG {"}},
 		plant: cloner, arrange: clonePlan,
 	},
