@@ -1,15 +1,19 @@
 package main
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"time"
 
+	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/util/duration"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
 // showBackup prints how old the backup is and how far back it reaches, and from which one the quorum was restored.
@@ -30,5 +34,27 @@ func showBackup(w io.Writer, s *v1alpha1.MetadataQuorumStatus, now time.Time) {
 	}
 	if r := s.Restore; r != nil && r.Time != nil {
 		fmt.Fprintf(w, "The quorum was restored from history %s, as of %s.\n", r.History, at(r.Time))
+	}
+}
+
+// backup adds the log of the backup's Pod to a report.
+func (r *report) backup(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
+	if mq.Spec.Backup == nil {
+		return
+	}
+	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: plan.BackupPodName(mq.Name)}}
+	r.add(pod.Name+"/log.txt", func() ([]byte, error) { return r.log(ctx, pod, resources.ContainerName, false) })
+}
+
+// redactBackup removes the potentially secret values from spec.backup and spec.restore.
+func redactBackup(spec *v1alpha1.MetadataQuorumSpec) {
+	if b := spec.Backup; b != nil {
+		redact(b.ServiceAccountAnnotations)
+		if b.PodTemplate != nil {
+			b.PodTemplate = visibleTemplate(b.PodTemplate)
+		}
+	}
+	if spec.Restore != nil && spec.Restore.From != nil {
+		redact(spec.Restore.From.ServiceAccountAnnotations)
 	}
 }

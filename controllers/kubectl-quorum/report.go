@@ -110,6 +110,7 @@ func (r *report) collect(ctx context.Context, mq *v1alpha1.MetadataQuorum) error
 			r.add(pod.Name+"/log-before-restart.txt", func() ([]byte, error) { return r.log(ctx, pod, resources.ContainerName, true) })
 		}
 	}
+	r.backup(ctx, mq)
 	fmt.Fprintln(r.progress, "reading the operator's log")
 	r.operator(ctx, mq)
 	if r.missing.Len() > 0 {
@@ -269,7 +270,7 @@ func belongsTo(mq *v1alpha1.MetadataQuorum, object corev1.ObjectReference) bool 
 	const route = `-external-(\d+|bootstrap)`
 	suffix, known := map[string]string{
 		"MetadataQuorum":        ``,
-		"Pod":                   `-\d+(-format|-recover)?`,
+		"Pod":                   `-\d+(-format|-recover)?|-backup`,
 		"PersistentVolumeClaim": `-\d+-[0-9a-z]{8}`,
 		"PodDisruptionBudget":   `-(voters|observers)`,
 		"Service":               `-peers|-bootstrap|` + route,
@@ -301,6 +302,7 @@ func visibleQuorum(mq *v1alpha1.MetadataQuorum) *v1alpha1.MetadataQuorum {
 	if spec.Security != nil && spec.Security.UserSecrets != nil {
 		redact(spec.Security.UserSecrets.Annotations)
 	}
+	redactBackup(spec)
 	return out
 }
 

@@ -32,7 +32,7 @@ func TestReportOmitsLogLinesOfOtherQuorums(t *testing.T) {
 func TestReportOmitsEventsOfOtherObjects(t *testing.T) {
 	for object, want := range map[string]bool{
 		"MetadataQuorum orders": true, "Pod orders-1000": true, "Pod orders-0-format": true, "Service orders-external-2": true,
-		"PersistentVolumeClaim orders-0-abcd0123": true, "Service orders-bootstrap": true,
+		"PersistentVolumeClaim orders-0-abcd0123": true, "Service orders-bootstrap": true, "Pod orders-backup": true,
 		"Deployment orders": false, "Service orders": false, "Pod orders-api-0": false, "MetadataQuorum orders-2": false,
 	} {
 		kind, name, _ := strings.Cut(object, " ")
@@ -50,6 +50,19 @@ func TestReportOmitsAnnotationValues(t *testing.T) {
 	}
 	text, err := yaml.Marshal(visibleQuorum(mq))
 	if err != nil || strings.Contains(string(text), secret) || strings.Count(string(text), "key:") != 4 {
+		t.Errorf("%v\n%s", err, text)
+	}
+}
+
+func TestReportOmitsSecretsOfBackups(t *testing.T) {
+	mq := reported.DeepCopy()
+	const account = "serviceAccountAnnotations: {role: " + secret + "}"
+	const template = "podTemplate: {spec: {containers: [{name: quorum, env: [{name: HTTPS_PROXY, value: " + secret + "}]}]}}"
+	if err := yaml.Unmarshal([]byte("{backup: {"+account+", "+template+"}, restore: {from: {"+account+"}}}"), &mq.Spec); err != nil {
+		t.Fatal(err)
+	}
+	text, err := yaml.Marshal(visibleQuorum(mq))
+	if err != nil || strings.Contains(string(text), secret) || strings.Count(string(text), "role:") != 2 {
 		t.Errorf("%v\n%s", err, text)
 	}
 }
