@@ -51,7 +51,7 @@ func fanout(readers, perSecond, observers int) measurement {
 			serving := c.members
 			if s.observers > 0 {
 				serving = c.members[voters:]
-				pause(ctx, 2*time.Second) // until the leader has put them into the pool
+				pause(ctx, 4*time.Second) // until the leader has put them into the pool
 			}
 			read, err := c.system.(watchable).watch(ctx, c, l.leader)
 			if err != nil {

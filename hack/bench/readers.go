@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"context"
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"sync"
 	"sync/atomic"
@@ -77,6 +78,7 @@ func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got fun
 	p := &request.Topics[0].Partitions[0]
 	p.PartitionMaxBytes = 1 << 20
 	var frame []byte
+	refreshed := false
 	for *offset < until {
 		p.FetchOffset = *offset
 		if _, err := conn.Write(formatter.AppendRequest(frame[:0], request, 0)); err != nil {
@@ -86,6 +88,10 @@ func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got fun
 			return 0, err
 		}
 		found, err := fetched(frame[4:])
+		if errors.Is(err, kerr.NotLeaderForPartition) && !refreshed {
+			refreshed = true // a member asks a client without a software name to refresh its metadata before a redirect
+			continue
+		}
 		if err != nil {
 			return 0, fmt.Errorf("fetch from offset %d: %w", *offset, err)
 		}
