@@ -209,7 +209,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	}
 	run(lines.String(), "append", "--bootstrap", quorum.Client[0])
 	page.until(`document.querySelector("#events").textContent.includes("handed its leadership to node") && document.querySelector("#events .gap") !== null`)
-	page.until(fmt.Sprintf(`![%q, "nobody"].includes(document.querySelector("#leader").textContent)`, before))
+	page.until(fmt.Sprintf(`![%q, "none"].includes(document.querySelector("#leader").textContent)`, before))
 	page.until(`Number(document.querySelector("#committed").textContent.replaceAll(",", "")) >= 3000`)
 	page.until(`document.querySelector("#curve path").getAttribute("d").length > 20`)
 
@@ -269,17 +269,7 @@ func TestMarkupInANameAppearsAsText(t *testing.T) {
 			"observers": [{"nodeID": 1000, "endpoints": [{"name": "CLIENT", "host": %[1]q, "port": 9092}]}],
 			"recent": [{"kind": "VoterAdded", "at": "2026-01-01T00:00:00Z", "message": %[1]q}]}},
 		{"nodeID": 1, "error": %[1]q}]}`, name)
-	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/v1/members" {
-			_, _ = io.WriteString(w, answer)
-			return
-		}
-		http.ServeFile(w, r, filepath.Join("..", "..", "quorum", "server", "page.html"))
-	}))
-	t.Cleanup(member.Close)
-
-	page := tab{t, chromium(t)}
-	page.do("open "+member.URL, chromedp.Navigate(member.URL))
+	page := showing(t, answer)
 	page.until(`document.querySelector("#notice").textContent.startsWith("No answer from")`) // it is written last
 	for _, place := range []string{"#cluster", "#voters", "#observers", "#events", "#notice"} {
 		if got := value(page, fmt.Sprintf("document.querySelector(%q).textContent", place)); !strings.Contains(got, name) {
@@ -289,4 +279,38 @@ func TestMarkupInANameAppearsAsText(t *testing.T) {
 	if got := value(page, `String(document.querySelectorAll(".smuggled").length)`); got != "0" {
 		t.Errorf("the name became an element in %s places, want 0", got)
 	}
+}
+
+func TestPageNamesPodsAndCountsReaders(t *testing.T) {
+	page := showing(t, `{"nodeID": 0, "members": [{"nodeID": 0, "status": {
+		"nodeID": 0, "role": "Leader", "epoch": 1, "ready": true, "disk": {}, "readers": 1,
+		"voters": [{"nodeID": 0, "readers": 1, "endpoints": [{"name": "CLIENT", "host": "my-orders-0.my-orders-peers.shop.svc"}]}],
+		"observers": [{"nodeID": 1000, "readers": 1200, "endpoints": [{"name": "CLIENT", "host": "my-orders-1000.my-orders-peers.shop.svc"}]}],
+		"recent": [{"kind": "LeaderElected", "at": "2026-01-01T00:00:00Z", "message": "node 0 leads epoch 1"}]}}]}`)
+	page.until(`document.querySelector("#events").textContent.includes("my-orders-0 leads epoch 1")`)
+	for place, want := range map[string]string{
+		"#name": "Quorum shop/my-orders", "#leader": "my-orders-0", "#readers": "1,201",
+		"#observers b": "my-orders-1000", "#observers .readers": "1,200 readers",
+	} {
+		if got := page.text(place); got != want {
+			t.Errorf("%s shows %q, want %q", place, got, want)
+		}
+	}
+}
+
+// showing opens the page with a fixed response to /v1/members.
+func showing(t *testing.T, answer string) tab {
+	t.Helper()
+	member := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path == "/v1/members" {
+			_, _ = io.WriteString(w, answer)
+			return
+		}
+		http.ServeFile(w, r, filepath.Join("..", "..", "quorum", "internal", "admin", "page.html"))
+	}))
+	t.Cleanup(member.Close)
+
+	page := tab{t, chromium(t)}
+	page.do("open "+member.URL, chromedp.Navigate(member.URL))
+	return page
 }

@@ -391,6 +391,15 @@ func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 	if got := answer[ReadResult](d, d.read(4, 1, 0)); got.Error != raft.OffsetNotAvailable {
 		t.Errorf("beyond it: %+v, want OFFSET_NOT_AVAILABLE", got)
 	}
+	// A reader that comes from a member that is slightly ahead waits for this one first.
+	ahead := d.read(4, 1, 100*time.Millisecond)
+	if d.answered(ahead) {
+		t.Error("a read beyond it did not wait")
+	}
+	d.pass(100 * time.Millisecond)
+	if got := answer[ReadResult](d, ahead); got.Error != raft.OffsetNotAvailable {
+		t.Errorf("beyond it, after the wait: %+v, want OFFSET_NOT_AVAILABLE", got)
+	}
 	// A new leader whose epoch has committed nothing yet knows no high watermark.
 	d.respond(d.follow(7), 7, nil, raft.Unknown)
 	if got := d.r.HighWatermark(); got != 3 {

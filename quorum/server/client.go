@@ -183,7 +183,7 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 			s.readInBackground(r, func() (err error) {
 				var found storage.Records
 				if r.Splits() && r.Version >= preferredReadReplicaSince {
-					found, err = done.Range.Find()
+					found, err = s.lastRead.find(s.now(), readKey{read.Offset, done.HighWatermark, read.MaxBytes}, done.Range.Find)
 				} else {
 					found.Bytes, err = done.Range.Read()
 					found.Bytes = shownTo(r, found.Bytes)

@@ -113,7 +113,7 @@ func (l *Loop) recordLoad(f raft.FetchRequest, conn uint64, load *wire.ReaderLoa
 	}
 	if arrived := !report.caughtUp && f.Offset >= l.dir.Log.End(); arrived || report.Capacity != load.Capacity {
 		report.caughtUp = report.caughtUp || arrived
-		l.pool.next = 0
+		l.pool.next, report.poolSent = 0, 0 // the replica must learn at once that it is in the pool, or out
 	}
 	report.ReaderLoad, report.conn = *load, conn
 	report.ID = id

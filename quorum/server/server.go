@@ -72,6 +72,7 @@ type server struct {
 	rackFromFile      atomic.Pointer[string]                        // contents of RackFile
 	serverCertificate atomic.Pointer[serverCertificate]             // nil without identity.ServerFile
 
+	lastRead        readCache
 	readers         *readers.Balancer
 	drainingReaders atomic.Bool // the member is about to stop, and wants no more readers
 

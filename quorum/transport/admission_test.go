@@ -320,3 +320,36 @@ func TestBeginningOfALargeProduce(t *testing.T) {
 		}
 	})
 }
+
+func TestEvictionTakesExpendableConnectionsFirstAndProtectedOnesLast(t *testing.T) {
+	s := &Server{Limits: Limits{Connections: 3}, Handle: func(in *Inbound) error {
+		switch string(in.Frame) {
+		case "write":
+			in.Conn.Protect()
+			in.Drop()
+		case "refused": // and still waiting, so not idle
+			in.Conn.SetExpendable(true)
+		}
+		return nil
+	}}
+	inBubble(t, s, func(t *testing.T, dial func(string) net.Conn) {
+		open := func(request string) net.Conn {
+			c := dial("10.0.0.1")
+			if request != "" {
+				_, _ = c.Write(append([]byte{0, 0, 0, byte(len(request))}, request...))
+			}
+			time.Sleep(time.Second)
+			return c
+		}
+		writer, idle, refused := open("write"), open(""), open("refused")
+		order := []net.Conn{refused, idle, writer}
+		for evicted := range order {
+			open("busy")
+			for i, c := range order {
+				if isOpen(c) != (i > evicted) {
+					t.Errorf("after %d new connections, number %d of refused, idle and writer is open: %v", evicted+1, i, isOpen(c))
+				}
+			}
+		}
+	})
+}

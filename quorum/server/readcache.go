@@ -1,0 +1,39 @@
+package server
+
+import (
+	"sync/atomic"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+)
+
+// readCache holds the latest small read of the log. After a commit, all readers that follow the log ask for the same
+// batches at once, and this saves reading and validating them for each one. Committed records never change.
+type readCache struct{ last atomic.Pointer[cachedRead] }
+
+type readKey struct {
+	offset, end int64
+	maxBytes    int
+}
+
+type cachedRead struct {
+	readKey
+	expires raft.Instant
+	bytes   []byte
+}
+
+// readCacheAge is long enough for one round of responses.
+const readCacheAge = 250 * time.Millisecond
+
+// find returns the cached records for key, or else calls read. The caller must not modify them.
+func (c *readCache) find(now raft.Instant, key readKey, read func() (storage.Records, error)) (storage.Records, error) {
+	if last := c.last.Load(); last != nil && last.readKey == key && now < last.expires {
+		return storage.Records{Bytes: last.bytes}, nil
+	}
+	found, err := read()
+	if err == nil && found.Section == nil {
+		c.last.Store(&cachedRead{key, now.Add(readCacheAge), found.Bytes})
+	}
+	return found, err
+}
