@@ -73,6 +73,8 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 		flag(v1alpha1.ConditionReconciling, unready != "", v1alpha1.ReasonMembersNotReady, unready)
 	}
 	switch {
+	case available == metav1.ConditionUnknown && formed && !stalled:
+		set(v1alpha1.ConditionReady, metav1.ConditionUnknown, why.Reason, why.Message)
 	case available != metav1.ConditionTrue && !o.Want.Paused && !stalled && reason != v1alpha1.ReasonRecovering:
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse, why.Reason, why.Message)
 	case !done:
@@ -115,15 +117,14 @@ func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Refusal) 
 	if refused := plan.NoMajority(o); refused.Reason != "" {
 		return metav1.ConditionFalse, refused
 	}
-	v := o.View
-	if v == nil {
-		return metav1.ConditionUnknown, plan.Refusal{
-			Reason:  v1alpha1.ReasonNoLeader,
-			Message: "the voters' Pods are running but none responds to the operator; the quorum may be down or only unreachable",
-		}
+	if why := plan.Unobservable(o); why.Reason != "" {
+		return metav1.ConditionUnknown, why
 	}
+	v := o.View
 	switch refused := plan.SafeToRestart(o); refused.Reason { // its first gate checks the leader
-	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonViewStale, v1alpha1.ReasonLeaderNotConfirmed, v1alpha1.ReasonLeaderNotCommitting:
+	case v1alpha1.ReasonViewStale:
+		return metav1.ConditionUnknown, refused
+	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonLeaderNotConfirmed, v1alpha1.ReasonLeaderNotCommitting:
 		return metav1.ConditionFalse, refused
 	}
 	if why := plan.Fault(o, v.Leader); why != "" { // it has not handed off yet, or all disks are full

@@ -56,7 +56,7 @@ func trouble(change func(s *scope, answers []*status.Member)) *scope {
 			heard = append(heard, m)
 		}
 	}
-	s.obs.View = viewOf(heard, passTime)
+	s.obs.View, s.obs.Survivors = viewOf(heard, passTime), survivorsOf(heard)
 	return s
 }
 
@@ -246,5 +246,71 @@ func TestRecordIsDeletedByHand(t *testing.T) {
 		if !meta.IsStatusConditionTrue(after.Conditions, kind) {
 			t.Errorf("%s is %v, want True", kind, meta.FindStatusCondition(after.Conditions, kind))
 		}
+	}
+}
+
+// announced returns the events for the change from one status to another.
+func announced(s *scope, old, next v1alpha1.MetadataQuorumStatus) []string {
+	recorder := events.NewFakeRecorder(10)
+	(&MetadataQuorumReconciler{Recorder: recorder}).announce(s, &old, &next)
+	close(recorder.Events)
+	var all []string
+	for e := range recorder.Events {
+		all = append(all, e)
+	}
+	return all
+}
+
+func TestWhatTheOperatorCannotSeeIsUnknown(t *testing.T) {
+	for name, c := range map[string]struct {
+		change                         func(s *scope, answers []*status.Member)
+		available, says, voters, event string
+	}{
+		"the leader does not respond": {
+			func(_ *scope, a []*status.Member) { a[1] = nil },
+			"Unknown", "leader q-1 does not respond to the operator, but is followed by q-0, q-2", "?/3", "",
+		},
+		"only the leader responds": {
+			func(_ *scope, a []*status.Member) { a[0], a[2] = nil, nil },
+			"Unknown", "do not respond to it: q-0, q-2", "3/3", "",
+		},
+		"only a deposed leader and a follower of the new one respond": {
+			func(_ *scope, a []*status.Member) {
+				a[0].Epoch, a[0].Leader, a[2] = 8, &status.Leader{NodeID: 2, Epoch: 8}, nil
+			},
+			"Unknown", "leader q-2 does not respond", "?/3", "",
+		},
+		"no voter responds": {
+			func(_ *scope, a []*status.Member) { clear(a) },
+			"Unknown", "none responds", "?/3", "Warning QuorumUnreachable",
+		},
+		"the leader has crashed, and its followers have not noticed yet": {
+			func(s *scope, a []*status.Member) { crash(s, a, 1, "") },
+			"False", "no voter knows a leader", "0/3", "Warning QuorumLost",
+		},
+		"the followers have given up on a leader that does not respond": {
+			func(_ *scope, a []*status.Member) { a[1] = nil; leaderGone(a) },
+			"False", "no voter knows a leader", "0/3", "Warning QuorumLost",
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			well := trouble(func(*scope, []*status.Member) {})
+			before := statusOf(well, plan.Next(well.obs), nil)
+			s := trouble(c.change)
+			s.mq.Status = before
+			next := statusOf(s, plan.Next(s.obs), nil)
+			for _, kind := range []string{v1alpha1.ConditionQuorumAvailable, v1alpha1.ConditionReady} {
+				if got := meta.FindStatusCondition(next.Conditions, kind); string(got.Status) != c.available || !strings.Contains(got.Message, c.says) {
+					t.Errorf("%s=%s: %s; want %s with %q", kind, got.Status, got.Message, c.available, c.says)
+				}
+			}
+			if next.Summary.Voters != c.voters {
+				t.Errorf("VOTERS is %s, want %s", next.Summary.Voters, c.voters)
+			}
+			away, back := strings.Join(announced(s, before, next), "\n"), strings.Join(announced(s, next, before), "\n")
+			if !strings.HasPrefix(away, c.event) || (c.event == "") != (away == "") || (c.event != "") != strings.Contains(back, "QuorumRestored") {
+				t.Errorf("the events are %q and then %q, want %q and a matching QuorumRestored", away, back, c.event)
+			}
+		})
 	}
 }

@@ -19,6 +19,7 @@ import (
 const (
 	eventQuorumFormed          = "QuorumFormed"
 	eventQuorumLost            = "QuorumLost"
+	eventQuorumUnreachable     = "QuorumUnreachable"
 	eventQuorumRestored        = "QuorumRestored"
 	eventLeadershipTransferred = "LeadershipTransferred"
 	eventHandoffFailed         = "HandoffFailed"
@@ -66,18 +67,7 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	r.announceLeadership(mq, old, next)
 	r.announceVoters(mq, old, next)
 
-	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionQuorumAvailable)
-	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable)
-	formed := meta.IsStatusConditionTrue(old.Conditions, v1alpha1.ConditionBootstrapped)
-	switch wasTrue := was != nil && was.Status == metav1.ConditionTrue; {
-	case is.Status == metav1.ConditionTrue && !wasTrue && !formed:
-		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
-		r.announceRestore(s)
-	case is.Status == metav1.ConditionTrue && !wasTrue:
-		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
-	case is.Status != metav1.ConditionTrue && wasTrue:
-		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumLost, actionObserve, "%s: %s", is.Reason, is.Message)
-	}
+	r.announceAvailability(s, old, next)
 
 	stalledWas := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionStalled)
 	stalledIs := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionStalled)
@@ -97,6 +87,30 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	}
 	if next.Rollout.CompletedAt != nil && !next.Rollout.CompletedAt.Equal(before.CompletedAt) {
 		r.event(mq, nil, corev1.EventTypeNormal, eventRolloutCompleted, actionRoll, "%s members run revision %s", next.Summary.Updated, next.Revision)
+	}
+}
+
+// announceAvailability records when the quorum forms, is lost and returns. It counts as up while voters
+// name a leader that the operator cannot confirm.
+func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1alpha1.MetadataQuorumStatus) {
+	mq := s.mq
+	up := func(s *v1alpha1.MetadataQuorumStatus) bool {
+		unknown := meta.IsStatusConditionPresentAndEqual(s.Conditions, v1alpha1.ConditionQuorumAvailable, metav1.ConditionUnknown)
+		return meta.IsStatusConditionTrue(s.Conditions, v1alpha1.ConditionQuorumAvailable) || unknown && s.Leader != nil
+	}
+	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable)
+	formed := meta.IsStatusConditionTrue(old.Conditions, v1alpha1.ConditionBootstrapped)
+	switch {
+	case !formed && is.Status == metav1.ConditionTrue:
+		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
+		r.announceRestore(s)
+	case !formed || up(old) == up(next):
+	case up(next):
+		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
+	case is.Status == metav1.ConditionUnknown:
+		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumUnreachable, actionObserve, "%s", is.Message)
+	default:
+		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumLost, actionObserve, "%s: %s", is.Reason, is.Message)
 	}
 }
 

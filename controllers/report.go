@@ -131,13 +131,18 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 }
 
 func leaderStatus(o plan.Observation) *v1alpha1.LeaderStatus {
-	v := o.View
-	if v == nil || v.Leader < 0 {
+	var l *v1alpha1.LeaderStatus
+	switch v := o.View; {
+	case plan.Unobservable(o).Reason == v1alpha1.ReasonLeaderUnreachable:
+		named := v.Unreachable
+		l = &v1alpha1.LeaderStatus{NodeID: named.NodeID, Epoch: named.Epoch, ConfirmedBy: int32(len(named.Followers))}
+	case v != nil && v.Leader >= 0:
+		l = &v1alpha1.LeaderStatus{NodeID: v.Leader, Epoch: v.Epoch, ConfirmedBy: v.ConfirmedBy}
+	default:
 		return nil
 	}
-	l := &v1alpha1.LeaderStatus{NodeID: v.Leader, Epoch: v.Epoch, ConfirmedBy: v.ConfirmedBy}
 	for _, p := range o.Pods {
-		if p.NodeID == v.Leader {
+		if p.NodeID == l.NodeID {
 			l.Pod = p.Name
 		}
 	}
@@ -146,7 +151,7 @@ func leaderStatus(o plan.Observation) *v1alpha1.LeaderStatus {
 
 func quorumStatus(o plan.Observation) *v1alpha1.QuorumStatus {
 	v := o.View
-	if v == nil || len(v.Voters) == 0 {
+	if v == nil || len(v.Voters) == 0 || progressUnknown(o) {
 		return nil
 	}
 	size := int32(len(v.Voters))
@@ -165,6 +170,12 @@ func quorumStatus(o plan.Observation) *v1alpha1.QuorumStatus {
 		q.MaxLag = max(q.MaxLag, lag)
 	}
 	return q
+}
+
+// progressUnknown reports whether there may be a leader whose view of the voters the operator lacks.
+func progressUnknown(o plan.Observation) bool {
+	available, why := quorumAvailable(o)
+	return available == metav1.ConditionUnknown && (o.View == nil || o.View.Leader < 0 || why.Reason == v1alpha1.ReasonLeaderUnreachable)
 }
 
 // membershipStatus keeps the previous value while no leader is confirmed.
@@ -312,8 +323,12 @@ func summaryOf(o plan.Observation, members []plan.Member, q *v1alpha1.QuorumStat
 	if q != nil {
 		voters, contributing = q.Size, q.Contributing
 	}
+	caughtUp := fmt.Sprint(contributing)
+	if progressUnknown(o) {
+		caughtUp = "?"
+	}
 	return &v1alpha1.SummaryStatus{
-		Voters:    fmt.Sprintf("%d/%d", contributing, voters),
+		Voters:    fmt.Sprintf("%s/%d", caughtUp, voters),
 		Observers: fmt.Sprintf("%d/%d", observersStatus(o).Ready, o.Want.Observers),
 		Updated:   fmt.Sprintf("%d/%d", updated, max(len(members), int(voters+o.Want.Observers))),
 	}

@@ -10,8 +10,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// roleLeader is status.Member.Role of a leader.
-const roleLeader = "Leader"
+// Values of status.Member.Role.
+const (
+	roleLeader   = "Leader"
+	roleFollower = "Follower"
+)
 
 // viewOf combines the members' responses, and returns nil if no voter responded. The leader is the
 // member that reports itself as leader with the highest epoch. Voters that report the same leader and
@@ -23,6 +26,7 @@ func viewOf(answers []*status.Member, now time.Time) *plan.View {
 	if v == nil {
 		return nil
 	}
+	v.Unreachable = unreachableLeader(answers)
 	v.Uptime = map[int32]time.Duration{}
 	for _, m := range answers {
 		if m.UptimeMs > 0 {
@@ -38,6 +42,26 @@ func viewOf(answers []*status.Member, now time.Time) *plan.View {
 		}
 	}
 	return v
+}
+
+// unreachableLeader returns the leader that voters name in the highest epoch, unless it has responded.
+func unreachableLeader(answers []*status.Member) *plan.FollowedLeader {
+	epoch := int32(0)
+	for _, m := range answers {
+		epoch = max(epoch, m.Epoch)
+	}
+	var leader *plan.FollowedLeader
+	for _, m := range answers {
+		if !m.IsVoter || m.Role != roleFollower || m.Leader == nil || m.Leader.Epoch != epoch {
+			continue
+		}
+		if slices.ContainsFunc(answers, func(other *status.Member) bool { return other.NodeID == m.Leader.NodeID }) {
+			return nil
+		}
+		leader = cmp.Or(leader, &plan.FollowedLeader{NodeID: m.Leader.NodeID, Epoch: epoch})
+		leader.Followers = append(leader.Followers, m.NodeID)
+	}
+	return leader
 }
 
 // quorumView is viewOf without the members' uptime and disk state.

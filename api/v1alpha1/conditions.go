@@ -76,6 +76,8 @@ const (
 	ReasonSafe = "Safe"
 	// ReasonNoLeader: no voter responds, or none of them knows a leader.
 	ReasonNoLeader = "NoLeader"
+	// ReasonLeaderUnreachable: voters follow a leader that does not respond to the operator.
+	ReasonLeaderUnreachable = "LeaderUnreachable"
 	// ReasonViewStale: the members' status is more than two seconds old.
 	ReasonViewStale = "ViewStale"
 	// ReasonLeaderNotConfirmed: less than a majority of the voters reports the same leader in the same

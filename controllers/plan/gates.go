@@ -82,6 +82,8 @@ func gateLeader(o Observation) Refusal {
 	switch v := o.View; {
 	case v == nil:
 		return Refusal{Reason: v1alpha1.ReasonNoLeader, Message: "no voter responds to the operator"}
+	case unreachableLeader(o).Reason != "":
+		return unreachableLeader(o)
 	case v.Leader < 0:
 		return Refusal{Reason: v1alpha1.ReasonNoLeader, Message: "no voter knows a leader; waiting for an election"}
 	case o.Now.Sub(v.At) > MaxViewAge:

@@ -319,6 +319,8 @@ type View struct {
 	Epoch       int32
 	ConfirmedBy int32 // voters that report this leader and epoch, including the leader
 	At          time.Time
+	// Unreachable is the newest leader that followers name, if it did not respond itself.
+	Unreachable *FollowedLeader
 
 	// Committed is true once the leader has committed a record in its epoch. Only then is its high
 	// watermark reliable.
@@ -338,6 +340,12 @@ type View struct {
 	// What members report about their own disks, by node ID.
 	BelowReserve []int32 // members with less free space than their reserve; they append nothing
 	Emptied      []int32 // members whose node ID is in the voter set with another directory ID
+}
+
+// FollowedLeader is a leader that is known only from its followers' responses.
+type FollowedLeader struct {
+	NodeID, Epoch int32
+	Followers     []int32
 }
 
 // VoterChange is a change of the voter set that is under way.
