@@ -12,6 +12,7 @@ import (
 	"k8s.io/client-go/tools/events"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/access"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -312,5 +313,31 @@ func TestWhatTheOperatorCannotSeeIsUnknown(t *testing.T) {
 				t.Errorf("the events are %q and then %q, want %q and a matching QuorumRestored", away, back, c.event)
 			}
 		})
+	}
+}
+
+func TestSecurityThatNeedsAUserStallsWithAnEvent(t *testing.T) {
+	for _, p := range []access.Plan{
+		{Reason: v1alpha1.ReasonImageTooOld}, {Reason: v1alpha1.ReasonInvalidSecret}, {Reason: v1alpha1.ReasonCertificateExpired},
+		{Reason: v1alpha1.ReasonMoving, Overdue: true},
+	} {
+		s := trouble(func(*scope, []*status.Member) {})
+		before := statusOf(s, plan.Next(s.obs), nil)
+		s.security = &security{plan: p}
+		s.obs.Security, s.obs.Memory.Ready = securityFact(s.security), true
+		next := statusOf(s, plan.Next(s.obs), nil)
+		expectCondition(t, &next, true, p.Reason, "")
+		if got := announced(s, before, next); len(got) != 1 || !strings.HasPrefix(got[0], "Warning "+p.Reason) {
+			t.Errorf("%s: the events are %q, want one warning", p.Reason, got)
+		}
+	}
+}
+
+func TestARolloutCompletesWhileAVolumeCannotGrow(t *testing.T) {
+	s := trouble(func(*scope, []*status.Member) {})
+	s.mq.Status.Rollout = &v1alpha1.RolloutStatus{StartedAt: timePointer(passTime)}
+	next := statusOf(s, plan.Next(s.obs), &refusal{Reason: v1alpha1.ReasonVolumeNotGrown, Stalled: true})
+	if next.Rollout.CompletedAt == nil {
+		t.Error("all members are updated, and the rollout has no completedAt")
 	}
 }

@@ -9,6 +9,7 @@ import (
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/labels"
@@ -349,6 +350,9 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 		}
 	}
 	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
+	if c := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady); c != nil {
+		m.Ready = c.Status == metav1.ConditionTrue && c.ObservedGeneration == mq.Generation
+	}
 	if e := mq.Status.Effective; e != nil {
 		m.SpecVoters = e.Voters
 		if size, err := resource.ParseQuantity(e.Storage.Size); err == nil {
@@ -409,7 +413,7 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 	case outdated && (!o.Revision.Stored || !o.Revision.Config): // the dry run of its Pod is still to come
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):
 		next.StartedAt, next.CompletedAt = timePointer(o.Now), nil
-	case !outdated && next.StartedAt != nil && next.CompletedAt == nil && out.reason == v1alpha1.ReasonUpToDate:
+	case !outdated && next.StartedAt != nil && next.CompletedAt == nil && plan.RolloutComplete(o):
 		next.CompletedAt = timePointer(o.Now)
 	}
 	if h := s.handoff; h != nil && h.Done() {

@@ -3,6 +3,7 @@ package controllers
 import (
 	"slices"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/access"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -18,5 +19,25 @@ func securityFact(sec *security) plan.Security {
 		WritesDue:      len(sec.plan.Writes) > 0 || sec.problem != nil,
 		MembersWaiting: !sec.planned() || slices.ContainsFunc(sec.facts.Members, waiting),
 		Plaintext:      sec.step == identity.StepPlain,
+		Pending:        securityPending(sec),
+	}
+}
+
+// securityPending translates the reason of the condition Secured into what it means for Ready. An
+// unknown reason stalls, so that a new one cannot go unnoticed.
+func securityPending(sec *security) plan.Refusal {
+	if p := sec.problem; p != nil {
+		return plan.Refusal{Reason: p.Reason, Message: p.Message, Stalled: p.Stalled}
+	}
+	switch p := sec.plan; p.Reason {
+	case v1alpha1.ReasonSecured, v1alpha1.ReasonPlainAllowed, v1alpha1.ReasonPlain, v1alpha1.ReasonNewAuthority:
+		if len(p.Writes) > 0 {
+			return plan.Refusal{Reason: v1alpha1.ReasonApplying, Message: "writing Secrets"}
+		}
+		return plan.Refusal{}
+	case v1alpha1.ReasonMoving:
+		return plan.Refusal{Reason: p.Reason, Message: p.Message, Stalled: p.Overdue}
+	default:
+		return plan.Refusal{Reason: p.Reason, Message: p.Message, Stalled: true}
 	}
 }

@@ -107,7 +107,7 @@ var _ = It("A volume that cannot be mounted is told of in the kubelet's words", 
 		InvolvedObject: corev1.ObjectReference{Kind: "Pod", Namespace: ns, Name: pod.Name, UID: pod.UID},
 		Type:           corev1.EventTypeWarning, Reason: "FailedMount", Message: says, LastTimestamp: metav1.Now(),
 	})).To(Succeed())
-	ahead.Store(int64(2 * time.Minute))
+	ahead.Store(int64(11 * time.Minute))
 	Eventually(func() string { return expectStalled(ctx, mq, v1alpha1.ReasonMemberNotReady) }).WithContext(ctx).Should(ContainSubstring("FailedMount: " + says))
 
 	ahead.Store(0)

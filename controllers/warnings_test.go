@@ -42,7 +42,8 @@ func TestEventsTellWhyAPodDoesNotStart(t *testing.T) {
 		says    string
 	}{
 		"a young Pod is not asked about": {eventReader{events: []eventsv1.Event{mount}}, time.Second, 0, false, "not ready yet"},
-		"a warning is told":              {eventReader{events: []eventsv1.Event{mount, later("Scheduled")}}, 2 * time.Minute, 1, true, "FailedMount: no such disk"},
+		"a warning is told":              {eventReader{events: []eventsv1.Event{mount, later("Scheduled")}}, 2 * time.Minute, 1, false, "FailedMount: no such disk"},
+		"it stalls after memberTimeout":  {eventReader{events: []eventsv1.Event{mount}}, 11 * time.Minute, 1, true, "FailedMount: no such disk"},
 		"not one that has passed":        {eventReader{events: []eventsv1.Event{later("Pulling"), mount}}, 2 * time.Minute, 1, false, "not ready yet"},
 		"without the right":              {eventReader{err: errors.New("forbidden")}, time.Hour, 1, true, "its events may say more"},
 	} {

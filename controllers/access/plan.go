@@ -17,6 +17,7 @@ type Plan struct {
 	Writes          []Write
 	Status          v1alpha1.SecurityStatus
 	Reason, Message string // of the condition Secured
+	Overdue         bool   // a running member has not loaded its new files in time
 }
 
 // Write creates, updates or deletes a Secret.
@@ -53,6 +54,7 @@ func Next(f Facts, r *Record) (Plan, error) {
 	}
 	s := propagationOf(f, members, r.propagationTimeout(f))
 	p := r.report(f, s)
+	p.Overdue = len(s.late) > 0
 	if moved, err := r.advance(f, s); err != nil {
 		return Plan{}, err
 	} else if moved {

@@ -150,7 +150,7 @@ func format(o Observation) (Step, bool) {
 		case fp != nil:
 			why := parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim))
 			waits = append(waits, fp.Name+why)
-			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > problemGrace || age > o.Want.MemberTimeout) {
+			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > o.stallsAfter(fp.Problem) || age > o.Want.MemberTimeout) {
 				stuck = fmt.Sprintf("Pod %s, which formats PVC %s, is not running%s", fp.Name, c.Name, why)
 			}
 		case due && !replaceable(o):

@@ -39,6 +39,7 @@
 //	settle                  a member is not ready, not caught up, or has just started
 //	externalPending         a load balancer or route is not ready
 //	notRestored             spec.restore names a point that the existing data is not from
+//	securityPending         certificates, users or the security mode have not reached all members
 //
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
 // open. A closed gate's message becomes the condition's message.

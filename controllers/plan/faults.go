@@ -112,7 +112,8 @@ func unhealthyVoter(o Observation, except int32) Refusal {
 			continue
 		}
 		if reason, why := o.notReadyCause(m.pod); why != "" {
-			return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s", m.pod.Name, why)}
+			stalled := !slices.Contains(slowProblems, m.pod.Problem) || o.unready(m.pod) > o.Want.MemberTimeout
+			return Refusal{Reason: reason, Stalled: stalled, Message: fmt.Sprintf("Pod %s is not ready: %s", m.pod.Name, why)}
 		}
 	}
 	return Refusal{}
@@ -137,7 +138,7 @@ func majorityLost(o Observation) Refusal {
 	if kept >= need {
 		return Refusal{}
 	}
-	next := "recovery needs your approval"
+	next := "the operator waits for your decision"
 	if o.recovering() != nil {
 		next = "a recovery has been accepted"
 	}

@@ -207,7 +207,7 @@ func settled(o Observation, m member) Refusal {
 	switch reason, why := o.notReadyCause(p); {
 	case p.Rejected:
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s failed before it started%s; it is recreated every %s", p.Name, parenthesis(why), rejectedRetry)}
-	case !p.Ready && why != "" && unready > problemGrace:
+	case !p.Ready && why != "" && unready > o.stallsAfter(p.Problem):
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s", p.Name, why)}
 	case !p.Ready && unready > o.Want.MemberTimeout: // the operator may lack permission to read events
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: kubectl describe pod -n %s %s", p.Name, parenthesis(why), o.Want.Namespace, p.Name)}

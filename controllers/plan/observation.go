@@ -384,6 +384,7 @@ type Handoff struct {
 // safe: it only resets the count of elections, the handoff backoff and the order in which Pods get
 // quota.
 type Memory struct {
+	Ready         bool   // the condition Ready is true for the current generation
 	Revision      string // the revision that the counts refer to; a new spec resets them
 	LeaderChanges int32  // epoch changes during this rollout, including the handoff
 	Epoch         int32  // the last one seen, 0: none yet

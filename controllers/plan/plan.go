@@ -47,6 +47,7 @@ var rules = []func(Observation) (Step, bool){
 	settle,
 	externalPending,
 	notRestored,
+	securityPending,
 }
 
 // Next decides what to do for an observed quorum.

@@ -96,7 +96,7 @@ func Judge(o Observation) Verdict {
 		return Verdict{Lost: v.Lost, Why: o.howToSave(unfit[i])}
 	}
 	if v.Claim == "" || v.Kept.End == 0 {
-		v.Claim, v.Why = "", "no member with a log responds: only a backup helps"
+		v.Claim, v.Why = "", o.noLogLeft()
 		if v.Unheard != "" {
 			v.Why = "no member with a log responds; start the observers that have disks: " + v.Unheard
 		}
@@ -206,8 +206,11 @@ func recoverQuorum(o Observation) (Step, bool) {
 	if led || lost.Reason == "" {
 		return Step{}, false
 	}
-	if o.Request == nil || o.Request.Complete {
-		return stall(lost.Reason, "%s. %s", lost.Message, o.howToRecover())
+	switch {
+	case !anyLogLeft(o):
+		return stall(lost.Reason, "%s. %s", lost.Message, o.noLogLeft())
+	case o.Request == nil || o.Request.Complete:
+		return stall(lost.Reason, "%s. %s. %s", lost.Message, o.howToStartOver(), o.howToRecover())
 	}
 	v := Judge(o)
 	switch {
@@ -225,6 +228,25 @@ func recoverQuorum(o Observation) (Step, bool) {
 	c := o.claim(v.Claim)
 	return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the verdict %s is accepted: member %d will continue as the only voter", v.ID, v.Kept.NodeID),
 		MarkRecovery{c.Name, c.UID, &Recovery{Request: o.Request.UID, Verdict: v.ID, NodeID: v.NodeID, Away: away}})
+}
+
+// anyLogLeft reports whether a PVC may hold records. Only a member's response shows that it does not.
+func anyLogLeft(o Observation) bool {
+	return slices.ContainsFunc(o.Claims, func(c Claim) bool {
+		empty := func(s Survivor) bool { return s.End == 0 && o.pod(s.NodeID) != nil && o.pod(s.NodeID).Claim == c.Name }
+		return !slices.ContainsFunc(o.Survivors, empty)
+	})
+}
+
+func (o Observation) noLogLeft() string {
+	return "No member with a log responds, so only a backup helps. " + o.howToStartOver()
+}
+
+// howToStartOver deletes the resource first, because the operator replaces PVCs that are deleted while
+// it exists.
+func (o Observation) howToStartOver() string {
+	return fmt.Sprintf("To discard all data and start over, run kubectl delete mq -n %[1]s %[2]s && "+
+		"kubectl delete pvc -n %[1]s -l %[3]s=%[2]s, then apply the resource again", o.Want.Namespace, o.Want.Name, v1alpha1.LabelQuorum)
 }
 
 // howToRecover returns the command that requests a verdict.

@@ -24,6 +24,22 @@ const (
 	lostNodeFactor = 2
 )
 
+// slowProblems are the problems of a Pod that waits for a node or a volume. A cluster autoscaler or a
+// storage driver often needs several minutes to resolve them.
+var slowProblems = []string{
+	corev1.PodReasonUnschedulable, corev1.PodReasonSchedulingGated,
+	"FailedAttachVolume", "FailedMount", "FailedCreatePodSandBox", "NetworkNotReady",
+}
+
+// stallsAfter returns how long a Pod may have a problem before the quorum is Stalled. Helm and Flux
+// fail as soon as it is.
+func (o Observation) stallsAfter(problem string) time.Duration {
+	if slices.Contains(slowProblems, problem) {
+		return o.Want.MemberTimeout
+	}
+	return problemGrace
+}
+
 // replaceNonContributing deletes Pods that have terminated, or that are outdated and cannot start. The
 // quorum does not depend on them, so no gate applies. The rule precedes all rules that may wait, so
 // that a corrected spec is applied even when the previous spec has broken every member
@@ -118,7 +134,7 @@ func noQuorum(o Observation) (Step, bool) {
 				return stall(v1alpha1.ReasonMemberNotReady, "%d of %d voters run and can append, %d needed: %s", able, len(vs), need, settled(o, m).Message)
 			}
 		}
-		return wait(refusal.Reason, "%d of %d voters run and can append, %d needed", able, len(vs), need)
+		return wait(refusal.Reason, "%d of %d voters run and can append, %d needed%s", able, len(vs), need, parenthesis(unhealthyVoter(o, noNodeID).Message))
 	}
 	return wait(refusal.Reason, "%s", refusal.Message)
 }
@@ -130,7 +146,7 @@ func firstBrokenVoter(o Observation) (reason, why string) {
 		if m.pod == nil || m.pod.Terminating || (o.outdated(m.pod) && replaceable(o)) {
 			continue
 		}
-		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.Now.Sub(m.pod.Created) > problemGrace) {
+		if reason, text := o.notReadyCause(m.pod); text != "" && (m.pod.Rejected || o.Now.Sub(m.pod.Created) > o.stallsAfter(m.pod.Problem)) {
 			return reason, fmt.Sprintf("Pod %s (%s)", m.pod.Name, text)
 		}
 	}

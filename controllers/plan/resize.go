@@ -17,7 +17,7 @@ type Resize struct {
 	AtNode  bool      // the volume has grown, but its file system has not
 }
 
-// growVolumes expands PVCs to the size in the spec. It does not wait for a leader or a rollout,
+// growVolumes expands the volumes that are smaller than the size in the spec. It does not wait for a leader or a rollout,
 // because a full disk may be what blocks both. A smaller size in the spec only withdraws a request
 // that the storage driver could not fulfil.
 func growVolumes(o Observation) []Action {
@@ -29,7 +29,7 @@ func growVolumes(o Observation) []Action {
 		size := o.Want.Size
 		back := c.Resize.GaveUp && c.Asked > size && size > c.Volume // a request may be lowered only to more than the capacity
 		bound := c.Volume > 0 && !c.VolumeLost                       // the API server rejects changes to unbound PVCs
-		if bound && !c.Parked && !c.Deleting && (c.Asked < size || back) {
+		if bound && !c.Parked && !c.Deleting && (max(c.Asked, c.Volume) < size || back) {
 			acts = append(acts, ResizeClaim{c.Name, c.UID, c.Asked, size})
 		}
 	}

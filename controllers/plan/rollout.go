@@ -343,3 +343,6 @@ func rolling(o Observation) bool {
 	}
 	return false
 }
+
+// RolloutComplete reports whether all members run the wanted revision and have settled.
+func RolloutComplete(o Observation) bool { return LeaderConfirmed(o) && !rolling(o) }

@@ -7,6 +7,8 @@ type Security struct {
 	WritesDue      bool // there are Secrets to write, or they cannot be read
 	MembersWaiting bool // the Secret of a member that has a Pod may not be up to date
 	Plaintext      bool // the members do not use TLS yet
+	// Pending explains why spec.security is not in effect. It is zero if it is.
+	Pending Refusal
 }
 
 // writeSecrets comes first in a step, so that Secrets exist before the Pods that mount them. A member
@@ -16,4 +18,14 @@ func writeSecrets(o Observation, s Step) []Action {
 		return nil
 	}
 	return []Action{WriteSecrets{Required: o.Security.MembersWaiting && s.Reason != v1alpha1.ReasonReplacingBroken}}
+}
+
+// securityPending keeps a quorum from being Ready until spec.security is in effect. A change that the
+// spec did not ask for, such as a certificate renewal, leaves a ready quorum Ready unless it stalls.
+func securityPending(o Observation) (Step, bool) {
+	r := o.Security.Pending
+	if r.Reason == "" || !r.Stalled && o.Memory.Ready {
+		return Step{}, false
+	}
+	return refused(r)
 }
