@@ -120,7 +120,7 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.deleteRevision(ctx, mq, a)
 
 	case plan.CreateClaim:
-		return r.create(ctx, mq, resources.Claim(mq, a, plan.ClaimSize(s.obs)))
+		return r.createClaim(ctx, s, a)
 	case plan.ResizeClaim:
 		return r.resize(ctx, mq, a)
 	case plan.Adopt:
@@ -167,6 +167,10 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.checkPod(ctx, s, a)
 	case plan.DeleteFormatPod:
 		return r.delete(ctx, podOf(mq, a.Pod), a.UID)
+	case plan.MarkLeaving:
+		return r.markLeaving(ctx, mq, a)
+	case plan.StopMembers:
+		return r.stopMembers(ctx, mq, a)
 	case plan.EvictPod:
 		if err := r.evict(ctx, mq, a); err != nil {
 			return err

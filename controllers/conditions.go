@@ -3,6 +3,7 @@ package controllers
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 
 	"k8s.io/apimachinery/pkg/api/meta"
@@ -61,8 +62,13 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	}
 
 	flag(v1alpha1.ConditionPaused, o.Want.Paused, v1alpha1.ReasonPaused, "spec.paused is set")
-	unready := notReady(o)
-	done := reason == v1alpha1.ReasonUpToDate || o.Want.Paused && nothingHeldBack(o)
+	hibernated := o.Want.Hibernated && o.Identity != nil && len(o.Pods) == 0
+	flag(v1alpha1.ConditionHibernated, hibernated, v1alpha1.ReasonHibernated, "spec.hibernated is set, and all members have stopped")
+	unready := ""
+	if !o.Want.Hibernated {
+		unready = notReady(o)
+	}
+	done := plan.Done(reason) || o.Want.Paused && nothingHeldBack(o)
 	flag(v1alpha1.ConditionStalled, stalled, reason, message)
 	switch {
 	case stalled:
@@ -75,7 +81,7 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	switch {
 	case available == metav1.ConditionUnknown && formed && !stalled:
 		set(v1alpha1.ConditionReady, metav1.ConditionUnknown, why.Reason, why.Message)
-	case available != metav1.ConditionTrue && !o.Want.Paused && !stalled && reason != v1alpha1.ReasonRecovering:
+	case available != metav1.ConditionTrue && !o.Want.Paused && !o.Want.Hibernated && !stalled && reason != v1alpha1.ReasonRecovering:
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse, why.Reason, why.Message)
 	case !done:
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse, reason, message)
@@ -90,7 +96,7 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 // quorum is Ready; otherwise a pipeline would wait for it forever.
 func nothingHeldBack(o plan.Observation) bool {
 	o.Want.Paused = false
-	return plan.Next(o).Reason == v1alpha1.ReasonUpToDate
+	return plan.Done(plan.Next(o).Reason)
 }
 
 // outcomeOf combines the planned step with the result of executing it. The failure of an optional
@@ -113,6 +119,9 @@ func outcomeOf(step plan.Step, actErr error) outcome {
 func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Refusal) {
 	if o.Identity == nil {
 		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonNotBootstrapped, Message: "there is no quorum yet"}
+	}
+	if o.Want.Hibernated && !slices.ContainsFunc(o.Pods, func(p plan.Pod) bool { return !p.Terminating }) {
+		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonHibernated, Message: "spec.hibernated is set"}
 	}
 	if refused := plan.NoMajority(o); refused.Reason != "" {
 		return metav1.ConditionFalse, refused

@@ -33,6 +33,8 @@ const (
 	eventClaimFormatted        = "ClaimFormatted"
 	eventRestoredClaimAccepted = "RestoredClaimAccepted"
 	eventStorageResized        = "StorageResized"
+	eventStorageDiffers        = "StorageDiffers"
+	eventHibernating           = "Hibernating"
 	eventQuorumRecovered       = "QuorumRecovered"
 )
 
@@ -68,6 +70,7 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	r.announceVoters(mq, old, next)
 
 	r.announceAvailability(s, old, next)
+	r.announceStorage(s, old.Effective, next.Effective)
 
 	stalledWas := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionStalled)
 	stalledIs := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionStalled)
@@ -104,13 +107,23 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	case !formed && is.Status == metav1.ConditionTrue:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
 		r.announceRestore(s)
-	case !formed || up(old) == up(next):
+	case !formed || up(old) == up(next) || is.Reason == v1alpha1.ReasonHibernated:
 	case up(next):
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
 	case is.Status == metav1.ConditionUnknown:
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumUnreachable, actionObserve, "%s", is.Message)
 	default:
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumLost, actionObserve, "%s: %s", is.Reason, is.Message)
+	}
+}
+
+// announceStorage warns when a new StorageClass or access mode does not apply to the existing PVCs.
+func (r *MetadataQuorumReconciler) announceStorage(s *scope, old, next *v1alpha1.EffectiveStatus) {
+	if old != nil && old.Storage.StorageClassName == next.Storage.StorageClassName && old.Storage.AccessMode == next.Storage.AccessMode {
+		return
+	}
+	if hint := plan.MigrationHint(s.obs); hint != "" {
+		r.event(s.mq, nil, corev1.EventTypeWarning, eventStorageDiffers, actionObserve, "%s", hint)
 	}
 }
 

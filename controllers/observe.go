@@ -118,7 +118,7 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 	spec := v1alpha1.Resolve(&mq.Spec)
 	w := plan.Want{
 		Namespace: mq.Namespace, Name: mq.Name, UID: mq.UID,
-		Deleting: mq.DeletionTimestamp != nil, Paused: *spec.Paused,
+		Deleting: mq.DeletionTimestamp != nil, Paused: *spec.Paused, Hibernated: *spec.Hibernated,
 		Image:  defaultImage,
 		Voters: *spec.Voters.Replicas, Observers: *spec.Observers.Replicas, Size: spec.Storage.Size.Value(),
 		FetchTimeout:     spec.Raft.FetchTimeout.Duration,
@@ -130,7 +130,7 @@ func wantOf(mq *v1alpha1.MetadataQuorum, defaultImage string) plan.Want {
 		DeleteWhenScaled: *spec.Storage.WhenScaled == v1alpha1.Delete,
 		RestartedAt:      timeOf(spec.Rollout.RestartedAt),
 	}
-	w.Mode = string(*spec.Storage.AccessMode)
+	w.Mode, w.Migrate = string(*spec.Storage.AccessMode), *spec.Storage.Migrate
 	if spec.Storage.StorageClassName != nil {
 		w.Class = *spec.Storage.StorageClassName
 	}

@@ -247,7 +247,7 @@ func (o *oracle) checkRemoval(ctx context.Context, target *corev1.Pod) {
 	if err := c.Get(ctx, client.ObjectKeyFromObject(target), &pod); err != nil {
 		return
 	}
-	if pod.Labels[v1alpha1.LabelPool] != v1alpha1.PoolVoters || pod.DeletionTimestamp != nil || recovering(ctx, &pod) {
+	if pod.Labels[v1alpha1.LabelPool] != v1alpha1.PoolVoters || pod.DeletionTimestamp != nil || recovering(ctx, &pod) || hibernated(ctx, &pod) {
 		return
 	}
 	q := lookAt(ctx, pod.Namespace, pod.Labels[v1alpha1.LabelQuorum])
@@ -281,6 +281,13 @@ func recovering(ctx context.Context, pod *corev1.Pod) bool {
 	return slices.ContainsFunc(claims.Items, func(claim corev1.PersistentVolumeClaim) bool {
 		return claim.Annotations[v1alpha1.AnnotationRecovery] != ""
 	})
+}
+
+// hibernated reports whether the spec of a Pod's quorum asks to stop all members.
+func hibernated(ctx context.Context, pod *corev1.Pod) bool {
+	var mq v1alpha1.MetadataQuorum
+	err := c.Get(ctx, client.ObjectKey{Namespace: pod.Namespace, Name: pod.Labels[v1alpha1.LabelQuorum]}, &mq)
+	return err == nil && *v1alpha1.Resolve(&mq.Spec).Hibernated
 }
 
 // checkAlone is A2: whoever was removed before is back, as another Pod that is ready.

@@ -27,6 +27,7 @@ func memberPodFact(pod *corev1.Pod, nodeID int32) plan.Pod {
 		Node: pod.Spec.NodeName, IP: pod.Status.PodIP,
 		Token: token(pod), Addresses: pod.Annotations[v1alpha1.AnnotationExternalAddresses],
 	}
+	_, p.Leaving = pod.Labels[v1alpha1.LabelLeaving]
 	for _, host := range pod.Status.HostIPs {
 		p.NodeIPs = append(p.NodeIPs, host.IP)
 	}

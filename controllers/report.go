@@ -128,6 +128,9 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	setConditions(&next, s, out)
 	reportSecurity(&next, s)
 	reportBackup(&next, s)
+	if c := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionSecured); c != nil && c.Reason == v1alpha1.ReasonMoving && o.Want.Hibernated {
+		c.Reason, c.Message = v1alpha1.ReasonHibernated, "the members load their certificates when they start"
+	}
 	return next
 }
 

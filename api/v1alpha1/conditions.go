@@ -25,6 +25,9 @@ const (
 	ConditionSecured = "Secured"
 	// ConditionPaused means that spec.paused is set. It is absent otherwise.
 	ConditionPaused = "Paused"
+	// ConditionHibernated means that spec.hibernated is set and all members have stopped. It is absent
+	// otherwise.
+	ConditionHibernated = "Hibernated"
 )
 
 // Reasons that say what the operator is doing. The planner chooses one in each reconcile, and
@@ -37,6 +40,10 @@ const (
 	ReasonDeleting = "Deleting"
 	// ReasonPaused: spec.paused is set.
 	ReasonPaused = "Paused"
+	// ReasonHibernating: spec.hibernated is set, and the members are being stopped.
+	ReasonHibernating = "Hibernating"
+	// ReasonHibernated: spec.hibernated is set, and all members have stopped.
+	ReasonHibernated = "Hibernated"
 	// ReasonBootstrapping: the operator is creating the identity ConfigMap, the PVCs or the first Pods.
 	ReasonBootstrapping = "Bootstrapping"
 	// ReasonApplying: the operator is writing shared objects or a revision.
@@ -51,6 +58,8 @@ const (
 	ReasonExternalPending = "ExternalPending"
 	// ReasonResizingStorage: volumes are being expanded.
 	ReasonResizingStorage = "ResizingStorage"
+	// ReasonMigratingStorage: members are being moved to new PVCs (storage.migrate).
+	ReasonMigratingStorage = "MigratingStorage"
 	// ReasonReplacingBroken: the operator is replacing the Pod of a member that is not working.
 	ReasonReplacingBroken = "ReplacingBroken"
 	// ReasonReplacing: the operator is replacing a member's Pod as part of a rolling update.
@@ -240,6 +249,9 @@ const (
 	LabelPool = "kraft-operator.io/pool"
 	// LabelFormat marks one-shot Pods that format a PVC or modify it for a recovery.
 	LabelFormat = "kraft-operator.io/format"
+	// LabelLeaving marks the Pod of a voter that is being replaced. Its successor is scheduled as if that
+	// Pod were gone.
+	LabelLeaving = "kraft-operator.io/leaving"
 
 	// AnnotationRevision on a Pod names the ControllerRevision that it was created from.
 	AnnotationRevision = "kraft-operator.io/revision"

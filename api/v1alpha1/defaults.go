@@ -48,6 +48,7 @@ func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 	fill(&s.Storage, StorageSpec{})
 	fill(&s.Storage.Size, defaultStorageSize.DeepCopy())
 	fill(&s.Storage.AccessMode, "ReadWriteOnce")
+	fill(&s.Storage.Migrate, false)
 	fill(&s.Storage.WhenDeleted, Retain)
 	fill(&s.Storage.WhenScaled, Retain)
 	fill(&s.Raft, RaftSpec{})
@@ -67,6 +68,7 @@ func Resolve(spec *MetadataQuorumSpec) *MetadataQuorumSpec {
 	fillDuration(&s.Rollout.Handoff.MaxPause, DefaultHandoffMaxPause)
 	fillDuration(&s.Rollout.Handoff.CatchUpTimeout, DefaultHandoffCatchUp)
 	fill(&s.Paused, false)
+	fill(&s.Hibernated, false)
 	return s
 }
 

@@ -160,6 +160,11 @@ type MetadataQuorumSpec struct {
 	// false.
 	// +optional
 	Paused *bool `json:"paused,omitempty"`
+
+	// Hibernated stops all members' Pods and keeps their PVCs, Services and Secrets. The quorum is
+	// unavailable until it is unset. Changes to the members take effect then. Default: false.
+	// +optional
+	Hibernated *bool `json:"hibernated,omitempty"`
 }
 
 // UpgradePolicy selects the members' image if the spec names none.
@@ -220,6 +225,11 @@ type StorageSpec struct {
 	// AccessMode is the access mode of new PVCs. Existing PVCs keep their mode. Default: ReadWriteOnce.
 	// +optional
 	AccessMode *AccessMode `json:"accessMode,omitempty"`
+	// Migrate moves the members whose PVCs differ from storageClassName or accessMode to new PVCs, one
+	// at a time. A new member with another node ID catches up before the old one is scaled away, so
+	// whenScaled applies to the old PVC. Default: false.
+	// +optional
+	Migrate *bool `json:"migrate,omitempty"`
 	// WhenDeleted selects what happens to the PVCs when the MetadataQuorum is deleted. Retain keeps them,
 	// so that recreating the resource restores its data. Delete deletes them. Default: Retain.
 	// +optional

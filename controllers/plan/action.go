@@ -183,6 +183,12 @@ type (
 		Claim    string
 		Revision string
 	}
+	// MarkLeaving sets or removes the label kraft-operator.io/leaving.
+	MarkLeaving struct {
+		Pod     string
+		UID     types.UID
+		Leaving bool
+	}
 	// EvictPod deletes a member's Pod through the Eviction API, so that it cannot race with a drain.
 	EvictPod struct {
 		Pod    string

@@ -14,8 +14,8 @@
 //
 // # Rules
 //
-// Nothing is done for a resource that is paused or being deleted. Otherwise the first rule that
-// applies decides, so the order is the policy:
+// Nothing is done for a resource that is paused or being deleted, and a hibernated one has its own
+// rules (hibernate.go). Otherwise the first rule that applies decides, so the order is the policy:
 //
 //	identityConflict        PVCs, identity record and spec disagree: change nothing
 //	acceptRestored          a user has accepted restored PVCs: record them
@@ -37,6 +37,7 @@
 //	cordonedNode            the rollout has skipped a member on a cordoned node
 //	growing                 a volume is being expanded
 //	settle                  a member is not ready, not caught up, or has just started
+//	migrating               PVCs remain that storage.migrate has to replace
 //	externalPending         a load balancer or route is not ready
 //	notRestored             spec.restore names a point that the existing data is not from
 //	securityPending         certificates, users or the security mode have not reached all members

@@ -204,6 +204,10 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 					m.late = append(m.late, lateAction{a, m.now.Add(2 * time.Second)})
 				}
 			}
+		case 24: // another StorageClass, with or without a migration
+			m.want.Class, m.want.Migrate = fmt.Sprint("class-", draw(0, 1)), draw(0, 2) > 0
+		case 25:
+			m.want.Hibernated = draw(0, 3) == 0
 		case 23:
 			m.nodesReturn()
 		case 15, 18, 19, 22: // a voter's disk is lost, as long as the others can do without it
@@ -232,7 +236,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 		m.pass(works)
 	}
 	// The faults stop, the last spec is a good one.
-	m.cut, m.silent = map[int32]time.Time{}, false
+	m.cut, m.silent, m.want.Hibernated = map[int32]time.Time{}, false, false
 	specs++
 	m.revision = fmt.Sprintf("r%d", specs)
 	m.settle(1200)

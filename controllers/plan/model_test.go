@@ -484,6 +484,18 @@ func (m *model) arrive(a Action) {
 			Created: m.now, Phase: corev1.PodPending, Grace: time.Minute, Node: "n",
 		}}
 	case CheckPod:
+	case MarkLeaving:
+		for _, p := range m.pods {
+			if p.UID == a.UID {
+				p.Leaving = a.Leaving
+			}
+		}
+	case StopMembers:
+		for id, p := range m.pods {
+			if slices.Contains(a.Pods, PodRef{p.Name, p.UID}) {
+				m.kill(id)
+			}
+		}
 	case EvictPod:
 		if m.mayEvict(a.NodeID) {
 			m.remove(a.NodeID, a.UID)

@@ -48,11 +48,12 @@ type Observation struct {
 
 // Want is the custom resource with its defaults resolved (v1alpha1.Resolve) and names derived from it.
 type Want struct {
-	Namespace string // for kubectl commands in messages
-	Name      string
-	UID       types.UID // of the custom resource; IDs and PVC names are derived from it
-	Deleting  bool      // the custom resource has a deletion time
-	Paused    bool
+	Namespace  string // for kubectl commands in messages
+	Name       string
+	UID        types.UID // of the custom resource; IDs and PVC names are derived from it
+	Deleting   bool      // the custom resource has a deletion time
+	Paused     bool
+	Hibernated bool
 
 	ClusterID   string // spec.clusterID; "" accepts any
 	Image       string // pinned in a new identity record: spec.image, or the operator's image
@@ -60,6 +61,7 @@ type Want struct {
 	Observers   int32
 	Size        int64     // storage.size in bytes
 	Class, Mode string    // StorageClass and access mode of new PVCs; "" is the default class
+	Migrate     bool      // storage.migrate
 	RestartedAt time.Time // spec.rollout.restartedAt; zero: never
 	Restore     *Restore  // spec.restore, or nil
 
@@ -72,6 +74,9 @@ type Want struct {
 	DeleteWithQuorum bool // storage.whenDeleted is Delete, so PVCs get an owner reference
 	DeleteWhenScaled bool // storage.whenScaled is Delete, so parked PVCs are deleted after their Pods
 }
+
+// Matches reports whether a PVC has the access mode and StorageClass that the spec asks for.
+func (w Want) Matches(c Claim) bool { return c.Mode == w.Mode && (w.Class == "" || c.Class == w.Class) }
 
 // Identity is the identity record: an immutable ConfigMap that is created before any other object. The
 // seal is an annotation on it, which records the UIDs of the initial PVCs once all exist. A PVC that
@@ -180,6 +185,7 @@ type Pod struct {
 	// LacksSecret is true if the Pod predates the quorum's certificates, and must be recreated to mount
 	// its Secret.
 	LacksSecret bool
+	Leaving     bool // it has the label kraft-operator.io/leaving
 
 	Phase      corev1.PodPhase
 	Running    bool      // the member's container runs right now (not waiting, not terminated)

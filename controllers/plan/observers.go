@@ -23,6 +23,12 @@ func scaleObservers(o Observation) []Action {
 		}
 	}
 	have, want := len(slots), int(o.Want.Observers)
+	if old := migratingObserver(o); old != nil && want > 0 {
+		if have > want && newObserversSettled(o) {
+			return append(acts, ParkClaim{old.claim.Name, old.claim.UID, old.id, ParkedScaled})
+		}
+		want++ // its replacement
+	}
 	var back []*Claim
 	for _, c := range spareClaims(o) {
 		if have+len(back) < want {
@@ -59,7 +65,7 @@ func spareClaims(o Observation) []*Claim {
 		p := o.pod(c.NodeID) // an old Pod on a lost node would block the name
 		held := p != nil && (p.Silent || o.onLostNode(p))
 		used := held || slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked }) || o.entry(c.NodeID) != nil
-		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && ours && o.matchesStorageSpec(c) && !used {
+		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && ours && o.Want.Matches(*c) && !used {
 			spare = append(spare, c)
 		}
 	}

@@ -45,6 +45,7 @@ var rules = []func(Observation) (Step, bool){
 	cordonedNode,
 	growing,
 	settle,
+	migrating,
 	externalPending,
 	notRestored,
 	securityPending,
@@ -59,7 +60,11 @@ func Next(o Observation) Step {
 		return Step{Reason: v1alpha1.ReasonPaused, Message: "spec.paused is set: the operator only updates the status", RequeueAfter: pollPaused}
 	}
 	standing := standing(o)
-	step := Step{Reason: v1alpha1.ReasonUpToDate, Message: fmt.Sprintf("%d voters and %d observers run what the spec asks for", len(voterSet(o)), len(observerSlots(o))), RequeueAfter: pollQuiet}
+	rules, step := rules, upToDate(o)
+	if o.hibernates() {
+		rules = hibernationRules
+		step = Step{Reason: v1alpha1.ReasonHibernated, Message: "spec.hibernated is set, and all members have stopped", RequeueAfter: pollPaused}
+	}
 	decided := false
 	for _, rule := range rules {
 		if s, ok := rule(o); ok {
@@ -72,6 +77,20 @@ func Next(o Observation) Step {
 	}
 	step.Actions = slices.Concat(writeSecrets(o, step), standing, keepParkedPods(standing, step.Actions), backupActions(o))
 	return oneDisruption(withoutConflicts(o, step))
+}
+
+// upToDate is the step when no rule applies.
+func upToDate(o Observation) Step {
+	message := fmt.Sprintf("%d voters and %d observers run what the spec asks for", len(voterSet(o)), len(observerSlots(o)))
+	if hint := MigrationHint(o); hint != "" {
+		message += ", but " + hint
+	}
+	return Step{Reason: v1alpha1.ReasonUpToDate, Message: message, RequeueAfter: pollQuiet}
+}
+
+// Done reports whether a reason means that the whole spec is in effect.
+func Done(reason string) bool {
+	return reason == v1alpha1.ReasonUpToDate || reason == v1alpha1.ReasonHibernated
 }
 
 // standing returns the routine actions. They run in every reconcile once the identity record exists,
@@ -90,6 +109,10 @@ func standing(o Observation) []Action {
 	acts = append(acts, recordDisks(o)...)
 	acts = append(acts, unparkVoters(o)...)
 	acts = append(acts, growVolumes(o)...)
+	if o.hibernates() {
+		return acts
+	}
+	acts = append(acts, markLeaving(o)...)
 	acts = append(acts, scaleObservers(o)...)
 	acts = append(acts, scaleVoters(o)...)
 	acts = append(acts, missingPods(o)...)

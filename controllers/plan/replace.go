@@ -203,9 +203,29 @@ func (o Observation) manualReplacement(m member) Refusal {
 
 // leaving returns the healthy voters that are being exchanged.
 func leaving(o Observation) []member {
+	if m := migratingVoter(o); m != nil {
+		return []member{*m}
+	}
 	return slices.DeleteFunc(voterSet(o), func(m member) bool {
 		return m.claim == nil || !m.claim.Deleting || m.pod == nil || m.pod.Terminating || o.broken(m) || !o.replacementRecorded(m)
 	})
+}
+
+// markLeaving labels the Pod of the voter that is being exchanged, so that the scheduler may put its
+// successor on the same node or in the same zone. It removes the label if the exchange is cancelled.
+func markLeaving(o Observation) []Action {
+	if !LeaderConfirmed(o) {
+		return nil
+	}
+	var acts []Action
+	exchanged := leaving(o)
+	for _, m := range voterSet(o) {
+		leaves := slices.ContainsFunc(exchanged, func(l member) bool { return l.id == m.id })
+		if m.pod != nil && !m.pod.Terminating && m.pod.Leaving != leaves {
+			acts = append(acts, MarkLeaving{m.pod.Name, m.pod.UID, leaves})
+		}
+	}
+	return acts
 }
 
 // exchange starts to exchange the next voter whose PVC is being deleted. All voters must be caught up.

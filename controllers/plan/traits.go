@@ -117,6 +117,10 @@ func (a CheckPod) traits() (impact, string) {
 	return routine, fmt.Sprintf("validate the new Pod of member %d with a dry run", a.NodeID)
 }
 
+func (a MarkLeaving) traits() (impact, string) {
+	return optional, "update the leaving label of Pod " + a.Pod
+}
+
 func (a EvictPod) traits() (impact, string) {
 	return disruptive, fmt.Sprintf("restart member %d: evict Pod %s", a.NodeID, a.Pod)
 }

@@ -100,8 +100,9 @@ func nextVoterChange(o Observation) (in, out *member) {
 }
 
 // voterToRemove chooses the voter that leaves. In order of preference: one that lost its disk, one
-// that is broken, one whose PVC is being deleted, one with a full disk, one on the node with the most
-// voters, one in the zone with the most voters, and the one with the highest ID.
+// that is broken, the one that is being exchanged, one that is still to be exchanged, one with a full
+// disk, one on the node with the most voters, one in the zone with the most voters, and the one with
+// the highest ID.
 func voterToRemove(o Observation, all []member) member {
 	crowd := func(of func(member) string) func(member) int {
 		return func(m member) int {
@@ -114,6 +115,7 @@ func voterToRemove(o Observation, all []member) member {
 			return n
 		}
 	}
+	exchanged := leaving(o)
 	rank := func(m member) []int {
 		useless, leaves, full := 0, 0, 0
 		switch {
@@ -122,7 +124,10 @@ func voterToRemove(o Observation, all []member) member {
 		case o.broken(m):
 			useless = 1
 		}
-		if m.claim != nil && m.claim.Deleting {
+		switch {
+		case slices.ContainsFunc(exchanged, func(l member) bool { return l.id == m.id }):
+			leaves = 2
+		case m.claim != nil && m.claim.Deleting, o.Want.Migrate && o.mismatched(m):
 			leaves = 1
 		}
 		if Fault(o, m.id) != "" { // without appends it stays caught up, so it does not count as broken
@@ -335,7 +340,10 @@ func leaversGo(o Observation) (Step, bool) {
 // joinersWait reports the joiners that the next change is waiting for.
 func joinersWait(o Observation) Refusal {
 	message := fmt.Sprintf("%d voters, %d wanted", len(o.View.Voters), o.wantedVoters())
-	if l := leaving(o); len(l) > 0 {
+	reason := v1alpha1.ReasonScalingVoters
+	if m := migratingVoter(o); m != nil {
+		reason, message = v1alpha1.ReasonMigratingStorage, fmt.Sprintf("a new voter with a new PVC replaces voter %d", m.id)
+	} else if l := leaving(o); len(l) > 0 {
 		message = fmt.Sprintf("PVC %s of voter %d is being deleted, and a new voter joins first", l[0].claim.Name, l[0].id)
 	}
 	var names []string
@@ -349,9 +357,9 @@ func joinersWait(o Observation) Refusal {
 		}
 	}
 	if len(names) == 0 {
-		return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: message + "; creating members"}
+		return Refusal{Reason: reason, Message: message + "; creating members"}
 	}
-	return Refusal{Reason: v1alpha1.ReasonScalingVoters, Message: fmt.Sprintf("%s; waiting for %s to catch up", message, strings.Join(names, " and "))}
+	return Refusal{Reason: reason, Message: fmt.Sprintf("%s; waiting for %s to catch up", message, strings.Join(names, " and "))}
 }
 
 // Routine actions for voters.
@@ -443,13 +451,7 @@ func scaleVoters(o Observation) []Action {
 // spec.
 func (o Observation) unboundAndOutdated(m member) bool {
 	c, p := m.claim, m.pod
-	return c.Volume == 0 && !o.matchesStorageSpec(c) && p != nil && p.Node == "" && o.unready(p) > problemGrace
-}
-
-// matchesStorageSpec reports whether the PVC has the access mode and StorageClass that the spec asks
-// for.
-func (o Observation) matchesStorageSpec(c *Claim) bool {
-	return c.Mode == o.Want.Mode && (o.Want.Class == "" || c.Class == o.Want.Class)
+	return c.Volume == 0 && !o.Want.Matches(*c) && p != nil && p.Node == "" && o.unready(p) > problemGrace
 }
 
 // unparkVoters unparks a PVC that the operator parked but whose disk turns out to be in the voter set:

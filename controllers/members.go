@@ -1,0 +1,61 @@
+package controllers
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
+)
+
+// This file has the writes that replace members and stop them.
+
+// markLeaving sets or removes the label of a voter that is being replaced.
+func (r *MetadataQuorumReconciler) markLeaving(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.MarkLeaving) error {
+	value := "null"
+	if a.Leaving {
+		value = `"true"`
+	}
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"labels":{%q:%s}}}`, a.UID, v1alpha1.LabelLeaving, value)
+	if err := r.Patch(ctx, podOf(mq, a.Pod), client.RawPatch(types.MergePatchType, patch), fieldOwner); client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("label Pod %s: %w", a.Pod, err)
+	}
+	return nil
+}
+
+// createClaim creates a member's PVC. With storage.migrate it first checks that no admission webhook
+// changes the StorageClass, because the migration would then replace PVCs forever.
+func (r *MetadataQuorumReconciler) createClaim(ctx context.Context, s *scope, a plan.CreateClaim) error {
+	pvc, want := resources.Claim(s.mq, a, plan.ClaimSize(s.obs)), s.obs.Want
+	if want.Migrate {
+		admitted := pvc.DeepCopy()
+		if err := r.create(ctx, s.mq, admitted, client.DryRunAll); err != nil {
+			return err
+		}
+		if c, err := resources.ReadClaim(admitted, s.mq.UID); err == nil && !want.Matches(c) {
+			return &refusal{Reason: v1alpha1.ReasonRefused, Stalled: true, Message: fmt.Sprintf(
+				"cannot migrate: the cluster changes new PVCs to StorageClass %q and access mode %q; "+
+					"put those in spec.storage, or unset storage.migrate", c.Class, c.Mode)}
+		}
+	}
+	return r.create(ctx, s.mq, pvc)
+}
+
+// stopMembers deletes the Pods directly. The PDB would not allow evicting a majority.
+func (r *MetadataQuorumReconciler) stopMembers(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.StopMembers) error {
+	var errs []error
+	for _, p := range a.Pods {
+		errs = append(errs, r.delete(ctx, podOf(mq, p.Name), p.UID))
+	}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	r.event(mq, nil, corev1.EventTypeNormal, eventHibernating, actionScale, "spec.hibernated is set: stopping all members and keeping their PVCs")
+	return nil
+}

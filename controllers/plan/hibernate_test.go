@@ -1,0 +1,63 @@
+package plan
+
+import (
+	"testing"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+)
+
+func TestHibernation(t *testing.T) {
+	hibernated := want(func(w *Want) { w.Hibernated = true })
+	stopped := func(o *Observation) { o.Pods, o.View = nil, nil }
+	run(t, map[string]row{
+		"all Pods are deleted at once, even without a leader": {
+			o: build(3, 0, hibernated, noLeader, terminating(1)), reason: v1alpha1.ReasonHibernating,
+			actions: []Action{StopMembers{[]PodRef{{"orders-0", "u-0"}, {"orders-2", "u-2"}}}},
+		},
+		"it waits until they are gone": {o: build(3, 0, hibernated, terminating(0, 1, 2)), reason: v1alpha1.ReasonHibernating},
+		"a Pod on a lost node needs a user": {
+			o:      build(1, 0, hibernated, terminating(0), pods(func(p *Pod) { p.TerminatingSince = now.Add(-time.Hour) }, 0)),
+			reason: v1alpha1.ReasonTerminatingOnLostNode, stalled: true,
+		},
+		"no Pod is recreated, and no member is added": {
+			o: quiet(hibernated, stopped, want(func(w *Want) { w.Observers, w.Voters = 5, 3 })), reason: v1alpha1.ReasonHibernated,
+		},
+		"a Pod that holds a deleted PVC is not stopped": {
+			o: quiet(hibernated, deletingClaim(2)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
+		},
+		"a pause takes precedence": {o: quiet(hibernated, want(func(w *Want) { w.Paused = true })), reason: v1alpha1.ReasonPaused},
+	})
+}
+
+func TestHibernationAtEveryStepOfOtherChanges(t *testing.T) {
+	for passes := range 40 {
+		m := formed(t, 3)
+		m.want.Voters, m.revision = 5, "r2"
+		for range 2 * passes {
+			m.pass(everything)
+		}
+		m.want.Hibernated = true
+		m.untilReason(v1alpha1.ReasonHibernated)
+		committed := m.committed
+		if len(m.pods) > 0 {
+			t.Fatalf("Pods remain\n%s", m)
+		}
+		m.want.Hibernated = false
+		m.endsWith(2, 0, 1, 2, 3, 4)
+		if m.held() < committed {
+			t.Fatalf("records were lost\n%s", m)
+		}
+	}
+}
+
+func TestANewQuorumCanStartHibernated(t *testing.T) {
+	m := newModel(3, 1, t.Fatalf)
+	m.want.Hibernated = true
+	m.untilReason(v1alpha1.ReasonHibernated)
+	if len(m.pods)+len(m.formatPods) > 0 || len(m.claims) != 3 {
+		t.Fatalf("want three PVCs and no Pod\n%s", m)
+	}
+	m.want.Hibernated = false
+	m.settle(300)
+}
