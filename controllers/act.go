@@ -350,6 +350,7 @@ func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revi
 	if addresses := s.obs.External.Addresses; addresses != "" {
 		metav1.SetMetaDataAnnotation(&p.ObjectMeta, v1alpha1.AnnotationExternalAddresses, addresses)
 	}
+	resources.IgnoreLeavingVoters(p)
 	resources.UnsetAssignedIDs(s.mq, p, r.usersAssigned) // the mode of the Secret depends on fsGroup
 	if err := s.security.mount(p); err != nil {
 		return err

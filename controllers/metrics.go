@@ -1,12 +1,17 @@
 package controllers
 
 import (
+	"sync"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
@@ -30,9 +35,29 @@ var (
 	writeGapGauge = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "kraft_operator_quorum_last_handoff_write_gap_seconds", Help: "How long no append was answered during the last transfer of leadership.",
 	}, quorumLabels)
+	expiryGauge = prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "kraft_operator_quorum_certificate_expiry_timestamp_seconds", Help: "When a certificate expires, in Unix time.",
+	}, append(quorumLabels, "certificate"))
 )
 
+// conditions holds the last reported conditions of each quorum, without their messages. A collector
+// exports them, because a gauge would keep the series of earlier reasons.
+var conditions sync.Map // types.NamespacedName → [][]string of label values
+
+var reasonDesc = prometheus.NewDesc("kraft_operator_quorum_condition_reason",
+	"Always 1; the labels are the status and reason of a condition of a MetadataQuorum.",
+	append(quorumLabels, "type", "status", "reason"), nil)
+
+func collectReasons(ch chan<- prometheus.Metric) {
+	for _, series := range conditions.Range {
+		for _, labels := range series.([][]string) {
+			ch <- prometheus.MustNewConstMetric(reasonDesc, prometheus.GaugeValue, 1, labels...)
+		}
+	}
+}
+
 func init() {
+	metrics.Registry.MustRegister(prometheus.CollectorFunc(collectReasons), expiryGauge)
 	metrics.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "kraft_operator_build_info", Help: "Always 1; the version is a label.",
 		ConstLabels: prometheus.Labels{"version": version.Number},
@@ -44,6 +69,7 @@ func observeMetrics(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStatu
 	for _, t := range []string{
 		v1alpha1.ConditionReady, v1alpha1.ConditionReconciling, v1alpha1.ConditionStalled,
 		v1alpha1.ConditionQuorumAvailable, v1alpha1.ConditionSafeToRestart, v1alpha1.ConditionFaultTolerant, v1alpha1.ConditionPaused,
+		v1alpha1.ConditionSecured, v1alpha1.ConditionHibernated,
 	} {
 		value := 0.0
 		if meta.IsStatusConditionTrue(s.Conditions, t) {
@@ -52,6 +78,12 @@ func observeMetrics(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStatu
 		conditionGauge.WithLabelValues(mq.Namespace, mq.Name, t).Set(value)
 	}
 	observeBackedUp(mq, s)
+	var series [][]string
+	for _, c := range s.Conditions {
+		series = append(series, []string{mq.Namespace, mq.Name, c.Type, string(c.Status), c.Reason})
+	}
+	conditions.Store(types.NamespacedName{Namespace: mq.Namespace, Name: mq.Name}, series)
+	observeExpiry(mq, s.Security)
 	leader := -1.0
 	if s.Leader != nil {
 		leader = float64(s.Leader.NodeID)
@@ -70,10 +102,25 @@ func observeMetrics(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStatu
 	}
 }
 
+// observeExpiry exports the certificates' expiry times. They do not matter while TLS is not in use.
+func observeExpiry(mq *v1alpha1.MetadataQuorum, s *v1alpha1.SecurityStatus) {
+	if s == nil || s.Step == string(identity.StepPlain) {
+		s = &v1alpha1.SecurityStatus{}
+	}
+	for name, at := range map[string]*metav1.Time{"ca": s.AuthorityEnds, "member": s.CertificateEnds, "server": s.ServerCertificateEnds} {
+		if at == nil {
+			expiryGauge.DeleteLabelValues(mq.Namespace, mq.Name, name)
+		} else {
+			expiryGauge.WithLabelValues(mq.Namespace, mq.Name, name).Set(float64(at.Unix()))
+		}
+	}
+}
+
 // forgetMetrics removes the series of a deleted resource.
 func forgetMetrics(namespace, name string) {
+	conditions.Delete(types.NamespacedName{Namespace: namespace, Name: name})
 	of := prometheus.Labels{"namespace": namespace, "name": name}
-	for _, g := range []*prometheus.GaugeVec{conditionGauge, leaderGauge, epochGauge, contributingGauge, writeGapGauge} {
+	for _, g := range []*prometheus.GaugeVec{conditionGauge, leaderGauge, epochGauge, contributingGauge, writeGapGauge, expiryGauge} {
 		g.DeletePartialMatch(of)
 	}
 }

@@ -1,11 +1,17 @@
 package controllers
 
 import (
+	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -40,5 +46,34 @@ func TestGaugesForgetWhatNobodyKnows(t *testing.T) {
 				t.Errorf("voters answer: %t; %s is there: %t", known, name, got)
 			}
 		}
+	}
+}
+
+func TestReasonsAndExpiryTimesAreExported(t *testing.T) {
+	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "exported", Name: "q"}}
+	exported := func() string {
+		t.Helper()
+		response := httptest.NewRecorder()
+		promhttp.HandlerFor(metrics.Registry, promhttp.HandlerOpts{}).ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+		return response.Body.String()
+	}
+	for _, reason := range []string{v1alpha1.ReasonMoving, v1alpha1.ReasonImageTooOld} {
+		observeMetrics(mq, &v1alpha1.MetadataQuorumStatus{
+			Conditions: []metav1.Condition{{Type: v1alpha1.ConditionSecured, Status: metav1.ConditionFalse, Reason: reason}},
+			Security:   &v1alpha1.SecurityStatus{CertificateEnds: new(metav1.Unix(1000, 0))},
+		})
+	}
+	for line, want := range map[string]bool{
+		`condition_reason{name="q",namespace="exported",reason="ImageTooOld",status="False",type="Secured"} 1`: true,
+		`namespace="exported",reason="Moving"`:                                              false,
+		`expiry_timestamp_seconds{certificate="member",name="q",namespace="exported"} 1000`: true,
+		`certificate="server",name="q",namespace="exported"`:                                false,
+	} {
+		if strings.Contains(exported(), line) != want {
+			t.Errorf("%s is exported: %t, want %t", line, !want, want)
+		}
+	}
+	if forgetMetrics("exported", "q"); strings.Contains(exported(), `"exported"`) {
+		t.Error("a deleted quorum still has series")
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"k8s.io/apimachinery/pkg/runtime"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 
@@ -81,15 +82,16 @@ func makeNodes(ctx context.Context, pool string, zones ...string) {
 
 // placeVoters makes the Pods that format a quorum's claims, which decide where
 // the volumes are and so the members, and returns their nodes.
-func placeVoters(ctx context.Context, ns, name, pool string, voters int32) map[string]int {
+func placeVoters(ctx context.Context, ns, name, pool string, from, to int32) map[string]int {
 	GinkgoHelper()
 	mq := testQuorum(ns, name).DeepCopy()
 	mq.UID = "no-uid"
 	mq.Spec.PodTemplate = &runtime.RawExtension{Raw: fmt.Appendf(nil, `{"spec":{"nodeSelector":{"pool":%q},"schedulerName":%q}}`, pool, schedulerName)}
 	stored, err := resources.Render(mq, "cluster", imageA)
 	Expect(err).NotTo(HaveOccurred())
-	for id := range voters {
+	for id := from; id < to; id++ {
 		pod := resources.FormatPod(mq, stored, plan.CreateFormatPod{NodeID: id, Claim: "c"})
+		resources.IgnoreLeavingVoters(pod)
 		pod.OwnerReferences = nil
 		pod.Spec.ServiceAccountName = ""
 		pod.Spec.Volumes, pod.Spec.Containers[0].VolumeMounts = nil, nil // volumes are another plugin's
@@ -121,8 +123,19 @@ var _ = Describe("The scheduler, where nobody says how to spread the voters", Or
 			makeNodes(ctx, pool, zones...)
 			for i := range 5 {
 				name := fmt.Sprintf("q%d", i)
-				nodes := placeVoters(ctx, ns.Name, name, pool, int32(voters))
+				nodes := placeVoters(ctx, ns.Name, name, pool, 0, int32(voters))
 				Expect(nodes).To(HaveLen(voters), "quorum %s: %v", name, nodes)
+				if i < 3 { // replace voter i
+					old := &corev1.Pod{}
+					Expect(c.Get(ctx, client.ObjectKey{Namespace: ns.Name, Name: plan.FormatPodName(name, int32(i))}, old)).To(Succeed())
+					old.Labels[v1alpha1.LabelLeaving] = "true"
+					Expect(c.Update(ctx, old)).To(Succeed())
+					nodes = placeVoters(ctx, ns.Name, name, pool, int32(voters), int32(voters)+1)
+					if nodes[old.Spec.NodeName]--; nodes[old.Spec.NodeName] == 0 {
+						delete(nodes, old.Spec.NodeName)
+					}
+					Expect(nodes).To(HaveLen(voters), "quorum %s after a replacement: %v", name, nodes)
+				}
 				byZone := map[string]int{}
 				for n := range nodes {
 					var node corev1.Node

@@ -9,7 +9,10 @@ spec:
   - name: kraft-quorums # from the operator's metrics
     rules:
     - alert: KraftQuorumUnavailable
-      expr: kraft_operator_quorum_condition{type="QuorumAvailable"} == 0
+      expr: |-
+        kraft_operator_quorum_condition{type="QuorumAvailable"} == 0
+          unless on (namespace, name)
+            kraft_operator_quorum_condition_reason{type="QuorumAvailable", reason=~"Hibernated|LeaderUnreachable"}
       for: 1m
       labels:
         severity: critical
@@ -46,6 +49,38 @@ spec:
         summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} has not been ready for half an hour.
         description: A member is missing or not caught up, or a change of the spec has not completed.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumnotready
+    - alert: KraftQuorumNotFaultTolerant
+      expr: |-
+        max by (namespace, name) (
+          kraft_operator_quorum_condition_reason{type="FaultTolerant", status="False", reason!="SingleVoter"})
+      for: 30m
+      labels:
+        severity: warning
+      annotations:
+        summary: Quorum {{ $labels.namespace }}/{{ $labels.name }} would not survive the loss of one voter, node or zone.
+        description: The condition FaultTolerant gives the cause.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumnotfaulttolerant
+    - alert: KraftQuorumNotSecured
+      expr: |-
+        max by (namespace, name) (
+          kraft_operator_quorum_condition_reason{type="Secured", status="False", reason!~"Plain|PlainAllowed|Hibernated"})
+      for: 30m
+      labels:
+        severity: warning
+      annotations:
+        summary: The security settings of quorum {{ $labels.namespace }}/{{ $labels.name }} are not in effect.
+        description: The condition Secured gives the cause and the fix.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumnotsecured
+    - alert: KraftCertificateExpiring
+      expr: |-
+        kraft_operator_quorum_certificate_expiry_timestamp_seconds - time() < 7 * 24 * 3600
+      for: 1h
+      labels:
+        severity: warning
+      annotations:
+        summary: The {{ $labels.certificate }} certificate of quorum {{ $labels.namespace }}/{{ $labels.name }} expires within seven days.
+        description: It should have been renewed by now. Clients will reject it after it expires.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftcertificateexpiring
   - name: kraft-members # from the members' metrics
     rules:
     - alert: KraftVoterMissing

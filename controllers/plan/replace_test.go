@@ -161,7 +161,10 @@ func TestExchange(t *testing.T) {
 		o.Pods = append(o.Pods, runningPod(3, newRevision))
 	}
 	without := func(o *Observation) { o.View.Voters = o.View.Voters[:2] }
-	second := replacementRecorded(time.Second, 2)
+	second := func(o *Observation) {
+		replacementRecorded(time.Second, 2)(o)
+		o.pod(2).Leaving = true
+	}
 	run(t, map[string]row{
 		"it is written down": {o: quiet(deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)}},
 		"not while another voter is away": {

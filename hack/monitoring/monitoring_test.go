@@ -43,6 +43,14 @@ kraft_operator_quorum_condition{namespace="sick",name="q",type="BackedUp"} 0
 kraft_operator_quorum_condition{namespace="sick",name="q",type="Ready"} 0
 kraft_operator_quorum_condition{namespace="sick",name="paused",type="Ready"} 0
 kraft_operator_quorum_condition{namespace="sick",name="paused",type="Paused"} 1
+kraft_operator_quorum_condition_reason{namespace="sick",name="q",type="FaultTolerant",status="False",reason="ZoneHoldsMajority"} 1
+kraft_operator_quorum_condition_reason{namespace="sick",name="q",type="Secured",status="False",reason="ImageTooOld"} 1
+kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="sick",name="q",certificate="server"} 1000
+kraft_operator_quorum_condition{namespace="intended",name="q",type="QuorumAvailable"} 0
+kraft_operator_quorum_condition_reason{namespace="intended",name="q",type="QuorumAvailable",status="False",reason="Hibernated"} 1
+kraft_operator_quorum_condition_reason{namespace="intended",name="q",type="FaultTolerant",status="False",reason="SingleVoter"} 1
+kraft_operator_quorum_condition_reason{namespace="intended",name="q",type="Secured",status="False",reason="PlainAllowed"} 1
+kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="intended",name="q",certificate="ca"} 1e11
 kafka_server_raft_metrics_number_of_voters{namespace="sick",quorum="q"} 3
 quorum_replica_last_fetch_seconds{namespace="sick",quorum="q",replica="1",voter="true"} 0.2
 quorum_replica_last_fetch_seconds{namespace="sick",quorum="q",replica="2",voter="true"} 400
