@@ -144,7 +144,10 @@ func TestAlertsAndDashboard(t *testing.T) {
 
 	cluster.AwaitReady(t, orders)
 	// Errors of the operator count for five minutes, and a busy machine may have caused one.
-	healthy := `ALERTS{alertstate="firing", namespace!="sick", alertname!="KraftOperatorFailing"}`
+	// All members of the real quorum share one node.
+	crowded := `ALERTS{alertstate="firing", namespace="default", alertname="KraftQuorumNotFaultTolerant"}`
+	p.await(t, "the alert for voters on one node", crowded)
+	healthy := `ALERTS{alertstate="firing", namespace!="sick", alertname!="KraftOperatorFailing"} unless ` + crowded
 	deadline := time.Now().Add(time.Minute)
 	for got := p.query(t, healthy); len(got) > 0; got = p.query(t, healthy) {
 		if time.Now().After(deadline) {

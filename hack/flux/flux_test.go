@@ -1,0 +1,86 @@
+package flux
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/fluxcd/cli-utils/pkg/kstatus/polling"
+	"github.com/fluxcd/pkg/ssa"
+	"github.com/fluxcd/pkg/ssa/utils"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
+)
+
+// The checks after each wait read once and do not retry: when Flux reports success, the change must
+// be in effect.
+func TestFluxWaitsUntilTheSpecIsInEffect(t *testing.T) {
+	cluster := quorumtest.Start(t)
+	c := cluster.Client
+	flux := ssa.NewResourceManager(c, polling.NewStatusPoller(c, c.RESTMapper(), polling.Options{}), ssa.Owner{Field: "flux", Group: "example.com"})
+	// apply does what kustomize-controller does with wait: true.
+	apply := func(spec string) error {
+		t.Helper()
+		objects, err := utils.ReadObjects(strings.NewReader(`
+apiVersion: kraft-operator.io/v1alpha1
+kind: MetadataQuorum
+metadata: {namespace: default, name: q}
+spec: {voters: {replicas: 1}, rollout: {minReadySeconds: 0}, ` + spec + `}`))
+		must(t, err)
+		changes, err := flux.ApplyAllStaged(t.Context(), objects, ssa.DefaultApplyOptions())
+		must(t, err)
+		return flux.WaitForSet(changes.ToObjMetadataSet(), ssa.WaitOptions{Interval: 50 * time.Millisecond, Timeout: 2 * time.Minute, FailFast: true})
+	}
+	pods := func() []corev1.Pod {
+		t.Helper()
+		var list corev1.PodList
+		must(t, c.List(t.Context(), &list, client.MatchingLabels{v1alpha1.LabelQuorum: "q"}))
+		return list.Items
+	}
+	secured := func() string {
+		t.Helper()
+		var mq v1alpha1.MetadataQuorum
+		must(t, c.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: "q"}, &mq))
+		return meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionSecured).Reason
+	}
+
+	must(t, apply(`security: {mode: Plain}`))
+	plaintext := pods()
+	if len(plaintext) != 1 {
+		t.Fatalf("a new quorum is ready with %d Pods, want 1", len(plaintext))
+	}
+
+	must(t, apply(`security: {mode: Mixed}`))
+	if now := pods(); len(now) != 1 || now[0].UID == plaintext[0].UID || secured() != v1alpha1.ReasonPlainAllowed {
+		t.Errorf("the wait for Mixed ended before the restart; Secured has the reason %s", secured())
+	}
+
+	const withUser = `security: {mode: TLS, users: [{name: ops, role: Read}]}`
+	must(t, apply(withUser))
+	must(t, c.Get(t.Context(), client.ObjectKey{Namespace: "default", Name: "q-user-ops"}, &corev1.Secret{}))
+	if got := secured(); got != v1alpha1.ReasonSecured {
+		t.Errorf("the wait for TLS ended while Secured has the reason %s", got)
+	}
+
+	err := apply(`security: {mode: TLS, users: [{name: ops, role: Read, passwordSecretName: absent}]}`)
+	if err == nil || !strings.Contains(err.Error(), "failed early") {
+		t.Errorf("without the password's Secret the wait gives %v, want an early failure", err)
+	}
+
+	must(t, apply(`hibernated: true, `+withUser))
+	if n := len(pods()); n > 0 {
+		t.Errorf("the wait for hibernation ended with %d Pods left", n)
+	}
+}
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
