@@ -47,6 +47,9 @@ func run() error {
 		_, err := fmt.Fprintln(os.Stdout, "kraft-operator", version.Number)
 		return err
 	}
+	if o.workers < 1 {
+		return fmt.Errorf("--max-concurrent-reconciles is %d; it must be at least 1", o.workers)
+	}
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewJSONHandler(os.Stderr, &slog.HandlerOptions{Level: &o.logLevel})))
 	goruntime.MemProfileRate = 0 // no endpoint serves the profile, and it takes 2 MB
 	if os.Getenv("GOGC") == "" {
@@ -69,6 +72,7 @@ func run() error {
 		Admin:        controllers.NewAdmin(nil),
 		DefaultImage: o.quorumImage,
 		PullSecrets:  o.pullSecrets(),
+		Workers:      o.workers,
 	}
 	if err := r.SetupWithManager(mgr); err != nil {
 		return fmt.Errorf("set up the MetadataQuorum controller: %w", err)
@@ -105,6 +109,7 @@ type options struct {
 	quorumImage     string
 	pullSecretNames string
 	pod             client.ObjectKey // the operator's own
+	workers         int
 	leaderElect     bool
 	metricsAddress  string
 	probeAddress    string
@@ -121,6 +126,8 @@ func (o *options) bind(fs *flag.FlagSet) {
 	o.pod = client.ObjectKey{Namespace: os.Getenv("POD_NAMESPACE"), Name: os.Getenv("POD_NAME")}
 	fs.BoolVar(&o.leaderElect, "leader-elect", false,
 		"Enable leader election, so that only one replica of the operator is active.")
+	fs.IntVar(&o.workers, "max-concurrent-reconciles", controllers.DefaultWorkers,
+		"Number of quorums that are reconciled concurrently, and that are polled concurrently.")
 	fs.StringVar(&o.metricsAddress, "metrics-bind-address", ":8080",
 		"Address of the metrics endpoint; 0 turns it off.")
 	fs.StringVar(&o.probeAddress, "health-probe-bind-address", ":8081",

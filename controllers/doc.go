@@ -1,23 +1,20 @@
 // Package controllers turns MetadataQuorum resources into running quorums.
 //
-// One pass is observe → plan → act → report:
+// One reconcile has four phases:
 //
-//   - observe makes all reads: API objects and what the members say of
-//     themselves. What may lead to a disruption or a second identity is read
-//     uncached. A quorum that doesn't answer is a fact, not an error.
-//   - plan.Next decides, purely: facts in, at most one disruptive action out,
-//     and why.
-//   - act makes all writes of objects, each fenced by a UID, a resource version
-//     or an epoch, so that a plan made on stale facts is refused and not done.
-//   - report is the only writer of status: one write a pass, none if nothing
-//     changed, and the events of what has happened.
+//   - observe reads the Kubernetes objects and the members' status.
+//   - plan.Next decides what to do. It is pure, and returns at most one disruptive action.
+//   - act executes the actions. Each has a precondition, such as a UID or an epoch, so that an action
+//     planned on stale state is rejected.
+//   - report writes the status if it has changed, and records events.
 //
-// Nothing here remembers anything between two passes; a pass can be repeated,
-// cut short anywhere, or made by two operators at once, and the next one goes
-// on from the facts.
+// A reconcile first plans on the cache and on the responses that the poller has collected in the
+// background. If there is something to do, it reads everything again from the API server and the
+// members, and acts only on that.
 //
-// Nobody here writes a spec or metadata of a MetadataQuorum, or the spec of a
-// Pod that exists.
+// The reconciler keeps only caches in memory. A reconcile can be repeated, be interrupted at any point,
+// or run in two operators at once. It never writes the spec or metadata of a MetadataQuorum, or the
+// spec of an existing Pod.
 //
-// Do not rely on this package: it may change with any release.
+// This package is not a public API and may change with any release.
 package controllers

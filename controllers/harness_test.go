@@ -300,6 +300,7 @@ func expectSteadyState(ctx context.Context, op *operator, mq *v1alpha1.MetadataQ
 	for range 20 {
 		_, err := op.Reconcile(ctx, ctrl.Request{NamespacedName: client.ObjectKeyFromObject(mq)})
 		Expect(err).NotTo(HaveOccurred())
+		time.Sleep(20 * time.Millisecond) // for the poll that it starts, and the reconcile that follows
 	}
 	Expect(difference(before, versions(ctx, mq.Namespace))).To(BeEmpty(), "A4: something was written in steady state")
 	Expect(op.writeCount()).To(Equal(writes), "A4: the operator wrote in steady state")

@@ -21,50 +21,56 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/controller"
+	"sigs.k8s.io/controller-runtime/pkg/controller/priorityqueue"
 	"sigs.k8s.io/controller-runtime/pkg/handler"
 	"sigs.k8s.io/controller-runtime/pkg/predicate"
 	"sigs.k8s.io/controller-runtime/pkg/reconcile"
+	"sigs.k8s.io/controller-runtime/pkg/source"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// MetadataQuorumReconciler makes the cluster what MetadataQuorum resources ask for.
+// DefaultWorkers is the default number of quorums that are reconciled concurrently.
+const DefaultWorkers = 16
+
+// MetadataQuorumReconciler reconciles MetadataQuorum resources.
 type MetadataQuorumReconciler struct {
-	client.Client               // cached reads, writes
-	APIReader     client.Reader // reads that a stale copy would make dangerous
+	client.Client               // cached reads, and writes
+	APIReader     client.Reader // uncached reads
 	Recorder      events.EventRecorder
 	Admin         QuorumAdmin
-	// DefaultImage is what members run whose resource names no image: pinned
-	// when a quorum is created, followed with upgradePolicy Follow.
+	// DefaultImage is the image of quorums without spec.image. It is pinned when a quorum is created,
+	// unless upgradePolicy is Follow.
 	DefaultImage string
-	// PullSecrets are given to Pods whose template names none. They are no part of a revision: a change restarts nobody.
+	// PullSecrets are added to Pods whose template has none. Changing them restarts no member.
 	PullSecrets []corev1.LocalObjectReference
-	// Render makes what a new revision stores; resources.Render when nil.
+	// Workers limits concurrent reconciles and concurrent polls. Zero means DefaultWorkers.
+	Workers int
+	// Render renders a new revision. Nil means resources.Render.
 	Render func(mq *v1alpha1.MetadataQuorum, clusterID, image string) (*resources.Stored, error)
-	// Now is the clock; time.Now when nil.
+	// Now is the clock. Nil means time.Now.
 	Now func() time.Time
-	// MaxPoll bounds the time between two looks at a quorum, and the back-off
-	// after failed passes; zero leaves the one to the planner and the other at
-	// maxBackOff.
+	// MaxPoll, if set, limits the time between two reconciles of a quorum, including the backoff.
 	MaxPoll time.Duration
 
-	acted         sync.Map // when something was done last, by the names of quorums
+	// Caches. The maps are keyed by quorum, unless noted.
+	acted         sync.Map // time of the last action
 	routeVersions sync.Map // servedVersion, by route kind
 	zones         nodeZones
-	secrets       sync.Map      // keptSecrets, likewise
-	warnings      sync.Map      // keptWarnings, likewise
-	turns         chan struct{} // holds one of each pass that has a turn; nil: none needs one
-	pace          *pace         // of passes on the cache; nil: none waits
-	cache         cache.Cache   // for kinds that a cluster may lack; nil without a manager
-	usersAssigned bool          // the cluster gives each namespace its own user ids, as OpenShift does
+	secrets       sync.Map // Secrets as last read
+	warnings      sync.Map // cachedWarnings
+
+	poller        *poller
+	cache         cache.Cache // for kinds that a cluster may lack; nil without a manager
+	usersAssigned bool        // the cluster assigns user IDs per namespace, as OpenShift does
 }
 
-// Least privilege: no write to any spec of ours. Nodes and volumes are read to tell a disk that is lost with its
-// machine; without that right such a one is waited for. Deletion is asked for where an orphan may need its
-// owner back: clusters that guard owner references, as OpenShift, let only those set one who may delete the object.
-// Events are read to tell why a Pod does not start; without that right the condition only points to them.
+// The operator cannot write any spec of its own API. It reads Nodes and PersistentVolumes to detect a
+// disk that was lost with its node, and events to explain why a Pod does not start; it also runs without
+// those permissions. It needs delete on every kind that it adopts, because clusters that protect owner
+// references, such as OpenShift, require that for setting one.
 //
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums,verbs=get;list;watch
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums/status,verbs=update
@@ -82,46 +88,45 @@ type MetadataQuorumReconciler struct {
 // +kubebuilder:rbac:groups="",resources=events,verbs=create;patch,namespace=system
 // +kubebuilder:rbac:groups="",resources=pods,verbs=get,namespace=system
 
-// Reconcile makes one pass. All judgement is in the packages plan and access; the rest moves data.
+// Reconcile observes one quorum, and executes and reports what packages plan and access decide.
 func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
-	get, cancel := context.WithTimeout(ctx, reconcileTimeout)
+	ctx, cancel := context.WithTimeout(ctx, reconcileTimeout)
 	defer cancel()
-	mq := &v1alpha1.MetadataQuorum{}
-	if err := r.Get(get, req.NamespacedName, mq); err != nil {
-		if apierrors.IsNotFound(err) {
-			forgetMetrics(req.Namespace, req.Name)
-			r.acted.Delete(req.NamespacedName)
-			r.secrets.Delete(req.NamespacedName)
-			r.warnings.Delete(req.NamespacedName)
-			return ctrl.Result{}, nil // deletion needs no work of ours; a new resource of this name wakes us up
-		}
+	key, mq := req.NamespacedName, &v1alpha1.MetadataQuorum{}
+	if err := r.Get(ctx, key, mq); apierrors.IsNotFound(err) {
+		r.forget(key) // the garbage collector does the rest
+		return ctrl.Result{}, nil
+	} else if err != nil {
 		return ctrl.Result{}, fmt.Errorf("get MetadataQuorum: %w", err)
 	}
+	if r.cacheMayBeStale(mq) {
+		return r.reconcileUncached(ctx, key)
+	}
 
-	// The cache comes first: most of the time there is nothing to do, and then a pass costs the API server nothing.
-	if !r.cacheMayBeStale(mq) {
-		defer r.pace.begin()()
-		look, cancel := context.WithTimeout(ctx, reconcileTimeout)
-		defer cancel()
-		s, err := r.observe(look, mq, true)
-		if err != nil {
-			return retry(fmt.Errorf("observe: %w", err))
-		}
-		if step := plan.Next(s.obs); len(step.Actions) == 0 {
-			return r.conclude(look, s, step, nil)
-		}
+	// Usually there is nothing to do, and then the reconcile makes no request.
+	s, err := r.observe(ctx, mq, true)
+	if errors.Is(err, errNotPolled) {
+		r.poller.schedule(key, s.targets, 0)
+		return ctrl.Result{}, nil
+	} else if err != nil {
+		return retry(fmt.Errorf("observe: %w", err))
 	}
-	// What is to be done is decided anew, on what the API server itself tells: acting on a stale copy could restart a second
-	// voter, give a second claim the right to format, or roll back an image.
-	ctx, giveBack, err := r.takeTurn(ctx)
-	if err != nil {
-		return ctrl.Result{}, err
+	step := plan.Next(s.obs)
+	switch {
+	case len(step.Actions) > 0:
+		return r.reconcileUncached(ctx, key)
+	case !s.responsesCurrent: // the poll triggers another reconcile, which updates the status
+		r.poller.schedule(key, s.targets, 0)
+		return ctrl.Result{}, nil
 	}
-	defer giveBack()
-	ctx, end := context.WithTimeout(ctx, reconcileTimeout)
-	defer end()
-	mq = &v1alpha1.MetadataQuorum{}
-	if err := r.APIReader.Get(ctx, req.NamespacedName, mq); err != nil {
+	return r.conclude(ctx, s, step, nil)
+}
+
+// reconcileUncached plans on fresh responses of the API server and the members, and acts. Acting on
+// stale state could restart a second voter, format a second PVC, or roll back an image.
+func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key client.ObjectKey) (ctrl.Result, error) {
+	mq := &v1alpha1.MetadataQuorum{}
+	if err := r.APIReader.Get(ctx, key, mq); err != nil {
 		return retry(client.IgnoreNotFound(err))
 	}
 	s, err := r.observe(ctx, mq, false)
@@ -130,49 +135,64 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 	}
 	step := plan.Next(s.obs)
 	if len(step.Actions) > 0 {
-		r.acted.Store(req.NamespacedName, r.now())
+		r.acted.Store(key, r.now())
 	}
 	return r.conclude(ctx, s, step, r.act(ctx, s, step))
 }
 
-// conclude reports what a pass has come to, and says when to look again.
+// conclude reports the result of a reconcile, and schedules the next one.
 func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step plan.Step, actErr error) (ctrl.Result, error) {
+	key := client.ObjectKeyFromObject(s.mq)
 	again, err := r.report(ctx, s, step, actErr)
 	if err := errors.Join(ignoreRefusal(actErr), err, r.reportRecovery(ctx, s, step)); err != nil {
+		// The responses stay current for the retries, because waiting for a poll would reset the backoff.
+		r.poller.schedule(key, s.targets, r.next(refusedPoll))
 		return retry(err)
 	}
+	r.poller.reported(key, poll{s.targets, s.responses})
 	wait := step.RequeueAfter
 	if out := outcomeOf(step, actErr); out.failed && out.stalled {
 		wait = max(wait, refusedPoll)
 	}
-	priority := 0
-	if len(step.Actions) == 0 {
-		priority = handler.LowPriority // a change of somebody's wishes goes first
+	wait = r.next(wait, again)
+	if len(step.Actions) == 0 && !r.cacheMayBeStale(s.mq) {
+		r.poller.schedule(key, s.targets, wait)
+		return ctrl.Result{}, nil
 	}
-	return ctrl.Result{RequeueAfter: r.next(wait, again), Priority: &priority}, nil
+	priority := 0
+	if len(step.Actions) == 0 || actErr != nil {
+		priority = handler.LowPriority // changes of other quorums go first
+	}
+	return ctrl.Result{RequeueAfter: wait, Priority: &priority}, nil
 }
 
-// cacheLag is how long the cache may take to show what was written. Only words
-// in the status depend on it.
+func (r *MetadataQuorumReconciler) forget(key client.ObjectKey) {
+	forgetMetrics(key.Namespace, key.Name)
+	r.poller.forget(key)
+	r.acted.Delete(key)
+	r.secrets.Delete(key)
+	r.warnings.Delete(key)
+}
+
+// cacheLag is how long the cache may take to show a write. Only the accuracy of the status depends on it.
 const cacheLag = 5 * time.Second
 
-// ahead: the cache may not show yet what has just been done, or there is a new
-// spec, for which something will have to be.
+// cacheMayBeStale reports whether the operator has just acted, or is about to act on a new spec.
 func (r *MetadataQuorumReconciler) cacheMayBeStale(mq *v1alpha1.MetadataQuorum) bool {
 	at, acted := r.acted.Load(client.ObjectKeyFromObject(mq))
 	return mq.Generation != mq.Status.ObservedGeneration || acted && r.now().Sub(at.(time.Time)) < cacheLag
 }
 
-// conflictDelay is when a pass is repeated whose write met a newer object.
+// conflictDelay is the delay before a reconcile is retried after a conflict.
 const conflictDelay = 50 * time.Millisecond
 
-// retry turns the error of a pass into what the queue should do. A conflict is
-// no failure: somebody wrote first, and the next pass sees what.
+// retry converts an error into a result for the queue. A conflict is not a failure: another writer was
+// first, and the next reconcile sees its change.
 func retry(err error) (ctrl.Result, error) {
 	if onlyConflicts(err) {
 		return ctrl.Result{RequeueAfter: conflictDelay}, nil
 	}
-	return ctrl.Result{}, err
+	return ctrl.Result{Priority: new(handler.LowPriority)}, err
 }
 
 // onlyConflicts looks through joined errors.
@@ -188,7 +208,7 @@ func onlyConflicts(err error) bool {
 	return apierrors.IsConflict(err)
 }
 
-// next is the earlier of the waits that are not zero.
+// next returns the shortest non-zero wait, limited by MaxPoll.
 func (r *MetadataQuorumReconciler) next(waits ...time.Duration) time.Duration {
 	soonest := r.MaxPoll
 	for _, w := range waits {
@@ -206,23 +226,15 @@ func (r *MetadataQuorumReconciler) now() time.Time {
 	return time.Now()
 }
 
-// reconcileTimeout bounds one pass: an API server or member that hangs must not hold
-// a worker for ever. The wait for a turn does not count: behind a long queue
-// every pass would get its turn just before its end, and none would finish.
+// reconcileTimeout keeps a request that hangs from occupying a worker forever.
 const reconcileTimeout = time.Minute
 
-// A failed pass is repeated after minBackOff, doubling up to maxBackOff: an API
-// server that comes back after an hour should not be waited for much longer.
+// The backoff after a failed reconcile. The maximum is short, so that the operator resumes soon after a
+// long outage of the API server.
 const (
 	minBackOff = 10 * time.Millisecond
 	maxBackOff = 30 * time.Second
 )
-
-// concurrency is how many quorums are looked at once. A member that hangs keeps
-// a look waiting for a second, which costs nothing else: so many may hang before
-// another quorum has to wait. Those that act take turns, so that the API server
-// answers each before its view is too old.
-const concurrency = 256
 
 // SetupWithManager registers the controller.
 func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
@@ -232,7 +244,8 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	}
 	r.usersAssigned = err == nil
 	r.cache = mgr.GetCache()
-	r.turns, r.pace = make(chan struct{}, turns), newPace(processorBusy)
+	workers := cmp.Or(r.Workers, DefaultWorkers)
+	r.poller = newPoller(r.Admin, workers)
 	for _, kind := range []client.Object{&corev1.Pod{}, &corev1.PersistentVolumeClaim{}, &corev1.ConfigMap{}, &corev1.Service{}, &appsv1.ControllerRevision{}} {
 		if err := mgr.GetFieldIndexer().IndexField(context.Background(), kind, quorumIndex, quorumLabel); err != nil {
 			return fmt.Errorf("index %T by quorum: %w", kind, err)
@@ -240,7 +253,7 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 	}
 	return ctrl.NewControllerManagedBy(mgr).
 		Named("metadataquorum").
-		// Status writes are our own and change no generation.
+		// Ignore the operator's own status writes.
 		For(&v1alpha1.MetadataQuorum{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
 		Owns(&corev1.Pod{}).
 		Owns(&corev1.ConfigMap{}).
@@ -248,23 +261,35 @@ func (r *MetadataQuorumReconciler) SetupWithManager(mgr ctrl.Manager) error {
 		Owns(&corev1.ServiceAccount{}).
 		Owns(&appsv1.ControllerRevision{}).
 		Owns(&policyv1.PodDisruptionBudget{}, builder.WithPredicates(predicate.GenerationChangedPredicate{})).
-		// Claims outlive the resource and so have no owner.
+		// PVCs outlive the resource, so they have no owner.
 		Watches(&corev1.PersistentVolumeClaim{}, handler.EnqueueRequestsFromMapFunc(quorumOf)).
+		WatchesRawSource(source.Func(r.startPoller)).
 		WithOptions(controller.Options{
-			MaxConcurrentReconciles: concurrency,
+			MaxConcurrentReconciles: workers,
 			RateLimiter: workqueue.NewTypedItemExponentialFailureRateLimiter[reconcile.Request](
 				minBackOff, cmp.Or(r.MaxPoll, maxBackOff)),
 		}).
 		Complete(r)
 }
 
-// quorumIndex finds a quorum's objects in the cache without a look at those of
-// all others.
+// startPoller connects the poller to the queue. Polls have a low priority, so that changes go first.
+func (r *MetadataQuorumReconciler) startPoller(ctx context.Context, queue workqueue.TypedRateLimitingInterface[reconcile.Request]) error {
+	prioritized, ok := queue.(priorityqueue.PriorityQueue[reconcile.Request])
+	if !ok {
+		return errors.New("the controller needs a priority queue")
+	}
+	r.poller.start(ctx, func(key client.ObjectKey) {
+		prioritized.AddWithOpts(priorityqueue.AddOpts{Priority: new(handler.LowPriority)}, reconcile.Request{NamespacedName: key})
+	})
+	return nil
+}
+
+// quorumIndex indexes the cached objects by their quorum label.
 const quorumIndex = "quorum"
 
 func quorumLabel(obj client.Object) []string { return []string{obj.GetLabels()[v1alpha1.LabelQuorum]} }
 
-// quorumOf names the MetadataQuorum that a labelled object belongs to.
+// quorumOf returns the MetadataQuorum that a labelled object belongs to.
 func quorumOf(_ context.Context, obj client.Object) []reconcile.Request {
 	name := obj.GetLabels()[v1alpha1.LabelQuorum]
 	if name == "" {

@@ -3,6 +3,7 @@ package controllers
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -42,6 +43,9 @@ type scope struct {
 
 	labels     map[types.UID]map[string]string // labels to restore, by object
 	recoveries []v1alpha1.QuorumRecovery       // for this quorum, oldest first
+
+	responses        []*status.Member // of the targets, nil for a silent one; answers has the valid ones
+	responsesCurrent bool             // otherwise they are good only for finding out whether there is work
 
 	results plan.Results // of the actions executed so far
 }
@@ -97,7 +101,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeExternal, r.observeRecoveries, r.observeShared,
 	} {
 		if err := read(ctx, s); err != nil {
-			return nil, err
+			return s, err
 		}
 	}
 	if err := s.checkConfigSupport(); err != nil {
@@ -506,16 +510,28 @@ func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) 
 	return nil
 }
 
-// observeQuorum gets the status of all members. It ignores a response with another cluster or node ID,
+// errNotPolled ends a cached observation when the poller has no responses yet. The scope has its targets.
+var errNotPolled = errors.New("the members have not been polled yet")
+
+// observeQuorum gets the status of all members, from the poller if the observation is cached.
+// It ignores a response with another cluster or node ID,
 // which comes from a process that has reused the Pod's IP.
 func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) error {
-	endTurnSoon(ctx)
+	switch {
+	case s.obs.Identity == nil:
+		s.targets, s.responsesCurrent = nil, true
+	case s.cached:
+		s.responses, s.responsesCurrent = r.poller.responses(client.ObjectKeyFromObject(s.mq), s.targets)
+		if s.responses == nil && !s.responsesCurrent {
+			return errNotPolled
+		}
+	default:
+		s.responses, s.responsesCurrent = r.Admin.Look(ctx, s.targets), true
+	}
 	var answers []*status.Member
-	if s.obs.Identity != nil {
-		for i, m := range r.Admin.Look(ctx, s.targets) {
-			if m != nil && m.ClusterID == s.obs.Identity.ClusterID && m.NodeID == s.targets[i].NodeID {
-				answers = append(answers, m)
-			}
+	for i, m := range s.responses {
+		if m != nil && m.ClusterID == s.obs.Identity.ClusterID && m.NodeID == s.targets[i].NodeID {
+			answers = append(answers, m)
 		}
 	}
 	s.obs.Now = r.now()

@@ -1,19 +1,15 @@
 package controllers
 
 import (
-	"context"
 	"errors"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 	"unicode/utf8"
 
 	"k8s.io/apimachinery/pkg/api/equality"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/client-go/tools/events"
-	"sigs.k8s.io/controller-runtime/pkg/client"
-	"sigs.k8s.io/controller-runtime/pkg/reconcile"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
@@ -77,31 +73,6 @@ func TestDisruptionNeedsAFreshView(t *testing.T) {
 	if !errors.As(err, &refused) || refused.Reason != v1alpha1.ReasonViewStale {
 		t.Errorf("an eviction on a view three seconds old gives %v, want %s", err, v1alpha1.ReasonViewStale)
 	}
-}
-
-// readsWith answers every Get with a function.
-type readsWith struct {
-	client.Client
-	get func(context.Context, client.Object) error
-}
-
-func (r readsWith) Get(ctx context.Context, _ client.ObjectKey, obj client.Object, _ ...client.GetOption) error {
-	return r.get(ctx, obj)
-}
-
-func TestAPassHasAllItsTimeAfterItWaitedForATurn(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		changed := readsWith{get: func(_ context.Context, obj client.Object) error { obj.SetGeneration(2); return nil }}
-		hangs := readsWith{get: func(ctx context.Context, _ client.Object) error { <-ctx.Done(); return ctx.Err() }}
-		r := &MetadataQuorumReconciler{Client: changed, APIReader: hangs, turns: make(chan struct{}, 1)}
-		r.turns <- struct{}{}
-		time.AfterFunc(2*reconcileTimeout, func() { <-r.turns })
-		began := time.Now()
-		_, err := r.Reconcile(t.Context(), reconcile.Request{})
-		if took := time.Since(began); took != 3*reconcileTimeout || !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("the pass ended after %s with %v, want its deadline after %s", took, err, 3*reconcileTimeout)
-		}
-	})
 }
 
 // TestEventsFit: the API server takes notes up to 1 kB and refuses the whole event otherwise, which is seen nowhere.

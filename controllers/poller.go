@@ -1,0 +1,147 @@
+package controllers
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+// poller requests the members' status in the background, so that a member that hangs does not occupy
+// a reconcile worker. Members send no watch events, so the poller takes their place: it enqueues a
+// quorum whenever it has new responses, and that reconcile schedules the next poll.
+type poller struct {
+	admin QuorumAdmin
+	// slots limits concurrent polls. Without a limit, an operator that is short of CPU would miss the
+	// timeout for healthy members. A quorum with a silent member needs no slot, because waiting for it
+	// uses no CPU and must not delay the others.
+	slots chan struct{}
+
+	mu      sync.Mutex
+	ctx     context.Context //nolint:containedctx // of the controller; nil until it starts
+	enqueue func(types.NamespacedName)
+	quorums map[types.NamespacedName]*polled
+}
+
+// polled is the poller's state for one quorum.
+type polled struct {
+	last    poll
+	unused  bool        // no reconcile has reported last yet
+	timer   *time.Timer // of the next poll
+	running bool
+	serial  int // identifies the poll whose result is wanted
+}
+
+// poll is the responses of some members, with nil for those that did not respond.
+type poll struct {
+	targets   []Target
+	responses []*status.Member
+}
+
+func newPoller(admin QuorumAdmin, slots int) *poller {
+	return &poller{admin: admin, slots: make(chan struct{}, slots), quorums: map[types.NamespacedName]*polled{}}
+}
+
+// start enables polling until ctx ends.
+func (p *poller) start(ctx context.Context, enqueue func(types.NamespacedName)) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.ctx, p.enqueue = ctx, enqueue
+}
+
+// responses returns the latest responses in the order of targets. They are current if no reconcile
+// has reported them yet and they cover all targets.
+func (p *poller) responses(key types.NamespacedName, targets []Target) (_ []*status.Member, current bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.quorums[key]
+	if q == nil || q.last.responses == nil {
+		return nil, len(targets) == 0
+	}
+	responses, current := make([]*status.Member, len(targets)), q.unused
+	for i, t := range targets {
+		same := func(old Target) bool {
+			return old.NodeID == t.NodeID && old.IP == t.IP && (old.TLS == nil) == (t.TLS == nil)
+		}
+		if at := slices.IndexFunc(q.last.targets, same); at >= 0 {
+			responses[i] = q.last.responses[at]
+		} else {
+			current = false
+		}
+	}
+	return responses, current
+}
+
+// reported records that a reconcile has reported these responses. A poll that is still running began
+// before them, so its result is dropped.
+func (p *poller) reported(key types.NamespacedName, last poll) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.quorum(key)
+	q.cancel()
+	q.last, q.unused = last, false
+}
+
+// schedule polls the targets after a delay, instead of at the time that was scheduled before. It does
+// nothing while a poll is running, because that one will trigger a reconcile.
+func (p *poller) schedule(key types.NamespacedName, targets []Target, delay time.Duration) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	q := p.quorum(key)
+	if q.running || p.ctx == nil {
+		return
+	}
+	q.cancel()
+	serial := q.serial
+	q.timer = time.AfterFunc(delay, func() { p.poll(key, q, serial, targets) }) //nolint:forbidigo // its tests run in virtual time
+}
+
+// forget stops polling a deleted quorum.
+func (p *poller) forget(key types.NamespacedName) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.quorum(key).cancel()
+	delete(p.quorums, key)
+}
+
+func (p *poller) poll(key types.NamespacedName, q *polled, serial int, targets []Target) {
+	p.mu.Lock()
+	ctx, wanted, silent := p.ctx, q.serial == serial, slices.Contains(q.last.responses, nil)
+	q.running = q.running || wanted
+	p.mu.Unlock()
+	if !wanted || ctx.Err() != nil {
+		return
+	}
+	if !silent {
+		p.slots <- struct{}{}
+		defer func() { <-p.slots }()
+	}
+	responses := p.admin.Look(ctx, targets)
+
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if q.serial == serial && ctx.Err() == nil {
+		q.last, q.unused, q.running = poll{targets, responses}, true, false
+		p.enqueue(key)
+	}
+}
+
+func (p *poller) quorum(key types.NamespacedName) *polled {
+	if p.quorums[key] == nil {
+		p.quorums[key] = &polled{}
+	}
+	return p.quorums[key]
+}
+
+// cancel drops the scheduled or running poll.
+func (q *polled) cancel() {
+	if q.timer != nil {
+		q.timer.Stop()
+	}
+	q.serial++
+	q.running = false
+}

@@ -1,0 +1,123 @@
+package controllers
+
+import (
+	"context"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+// slowMembers respond after 10 ms, except those at the address "hangs".
+type slowMembers struct {
+	QuorumAdmin
+	running atomic.Int32
+}
+
+func (m *slowMembers) Look(_ context.Context, targets []Target) []*status.Member {
+	m.running.Add(1)
+	defer m.running.Add(-1)
+	if targets[0].IP == "hangs" {
+		time.Sleep(statusTimeout)
+		return []*status.Member{nil}
+	}
+	time.Sleep(10 * time.Millisecond)
+	return []*status.Member{{NodeID: targets[0].NodeID}}
+}
+
+type pollerTest struct {
+	*poller
+	members  slowMembers
+	enqueued sync.Map // quorum → *atomic.Int32
+}
+
+func startPoller(t *testing.T, slots int) *pollerTest {
+	t.Helper()
+	p := &pollerTest{}
+	p.poller = newPoller(&p.members, slots)
+	p.start(t.Context(), func(key types.NamespacedName) { p.count(key).Add(1) })
+	return p
+}
+
+func (p *pollerTest) count(key types.NamespacedName) *atomic.Int32 {
+	n, _ := p.enqueued.LoadOrStore(key, &atomic.Int32{})
+	return n.(*atomic.Int32)
+}
+
+func pass(d time.Duration) {
+	time.Sleep(d)
+	synctest.Wait()
+}
+
+func quorumKey(i int) types.NamespacedName { return types.NamespacedName{Name: strconv.Itoa(i)} }
+
+var healthy, hanging = []Target{{IP: "10.0.0.1"}}, []Target{{IP: "hangs"}}
+
+func TestResponsesAreCurrentOnceAndOnlyForTheSamePods(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p, key := startPoller(t, 1), quorumKey(0)
+		expect := func(when string, targets []Target, want bool) {
+			t.Helper()
+			if _, current := p.responses(key, targets); current != want {
+				t.Errorf("%s: current is %t, want %t", when, current, want)
+			}
+		}
+		expect("before the first poll", healthy, false)
+		p.schedule(key, healthy, time.Hour)
+		p.schedule(key, healthy, 0)
+		pass(2 * time.Hour)
+		if n := p.count(key).Load(); n != 1 {
+			t.Errorf("enqueued %d times, want once", n)
+		}
+		expect("after a poll", healthy, true)
+		expect("for a new Pod", []Target{{IP: "10.0.0.2"}}, false)
+		responses, _ := p.responses(key, healthy)
+		p.reported(key, poll{healthy, responses})
+		expect("after a reconcile", healthy, false)
+	})
+}
+
+func TestAPollIsDroppedAfterNewerResponsesOrADeletion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPoller(t, 2)
+		p.schedule(quorumKey(0), hanging, 0)
+		p.schedule(quorumKey(1), hanging, 0)
+		pass(statusTimeout / 2)
+		p.reported(quorumKey(0), poll{hanging, []*status.Member{{}}})
+		p.forget(quorumKey(1))
+		pass(statusTimeout)
+		responses, _ := p.responses(quorumKey(0), hanging)
+		if responses[0] == nil || p.count(quorumKey(1)).Load() > 0 || len(p.quorums) != 1 {
+			t.Errorf("the responses are %v, and the poller knows %d quorums", responses, len(p.quorums))
+		}
+	})
+}
+
+func TestPollsAreLimitedButSilentMembersDelayNoOtherQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slots, troubled = 4, 100
+		p := startPoller(t, slots)
+		round := func() {
+			for i := range troubled {
+				p.schedule(quorumKey(i), hanging, 0)
+			}
+			synctest.Wait()
+		}
+		if round(); p.members.running.Load() != slots {
+			t.Errorf("%d polls run at once, want %d", p.members.running.Load(), slots)
+		}
+		pass(troubled * statusTimeout)
+		round()
+		p.schedule(quorumKey(troubled), healthy, 0)
+		if pass(20 * time.Millisecond); p.count(quorumKey(troubled)).Load() != 1 {
+			t.Error("the healthy quorum waits for those that are known to hang")
+		}
+		pass(statusTimeout)
+	})
+}
