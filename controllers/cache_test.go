@@ -39,7 +39,7 @@ func TestSlimPodsTellTheSame(t *testing.T) {
 		"ended":                   {Phase: corev1.PodFailed, ContainerStatuses: container(resources.ContainerName, ended)},
 		"an init container fails": {Phase: corev1.PodPending, InitContainerStatuses: container("mesh", crashing)},
 	} {
-		whole := &corev1.Pod{Status: status, Spec: corev1.PodSpec{Containers: []corev1.Container{{}}, Volumes: []corev1.Volume{
+		whole := &corev1.Pod{Status: status, Spec: corev1.PodSpec{SecurityContext: &corev1.PodSecurityContext{}, Containers: []corev1.Container{{}}, Volumes: []corev1.Volume{
 			{Name: "config", VolumeSource: corev1.VolumeSource{ConfigMap: &corev1.ConfigMapVolumeSource{}}},
 			{Name: "data", VolumeSource: corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: "c"}}},
 		}}}

@@ -37,6 +37,9 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	if last := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable); o.Identity == nil && o.Unreadable == "" && formed && last != nil {
 		available, why = last.Status, plan.Refusal{Reason: last.Reason, Message: last.Message} // the identity record was deleted and is being recreated
 	}
+	if available != metav1.ConditionTrue && o.Want.Hibernated && !o.Want.Paused && !stalled {
+		available, why = metav1.ConditionFalse, hibernating // also while only some Pods are stopped
+	}
 	set(v1alpha1.ConditionQuorumAvailable, available, why.Reason, why.Message)
 
 	if formed || available == metav1.ConditionTrue {
@@ -115,13 +118,15 @@ func outcomeOf(step plan.Step, actErr error) outcome {
 	return out
 }
 
+var hibernating = plan.Refusal{Reason: v1alpha1.ReasonHibernated, Message: "spec.hibernated is set"}
+
 // quorumAvailable reports whether a majority of voters confirms a leader that commits.
 func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Refusal) {
 	if o.Identity == nil {
 		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonNotBootstrapped, Message: "there is no quorum yet"}
 	}
 	if o.Want.Hibernated && !slices.ContainsFunc(o.Pods, func(p plan.Pod) bool { return !p.Terminating }) {
-		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonHibernated, Message: "spec.hibernated is set"}
+		return metav1.ConditionFalse, hibernating
 	}
 	if refused := plan.NoMajority(o); refused.Reason != "" {
 		return metav1.ConditionFalse, refused

@@ -96,9 +96,17 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	s.obs.Now = r.now() // needed early to decide whether a restart is due
 	s.obs.Want = wantOf(mq, r.DefaultImage)
 	s.obs.Memory = memoryOf(mq)
+	// The order matters. Each comment says what the reader needs from those before it.
 	for _, read := range []func(context.Context, *scope) error{
-		r.observeIdentity, r.observeClaims, r.observeRevisions, r.observePods, r.observeBackup, r.observeQuorum,
-		r.observeExternal, r.observeRecoveries, r.observeShared,
+		r.observeIdentity,
+		r.observeClaims,     // the identity record
+		r.observeRevisions,  // the cluster ID and the pinned image
+		r.observePods,       // the PVCs and the wanted revision
+		r.observeBackup,     // the revision, the Secrets and the leader
+		r.observeQuorum,     // the Pods' addresses; it is late so that the responses are fresh
+		r.observeExternal,   // the members
+		r.observeRecoveries, // whether there is a leader
+		r.observeShared,     // the voter set, for the PDB
 	} {
 		if err := read(ctx, s); err != nil {
 			return s, err

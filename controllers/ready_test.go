@@ -29,9 +29,11 @@ import (
 type effect string
 
 const (
-	applied   effect = "must be applied"          // the quorum is not Ready until then
-	immediate effect = "is in effect immediately" // it changes only what the operator does later
-	immutable effect = "is rejected"
+	applied      effect = "must be applied"          // the quorum is not Ready until then
+	immediate    effect = "is in effect immediately" // it changes only what the operator does later
+	immutable    effect = "is rejected"
+	ownCondition effect = "is reported by BackedUp"      // a store that is down must not fail a deployment
+	atCreation   effect = "applies to a new quorum only" // the specs of restores cover it
 )
 
 const loadBalancer = `type: LoadBalancer, sourceRanges: [10.0.0.0/8]`
@@ -104,6 +106,31 @@ var fieldChanges = map[string]struct {
 	"rollout.onMemberFailure":        {immediate, `rollout: {onMemberFailure: Pause}`},
 	"rollout.handoff.maxPause":       {immediate, `rollout: {handoff: {maxPause: 1s}}`},
 	"rollout.handoff.catchUpTimeout": {immediate, `rollout: {handoff: {catchUpTimeout: 1m}}`},
+
+	"backup.url":                       {ownCondition, `backup: {url: "s3://bucket/q"}`},
+	"backup.endpoint":                  {ownCondition, `backup: {url: "s3://bucket/q", endpoint: "https://s3.example.com"}`},
+	"backup.region":                    {ownCondition, `backup: {url: "s3://bucket/q", region: r}`},
+	"backup.secretName":                {ownCondition, `backup: {url: "s3://bucket/q", secretName: s}`},
+	"backup.encryptionSecretName":      {ownCondition, `backup: {url: "s3://bucket/q", encryptionSecretName: s}`},
+	"backup.serviceAccountAnnotations": {ownCondition, `backup: {url: "s3://bucket/q", serviceAccountAnnotations: {a: b}}`},
+	"backup.interval":                  {ownCondition, `backup: {url: "s3://bucket/q", interval: 20s}`},
+	"backup.retention":                 {ownCondition, `backup: {url: "s3://bucket/q", retention: 1h}`},
+	"backup.podTemplate":               {ownCondition, `backup: {url: "s3://bucket/q", podTemplate: {metadata: {labels: {a: b}}}}`},
+	"backup.claimName":                 {ownCondition, `backup: {url: "file:///q", claimName: c}`},
+
+	"restore.history":  {applied, `restore: {from: {url: "s3://bucket/q"}, history: 5L6g3nShT-eMCtK--X86sw}`},
+	"restore.toTime":   {applied, `restore: {from: {url: "s3://bucket/q"}, toTime: "NOW"}`},
+	"restore.toOffset": {applied, `restore: {from: {url: "s3://bucket/q"}, toOffset: 1}`},
+
+	"restore.ifEmpty":                        {effect: atCreation},
+	"restore.validUntil":                     {effect: atCreation},
+	"restore.from.url":                       {effect: atCreation},
+	"restore.from.endpoint":                  {effect: atCreation},
+	"restore.from.region":                    {effect: atCreation},
+	"restore.from.secretName":                {effect: atCreation},
+	"restore.from.encryptionSecretName":      {effect: atCreation},
+	"restore.from.serviceAccountAnnotations": {effect: atCreation},
+	"restore.from.claimName":                 {effect: atCreation},
 }
 
 // leafFields returns the paths of the fields of one of the API's own structs.
@@ -116,7 +143,7 @@ func leafFields(t reflect.Type, prefix string) []string {
 			inner = inner.Elem()
 		}
 		if inner.Kind() == reflect.Struct && inner.PkgPath() == t.PkgPath() {
-			paths = append(paths, leafFields(inner, prefix+name+".")...)
+			paths = append(paths, leafFields(inner, strings.TrimSuffix(prefix+name, ".")+".")...) // an inlined struct has no name
 		} else {
 			paths = append(paths, prefix+name)
 		}
@@ -171,6 +198,9 @@ var _ = Describe("Ready", func() {
 
 		for _, field := range slices.Sorted(maps.Keys(fieldChanges)) {
 			row := fieldChanges[field]
+			if row.effect == atCreation {
+				continue
+			}
 			By(field + " " + string(row.effect))
 			err := patchSpec(ctx, mq, row.patch)
 			if row.effect == immutable {
@@ -178,11 +208,15 @@ var _ = Describe("Ready", func() {
 				continue
 			}
 			Expect(err).NotTo(HaveOccurred())
-			if row.effect == applied {
+			switch row.effect { //nolint:exhaustive // the others are handled above
+			case ownCondition:
+				Expect(meta.FindStatusCondition(expectObserved(ctx, mq).Status.Conditions, v1alpha1.ConditionBackedUp)).
+					To(HaveField("Status", Not(Equal(metav1.ConditionTrue))))
+			case applied:
 				live := expectObserved(ctx, mq)
 				Expect(meta.IsStatusConditionFalse(live.Status.Conditions, v1alpha1.ConditionReady)).To(BeTrue(), describe(ctx, live))
 				Expect(kstatus(live)).To(Equal("InProgress"))
-			} else {
+			default:
 				expectCurrent(ctx, mq)
 			}
 			change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) { mq.Spec = base })

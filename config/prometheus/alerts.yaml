@@ -30,7 +30,9 @@ spec:
         description: The condition Stalled gives the cause and the fix.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftquorumstalled
     - alert: KraftBackupFailing
-      expr: kraft_operator_quorum_condition{type="BackedUp"} == 0
+      expr: |-
+        kraft_operator_quorum_condition{type="BackedUp"} == 0
+          unless on (namespace, name) kraft_operator_quorum_condition{type="Hibernated"} == 1
       for: 10m
       labels:
         severity: warning

@@ -55,7 +55,7 @@ func backupActions(o Observation) []Action {
 		if o.Now.Sub(pod.Deadline) > forceDeleteAfter {
 			return []Action{DeleteBackupPod{pod.UID, true}}
 		}
-	case pod != nil && (!b.Wanted || pod.Ended):
+	case pod != nil && (!b.Wanted || pod.Ended || o.hibernates()):
 		return []Action{DeleteBackupPod{UID: pod.UID}}
 	case !b.Wanted || BackupWaitsFor(o) != "" || b.Hash == "":
 	case pod == nil:
@@ -70,6 +70,8 @@ func backupActions(o Observation) []Action {
 // a new Pod could copy nothing, and the old one may hold records that are not stored yet.
 func BackupWaitsFor(o Observation) string {
 	switch {
+	case o.hibernates():
+		return "the end of hibernation"
 	case o.Identity == nil || !LeaderConfirmed(o):
 		return "a leader"
 	case !accountsCurrent(o):

@@ -9,29 +9,31 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// External is what there is for clients outside the cluster. Nothing else waits for it.
+// External is the state of the objects for external clients. No other action depends on them.
 type External struct {
 	Wanted  bool
 	Objects []Shared // the Services and routes that should exist
-	Surplus []Shared // those that exist and should not
-	// Addresses is the text that tells members where each of them is reached.
+	Surplus []Shared // those that exist but are no longer wanted
+	// Addresses lists each member's external address, in the format that members read.
 	Addresses string
-	// Pending is why some address does not work yet, "" if all do. Since is when the wait began; zero: waiting does not help.
+	// Pending explains why an address does not work yet, or is "". Since is when the wait began, or zero
+	// if waiting does not help.
 	Pending string
 	Since   time.Time
 }
 
 type (
-	// ApplyExternal makes a Service or a route for clients outside, or brings it to what is rendered now. Fence: UID, which is
-	// empty for a new one.
+	// ApplyExternal creates or updates a Service or route for external clients. UID is empty for a new
+	// one.
 	ApplyExternal struct {
 		Kind Kind
 		Name string
 		UID  types.UID
 	}
-	// DeleteExternal removes one. Fence: UID.
+	// DeleteExternal deletes such a Service or route.
 	DeleteExternal ApplyExternal
-	// PublishAddresses annotates a Pod with External.Addresses, which its kubelet hands to the member as a file. Fence: UID.
+	// PublishAddresses annotates a Pod with External.Addresses. The kubelet passes the annotation to the
+	// member as a file.
 	PublishAddresses struct {
 		Pod string
 		UID types.UID
@@ -50,10 +52,10 @@ func (a PublishAddresses) traits() (impact, string) {
 	return optional, "publish the external addresses to Pod " + a.Pod
 }
 
-// external keeps the ways in from outside in order.
+// external creates, updates and deletes the objects for external clients.
 func external(o Observation) []Action {
 	var acts []Action
-	// A load balancer that is deleted loses its address. Who has left for good is known only while somebody leads.
+	// Deleting a load balancer loses its address, so wait until a leader confirms which members have left.
 	for _, s := range o.External.Surplus {
 		if s.Kind != KindService || !o.External.Wanted || LeaderConfirmed(o) {
 			acts = append(acts, DeleteExternal{s.Kind, s.Name, s.UID})
@@ -72,7 +74,7 @@ func external(o Observation) []Action {
 	return acts
 }
 
-// externalPending keeps a quorum from being called ready while clients outside cannot reach it.
+// externalPending keeps a quorum from being Ready while external clients cannot reach it.
 func externalPending(o Observation) (Step, bool) {
 	switch e := o.External; {
 	case e.Pending == "":

@@ -29,6 +29,9 @@ func (o Observation) hibernates() bool { return o.Want.Hibernated && o.recoverin
 
 // stopMembers stops all members at once, unless that would lose data.
 func stopMembers(o Observation) (Step, bool) {
+	if o.Backup.Pod != nil { // backupActions deletes it; while the members run, it can still store what it has fetched
+		return wait(v1alpha1.ReasonHibernating, "waiting for the backup's Pod to terminate")
+	}
 	var stop StopMembers
 	for _, p := range o.Pods {
 		switch c := o.claim(p.Claim); {

@@ -26,6 +26,14 @@ func TestHibernation(t *testing.T) {
 		"a Pod that holds a deleted PVC is not stopped": {
 			o: quiet(hibernated, deletingClaim(2)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
 		},
+		"the backup stops first": {
+			o:      quiet(hibernated, func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "h", Pod: &BackupPod{UID: "u", Hash: "h"}} }),
+			reason: v1alpha1.ReasonHibernating, actions: []Action{DeleteBackupPod{UID: "u"}},
+		},
+		"and is not recreated": {
+			o:      build(1, 0, hibernated, func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "h"} }),
+			reason: v1alpha1.ReasonHibernating, actions: []Action{StopMembers{[]PodRef{{"orders-0", "u-0"}}}},
+		},
 		"a pause takes precedence": {o: quiet(hibernated, want(func(w *Want) { w.Paused = true })), reason: v1alpha1.ReasonPaused},
 	})
 }

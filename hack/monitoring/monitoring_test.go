@@ -46,6 +46,8 @@ kraft_operator_quorum_condition{namespace="sick",name="paused",type="Paused"} 1
 kraft_operator_quorum_condition_reason{namespace="sick",name="q",type="FaultTolerant",status="False",reason="ZoneHoldsMajority"} 1
 kraft_operator_quorum_condition_reason{namespace="sick",name="q",type="Secured",status="False",reason="ImageTooOld"} 1
 kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="sick",name="q",certificate="server"} 1000
+kraft_operator_quorum_condition{namespace="intended",name="q",type="BackedUp"} 0
+kraft_operator_quorum_condition{namespace="intended",name="q",type="Hibernated"} 1
 kraft_operator_quorum_condition{namespace="intended",name="q",type="QuorumAvailable"} 0
 kraft_operator_quorum_condition_reason{namespace="intended",name="q",type="QuorumAvailable",status="False",reason="Hibernated"} 1
 kraft_operator_quorum_condition_reason{namespace="intended",name="q",type="FaultTolerant",status="False",reason="SingleVoter"} 1
