@@ -57,7 +57,7 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 
 	switch _, why := plan.FaultTolerance(o); why.Reason {
 	case "":
-		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionTrue, v1alpha1.ReasonFaultTolerant, "any one voter, node or zone may fail, without stopping appends")
+		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionTrue, v1alpha1.ReasonFaultTolerant, "any one voter, node or zone may fail without stopping appends")
 	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonZonesUnknown:
 		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionUnknown, why.Reason, why.Message)
 	default:
