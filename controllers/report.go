@@ -77,7 +77,7 @@ func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStat
 		c.Membership.Committed = nil
 	}
 	for i := range c.Members {
-		c.Members[i].LogEndOffset, c.Members[i].Lag = 0, 0
+		c.Members[i].LogEndOffset, c.Members[i].Lag, c.Members[i].Readers = 0, 0, nil
 	}
 	return *c
 }
@@ -109,6 +109,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.Leader = leaderStatus(o)
 	next.Quorum = quorumStatus(o)
 	next.Members = memberStatuses(o, members, s.results)
+	reportReaders(next.Members, s.answers)
 	addVersions(next.Members, s.answers)
 	next.Membership = membershipStatus(o, next.Membership)
 	next.External = s.outside.status
@@ -257,6 +258,15 @@ func addVersions(members []v1alpha1.MemberStatus, responses []*status.Member) {
 	for i, m := range members {
 		if at := slices.IndexFunc(responses, func(r *status.Member) bool { return r.NodeID == m.NodeID }); at >= 0 {
 			members[i].Version = responses[at].Version
+		}
+	}
+}
+
+// reportReaders copies each member's number of readers to the status.
+func reportReaders(members []v1alpha1.MemberStatus, answers []*status.Member) {
+	for i := range members {
+		if at := slices.IndexFunc(answers, func(a *status.Member) bool { return a.NodeID == members[i].NodeID }); at >= 0 {
+			members[i].Readers = answers[at].Readers
 		}
 	}
 }

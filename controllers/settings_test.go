@@ -51,6 +51,17 @@ var _ = Describe("Settings of the spec", func() {
 		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", before["q-0"]))
 		Expect(runner.Log(memberPod(mq, 1000))).To(ContainSubstring(`"level":"INFO"`))
 		Expect(runner.Log(memberPod(mq, 0))).NotTo(ContainSubstring(`"level":"INFO"`))
+
+		By("a consumer without any settings reads from the observer, and the status shows it")
+		reader := kafkaClient(mq, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{"flags": {0: kgo.NewOffset().AtStart()}}))
+		defer reader.Close()
+		nudge := 0
+		Eventually(func() any {
+			reader.PollFetches(nil) //nolint:staticcheck // a nil context makes the poll return immediately
+			nudge++                 // without another change, the number of readers is only written every 30 seconds
+			patchSpec(ctx, mq, fmt.Sprintf(`{"rollout":{"memberTimeout":"%dm"}}`, 10+nudge))
+			return refreshed(ctx, mq).Status.Members[1].Readers
+		}).WithContext(ctx).WithPolling(500 * time.Millisecond).Should(HaveValue(BeEquivalentTo(1)))
 	})
 
 	It("add labels and annotations to existing objects, and remove them", func(ctx SpecContext) {

@@ -2,9 +2,9 @@ package v1alpha1
 
 import metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
-// MetadataQuorumStatus is the observed state of a quorum. Offsets are refreshed with any other change,
-// or 30 seconds after the last update. The status can be deleted safely: the operator only reads back
-// counters and hints from it.
+// MetadataQuorumStatus is the observed state of a quorum. Offsets and readers are refreshed with any
+// other change, or 30 seconds after the last update. The status can be deleted safely: the operator
+// only reads back counters and hints from it.
 type MetadataQuorumStatus struct {
 	// ObservedGeneration is the generation of the spec that this status describes.
 	// +optional
@@ -282,7 +282,7 @@ type MemberStatus struct {
 	// Reason is QuotaExceeded while the member has no Pod because a ResourceQuota rejected it.
 	// +optional
 	Reason string `json:"reason,omitempty"`
-	// Readers is the number of client connections that are reading from the member. It is absent if the
+	// Readers is the number of consumers that read from the member. It is absent if the
 	// member does not respond, or is older than 0.3.0.
 	// +optional
 	Readers *int32 `json:"readers,omitempty"`

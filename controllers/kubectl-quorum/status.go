@@ -19,7 +19,7 @@ func newStatus(c *cluster) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "status [NAME]",
 		Short: "Show a quorum's members, its leader and any problems",
-		Long:  "Show the status that the operator last reported for a quorum: its members, its leader and any problems.",
+		Long:  "Show the status that the operator last reported for a quorum: its members, its leader and any problems.\nLag and readers can be up to a minute old.",
 		Args:  cobra.MaximumNArgs(1),
 	}
 	asJSON := cli.JSONFlag(cmd)
@@ -50,13 +50,18 @@ func showStatus(w io.Writer, mq *v1alpha1.MetadataQuorum) error {
 	if len(s.Members) > 0 {
 		fmt.Fprintln(w)
 		t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-		fmt.Fprintln(t, "MEMBER\tROLE\tPOD\tNODE\tREADY\tCAUGHT UP\tLAG\tMESSAGE")
+		fmt.Fprintln(t, "MEMBER\tROLE\tPOD\tNODE\tZONE\tREADY\tCAUGHT UP\tLAG\tREADERS\tMESSAGE")
 		for _, m := range s.Members {
 			role := string(m.Role)
 			if s.Leader != nil && s.Leader.NodeID == m.NodeID {
 				role = "Leader"
 			}
-			fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.NodeID, role, orDash(m.Pod), orDash(m.Node), yesNo(m.Ready), yesNo(m.CaughtUp), offset(m.Lag), m.Message)
+			readers := "-"
+			if m.Readers != nil {
+				readers = fmt.Sprint(*m.Readers)
+			}
+			fmt.Fprintf(t, "%d\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\t%s\n", m.NodeID, role, orDash(m.Pod), orDash(m.Node), orDash(m.Zone),
+				yesNo(m.Ready), yesNo(m.CaughtUp), offset(m.Lag), readers, m.Message)
 		}
 		if err := t.Flush(); err != nil {
 			return err
