@@ -102,7 +102,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 		r.observeClaims,     // the identity record
 		r.observeRevisions,  // the cluster ID and the pinned image
 		r.observePods,       // the PVCs and the wanted revision
-		r.observeBackup,     // the revision, the Secrets and the leader
+		r.observeBackup,     // its Pod, which observePods has found
 		r.observeQuorum,     // the Pods' addresses; it is late so that the responses are fresh
 		r.observeExternal,   // the members
 		r.observeRecoveries, // whether there is a leader
