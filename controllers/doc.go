@@ -16,5 +16,5 @@
 // or run in two operators at once. It never writes the spec or metadata of a MetadataQuorum, or the
 // spec of an existing Pod.
 //
-// This package is not a public API and may change with any release.
+// This package is not a public API: it may change with any release.
 package controllers

@@ -48,5 +48,5 @@
 // Reading order: observation.go, action.go, plan.go, members.go, bootstrap.go, rollout.go, gates.go,
 // repair.go, observers.go, voters.go, replace.go, recover.go.
 //
-// This package is not a public API and may change with any release.
+// This package is not a public API: it may change with any release.
 package plan
