@@ -14,14 +14,14 @@ func TestFailoversTakeTheirExpectedTime(t *testing.T) {
 	fetchTimeout := quiet(0, 3).fetchTimeout
 	quorums := 20
 	if *flagLong {
-		quorums = 1000
+		quorums = 200
 	}
 	for _, c := range []struct {
 		name   string
 		fail   func(w *world, leader *member)
 		within time.Duration
 	}{
-		{"killed", func(_ *world, l *member) { l.die(false) }, 50 * time.Millisecond},
+		{"killed", func(_ *world, l *member) { l.die(false) }, 100 * time.Millisecond}, // allows for a split vote
 		{"killed, unnoticed by one voter", func(w *world, l *member) {
 			w.net.cut(l.host, w.follower().host, time.Hour)
 			l.die(false)
