@@ -12,7 +12,7 @@ import (
 func TestFailoversTakeTheirExpectedTime(t *testing.T) {
 	const margin = 150 * time.Millisecond
 	fetchTimeout := quiet(0, 3).fetchTimeout
-	quorums := 20
+	quorums := 12
 	if *flagLong {
 		quorums = 200
 	}

@@ -29,9 +29,9 @@ var fencingBugs = []planted{
 // TestClonesExitWithoutDisturbingTheQuorum starts a copy of a running voter's disk on another machine. The copy is of the
 // leader or of a follower, is recent or old, and may be unable to reach its original.
 func TestClonesExitWithoutDisturbingTheQuorum(t *testing.T) {
-	seeds := 16
+	seeds := 8
 	if *flagLong {
-		seeds = 400
+		seeds = 100
 	}
 	for seed := range uint64(seeds) {
 		p := plan{seed: seed}

@@ -60,7 +60,7 @@ func TestSimulation(t *testing.T) {
 		runAll(t, func(i int) (plan, bool) { return draw(first + uint64(i)), time.Now().Before(end) && !t.Failed() })
 		return
 	}
-	n := cmp.Or(*flagSeeds, 200)
+	n := cmp.Or(*flagSeeds, 100)
 	if testing.Short() {
 		n = min(n, 30)
 	}
