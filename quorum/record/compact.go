@@ -2,12 +2,12 @@ package record
 
 import "encoding/binary"
 
-// Compact appends b to dst with only the records that keep wants, as Kafka's log cleaner rewrites a batch: offsets,
-// timestamps, epoch and producer fields stay what they were, so there may be gaps, or no record at all. The records are
-// written unpacked.
+// Compact appends b to dst with only the records that keep accepts, as Kafka's log cleaner rewrites a batch.
+// Offsets, timestamps, epoch and producer fields are unchanged, so the result may have gaps, or no records.
+// A compressed batch stays compressed, so that a snapshot is no larger than the log that it replaces.
 //
-// A batch that holds a tombstone and has no delete horizon yet gets the given one (milliseconds since 1970). The format
-// has no field of its own for it: it takes the place of the base timestamp, and the records' deltas count from there.
+// A batch that has a tombstone and no delete horizon yet gets the given one (milliseconds since 1970). The
+// format stores the horizon in place of the base timestamp, so the records' timestamp deltas change.
 func Compact(dst []byte, b Batch, horizon int64, keep func(Record) bool) ([]byte, Header, error) {
 	tombstone := false
 	if !b.HasDeleteHorizon() {
@@ -20,10 +20,33 @@ func Compact(dst []byte, b Batch, horizon int64, keep func(Record) bool) ([]byte
 	}
 	out, h, err := compact(dst, b, keep, horizon, tombstone)
 	if err == nil && tombstone && h.Size > MaxSize {
-		// No room for longer deltas. The tombstones stay until the batch has shrunk.
+		// The longer deltas do not fit. The tombstones stay until the batch has shrunk.
 		out, h, err = compact(dst, b, keep, 0, false)
 	}
-	return out, h, err
+	if err != nil || b.Codec() == None || h.Count == 0 {
+		return out, h, err
+	}
+	return recompress(out, h, b)
+}
+
+// recompress replaces the uncompressed batch h at the end of out, which is what compaction left of source.
+func recompress(out []byte, h Header, source Batch) ([]byte, Header, error) {
+	start := len(out) - h.Size
+	if h.Count == source.Count && h.HasDeleteHorizon() == source.HasDeleteHorizon() && h.MaxTimestamp == source.MaxTimestamp {
+		return append(out[:start], source.Raw...), source.Header, nil // unchanged: keep the producer's compression
+	}
+	records, err := encode(source.Codec(), out[start+HeaderSize:])
+	if err != nil {
+		return out[:start], Header{}, err
+	}
+	if HeaderSize+len(records) >= h.Size {
+		return out, h, nil
+	}
+	out = append(out[:start+HeaderSize], records...)
+	h.Attributes |= int16(source.Codec())
+	h.Size = len(out) - start
+	h.CRC = putHeader(out[start:], h)
+	return out, h, nil
 }
 
 func compact(dst []byte, b Batch, keep func(Record) bool, horizon int64, setHorizon bool) ([]byte, Header, error) {
@@ -56,7 +79,7 @@ func compact(dst []byte, b Batch, keep func(Record) bool, horizon int64, setHori
 	switch {
 	case h.Count > 0:
 		h.MaxTimestamp = latest
-	case setHorizon: // nothing left that it is for
+	case setHorizon: // no tombstone is left
 		h.Attributes, h.BaseTimestamp = b.Attributes&^attrCodec, b.BaseTimestamp
 	}
 	h.Size = len(dst) - start

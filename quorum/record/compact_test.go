@@ -66,7 +66,7 @@ func TestCompactKeepsWhatClientsSee(t *testing.T) {
 					after := parse(t, out[len("before"):])
 					where := fmt.Sprintf("%s, tombstones %v, horizon %d, %s", codec, tombstones, horizon, name)
 					want, got := lines(t, before, keep), lines(t, after, everything)
-					if fmt.Sprint(got) != fmt.Sprint(want) || int(after.Count) != len(want) || after.Codec() != record.None {
+					if fmt.Sprint(got) != fmt.Sprint(want) || int(after.Count) != len(want) || after.Codec() != record.None && after.Codec() != codec {
 						t.Errorf("%s: %d records, %s:\n%v\nwant\n%v", where, after.Count, after.Codec(), got, want)
 					}
 					if after.Header != h {
@@ -142,5 +142,21 @@ func TestZstdWithALargeWindow(t *testing.T) {
 	record.Seal(raw)
 	if got, want := lines(t, parse(t, raw), everything), lines(t, plain, everything); fmt.Sprint(got) != fmt.Sprint(want) {
 		t.Errorf("got %v, want %v", got, want)
+	}
+}
+
+func TestCompactKeepsABatchCompressed(t *testing.T) {
+	for codec := record.Gzip; codec <= record.Zstd; codec++ {
+		value := make([]byte, 100_000)
+		raw, err := record.NewBuilder(0, codec).Append(0, []byte("a"), value).Append(0, []byte("b"), value).Build(0, 1)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for kept := range int64(2) {
+			out, _, err := record.Compact(nil, parse(t, raw), 0, func(r record.Record) bool { return r.Offset <= kept })
+			if err != nil || len(out) > len(raw) || parse(t, out).Codec() != codec {
+				t.Errorf("%s, %d of 2 records: %d bytes, were %d; %v", codec, kept+1, len(out), len(raw), err)
+			}
+		}
 	}
 }
