@@ -73,6 +73,7 @@ type Config struct {
 	SegmentAge     time.Duration // metadata.log.segment.ms
 	ReserveBytes   int64         // log.reserve.bytes
 	FillAheadBytes int64         // log.fill.ahead.bytes
+	ScrubInterval  time.Duration // log.scrub.interval.ms; 0: no scrub
 	BallastBytes   int64         // log.ballast.bytes; 0: none
 
 	SnapshotBytes    int64         // metadata.log.max.record.bytes.between.snapshots

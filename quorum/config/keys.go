@@ -95,6 +95,8 @@ var keys = []Key{
 		"Size of a file that only reserves disk space. If a write fails with a full disk although free space was reported (because of a quota, or another process), the member deletes this file and retries. The member counts as below its reserve until it can recreate the file. If the file is smaller than the largest batch, the member may exit with DISK_FULL. Capped at a quarter of the volume. 0 disables it. On ZFS the file is sparse and reserves nothing."),
 	integer("log.fill.ahead.bytes", "262144", 0, 4<<20, func(c *Config, v int64) { c.FillAheadBytes = v },
 		"Bytes of zeros to preallocate at the end of the log, which makes syncs faster. Preallocation starts once consecutive small appends add up to an eighth of this size, and the zeros are truncated 200 ms after the last append. Set 0 on a copy-on-write file system (ZFS, btrfs), or if Kafka's tools must read the files of a busy member."),
+	millis("log.scrub.interval.ms", "300000", 0, maxMs, func(c *Config, v time.Duration) { c.ScrubInterval = v },
+		"Pause between two passes of the scrub, which reads and checks all of the member's files at 4 MiB/s. 0 disables the scrub; reads are still checked."),
 	millis("lock.timeout.ms", "30000", 0, maxMs, func(c *Config, v time.Duration) { c.LockTimeout = v },
 		"How long `quorum run` waits for another process to release the directory's lock."),
 

@@ -27,7 +27,7 @@ func (n *Node) start() {
 		if n.electable() {
 			n.becomeResigned(nil)
 		}
-	case s.Voted.ID == n.cfg.Self.ID && s.Voted.ID != None && n.electable() && !n.full && s.Leader == None &&
+	case s.Voted.ID == n.cfg.Self.ID && s.Voted.ID != None && n.electable() && !n.full && s.Leader == None && n.reaches(n.missingCommitted) &&
 		(s.Voted.DirectoryID.IsZero() || s.Voted.DirectoryID == n.cfg.Self.DirectoryID):
 		n.standForElection()
 	case s.Leader != None && len(n.endpointsOf(s.Leader)) > 0:

@@ -49,6 +49,10 @@ type Control struct {
 	Sum    uint32
 	Summed bool
 
+	// Epoch repeats the batch's epoch under the CRC, in the LeaderChange that opens it; 0 if absent. It is
+	// stored in a tagged field that Kafka and earlier releases ignore.
+	Epoch raft.Epoch
+
 	GroupRecords []GroupRecord  // in a LeaderChange that carries consumer group state
 	Groups       *GroupSnapshot // in a SnapshotHeader; nil if the checkpoint has no group state
 }
@@ -56,9 +60,27 @@ type Control struct {
 // sumTag is the tag of the SnapshotFooter field that holds Sum.
 const sumTag = 4096
 
+// epochTag is the tag of the LeaderChange field that holds Epoch.
+const epochTag = 4098
+
 // EncodeControl encodes one or more control records as a batch, as Kafka does. All get the same
 // timestamp (milliseconds since 1970).
 func EncodeControl(base int64, epoch raft.Epoch, timestamp int64, records ...raft.ControlRecord) []byte {
+	return EncodeControls(base, epoch, timestamp, controlsOf(records)...)
+}
+
+// EncodeLeaderControl is like EncodeControl, but also sets Control.Epoch in a LeaderChange.
+func EncodeLeaderControl(base int64, epoch raft.Epoch, timestamp int64, records ...raft.ControlRecord) []byte {
+	controls := controlsOf(records)
+	for i, c := range controls {
+		if c.Type == TypeLeaderChange {
+			controls[i].Epoch = epoch
+		}
+	}
+	return EncodeControls(base, epoch, timestamp, controls...)
+}
+
+func controlsOf(records []raft.ControlRecord) []Control {
 	controls := make([]Control, len(records))
 	for i, r := range records {
 		controls[i] = Control{Record: r}
@@ -73,7 +95,7 @@ func EncodeControl(base int64, epoch raft.Epoch, timestamp int64, records ...raf
 			panic(fmt.Sprintf("control record of type %T", r))
 		}
 	}
-	return EncodeControls(base, epoch, timestamp, controls...)
+	return controls
 }
 
 // EncodeControls is like EncodeControl, but also accepts the header and footer records of a
@@ -159,6 +181,10 @@ func decodeControl(r Record) (Control, error) {
 			}
 		}
 		c.Record = lc
+		tags := f // groupsTag reads them again below
+		if value := tags.tagged(epochTag); len(value) == 4 {
+			c.Epoch = raft.Epoch(binary.BigEndian.Uint32(value))
+		}
 	case TypeSnapshotHeader:
 		c.LastContainedLogTimestamp = f.int64()
 	case TypeSnapshotFooter:
@@ -205,6 +231,9 @@ func appendControl(p []byte, c Control) []byte {
 			for _, id := range ids {
 				p = append(be.AppendUint32(p, uint32(id)), 0)
 			}
+		}
+		if c.Epoch > 0 {
+			return appendTagged(p, epochTag, be.AppendUint32(nil, uint32(c.Epoch)))
 		}
 	case raft.KRaftVersion:
 		p = be.AppendUint16(p, uint16(r.Version))

@@ -72,6 +72,9 @@ func (r *Replica) receive(e Fetched) {
 		r.out.Dropped = append(r.out.Dropped, fmt.Errorf("records of a Fetch in epoch %d: %w", r.epoch, err))
 	}
 	e.Response.Batches = batches
+	if h := e.Response.Header; h.TopError == raft.NoError && h.Error == raft.NoError && h.Epoch == r.epoch && e.Response.HighWatermark >= 0 {
+		r.integrity.redundant = true
+	}
 	if d := e.Response.Diverging; d != nil {
 		e.Response.Diverging = &raft.OffsetAndEpoch{Offset: r.batchStart(d.Offset), Epoch: d.Epoch}
 	}
@@ -127,6 +130,7 @@ func (r *Replica) beforeAppend() {
 
 // checkSpace tells the core when the free space falls below the reserve or rises above it again.
 func (r *Replica) checkSpace() {
+	r.measureVolume()
 	r.nextSpace = r.now.Add(spaceEvery)
 	before := r.reserve
 	if before == r.measureSpace() {

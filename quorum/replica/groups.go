@@ -128,7 +128,7 @@ func (r *Replica) canWriteGroups() bool {
 	return r.leads && r.epochCommitted && r.cfg.Groups.Retention > 0
 }
 
-// Groups tells how things stand with consumer groups.
+// Groups returns the status of consumer groups.
 func (r *Replica) Groups() GroupStatus {
 	s := GroupStatus{Complete: r.groupState.Complete(), Bytes: r.groupState.Bytes(), Restored: r.groupState.Value(status.RestoredKey)}
 	if c := r.groups.coordinator; c != nil {
@@ -137,9 +137,9 @@ func (r *Replica) Groups() GroupStatus {
 	return s
 }
 
-// this member is the coordinator; otherwise Groups is 0
+// GroupStatus is the status of consumer groups on one member.
 type GroupStatus struct {
-	Coordinates bool // this member is their coordinator; else it counts none
+	Coordinates bool // this member is the coordinator; otherwise Groups is 0
 	Groups      int
 	Usage       float64 // used share of the limits on groups
 	Evicted     int     // groups that this coordinator has deleted to admit new ones
@@ -148,7 +148,8 @@ type GroupStatus struct {
 	Restored    []byte // the record that a restore wrote, or nil; never modified
 }
 
-// keepCoordinator sees to it that there is a coordinator if, and only if, this member leads and knows what was before.
+// keepCoordinator ensures that a coordinator exists exactly while this member leads and has the
+// complete group state.
 func (r *Replica) keepCoordinator() {
 	g := &r.groups
 	leads := r.canWriteGroups() && r.groupState.Complete()
@@ -163,8 +164,8 @@ func (r *Replica) keepCoordinator() {
 	}
 }
 
-// dropCoordinator forgets what is not in the log. Whoever waits is sent to the next coordinator, but for those whose records are
-// on their way: they may be committed all the same.
+// dropCoordinator discards the uncommitted group state. Waiting clients get NOT_COORDINATOR, except
+// those whose records are in flight: these may still be committed.
 func (r *Replica) dropCoordinator() {
 	g := &r.groups
 	g.coordinator, g.gathered, g.settled = nil, nil, nil
@@ -175,7 +176,7 @@ func (r *Replica) dropCoordinator() {
 	}
 }
 
-// groupRecordsWritten completes what waited for a batch of records.
+// groupRecordsWritten completes the requests that waited for a batch of group records.
 func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	g := &r.groups
 	answers, records := g.written, g.inFlight
@@ -198,15 +199,15 @@ func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	case code == raft.NotLeaderOrFollower: // the records may be in the log all the same
 		r.dropCoordinator()
 	default:
-		records = slices.Concat(records, g.gathered) // those that came since may rest on the others
+		records = slices.Concat(records, g.gathered) // later records may depend on the failed ones
 		r.refuseGroups(g.settled)
 		g.gathered, g.settled = nil, nil
 		r.decided(g.coordinator.Revert(r.now, r.cfg.Wall(), records, r.groupState.Value))
 	}
 }
 
-// ofOneGroup reports whether all these records are of one group. Else it is not known which one is too large, and whoever asks again
-// has a batch of its own soon.
+// ofOneGroup reports whether all records belong to one group. Otherwise it is unknown which group is
+// too large, and a client that retries will soon get a batch of its own.
 func ofOneGroup(records []record.GroupRecord) bool {
 	return !slices.ContainsFunc(records, func(n record.GroupRecord) bool { return group.Of(n) != group.Of(records[0]) })
 }

@@ -12,9 +12,10 @@ import (
 
 // ClientBatch is a client's batch that can be appended unchanged. Only CheckProduce creates one.
 type ClientBatch struct {
-	bytes    []byte // the Replica owns it after Produce, and writes base offset and epoch into it
-	records  int32
-	producer state.Batch
+	bytes     []byte // the Replica owns it after Produce, and writes base offset and epoch into it
+	records   int32
+	producer  state.Batch
+	hasValues bool // not only tombstones
 
 	keys       []state.KeyHash // of each record
 	conditions []record.Condition
@@ -34,6 +35,7 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, erro
 	conditional := false
 	b, err := record.CheckProduce(raw, mode, func(r record.Record) {
 		c.keys = append(c.keys, state.HashKey(r.Key))
+		c.hasValues = c.hasValues || r.Value != nil
 		conditional = conditional || r.IsConditional()
 	})
 	if err == nil && conditional {
@@ -85,7 +87,7 @@ func (r *Replica) produce(e Produce) {
 		r.proposals[e.ID] = &proposal{producerID: state.NoProducer, waiting: []waiting{w}}
 		r.feed(raft.Await{ID: e.ID, BaseOffset: d.BaseOffset, LastOffset: d.LastOffset})
 	case state.Accept:
-		if !r.admit(e) {
+		if r.rejectOverLimit(e) || !r.admit(e) {
 			return
 		}
 		r.writes.Proposed(e.Batch.keys)

@@ -19,8 +19,9 @@ type Config struct {
 	Raft           raft.Config // State and Log are taken from the directory
 	Producers      state.Options
 	Snapshots      Snapshots
-	KeyBuckets     int // size of state.RecentWrites; 0: the default
-	MaxParkedReads int // further reads get an immediate response
+	KeyBuckets     int           // size of state.RecentWrites; 0: the default
+	ScrubInterval  time.Duration // pause between two passes of the scrub; 0 disables it
+	MaxParkedReads int           // further reads get an immediate response
 	// Groups configures consumer groups; its epoch is set later. A Retention of 0 disables them.
 	Groups group.Options
 	// AsyncReads returns clients' reads to the driver as Range and Search instead of performing them in
@@ -71,6 +72,7 @@ type Replica struct {
 	groupBatches uint64 // number of group record batches that this process has written
 
 	snapshots snapshots
+	integrity integrity
 
 	committed     int64 // the high watermark that the directory was last given
 	nextCommitted raft.Instant
@@ -82,6 +84,8 @@ type Replica struct {
 	reportPersist  bool         // the core gets Persisted with the next event
 	nextSpace      raft.Instant // when to measure again while below the reserve
 	nextBallast    raft.Instant // earliest time to try recreating the ballast
+	volume         int64        // size of the volume; 0: unknown
+	nextVolume     raft.Instant // earliest time to measure it again
 }
 
 // Open opens the directory and starts a replica on it. It reads the whole log to rebuild the producer
@@ -106,11 +110,11 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		most := max(cfg.Snapshots.RetentionBytes, storage.MaxGroup)
 		options.SegmentBytes = min(cmp.Or(options.SegmentBytes, most), most)
 	}
-	dir, err := storage.Open(fsys, path, options)
+	dir, err := r.openDir(fsys, path, options)
 	if err != nil {
 		return nil, err
 	}
-	r.dir, r.log = dir, dir.Log
+	r.dir, r.log, r.volume = dir, dir.Log, dir.VolumeSize()
 	r.cfg.Snapshots = cfg.Snapshots.fit(dir.VolumeSize())
 	if infos := dir.Checkpoints(); len(infos) > 0 {
 		newest := infos[len(infos)-1]
@@ -155,7 +159,7 @@ func (r *Replica) Deadline() raft.Instant {
 	if r.persisted || r.reserveChanged {
 		return r.now // the core needs the duration of the write, or the full disk, right away
 	}
-	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.trimDue())
+	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.trimDue(), r.integrity.next)
 	if r.highWatermark > r.committed {
 		next = min(next, r.nextCommitted)
 	}
@@ -221,6 +225,7 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 	r.keepSnapshots()
 	r.keepCommitted()
 	r.trim()
+	r.keepIntegrity()
 	out := r.out
 	r.out = Output{}
 	return out
@@ -339,7 +344,7 @@ func (r *Replica) append(appends []raft.Append) error {
 func (r *Replica) bytesOf(a raft.Append) []byte {
 	switch {
 	case a.Control != nil:
-		return record.EncodeControl(a.Base, a.Epoch, r.cfg.Wall().UnixMilli(), a.Control...)
+		return record.EncodeLeaderControl(a.Base, a.Epoch, r.cfg.Wall().UnixMilli(), a.Control...)
 	case a.Count > 0:
 		return firstBatches(r.fetched[a.Fetched], a.Count)
 	}
@@ -518,6 +523,9 @@ type Counts struct {
 func (r *Replica) Close() error {
 	r.discard()
 	_, err := r.log.Flush()
+	if storage.IsToken(err, storage.LogCorrupt) { // found by a job during the shutdown
+		err = errors.Join(err, r.dir.RecordEnd())
+	}
 	r.dir.MarkCommitted(r.now, r.highWatermark)
 	return errors.Join(err, r.dir.Close())
 }

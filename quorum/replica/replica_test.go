@@ -378,7 +378,7 @@ func TestReadErrors(t *testing.T) {
 // What was once shown as committed is served after a restart, before anybody leads; beyond it clients wait.
 func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 	d := newDriver(t, 3)
-	d.respond(d.follow(6), 6, join(logged(t, 0, 5, 6, 6, 6)...), 3)
+	d.respond(d.follow(6), 6, join(logged(t, 0, 6, 6, 6, 6)...), 3)
 	d.respond(d.fetch(), 6, nil, 3)
 	d.pass(1500 * time.Millisecond)
 	d.reopen()
@@ -410,7 +410,7 @@ func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 // What was committed before a restart is known from the file committed alone: it counts all the same.
 func TestTruncationBelowHighWatermarkIsRefusedAfterARestart(t *testing.T) {
 	d := newDriver(t, 3)
-	d.respond(d.follow(6), 6, join(logged(t, 0, 5, 6, 6, 6)...), 3)
+	d.respond(d.follow(6), 6, join(logged(t, 0, 6, 6, 6, 6)...), 3)
 	d.respond(d.fetch(), 6, nil, 3)
 	d.pass(1500 * time.Millisecond)
 	d.reopen()

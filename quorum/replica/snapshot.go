@@ -41,7 +41,7 @@ func (o Snapshots) fit(volume int64) Snapshots {
 
 const (
 	cleanEvery           = time.Minute
-	checkEvery           = time.Minute     // at most, of what is served
+	checkEvery           = time.Minute     // minimum interval between checks of a served snapshot
 	snapshotRetry        = time.Minute     // delay after a snapshot failed for lack of space or of new records
 	snapshotPause        = 5 * time.Second // minimum of that delay, even if space was freed
 	snapshotsPerDownload = 4               // how many newer snapshots may be created during one download
@@ -60,8 +60,8 @@ type snapshots struct {
 
 	making *Job // the running compaction
 
-	served    bool         // one that is served is being checked
-	checkNext raft.Instant // no such check before
+	served    bool         // a served snapshot is being checked
+	checkNext raft.Instant // earliest time of the next such check
 
 	download            *storage.Download
 	checking            *Job // the running verification of a download, possibly an abandoned one
@@ -133,6 +133,8 @@ func (r *Replica) snapshotDue() raft.Instant {
 	switch due := s.at.Add(o.Interval); {
 	case o.Bytes > 0 && (s.since >= o.growth(s.newest.Size) || r.reserve.Below || r.tight() && s.since >= s.newest.Size/8):
 		return s.notBefore // a snapshot lets retention free space on a full disk
+	case r.nearLimit():
+		return max(s.notBefore, s.at.Add(snapshotPause))
 	case o.Interval > 0:
 		return max(due, s.notBefore)
 	}
@@ -424,9 +426,8 @@ func (r *Replica) answerSnapshot(id raft.RequestID, f raft.FetchSnapshotResponse
 	}
 }
 
-// checkServed looks whether a snapshot is whole that somebody begins to download. One that has rotted would be asked for
-// again and again, in vain, until the next one is made of it, and that fails. So the process ends: the next takes what
-// stands in for it and makes a new one, and another voter leads meanwhile.
+// checkServed validates a snapshot that a peer has begun to download. The peer would reject a corrupt one
+// and request it again until the scrub finds it.
 func (r *Replica) checkServed(id raft.OffsetAndEpoch) {
 	s := &r.snapshots
 	if s.served || r.now < s.checkNext {

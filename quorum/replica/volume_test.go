@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -122,9 +123,10 @@ func TestLiveDataFillsAVolume(t *testing.T) {
 		t.Errorf("%d bytes of live data fill a volume of %d", acked*100_000, volume)
 	}
 	d.pass(time.Hour)
-	if code := d.overwrite(acked, math.MaxInt); code != raft.KafkaStorageError || !d.r.BelowReserve() {
-		t.Errorf("an hour later: %v, below its reserve %v", code, d.r.BelowReserve())
+	if code := d.overwrite(acked, math.MaxInt); code != raft.KafkaStorageError {
+		t.Errorf("an hour later: %v", code)
 	}
+	d.fs.SetVolumeSize(2 * volume)
 	d.fs.SetCapacity(2 * volume)
 	d.pass(10 * time.Second)
 	if code := d.overwrite(acked, math.MaxInt); code != raft.NoError {
@@ -193,5 +195,61 @@ func TestASnapshotFollowsOneThatWasOvertaken(t *testing.T) {
 	d.respond(d.fetch(), 6, nil, end)
 	if got := d.r.Snapshots().Newest.ID.Offset; got != end {
 		t.Errorf("the newest snapshot ends at %d, want %d: %d bytes of log lie behind it", got, end, d.r.Snapshots().LogBytes)
+	}
+}
+
+// put appends one record and returns the result. A nil value is a tombstone.
+func (d *driver) put(codec record.Codec, key string, value []byte) ProduceResult {
+	d.t.Helper()
+	raw, err := record.NewBuilder(1_700_000_000_000, codec).Append(1_700_000_000_000, []byte(key), value).Build(0, 0)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	batch, err := CheckProduce(raw, record.Keyed, 1<<20)
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	return answer[ProduceResult](d, d.produce(batch, 0))
+}
+
+func TestCompressibleDataDoesNotFillAVolume(t *testing.T) {
+	const volume = 16 << 20
+	d := newDriver(t, 1)
+	d.defaults(volume)
+	for i := range 10 { // more than the volume holds when decompressed
+		if got := d.put(record.Zstd, fmt.Sprint("large", i), make([]byte, 2<<20)); got.Error != raft.NoError {
+			t.Fatal(got)
+		}
+	}
+	for i := range 2 * volume / 100_000 {
+		if code := d.overwrite(i, 1); code != raft.NoError {
+			t.Fatalf("append %d of 100 kB: %v; %+v", i, code, d.r.Snapshots())
+		}
+	}
+}
+
+func TestTombstonesFreeAFullVolume(t *testing.T) {
+	d := newDriver(t, 1)
+	d.defaults(32 << 20)
+	value, keys := make([]byte, 100_000), 0
+	for refusals := 0; refusals < 5; { // until even a new snapshot does not help
+		got := d.put(record.None, fmt.Sprint(keys), value)
+		if got.Error == raft.NoError {
+			keys++
+			continue
+		}
+		if refusals++; got.Error != raft.KafkaStorageError || !strings.Contains(got.Message, "tombstones are accepted") {
+			t.Fatalf("after %d keys: %+v", keys, got)
+		}
+		d.pass(time.Minute)
+	}
+	for key := range 10 {
+		if got := d.put(record.None, fmt.Sprint(key), nil); got.Error != raft.NoError {
+			t.Fatalf("tombstone %d: %+v", key, got)
+		}
+	}
+	d.pass(10 * time.Second)
+	if got := d.put(record.None, "new", value); got.Error != raft.NoError {
+		t.Errorf("after deleting 10 of %d keys: %+v", keys, got)
 	}
 }

@@ -220,6 +220,7 @@ func (s *server) readInBackground(r *request, read func() error) {
 		if err := read(); err != nil {
 			s.Log.Warn("Could not read the log for a client", "peer", r.conn.Remote.String(), "err", err)
 			r.in.Close(err)
+			_ = s.host.Post((*Loop).Tick) // the replica exits if the read found corruption
 		}
 	})
 }

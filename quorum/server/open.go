@@ -37,6 +37,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 			RetentionBytes:  s.cfg.RetentionBytes,
 			Retention:       s.cfg.Retention,
 		},
+		ScrubInterval:  s.cfg.ScrubInterval,
 		MaxParkedReads: clientInFlight * s.cfg.MaxConnections,
 		Groups:         group.Options{Rand: s.Rand, Topic: s.cfg.TopicName, Retention: s.groupRetention(), FirstJoinDelay: group.FirstJoinDelay},
 		AsyncReads:     true,
@@ -123,9 +124,6 @@ func (s *server) describeOpened(st raft.Status) {
 	}
 	if rec.Freed > 0 {
 		s.Log.Warn("Removed the log before the newest snapshot, since the disk was below its reserve", "bytes", rec.Freed)
-	}
-	for _, d := range rec.Damaged {
-		s.Log.Warn("Removed a damaged snapshot: an older one and the log hold the same", "file", d.File, "reason", d.Reason)
 	}
 	if st.KRaftVersion == 0 {
 		s.Log.Warn("The quorum has static voters (kraft.version 0): a voter that lost its disk cannot be told from one that did not, so never start a voter on an empty directory")

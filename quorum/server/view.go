@@ -24,6 +24,9 @@ func (l *Loop) Publish() {
 		Counts:         l.replica.Counts(),
 		Snapshots:      l.replica.Snapshots(),
 		Groups:         l.replica.Groups(),
+		Integrity:      l.replica.Integrity(),
+		DataBytes:      l.replica.DataBytes(),
+		DataLimit:      l.replica.DataLimit(),
 		DiskLow:        l.replica.BelowReserve(),
 		LeaderContact:  l.leaderContact,
 		LastLeaderSeen: l.lastLeaderSeen,
@@ -56,6 +59,9 @@ func (l *Loop) logChanges(before, v *view) {
 	if changed {
 		l.Log.Info("Changed role", "role", v.Role.String(), "leader", v.Leader, "epoch", v.Election.Epoch, "voter", v.IsVoter,
 			"offset", v.LogEnd.Offset, "highWatermark", v.Status.HighWatermark)
+	}
+	if i := v.Integrity; i.Corruption != "" && (before == nil || !i.CorruptAt.Equal(before.Integrity.CorruptAt)) {
+		l.Log.Error("Found corrupt data on the disk", "reason", i.Corruption)
 	}
 	if before == nil {
 		return

@@ -41,6 +41,7 @@ const (
 	readdress                     // a member restarts and advertises a different, possibly wrong address
 	falseClaim                    // a request names a second leader for an epoch
 	rollBack                      // a voter's disk is rolled back, as when a backup is restored
+	bitRot                        // a bit flips in a file of a member, running or not; one member at a time
 	skipped                       // never drawn; marks the end of the list
 	faultKinds   = int(skipped)
 )
@@ -49,7 +50,7 @@ func (k faultKind) String() string {
 	return [...]string{
 		"kill", "power cut", "power cut of all", "stop", "handoff", "pause", "one-way cut", "cut pair", "isolation", "deafness",
 		"split", "slow link", "reset", "crash at a disk call", "failed fsync", "slow disk", "lost observer", "cut client", "full disk",
-		"clock jump", "lost voter", "voter change", "rash changes", "upgrade", "slow disks", "wrong way", "new address", "false claim", "disk set back", "skipped",
+		"clock jump", "lost voter", "voter change", "rash changes", "upgrade", "slow disks", "wrong way", "new address", "false claim", "disk set back", "bit rot", "skipped",
 	}[k]
 }
 
@@ -86,7 +87,7 @@ func (w *world) strike(d dice, k faultKind) bool {
 	if leader := w.leader(); leader != nil && d.chance(0.4) {
 		m = leader // faults at the leader are the most interesting
 	}
-	if w.rollback.shields(k, m) {
+	if w.rollback.shields(k, m) || w.rot.shields(k) {
 		return false
 	}
 	switch k {
@@ -236,6 +237,8 @@ func (w *world) strike(d dice, k faultKind) bool {
 			m = o
 		}
 		return w.backUp(m, long)
+	case bitRot:
+		return w.flipBit(d, m)
 	case skipped:
 	}
 	return true

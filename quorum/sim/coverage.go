@@ -36,22 +36,25 @@ const (
 	upgraded      // kraft.version went to 1
 	setUndone     // a truncation undid a voter set
 	snapshotMade
-	logCleaned        // the log was deleted up to a snapshot
-	snapshotOffered   // a download begins
-	downloadDropped   // a download was abandoned
-	snapshotInstalled // a download was installed
-	compactedRead     // a client read compacted records
-	votedInAgain      // a node that lost its disk is a voter with the new one
-	keepAliveSent     // a voter sent a keep-alive Fetch during a flush
-	noRoomForEpoch    // a member has no space to start an epoch
-	votedWithoutRoom  // such a member voted
-	voteNotSynced     // an fsync of quorum-state failed
-	upgradeUndone     // a truncation undid a kraft.version upgrade
-	ballastReleased   // a write used the ballast's space
-	nobodyElectable   // a disk was lost during a voter change, and no remaining log can win an election
-	notAuthorized     // a member exited because its leader's name led to a listener that denies access
-	rolledBack        // a voter's disk lost records in a rollback
-	coveragePoints    = int(rolledBack) + 1
+	logCleaned         // the log was deleted up to a snapshot
+	snapshotOffered    // a download begins
+	downloadDropped    // a download was abandoned
+	snapshotInstalled  // a download was installed
+	compactedRead      // a client read compacted records
+	votedInAgain       // a node that lost its disk is a voter with the new one
+	keepAliveSent      // a voter sent a keep-alive Fetch during a flush
+	noRoomForEpoch     // a member has no space to start an epoch
+	votedWithoutRoom   // such a member voted
+	voteNotSynced      // an fsync of quorum-state failed
+	upgradeUndone      // a truncation undid a kraft.version upgrade
+	ballastReleased    // a write used the ballast's space
+	nobodyElectable    // a disk was lost during a voter change, and no remaining log can win an election
+	notAuthorized      // a member exited because its leader's name led to a listener that denies access
+	rolledBack         // a voter's disk lost records in a rollback
+	rotFound           // a running member exited over a flipped bit
+	logQuarantined     // a member replaced its corrupt log with an empty one
+	truncatedBesideJob // the log was truncated while a job was between two reads
+	coveragePoints     = int(truncatedBesideJob) + 1
 )
 
 func (k coveragePoint) String() string {
@@ -65,7 +68,7 @@ func (k coveragePoint) String() string {
 		"snapshot made", "log cleaned", "snapshot offered", "download dropped", "snapshot installed", "compacted topic read",
 		"voted in again", "keep-alive during a flush", "no space to start an epoch", "voted with a full disk", "fsync of quorum-state failed",
 		"kraft.version taken back", "ballast released", "no electable log",
-		"exited as not authorized", "disk rolled back",
+		"exited as not authorized", "disk rolled back", "rot found while running", "log quarantined", "truncated during a job",
 	}[k]
 }
 

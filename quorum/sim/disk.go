@@ -48,6 +48,9 @@ type disk struct {
 	// pages clean. Another fsync succeeds without writing them, until they are modified again.
 	poison map[string]int64
 
+	// yield is set while a job runs. It suspends the job, and returns false if the process has died meanwhile.
+	yield func(struct{}) bool
+
 	plant *plant
 }
 
@@ -163,9 +166,12 @@ func (d *disk) rescan() {
 	d.stateSynced, d.spareSynced = true, true
 }
 
-func isSegment(name string) bool { return strings.HasSuffix(name, ".log") }
-func isState(name string) bool   { return path.Base(name) == "quorum-state" }
-func isSpare(name string) bool   { return path.Base(name) == "quorum-state.tmp" }
+func isSegment(name string) bool { return strings.HasSuffix(name, ".log") && inLogDir(name) }
+func isState(name string) bool   { return path.Base(name) == "quorum-state" && inLogDir(name) }
+func isSpare(name string) bool   { return path.Base(name) == "quorum-state.tmp" && inLogDir(name) }
+
+// inLogDir reports whether a file is in the log directory, and not in a quarantine directory.
+func inLogDir(name string) bool { return strings.HasSuffix(path.Dir(name), "-0") }
 
 // readState parses quorum-state on its own, so that a mistake in package storage is not repeated here.
 func (d *disk) readState(name string) {
@@ -196,7 +202,10 @@ func (d *disk) file(name string, f vfs.File, err error) (vfs.File, error) {
 	return &watchedFile{File: f, d: d, name: name}, nil
 }
 
-func (d *disk) Open(name string) (vfs.File, error) { return d.FS.Open(name) }
+func (d *disk) Open(name string) (vfs.File, error) {
+	f, err := d.FS.Open(name)
+	return d.file(name, f, err)
+}
 
 func (d *disk) OpenReadWrite(name string) (vfs.File, error) {
 	f, err := d.FS.OpenReadWrite(name)
@@ -296,7 +305,7 @@ func (d *disk) SyncDir(dir string) error {
 	return nil
 }
 
-// watchedFile is a file that is open for writing.
+// watchedFile is an open file.
 type watchedFile struct {
 	vfs.File
 	d    *disk

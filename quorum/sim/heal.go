@@ -194,7 +194,7 @@ func (w *world) lockedOut(m, leader *member) bool {
 // chooseHealed picks a majority of every voter set that may be in effect, and most observers.
 func (w *world) chooseHealed(d dice) []bool {
 	healed := make([]bool, len(w.members))
-	if w.rollback != nil { // only one member may have the records that the rolled-back disk lacks
+	if w.rollback != nil || w.rot != nil { // only one member may have the records that the rolled-back disk lacks
 		for i := range healed {
 			healed[i] = true
 		}

@@ -62,6 +62,7 @@ type member struct {
 	requests map[raft.RequestID]*exchange
 	lastID   raft.RequestID
 	jobs     []*replica.Job
+	aborts   []func()      // of the jobs that are between two reads
 	flushing bool          // an fsync is running, or its result is not reported yet
 	waits    func()        // continues the process after a blocking fsync; nil if it is not blocked
 	stepped  time.Duration // the time of its last step
@@ -163,6 +164,7 @@ func (m *member) config() replica.Config {
 		},
 		Producers:      state.Options{MaxProducers: 1000, Expiration: 24 * time.Hour},
 		Snapshots:      p.snapshots.options(),
+		ScrubInterval:  p.scrubInterval,
 		MaxParkedReads: 100,
 		Wall:           func() time.Time { return time.UnixMilli(1_700_000_000_000).Add(m.w.now + m.wallOff) },
 	}
@@ -215,6 +217,7 @@ func (m *member) start() {
 	m.disk.failed = nothing
 	cfg := m.config()
 	r, err := replica.Open(m.disk, dataDir, options, cfg, m.clock.read(m.w.now))
+	m.w.rot.opened(m, r)
 	if err != nil && m.disk.full && errors.Is(err, storage.ErrDiskFull) {
 		m.up = false
 		m.disk.release()
@@ -268,6 +271,7 @@ func (m *member) die(power bool) {
 	before := m.disk.state
 	m.w.rollback.dies(m)
 	m.disk.release()
+	m.abortJobs()
 	m.end()
 	if power {
 		m.powered = false
@@ -283,6 +287,7 @@ func (m *member) die(power bool) {
 
 // end discards the process's state.
 func (m *member) end() {
+	m.w.rot.dies(m)
 	m.up = false
 	m.replica, m.guard, m.waits = nil, nil, nil
 	for _, k := range m.peers {
@@ -300,7 +305,7 @@ func (m *member) stopped() {
 		m.alone(m.w.now+time.Millisecond, m.stopped)
 		return
 	}
-	if err := m.replica.Close(); err != nil && m.disk.failed == nothing && !m.disk.full {
+	if err := m.replica.Close(); err != nil && m.disk.failed == nothing && !m.disk.full && !m.w.rot.explains(m, err) {
 		m.w.violate("RecoversFromCrash", "node %d does not close: %v", m.id, err)
 	}
 	m.disk.release()

@@ -49,8 +49,10 @@ type plan struct {
 	tracksEpochs bool // clients compare leader epochs, and avoid members that did not respond
 	dialsAll     bool // clients connect to all members at once while they search for the leader
 
-	snapshots snapshotPlan
-	votesFail bool // a failing fsync may be that of quorum-state
+	snapshots     snapshotPlan
+	interleaved   bool          // the replica handles events while a job is between two reads
+	scrubInterval time.Duration // 0: no scrub
+	votesFail     bool          // a failing fsync may be that of quorum-state
 
 	ballast       int64 // bytes that a directory reserves for when the disk is full
 	hidesFullDisk bool  // a full disk reports plenty of free space
@@ -70,7 +72,7 @@ type plan struct {
 
 // generation is the version of the plan generator. New choices and faults are drawn last, and only for
 // new generations, so that the seeds in testdata keep producing the plans with which they failed.
-const generation = 16
+const generation = 17
 
 // draw makes the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -200,6 +202,13 @@ func drawAs(seed uint64, generation int) plan {
 	if generation >= 16 {
 		p.fencing = d.chance(0.4) && !p.wire // only members that identify themselves can be fenced
 	}
+	if generation >= 17 {
+		p.interleaved = d.chance(0.5)
+		p.scrubInterval = oneOf(d, 0, 300*time.Millisecond, 3*time.Second)
+		if !quiet && p.voters > 2 && d.chance(0.3) {
+			p.every[bitRot] = d.between(300*time.Millisecond, 3*time.Second)
+		}
+	}
 	return p
 }
 
@@ -212,7 +221,7 @@ func (p plan) String() string {
 		p.electionTimeout, p.fetchTimeout, p.requestTimeout, p.linger, p.fetchLinger, p.fetchMaxBytes, p.segmentBytes, p.fillAhead)
 	fmt.Fprintf(&b, "  network: delay %v+%v, loss %v, duplicates %v, as bytes %v; clocks drift %d ppm; fsync %v, on a slow disk %v more (in the telling: %v), told up to %v late\n",
 		p.delayMin, p.delayMean, p.loss, p.duplicate, p.wire, p.driftPPM, p.flushMean, p.stall, p.stallTold, p.flushLate)
-	fmt.Fprintf(&b, "  %v\n", p.snapshots)
+	fmt.Fprintf(&b, "  %v; jobs interleaved %v, scrub every %v\n", p.snapshots, p.interleaved, p.scrubInterval)
 	fmt.Fprintf(&b, "  ballast %d bytes; full disks are untold %v\n", p.ballast, p.hidesFullDisk)
 	fmt.Fprintf(&b, "  addresses go wrong %v, to another quorum too %v, bootstrap servers have names of their own %v\n", p.misnamed, p.neighbours, p.apart)
 	fmt.Fprintf(&b, "  members check for clones %v\n", p.fencing)

@@ -45,6 +45,9 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 		m.w.in(m.io.about(m.w.plan.down), m.start)
 		return
 	}
+	if m.w.rot.exits(m, out.Fatal) {
+		return
+	}
 	if told := !m.flushing || m.disk.failed != aSegment; m.disk.failed != nothing && told {
 		m.w.violate("FsyncErrorIsFatal", "node %d goes on after an fsync failed", m.id)
 	}

@@ -61,8 +61,7 @@ func (p snapshotPlan) options() replica.Snapshots {
 // meanwhile, the job is either skipped or not reported; crashAtDisk interrupts it in the middle.
 func (m *member) run(job *replica.Job) {
 	m.jobs = append(m.jobs, job)
-	m.alone(m.w.now+m.io.about(m.w.plan.snapshots.job), func() {
-		err := job.Run()
+	m.interleave(job, func(err error) {
 		m.w.trace.member(m, "job %s done: %v", job.Name, err)
 		if err == nil && job.Name == "snapshot" {
 			m.w.saw(snapshotMade)
@@ -74,7 +73,7 @@ func (m *member) run(job *replica.Job) {
 	})
 }
 
-func isCheckpoint(name string) bool { return strings.HasSuffix(name, ".checkpoint") }
+func isCheckpoint(name string) bool { return strings.HasSuffix(name, ".checkpoint") && inLogDir(name) }
 
 // checkpointID reads a checkpoint's name; 0-0 is the bootstrap checkpoint.
 func checkpointID(name string) (id raft.OffsetAndEpoch) {

@@ -116,7 +116,9 @@ func (w *world) logOf(v raft.Voter) *shadow {
 // copies is how many of the voters hold a batch durably, or did when they lost their disks.
 func (w *world) copies(voters raft.VoterSet, b *batch) (n int) {
 	for _, v := range voters {
-		if l := w.logOf(v); l != nil {
+		if w.rot.had(v, b) {
+			n++
+		} else if l := w.logOf(v); l != nil {
 			if _, durably := l.holds(b); durably {
 				n++
 			}

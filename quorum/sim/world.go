@@ -27,6 +27,7 @@ type world struct {
 	net       *network
 	names     *names
 	rollback  *rollback // the disk rollback in progress; nil if none
+	rot       *rot      // the corruption that is not repaired yet; nil if none
 	over      bool      // the run has ended early, without a verdict
 	oracle    *oracle
 	history   history
@@ -110,6 +111,7 @@ func newWorld(p plan, bug *plant, t *trace) *world {
 // run injects faults, heals the world, and checks that the quorum recovers and that the history is
 // linearizable.
 func (w *world) run() *violation {
+	defer w.abortJobs()
 	w.boot()
 	w.startChaos()
 	w.until(w.plan.chaos)
@@ -141,6 +143,7 @@ func (w *world) sweep() {
 	for _, m := range w.members {
 		w.oracle.checkUnanswered(m)
 	}
+	w.rot.check()
 	w.in(time.Second, w.sweep)
 }
 

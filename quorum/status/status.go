@@ -181,6 +181,20 @@ type Disk struct {
 	BelowReserve bool  `json:"belowReserve"`
 	Full         bool  `json:"full,omitempty"` // this member cannot lead: it has no space for the first record of an epoch
 	LogBytes     int64 `json:"logBytes"`       // size of the log's segments
+
+	// DataBytes is the size of the newest snapshot plus the log after it. While it exceeds DataLimitBytes on
+	// the leader, only tombstones are accepted. A limit of 0 means that there is none.
+	DataBytes      int64 `json:"dataBytes,omitempty"`
+	DataLimitBytes int64 `json:"dataLimitBytes,omitempty"`
+
+	ScrubbedAt time.Time   `json:"scrubbedAt,omitzero"`  // when all files were last checked
+	Corruption *Corruption `json:"corruption,omitempty"` // the latest that this process has found
+}
+
+// Corruption is damage that a member found in its own files.
+type Corruption struct {
+	At      time.Time `json:"at"`
+	Message string    `json:"message"` // what the member found, and what it did about it
 }
 
 // The phases of a handoff in order. The last three are final.

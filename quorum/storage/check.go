@@ -7,8 +7,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Check reads a checkpoint from head to foot to see whether it is still what it was. Who serves one to others does not look
-// at its bytes; they do, but then all they can do is to ask again.
+// Check validates a checkpoint that a peer has begun to download. The member sends those bytes unchecked.
+// The peer does check them, but can only ask for the same corrupt file again.
 type Check struct {
 	d        *Dir
 	of       checkpoint
@@ -34,7 +34,7 @@ func (c *Check) Run() error {
 	case c.canceled.Load():
 		return ErrCanceled
 	case damaged(err):
-		err = fault(LogCorrupt, "%s, which others are served, is damaged: %v; the next start does without it if an older one and the log can stand in", c.of.name, err)
+		err = fault(LogCorrupt, "%s is corrupt: %v", c.of.name, err)
 	}
 	return c.d.Log.fail(err)
 }

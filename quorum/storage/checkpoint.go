@@ -56,8 +56,8 @@ func bootstrapCheckpoint(timestamp int64, kraftVersion int16, voters raft.VoterS
 type CheckpointInfo struct {
 	ID        raft.OffsetAndEpoch
 	Size      int64 // bytes of the file
-	Records   int64 // data records, including tombstones; -1 for an older checkpoint that this process has not read
-	Timestamp int64 // of the last log record that it covers, in milliseconds since 1970; -1 if Records is
+	Records   int64 // data records, including tombstones
+	Timestamp int64 // of the last log record that it covers, in milliseconds since 1970
 	// Groups is its consumer group state. It is nil if there is none, or if this is not the newest
 	// checkpoint.
 	Groups *record.GroupSnapshot
@@ -75,8 +75,9 @@ var (
 // only what FetchSnapshot needs is known.
 type checkpoint struct {
 	CheckpointInfo
-	view                              // its data batches; step is 0 if they are not indexed
+	view                              // its data batches; indexed only if it was the newest
 	maxTimestamp int64                // of its data batches
+	sum          uint32               // CRC-32C of the whole file; during an inspection, of all bytes before the next batch
 	controls     []raft.ControlRecord // KRaftVersion and Voters
 
 	// guarded by checkpoints.mu
@@ -97,12 +98,6 @@ func (c *checkpoint) placed() []raft.ControlAt {
 	return placed
 }
 
-// walk calls fn for the data batches from offset on, up to upTo.
-func (c *checkpoint) walk(from, upTo int64, fn func(record.Batch) error) error {
-	_, err := c.view.walk(from, upTo, fn)
-	return err
-}
-
 // maxIndex limits the entries in a checkpoint's index. In a larger checkpoint, each entry covers more
 // bytes.
 const maxIndex = 4096
@@ -119,13 +114,12 @@ type inspection struct {
 	batches int
 	after   int64      // offset after the first batch
 	epoch   raft.Epoch // of the last data batch
-	sum     uint32     // CRC-32C of all bytes before the next batch
 	footer  bool
 	onBatch func(record.Batch) // called for each data batch; may be nil
 }
 
 func inspect(id raft.OffsetAndEpoch) *inspection {
-	return &inspection{checkpoint: checkpoint{CheckpointInfo: CheckpointInfo{ID: id}, maxTimestamp: -1, view: view{step: indexInterval}}}
+	return &inspection{checkpoint: checkpoint{CheckpointInfo: CheckpointInfo{ID: id}, maxTimestamp: -1, view: view{step: indexInterval, summed: true}}}
 }
 
 // add validates and indexes the next batch.
@@ -152,7 +146,7 @@ func (i *inspection) add(b record.Batch) error {
 		return bad("batch at offset %d ends at %d", b.BaseOffset, b.LastOffset())
 	}
 	if n := len(i.index); n == 0 || position-i.index[n-1].position >= i.step {
-		i.index = append(i.index, indexEntry{offset: b.BaseOffset, position: position, maxBefore: i.maxTimestamp})
+		i.index = append(i.index, indexEntry{offset: b.BaseOffset, position: position, maxBefore: i.maxTimestamp, sum: i.sum})
 	}
 	if len(i.index) == maxIndex {
 		for k := range maxIndex / 2 {
@@ -197,7 +191,7 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 		}
 	}
 	last := controls[len(controls)-1]
-	i.footer = last.Type == record.TypeSnapshotFooter
+	i.footer, i.endSum = last.Type == record.TypeSnapshotFooter, i.sum
 	switch {
 	case last.Summed && last.Sum != i.sum:
 		return bad("CRC of all before it is %08x, the SnapshotFooter says %08x", i.sum, last.Sum)
@@ -263,6 +257,18 @@ func (c *checkpoints) newest() *checkpoint {
 	return newest
 }
 
+// get returns a copy of the checkpoint with the given id, or nil. The caller must release its file.
+func (c *checkpoints) get(id raft.OffsetAndEpoch) *checkpoint {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	i := slices.IndexFunc(c.list, func(c *checkpoint) bool { return c.ID == id })
+	if i < 0 {
+		return nil
+	}
+	c.list[i].file.hold()
+	return new(*c.list[i])
+}
+
 // covering is like newest, but returns nil unless the checkpoint covers offset.
 func (c *checkpoints) covering(offset int64) *checkpoint {
 	newest := c.newest()
@@ -317,7 +323,7 @@ func (d *Dir) ReadCheckpoint(buf []byte, id raft.OffsetAndEpoch, position int64,
 	}
 	defer found.file.release()
 	data, err = readAt(found.view, buf, position, n)
-	return data, found.Size, err
+	return data, found.Size, d.Log.fail(err)
 }
 
 // FindCheckpoint is like ReadCheckpoint, but returns a Section and reads nothing. The receiver
@@ -349,9 +355,9 @@ func (d *Dir) acquireCheckpoint(id raft.OffsetAndEpoch, position int64, maxBytes
 	return found, int(min(int64(min(max(maxBytes, 0), record.MaxSize)), found.Size-position)), nil
 }
 
-// load opens the checkpoints of a directory. It returns the newest intact one, or else the bootstrap
-// checkpoint, or nil. It also returns the newer, corrupt ones: an older checkpoint can replace them if
-// the log covers the difference. It does not validate checkpoints older than the returned one.
+// load opens and validates the checkpoints of a directory. It returns the newest intact one, or else the
+// bootstrap checkpoint, or nil. It also returns the corrupt ones: the directory can do without them if an
+// intact checkpoint and the log cover the same offsets.
 func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *checkpoint, bad []Damaged, err error) {
 	ids, bootstrap := listCheckpoints(names)
 	for _, id := range slices.Backward(ids) {
@@ -379,7 +385,7 @@ func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *check
 	case errors.Is(err, record.ErrUnknown):
 		return nil, nil, fault(UnknownRecord, "%s: %v", name, err)
 	case damaged(err):
-		return nil, nil, fault(StateFileCorrupt, "%s: %v", name, err)
+		return nil, nil, repairable(fault(StateFileCorrupt, "%s: %v", name, err))
 	case err != nil:
 		return nil, nil, ioFault(err)
 	}
@@ -424,22 +430,31 @@ func listCheckpoints(names []string) (ids []raft.OffsetAndEpoch, bootstrap bool)
 	return ids, bootstrap
 }
 
-// openCheckpoint opens a checkpoint file. If whole is set, it also validates and indexes the file.
-func openCheckpoint(fsys vfs.FS, name string, id raft.OffsetAndEpoch, whole bool) (*checkpoint, error) {
+// openCheckpoint opens and validates a checkpoint file. It keeps the index only for the newest one.
+func openCheckpoint(fsys vfs.FS, name string, id raft.OffsetAndEpoch, newest bool) (*checkpoint, error) {
 	f, err := fsys.Open(name)
 	if err != nil {
 		return nil, err
 	}
-	c := &checkpoint{CheckpointInfo: CheckpointInfo{ID: id, Records: -1, Timestamp: -1}}
-	if whole {
-		i := inspect(id)
-		if err := i.all(f); err != nil {
-			return nil, errors.Join(err, f.Close())
-		}
-		c = &i.checkpoint
-	} else if c.Size, err = f.Size(); err != nil {
+	i := inspect(id)
+	if err := i.all(f); err != nil {
 		return nil, errors.Join(err, f.Close())
+	}
+	c := &i.checkpoint
+	if !newest {
+		c.index, c.Groups = nil, nil
 	}
 	c.file, c.name = share(f), name
 	return c, nil
 }
+
+// CheckpointChecker applies the rules by which Open validates a checkpoint to batches that the caller reads.
+type CheckpointChecker struct{ i *inspection }
+
+// NewCheckpointChecker returns a checker for the checkpoint with the given id.
+func NewCheckpointChecker(id raft.OffsetAndEpoch) CheckpointChecker {
+	return CheckpointChecker{inspect(id)}
+}
+
+// Add checks the next batch.
+func (c CheckpointChecker) Add(b record.Batch) error { return c.i.add(b) }

@@ -18,6 +18,8 @@ const committedEvery = time.Second
 type committed struct {
 	writing sync.Mutex // one writer of the file at a time; taken before Log.mu
 
+	raw []byte // content of the file, or nil; guarded by writing
+
 	// guarded by Log.mu
 	mark    int64 // latest high watermark, capped at the flushed end
 	wrote   int64 // the offset in the file
@@ -76,9 +78,11 @@ func (l *Log) writeCommitted() error {
 	if p.Offset <= wrote {
 		return nil
 	}
-	if err := vfs.WriteFileAtomic(l.fs, path.Join(l.dir, committedFile), encodeCommitted(p)); err != nil {
+	raw := encodeCommitted(p)
+	if err := vfs.WriteFileAtomic(l.fs, path.Join(l.dir, committedFile), raw); err != nil {
 		return l.fail(err)
 	}
+	l.committed.raw = raw
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.committed.wrote = p.Offset

@@ -127,7 +127,7 @@ func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 		return fn(b)
 	}
 	if c.base != nil {
-		if err := c.base.walk(0, c.from, step); err != nil {
+		if _, err := c.d.Log.walk(c.base.view, 0, c.from, step); err != nil {
 			return err
 		}
 	}

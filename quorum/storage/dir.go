@@ -35,6 +35,7 @@ type Dir struct {
 	ballast  bool   // the ballast exists or is disabled
 	refused  bool   // creating the ballast failed although statfs showed enough space
 	volume   int64
+	fixed    map[string][]byte // content of the files that never change, by path
 	logState raft.LogState
 	recovery Recovery
 }
@@ -136,10 +137,36 @@ func (d *Dir) refuseOtherTopic(logDir string) error {
 	return nil
 }
 
+// refuseEmptied fails if the log directory has lost all its files. Format writes the bootstrap checkpoint
+// before meta.properties, so this is not a first start. Kafka's format creates no log directory for static
+// voters; such a directory has a file bootstrap.checkpoint, or a meta.properties without a checksum.
+func (d *Dir) refuseEmptied(logDir string) error {
+	names, err := d.fs.List(logDir)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	if slices.ContainsFunc(names, func(name string) bool { return provesRun(name) || strings.HasSuffix(name, ".checkpoint") }) {
+		return nil
+	}
+	if kafka, err := vfs.Exists(d.fs, path.Join(d.path, "bootstrap.checkpoint")); kafka || err != nil {
+		return err
+	}
+	if meta, err := vfs.ReadFile(d.fs, path.Join(d.path, metaFile)); err != nil || !bytes.HasPrefix(meta, []byte(textSum)) {
+		return err
+	}
+	return fault(StateFileCorrupt, "%s is missing or empty: this member may have voted and acknowledged records; it needs a new directory", logDir)
+}
+
 // load reads the directory. The caller holds the lock.
 func (d *Dir) load() error {
 	logDir := path.Join(d.path, d.o.Topic+"-0")
+	if err := finishQuarantine(d.fs, logDir); err != nil {
+		return err
+	}
 	if err := d.refuseOtherTopic(logDir); err != nil {
+		return err
+	}
+	if err := d.refuseEmptied(logDir); err != nil {
 		return err
 	}
 	if err := makeDirs(d.fs, d.path, logDir); err != nil {
@@ -176,7 +203,7 @@ func (d *Dir) load() error {
 		return err
 	}
 	d.Log = &Log{fs: d.fs, dir: logDir, o: d.o}
-	r := recoverer{log: d.Log, recovery: &d.recovery, bad: bad, controls: controls}
+	r := recoverer{log: d.Log, recovery: &d.recovery, election: d.state, bad: bad, controls: controls}
 	if base != nil && base.ID.Offset > 0 {
 		r.snapshot = base
 	}
@@ -202,6 +229,9 @@ func (d *Dir) load() error {
 	if infos := d.Checkpoints(); len(infos) > 0 {
 		d.logState.Earliest, d.logState.Snapshot = &infos[0].ID, &infos[len(infos)-1].ID
 	}
+	if err := d.rememberFixedFiles(); err != nil {
+		return err
+	}
 	if d.o.OnBatch == nil {
 		return nil
 	}
@@ -211,14 +241,14 @@ func (d *Dir) load() error {
 	})
 }
 
-// dropCheckpoints removes the corrupt checkpoints, now that the log is known not to need them, and
+// dropCheckpoints quarantines the corrupt checkpoints, now that the log is known not to need them, and
 // those that end before the log starts.
 func (d *Dir) dropCheckpoints(bad []Damaged) error {
 	d.recovery.Damaged = bad
-	var gone []string
-	for _, b := range bad {
-		gone = append(gone, b.File)
+	if err := d.quarantineFiles(bad); err != nil {
+		return err
 	}
+	var gone []string
 	for _, c := range d.checkpoints.below(d.Log.Start()) {
 		c.file.release()
 		gone = append(gone, c.name)
@@ -325,7 +355,7 @@ func (d *Dir) checkPartition() error {
 	}
 	id, err := decodePartition(b)
 	if err != nil {
-		return fault(StateFileCorrupt, "%s: %v", name, err)
+		return repairable(fault(StateFileCorrupt, "%s: %v", name, err))
 	}
 	if id != d.o.TopicID {
 		return fault(TopicIDMismatch, "%s says topic id %s, configured is topic.id=%s", name, id, d.o.TopicID)

@@ -95,3 +95,14 @@ func epochBefore(epochs []raft.OffsetAndEpoch, offset int64) raft.Epoch {
 	}
 	return 0
 }
+
+// truncateEpochs drops the epochs that begin at or after offset. The caller holds mu.
+func (l *Log) truncateEpochs(offset int64) {
+	n := len(l.epochs)
+	for n > 0 && l.epochs[n-1].Offset >= offset {
+		n--
+	}
+	if n < len(l.epochs) {
+		l.epochs, l.epochsStale = slices.Clip(l.epochs[:n]), true
+	}
+}

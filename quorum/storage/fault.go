@@ -36,6 +36,8 @@ type Fault struct { //nolint:errname // the process ends with it: Kafka's word f
 	Token   Token
 	Message string
 	Err     error // cause, or nil
+
+	repairable bool // see Repairable
 }
 
 func (f *Fault) Error() string { return string(f.Token) + ": " + f.Message }
@@ -79,6 +81,18 @@ func ioFault(err error) error {
 // that is not a fault.
 func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
+}
+
+func repairable(f *Fault) *Fault {
+	f.repairable = true
+	return f
+}
+
+// Repairable reports whether err is damage that Quarantine can clear: it affects only data that the leader
+// can send again. The member's identity and its vote exist nowhere else, so damage to them is not repairable.
+func Repairable(err error) bool {
+	f, ok := errors.AsType[*Fault](err)
+	return ok && (f.repairable || f.Token == LogCorrupt || f.Token == SnapshotMissing)
 }
 
 // IsToken reports whether err is, or wraps, a Fault with that token.

@@ -223,7 +223,7 @@ func TestDamageBelowCommittedIsFatal(t *testing.T) {
 				case i == 0 && epoch == 0:
 					continue // as good as the other; Verify misses the LeaderChange, see TestAFlippedByteIsFound
 				case i == 2 && epoch > 1:
-					want = fmt.Sprintf("%s holds epoch %d before offset 9, where epoch 1 was committed", logDir, epoch)
+					want = fmt.Sprintf("%s at position %d, offset 9: ", segment, from)
 				case epoch > 1:
 					want = place(i + 1) // which has a smaller one
 				}

@@ -399,20 +399,12 @@ func (w *walker) shrunk(at int64) bool {
 	return true
 }
 
-// errOutOfPlace is wrapped by the error for a batch that has a valid CRC but does not continue the
-// previous one.
-var errOutOfPlace = errors.New("batch is out of place")
-
-func outOfPlace(format string, args ...any) error {
-	return fmt.Errorf("%w: %s", errOutOfPlace, fmt.Sprintf(format, args...))
-}
-
 // follows checks the fields that a batch's CRC does not cover against the previous batch.
 func (w *walker) follows(at int64, b record.Batch) error {
 	gap := w.next >= 0 && b.BaseOffset != w.next
 	if s := w.snap; s != nil && s.id != nil {
 		if b.Epoch != s.id.Epoch && s.odd == nil {
-			s.odd = &Part{Position: at, Bytes: int64(b.Size), Err: outOfPlace("epoch %d in a checkpoint of epoch %d", b.Epoch, s.id.Epoch)}
+			s.odd = &Part{Position: at, Bytes: int64(b.Size), Err: OutOfPlace("epoch %d in a checkpoint of epoch %d", b.Epoch, s.id.Epoch)}
 		}
 		switch {
 		case b.Epoch > s.id.Epoch, b.IsControl() && b.Epoch != s.id.Epoch:
@@ -425,11 +417,11 @@ func (w *walker) follows(at int64, b record.Batch) error {
 	}
 	switch {
 	case gap && w.epoch < 0:
-		return outOfPlace("base offset %d, want %d", b.BaseOffset, w.next)
+		return OutOfPlace("base offset %d, want %d", b.BaseOffset, w.next)
 	case gap: // either of the two batches may be the corrupt one
-		return outOfPlace("base offset %d, want %d after the batch at position %d", b.BaseOffset, w.next, w.at)
+		return OutOfPlace("base offset %d, want %d after the batch at position %d", b.BaseOffset, w.next, w.at)
 	case b.Epoch < 0, b.Epoch < w.epoch && (w.snap == nil || w.at > 0):
-		return outOfPlace("epoch %d after epoch %d at position %d", b.Epoch, w.epoch, w.at)
+		return OutOfPlace("epoch %d after epoch %d at position %d", b.Epoch, w.epoch, w.at)
 	}
 	return nil
 }

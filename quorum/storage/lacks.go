@@ -35,7 +35,22 @@ func (d *Dir) readLacks(names []string) (p raft.OffsetAndEpoch, err error) {
 		return p, err
 	}
 	if p, err = decodeCommitted(raw); err != nil {
-		return p, fault(StateFileCorrupt, "%s: %v; %s", d.file(lacksFile), err, doLacks)
+		return p, repairable(fault(StateFileCorrupt, "%s: %v", d.file(lacksFile), err))
 	}
 	return p, nil
+}
+
+// RecordEnd writes the durable end of the log to the file lacks. The owner calls it before it exits over
+// corruption. Damage near the end of the log can look like a torn write to the next process, which then
+// knows from this file that records are missing, and does not vote as if it had never had them.
+func (d *Dir) RecordEnd() error {
+	l := d.Log
+	l.mu.RLock()
+	end := raft.OffsetAndEpoch{Offset: l.flushed, Epoch: epochBefore(l.epochs, l.flushed)}
+	l.mu.RUnlock()
+	known, err := d.readLacks([]string{lacksFile})
+	if err != nil && !errors.Is(err, fs.ErrNotExist) || known.Compare(end) >= 0 {
+		return err
+	}
+	return vfs.WriteFileAtomic(d.fs, d.file(lacksFile), encodeCommitted(end))
 }

@@ -144,6 +144,9 @@ func (l *Log) fail(err error) error {
 	return err
 }
 
+// Err returns the fault that has stopped the directory, or nil. A read on any goroutine may have found it.
+func (d *Dir) Err() error { return d.Log.failure() }
+
 func (l *Log) failure() error {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -365,18 +368,13 @@ func (l *Log) Truncate(offset int64) error {
 	defer l.flushMu.Unlock()
 
 	l.mu.Lock()
-	n := len(l.epochs)
-	for n > 0 && l.epochs[n-1].Offset >= offset {
-		n--
-	}
-	if n < len(l.epochs) {
-		l.epochs, l.epochsStale = slices.Clip(l.epochs[:n]), true
-	}
 	end, committed := l.active().next, max(l.committed.mark, l.segments[0].base)
-	l.mu.Unlock()
 	if offset >= end {
+		defer l.mu.Unlock()
+		l.truncateEpochs(offset)
 		return nil
 	}
+	l.mu.Unlock()
 	if offset < committed {
 		// The core knows only this process's high watermark. The mark also covers earlier processes.
 		return l.fail(fault(TruncationBelowHW, "asked to cut the log to offset %d, but %d is committed; %s holds what a majority has lost", offset, committed, l.dir))
@@ -397,6 +395,7 @@ func (l *Log) Truncate(offset int64) error {
 	gone, kept := l.segments[keep+1:], l.segments[:keep]
 	l.segments = slices.Clip(l.segments[:keep+1])
 	s.shrink(position, offset)
+	l.truncateEpochs(offset)
 	l.flushed = min(l.flushed, offset)
 	l.generation++
 	l.mu.Unlock()
@@ -457,19 +456,18 @@ func boundary(v view, offset int64) (int64, error) {
 	if offset == v.next {
 		return v.size, nil
 	}
-	sc := scanner{file: v.file, size: v.size, position: v.position(offset)}
-	for {
-		at := sc.position
-		b, err := sc.next()
-		switch {
-		case err != nil:
-			return 0, fault(LogCorrupt, "%s at position %d: %v", v.name, at, err)
-		case b.BaseOffset == offset:
-			return at, nil
-		case b.BaseOffset > offset || b.NextOffset() > offset:
-			return 0, fault(InconsistentState, "asked to cut %s to offset %d, which is inside the batch %d-%d", v.name, offset, b.BaseOffset, b.LastOffset())
-		}
+	if len(v.index) == 0 {
+		return 0, fault(InconsistentState, "asked to cut %s, which is empty, to offset %d", v.name, offset)
 	}
+	c, err := v.chunk(nil, v.entry(offset), 0, v.next)
+	if err != nil {
+		return 0, err
+	}
+	b, err := c.next(offset, v.next)
+	if err == nil && b.BaseOffset != offset {
+		err = fault(InconsistentState, "asked to cut %s to offset %d, which is inside the batch %d-%d", v.name, offset, b.BaseOffset, b.LastOffset())
+	}
+	return c.position + int64(c.at-b.Size), err
 }
 
 // close closes the files. A clean close makes everything durable first.

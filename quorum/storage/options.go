@@ -39,6 +39,9 @@ type Options struct {
 	// OnBatch, if set, is called for every batch in order before Open returns: the newest checkpoint's
 	// data batches, including empty ones, then the log after it. A batch is valid only during the call.
 	OnBatch func(record.Batch)
+
+	// anyEpochs is set by this package's tests, whose logs have epochs that no election produced.
+	anyEpochs bool
 }
 
 // FormatOptions are what Format writes.
@@ -80,8 +83,8 @@ type Recovery struct {
 		Zeros    bool // only preallocated zeros, as a busy member leaves them
 	}
 	Padded  []string  // segments before the last from which zeros were cut
-	Removed []string  // leftovers of interrupted writes, and checkpoints that are damaged or end before the log begins
-	Damaged []Damaged // the corrupt checkpoints among Removed, which an older checkpoint or the log replaces
+	Removed []string  // leftovers of interrupted writes, and checkpoints that end before the log begins
+	Damaged []Damaged // corrupt checkpoints that another checkpoint and the log replace; they are kept in a quarantine directory
 	Freed   int64     // bytes of log covered by a checkpoint that were deleted because the disk was below its reserve
 	// EpochsRebuilt is set if leader-epoch-checkpoint disagreed with the log.
 	EpochsRebuilt bool

@@ -130,7 +130,7 @@ func onlyZeros(file io.ReaderAt, from, to int64) bool {
 	buf := make([]byte, min(to-from, scanBuffer))
 	for ; from < to; from += int64(len(buf)) {
 		n, _ := file.ReadAt(buf[:min(int64(len(buf)), to-from)], from)
-		if slices.ContainsFunc(buf[:n], func(b byte) bool { return b != 0 }) {
+		if !allZero(buf[:n]) {
 			return false
 		}
 	}

@@ -25,7 +25,26 @@ func (l *Log) find(offset int64) (v view, end int64, err error) {
 		return view{}, 0, fmt.Errorf("offset %d, log is [%d, %d): %w", offset, l.segments[0].base, end, ErrOffset)
 	}
 	n := sort.Search(len(l.segments), func(i int) bool { return l.segments[i].base > offset })
-	return l.segments[n-1].view(), end, nil
+	v = l.segments[n-1].view()
+	v.epochs, v.generation = l.epochs, l.generation
+	return v, end, nil
+}
+
+// errStale means that a read failed because its segment was truncated meanwhile. A new view will work.
+var errStale = errors.New("the log was truncated during the read")
+
+// readFailed classifies an error of reading a view. A fault stops the directory, whichever goroutine found it.
+func (l *Log) readFailed(v view, err error) error {
+	if err == nil {
+		return nil
+	}
+	l.mu.RLock()
+	stale := !v.summed && v.generation != l.generation
+	l.mu.RUnlock()
+	if stale {
+		return errStale
+	}
+	return l.fail(err)
 }
 
 // Read returns complete batches, starting with the one that contains offset. It returns at least one
@@ -34,108 +53,45 @@ func (l *Log) find(offset int64) (v view, end int64, err error) {
 // outside the log is ErrOffset. The result uses buf if that is large enough, and belongs to the
 // caller. The batches are validated: damage is a LOG_CORRUPT Fault.
 func (l *Log) Read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, error) {
-	v, end, err := l.find(offset)
-	if err != nil {
-		return nil, err
+	for {
+		v, _, err := l.find(offset)
+		if err != nil {
+			return nil, err
+		}
+		data, _, err := v.read(buf, offset, maxBytes, upTo)
+		v.file.release()
+		if err = l.readFailed(v, err); !errors.Is(err, errStale) {
+			return data, err
+		}
 	}
-	defer v.file.release()
-	data, _, err := v.read(buf, offset, maxBytes, min(upTo, end))
-	return data, err
 }
 
 // read returns the batches and the position of the first.
 func (v view) read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, int64, error) {
-	if offset >= min(upTo, v.next) {
-		return buf[:0], 0, nil
-	}
 	maxBytes = min(maxBytes, record.MaxSize)
-	position := v.position(offset)
-	size := min(v.readSize(maxBytes), v.size-position)
-	for {
-		data, err := readAt(v, buf, position, int(size))
+	// In a checkpoint, offset may be in a gap at the end of the first chunk.
+	for i := v.entry(offset); i < len(v.index) && max(offset, v.index[i].offset) < min(upTo, v.next); {
+		c, err := v.chunk(buf, i, v.readSize(maxBytes), upTo)
 		if err != nil {
 			return nil, 0, err
 		}
-		from, to, need, err := window(data, offset, maxBytes, upTo)
-		if err != nil {
-			return nil, 0, fault(LogCorrupt, "%s at position %d: %v", v.name, position+int64(to), err)
-		}
-		if need == 0 {
-			return data[from:to], position + int64(from), nil
-		}
-		position, size = position+int64(from), int64(need)
-		if position+size > v.size {
-			return nil, 0, fault(LogCorrupt, "%s at position %d: batch of %d bytes reaches beyond the segment's end %d", v.name, position, need, v.size)
-		}
-		if v.step > readAhead { // the batch may still be far away
-			size = min(max(size, readAhead), v.size-position)
-		}
-	}
-}
-
-// readAhead is how many bytes are read at once to look for a batch.
-const readAhead = 256 << 10
-
-// window finds the part of data that Read may return: from the batch that contains offset to the last
-// batch that fits. data begins with a batch. If the first wanted batch is incomplete in data, from is
-// where it begins and need is its size, or the size of a header if that is incomplete too.
-func window(data []byte, offset int64, maxBytes int, upTo int64) (from, to, need int, err error) {
-	from = -1
-	for to < len(data) {
-		h, err := record.ParseHeader(data[to:])
-		short := errors.Is(err, record.ErrShort)
-		switch {
-		case short && from >= 0:
-			return from, to, 0, nil
-		case short:
-			return to, 0, record.HeaderSize, nil
-		case err != nil:
-			return 0, to, 0, err
-		case h.NextOffset() <= offset:
-			if to+h.Size > len(data) {
-				// An earlier batch extends beyond data: continue from there.
-				return to, 0, h.Size + record.HeaderSize, nil
+		size, end := 0, 0
+		for size == 0 || size < maxBytes {
+			b, err := c.next(offset, upTo)
+			if err != nil && !errors.Is(err, io.EOF) {
+				return nil, 0, err
 			}
-			to += h.Size
-			continue
-		case h.NextOffset() > upTo && from >= 0:
-			return from, to, 0, nil
-		case h.NextOffset() > upTo:
-			return to, to, 0, nil
-		case from >= 0 && to+h.Size-from > maxBytes:
-			return from, to, 0, nil
-		case to+h.Size > len(data) && from >= 0:
-			return from, to, 0, nil
-		case to+h.Size > len(data):
-			return to, 0, h.Size, nil
+			if err != nil || b.NextOffset() > upTo || size > 0 && size+b.Size > maxBytes {
+				break
+			}
+			size, end = size+b.Size, c.at
 		}
-		if _, err := record.Parse(data[to:]); err != nil {
-			return 0, to, 0, err
+		if size > 0 {
+			return c.data[end-size : end], c.position + int64(end-size), nil
 		}
-		if from < 0 {
-			from = to
-		}
-		to += h.Size
+		i, buf = c.end, c.data
 	}
-	if from < 0 { // a batch ended where the data does
-		return to, 0, record.HeaderSize, nil
-	}
-	return from, to, 0, nil
-}
-
-func readAt(v view, buf []byte, position int64, size int) ([]byte, error) {
-	if cap(buf) < size {
-		buf = make([]byte, size)
-	}
-	data := buf[:size]
-	n, err := v.file.ReadAt(data, position)
-	if n < size {
-		if errors.Is(err, io.EOF) {
-			err = io.ErrUnexpectedEOF
-		}
-		return nil, ioFault(fmt.Errorf("read %s at position %d: %w", v.name, position, err))
-	}
-	return data, nil
+	return buf[:0], 0, nil
 }
 
 // Walk calls fn for each batch from the one that holds from on, up to upTo (exclusive), CRC checked. A batch is valid
@@ -147,9 +103,9 @@ func (l *Log) Walk(from, upTo int64, fn func(record.Batch) error) error {
 			return err
 		}
 		upTo = min(upTo, end)
-		from, err = v.walk(from, upTo, fn)
+		from, err = l.walk(v, from, upTo, fn)
 		v.file.release()
-		if err != nil {
+		if err != nil && !errors.Is(err, errStale) {
 			return err
 		}
 	}
@@ -158,25 +114,27 @@ func (l *Log) Walk(from, upTo int64, fn func(record.Batch) error) error {
 
 // walk is Walk over one file. It returns the offset to continue from, which is upTo if a batch extends
 // beyond upTo.
-func (v view) walk(from, upTo int64, fn func(record.Batch) error) (int64, error) {
-	sc := scanner{file: v.file, size: v.size, position: v.position(from)}
-	for from < min(upTo, v.next) {
-		at := sc.position
-		b, err := sc.next()
-		switch {
-		case errors.Is(err, record.ErrShort), errors.Is(err, record.ErrCorrupt), errors.Is(err, io.EOF):
-			return from, fault(LogCorrupt, "%s at position %d: %v", v.name, at, err)
-		case err != nil:
-			return from, ioFault(err)
-		case b.NextOffset() <= from:
-			continue
-		case b.NextOffset() > upTo:
-			return upTo, nil
+func (l *Log) walk(v view, from, upTo int64, fn func(record.Batch) error) (int64, error) {
+	var buf []byte
+	for i := v.entry(from); i < len(v.index) && max(from, v.index[i].offset) < min(upTo, v.next); {
+		c, err := v.chunk(buf, i, scanBuffer, upTo)
+		for err == nil {
+			var b record.Batch
+			if b, err = c.next(from, upTo); err != nil {
+				break
+			}
+			if b.NextOffset() > upTo {
+				return upTo, nil
+			}
+			if err := fn(b); err != nil {
+				return from, err
+			}
+			from = b.NextOffset()
 		}
-		if err := fn(b); err != nil {
-			return from, err
+		if !errors.Is(err, io.EOF) {
+			return from, l.readFailed(v, err)
 		}
-		from = b.NextOffset()
+		i, buf = c.end, c.data
 	}
 	return from, nil
 }

@@ -18,8 +18,9 @@ import (
 type recoverer struct {
 	log      *Log
 	recovery *Recovery
+	election raft.ElectionState
 	snapshot *checkpoint      // the newest intact checkpoint, or nil
-	bad      []Damaged        // newer checkpoints that are corrupt
+	bad      []Damaged        // checkpoints that are corrupt
 	controls []raft.ControlAt // from the checkpoint; those of the log are added
 
 	safe   raft.OffsetAndEpoch // content of the file committed
@@ -62,6 +63,9 @@ func (r *recoverer) run(names []string) error {
 	if err := r.judge(bad); err != nil {
 		return err
 	}
+	if err := r.judgeState(); err != nil {
+		return err
+	}
 	if err := r.dropCopies(); err != nil {
 		return err
 	}
@@ -95,8 +99,9 @@ func (r *recoverer) readCommitted() error {
 		return err
 	}
 	if r.safe, err = decodeCommitted(b); err != nil {
-		return fault(StateFileCorrupt, "%s: %v", name, err)
+		return repairable(fault(StateFileCorrupt, "%s: %v", name, err))
 	}
+	r.log.committed.raw = b
 	return nil
 }
 
@@ -135,15 +140,12 @@ func (r *recoverer) scan() (*damage, error) {
 				r.padded = append(r.padded, s)
 			case err != nil:
 				return nil, fmt.Errorf("read %s at position %d: %w", s.name, at, err)
-			case b.BaseOffset != r.next:
-				return &damage{segment: i, position: at, reason: fmt.Errorf("batch has base offset %d, want %d", b.BaseOffset, r.next)}, nil
-			case b.Epoch < 0:
-				return &damage{segment: i, position: at, reason: fmt.Errorf("batch has epoch %d", b.Epoch)}, nil
-			case len(r.epochs) > 0 && b.Epoch < r.epochs[len(r.epochs)-1].Epoch:
-				return &damage{segment: i, position: at, reason: fmt.Errorf("batch has epoch %d after epoch %d", b.Epoch, r.epochs[len(r.epochs)-1].Epoch)}, nil
 			}
 			if err != nil {
 				break
+			}
+			if err := r.check(b); err != nil {
+				return &damage{segment: i, position: at, reason: err}, nil
 			}
 			if err := r.take(s, at, b); err != nil {
 				return nil, err
@@ -151,6 +153,35 @@ func (r *recoverer) scan() (*damage, error) {
 		}
 	}
 	return nil, nil
+}
+
+// check compares a batch with the one before it, which may be the last that a checkpoint covers.
+func (r *recoverer) check(b record.Batch) error {
+	epoch := raft.Epoch(-1)
+	if n := len(r.epochs); n > 0 {
+		epoch = r.epochs[n-1].Epoch
+	} else if r.snapshot != nil && r.snapshot.ID.Offset == r.next {
+		epoch = r.snapshot.ID.Epoch
+	}
+	if r.log.o.anyEpochs {
+		return checkOrder(b, r.next, epoch)
+	}
+	return CheckBatch(b, r.next, epoch)
+}
+
+// judgeState compares the log with quorum-state. A member stores an epoch there before it stores records
+// of that epoch, and it creates its first segment before it enters any epoch.
+func (r *recoverer) judgeState() error {
+	l := r.log
+	switch last := epochBefore(r.epochs, r.next); {
+	case l.o.anyEpochs:
+	case last > r.election.Epoch:
+		return fault(StateFileCorrupt, "%s has epoch %d, but the log has records of epoch %d: this member may have forgotten a vote",
+			path.Join(l.dir, stateFile), r.election.Epoch, last)
+	case len(l.segments) == 0 && r.snapshot == nil && r.election.Epoch > 0:
+		return fault(LogCorrupt, "%s has no segment, although this member has run until epoch %d", l.dir, r.election.Epoch)
+	}
+	return nil
 }
 
 // zerosBetween reports whether the rest of a segment is preallocated zeros and the next segment
@@ -219,6 +250,20 @@ func (r *recoverer) judge(bad *damage) error {
 		return fault(LogCorrupt, "%s at position %d, offset %d: %v; all before offset %d was committed and synced, nothing was cut", s.name, bad.position, r.next, bad.reason, r.safe.Offset)
 	case behind > MaxGroup:
 		return fault(LogCorrupt, "%s at position %d, offset %d: %v; %d bytes follow, more than one write leaves unsynced (%d), nothing was cut", s.name, bad.position, r.next, bad.reason, behind, MaxGroup)
+	}
+	size, err := s.file.Size()
+	if err != nil {
+		return err
+	}
+	if s.base != r.next && bad.position == 0 {
+		return r.judgeStart() // the previous segment lost its unsynced end
+	}
+	switch torn, err := IsTorn(s.file, bad.position, size, r.next); {
+	case err != nil:
+		return err
+	case !torn:
+		return fault(LogCorrupt, "%s at position %d, offset %d: %v; it was written completely and may have been acknowledged, nothing was cut",
+			s.name, bad.position, r.next, bad.reason)
 	}
 	return r.judgeStart()
 }

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"errors"
 	"io"
 	"slices"
 	"sync"
@@ -13,7 +14,7 @@ import (
 // their file.
 type Records struct {
 	Bytes   []byte
-	Section *Section // in place of Bytes
+	Section *Section // used instead of Bytes
 }
 
 // Size is the length of the batches together.
@@ -44,12 +45,17 @@ const copyBelow = 64 << 10
 // buffer: a member with a corrupt disk must stop instead of sending its followers batches that they
 // reject forever.
 func (l *Log) Find(offset int64, maxBytes int, upTo int64) (Records, error) {
-	v, _, err := l.find(offset)
-	if err != nil {
-		return Records{}, err
+	for {
+		v, _, err := l.find(offset)
+		if err != nil {
+			return Records{}, err
+		}
+		r, err := v.records(offset, maxBytes, upTo)
+		v.file.release()
+		if err = l.readFailed(v, err); !errors.Is(err, errStale) {
+			return r, err
+		}
 	}
-	defer v.file.release()
-	return v.records(offset, maxBytes, upTo)
 }
 
 // scratch is a pool of *[]byte in which batches are validated.
@@ -58,7 +64,7 @@ var scratch = sync.Pool{New: func() any { return new([]byte) }}
 func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
-	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-v.position(offset)))) // grow it here, so that the pool keeps the larger buffer
+	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-position(v.index, v.from, offset)))) // grow it here, so that the pool keeps the larger buffer
 	data, position, err := v.read(*buf, offset, maxBytes, upTo)
 	switch {
 	case err != nil:
@@ -69,9 +75,8 @@ func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	return Records{Section: &Section{io.NewSectionReader(v.file.File, position, int64(len(data))), v.file.hold()}}, nil
 }
 
-// readSize is how many bytes a read of maxBytes loads, unless its first batch is larger.
+// readSize is how many bytes a read of maxBytes loads at most, unless its first batch is larger. A chunk
+// begins and ends at index entries, so it needs one more step on each side.
 func (v view) readSize(maxBytes int) int64 {
-	// The first batch begins at most one step (plus one batch) after its index entry, so read that much
-	// more.
-	return int64(max(min(maxBytes, record.MaxSize), record.HeaderSize)) + min(v.step, readAhead)
+	return int64(min(max(maxBytes, 0), record.MaxSize)) + 2*v.step
 }

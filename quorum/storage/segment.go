@@ -38,6 +38,7 @@ type segment struct {
 // equal to maxBefore.
 type indexEntry struct {
 	offset, position, maxBefore int64
+	sum                         uint32 // checkpoints only: CRC-32C of the file before position
 }
 
 func segmentName(base int64) string { return fmt.Sprintf("%020d.log", base) }
@@ -105,15 +106,20 @@ type view struct {
 	next       int64
 	index      []indexEntry
 	step       int64 // bytes between index entries
+
+	// Of a segment:
+	epochs     []raft.OffsetAndEpoch // of the whole log; never changed in place
+	generation int                   // of the log when the view was taken
+
+	// Of a checkpoint:
+	summed bool   // the index entries have sums
+	endSum uint32 // CRC-32C of the file before size
 }
 
 // view returns a view of the segment. The caller holds Log.mu, and must release the file.
 func (s *segment) view() view {
 	return view{file: s.file.hold(), name: s.name, size: s.size, next: s.next, index: s.index, step: indexInterval}
 }
-
-// position returns where to start looking for the batch that holds offset: at most a step and a batch before it.
-func (v view) position(offset int64) int64 { return position(v.index, v.from, offset) }
 
 // position searches an index by offset; from is the position before its first entry.
 func position(index []indexEntry, from, offset int64) int64 {

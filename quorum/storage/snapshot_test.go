@@ -156,8 +156,8 @@ func TestDamagedCheckpoint(t *testing.T) {
 			if got := latest(t, d, d.Log.End()); !maps.Equal(got, want) {
 				t.Fatalf("%s, %s: newest records %v, want %v", tt.name, what, got, want)
 			}
-			if there, _ := vfs.Exists(disk, name); there || !slices.Contains(d.Recovery().Removed, name) {
-				t.Fatalf("%s, %s: the damaged file is there: %v, removed %v", tt.name, what, there, d.Recovery().Removed)
+			if there, _ := vfs.Exists(disk, name); there || readFile(t, disk, logDir+".damaged-1/"+path.Base(name)) != content {
+				t.Fatalf("%s, %s: the damaged file was not moved to the quarantine directory", tt.name, what)
 			}
 			if told := d.Recovery().Damaged; len(told) != 1 || told[0].File != name || !strings.Contains(told[0].Reason, "position ") {
 				t.Fatalf("%s, %s: of the damage is told %+v", tt.name, what, told)
@@ -300,10 +300,10 @@ func TestPositionsBeyond31Bits(t *testing.T) {
 	}
 	mustFlush(t, d)
 	compactTo(t, d, 9)
-	mustClose(t, d)
-	// Of an older checkpoint nobody reads more than he is asked for.
+	defer d.Abandon()
 	const size = 1<<31 + 10
-	f, err := os.Create(filepath.Join(dir, "__cluster_metadata-0", "00000000000000000003-0000000001.checkpoint"))
+	name := filepath.Join(dir, "sparse")
+	f, err := os.Create(name)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -313,11 +313,7 @@ func TestPositionsBeyond31Bits(t *testing.T) {
 	if err := f.Close(); err != nil {
 		t.Fatal(err)
 	}
-	d, err = storage.Open(vfs.OS, dir, opts)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer d.Abandon()
+	d.ListUnchecked(ok(vfs.OS.Open(name)), at(3, 1), size)
 	data, got, err := d.ReadCheckpoint(nil, at(3, 1), size-7, 100)
 	if err != nil || string(data) != "the end" || got != size {
 		t.Errorf("%q of %d bytes, %v", data, got, err)

@@ -94,6 +94,15 @@ func plainQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.Vote
 	return b
 }
 
+// stateVersion returns the format version of a valid quorum-state, which follows kraft.version.
+func stateVersion(b []byte) int16 {
+	var file struct {
+		Version int16 `json:"data_version"`
+	}
+	_ = json.Unmarshal(b, &file)
+	return file.Version
+}
+
 func decodeQuorumState(b []byte) (raft.ElectionState, error) {
 	var version struct {
 		Version *int16 `json:"data_version"`

@@ -18,7 +18,7 @@ const (
 
 var (
 	dir1 = mustUUID("ABEiM0RVZneImaq7zN3u_w")
-	opts = storage.Options{ClusterID: "clusterA", NodeID: 1}
+	opts = storage.WithAnyEpochs(storage.Options{ClusterID: "clusterA", NodeID: 1})
 )
 
 func mustUUID(s string) raft.UUID {

@@ -18,30 +18,38 @@ import (
 // end would wait forever for records that compaction removed. upTo must be the end of a batch. An
 // offset below 0 or after the end of the log is ErrOffset. Any goroutine may call it.
 func (d *Dir) ReadFrom(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, error) {
-	v, c, err := d.find(offset)
-	if err != nil {
-		return nil, err
+	for {
+		v, c, err := d.find(offset)
+		if err != nil {
+			return nil, err
+		}
+		data, _, err := v.read(buf, offset, maxBytes, upTo)
+		v.file.release()
+		if err == nil && len(data) == 0 && c != nil && offset < upTo {
+			data = c.last(upTo)
+		}
+		if err = d.Log.readFailed(v, err); !errors.Is(err, errStale) {
+			return data, err
+		}
 	}
-	defer v.file.release()
-	data, _, err := v.read(buf, offset, maxBytes, upTo)
-	if err == nil && len(data) == 0 && c != nil && offset < upTo {
-		data = c.last(upTo)
-	}
-	return data, err
 }
 
 // FindFrom is Find over the topic: it finds what ReadFrom reads.
 func (d *Dir) FindFrom(offset int64, maxBytes int, upTo int64) (Records, error) {
-	v, c, err := d.find(offset)
-	if err != nil {
-		return Records{}, err
+	for {
+		v, c, err := d.find(offset)
+		if err != nil {
+			return Records{}, err
+		}
+		r, err := v.records(offset, maxBytes, upTo)
+		v.file.release()
+		if err == nil && r.Size() == 0 && c != nil && offset < upTo {
+			r.Bytes = c.last(upTo)
+		}
+		if err = d.Log.readFailed(v, err); !errors.Is(err, errStale) {
+			return r, err
+		}
 	}
-	defer v.file.release()
-	r, err := v.records(offset, maxBytes, upTo)
-	if err == nil && r.Size() == 0 && c != nil && offset < upTo {
-		r.Bytes = c.last(upTo)
-	}
-	return r, err
 }
 
 // find returns the file that contains an offset of the topic, and its checkpoint, or nil if it is a
@@ -86,7 +94,7 @@ func (d *Dir) Walk(from, upTo int64, fn func(record.Batch) error) error {
 	}
 	for {
 		if c := d.checkpoints.covering(from); c != nil {
-			err := c.walk(from, upTo, step)
+			_, err := d.Log.walk(c.view, from, upTo, step)
 			c.file.release()
 			if err != nil || upTo <= c.ID.Offset {
 				return err

@@ -185,6 +185,9 @@ func (v *verifier) survey(names []string) ([]*logVerifier, error) {
 			continue // just gone
 		case err != nil:
 			return nil, err
+		case info.Dir && IsQuarantine(name):
+			v.find(Note, name, -1, -1, "delete it once the member has caught up", "holds corrupt files that the member has set aside")
+			continue
 		case !info.Dir:
 			v.other("", name)
 			continue

@@ -31,6 +31,7 @@ type logVerifier struct {
 
 	boundaries  map[int64]int64 // for each checkpoint's end offset: the position of the batch that begins there, or -1
 	bootstrap   *checkpointContent
+	unreliable  raft.VoterSet       // from the header of the newest corrupt checkpoint
 	checkpoints []checkpointContent // the intact ones, ascending
 }
 
@@ -65,6 +66,7 @@ func (l *logVerifier) run() error {
 			return err
 		}
 	}
+	l.checkSegments()
 	l.checkCommitted()
 	l.checkStart()
 	l.checkEpochs()
@@ -147,9 +149,13 @@ func (l *logVerifier) readCheckpoints() error {
 			continue
 		}
 		c := checkpointContent{file: name}
-		c.id, _ = parseCheckpointName(name)
-		whole := true
+		var named bool
+		c.id, named = parseCheckpointName(name)
+		whole, checker := true, NewCheckpointChecker(c.id)
 		err := l.read(name, doCheckpoint, func(p Part) error {
+			if b, ok := p.Value.(record.Batch); ok && p.Err == nil && whole && named {
+				p.Err = checker.Add(b)
+			}
 			if p.Err != nil {
 				whole = false
 				l.find(Damage, l.file(name), p.Position, -1, doCheckpoint, "%v", p.Err)
@@ -172,6 +178,7 @@ func (l *logVerifier) readCheckpoints() error {
 		case err != nil:
 			return err
 		case !whole:
+			l.unreliable = c.set
 		case c.id == raft.OffsetAndEpoch{}:
 			l.bootstrap = &c
 		default:
@@ -217,7 +224,7 @@ func (l *logVerifier) readSegments() error {
 			continue
 		}
 		if l.next >= 0 && base != l.next {
-			if err := l.broken(name, Part{Err: outOfPlace("the segment begins at offset %d, the one before ends at %d", base, l.next)}, behind); err != nil {
+			if err := l.broken(name, Part{Err: OutOfPlace("the segment begins at offset %d, the one before ends at %d", base, l.next)}, behind); err != nil {
 				return nil //nolint:nilerr // the torn tail is where the log ends
 			}
 		}
@@ -227,6 +234,11 @@ func (l *logVerifier) readSegments() error {
 				l.sizes[name], behind = p.Position, behind-p.Bytes
 				l.find(Note, l.file(name), p.Position, l.next, "", "%d zero bytes, and the next segment goes on without a gap: the next start cuts them off", p.Bytes)
 				return nil
+			}
+			if b, ok := p.Value.(record.Batch); ok && p.Err == nil && !l.damaged {
+				if err := CheckBatch(b, l.next, l.previousEpoch()); err != nil {
+					p.Err = fmt.Errorf("%w (the previous batch: %s)", err, cmp.Or(l.last, "none"))
+				}
 			}
 			if p.Err != nil {
 				return l.broken(name, p, behind-p.Position)
@@ -257,8 +269,8 @@ func (l *logVerifier) copied(before, name string, base int64) bool {
 // of recoverer.judge.
 func (l *logVerifier) broken(name string, p Part, behind int64) error {
 	offset := l.next
-	misplaced := p.Value == nil || errors.Is(p.Err, errOutOfPlace)
-	if misplaced && !l.damaged && l.Committed != nil && l.next >= l.Committed.Offset && behind <= MaxGroup {
+	torn := !l.damaged && behind <= MaxGroup && l.torn(name, p)
+	if torn && l.Committed != nil && l.next >= l.Committed.Offset {
 		why := "a crash left it, and the next start cuts it off"
 		if l.report.InUse {
 			why = "the member may be writing it just now"
@@ -273,12 +285,40 @@ func (l *logVerifier) broken(name string, p Part, behind int64) error {
 		return errTorn
 	}
 	do := doReplace
-	if misplaced && l.Committed == nil && behind <= MaxGroup {
+	if torn && l.Committed == nil {
 		do = doUncommitted
 	}
 	l.damaged, l.next = true, -1
 	l.find(Damage, l.file(name), p.Position, offset, do, "%v", p.Err)
 	return nil
+}
+
+// torn reports whether an interrupted write explains an invalid part of a segment.
+func (l *logVerifier) torn(name string, p Part) bool {
+	switch {
+	case p.Bytes == 0:
+		return true // a gap before the segment
+	case p.Value != nil && !errors.Is(p.Err, ErrOutOfPlace):
+		return false
+	}
+	f, err := l.fsys.Open(path.Join(l.dir, l.file(name)))
+	if err != nil {
+		return l.report.InUse // the member has just truncated its log
+	}
+	defer f.Close()
+	torn, err := IsTorn(f, p.Position, max(l.sizes[name], p.Position), l.next)
+	return torn && err == nil
+}
+
+// previousEpoch is the epoch of the record before the next batch, or -1 if that is unknown.
+func (l *logVerifier) previousEpoch() raft.Epoch {
+	if len(l.epochs) > 0 {
+		return l.lastEpoch()
+	}
+	if c, ok := l.newest(); ok && c.id.Offset == l.next {
+		return c.id.Epoch
+	}
+	return -1
 }
 
 // take adds a good batch of the log.
@@ -295,11 +335,9 @@ func (l *logVerifier) take(name string, p Part) error {
 	if err != nil {
 		return err
 	}
-	begins := false
 	for _, c := range controls {
 		switch r := c.Record.(type) {
 		case raft.LeaderChange:
-			begins = true
 			l.leaders[b.Epoch] = r
 		case raft.KRaftVersion:
 			l.version = r.Version
@@ -307,15 +345,12 @@ func (l *logVerifier) take(name string, p Part) error {
 			l.voters = append(l.voters, votersAt{c.Offset, r.Set, name, p.Position})
 		}
 	}
-	n, before := len(l.epochs), l.last
+	n := len(l.epochs)
 	l.last = fmt.Sprintf("%s at position %d", name, p.Position)
 	if n > 0 && l.epochs[n-1].Epoch == b.Epoch {
 		return nil
 	}
 	l.epochs = append(l.epochs, epochStart{raft.OffsetAndEpoch{Offset: b.BaseOffset, Epoch: b.Epoch}, name, p.Position})
-	if !begins && !l.damaged && b.BaseOffset > l.Start {
-		l.find(Damage, l.file(name), p.Position, b.BaseOffset, doReplace, "epoch %d begins without a LeaderChange, which each leader writes first: the epoch of this batch or of the one before (%s) is not what it was", b.Epoch, before)
-	}
 	return nil
 }
 
@@ -365,6 +400,13 @@ func (l *logVerifier) newest() (checkpointContent, bool) {
 func (l *logVerifier) replaced() bool {
 	c, ok := l.newest()
 	return ok && c.id.Compare(raft.OffsetAndEpoch{Offset: l.End, Epoch: l.lastEpoch()}) > 0
+}
+
+// checkSegments is the counterpart of recoverer.judgeState.
+func (l *logVerifier) checkSegments() {
+	if _, covered := l.newest(); l.Segments == 0 && !covered && l.State != nil && l.State.Epoch > 0 {
+		l.damage(segmentName(0), doReplace, "is missing, although this member has run until epoch %d", l.State.Epoch)
+	}
 }
 
 func (l *logVerifier) checkCommitted() {
@@ -568,6 +610,12 @@ func (l *logVerifier) checkVoters() {
 	}
 	if c, ok := l.newest(); ok && (l.replaced() || len(l.voters) == 0) {
 		last = c.set
+	}
+	if len(last) == 0 {
+		last = l.unreliable
+	}
+	if len(last) == 0 && l.bootstrap != nil {
+		last = l.bootstrap.set
 	}
 	l.Voters = keys(last)
 }

@@ -35,8 +35,19 @@ func (o Options) fit(volume int64) Options {
 // VolumeSize is how many bytes the volume held when the directory was opened; 0 if that is not known.
 func (d *Dir) VolumeSize() int64 { return d.volume }
 
+// CurrentVolumeSize is like VolumeSize, but asks the file system again: a volume can grow while it is mounted.
+func (d *Dir) CurrentVolumeSize() int64 {
+	if size, err := d.fs.VolumeSize(d.path); err == nil {
+		return size
+	}
+	return d.volume
+}
+
 // Reserve is Options.Reserve, limited by the size of the volume.
 func (d *Dir) Reserve() int64 { return d.o.Reserve }
+
+// BallastSize is Options.Ballast, limited by the size of the volume.
+func (d *Dir) BallastSize() int64 { return d.o.Ballast }
 
 // Roll begins a new segment, so that the one before can be cleaned as soon as a checkpoint covers it. The owner calls it.
 func (l *Log) Roll() error {

@@ -196,6 +196,14 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	e.gauge("quorum_disk_below_reserve", "1 while appends are refused for lack of space.", flag(d.BelowReserve))
 	e.gauge("quorum_disk_full", "1 while there is no space to start an epoch: this member votes, but does not campaign.", flag(d.Full))
 	e.gauge("quorum_log_bytes", "Size of the log.", float64(d.LogBytes))
+	e.gauge("quorum_data_bytes", "Size of the newest snapshot plus the log after it.", float64(d.DataBytes))
+	if d.DataLimitBytes > 0 {
+		e.gauge("quorum_data_limit_bytes", "Value of quorum_data_bytes above which this member, as the leader, accepts only tombstones.", float64(d.DataLimitBytes))
+	}
+	e.gauge("quorum_scrub_age_seconds", "Time since all files were last checked, by the scrub or at startup.", time.Since(d.ScrubbedAt).Seconds())
+	if c := d.Corruption; c != nil {
+		e.gauge("quorum_corruption_age_seconds", "Time since this process last found corruption in its files; absent if it has found none.", time.Since(c.At).Seconds())
+	}
 	m.exposeSnapshots(e, v)
 
 	e.counter("quorum_elections_total", "Elections that this member stood for, by cause.", v.Elections.Timer, "cause", "timer")

@@ -2,6 +2,7 @@ package published
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -24,6 +25,11 @@ type View struct {
 	Groups     replica.GroupStatus
 	Readers    map[raft.NodeID]int32 // leader only: as the other members last reported
 	Table      *wire.MemberTable
+	Integrity  replica.Integrity
+	DataBytes  int64 // see replica.Replica.DataBytes
+	DataLimit  int64
+
+	Stuck time.Duration // age of the view, if At found it too old to trust
 
 	LeaderContact  raft.Instant   // last successful Fetch response from the leader; -1 for never
 	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
@@ -32,6 +38,22 @@ type View struct {
 	Recent         []status.Event // never changed in place
 
 	FetchTimeout int64 // nanoseconds, as raft.Instant counts
+}
+
+// minStuck is the least age at which a view counts as stale. An idle loop publishes one every second.
+const minStuck = 3 * time.Second
+
+// At returns the view as it may be reported at the given time. A loop that has published nothing for two
+// fetch timeouts, for example because its disk hangs, has probably been replaced as the leader. Its last
+// view then names no leader and is not ready. A nil view stays nil.
+func (v *View) At(now raft.Instant) *View {
+	if v == nil || time.Duration(now-v.Now) <= max(2*time.Duration(v.FetchTimeout), minStuck) {
+		return v
+	}
+	stale := *v
+	stale.Stuck = time.Duration(now - v.Now)
+	stale.Role, stale.Leader, stale.LeaderEndpoints, stale.Progress = raft.Unattached, raft.None, nil, nil
+	return &stale
 }
 
 // EpochCommitted reports whether this member is the leader and has committed a record of its own
@@ -82,6 +104,8 @@ func (v *View) SilentVoters(ledSince, now raft.Instant) []string {
 // Ready reports whether the member can serve clients, and if not, why.
 func (v *View) Ready() (bool, string) {
 	switch {
+	case v.Stuck > 0:
+		return false, fmt.Sprintf("the event loop has been stuck for %s: the disk may hang", v.Stuck.Round(time.Second))
 	case v.Draining:
 		return false, "the member is stopping"
 	case v.Role == raft.Leader && !v.EpochCommitted():
@@ -92,6 +116,8 @@ func (v *View) Ready() (bool, string) {
 		return false, "its disk is below the reserve, so it stores nothing more; " + v.DiskAdvice
 	case v.Contradiction != "":
 		return false, v.Contradiction
+	case v.Lacks.Epoch > v.Election.Epoch && v.Stalled():
+		return false, "its log was corrupt and is set aside; it does not vote until the other voters have elected a leader"
 	case v.Lacks.Offset > 0 && v.Stalled():
 		return false, fmt.Sprintf("hears no leader, and lacks committed records up to offset %d: it votes only for a member that has them. "+
 			"If no disk has them any more, delete the file lacks in its log directory and restart it", v.Lacks.Offset)

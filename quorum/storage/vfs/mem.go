@@ -179,7 +179,10 @@ func (m *Mem) DropDirty(name string) error {
 
 // Rot flips the lowest bit of one byte of a file, as a failing disk might. Open handles see the change
 // too.
-func (m *Mem) Rot(name string, at int64) error {
+func (m *Mem) Rot(name string, at int64) error { return m.Flip(name, at, 1) }
+
+// Flip is like Rot, but flips the bits in mask.
+func (m *Mem) Flip(name string, at int64, mask byte) error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	n, err := m.find(name)
@@ -187,7 +190,10 @@ func (m *Mem) Rot(name string, at int64) error {
 		err = io.EOF
 	}
 	if err == nil {
-		n.data[at] ^= 1
+		n.data[at] ^= mask
+		if synced := n.undo[at-at%sector]; at%sector < int64(len(synced)) && synced[at%sector] == n.data[at]^mask {
+			synced[at%sector] ^= mask // a power failure does not undo it
+		}
 	}
 	return pathError("rot", name, err)
 }

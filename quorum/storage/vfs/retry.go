@@ -21,8 +21,8 @@ func IsTransient(err error) bool {
 // WithRetry returns a file system that retries transient errors with exponential backoff, until the
 // delays add up to timeout. pause is called with each error and must wait for the given time. An fsync
 // is never retried, because success after a failure proves nothing.
-func WithRetry(fsys FS, patience time.Duration, pause func(why error, d time.Duration)) FS {
-	return &retrying{fsys, patience, pause}
+func WithRetry(fsys FS, timeout time.Duration, pause func(why error, d time.Duration)) FS {
+	return &retrying{fsys, timeout, pause}
 }
 
 type retrying struct {
@@ -34,10 +34,10 @@ type retrying struct {
 // longestPause is the maximum delay before a retry.
 const longestPause = 200 * time.Millisecond
 
-func retry[T any](p *retrying, passes func(error) bool, call func() (T, error)) (result T, err error) {
+func retry[T any](p *retrying, retriable func(error) bool, call func() (T, error)) (result T, err error) {
 	pause := time.Millisecond
 	for left := p.timeout; ; left -= pause {
-		if result, err = call(); err == nil || left <= 0 || !passes(err) {
+		if result, err = call(); err == nil || left <= 0 || !retriable(err) {
 			return result, err
 		}
 		pause = min(2*pause, longestPause, left)
@@ -90,7 +90,7 @@ func (p *retrying) Stat(name string) (Info, error) {
 	return retry(p, IsTransient, func() (Info, error) { return p.FS.Stat(name) })
 }
 
-// SyncDir is repeated only if the directory could not be opened.
+// SyncDir is retried only if the directory could not be opened.
 func (p *retrying) SyncDir(dir string) error {
 	unopened := func(err error) bool { return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) }
 	_, err := retry(p, unopened, func() (struct{}, error) { return struct{}{}, p.FS.SyncDir(dir) })
@@ -109,7 +109,7 @@ func (p *retrying) FreeSpace(dir string) (int64, error) {
 	return retry(p, IsTransient, func() (int64, error) { return p.FS.FreeSpace(dir) })
 }
 
-// retryingFile writes and reads at given places, so that doing it again does no harm.
+// retryingFile retries reads and writes. They use explicit positions, so a retry is safe.
 type retryingFile struct {
 	File
 	p *retrying

@@ -4,3 +4,6 @@ package vfs
 
 // WriteBack does nothing here.
 func WriteBack(File, int64, int64) {}
+
+// DropCache does nothing here.
+func DropCache(File, int64, int64) {}

@@ -1,0 +1,159 @@
+package replica
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// A member handles corruption in three steps. Any read, including the background scrub, can find it. The
+// process then exits, which also ends its leadership. The next process quarantines the log and copies it
+// from the leader again, and does not help to elect a leader that might lack what it had acknowledged.
+
+// A scrub reads scrubStep bytes every scrubPause, which is 4 MiB/s.
+const (
+	scrubStep  = 1 << 20
+	scrubPause = 250 * time.Millisecond
+)
+
+// Integrity is what a member knows about the health of its files. Times are from Config.Wall.
+type Integrity struct {
+	Scrubbed time.Time // when all files were last checked, by a scrub or at startup
+
+	CorruptAt  time.Time // when this process last found corruption; zero if it has not
+	Corruption string    // what it found, and what it did about it
+}
+
+// integrity is the state of scrubbing and repair.
+type integrity struct {
+	Integrity
+	scrub *storage.Scrub // the pass in progress, or nil
+	next  raft.Instant   // of the next step; Never while one runs
+
+	quarantined bool // quarantine directories exist
+	redundant   bool // a leader has a committed log, so they hold nothing that the quorum needs
+}
+
+// Integrity returns what the member knows about the health of its files.
+func (r *Replica) Integrity() Integrity { return r.integrity.Integrity }
+
+// openDir opens the directory. If its log is corrupt and other voters have a copy, it starts an empty one.
+func (r *Replica) openDir(fsys vfs.FS, path string, options storage.Options) (*storage.Dir, error) {
+	dir, err := storage.Open(fsys, path, options)
+	if storage.Repairable(err) && r.hasOtherVoters(fsys, path) {
+		corrupt := err
+		var kept string
+		if kept, err = storage.Quarantine(fsys, path, options, r.cfg.Wall().UnixMilli()); err != nil {
+			return nil, fmt.Errorf("%w; while setting the log aside because of %v", err, corrupt) //nolint:errorlint // err decides
+		}
+		r.foundCorruption("%v; moved the log to %s, and copying it from the leader again", corrupt, kept)
+		dir, err = storage.Open(fsys, path, options)
+	}
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range dir.Recovery().Damaged {
+		r.foundCorruption("%s: %s; set it aside, because other files hold the same records", d.File, d.Reason)
+	}
+	kept, _ := dir.Quarantined() // if they cannot be listed, they cannot be deleted either
+	r.integrity.quarantined, r.integrity.Scrubbed = len(kept) > 0, r.cfg.Wall()
+	r.scheduleScrub()
+	return dir, nil
+}
+
+// hasOtherVoters is false if the readable part of a corrupt directory names this member as the only voter.
+// A sole voter has no source for a repair, so its files stay where they are.
+func (r *Replica) hasOtherVoters(fsys vfs.FS, path string) bool {
+	report, err := storage.Verify(fsys, path, nil)
+	if err != nil {
+		return false
+	}
+	var voters []raft.ReplicaKey
+	for _, log := range report.Logs {
+		voters = append(voters, log.Voters...)
+	}
+	if len(voters) == 0 {
+		for _, v := range r.cfg.Raft.StaticVoters {
+			voters = append(voters, v.Key)
+		}
+	}
+	return len(voters) == 0 || // a member that joined, and has lost the record that named the voters
+		slices.ContainsFunc(voters, func(v raft.ReplicaKey) bool { return v.ID != report.Meta.NodeID })
+}
+
+func (r *Replica) foundCorruption(format string, args ...any) {
+	r.integrity.CorruptAt, r.integrity.Corruption = r.cfg.Wall(), fmt.Sprintf(format, args...)
+}
+
+// keepIntegrity runs at the end of each Step.
+func (r *Replica) keepIntegrity() {
+	if err := r.dir.Err(); storage.IsToken(err, storage.LogCorrupt) { // possibly found on another goroutine
+		r.fail(fatalOf("read the log", err))
+		if err := r.dir.RecordEnd(); err != nil {
+			r.out.Fatal.Message += fmt.Sprintf("; could not record the end of the log: %v", err)
+		}
+	}
+	if r.out.Fatal != nil || r.out.Stopped {
+		return
+	}
+	i := &r.integrity
+	if r.now >= i.next {
+		r.startScrubStep()
+	}
+	if i.quarantined && (i.redundant || r.epochCommitted) && (r.reserve.Below || r.tight()) {
+		i.quarantined = false // the member needs the space more than a person needs the files
+		r.out.Jobs = append(r.out.Jobs, &Job{Name: "clean", run: r.dir.DeleteQuarantined, done: func(error) {}})
+	}
+}
+
+func (r *Replica) scheduleScrub() {
+	r.integrity.scrub, r.integrity.next = nil, raft.Never
+	if r.cfg.ScrubInterval > 0 {
+		r.integrity.next = r.now.Add(r.cfg.ScrubInterval)
+	}
+}
+
+func (r *Replica) startScrubStep() {
+	i := &r.integrity
+	if i.scrub == nil {
+		i.scrub = r.dir.BeginScrub()
+	}
+	i.next = raft.Never
+	scrub, complete := i.scrub, false
+	job := &Job{Name: "scrub"}
+	job.run = func() (err error) {
+		complete, err = scrub.Step(scrubStep)
+		return err
+	}
+	job.done = func(err error) {
+		switch {
+		case err != nil:
+			r.fail(fatalOf("scrub the log", err))
+		case complete:
+			r.finishScrub()
+		default:
+			i.next = r.now.Add(scrubPause)
+		}
+	}
+	r.out.Jobs = append(r.out.Jobs, job)
+}
+
+// finishScrub checks the small files. Only the directory's owner can, because it also writes them.
+func (r *Replica) finishScrub() {
+	rewritten, err := r.dir.ScrubSmallFiles()
+	for _, d := range rewritten {
+		r.foundCorruption("%s: %s; wrote it again from memory", d.File, d.Reason)
+	}
+	switch {
+	case err == nil:
+		r.integrity.Scrubbed = r.cfg.Wall()
+	case !errors.Is(err, storage.ErrDiskFull): // the next pass tries again
+		r.fail(fatalOf("scrub the small files", err))
+	}
+	r.scheduleScrub()
+}

@@ -1,0 +1,70 @@
+package sim
+
+import (
+	"iter"
+	"syscall"
+
+	"github.com/kraft-operator/kraft-operator/quorum/replica"
+)
+
+// A real job runs on its own goroutine while the loop goes on. If the plan says so, the simulation runs a job
+// as a coroutine that pauses before each read from the disk, so that the replica handles events between a
+// job's look at the in-memory state and its read of the file. Package storage holds no lock during a read.
+
+// interleave runs a job after a random delay, and calls done with its result.
+func (m *member) interleave(job *replica.Job, done func(error)) {
+	delay := m.w.plan.snapshots.job
+	if !m.w.plan.interleaved {
+		m.alone(m.w.now+m.io.about(delay), func() { done(job.Run()) })
+		return
+	}
+	var err error
+	var pause func(struct{}) bool
+	disk := m.disk
+	next, abort := iter.Pull(func(yield func(struct{}) bool) {
+		pause, disk.yield = yield, yield
+		err = job.Run()
+	})
+	m.aborts = append(m.aborts, abort)
+	var resume func()
+	resume = func() {
+		disk.yield = pause
+		defer func() { disk.yield = nil }()
+		_, paused := next()
+		if disk.yield = nil; !paused {
+			done(err)
+			return
+		}
+		truncations := disk.cut
+		m.alone(m.w.now+m.io.about(delay/4), func() {
+			if disk.cut > truncations {
+				m.w.saw(truncatedBesideJob)
+			}
+			resume()
+		})
+	}
+	m.alone(m.w.now+m.io.about(delay/4), resume)
+}
+
+// ReadAt pauses first if a job is reading. After the process has died it fails, which ends the job.
+func (f *watchedFile) ReadAt(p []byte, off int64) (int, error) {
+	if pause := f.d.yield; pause != nil && !pause(struct{}{}) {
+		return 0, syscall.EIO
+	}
+	return f.File.ReadAt(p, off)
+}
+
+// abortJobs ends the coroutines of a process that has died.
+func (m *member) abortJobs() {
+	for _, abort := range m.aborts {
+		abort()
+	}
+	m.aborts = nil
+}
+
+func (w *world) abortJobs() {
+	for _, m := range w.members {
+		m.disk.crashIn = 0
+		m.abortJobs()
+	}
+}

@@ -1,0 +1,134 @@
+package sim
+
+import (
+	"path"
+	"slices"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// rot is one member with a flipped bit in a segment or checkpoint, from the flip until its files are intact
+// and it has caught up. Crashes and network faults go on meanwhile, and all invariants must hold. Only the
+// faults that could leave no healthy majority wait.
+type rot struct {
+	w *world
+	m *member
+	// logs are what the member held before each restart. A leader may count an acknowledgement from then.
+	logs []shadow
+}
+
+const logDir = dataDir + "/" + storage.DefaultTopic + "-0"
+
+// flipBit corrupts durable bytes of a member. Half of the flips hit the offset or epoch of a batch.
+func (w *world) flipBit(d dice, m *member) bool {
+	others := func(o *member) bool { return o != m }
+	if w.rot != nil || w.rollback != nil || !w.majority(others) || m.disk.log.durable == 0 || len(m.disk.poison) > 0 {
+		return false
+	}
+	names, err := m.disk.mem.List(logDir)
+	names = slices.DeleteFunc(names, func(name string) bool {
+		name = path.Join(logDir, name)
+		return !isSegment(name) && (!isCheckpoint(name) || checkpointID(name).Offset == 0)
+	})
+	if err != nil || len(names) == 0 {
+		return false
+	}
+	name := path.Join(logDir, names[d.IntN(len(names))])
+	raw, _ := vfs.ReadFile(m.disk.mem, name)
+	if isSegment(name) {
+		raw = raw[:min(int64(len(raw)), m.disk.log.segment(name).synced)]
+	}
+	starts := []int{0}
+	for b, err := range record.All(raw) {
+		if err == nil {
+			starts = append(starts, starts[len(starts)-1]+b.Size)
+		}
+	}
+	if len(starts) == 1 {
+		return false
+	}
+	i := max(d.IntN(len(starts)-1), oneOf(d, 0, len(starts)-2)) // often the last one, which may not be known as committed
+	at := starts[i] + oneOf(d, 7, 15, d.IntN(starts[i+1]-starts[i]), d.IntN(starts[i+1]-starts[i]))
+	mask := byte(1) << d.IntN(8)
+	if err := m.disk.mem.Flip(name, int64(at), mask); err != nil {
+		panic(err)
+	}
+	w.rot = &rot{w: w, m: m}
+	m.restored = true // its leader will see it come back with less
+	w.trace.note(w, "node %d: byte %d of %s flips by %#x", m.id, at, path.Base(name), mask)
+	w.rot.remember()
+	return true
+}
+
+// remember keeps a copy of the member's log as it is now.
+func (r *rot) remember() {
+	l := r.m.disk.log
+	l.batches = slices.Clone(l.batches)
+	r.logs = append(r.logs, l)
+}
+
+// shields reports whether a fault must wait.
+func (r *rot) shields(k faultKind) bool {
+	return r != nil && slices.Contains([]faultKind{loseVoter, loseObserver, changeVoters, changeRashly, upgrade, rollBack}, k)
+}
+
+// had reports whether v is the corrupt member and has held the batch durably.
+func (r *rot) had(v raft.Voter, b *batch) bool {
+	return r != nil && r.w.holder(v) == r.m && slices.ContainsFunc(r.logs, func(l shadow) bool {
+		_, durably := l.holds(b)
+		return durably
+	})
+}
+
+// dies is called before a process of any member ends.
+func (r *rot) dies(m *member) {
+	if r != nil && m == r.m {
+		r.remember()
+	}
+}
+
+// exits restarts the corrupt member if it has found the corruption, and reports whether it has.
+func (r *rot) exits(m *member, fatal *raft.Fatal) bool {
+	if r == nil || m != r.m || fatal == nil || fatal.Reason != raft.FatalReason(storage.LogCorrupt) {
+		return false
+	}
+	r.w.trace.member(m, "ends with %s: %s", fatal.Reason, fatal.Message)
+	r.w.saw(rotFound)
+	m.die(m.io.chance(0.2))
+	r.w.in(m.io.about(r.w.plan.down), m.start)
+	return true
+}
+
+// explains reports whether an error of a member is due to its flipped bit.
+func (r *rot) explains(m *member, err error) bool {
+	return r != nil && m == r.m && storage.IsToken(err, storage.LogCorrupt)
+}
+
+// opened reads the disk of the corrupt member again after an attempt to start, which may have moved its files.
+func (r *rot) opened(m *member, started *replica.Replica) {
+	if r == nil || m != r.m {
+		return
+	}
+	if started != nil && started.Integrity().Corruption != "" && started.Dir().Log.End() == 0 {
+		r.w.saw(logQuarantined)
+	}
+	m.disk.rescan()
+}
+
+// check ends the fault once the member's files are intact and it has everything that is committed.
+func (r *rot) check() {
+	if r == nil || !r.m.up || r.m.replica.Dir().Err() != nil || r.m.replica.Status().Lacks.Offset > 0 {
+		return
+	}
+	had := slices.MaxFunc(r.logs, func(a, b shadow) int { return int(a.end - b.end) }).end
+	if r.m.disk.log.durableEnd() < min(had, r.w.oracle.committedEnd()) || r.m.seen.highWatermark < 0 {
+		return
+	}
+	if report, err := storage.Verify(r.m.disk.mem, dataDir, nil); err == nil && report.Lost() == nil {
+		r.w.rot = nil
+	}
+}

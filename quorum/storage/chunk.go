@@ -1,0 +1,123 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io"
+	"slices"
+	"sort"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// chunk is a run of complete batches, read from one index entry of a view to a later one. Every read of
+// an open directory goes through a chunk, so no stored byte is used without being checked.
+//
+// A batch's CRC does not cover its offset and epoch, so the chunk compares them with what is in memory.
+// In a segment, each batch must begin where the previous one ended and have the epoch that the log
+// recorded for that offset. A checkpoint has gaps, so its index holds a running CRC of the file instead.
+type chunk struct {
+	name     string
+	data     []byte
+	position int64 // of data in the file
+	end      int   // the index entry after data; len(index) at the end of the view
+	at       int   // of the next batch in data
+
+	verified bool                  // all of data matched the checkpoint's running CRC
+	offset   int64                 // where the previous batch ended
+	epochs   []raft.OffsetAndEpoch // of a segment, beginning with that of the next batch
+}
+
+// entry returns the index entry from which to search for offset.
+func (v view) entry(offset int64) int {
+	return max(0, sort.Search(len(v.index), func(i int) bool { return v.index[i].offset > offset })-1)
+}
+
+// boundaryAt returns index entry i. The one after the last stands for the end of the view.
+func (v view) boundaryAt(i int) indexEntry {
+	if i == len(v.index) {
+		return indexEntry{offset: v.next, position: v.size, sum: v.endSum}
+	}
+	return v.index[i]
+}
+
+// chunk reads from index entry first up to a later one: about size bytes, but no entry that begins at
+// or after upTo. It uses buf if that is large enough.
+func (v view) chunk(buf []byte, first int, size, upTo int64) (chunk, error) {
+	from := v.index[first]
+	end := first + 1 + sort.Search(len(v.index)-first-1, func(i int) bool {
+		return v.boundaryAt(first+1+i).offset >= upTo || v.boundaryAt(first+2+i).position-from.position > size
+	})
+	to := v.boundaryAt(end)
+	data, err := readAt(v, buf, from.position, int(to.position-from.position))
+	if err != nil {
+		return chunk{}, err
+	}
+	if v.summed && crc32.Update(from.sum, castagnoli, data) != to.sum {
+		return chunk{}, fault(LogCorrupt, "%s between positions %d and %d: the bytes have changed since they were written",
+			v.name, from.position, to.position)
+	}
+	current := sort.Search(len(v.epochs), func(i int) bool { return v.epochs[i].Offset > from.offset }) - 1
+	return chunk{
+		name: v.name, data: data, position: from.position, end: end,
+		verified: v.summed, offset: from.offset, epochs: v.epochs[max(current, 0):],
+	}, nil
+}
+
+// next returns the next batch that ends after offset from. It returns io.EOF at the end of the chunk, and
+// once the batches have reached upTo: later ones may be truncated at any time, so it does not look at them.
+func (c *chunk) next(from, upTo int64) (record.Batch, error) {
+	for c.at < len(c.data) && c.offset < upTo {
+		b, err := c.parse(from)
+		if err != nil {
+			return record.Batch{}, fault(LogCorrupt, "%s at position %d: %v", c.name, c.position+int64(c.at), err)
+		}
+		c.at, c.offset = c.at+b.Size, b.NextOffset()
+		if c.offset > from {
+			return b, nil
+		}
+	}
+	return record.Batch{}, io.EOF
+}
+
+// parse checks the batch at c.at. It skips the CRC of a batch that ends at or before from: if the length
+// or last offset of that batch is wrong, the next one does not continue it.
+func (c *chunk) parse(from int64) (record.Batch, error) {
+	rest := c.data[c.at:]
+	h, err := record.ParseHeader(rest)
+	switch {
+	case err != nil:
+		return record.Batch{}, err
+	case h.Size > len(rest):
+		return record.Batch{}, fmt.Errorf("batch of %d bytes, but only %d were written", h.Size, len(rest))
+	case c.verified:
+		return record.Batch{Header: h, Raw: rest[:h.Size:h.Size]}, nil
+	case h.BaseOffset != c.offset:
+		return record.Batch{}, fmt.Errorf("batch has base offset %d, want %d", h.BaseOffset, c.offset)
+	}
+	for len(c.epochs) > 1 && c.epochs[1].Offset <= c.offset {
+		c.epochs = c.epochs[1:]
+	}
+	if len(c.epochs) > 0 && c.epochs[0].Offset <= c.offset && h.Epoch != c.epochs[0].Epoch {
+		return record.Batch{}, fmt.Errorf("batch at offset %d has epoch %d, want %d", c.offset, h.Epoch, c.epochs[0].Epoch)
+	}
+	if h.NextOffset() <= from && h.Size < len(rest) {
+		return record.Batch{Header: h}, nil
+	}
+	return record.Parse(rest)
+}
+
+// readAt reads bytes that are known to have been written, so a file that ends before them is corrupt.
+func readAt(v view, buf []byte, position int64, size int) ([]byte, error) {
+	data := slices.Grow(buf[:0], size)[:size]
+	switch n, err := v.file.ReadAt(data, position); {
+	case n == size:
+		return data, nil
+	case errors.Is(err, io.EOF):
+		return nil, fault(LogCorrupt, "%s ends before position %d, which was written", v.name, position+int64(size))
+	default:
+		return nil, ioFault(fmt.Errorf("read %s at position %d: %w", v.name, position, err))
+	}
+}

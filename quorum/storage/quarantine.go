@@ -1,0 +1,206 @@
+package storage
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"math"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// Suffixes of directories next to the log directory <topic>-0.
+const (
+	quarantineSuffix  = ".damaged-" // followed by a number: corrupt files, kept for a person to examine
+	replacementSuffix = ".new"      // the next log directory, while Quarantine runs
+)
+
+// Quarantine renames a corrupt log directory and puts an empty one in its place, so that the member can copy
+// the log from the leader again. It returns the new name of the old directory. Call it when Open has failed
+// with a Repairable error. timestamp is in milliseconds since 1970.
+//
+// The member keeps its identity and its vote. It may have acknowledged any record up to the epoch in
+// quorum-state, so the file lacks is set to the next epoch: the member votes only for a log that reaches it,
+// until a leader reports what is really committed.
+//
+// After a crash, Open finds either the old directory or the complete new one.
+func Quarantine(fsys vfs.FS, dir string, o Options, timestamp int64) (kept string, err error) {
+	o = o.withDefaults()
+	lock, err := acquire(fsys, path.Join(dir, lockFile), o)
+	if err != nil {
+		return "", err
+	}
+	defer func() { err = ioFault(errors.Join(err, lock.Close())) }()
+
+	logDir := path.Join(dir, o.Topic+"-0")
+	files, err := replacementFiles(fsys, logDir, timestamp)
+	if err != nil {
+		return "", err
+	}
+	// The ballast holds no data, and its space may be needed now.
+	if err := fsys.Remove(path.Join(logDir, ballastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return "", err
+	}
+	fresh := logDir + replacementSuffix
+	if err := removeDir(fsys, fresh); err != nil {
+		return "", err
+	}
+	if err := makeDirs(fsys, dir, fresh); err != nil {
+		return "", err
+	}
+	for _, f := range files {
+		if err := vfs.WriteFileAtomic(fsys, path.Join(fresh, f.name), f.content); err != nil {
+			return "", err
+		}
+	}
+	if kept, err = nextQuarantine(fsys, logDir); err != nil {
+		return "", err
+	}
+	if err := renameDir(fsys, logDir, kept); err != nil {
+		return "", err
+	}
+	return kept, renameDir(fsys, fresh, logDir)
+}
+
+type smallFile struct {
+	name    string
+	content []byte
+}
+
+// replacementFiles returns the files of an empty log directory that replaces logDir.
+func replacementFiles(fsys vfs.FS, logDir string, timestamp int64) ([]smallFile, error) {
+	name := path.Join(logDir, stateFile)
+	state, err := vfs.ReadFile(fsys, name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil, fault(StateFileCorrupt, "%s is missing, and other files are corrupt: this member needs a new directory", name)
+	}
+	if err != nil {
+		return nil, err
+	}
+	election, err := decodeQuorumState(state)
+	if err != nil {
+		return nil, fault(StateFileCorrupt, "%s: %v", name, err)
+	}
+
+	// Every log of a later epoch reaches the committed offset. That only makes the position meaningful in messages.
+	lacks := raft.OffsetAndEpoch{Offset: 1, Epoch: min(election.Epoch, math.MaxInt32-1) + 1}
+	raw, _ := vfs.ReadFile(fsys, path.Join(logDir, committedFile))
+	if committed, err := decodeCommitted(raw); err == nil {
+		lacks.Offset = max(lacks.Offset, committed.Offset)
+	}
+
+	name = checkpointName(raft.OffsetAndEpoch{})
+	bootstrap := readBootstrap(fsys, path.Join(logDir, name))
+	if bootstrap == nil {
+		bootstrap = bootstrapCheckpoint(timestamp, stateVersion(state), nil) // the voters come with the log
+	}
+	return []smallFile{{stateFile, state}, {lacksFile, encodeCommitted(lacks)}, {name, bootstrap}, {segmentName(0), nil}}, nil
+}
+
+// readBootstrap returns the content of the bootstrap checkpoint, or nil if it is missing or corrupt.
+func readBootstrap(fsys vfs.FS, name string) []byte {
+	c, err := openCheckpoint(fsys, name, raft.OffsetAndEpoch{}, false)
+	if err != nil {
+		return nil
+	}
+	c.file.release()
+	if raw, err := vfs.ReadFile(fsys, name); err == nil {
+		return raw
+	}
+	return nil
+}
+
+// finishQuarantine completes a Quarantine that crashed between its two renames.
+func finishQuarantine(fsys vfs.FS, logDir string) error {
+	if there, err := vfs.Exists(fsys, logDir); there || err != nil {
+		return err
+	}
+	if there, err := vfs.Exists(fsys, logDir+replacementSuffix); !there || err != nil {
+		return err
+	}
+	return renameDir(fsys, logDir+replacementSuffix, logDir)
+}
+
+// quarantineFiles moves single files that the log can do without to a new quarantine directory.
+func (d *Dir) quarantineFiles(files []Damaged) error {
+	if len(files) == 0 {
+		return nil
+	}
+	kept, err := nextQuarantine(d.fs, d.Log.dir)
+	if err != nil {
+		return err
+	}
+	unmade := makeDirs(d.fs, d.path, kept)
+	for _, f := range files {
+		if isNoSpace(unmade) {
+			err = d.fs.Remove(f.File) // the member needs the space more than a person needs the file
+		} else if err = unmade; err == nil {
+			err = d.fs.Rename(f.File, path.Join(kept, path.Base(f.File)))
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return d.syncLogDir()
+}
+
+// IsQuarantine reports whether name is that of a quarantine directory.
+func IsQuarantine(name string) bool { return strings.Contains(name, "-0"+quarantineSuffix) }
+
+// Quarantined lists the paths of the quarantine directories.
+func (d *Dir) Quarantined() ([]string, error) {
+	names, err := d.fs.List(d.path)
+	names = slices.DeleteFunc(names, func(name string) bool { return !IsQuarantine(name) })
+	for i, name := range names {
+		names[i] = path.Join(d.path, name)
+	}
+	return names, ioFault(err)
+}
+
+// DeleteQuarantined deletes all quarantine directories. Any goroutine may call it.
+func (d *Dir) DeleteQuarantined() error {
+	dirs, err := d.Quarantined()
+	for _, dir := range dirs {
+		err = errors.Join(err, removeDir(d.fs, dir))
+	}
+	return err
+}
+
+// nextQuarantine returns an unused path for a quarantine directory.
+func nextQuarantine(fsys vfs.FS, logDir string) (string, error) {
+	for n := 1; ; n++ {
+		name := fmt.Sprint(logDir, quarantineSuffix, n)
+		if there, err := vfs.Exists(fsys, name); !there || err != nil {
+			return name, err
+		}
+	}
+}
+
+func renameDir(fsys vfs.FS, from, to string) error {
+	if err := fsys.Rename(from, to); err != nil {
+		return err
+	}
+	if err := fsys.SyncDir(path.Dir(to)); err != nil {
+		return &vfs.SyncError{Path: path.Dir(to), Err: err}
+	}
+	return nil
+}
+
+// removeDir removes a directory that holds only files, if it exists.
+func removeDir(fsys vfs.FS, dir string) error {
+	names, err := fsys.List(dir)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	for _, name := range names {
+		err = errors.Join(err, fsys.Remove(path.Join(dir, name)))
+	}
+	if err != nil {
+		return err
+	}
+	return fsys.Remove(dir)
+}
