@@ -216,6 +216,10 @@ e2e: ## Do to real processes and real pods what happens to them: kills, power fa
 	@hack/demo/upgrade
 	@hack/release/try
 
+.PHONY: e2e-rot
+e2e-rot: ## Flip 200 bits in the files of real processes under load; each member must repair itself
+	go test -tags=e2e -count=1 -timeout=2h -v ./quorum/e2e -run 'TestBitRot' -flips=200
+
 .PHONY: e2e-quick
 e2e-quick: ## The same to processes alone, and briefly: three minutes
 	go test -tags=e2e -count=1 -timeout=10m -v ./quorum/e2e -runs=7 -chaos=10s -idempotence=10s -histories=8 -kcats=2 -kills=4 -group-kills=5 -starve=8s

@@ -10,7 +10,6 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
 	"k8s.io/apimachinery/pkg/api/meta"
-	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime/schema"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/client/interceptor"
@@ -104,7 +103,7 @@ var _ = Describe("The operator's writes", func() {
 })
 
 var _ = Describe("A member whose disk is damaged", func() {
-	It("stays down, and the quorum tells its own word for it", func(ctx SpecContext) {
+	It("gets a new disk if it cannot repair the old one, which is kept", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -123,15 +122,13 @@ var _ = Describe("A member whose disk is damaged", func() {
 		letGo(mq, int(victim))
 
 		Eventually(func(g Gomega) {
-			live := refreshed(ctx, mq)
-			g.Expect(live.Status.Members[victim].Message).To(ContainSubstring("STATE_FILE_CORRUPT"))
-			ready := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionReady)
-			g.Expect(ready.Status).To(Equal(metav1.ConditionFalse))
-			g.Expect(ready.Reason).To(Equal("StateFileCorrupt"))
-			g.Expect(ready.Message).To(ContainSubstring("STATE_FILE_CORRUPT"))
-			g.Expect(meta.IsStatusConditionTrue(live.Status.Conditions, v1alpha1.ConditionQuorumAvailable)).To(BeTrue())
-		}).WithContext(ctx).Should(Succeed())
-		appendOne(ctx, mq, "two of three commit")
+			now := refreshed(ctx, mq)
+			g.Expect(now.Status.Members).To(HaveLen(3))
+			g.Expect(now.Status.Members[victim].DirectoryID).NotTo(BeElementOf("", live.Status.Members[victim].DirectoryID))
+			g.Expect(meta.IsStatusConditionTrue(now.Status.Conditions, v1alpha1.ConditionReady)).To(BeTrue())
+		}).WithContext(ctx).WithTimeout(50 * time.Second).Should(Succeed())
+		Expect(os.ReadFile(state)).To(BeEquivalentTo("garbage"))
+		appendOne(ctx, mq, "after the replacement")
 	}, SpecTimeout(time.Minute))
 })
 

@@ -121,6 +121,23 @@ spec:
         summary: A voter of {{ $labels.namespace }}/{{ $labels.quorum }} restarted without records that it had acknowledged.
         description: Its disk was rolled back, or loses flushed writes. Acknowledged records are at risk.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdiskwentback
+    - alert: KraftDiskCorrupt
+      expr: quorum_corruption_age_seconds < 3600
+      labels:
+        severity: warning
+      annotations:
+        summary: A member of {{ $labels.namespace }}/{{ $labels.quorum }} found corrupt data on its disk within the last hour.
+        description: The member repairs its files by itself while a majority is healthy. Its disk may be failing.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdiskcorrupt
+    - alert: KraftDataNearLimit
+      expr: max by (namespace, quorum) (quorum_data_bytes / quorum_data_limit_bytes) > 0.8
+      for: 10m
+      labels:
+        severity: warning
+      annotations:
+        summary: The data of {{ $labels.namespace }}/{{ $labels.quorum }} is at {{ $value | humanizePercentage }} of what its volumes can hold.
+        description: At the limit the leader accepts only tombstones. Delete keys or grow the volumes.
+        runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftdatanearlimit
     - alert: KraftLeadershipUnstable
       expr: max by (namespace, quorum) (changes(kafka_server_raft_metrics_current_epoch[15m])) > 4
       labels:

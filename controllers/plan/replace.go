@@ -40,7 +40,7 @@ func (o Observation) loss(m member) loss {
 	switch {
 	case c == nil && m.pod.idle():
 		return diskGone
-	case c != nil && o.unmountable(c, m.pod):
+	case c != nil && (o.unmountable(c, m.pod) || !c.Deleting && m.pod.corrupt()):
 		return diskUnusable
 	}
 	if c != nil && c.Deleting && o.broken(m) {
@@ -51,6 +51,12 @@ func (o Observation) loss(m member) loss {
 
 // idle reports whether the Pod has no running process and will not start one soon.
 func (p *Pod) idle() bool { return p == nil || (!p.Running && !p.Terminating && p.stuck()) }
+
+// corrupt reports whether the Pod keeps exiting over corrupt files. A member repairs its log by itself, so this
+// is damage that it cannot repair, such as to its vote, or a release that does not try.
+func (p *Pod) corrupt() bool {
+	return p != nil && p.idle() && slices.Contains([]string{"STATE_FILE_CORRUPT", "LOG_CORRUPT", "SNAPSHOT_MISSING"}, p.Token)
+}
 
 // unmountable reports whether no Pod can use the PVC any more.
 func (o Observation) unmountable(c *Claim, p *Pod) bool {
@@ -139,6 +145,8 @@ func repair(o Observation) (Step, bool) {
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d lost its disk: recording the replacement", m.id), recordReplacement(o, m))
 		case what == diskReplaced:
 			return removeVoter(o, m)
+		case what == diskUnusable && m.pod.corrupt():
+			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d exits with %s; retiring PVC %s", m.id, m.pod.Token, m.claim.Name), ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		case what == diskUnusable:
 			return do(v1alpha1.ReasonReplacingVoter, fmt.Sprintf("voter %d can no longer mount PVC %s; retiring the PVC", m.id, m.claim.Name), ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		case m.pod != nil && !m.pod.Terminating && !voterTerminating(o):

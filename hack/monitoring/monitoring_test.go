@@ -59,6 +59,9 @@ quorum_replica_last_fetch_seconds{namespace="sick",quorum="q",replica="2",voter=
 quorum_leader_contact_seconds{namespace="sick",quorum="q"} 90
 quorum_replica_key_conflicts_total{namespace="sick",quorum="q"} N
 quorum_disks_gone_back_total{namespace="sick",quorum="q"} N
+quorum_corruption_age_seconds{namespace="sick",quorum="q"} 60
+quorum_data_bytes{namespace="sick",quorum="q"} 90
+quorum_data_limit_bytes{namespace="sick",quorum="q"} 100
 kafka_server_raft_metrics_current_epoch{namespace="sick",quorum="q"} N
 quorum_readers{namespace="sick",quorum="q"} 5900
 quorum_readers_max{namespace="sick",quorum="q"} 6000

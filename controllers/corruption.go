@@ -1,0 +1,47 @@
+package controllers
+
+import (
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/types"
+
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+)
+
+const (
+	eventDiskCorrupt = "DiskCorrupt"
+
+	// corruptionIsNews is how long after a member found corruption the operator still reports it.
+	corruptionIsNews = time.Hour
+)
+
+// corruptionKey identifies one finding of one member.
+type corruptionKey struct {
+	quorum types.UID
+	nodeID int32
+	at     int64 // nanoseconds since 1970
+}
+
+// announceCorruption records an event for each member that reports corruption. A member can repair itself
+// between two polls without any change in the resource's status, so this does not depend on a status write.
+// A restarted operator may repeat the event.
+func (r *MetadataQuorumReconciler) announceCorruption(s *scope) {
+	for _, m := range s.answers {
+		c := m.Disk.Corruption
+		if c == nil || s.obs.Now.Sub(c.At).Abs() > corruptionIsNews {
+			continue
+		}
+		if _, known := r.corruptions.LoadOrStore(corruptionKey{s.mq.UID, m.NodeID, c.At.UnixNano()}, nil); known {
+			continue
+		}
+		r.event(s.mq, nil, corev1.EventTypeWarning, eventDiskCorrupt, actionObserve,
+			"%s found corrupt data on its disk: %s", plan.PodName(s.mq.Name, m.NodeID), c.Message)
+		r.corruptions.Range(func(key, _ any) bool {
+			if s.obs.Now.Sub(time.Unix(0, key.(corruptionKey).at)) > corruptionIsNews {
+				r.corruptions.Delete(key)
+			}
+			return true
+		})
+	}
+}
