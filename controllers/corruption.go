@@ -9,12 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-const (
-	eventDiskCorrupt = "DiskCorrupt"
-
-	// corruptionIsNews is how long after a member found corruption the operator still reports it.
-	corruptionIsNews = time.Hour
-)
+// corruptionIsNews is how long after a member found corruption the operator still reports it.
+const corruptionIsNews = time.Hour
 
 // corruptionKey identifies one finding of one member.
 type corruptionKey struct {

@@ -30,6 +30,7 @@ const (
 	eventVoterRemoved          = "VoterRemoved"
 	eventVoterReplaced         = "VoterReplaced"
 	eventMemberRestarting      = "MemberRestarting"
+	eventDiskCorrupt           = "DiskCorrupt"
 	eventClaimFormatted        = "ClaimFormatted"
 	eventRestoredClaimAccepted = "RestoredClaimAccepted"
 	eventStorageResized        = "StorageResized"

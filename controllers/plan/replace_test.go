@@ -97,8 +97,11 @@ func TestLostDisks(t *testing.T) {
 		"it's there, and cordoned": {
 			o: quiet(pinned(PinnedNode{Name: "n", Cordoned: true}), unplaced, old), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
-		"the data is damaged: it is evidence": {
-			o: quiet(crashed("LOG_CORRUPT", 2), ancient), reason: "LogCorrupt", stalled: true,
+		"a member that cannot repair its files gets a new disk": {
+			o: quiet(crashed("STATE_FILE_CORRUPT", 2), ancient), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
+		},
+		"an I/O error may pass, so the disk stays": {
+			o: quiet(crashed("DISK_IO_ERROR", 2), ancient), reason: "DiskIOError", stalled: true,
 		},
 		"until a person deletes the claim": {
 			o: quiet(crashed("LOG_CORRUPT", 2), ancient, deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},

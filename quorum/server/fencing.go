@@ -146,8 +146,9 @@ func (s *server) isForeign(peer *wire.Introduction, address string) bool {
 }
 
 func (s *server) logForeign(address string) {
+	s.foreignUntil.Store(int64(s.now().Add(30 * time.Second)))
 	if s.foreignLog.allow(s.now()) {
 		s.Log.Error("Refused a member of another quorum that has this cluster id: check its bootstrap servers and initial controllers, "+
-			"and give each quorum its own id", "peer", address)
+			"and give each quorum its own id. If it is a voter of this quorum, it has lost committed records: keep this disk", "peer", address)
 	}
 }

@@ -89,6 +89,7 @@ type server struct {
 	groupLog        logLimiter             // a group request was rejected
 	cloneLog        logLimiter             // a clone of the leader was rejected
 	foreignLog      logLimiter             // a member of another quorum was rejected
+	foreignUntil    atomic.Int64           // raft.Instant until which a refused peer explains why there is no leader
 	readerLog       logLimiter             // a reader was refused
 	groupUsageLog   logLimiter             // groups are near their limits
 	topicLog        logLimiter             // a client asked for another topic

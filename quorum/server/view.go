@@ -32,6 +32,7 @@ func (l *Loop) Publish() {
 		LastLeaderSeen: l.lastLeaderSeen,
 		CaughtUp:       l.caughtUp,
 		Readers:        l.pool.counts,
+		Foreign:        int64(now) < l.foreignUntil.Load(),
 		Draining:       l.stopping,
 		FetchTimeout:   int64(l.cfg.FetchTimeout),
 	}

@@ -41,7 +41,9 @@ func CheckBatch(b record.Batch, offset int64, epoch raft.Epoch) error {
 			if c.Epoch > 0 && c.Epoch != b.Epoch {
 				return OutOfPlace("epoch %d, but its LeaderChange says %d", b.Epoch, c.Epoch)
 			}
-			opens = opens || c.Type == record.TypeLeaderChange && len(c.GroupRecords) == 0
+			if change, ok := c.Record.(raft.LeaderChange); ok && (len(change.Granting) > 0 || len(c.GroupRecords) == 0) {
+				opens = true // and is not just a carrier of group records
+			}
 		}
 	}
 	if epoch >= 0 && b.Epoch > epoch && !opens {

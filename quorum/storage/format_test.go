@@ -157,6 +157,8 @@ func TestUnformattedDirectoryNamesTheCommand(t *testing.T) {
 }
 
 // TestForeignVolumes: another cluster's or node's directory is refused with both ids, and nothing is written.
+//
+// Scenario ST-18, ST-19 of docs/conformance.md.
 func TestForeignVolumes(t *testing.T) {
 	for _, tt := range []struct {
 		o     storage.Options

@@ -34,6 +34,7 @@ type View struct {
 	LeaderContact  raft.Instant   // last successful Fetch response from the leader; -1 for never
 	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
 	CaughtUp       bool           // has reached the leader's high watermark at least once
+	Foreign        bool           // recently refused a peer whose committed log contradicts this one
 	Draining       bool           // a graceful stop has begun
 	Recent         []status.Event // never changed in place
 
@@ -116,6 +117,8 @@ func (v *View) Ready() (bool, string) {
 		return false, "its disk is below the reserve, so it stores nothing more; " + v.DiskAdvice
 	case v.Contradiction != "":
 		return false, v.Contradiction
+	case v.Foreign && v.Stalled():
+		return false, "has no leader, and a peer's committed records contradict its own: keep this disk, it may hold the only copy"
 	case v.Lacks.Epoch > v.Election.Epoch && v.Stalled():
 		return false, "its log was corrupt and is set aside; it does not vote until the other voters have elected a leader"
 	case v.Lacks.Offset > 0 && v.Stalled():
