@@ -108,24 +108,26 @@ test: ## Run all fast tests, envtest included; KUBERNETES=1.32 asks for that ver
 	@$(MAKE) --no-print-directory test-unit test-envtest test-realtime
 
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
+# With this tag franz-go uses mutexes on which testing/synctest can wait without stopping its clock.
+TEST_TAGS = synctests
 
 .PHONY: test-unit
 test-unit: ## Run all tests but the operator's envtest suite and the real-time tests
-	$(WITH_ENVTEST) go test -shuffle=on -timeout=15m -skip '^TestControllers$$' ./...
+	$(WITH_ENVTEST) go test -tags=$(TEST_TAGS) -shuffle=on -timeout=15m -skip '^TestControllers$$' ./...
 	go test -C hack/bench -shuffle=on .
 
 PROCS ?= 6
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=6 processes; FOCUS=regexp selects specs
-	$(WITH_ENVTEST) go tool ginkgo --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
+	$(WITH_ENVTEST) go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
 
 .PHONY: test-realtime
 test-realtime: ## Run the few tests that measure real time, one package at a time
-	go test -p=1 -count=1 -tags=realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+	go test -p=1 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 .PHONY: race
 race: ## Run the quorum's and the planner's tests with the race detector and costly assertions on
-	CGO_ENABLED=1 go test -race -tags=invariants -short -shuffle=on -timeout=20m $$(go list ./quorum/... ./controllers/plan/... | grep -v '/quorum/sim$$')
+	CGO_ENABLED=1 go test -race -tags=$(TEST_TAGS),invariants -short -shuffle=on -timeout=20m $$(go list ./quorum/... ./controllers/plan/... | grep -v '/quorum/sim$$')
 	GOGC=800 go test -tags=invariants -short -shuffle=on ./quorum/sim # a world is one goroutine: the detector has nothing to find
 
 SEEDS ?= 2000
@@ -232,6 +234,10 @@ churn: ## Drain, delete, patch and scale a quorum on real pods FOR=1h, in the or
 .PHONY: browser
 browser: ## Try the page that members serve, in headless Chromium; PICTURE=/path/name keeps pictures of it
 	cd hack/browser && go test -count=1 -timeout=10m . -args $(if $(PICTURE),-picture=$(PICTURE))
+
+.PHONY: flux
+flux: ## Apply and wait for quorums with Flux's own library
+	$(WITH_ENVTEST) go test -C hack/flux -count=1 .
 
 .PHONY: interop
 interop: ## Test beside real Apache Kafka and kcat; what is missing on the machine is skipped

@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-var idleFor = flags.Duration("idle", 2*time.Second, "how long TestRealTimeIdleMembersUseLittleCPU watches, each of two times")
+var idleFor = flags.Duration("idle", 3*time.Second, "how long TestRealTimeIdleMembersUseLittleCPU watches, each of two times")
 
 // PR-20: idle members use almost no CPU, both with a leader and without one.
 func TestRealTimeIdleMembersUseLittleCPU(t *testing.T) {

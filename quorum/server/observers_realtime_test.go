@@ -22,7 +22,7 @@ import (
 // leader lists at most the current and the previous directory of each, and is busy less than a fifth
 // of the time.
 func TestRealTimeFlappingObserversLeaveTheLeaderIdle(t *testing.T) {
-	const observers, lives = 200, 3
+	const observers, lives = 200, 4
 	// The observers run in this process. On a busy machine the kernel preempts a thread that has run for
 	// long, so the leader's loop gets its own thread, which is not charged for their work.
 	c := &cluster{t: t, sockets: true, threads: true}
