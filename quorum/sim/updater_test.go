@@ -39,11 +39,16 @@ func idleUpdaters(p *plan) {
 	p.think, p.chaos = 3*time.Second, time.Minute
 }
 
+// importRaft lets a file of package state refer to the name of the planted bug. Each file needs it in one bug only.
+func importRaft(file string) edit {
+	return edit{file, "import (\n", "import (\n	\"github.com/kraft-operator/kraft-operator/quorum/raft\"\n"}
+}
+
 // conditionBugs are mistakes in the leader's check of conditional writes.
 var conditionBugs = []planted{
 	{
 		name: "a condition ignores held proposals", within: 40, finds: []string{"ConditionHolds"}, arrange: withUpdaters,
-		edits: []edit{{"state/writes.go", "|| w.held[b] > 0:", "|| w.held[b] > 0 && !BUG:"}},
+		edits: []edit{importRaft("state/writes.go"), {"state/writes.go", "|| w.held[b] > 0:", "|| w.held[b] > 0 && !BUG:"}},
 	},
 	{
 		name: "a condition ignores the record at its own offset", within: 40, finds: []string{"Linearizable"}, arrange: withUpdaters,
@@ -56,7 +61,7 @@ var conditionBugs = []planted{
 	},
 	{
 		name: "a new leader's floor leaves out uncommitted records", within: 300, finds: []string{"ConditionHolds"}, arrange: withUpdaters,
-		edits: []edit{{"state/groups.go", "	if len(n.dataEnds) == 0 {", "	if len(n.dataEnds) == 0 || BUG {"}},
+		edits: []edit{importRaft("state/groups.go"), {"state/groups.go", "	if len(n.dataEnds) == 0 {", "	if len(n.dataEnds) == 0 || BUG {"}},
 	},
 	{
 		name: "a new leader's floor includes control records", within: 100, finds: []string{"RejectedForCause"}, arrange: idleUpdaters,
