@@ -185,9 +185,12 @@ func (w *stallWatch) expire() {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	f.stalls[w.address] = &stall{overdue: 1, stopProbes: cancel}
+	before := f.known
 	for _, other := range others {
 		go f.probe(ctx, other, func(t topology) {
-			if f.learn(t) && t.leader != w.address && ctx.Err() == nil {
+			// A member that has just become the leader may still be waiting for its predecessor on the client's behalf.
+			elected := before.cluster == t.cluster && t.epoch > before.epoch
+			if f.learn(t) && (t.leader != w.address || elected) && ctx.Err() == nil {
 				f.abort(w.address)
 			}
 		})

@@ -27,6 +27,7 @@ const (
 	fetchVersionNoRedirect = 10 // the newest in which the leader cannot send a reader to another member (KIP-392)
 
 	stayOnReplica = 5 * time.Minute // then the leader may choose a better one
+	maxRedirects  = 3
 	stayOnLeader  = 30 * time.Second
 )
 
@@ -37,8 +38,9 @@ type reader struct {
 	position cursor
 
 	conn         *conn
-	replica      string // the member that the leader sent the reader to; empty: none
+	replica      string // the member that the reader was sent to; empty: the leader
 	replicaSince time.Time
+	redirects    int // in a row
 
 	// Other goroutines may set these.
 	wanted      atomic.Int64              // an offset that is committed, and that a caller waits for
@@ -119,28 +121,37 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 		r.failed(t, err)
 		return fetched{logStart: p.LogStartOffset}, err
 	}
-	if p.PreferredReadReplica >= 0 { // also from an observer that is overloaded, lagging or stopping
-		if t.members[p.PreferredReadReplica] == "" { // it has joined since the last Metadata
-			r.session.monitor.failover.forget(t)
-			if t, err = r.session.leader(ctx); err != nil {
-				return fetched{}, err
-			}
-		}
-		if r.replica, r.replicaSince = t.members[p.PreferredReadReplica], time.Now(); r.replica == "" {
-			return fetched{}, fmt.Errorf("the address of node %d is not known", p.PreferredReadReplica)
-		}
-		if r.replica == t.leader {
-			r.replica = ""
-		}
-		if wait == 0 {
-			return fetched{from: r.position.offset, end: p.HighWatermark}, nil
+	if p.PreferredReadReplica >= 0 {
+		if err := r.redirect(ctx, t, p.PreferredReadReplica); err != nil || wait == 0 {
+			return fetched{from: r.position.offset, end: p.HighWatermark}, err
 		}
 		return r.attempt(ctx)
 	}
+	r.redirects = 0
 	if r.replica != "" && len(p.RecordBatches) == 0 && r.position.offset < r.wanted.Load() {
 		r.preferLeader()
 	}
 	return r.parse(p)
+}
+
+// redirect moves to the member that a response names. Any member may name one, to shed load or because it is stopping.
+func (r *reader) redirect(ctx context.Context, t topology, node int32) (err error) {
+	if r.redirects++; r.redirects > maxRedirects {
+		r.preferLeader()
+	}
+	if t.members[node] == "" { // it has joined since the last Metadata
+		r.session.monitor.failover.forget(t)
+		if t, err = r.session.leader(ctx); err != nil {
+			return err
+		}
+	}
+	if r.replica, r.replicaSince = t.members[node], time.Now(); r.replica == "" {
+		return fmt.Errorf("the address of node %d is not known", node)
+	}
+	if r.replica == t.leader {
+		r.replica = ""
+	}
+	return nil
 }
 
 // on calls f with a connection to the replica, or else to the leader.
@@ -170,6 +181,9 @@ func (r *reader) failed(t topology, err error) {
 	election := responded && (e.Code == raft.FencedLeaderEpoch || e.Code == raft.UnknownLeaderEpoch || e.Code == raft.OffsetNotAvailable)
 	if r.replica != "" && !election {
 		r.preferLeader() // it would send the reader to the same member again
+	}
+	if r.replica == "" && hasCode(err, raft.NotLeaderOrFollower) {
+		r.leaderUntil.Store(nil) // the leader may be at its limit of readers, so let it name another member
 	}
 	r.replica = ""
 	r.session.monitor.failover.forget(t)
