@@ -21,6 +21,7 @@ type options struct {
 	rounds              int
 	duration            time.Duration
 	joinMB, replayMB    int
+	tableKeys           int
 	quorums, properties []string
 	etcd                string
 	hashicorpBatch      int
@@ -52,6 +53,7 @@ func parseFlags() *options {
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
 	flag.IntVar(&o.joinMB, "join-mb", 600, "size of what an empty disk joins")
 	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
+	flag.IntVar(&o.tableKeys, "table-keys", 100_000, "number of keys that table=load writes and loads")
 	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
@@ -72,7 +74,7 @@ func beside(program string) string {
 }
 
 func run(o *options) error {
-	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB) < 1 || o.duration <= 0 {
+	if flag.NArg() > 0 || min(o.rounds, o.joinMB, o.replayMB, o.tableKeys) < 1 || o.duration <= 0 {
 		return errors.New("want only flags, and rounds, duration and sizes above 0: see -help")
 	}
 	chosen, err := chooseScenarios(o.scenarios)
@@ -231,7 +233,7 @@ func schedule(rounds int, chosen []scenario, entrants []entrant) []turn {
 }
 
 func (t turn) take(ctx context.Context, o *options) (figures, error) {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+4*o.duration)
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute+4*o.duration+time.Duration(o.tableKeys)*5*time.Millisecond) // etcd fills slowly
 	defer cancel()
 	ctx, fail := context.WithCancelCause(ctx)
 	defer fail(nil)

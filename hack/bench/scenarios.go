@@ -133,7 +133,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 			}
 		}
 	}
-	choose("peers", peerScenarios())
+	choose("peers", slices.Concat(peerScenarios(), tableScenarios()))
 	choose("fanout", fanoutScenarios())
 	choose("growth", growthScenarios())
 	if len(unknown) > 0 {
@@ -144,7 +144,7 @@ func chooseScenarios(list string) ([]scenario, error) {
 
 func scenarioNames() string {
 	var names []string
-	for _, s := range slices.Concat(peerScenarios(), fanoutScenarios(), growthScenarios()) {
+	for _, s := range slices.Concat(peerScenarios(), tableScenarios(), fanoutScenarios(), growthScenarios()) {
 		names = append(names, s.name)
 	}
 	return "peers, growth, a family such as writers, or some of " + strings.Join(names, " ")

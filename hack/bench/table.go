@@ -1,0 +1,188 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"sync"
+	"time"
+
+	quorumclient "github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+// keyValueSystem is a system with current values and compare-and-set.
+type keyValueSystem interface {
+	// openStore returns a new client.
+	openStore(ctx context.Context, c *cluster, leader *member) (store, error)
+	// loadAll reads the current value of every key with a new client, and returns their number.
+	loadAll(ctx context.Context, c *cluster, leader *member) (int, error)
+}
+
+type store interface {
+	// get is linearizable.
+	get(ctx context.Context, key string) ([]byte, error)
+	// increment adds 1 by compare-and-set, and retries on a conflict.
+	increment(ctx context.Context, key string) error
+	close()
+}
+
+var (
+	operations   = unit{"ops/s", "operations/s"}
+	operationP50 = unit{"op-p50-ms", "p50, ms"}
+	operationP99 = unit{"op-p99-ms", "p99, ms"}
+	loadTime     = unit{"load-ms", "time, ms"}
+)
+
+func tableScenarios() []scenario {
+	kinds, etcd := []kind{etcdKind, oursKind}, cell{entrant: string(etcdKind)}
+	rows := []row{show(operations, atLeast(1, etcd)), show(operationP50, atMost(1, etcd)), show(operationP99)}
+	return []scenario{
+		{"table=get", "linearizable get, 1 client", kinds, onStores(1, 1, false), rows},
+		{"table=get16", "linearizable get, 16 clients", kinds, onStores(16, 16, false), rows},
+		{"table=cas", "compare-and-set, 1 writer", kinds, onStores(1, 1, true), rows},
+		{"table=cas16", "compare-and-set, 16 writers on 16 keys", kinds, onStores(16, 16, true), rows},
+		{"table=cas16hot", "compare-and-set, 16 writers on one key", kinds, onStores(16, 1, true), rows},
+		{"table=load", "load all keys, each written 50 times", kinds, loadKeys, []row{show(loadTime, atMost(1, etcd))}},
+	}
+}
+
+// onStores measures workers that each have their own client, and either get or increment one of the keys in a loop. It fails if
+// the counters do not add up afterwards.
+func onStores(workers, keys int, increments bool) measurement {
+	return func(ctx context.Context, c *cluster) (figures, error) {
+		leader, err := c.up(ctx, earlyElection)
+		if err != nil {
+			return nil, err
+		}
+		key := func(worker int) string { return strconv.Itoa(worker % keys) }
+		stores := make([]store, workers)
+		for i := range stores {
+			if stores[i], err = c.system.(keyValueSystem).openStore(ctx, c, leader); err != nil {
+				return nil, err
+			}
+			defer stores[i].close()
+			if err := stores[i].increment(ctx, key(i)); err != nil {
+				return nil, err
+			}
+		}
+		window := span{from: now() + c.options.duration/5}
+		window.to = window.from + c.options.duration
+		var mu sync.Mutex
+		var latencies []float64
+		var running sync.WaitGroup
+		want := workers
+		for i, s := range stores {
+			running.Go(func() {
+				for began := now(); began < window.to; began = now() {
+					if err := operate(ctx, s, key(i), increments); err != nil {
+						c.fail(err)
+						return
+					}
+					ended := now()
+					mu.Lock()
+					if increments {
+						want++
+					}
+					if ended > window.from && ended <= window.to {
+						latencies = append(latencies, milliseconds(ended-began))
+					}
+					mu.Unlock()
+				}
+			})
+		}
+		running.Wait()
+		return figures{
+			operations:   float64(len(latencies)) / c.options.duration.Seconds(),
+			operationP50: quantile(latencies, 0.5), operationP99: quantile(latencies, 0.99),
+		}, checkSum(ctx, stores[0], keys, want)
+	}
+}
+
+func operate(ctx context.Context, s store, key string, increments bool) error {
+	if increments {
+		return s.increment(ctx, key)
+	}
+	_, err := s.get(ctx, key)
+	return err
+}
+
+func checkSum(ctx context.Context, s store, keys, want int) error {
+	sum := 0
+	for key := range keys {
+		value, err := s.get(ctx, strconv.Itoa(key))
+		if err != nil {
+			return err
+		}
+		sum += counterOf(value)
+	}
+	if sum != want {
+		return fmt.Errorf("%d increments left a sum of %d", want, sum)
+	}
+	return nil
+}
+
+func counterOf(value []byte) int {
+	n, _ := strconv.Atoi(string(value)) // an absent key is 0
+	return n
+}
+
+func incremented(value []byte) []byte { return strconv.AppendInt(nil, int64(counterOf(value)+1), 10) }
+
+// loadKeys writes each key 50 times, and measures how long a new client takes to get all current values.
+func loadKeys(ctx context.Context, c *cluster) (figures, error) {
+	leader, err := c.up(ctx, earlyElection)
+	if err != nil {
+		return nil, err
+	}
+	w := usual(32, 100) // etcd takes at most 128 operations in a transaction
+	w.keys, w.valueBytes = int64(c.options.tableKeys), 100
+	w.total = 50 * w.keys
+	l, err := startLoad(ctx, c, leader, w)
+	if err != nil {
+		return nil, err
+	}
+	defer l.stop()
+	l.running.Wait()
+	if err := c.catchUp(ctx, c.members...); err != nil {
+		return nil, err
+	}
+	began := now()
+	n, err := c.system.(keyValueSystem).loadAll(ctx, c, leader)
+	if err == nil && n != c.options.tableKeys {
+		err = fmt.Errorf("loaded %d keys of %d", n, c.options.tableKeys)
+	}
+	return figures{loadTime: milliseconds(now() - began)}, err
+}
+
+func openTable(ctx context.Context, c *cluster, leader *member) (*quorumclient.Table, error) {
+	return (&quorumclient.Client{Timeout: 10 * time.Second}).OpenTable(ctx, c.clientAddresses(leader), quorumclient.TableOptions{})
+}
+
+func (quorum) openStore(ctx context.Context, c *cluster, leader *member) (store, error) {
+	t, err := openTable(ctx, c, leader)
+	return tableStore{t}, err
+}
+
+func (quorum) loadAll(ctx context.Context, c *cluster, leader *member) (int, error) {
+	t, err := openTable(ctx, c, leader)
+	if err != nil {
+		return 0, err
+	}
+	defer t.Close()
+	return t.Status().Keys, nil
+}
+
+type tableStore struct{ table *quorumclient.Table }
+
+func (s tableStore) get(ctx context.Context, key string) ([]byte, error) {
+	err := s.table.Sync(ctx)
+	e, _ := s.table.Get(key)
+	return e.Value, err
+}
+
+func (s tableStore) increment(ctx context.Context, key string) error {
+	_, err := s.table.Update(ctx, key, func(old []byte, _ bool) ([]byte, error) { return incremented(old), nil })
+	return err
+}
+
+func (s tableStore) close() { s.table.Close() }
