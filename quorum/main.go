@@ -1,4 +1,4 @@
-// Command quorum is a member of a replicated metadata log and the tool to ask and tell one things: see package cli.
+// Command quorum runs a member of a replicated metadata log, and administers and reads a quorum. See package cli.
 //
 // Do not rely on the Go code of this command: it may change with any release.
 package main
@@ -11,4 +11,7 @@ import (
 	_ "golang.org/x/crypto/x509roots/fallback" // for backups to S3: the container image has no CA certificates
 )
 
-func main() { os.Exit(cli.Main()) }
+func main() {
+	limitMemory()
+	os.Exit(cli.Main())
+}
