@@ -22,7 +22,7 @@ func (l *Loop) reportFetch(response raft.Response) {
 		return
 	}
 	var header raft.Header
-	leader := int64(raft.Unknown)
+	leader := raft.Unknown
 	switch r := response.(type) {
 	case raft.FetchResponse:
 		if r.Diverging != nil {

@@ -275,7 +275,7 @@ func (s *Server) read(ctx context.Context, c *Conn) error {
 		if !s.setReadDeadline(c, wait) {
 			return errClosing
 		}
-		secured, err := s.Unauthenticated.Paced(s.Secure, c.net, c.closed).Accept(&c.socket, in)
+		secured, err := s.Unauthenticated.Paced(s.Secure, c.net, c.closed).Accept(&c.socket, in) //nolint:contextcheck // closing the connection ends the handshake
 		switch {
 		case err != nil && s.isDraining():
 			return errClosing

@@ -62,7 +62,7 @@ type around struct {
 
 // serveMembers collects the status of all voters, so that the page of any member shows the whole
 // quorum.
-func (s *Handlers) serveMembers(w http.ResponseWriter, _ *http.Request) {
+func (s *Handlers) serveMembers(w http.ResponseWriter, r *http.Request) {
 	v := s.View()
 	if v == nil {
 		WriteProblem(w, http.StatusServiceUnavailable, status.Problem{Code: status.Unavailable, Message: "the member is opening its directory"})
@@ -70,8 +70,8 @@ func (s *Handlers) serveMembers(w http.ResponseWriter, _ *http.Request) {
 	}
 	s.around.Lock()
 	if time.Since(s.around.at) > aroundAge {
-		// Do not use the request's context: other requests wait for the same result.
-		s.around.members = s.askAround(context.Background(), v)
+		// Do not cancel with this request: other requests wait for the same result.
+		s.around.members = s.askAround(context.WithoutCancel(r.Context()), v)
 		s.around.at = time.Now()
 	}
 	members := s.around.members
