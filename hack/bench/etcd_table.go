@@ -11,7 +11,7 @@ import (
 
 var _ keyValueSystem = etcd{}
 
-func (e etcd) openStore(_ context.Context, c *cluster, leader *member) (store, error) {
+func (e etcd) openStore(_ context.Context, c *cluster, leader *member) (keyValueStore, error) {
 	connected, err := e.connect(c, leader, workload{})
 	if err != nil {
 		return nil, err

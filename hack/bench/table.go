@@ -13,12 +13,12 @@ import (
 // keyValueSystem is a system with current values and compare-and-set.
 type keyValueSystem interface {
 	// openStore returns a new client.
-	openStore(ctx context.Context, c *cluster, leader *member) (store, error)
+	openStore(ctx context.Context, c *cluster, leader *member) (keyValueStore, error)
 	// loadAll reads the current value of every key with a new client, and returns their number.
 	loadAll(ctx context.Context, c *cluster, leader *member) (int, error)
 }
 
-type store interface {
+type keyValueStore interface {
 	// get is linearizable.
 	get(ctx context.Context, key string) ([]byte, error)
 	// increment adds 1 by compare-and-set, and retries on a conflict.
@@ -55,7 +55,7 @@ func onStores(workers, keys int, increments bool) measurement {
 			return nil, err
 		}
 		key := func(worker int) string { return strconv.Itoa(worker % keys) }
-		stores := make([]store, workers)
+		stores := make([]keyValueStore, workers)
 		for i := range stores {
 			if stores[i], err = c.system.(keyValueSystem).openStore(ctx, c, leader); err != nil {
 				return nil, err
@@ -98,7 +98,7 @@ func onStores(workers, keys int, increments bool) measurement {
 	}
 }
 
-func operate(ctx context.Context, s store, key string, increments bool) error {
+func operate(ctx context.Context, s keyValueStore, key string, increments bool) error {
 	if increments {
 		return s.increment(ctx, key)
 	}
@@ -106,7 +106,7 @@ func operate(ctx context.Context, s store, key string, increments bool) error {
 	return err
 }
 
-func checkSum(ctx context.Context, s store, keys, want int) error {
+func checkSum(ctx context.Context, s keyValueStore, keys, want int) error {
 	sum := 0
 	for key := range keys {
 		value, err := s.get(ctx, strconv.Itoa(key))
@@ -158,7 +158,7 @@ func openTable(ctx context.Context, c *cluster, leader *member) (*quorumclient.T
 	return (&quorumclient.Client{Timeout: 10 * time.Second}).OpenTable(ctx, c.clientAddresses(leader), quorumclient.TableOptions{})
 }
 
-func (quorum) openStore(ctx context.Context, c *cluster, leader *member) (store, error) {
+func (quorum) openStore(ctx context.Context, c *cluster, leader *member) (keyValueStore, error) {
 	t, err := openTable(ctx, c, leader)
 	return tableStore{t}, err
 }
