@@ -16,6 +16,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	batches "github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -83,7 +84,7 @@ type dumper struct {
 // dumpLine is one line of -o json. The field that is set determines its kind.
 type dumpLine struct {
 	File     string          `json:"file"`
-	Kind     storage.Kind    `json:"kind,omitempty"`
+	Kind     inspect.Kind    `json:"kind,omitempty"`
 	Position *int64          `json:"position,omitempty"`
 	Bytes    *int64          `json:"bytes,omitempty"`
 	InUse    bool            `json:"inUse,omitempty"`
@@ -188,7 +189,7 @@ func (d *dumper) dump(name string) error {
 	switch {
 	case info.Dir:
 		err = d.dir(name)
-	case !storage.Readable(name):
+	case !inspect.Readable(name):
 		return fmt.Errorf("dump %s: not a known file name: expected %s", name, readableFiles)
 	default:
 		err = d.file(name, name, info.Size)
@@ -216,12 +217,12 @@ func (d *dumper) dir(dir string) error {
 		return err
 	}
 	logs := map[string][]string{} // what is in them
-	known := slices.ContainsFunc(names, storage.Readable)
+	known := slices.ContainsFunc(names, inspect.Readable)
 	for i, name := range names {
 		if !infos[i].Dir {
 			continue
 		}
-		if inside, _, err := d.list(path.Join(dir, name)); err == nil && storage.IsLogDir(name, inside) {
+		if inside, _, err := d.list(path.Join(dir, name)); err == nil && inspect.IsLogDir(name, inside) {
 			logs[name], known = inside, true
 		}
 	}
@@ -242,7 +243,7 @@ func (d *dumper) dir(dir string) error {
 			}
 		case infos[i].Dir:
 			d.name = name
-			if err := d.header(dumpLine{File: name, Kind: storage.KindUnknown}, "an unrelated directory: not read"); err != nil {
+			if err := d.header(dumpLine{File: name, Kind: inspect.KindUnknown}, "an unrelated directory: not read"); err != nil {
 				return err
 			}
 		default:
@@ -276,36 +277,36 @@ func (d *dumper) list(dir string) (names []string, infos []vfs.Info, err error) 
 // file shows the file at full under the given name.
 func (d *dumper) file(full, name string, size int64) error {
 	d.name = name
-	kind := storage.KindOf(path.Base(full))
+	kind := inspect.KindOf(path.Base(full))
 	what := fmt.Sprintf("%d bytes", size)
 	switch kind {
-	case storage.KindSegment, storage.KindCheckpoint:
+	case inspect.KindSegment, inspect.KindCheckpoint:
 		what = fmt.Sprintf("%s, %d bytes", kind, size)
-	case storage.KindLock:
+	case inspect.KindLock:
 		what = map[bool]string{true: "held by a running member", false: "not held"}[d.inUse]
-	case storage.KindSpare:
+	case inspect.KindSpare:
 		what += ", space reserved for the next quorum-state: its content is unused"
-	case storage.KindBallast:
+	case inspect.KindBallast:
 		what += ", space that is released when the disk is full: its content is unused"
-	case storage.KindUnknown:
+	case inspect.KindUnknown:
 		what += ", not of a member: not read"
-	case storage.KindKafka:
+	case inspect.KindKafka:
 		what += ", an index or list that Kafka derives from the log: not read"
-	case storage.KindProducers:
+	case inspect.KindProducers:
 		what += ", producers' state that Kafka derives from the log: checksum only"
-	case storage.KindLeftover:
+	case inspect.KindLeftover:
 		what += ", left by an interrupted write or waiting to be deleted"
 	default:
 	}
 	if err := d.header(dumpLine{File: name, Kind: kind, Bytes: &size, InUse: d.inUse}, what); err != nil {
 		return err
 	}
-	if kind == storage.KindLeftover && full != name {
+	if kind == inspect.KindLeftover && full != name {
 		return nil // its content is shown only if the user names the file
 	}
 	columns := d.json == nil
-	err := storage.Inspect(d.env.FS, full, func(p storage.Part) error {
-		if _, ok := p.Value.(batches.Batch); columns && (ok || kind == storage.KindSegment || kind == storage.KindCheckpoint) {
+	err := inspect.Inspect(d.env.FS, full, func(p inspect.Part) error {
+		if _, ok := p.Value.(batches.Batch); columns && (ok || kind == inspect.KindSegment || kind == inspect.KindCheckpoint) {
 			columns = false
 			d.row("POSITION", "BYTES", "OFFSETS", "EPOCH", "RECORDS", "TIME", "CRC", "")
 		}
@@ -334,7 +335,7 @@ func (d *dumper) row(position, bytes, offsets, epoch, records, when, crc, rest s
 }
 
 // part shows a section of a file, and then its damage, if any.
-func (d *dumper) part(p storage.Part) error {
+func (d *dumper) part(p inspect.Part) error {
 	if b, ok := p.Value.(batches.Batch); ok {
 		if err := d.batch(p, b); err != nil {
 			return err
@@ -347,7 +348,7 @@ func (d *dumper) part(p storage.Part) error {
 	if p.Err == nil {
 		return nil
 	}
-	if errors.Is(p.Err, storage.ErrZerosAhead) {
+	if errors.Is(p.Err, inspect.ErrZerosAhead) {
 		if d.json != nil {
 			return d.json.Encode(dumpLine{File: d.name, Position: &p.Position, Bytes: &p.Bytes, Zeros: true})
 		}
@@ -370,7 +371,7 @@ func (d *dumper) part(p storage.Part) error {
 	return nil
 }
 
-func (d *dumper) batch(p storage.Part, b batches.Batch) error {
+func (d *dumper) batch(p inspect.Part, b batches.Batch) error {
 	if d.json != nil {
 		if err := d.json.Encode(dumpLine{File: d.name, Position: &p.Position, Bytes: &p.Bytes, Batch: &dumpBatch{
 			BaseOffset: b.BaseOffset, LastOffset: b.LastOffset(), Epoch: int32(b.Epoch), Records: b.Count,
@@ -510,14 +511,14 @@ func (d *dumper) control(c batches.Control) error {
 }
 
 // small shows a file that is one value.
-func (d *dumper) small(p storage.Part) error {
+func (d *dumper) small(p inspect.Part) error {
 	line := dumpLine{File: d.name}
 	var words []string
 	switch v := p.Value.(type) {
 	case storage.Meta:
 		line.Meta = &dumpMeta{v.ClusterID, v.NodeID, v.DirectoryID.String()}
 		words = []string{fmt.Sprintf("cluster %s, node %d, directory %s", v.ClusterID, v.NodeID, v.DirectoryID)}
-	case storage.State:
+	case inspect.State:
 		line.State = &dumpState{v.Version, v.Epoch, v.Leader, v.Voted.ID, v.Voted.DirectoryID.String(), v.Voters}
 		words = []string{fmt.Sprintf("version %d: epoch %d, leader %s, voted for %s", v.Version, v.Epoch, nodeOrNone(raft.ReplicaKey{ID: v.Leader}), nodeOrNone(v.Voted))}
 		if v.Version == 0 {
@@ -529,7 +530,7 @@ func (d *dumper) small(p storage.Part) error {
 	case raft.OffsetAndEpoch:
 		line.At = &dumpPosition{v.Epoch, v.Offset}
 		words = []string{fmt.Sprintf("all before offset %d, of epoch %d, is committed and synced", v.Offset, v.Epoch)}
-		if storage.KindOf(path.Base(d.name)) == storage.KindLacks {
+		if inspect.KindOf(path.Base(d.name)) == inspect.KindLacks {
 			words[0] = fmt.Sprintf("all before offset %d, of epoch %d, is committed, and this log did not reach it", v.Offset, v.Epoch)
 		}
 	case []raft.OffsetAndEpoch:

@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	batches "github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -174,7 +175,7 @@ func TestDamageIsShown(t *testing.T) {
 	}
 	code, stdout, _ = on(t, fsys, "verify", "-o", "json", "/data")
 	var r verified
-	if err := json.Unmarshal([]byte(stdout), &r); err != nil || code != 1 || r.Whole || len(r.Findings) != 1 || r.Findings[0].Position != 0 || r.Findings[0].Severity != storage.Damage {
+	if err := json.Unmarshal([]byte(stdout), &r); err != nil || code != 1 || r.Whole || len(r.Findings) != 1 || r.Findings[0].Position != 0 || r.Findings[0].Severity != inspect.Damage {
 		t.Errorf("code %d, %v, %s", code, err, stdout)
 	}
 }

@@ -14,6 +14,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
@@ -90,8 +91,8 @@ type survivor struct {
 	Newest      *time.Time `json:"newest"`
 	InUse       bool       `json:"inUse"`
 
-	log    storage.LogReport
-	damage *storage.Finding
+	log    inspect.LogReport
+	damage *inspect.Finding
 }
 
 func (s survivor) key() raft.ReplicaKey {
@@ -215,7 +216,7 @@ func (v *verdict) findLost(whole []survivor) error {
 }
 
 func (e *Env) survivor(dir string, progress *progressLine) (s survivor, err error) {
-	r, err := storage.Verify(e.FS, dir, func(done, total int64) { progress.show("read %d of %d MiB of %s", done>>20, total>>20, dir) })
+	r, err := inspect.Verify(e.FS, dir, func(done, total int64) { progress.show("read %d of %d MiB of %s", done>>20, total>>20, dir) })
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
 			err = cause(err)

@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
@@ -76,7 +77,7 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 					want[string(record.Key)] = kept{Value: record.Value}
 				})
 			}
-			if r, err := storage.Verify(c.fs, c.data, nil); err != nil || !r.Whole() {
+			if r, err := inspect.Verify(c.fs, c.data, nil); err != nil || !r.Whole() {
 				t.Errorf("afterwards: %v, %v", r.Findings, err)
 			}
 		})

@@ -12,8 +12,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
 func newVerify(e *Env) *cobra.Command {
@@ -47,7 +47,7 @@ type verified struct {
 	InUse     bool              `json:"inUse"`
 	Meta      dumpMeta          `json:"meta"`
 	Logs      []verifiedLog     `json:"logs"`
-	Findings  []storage.Finding `json:"findings"`
+	Findings  []inspect.Finding `json:"findings"`
 	Unlisted  int               `json:"unlisted"` // more findings
 }
 
@@ -68,7 +68,7 @@ type verifiedLog struct {
 
 func (e *Env) verify(dir string, o output) error {
 	progress := e.progressLine()
-	r, err := storage.Verify(e.FS, dir, func(done, total int64) { progress.show("verified %d of %d MiB", done>>20, total>>20) })
+	r, err := inspect.Verify(e.FS, dir, func(done, total int64) { progress.show("verified %d of %d MiB", done>>20, total>>20) })
 	progress.end()
 	if err != nil {
 		if errors.Is(err, fs.ErrNotExist) {
@@ -84,13 +84,13 @@ func (e *Env) verify(dir string, o output) error {
 	if err != nil || r.Whole() {
 		return err
 	}
-	damage := slices.DeleteFunc(slices.Clone(r.Findings), func(f storage.Finding) bool { return f.Severity != storage.Damage })
+	damage := slices.DeleteFunc(slices.Clone(r.Findings), func(f inspect.Finding) bool { return f.Severity != inspect.Damage })
 	return fmt.Errorf("verify %s: damaged in %s, the first: %s: %s", dir, places(len(damage)+r.Unlisted), damage[0].Place(), damage[0].What)
 }
 
-func reportOf(dir string, r *storage.Report) verified {
+func reportOf(dir string, r *inspect.Report) verified {
 	v := verified{
-		Directory: dir, Whole: r.Whole(), InUse: r.InUse, Findings: append([]storage.Finding{}, r.Findings...), Unlisted: r.Unlisted,
+		Directory: dir, Whole: r.Whole(), InUse: r.InUse, Findings: append([]inspect.Finding{}, r.Findings...), Unlisted: r.Unlisted,
 		Meta: dumpMeta{r.Meta.ClusterID, r.Meta.NodeID, r.Meta.DirectoryID.String()}, Logs: []verifiedLog{},
 	}
 	for _, l := range r.Logs {
@@ -121,7 +121,7 @@ func positions(ps []raft.OffsetAndEpoch) []dumpPosition {
 	return all
 }
 
-func printReport(w io.Writer, dir string, r *storage.Report) error {
+func printReport(w io.Writer, dir string, r *inspect.Report) error {
 	var b strings.Builder
 	line := func(name, format string, args ...any) {
 		fmt.Fprintf(&b, "%-13s%s\n", name+":", fmt.Sprintf(format, args...))
@@ -150,7 +150,7 @@ func printReport(w io.Writer, dir string, r *storage.Report) error {
 	}
 	for _, f := range r.Findings {
 		line(string(f.Severity), "%s: %s", f.Place(), f.What)
-		if f.Do != "" && f.Severity != storage.Note {
+		if f.Do != "" && f.Severity != inspect.Note {
 			line("what helps", "%s", f.Do)
 		}
 	}

@@ -3,10 +3,10 @@ package config
 import (
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/javaprops"
 )
 
 // property is one key of a properties file with the line it began on.
@@ -36,11 +36,11 @@ func readProperties(data string) ([]property, error) {
 			line += strings.TrimLeftFunc(lines[i], unicode.IsSpace)
 		}
 		key, rest := splitKey(line)
-		k, err := unescape(key)
+		k, err := javaprops.Unescape(key)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: key %q: %w", first, key, err)
 		}
-		v, err := unescape(rest)
+		v, err := javaprops.Unescape(rest)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %s=%q: %w", first, k, rest, err)
 		}
@@ -92,47 +92,7 @@ func splitKey(line string) (key, value string) {
 	return strings.TrimRightFunc(line[:end], func(r rune) bool { return r > unicode.MaxASCII && unicode.IsSpace(r) }), value
 }
 
-func unescape(s string) (string, error) {
-	if !utf8.ValidString(s) {
-		return "", errors.New("want UTF-8")
-	}
-	if strings.IndexByte(s, '\\') < 0 {
-		return s, nil
-	}
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] != '\\' || i+1 == len(s) {
-			b.WriteByte(s[i])
-			continue
-		}
-		i++
-		switch s[i] {
-		case 't':
-			b.WriteByte('\t')
-		case 'n':
-			b.WriteByte('\n')
-		case 'r':
-			b.WriteByte('\r')
-		case 'f':
-			b.WriteByte('\f')
-		case 'u':
-			if i+5 > len(s) {
-				return "", errors.New(`want four hexadecimal digits after \u`)
-			}
-			r, err := strconv.ParseUint(s[i+1:i+5], 16, 16)
-			if err != nil {
-				return "", errors.New(`want four hexadecimal digits after \u`)
-			}
-			b.WriteRune(rune(r))
-			i += 4
-		default:
-			b.WriteByte(s[i])
-		}
-	}
-	return b.String(), nil
-}
-
-// escape is the inverse of unescape.
+// escape is the inverse of javaprops.Unescape.
 func escape(s string, key bool) string {
 	var b strings.Builder
 	for i, r := range s {

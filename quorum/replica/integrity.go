@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -69,7 +70,7 @@ func (r *Replica) openDir(fsys vfs.FS, path string, options storage.Options) (*s
 // hasOtherVoters is false if the readable part of a corrupt directory names this member as the only voter.
 // A sole voter has no source for a repair, so its files stay where they are.
 func (r *Replica) hasOtherVoters(fsys vfs.FS, path string) bool {
-	report, err := storage.Verify(fsys, path, nil)
+	report, err := inspect.Verify(fsys, path, nil)
 	if err != nil {
 		return false
 	}

@@ -8,8 +8,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -35,7 +35,7 @@ func TestStartsOnATornTailAndCatchesUp(t *testing.T) {
 			}
 			last = len(raw) - b.Size
 		}
-		found, err := storage.Verify(c.disk, follower.dir, nil)
+		found, err := inspect.Verify(c.disk, follower.dir, nil)
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -4,6 +4,7 @@ import (
 	"path"
 	"slices"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
@@ -128,7 +129,7 @@ func (r *rot) check() {
 	if r.m.disk.log.durableEnd() < min(had, r.w.oracle.committedEnd()) || r.m.seen.highWatermark < 0 {
 		return
 	}
-	if report, err := storage.Verify(r.m.disk.mem, dataDir, nil); err == nil && report.Lost() == nil {
+	if report, err := inspect.Verify(r.m.disk.mem, dataDir, nil); err == nil && report.Lost() == nil {
 		r.w.rot = nil
 	}
 }

@@ -26,7 +26,7 @@ func (d *Dir) HasBallast() bool { return d.ballast }
 // findBallast creates or removes the ballast at startup. An existing one that is large enough is left
 // alone.
 func (d *Dir) findBallast(names []string) error {
-	there := slices.Contains(names, ballastFile)
+	there := slices.Contains(names, BallastFile)
 	if d.o.Ballast <= 0 {
 		if d.ballast = true; there {
 			return d.removeBallast()
@@ -34,7 +34,7 @@ func (d *Dir) findBallast(names []string) error {
 		return nil
 	}
 	if there {
-		info, err := d.fs.Stat(d.file(ballastFile))
+		info, err := d.fs.Stat(d.file(BallastFile))
 		if err != nil {
 			return err
 		}
@@ -64,7 +64,7 @@ func (d *Dir) provideBallast() error {
 	err := d.allocateBallast()
 	if isNoSpace(err) {
 		d.refused = unknown != nil || free >= 2*d.o.Ballast
-		if err := d.fs.Remove(d.file(ballastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := d.fs.Remove(d.file(BallastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 		return nil
@@ -74,7 +74,7 @@ func (d *Dir) provideBallast() error {
 }
 
 func (d *Dir) allocateBallast() (err error) {
-	name := d.file(ballastFile)
+	name := d.file(BallastFile)
 	f, err := d.fs.Create(name)
 	if err != nil {
 		return err
@@ -108,7 +108,7 @@ func (d *Dir) ReleaseBallast() (bool, error) {
 // removeBallast also syncs the directory, because some file systems do not reuse the space before
 // that.
 func (d *Dir) removeBallast() error {
-	if err := d.fs.Remove(d.file(ballastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := d.fs.Remove(d.file(BallastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	return d.syncLogDir()

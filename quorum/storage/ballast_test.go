@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -207,7 +208,7 @@ func TestBallastIsNoFinding(t *testing.T) {
 	mustAppend(t, d, batch(0, 1, 3))
 	size := d.Log.Size()
 	mustClose(t, d)
-	r, err := storage.Verify(fsys, dataDir, nil)
+	r, err := inspect.Verify(fsys, dataDir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}

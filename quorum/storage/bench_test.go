@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -182,6 +183,6 @@ func BenchmarkVerify(b *testing.B) {
 	mustClose(b, d)
 	b.ReportAllocs()
 	for b.Loop() {
-		ok(storage.Verify(vfs.OS, dir, nil))
+		ok(inspect.Verify(vfs.OS, dir, nil))
 	}
 }

@@ -22,7 +22,8 @@ func checkpointName(id raft.OffsetAndEpoch) string {
 	return fmt.Sprintf("%020d-%010d.checkpoint", id.Offset, id.Epoch)
 }
 
-func parseCheckpointName(name string) (raft.OffsetAndEpoch, bool) {
+// ParseCheckpointName returns the id in the file name of a checkpoint.
+func ParseCheckpointName(name string) (raft.OffsetAndEpoch, bool) {
 	digits, ok := strings.CutSuffix(name, ".checkpoint")
 	if !ok || len(digits) != 31 || digits[20] != '-' {
 		return raft.OffsetAndEpoch{}, false
@@ -218,10 +219,10 @@ func (i *inspection) all(f vfs.File) error {
 	if err != nil {
 		return err
 	}
-	sc := scanner{file: f, size: size}
+	sc := Scanner{file: f, size: size}
 	for {
 		at := sc.position
-		b, err := sc.next()
+		b, err := sc.Next()
 		switch {
 		case errors.Is(err, io.EOF):
 			return i.end()
@@ -418,7 +419,7 @@ func (c *checkpoints) close() {
 // listCheckpoints finds checkpoints by name, ascending; bootstrap says whether 0-0 is among the names.
 func listCheckpoints(names []string) (ids []raft.OffsetAndEpoch, bootstrap bool) {
 	for _, name := range names {
-		switch id, ok := parseCheckpointName(name); {
+		switch id, ok := ParseCheckpointName(name); {
 		case !ok:
 		case id == raft.OffsetAndEpoch{}:
 			bootstrap = true

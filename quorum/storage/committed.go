@@ -78,8 +78,8 @@ func (l *Log) writeCommitted() error {
 	if p.Offset <= wrote {
 		return nil
 	}
-	raw := encodeCommitted(p)
-	if err := vfs.WriteFileAtomic(l.fs, path.Join(l.dir, committedFile), raw); err != nil {
+	raw := EncodeCommitted(p)
+	if err := vfs.WriteFileAtomic(l.fs, path.Join(l.dir, CommittedFile), raw); err != nil {
 		return l.fail(err)
 	}
 	l.committed.raw = raw

@@ -56,7 +56,7 @@ func Open(fsys vfs.FS, dir string, o Options) (*Dir, error) {
 	if err := checkIDs(dir, d.meta, o.ClusterID, o.NodeID, raft.UUID{}); err != nil {
 		return nil, err
 	}
-	if d.lock, err = acquire(fsys, path.Join(dir, lockFile), o); err != nil {
+	if d.lock, err = acquire(fsys, path.Join(dir, LockFile), o); err != nil {
 		return nil, err
 	}
 	if d.volume, err = fsys.VolumeSize(dir); err == nil { // an unknown size counts as unlimited
@@ -124,7 +124,7 @@ func (d *Dir) refuseOtherTopic(logDir string) error {
 		if !ok {
 			continue
 		}
-		for _, of := range []string{stateFile, checkpointName(raft.OffsetAndEpoch{})} {
+		for _, of := range []string{StateFile, checkpointName(raft.OffsetAndEpoch{})} {
 			there, err := vfs.Exists(d.fs, path.Join(d.path, name, of))
 			if err != nil {
 				return err
@@ -145,13 +145,13 @@ func (d *Dir) refuseEmptied(logDir string) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if slices.ContainsFunc(names, func(name string) bool { return provesRun(name) || strings.HasSuffix(name, ".checkpoint") }) {
+	if slices.ContainsFunc(names, func(name string) bool { return ProvesRun(name) || strings.HasSuffix(name, ".checkpoint") }) {
 		return nil
 	}
 	if kafka, err := vfs.Exists(d.fs, path.Join(d.path, "bootstrap.checkpoint")); kafka || err != nil {
 		return err
 	}
-	if meta, err := vfs.ReadFile(d.fs, path.Join(d.path, metaFile)); err != nil || !bytes.HasPrefix(meta, []byte(textSum)) {
+	if meta, err := vfs.ReadFile(d.fs, path.Join(d.path, MetaFile)); err != nil || !bytes.HasPrefix(meta, []byte(TextSum)) {
 		return err
 	}
 	return fault(StateFileCorrupt, "%s is missing or empty: this member may have voted and acknowledged records; it needs a new directory", logDir)
@@ -280,7 +280,7 @@ func (d *Dir) sweep(logDir string) ([]string, error) {
 		}
 		kept = kept[:0]
 		for _, name := range names {
-			if !leftover(name) {
+			if !IsLeftover(name) {
 				kept = append(kept, name)
 				continue
 			}
@@ -296,11 +296,11 @@ func (d *Dir) sweep(logDir string) ([]string, error) {
 	return kept, nil
 }
 
-// leftover reports whether name is one of our temporary files (except quorum-state.tmp: see spare.go),
+// IsLeftover reports whether name is one of our temporary files (except quorum-state.tmp: see spare.go),
 // or one of Kafka's partial snapshots or files renamed for deletion.
-func leftover(name string) bool {
+func IsLeftover(name string) bool {
 	switch strings.TrimSuffix(name, ".tmp") {
-	case metaFile, epochFile, committedFile, lacksFile, partitionFile:
+	case MetaFile, EpochFile, CommittedFile, LacksFile, PartitionFile:
 		return strings.HasSuffix(name, ".tmp")
 	}
 	for _, kind := range []string{".log.tmp", ".checkpoint.tmp", ".checkpoint.part", ".checkpoint.deleted", ".log.deleted", ".index.deleted", ".timeindex.deleted"} {
@@ -318,17 +318,17 @@ func (d *Dir) assignDirectoryID() error {
 		return err
 	}
 	d.meta.DirectoryID = id
-	return vfs.WriteFileAtomic(d.fs, path.Join(d.path, metaFile), encodeMeta(d.meta))
+	return vfs.WriteFileAtomic(d.fs, path.Join(d.path, MetaFile), EncodeMeta(d.meta))
 }
 
 // readState reads quorum-state. The file may be missing only if no member has run in the directory
 // yet.
 func (d *Dir) readState(names []string) (firstRun bool, err error) {
-	name := d.file(stateFile)
+	name := d.file(StateFile)
 	d.state = raft.ElectionState{Leader: raft.None, Voted: raft.NoReplica}
 	raw, err := vfs.ReadFile(d.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		if i := slices.IndexFunc(names, provesRun); i >= 0 {
+		if i := slices.IndexFunc(names, ProvesRun); i >= 0 {
 			return false, fault(StateFileCorrupt, "%s is missing beside %s: this member may have voted in an epoch that nothing here remembers; it can only come back with a new directory", name, names[i])
 		}
 		return true, nil
@@ -336,7 +336,7 @@ func (d *Dir) readState(names []string) (firstRun bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	if d.state, err = decodeQuorumState(raw); err != nil {
+	if d.state, err = DecodeQuorumState(raw); err != nil {
 		return false, fault(StateFileCorrupt, "%s (%d bytes): %v", name, len(raw), err)
 	}
 	d.stateRaw = raw
@@ -345,15 +345,15 @@ func (d *Dir) readState(names []string) (firstRun bool, err error) {
 
 // checkPartition writes partition.metadata if it is missing, and compares the topic id if not.
 func (d *Dir) checkPartition() error {
-	name := d.file(partitionFile)
+	name := d.file(PartitionFile)
 	b, err := vfs.ReadFile(d.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
-		return vfs.WriteFileAtomic(d.fs, name, encodePartition(d.o.TopicID))
+		return vfs.WriteFileAtomic(d.fs, name, EncodePartition(d.o.TopicID))
 	}
 	if err != nil {
 		return err
 	}
-	id, err := decodePartition(b)
+	id, err := DecodePartition(b)
 	if err != nil {
 		return repairable(fault(StateFileCorrupt, "%s: %v", name, err))
 	}
@@ -385,10 +385,10 @@ func (d *Dir) WriteElectionState(s raft.ElectionState, kraftVersion int16, voter
 			return err
 		}
 	}
-	raw := encodeQuorumState(s, kraftVersion, voters)
+	raw := EncodeQuorumState(s, kraftVersion, voters)
 	if !bytes.Equal(raw, d.stateRaw) {
 		if err := d.writeState(raw); err != nil {
-			err = fmt.Errorf("write %s: %w", d.file(stateFile), err)
+			err = fmt.Errorf("write %s: %w", d.file(StateFile), err)
 			if d.Log != nil {
 				return d.Log.fail(err)
 			}

@@ -21,7 +21,7 @@ type partial struct {
 	done bool // it was renamed into place or removed
 }
 
-// newPartial creates the file. Open removes any that a crash leaves: see leftover.
+// newPartial creates the file. Open removes any that a crash leaves: see IsLeftover.
 func (d *Dir) newPartial(id raft.OffsetAndEpoch, suffix string) (*partial, error) {
 	if err := d.Log.failure(); err != nil {
 		return nil, err
@@ -215,7 +215,7 @@ func (l *Log) startAt(offset int64) error {
 	defer l.cleanMu.Unlock()
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
-	fresh := &segment{base: offset, next: offset, name: path.Join(l.dir, segmentName(offset)), maxTimestamp: -1}
+	fresh := &segment{base: offset, next: offset, name: path.Join(l.dir, SegmentName(offset)), maxTimestamp: -1}
 	l.mu.Lock()
 	gone := slices.Concat(l.obsolete, l.segments)
 	l.obsolete, l.segments = nil, []*segment{fresh} // switch readers over before deleting files; an old segment may have the same name

@@ -49,13 +49,13 @@ func assign(epochs []raft.OffsetAndEpoch, p raft.OffsetAndEpoch) []raft.OffsetAn
 // or is Open.
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
-	stale, data := l.epochsStale, encodeEpochs(l.epochs)
+	stale, data := l.epochsStale, EncodeEpochs(l.epochs)
 	l.epochsStale = false
 	l.mu.Unlock()
 	if !stale {
 		return nil
 	}
-	if err := vfs.WriteFileAtomic(l.fs, path.Join(l.dir, epochFile), data); err != nil {
+	if err := vfs.WriteFileAtomic(l.fs, path.Join(l.dir, EpochFile), data); err != nil {
 		l.mu.Lock()
 		defer l.mu.Unlock()
 		l.epochsStale = true

@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -196,7 +197,7 @@ func TestTornTail(t *testing.T) {
 func TestDamageBelowCommittedIsFatal(t *testing.T) {
 	fsys, segment, from, _ := tail(t)
 	whole := readFile(t, fsys, segment)
-	starts := batchStarts(storage.KindSegment, whole)
+	starts := batchStarts(inspect.KindSegment, whole)
 	check := func(name, content, place string) {
 		t.Helper()
 		writeFile(t, fsys, segment, content)

@@ -35,8 +35,8 @@ func Format(fsys vfs.FS, dir string, o FormatOptions) error {
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return ioFault(err)
 	}
-	if i := slices.IndexFunc(names, provesRun); i >= 0 {
-		return fault(StateFileCorrupt, "%s holds %s but %s has no %s: it is not formatted over a log", logDir, names[i], dir, metaFile)
+	if i := slices.IndexFunc(names, ProvesRun); i >= 0 {
+		return fault(StateFileCorrupt, "%s holds %s but %s has no %s: it is not formatted over a log", logDir, names[i], dir, MetaFile)
 	}
 	if o.DirectoryID.IsZero() {
 		if o.DirectoryID, err = NewDirectoryID(o.Random); err != nil {
@@ -51,7 +51,7 @@ func Format(fsys vfs.FS, dir string, o FormatOptions) error {
 		return ioFault(err)
 	}
 	meta := Meta{ClusterID: o.ClusterID, NodeID: o.NodeID, DirectoryID: o.DirectoryID}
-	return ioFault(vfs.WriteFileAtomic(fsys, path.Join(dir, metaFile), encodeMeta(meta)))
+	return ioFault(vfs.WriteFileAtomic(fsys, path.Join(dir, MetaFile), EncodeMeta(meta)))
 }
 
 // resolved fills in derived values and rejects contradictory options.
@@ -119,10 +119,10 @@ func makeDirs(fsys vfs.FS, dir, logDir string) error {
 	return nil
 }
 
-// provesRun reports whether a file in the log directory proves that a member has run there.
-func provesRun(name string) bool {
-	_, segment := parseSegmentName(name)
-	return segment || name == epochFile || name == stateFile || name == committedFile
+// ProvesRun reports whether a file in the log directory proves that a member has run there.
+func ProvesRun(name string) bool {
+	_, segment := ParseSegmentName(name)
+	return segment || name == EpochFile || name == StateFile || name == CommittedFile
 }
 
 // NewDirectoryID makes a random directory id (a version 4 UUID) whose text does not begin with "-", which tools would
@@ -145,15 +145,15 @@ func NewDirectoryID(random io.Reader) (raft.UUID, error) {
 
 // ReadMeta reads meta.properties. If there is none, the error is the Fault NOT_FORMATTED.
 func ReadMeta(fsys vfs.FS, dir string) (Meta, error) {
-	name := path.Join(dir, metaFile)
+	name := path.Join(dir, MetaFile)
 	b, err := vfs.ReadFile(fsys, name)
 	switch {
 	case errors.Is(err, fs.ErrNotExist):
-		return Meta{}, fault(NotFormatted, "%s has no %s: run `quorum format` first", dir, metaFile)
+		return Meta{}, fault(NotFormatted, "%s has no %s: run `quorum format` first", dir, MetaFile)
 	case err != nil:
 		return Meta{}, ioFault(err)
 	}
-	m, err := decodeMeta(b)
+	m, err := DecodeMeta(b)
 	if err != nil {
 		return Meta{}, fault(StateFileCorrupt, "%s: %v", name, err)
 	}

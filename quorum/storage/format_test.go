@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -28,7 +29,7 @@ func TestFormatWritesWhatKafkaReads(t *testing.T) {
 		t.Errorf("log directory: %v, %v", names, err)
 	}
 	var got []record.Control
-	if err := storage.Inspect(fsys, logDir+"/00000000000000000000-0000000000.checkpoint", func(p storage.Part) error {
+	if err := inspect.Inspect(fsys, logDir+"/00000000000000000000-0000000000.checkpoint", func(p inspect.Part) error {
 		controls, err := record.DecodeControls(p.Value.(record.Batch))
 		got = append(got, controls...)
 		return errors.Join(p.Err, err)

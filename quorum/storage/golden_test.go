@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -262,7 +263,7 @@ func TestInspectSeesWhatKafkasDumpSees(t *testing.T) {
 		ours := map[string]bool{}
 		fsys := kafka(t, tt.dir)
 		for name := range files(t, fsys) {
-			if err := storage.Inspect(fsys, name, func(p storage.Part) error {
+			if err := inspect.Inspect(fsys, name, func(p inspect.Part) error {
 				if b, ok := p.Value.(record.Batch); ok {
 					ours[fmt.Sprint(p.Position, b.BaseOffset, b.LastOffset(), b.Epoch, b.Count, b.Size, b.MaxTimestamp, b.CRC, b.IsControl())] = true
 				}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
-	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
 // TestInspectGoesOnBehindDamage: all bytes are told of, whole batches behind damage included.
@@ -39,7 +39,7 @@ func TestInspectGoesOnBehindDamage(t *testing.T) {
 		writeFile(t, fsys, name, string(content))
 		var end int64
 		var got []string
-		if err := storage.Inspect(fsys, name, func(p storage.Part) error {
+		if err := inspect.Inspect(fsys, name, func(p inspect.Part) error {
 			if p.Position != end {
 				t.Errorf("%s: position %d, want %d", tt.name, p.Position, end)
 			}
@@ -102,7 +102,7 @@ func TestInspectFindsAnUnfinishedCheckpoint(t *testing.T) {
 		const name = logDir + "/00000000000000000009-0000000003.checkpoint"
 		writeFile(t, fsys, name, string(tt.content))
 		var got string
-		if err := storage.Inspect(fsys, name, func(p storage.Part) error {
+		if err := inspect.Inspect(fsys, name, func(p inspect.Part) error {
 			if p.Err != nil && got == "" {
 				got = p.Err.Error()
 			}
@@ -117,7 +117,7 @@ func TestInspectFindsAnUnfinishedCheckpoint(t *testing.T) {
 }
 
 func TestKindOf(t *testing.T) {
-	got := map[storage.Kind][]string{}
+	got := map[inspect.Kind][]string{}
 	for _, name := range []string{
 		"meta.properties", "quorum-state", "leader-epoch-checkpoint", "partition.metadata", "committed", ".lock",
 		"00000000000000000000.log", "0.log", "00000000000000000709-0000000005.checkpoint", "bootstrap.checkpoint",
@@ -125,25 +125,25 @@ func TestKindOf(t *testing.T) {
 		"00000000000000000742.snapshot.deleted", "recovery-point-offset-checkpoint", ".kafka_cleanshutdown",
 		"quorum-state.tmp", "ballast", "committed.tmp", "00000000000000000000.log.deleted", "00000000000000000709-0000000005-123.checkpoint.part", "notes.txt",
 	} {
-		got[storage.KindOf(name)] = append(got[storage.KindOf(name)], name)
+		got[inspect.KindOf(name)] = append(got[inspect.KindOf(name)], name)
 	}
-	want := map[storage.Kind][]string{
-		storage.KindMeta: {"meta.properties"}, storage.KindState: {"quorum-state"}, storage.KindEpochs: {"leader-epoch-checkpoint"},
-		storage.KindPartition: {"partition.metadata"}, storage.KindCommitted: {"committed"}, storage.KindLock: {".lock"},
-		storage.KindSpare:      {"quorum-state.tmp"},
-		storage.KindBallast:    {"ballast"},
-		storage.KindSegment:    {"00000000000000000000.log"},
-		storage.KindCheckpoint: {"00000000000000000709-0000000005.checkpoint", "bootstrap.checkpoint"},
-		storage.KindProducers:  {"00000000000000000742.snapshot"},
-		storage.KindKafka: {
+	want := map[inspect.Kind][]string{
+		inspect.KindMeta: {"meta.properties"}, inspect.KindState: {"quorum-state"}, inspect.KindEpochs: {"leader-epoch-checkpoint"},
+		inspect.KindPartition: {"partition.metadata"}, inspect.KindCommitted: {"committed"}, inspect.KindLock: {".lock"},
+		inspect.KindSpare:      {"quorum-state.tmp"},
+		inspect.KindBallast:    {"ballast"},
+		inspect.KindSegment:    {"00000000000000000000.log"},
+		inspect.KindCheckpoint: {"00000000000000000709-0000000005.checkpoint", "bootstrap.checkpoint"},
+		inspect.KindProducers:  {"00000000000000000742.snapshot"},
+		inspect.KindKafka: {
 			"00000000000000000742.index", "00000000000000000742.timeindex", "00000000000000000742.snapshot.deleted",
 			"recovery-point-offset-checkpoint", ".kafka_cleanshutdown",
 		},
-		storage.KindLeftover: {
+		inspect.KindLeftover: {
 			"00000000000000000742.index.deleted", "committed.tmp", "00000000000000000000.log.deleted",
 			"00000000000000000709-0000000005-123.checkpoint.part",
 		},
-		storage.KindUnknown: {"0.log", "notes.txt"},
+		inspect.KindUnknown: {"0.log", "notes.txt"},
 	}
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Error(diff)

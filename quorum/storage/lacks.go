@@ -17,9 +17,9 @@ func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 		return err
 	}
 	if p.Offset > 0 {
-		return d.Log.fail(vfs.WriteFileAtomic(d.fs, d.file(lacksFile), encodeCommitted(p)))
+		return d.Log.fail(vfs.WriteFileAtomic(d.fs, d.file(LacksFile), EncodeCommitted(p)))
 	}
-	if err := d.fs.Remove(d.file(lacksFile)); !errors.Is(err, fs.ErrNotExist) {
+	if err := d.fs.Remove(d.file(LacksFile)); !errors.Is(err, fs.ErrNotExist) {
 		return d.Log.fail(err)
 	}
 	return nil
@@ -27,15 +27,15 @@ func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 
 // readLacks reads the file lacks. It returns the zero position if there is none.
 func (d *Dir) readLacks(names []string) (p raft.OffsetAndEpoch, err error) {
-	if !slices.Contains(names, lacksFile) {
+	if !slices.Contains(names, LacksFile) {
 		return p, nil
 	}
-	raw, err := vfs.ReadFile(d.fs, d.file(lacksFile))
+	raw, err := vfs.ReadFile(d.fs, d.file(LacksFile))
 	if err != nil {
 		return p, err
 	}
-	if p, err = decodeCommitted(raw); err != nil {
-		return p, repairable(fault(StateFileCorrupt, "%s: %v", d.file(lacksFile), err))
+	if p, err = DecodeCommitted(raw); err != nil {
+		return p, repairable(fault(StateFileCorrupt, "%s: %v", d.file(LacksFile), err))
 	}
 	return p, nil
 }
@@ -48,9 +48,9 @@ func (d *Dir) RecordEnd() error {
 	l.mu.RLock()
 	end := raft.OffsetAndEpoch{Offset: l.flushed, Epoch: epochBefore(l.epochs, l.flushed)}
 	l.mu.RUnlock()
-	known, err := d.readLacks([]string{lacksFile})
+	known, err := d.readLacks([]string{LacksFile})
 	if err != nil && !errors.Is(err, fs.ErrNotExist) || known.Compare(end) >= 0 {
 		return err
 	}
-	return vfs.WriteFileAtomic(d.fs, d.file(lacksFile), encodeCommitted(end))
+	return vfs.WriteFileAtomic(d.fs, d.file(LacksFile), EncodeCommitted(end))
 }

@@ -296,7 +296,7 @@ func (l *Log) roll() error {
 
 // create makes an empty segment. Its directory entry is not synced.
 func (l *Log) create(base int64) (*segment, error) {
-	name := path.Join(l.dir, segmentName(base))
+	name := path.Join(l.dir, SegmentName(base))
 	f, err := l.fs.Create(name)
 	if err != nil {
 		return nil, err

@@ -1,15 +1,10 @@
 package storage
 
 import (
-	"fmt"
 	"io"
-	"math"
-	"path"
-	"slices"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -117,16 +112,8 @@ func (l *Log) cutAgain() error {
 	return nil
 }
 
-// ErrZerosAhead is wrapped by the error for a segment's last part if that part may be preallocated
-// zeros.
-var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
-
-// errZerosBetween is ErrZerosAhead in a segment whose successor continues without a gap
-// (recoverer.zerosBetween).
-var errZerosBetween = fmt.Errorf("%w", ErrZerosAhead)
-
-// onlyZeros reports whether the readable bytes of a file range are all zero.
-func onlyZeros(file io.ReaderAt, from, to int64) bool {
+// OnlyZeros reports whether the readable bytes of a file range are all zero.
+func OnlyZeros(file io.ReaderAt, from, to int64) bool {
 	buf := make([]byte, min(to-from, scanBuffer))
 	for ; from < to; from += int64(len(buf)) {
 		n, _ := file.ReadAt(buf[:min(int64(len(buf)), to-from)], from)
@@ -135,22 +122,4 @@ func onlyZeros(file io.ReaderAt, from, to int64) bool {
 		}
 	}
 	return true
-}
-
-// zerosAt returns where a file can have preallocated zeros. In the last segment, that is at or after
-// the committed offset. In another segment, it is where one of the later segments begins.
-func zerosAt(fsys vfs.FS, name string) (from int64, later []string) {
-	dir, base := path.Dir(name), path.Base(name)
-	names, err := fsys.List(dir)
-	if err != nil || KindOf(base) != KindSegment {
-		return math.MaxInt64, nil
-	}
-	if later = slices.DeleteFunc(names, func(other string) bool { return KindOf(other) != KindSegment || other <= base }); len(later) > 0 {
-		return math.MaxInt64, later
-	}
-	raw, _ := vfs.ReadFile(fsys, path.Join(dir, committedFile))
-	if committed, err := decodeCommitted(raw); err == nil {
-		return committed.Offset, nil
-	}
-	return 0, nil
 }

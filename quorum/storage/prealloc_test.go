@@ -6,6 +6,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -119,7 +120,7 @@ func TestZerosBetweenSegmentsCostNoRecord(t *testing.T) {
 		mustAppend(t, d, batch(100, 1, 1))
 		mustClose(t, d)
 		writeFile(t, disk, busySegment, c.damage(readFile(t, disk, busySegment)))
-		if r, err := storage.Verify(disk, dataDir, nil); err != nil || !r.Whole() || r.Logs[0].End != c.end {
+		if r, err := inspect.Verify(disk, dataDir, nil); err != nil || !r.Whole() || r.Logs[0].End != c.end {
 			t.Errorf("%s: verify says %+v, %v; want a whole log up to %d", name, r, err, c.end)
 		}
 		d = open(t, disk, opts)
@@ -198,7 +199,7 @@ func TestInspectBesideZeros(t *testing.T) {
 			test.before(disk, d)
 		}
 		batches, faults := 0, []error{}
-		err := storage.Inspect(disk, busySegment, func(p storage.Part) error {
+		err := inspect.Inspect(disk, busySegment, func(p inspect.Part) error {
 			if p.Err != nil {
 				faults = append(faults, p.Err)
 			} else if batches++; batches == 1 && test.meanwhile != nil {
@@ -206,7 +207,7 @@ func TestInspectBesideZeros(t *testing.T) {
 			}
 			return nil
 		})
-		if err != nil || batches != test.batches || len(faults) != 1 || errors.Is(faults[0], storage.ErrZerosAhead) != test.ahead {
+		if err != nil || batches != test.batches || len(faults) != 1 || errors.Is(faults[0], inspect.ErrZerosAhead) != test.ahead {
 			t.Errorf("%s: %d batches, then %v, %v; want %d, and zeros ahead: %t", name, batches, faults, err, test.batches, test.ahead)
 		}
 	}

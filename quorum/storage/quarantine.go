@@ -30,7 +30,7 @@ const (
 // After a crash, Open finds either the old directory or the complete new one.
 func Quarantine(fsys vfs.FS, dir string, o Options, timestamp int64) (kept string, err error) {
 	o = o.withDefaults()
-	lock, err := acquire(fsys, path.Join(dir, lockFile), o)
+	lock, err := acquire(fsys, path.Join(dir, LockFile), o)
 	if err != nil {
 		return "", err
 	}
@@ -42,7 +42,7 @@ func Quarantine(fsys vfs.FS, dir string, o Options, timestamp int64) (kept strin
 		return "", err
 	}
 	// The ballast holds no data, and its space may be needed now.
-	if err := fsys.Remove(path.Join(logDir, ballastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	if err := fsys.Remove(path.Join(logDir, BallastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return "", err
 	}
 	fresh := logDir + replacementSuffix
@@ -73,7 +73,7 @@ type smallFile struct {
 
 // replacementFiles returns the files of an empty log directory that replaces logDir.
 func replacementFiles(fsys vfs.FS, logDir string, timestamp int64) ([]smallFile, error) {
-	name := path.Join(logDir, stateFile)
+	name := path.Join(logDir, StateFile)
 	state, err := vfs.ReadFile(fsys, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fault(StateFileCorrupt, "%s is missing, and other files are corrupt: this member needs a new directory", name)
@@ -81,15 +81,15 @@ func replacementFiles(fsys vfs.FS, logDir string, timestamp int64) ([]smallFile,
 	if err != nil {
 		return nil, err
 	}
-	election, err := decodeQuorumState(state)
+	election, err := DecodeQuorumState(state)
 	if err != nil {
 		return nil, fault(StateFileCorrupt, "%s: %v", name, err)
 	}
 
 	// Every log of a later epoch reaches the committed offset. That only makes the position meaningful in messages.
 	lacks := raft.OffsetAndEpoch{Offset: 1, Epoch: min(election.Epoch, math.MaxInt32-1) + 1}
-	raw, _ := vfs.ReadFile(fsys, path.Join(logDir, committedFile))
-	if committed, err := decodeCommitted(raw); err == nil {
+	raw, _ := vfs.ReadFile(fsys, path.Join(logDir, CommittedFile))
+	if committed, err := DecodeCommitted(raw); err == nil {
 		lacks.Offset = max(lacks.Offset, committed.Offset)
 	}
 
@@ -98,7 +98,7 @@ func replacementFiles(fsys vfs.FS, logDir string, timestamp int64) ([]smallFile,
 	if bootstrap == nil {
 		bootstrap = bootstrapCheckpoint(timestamp, stateVersion(state), nil) // the voters come with the log
 	}
-	return []smallFile{{stateFile, state}, {lacksFile, encodeCommitted(lacks)}, {name, bootstrap}, {segmentName(0), nil}}, nil
+	return []smallFile{{StateFile, state}, {LacksFile, EncodeCommitted(lacks)}, {name, bootstrap}, {SegmentName(0), nil}}, nil
 }
 
 // readBootstrap returns the content of the bootstrap checkpoint, or nil if it is missing or corrupt.

@@ -44,7 +44,7 @@ func (r *recoverer) run(names []string) error {
 		return err
 	}
 	for _, name := range names { // sorted, and so are the bases
-		base, ok := parseSegmentName(name)
+		base, ok := ParseSegmentName(name)
 		if !ok {
 			continue
 		}
@@ -90,7 +90,7 @@ func (r *recoverer) run(names []string) error {
 }
 
 func (r *recoverer) readCommitted() error {
-	name := path.Join(r.log.dir, committedFile)
+	name := path.Join(r.log.dir, CommittedFile)
 	b, err := vfs.ReadFile(r.log.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil
@@ -98,7 +98,7 @@ func (r *recoverer) readCommitted() error {
 	if err != nil {
 		return err
 	}
-	if r.safe, err = decodeCommitted(b); err != nil {
+	if r.safe, err = DecodeCommitted(b); err != nil {
 		return repairable(fault(StateFileCorrupt, "%s: %v", name, err))
 	}
 	r.log.committed.raw = b
@@ -127,10 +127,10 @@ func (r *recoverer) scan() (*damage, error) {
 		if s.base != r.next {
 			return &damage{segment: i, reason: fmt.Errorf("the segment begins at offset %d, the one before ends at %d", s.base, r.next)}, nil
 		}
-		sc := scanner{file: s.file, size: size}
+		sc := Scanner{file: s.file, size: size}
 		for {
 			at := sc.position
-			b, err := sc.next()
+			b, err := sc.Next()
 			switch {
 			case errors.Is(err, io.EOF):
 			case errors.Is(err, record.ErrShort), errors.Is(err, record.ErrCorrupt):
@@ -177,7 +177,7 @@ func (r *recoverer) judgeState() error {
 	case l.o.anyEpochs:
 	case last > r.election.Epoch:
 		return fault(StateFileCorrupt, "%s has epoch %d, but the log has records of epoch %d: this member may have forgotten a vote",
-			path.Join(l.dir, stateFile), r.election.Epoch, last)
+			path.Join(l.dir, StateFile), r.election.Epoch, last)
 	case len(l.segments) == 0 && r.snapshot == nil && r.election.Epoch > 0:
 		return fault(LogCorrupt, "%s has no segment, although this member has run until epoch %d", l.dir, r.election.Epoch)
 	}
@@ -191,7 +191,7 @@ func (r *recoverer) judgeState() error {
 func (r *recoverer) zerosBetween(i int, at, size int64) bool {
 	s := r.log.segments
 	goesOn := func(later *segment) bool { return later.base == r.next } // a duplicate may come before it: see copied
-	return slices.ContainsFunc(s[i+1:], goesOn) && size-at <= MaxGroup && onlyZeros(s[i].file, at, size)
+	return slices.ContainsFunc(s[i+1:], goesOn) && size-at <= MaxGroup && OnlyZeros(s[i].file, at, size)
 }
 
 // take adds a valid batch.
@@ -312,7 +312,7 @@ func (r *recoverer) cut(bad damage) error {
 		}
 		torn.Bytes += size - s.size
 	}
-	torn.Zeros = s == l.active() && onlyZeros(s.file, s.size, s.size+torn.Bytes)
+	torn.Zeros = s == l.active() && OnlyZeros(s.file, s.size, s.size+torn.Bytes)
 	gone := l.segments[keep+1:]
 	l.segments = l.segments[:keep+1]
 	return l.cut(s, gone)
@@ -414,11 +414,11 @@ func (r *recoverer) settle() error {
 // writeEpochs rewrites leader-epoch-checkpoint if it disagrees with the log. It may have more entries
 // after a truncation and fewer after a crash, and Kafka creates it empty.
 func (r *recoverer) writeEpochs() error {
-	b, err := vfs.ReadFile(r.log.fs, path.Join(r.log.dir, epochFile))
+	b, err := vfs.ReadFile(r.log.fs, path.Join(r.log.dir, EpochFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	entries, err := decodeEpochs(b)
+	entries, err := DecodeEpochs(b)
 	if err == nil && slices.Equal(entries, r.epochs) {
 		return nil
 	}

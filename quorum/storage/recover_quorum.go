@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
-	"slices"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -41,12 +40,12 @@ var ErrLogMoved = errors.New("the log does not end where it did")
 // before, or the recovery run again. Once it is there, running it again changes nothing.
 func RecoverQuorum(fsys vfs.FS, dir string, o QuorumRecovery) (Recovered, error) {
 	options := Options{NodeID: raft.None, Topic: o.Topic}.withDefaults() // without a ballast, so that there is room; the next start makes it again
-	b, err := vfs.ReadFile(fsys, path.Join(dir, options.Topic+"-0", partitionFile))
+	b, err := vfs.ReadFile(fsys, path.Join(dir, options.Topic+"-0", PartitionFile))
 	if err == nil {
-		options.TopicID, err = decodePartition(b)
+		options.TopicID, err = DecodePartition(b)
 	}
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return Recovered{}, fmt.Errorf("%s: %w (%s)", partitionFile, err, doPartition)
+		return Recovered{}, fmt.Errorf("%s: %w (no data is lost: delete it, and the next start writes it again)", PartitionFile, err)
 	}
 	d, err := Open(fsys, dir, options)
 	if err != nil {
@@ -81,34 +80,11 @@ func (d *Dir) recoverQuorum(o QuorumRecovery) (Recovered, error) {
 	}
 	if d.meta.NodeID != key.ID {
 		d.meta.NodeID = key.ID
-		if err := vfs.WriteFileAtomic(d.fs, path.Join(d.path, metaFile), encodeMeta(d.meta)); err != nil {
+		if err := vfs.WriteFileAtomic(d.fs, path.Join(d.path, MetaFile), EncodeMeta(d.meta)); err != nil {
 			return Recovered{}, ioFault(err)
 		}
 	}
 	// Clients may have read further than this log reaches, so the offsets that follow must not be used again.
 	err = d.BecomeSoleVoter(raft.OffsetAndEpoch{Offset: record.JumpTarget(last.Offset), Epoch: epoch}, o.Timestamp)
 	return Recovered{Voter: key, Epoch: epoch}, err
-}
-
-// Last is where the log ends, as votes tell it: the next start may find it in a checkpoint.
-func (l *LogReport) Last() raft.OffsetAndEpoch {
-	last := raft.OffsetAndEpoch{Offset: l.End}
-	if n := len(l.Epochs); n > 0 {
-		last.Epoch = l.Epochs[n-1].Epoch
-	}
-	if n := len(l.Checkpoints); n > 0 && l.Checkpoints[n-1].Compare(last) > 0 {
-		return l.Checkpoints[n-1]
-	}
-	return last
-}
-
-// Lost is the first finding that says that something is lost for good; nil if the next start mends all there is.
-func (r *Report) Lost() *Finding {
-	i := slices.IndexFunc(r.Findings, func(f Finding) bool {
-		return f.Severity == Damage && f.Do != doEpochs && f.Do != doPartition && f.Do != doProducers && f.Do != doLacks
-	})
-	if i < 0 {
-		return nil
-	}
-	return &r.Findings[i]
 }

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -87,7 +88,7 @@ func TestRecoveryKilledAtEveryWrite(t *testing.T) {
 				if _, err := storage.RecoverQuorum(disk, dataDir, recovery); err != nil {
 					return err
 				}
-				if r, err := storage.Verify(disk, dataDir, nil); err != nil || !r.Whole() {
+				if r, err := inspect.Verify(disk, dataDir, nil); err != nil || !r.Whole() {
 					return fmt.Errorf("verify: %v, %w", r.Findings, err)
 				}
 				return soleVoter(disk, key, before)

@@ -11,6 +11,7 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -141,7 +142,7 @@ func TestEveryFlippedByteIsDetectedOrHarmlessAtStartup(t *testing.T) {
 			}
 			disk := clone(fsys)
 			must(t, disk.Flip(name, at, mask))
-			report := ok(storage.Verify(disk, dataDir, nil))
+			report := ok(inspect.Verify(disk, dataDir, nil))
 			d, err := storage.Open(disk, dataDir, strict)
 			if err == nil {
 				defer d.Abandon()
@@ -264,7 +265,7 @@ func TestMissingFilesAreDetectedAtStartup(t *testing.T) {
 				must(t, fsys.Remove(name))
 			}
 		}
-		if report := ok(storage.Verify(fsys, dataDir, nil)); report.Whole() {
+		if report := ok(inspect.Verify(fsys, dataDir, nil)); report.Whole() {
 			t.Errorf("without *%s: verify finds no damage", gone)
 		}
 		if _, err := storage.Open(fsys, dataDir, strict); !storage.Repairable(err) && !storage.IsToken(err, storage.StateFileCorrupt) {

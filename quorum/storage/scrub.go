@@ -147,7 +147,7 @@ func (d *Dir) dataFiles() (names []string, generation int) {
 // rememberFixedFiles keeps a copy of the small files that never change, for ScrubSmallFiles.
 func (d *Dir) rememberFixedFiles() error {
 	d.fixed = map[string][]byte{}
-	for _, name := range []string{path.Join(d.path, metaFile), d.file(partitionFile)} {
+	for _, name := range []string{path.Join(d.path, MetaFile), d.file(PartitionFile)} {
 		raw, err := vfs.ReadFile(d.fs, name)
 		if err != nil {
 			return err
@@ -169,11 +169,11 @@ func (d *Dir) ScrubSmallFiles() (rewritten []Damaged, err error) {
 		return nil, err
 	}
 	want := maps.Clone(d.fixed)
-	want[d.file(stateFile)] = d.stateRaw
+	want[d.file(StateFile)] = d.stateRaw
 	if l.committed.writing.TryLock() { // otherwise it is being replaced anyway
 		defer l.committed.writing.Unlock()
 		if l.committed.raw != nil {
-			want[d.file(committedFile)] = l.committed.raw
+			want[d.file(CommittedFile)] = l.committed.raw
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(want)) {
@@ -186,7 +186,7 @@ func (d *Dir) ScrubSmallFiles() (rewritten []Damaged, err error) {
 		case bytes.Equal(got, want[name]):
 			continue
 		}
-		if name == d.file(stateFile) {
+		if name == d.file(StateFile) {
 			err = d.writeState(want[name])
 		} else {
 			err = vfs.WriteFileAtomic(d.fs, name, want[name])

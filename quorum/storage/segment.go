@@ -41,10 +41,11 @@ type indexEntry struct {
 	sum                         uint32 // checkpoints only: CRC-32C of the file before position
 }
 
-func segmentName(base int64) string { return fmt.Sprintf("%020d.log", base) }
+// SegmentName is the file name of the segment that begins at an offset.
+func SegmentName(base int64) string { return fmt.Sprintf("%020d.log", base) }
 
-// parseSegmentName reads names of exactly twenty digits and .log.
-func parseSegmentName(name string) (base int64, ok bool) {
+// ParseSegmentName reads names of exactly twenty digits and .log.
+func ParseSegmentName(name string) (base int64, ok bool) {
 	digits, ok := strings.CutSuffix(name, ".log")
 	if !ok || len(digits) != 20 {
 		return 0, false
@@ -130,8 +131,8 @@ func position(index []indexEntry, from, offset int64) int64 {
 	return index[n-1].position
 }
 
-// scanner reads the batches of a file one after another, CRC checked.
-type scanner struct {
+// Scanner reads the batches of a file one after another, CRC checked.
+type Scanner struct {
 	file     io.ReaderAt
 	size     int64 // where to stop
 	position int64 // of the next batch
@@ -141,10 +142,21 @@ type scanner struct {
 
 const scanBuffer = 1 << 20
 
-// next returns the next batch, which is valid until the following call. At the end it returns io.EOF.
+// NewScanner returns a Scanner for the bytes of file from position to size.
+func NewScanner(file io.ReaderAt, position, size int64) *Scanner {
+	return &Scanner{file: file, position: position, size: size}
+}
+
+// Position is where the next batch begins.
+func (s *Scanner) Position() int64 { return s.position }
+
+// Reset drops the buffered bytes, and continues with those from position to size.
+func (s *Scanner) Reset(position, size int64) { s.position, s.size, s.have = position, size, nil }
+
+// Next returns the next batch, which is valid until the following call. At the end it returns io.EOF.
 // For an incomplete or corrupt batch it returns record.ErrShort or record.ErrCorrupt and does not
 // advance.
-func (s *scanner) next() (record.Batch, error) {
+func (s *Scanner) Next() (record.Batch, error) {
 	for {
 		b, err := record.Parse(s.have)
 		switch {
@@ -170,7 +182,7 @@ func (s *scanner) next() (record.Batch, error) {
 }
 
 // fill reads until want bytes are buffered or the file ends.
-func (s *scanner) fill(want int) error {
+func (s *Scanner) fill(want int) error {
 	if cap(s.buf) < want {
 		s.buf = make([]byte, want)
 	}

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -180,7 +181,7 @@ func TestDamageBelowACheckpointIsFatal(t *testing.T) {
 	d.Abandon()
 	segment := logDir + "/00000000000000000000.log"
 	content := []byte(readFile(t, fsys, segment))
-	at := batchStarts(storage.KindSegment, string(content))[10]
+	at := batchStarts(inspect.KindSegment, string(content))[10]
 	content[at+70] ^= 1
 	writeFile(t, fsys, segment, string(content))
 	if _, err := storage.Open(fsys, dataDir, opts); !storage.IsToken(err, storage.LogCorrupt) || !strings.Contains(err.Error(), fmt.Sprintf("%s at position %d, offset 30: ", segment, at)) {

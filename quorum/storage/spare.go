@@ -21,10 +21,10 @@ func (d *Dir) writeState(raw []byte) error {
 	if err := d.writeSpare(raw); err != nil {
 		return err
 	}
-	err := d.fs.Exchange(d.file(spareFile), d.file(stateFile))
+	err := d.fs.Exchange(d.file(SpareFile), d.file(StateFile))
 	taken := errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) // the first write, or a file system that cannot exchange
 	if taken {
-		err = d.fs.Rename(d.file(spareFile), d.file(stateFile))
+		err = d.fs.Rename(d.file(SpareFile), d.file(StateFile))
 	}
 	if err != nil {
 		return err
@@ -41,7 +41,7 @@ func (d *Dir) ProvideSpare() error { return d.Log.fail(d.provideSpare()) }
 // provideSpare creates the spare if it is missing or has the wrong size. On a full disk it leaves
 // none.
 func (d *Dir) provideSpare() error {
-	info, err := d.fs.Stat(d.file(spareFile))
+	info, err := d.fs.Stat(d.file(SpareFile))
 	if err == nil && info.Size > 0 && info.Size%stateGrain == 0 {
 		return nil
 	}
@@ -53,7 +53,7 @@ func (d *Dir) provideSpare() error {
 		return d.syncLogDir()
 	}
 	if isNoSpace(err) {
-		if err = d.fs.Remove(d.file(spareFile)); errors.Is(err, fs.ErrNotExist) {
+		if err = d.fs.Remove(d.file(SpareFile)); errors.Is(err, fs.ErrNotExist) {
 			err = nil
 		}
 	}
@@ -62,7 +62,7 @@ func (d *Dir) provideSpare() error {
 
 // writeSpare overwrites or creates the spare and syncs it. Its directory entry is not synced.
 func (d *Dir) writeSpare(raw []byte) (err error) {
-	name := d.file(spareFile)
+	name := d.file(SpareFile)
 	f, err := d.fs.OpenReadWrite(name)
 	if errors.Is(err, fs.ErrNotExist) {
 		f, err = d.fs.Create(name)
@@ -92,7 +92,7 @@ func (d *Dir) writeSpare(raw []byte) (err error) {
 }
 
 func (d *Dir) syncLogDir() error {
-	dir := path.Dir(d.file(stateFile))
+	dir := path.Dir(d.file(StateFile))
 	if err := d.fs.SyncDir(dir); err != nil {
 		return &vfs.SyncError{Path: dir, Err: err}
 	}

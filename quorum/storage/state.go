@@ -9,20 +9,21 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/javaprops"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
 // Names of the small files.
 const (
-	metaFile      = "meta.properties"
-	lockFile      = ".lock"
-	stateFile     = "quorum-state"
-	spareFile     = stateFile + ".tmp" // where Kafka, too, writes the next one
-	ballastFile   = "ballast"
-	epochFile     = "leader-epoch-checkpoint"
-	partitionFile = "partition.metadata"
-	committedFile = "committed"
-	lacksFile     = "lacks"
+	MetaFile      = "meta.properties"
+	LockFile      = ".lock"
+	StateFile     = "quorum-state"
+	SpareFile     = StateFile + ".tmp" // where Kafka, too, writes the next one
+	BallastFile   = "ballast"
+	EpochFile     = "leader-epoch-checkpoint"
+	PartitionFile = "partition.metadata"
+	CommittedFile = "committed"
+	LacksFile     = "lacks"
 )
 
 // quorumStateV1 is quorum-state as JSON. Every field is required, and pointers distinguish a missing
@@ -59,15 +60,16 @@ func checksum(b []byte) string {
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
+// What precedes the checksum in quorum-state, and in the text files.
 const (
-	stateSum = `,"crc32c":"`
-	textSum  = "#crc32c "
+	StateSum = `,"crc32c":"`
+	TextSum  = "#crc32c "
 )
 
-// encodeQuorumState writes version 1 if kraft.version is 1 or higher, else version 0, which knows no directory ids.
-func encodeQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.VoterSet) []byte {
-	b := plainQuorumState(s, kraftVersion, voters)
-	b = fmt.Append(b[:len(b)-1:len(b)-1], stateSum, checksum(b), `"}`)
+// EncodeQuorumState writes version 1 if kraft.version is 1 or higher, else version 0, which knows no directory ids.
+func EncodeQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.VoterSet) []byte {
+	b := PlainQuorumState(s, kraftVersion, voters)
+	b = fmt.Append(b[:len(b)-1:len(b)-1], StateSum, checksum(b), `"}`)
 	return append(b, bytes.Repeat([]byte{' '}, -len(b)&(stateGrain-1))...)
 }
 
@@ -75,8 +77,8 @@ func encodeQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.Vot
 // the space of the previous one.
 const stateGrain = 512
 
-// plainQuorumState is the file as Kafka writes it, without a checksum.
-func plainQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.VoterSet) []byte {
+// PlainQuorumState is the file as Kafka writes it, without a checksum.
+func PlainQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.VoterSet) []byte {
 	var v any
 	if kraftVersion >= 1 {
 		v = quorumStateV1{&s.Leader, &s.Epoch, &s.Voted.ID, new(s.Voted.DirectoryID.String()), new(int16(1))}
@@ -103,7 +105,8 @@ func stateVersion(b []byte) int16 {
 	return file.Version
 }
 
-func decodeQuorumState(b []byte) (raft.ElectionState, error) {
+// DecodeQuorumState reads quorum-state, and checks its checksum if it has one.
+func DecodeQuorumState(b []byte) (raft.ElectionState, error) {
 	var version struct {
 		Version *int16 `json:"data_version"`
 	}
@@ -115,8 +118,8 @@ func decodeQuorumState(b []byte) (raft.ElectionState, error) {
 	}
 	var s raft.ElectionState
 	b = bytes.TrimRight(b, " ")
-	if i := bytes.LastIndex(b, []byte(stateSum)); i >= 0 {
-		if want := checksum(append(b[:i:i], '}')); string(b[i:]) != stateSum+want+`"}` {
+	if i := bytes.LastIndex(b, []byte(StateSum)); i >= 0 {
+		if want := checksum(append(b[:i:i], '}')); string(b[i:]) != StateSum+want+`"}` {
 			return s, fmt.Errorf("it ends in %q, want crc32c %s", b[i:], want)
 		}
 	}
@@ -152,9 +155,9 @@ func decodeQuorumState(b []byte) (raft.ElectionState, error) {
 	return s, nil
 }
 
-// encodeEpochs writes the text format of leader-epoch-checkpoint and committed: version 0, the number
+// EncodeEpochs writes the text format of leader-epoch-checkpoint and committed: version 0, the number
 // of entries, then one "epoch offset" per line.
-func encodeEpochs(entries []raft.OffsetAndEpoch) []byte {
+func EncodeEpochs(entries []raft.OffsetAndEpoch) []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(entries))
 	for _, e := range entries {
 		b = fmt.Appendf(b, "%d %d\n", e.Epoch, e.Offset)
@@ -162,7 +165,8 @@ func encodeEpochs(entries []raft.OffsetAndEpoch) []byte {
 	return b
 }
 
-func decodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
+// DecodeEpochs reads what EncodeEpochs writes.
+func DecodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
 	if len(b) == 0 {
 		return nil, nil // Kafka makes the file empty and fills it with the first epoch
 	}
@@ -190,20 +194,21 @@ func decodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
 	return entries, nil
 }
 
-// encodeCommitted writes the file committed: one entry and its checksum.
-func encodeCommitted(p raft.OffsetAndEpoch) []byte {
-	b := encodeEpochs([]raft.OffsetAndEpoch{p})
-	return fmt.Append(b, textSum, checksum(b), "\n")
+// EncodeCommitted writes the file committed: one entry and its checksum.
+func EncodeCommitted(p raft.OffsetAndEpoch) []byte {
+	b := EncodeEpochs([]raft.OffsetAndEpoch{p})
+	return fmt.Append(b, TextSum, checksum(b), "\n")
 }
 
-func decodeCommitted(b []byte) (raft.OffsetAndEpoch, error) {
-	if i := bytes.LastIndex(b, []byte(textSum)); i >= 0 {
-		if want := checksum(b[:i]); string(b[i:]) != textSum+want+"\n" {
+// DecodeCommitted reads the file committed or lacks.
+func DecodeCommitted(b []byte) (raft.OffsetAndEpoch, error) {
+	if i := bytes.LastIndex(b, []byte(TextSum)); i >= 0 {
+		if want := checksum(b[:i]); string(b[i:]) != TextSum+want+"\n" {
 			return raft.OffsetAndEpoch{}, fmt.Errorf("it ends in %q, want crc32c %s", b[i:], want)
 		}
 		b = b[:i]
 	}
-	entries, err := decodeEpochs(b)
+	entries, err := DecodeEpochs(b)
 	if err == nil && len(entries) != 1 {
 		err = fmt.Errorf("%d entries, want 1", len(entries))
 	}
@@ -213,11 +218,13 @@ func decodeCommitted(b []byte) (raft.OffsetAndEpoch, error) {
 	return entries[0], nil
 }
 
-func encodePartition(topicID raft.UUID) []byte {
+// EncodePartition writes partition.metadata.
+func EncodePartition(topicID raft.UUID) []byte {
 	return []byte("version: 0\ntopic_id: " + topicID.String()) // no newline at the end, as Kafka has it
 }
 
-func decodePartition(b []byte) (raft.UUID, error) {
+// DecodePartition reads the topic id from partition.metadata.
+func DecodePartition(b []byte) (raft.UUID, error) {
 	var version, id string
 	for line := range strings.Lines(string(b)) {
 		key, value, _ := strings.Cut(line, ":")
@@ -234,17 +241,17 @@ func decodePartition(b []byte) (raft.UUID, error) {
 	return raft.ParseUUID(id)
 }
 
-// encodeMeta writes meta.properties in Kafka's order. The checksum replaces Kafka's timestamp comment.
-func encodeMeta(m Meta) []byte {
+// EncodeMeta writes meta.properties in Kafka's order. The checksum replaces Kafka's timestamp comment.
+func EncodeMeta(m Meta) []byte {
 	b := fmt.Appendf(nil, "node.id=%d\ndirectory.id=%s\nversion=1\ncluster.id=%s\n", m.NodeID, m.DirectoryID, escape(m.ClusterID))
-	return fmt.Appendf(nil, "%s%s\n%s", textSum, checksum(b), b)
+	return fmt.Appendf(nil, "%s%s\n%s", TextSum, checksum(b), b)
 }
 
-// decodeMeta reads a Java properties file. A directory.id may be missing (Kafka before 3.7): it is zero then.
-func decodeMeta(b []byte) (Meta, error) {
+// DecodeMeta reads a Java properties file. A directory.id may be missing (Kafka before 3.7): it is zero then.
+func DecodeMeta(b []byte) (Meta, error) {
 	m := Meta{NodeID: raft.None}
-	if first, rest, _ := bytes.Cut(b, []byte("\n")); bytes.HasPrefix(first, []byte(textSum)) {
-		if want := textSum + checksum(rest); string(first) != want {
+	if first, rest, _ := bytes.Cut(b, []byte("\n")); bytes.HasPrefix(first, []byte(TextSum)) {
+		if want := TextSum + checksum(rest); string(first) != want {
 			return m, fmt.Errorf("it begins with %q, want %q; without that line nothing is compared", first, want)
 		}
 	}
@@ -258,7 +265,11 @@ func decodeMeta(b []byte) (Meta, error) {
 		if !ok {
 			return m, fmt.Errorf("line %q, want key=value", text)
 		}
-		seen[strings.TrimSpace(key)] = unescape(strings.TrimSpace(value))
+		value, err := javaprops.Unescape(strings.TrimSpace(value))
+		if err != nil {
+			return m, fmt.Errorf("line %q: %w", text, err)
+		}
+		seen[strings.TrimSpace(key)] = value
 	}
 	if v := seen["version"]; v != "1" {
 		return m, fmt.Errorf("version=%q, want 1", v)
@@ -296,20 +307,3 @@ func reserved(u raft.UUID) bool {
 var escapes = strings.NewReplacer(`\`, `\\`, "=", `\=`, ":", `\:`, "#", `\#`, "!", `\!`, "\n", `\n`)
 
 func escape(s string) string { return escapes.Replace(s) }
-
-func unescape(s string) string {
-	var b strings.Builder
-	for i := 0; i < len(s); i++ {
-		if s[i] != '\\' || i+1 == len(s) {
-			b.WriteByte(s[i])
-			continue
-		}
-		i++
-		if s[i] == 'n' {
-			b.WriteByte('\n')
-		} else {
-			b.WriteByte(s[i])
-		}
-	}
-	return b.String()
-}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -502,12 +503,12 @@ func runHistory(t *testing.T, seed uint64) int {
 		t.Fatalf("a client that read all along has\n%v\nwant\n%v", h.reader.state, final)
 	}
 	mustClose(t, h.d)
-	r, err := storage.Verify(h.disk, dataDir, nil)
+	r, err := inspect.Verify(h.disk, dataDir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
 	for _, f := range r.Findings {
-		if f.Severity != storage.Note {
+		if f.Severity != inspect.Note {
 			t.Fatalf("verify: %s", f)
 		}
 	}

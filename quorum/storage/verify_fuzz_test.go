@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
@@ -34,7 +35,7 @@ func FuzzVerify(f *testing.F) {
 		[]byte(readFile(f, kafka(f, "formatted-static"), logDir+"/00000000000000000000-0000000000.checkpoint")),
 		[]byte(readFile(f, kafka(f, "static-voter"), logDir+"/quorum-state")), []byte("0\n2\n2 0\n3 23\n"), []byte("0\n1\n2 20\n"))
 	f.Add(false, []byte(readFile(f, ours(f), logDir+"/"+segment)), []byte(nil),
-		[]byte(readFile(f, ours(f), logDir+"/quorum-state")), []byte(readFile(f, ours(f), logDir+"/leader-epoch-checkpoint")), storage.EncodeCommitted(0, 0))
+		[]byte(readFile(f, ours(f), logDir+"/quorum-state")), []byte(readFile(f, ours(f), logDir+"/leader-epoch-checkpoint")), storage.EncodeCommitted(at(0, 0)))
 	f.Fuzz(func(t *testing.T, sealed bool, log, snapshot, state, epochs, committed []byte) {
 		if sealed {
 			log, snapshot = seal(log), seal(snapshot)
@@ -48,7 +49,7 @@ func FuzzVerify(f *testing.F) {
 			}
 			writeFile(t, fsys, logDir+"/"+name, string(data))
 			var end int64
-			if err := storage.Inspect(fsys, logDir+"/"+name, func(p storage.Part) error {
+			if err := inspect.Inspect(fsys, logDir+"/"+name, func(p inspect.Part) error {
 				if p.Position < end && p.Err == nil {
 					t.Fatalf("%s: a part at %d after one that ends at %d", name, p.Position, end)
 				}

@@ -14,6 +14,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -24,9 +25,9 @@ var flips = flag.Int("flips", 200, "how many bytes of each file TestAFlippedByte
 
 var kafkasDirs = []string{"formatted-dynamic", "formatted-static", "static-voter", "dynamic-leader", "observer-after-snapshot"}
 
-func verify(t testing.TB, fsys vfs.FS) *storage.Report {
+func verify(t testing.TB, fsys vfs.FS) *inspect.Report {
 	t.Helper()
-	r, err := storage.Verify(fsys, dataDir, nil)
+	r, err := inspect.Verify(fsys, dataDir, nil)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -34,7 +35,7 @@ func verify(t testing.TB, fsys vfs.FS) *storage.Report {
 }
 
 // findings are those of a severity, as text.
-func findings(r *storage.Report, s storage.Severity) (all []string) {
+func findings(r *inspect.Report, s inspect.Severity) (all []string) {
 	for _, f := range r.Findings {
 		if f.Severity == s {
 			all = append(all, f.String())
@@ -56,7 +57,7 @@ func overwrite(t testing.TB, fsys vfs.FS, name, data string) {
 func TestKafkasDirectoriesAreWhole(t *testing.T) {
 	for _, dir := range kafkasDirs {
 		r := verify(t, kafka(t, dir))
-		if !r.Whole() || findings(r, storage.Warning) != nil {
+		if !r.Whole() || findings(r, inspect.Warning) != nil {
 			t.Errorf("%s: %v", dir, r.Findings)
 		}
 	}
@@ -127,16 +128,16 @@ const (
 // less are the files of which less can be said than the place, and why.
 var less = []struct {
 	dirs  string // how their names begin
-	kind  storage.Kind
+	kind  inspect.Kind
 	least told
 	why   string
 }{
-	{"ours, compacted", storage.KindCheckpoint, damaged, "its footer sums up all offsets and epochs, so one that changed within a gap is known, but not whose"},
-	{"ours", storage.KindSpare, nothing, "what is in it means nothing"},
-	{"", storage.KindLeftover, nothing, "waits to be deleted, and nobody reads it"},
-	{"kafka", storage.KindMeta, nothing, "Kafka writes no checksum: another id is as good, and a comment means nothing"},
-	{"kafka", storage.KindState, nothing, "Kafka writes no checksum: another vote is as good"},
-	{"kafka: observer", storage.KindEpochs, warning, "an epoch that begins before the log does is also what a crash leaves"},
+	{"ours, compacted", inspect.KindCheckpoint, damaged, "its footer sums up all offsets and epochs, so one that changed within a gap is known, but not whose"},
+	{"ours", inspect.KindSpare, nothing, "what is in it means nothing"},
+	{"", inspect.KindLeftover, nothing, "waits to be deleted, and nobody reads it"},
+	{"kafka", inspect.KindMeta, nothing, "Kafka writes no checksum: another id is as good, and a comment means nothing"},
+	{"kafka", inspect.KindState, nothing, "Kafka writes no checksum: another vote is as good"},
+	{"kafka: observer", inspect.KindEpochs, warning, "an epoch that begins before the log does is also what a crash leaves"},
 }
 
 // TestAFlippedByteIsFound flips bytes of every file of directories of ours and of Kafka's, and asks Verify for damage at the
@@ -153,7 +154,7 @@ func TestAFlippedByteIsFound(t *testing.T) {
 			all := files(t, fsys)
 			for _, name := range slices.Sorted(maps.Keys(all)) {
 				data := all[name]
-				kind := storage.KindOf(path.Base(name))
+				kind := inspect.KindOf(path.Base(name))
 				least, why := placed, ""
 				for _, l := range less {
 					if l.kind == kind && strings.HasPrefix(dir, l.dirs) {
@@ -186,7 +187,7 @@ func TestAFlippedByteIsFound(t *testing.T) {
 }
 
 // tells is what a report says of a change in a file, or in its batch that begins there.
-func tells(r *storage.Report, name string, from int) told {
+func tells(r *inspect.Report, name string, from int) told {
 	got := nothing
 	for _, f := range r.Findings {
 		own := path.Join(dataDir, f.File) == name
@@ -196,11 +197,11 @@ func tells(r *storage.Report, name string, from int) told {
 			other = strings.Contains(f.What, path.Base(name))
 		}
 		switch {
-		case f.Severity == storage.Damage && (own && (from < 0 || f.Position == int64(from)) || other):
+		case f.Severity == inspect.Damage && (own && (from < 0 || f.Position == int64(from)) || other):
 			return placed
-		case f.Severity == storage.Damage && own:
+		case f.Severity == inspect.Damage && own:
 			got = damaged
-		case f.Severity == storage.Warning && own:
+		case f.Severity == inspect.Warning && own:
 			got = max(got, warning)
 		}
 	}
@@ -208,8 +209,8 @@ func tells(r *storage.Report, name string, from int) told {
 }
 
 // batchStarts is where the batches of a file begin; none in a file without.
-func batchStarts(kind storage.Kind, data string) (starts []int) {
-	if kind != storage.KindSegment && kind != storage.KindCheckpoint {
+func batchStarts(kind inspect.Kind, data string) (starts []int) {
+	if kind != inspect.KindSegment && kind != inspect.KindCheckpoint {
 		return nil
 	}
 	for rest := []byte(data); len(rest) > 0; {
@@ -405,12 +406,12 @@ func TestVotersThatChangeByMoreThanOne(t *testing.T) {
 	d := open(t, fsys, opts)
 	leads(t, d, 1, raft.KRaftVersion{Version: 1}, raft.Voters{Set: voters()})
 	mustAppend(t, d, record.EncodeControl(3, 1, 1000, raft.Voters{Set: three[:2]}))
-	if r := verify(t, fsys); findings(r, storage.Warning) != nil {
+	if r := verify(t, fsys); findings(r, inspect.Warning) != nil {
 		t.Errorf("one more voter: %v", r.Findings)
 	}
 	mustAppend(t, d, record.EncodeControl(4, 1, 1000, raft.Voters{Set: raft.VoterSet{three[0], three[2]}}))
 	mustClose(t, d)
-	if got := findings(verify(t, fsys), storage.Warning); len(got) != 1 || !strings.Contains(got[0], "00000000000000000000.log, position 317, offset 4: the voters change from") {
+	if got := findings(verify(t, fsys), inspect.Warning); len(got) != 1 || !strings.Contains(got[0], "00000000000000000000.log, position 317, offset 4: the voters change from") {
 		t.Errorf("two changes at once: %q", got)
 	}
 }
@@ -424,7 +425,7 @@ func TestVerifyWhereADiskCannotBeRead(t *testing.T) {
 			}
 			return nil
 		})
-		got := findings(verify(t, fsys), storage.Damage)
+		got := findings(verify(t, fsys), inspect.Damage)
 		if len(got) != 1 || !strings.Contains(got[0], "damage: "+name+": cannot be read: ") {
 			t.Errorf("%s: %q", name, got)
 		}
@@ -453,7 +454,7 @@ func TestVerifyKnowsWhatIsNoDirectoryOfAMember(t *testing.T) {
 	fsys := ours(t)
 	_ = fsys.MkdirAll("/empty")
 	for dir, want := range map[string]string{"/empty": "is no member's directory", logDir: "the member's is the one above", "/none": "not exist"} {
-		if _, err := storage.Verify(fsys, dir, nil); err == nil || !strings.Contains(err.Error(), want) {
+		if _, err := inspect.Verify(fsys, dir, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", dir, err, want)
 		}
 	}

@@ -113,7 +113,7 @@ func (d *Dir) shorten() error {
 
 // copyEnd durably copies the end of a segment, from a batch boundary on, into a new segment.
 func (l *Log) copyEnd(old view, base, from int64) (*segment, error) {
-	s := &segment{base: base, next: base, name: path.Join(l.dir, segmentName(base)), maxTimestamp: -1}
+	s := &segment{base: base, next: base, name: path.Join(l.dir, SegmentName(base)), maxTimestamp: -1}
 	tmp := s.name + ".tmp"
 	if err := l.copyTo(tmp, old, from); err != nil {
 		_ = l.fs.Remove(tmp) // if it stays, the next start removes it
@@ -130,9 +130,9 @@ func (l *Log) copyEnd(old view, base, from int64) (*segment, error) {
 		return nil, err
 	}
 	s.file = share(f)
-	sc := scanner{file: f, size: old.size - from}
+	sc := Scanner{file: f, size: old.size - from}
 	for {
-		b, err := sc.next()
+		b, err := sc.Next()
 		switch {
 		case errors.Is(err, io.EOF) && s.next == old.next:
 			return s, nil

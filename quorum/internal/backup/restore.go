@@ -15,6 +15,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -273,7 +274,7 @@ func (c *Catalog) build(ctx context.Context, r *replayer, p Point, restored stat
 	if err := dir.Close(); err != nil {
 		return err
 	}
-	report, err := storage.Verify(t.fs, t.dir, nil)
+	report, err := inspect.Verify(t.fs, t.dir, nil)
 	if err != nil {
 		return err
 	}

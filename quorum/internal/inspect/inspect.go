@@ -1,4 +1,4 @@
-package storage
+package inspect
 
 import (
 	"bytes"
@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"io"
+	"math"
 	"path"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -24,12 +26,12 @@ type Kind string
 
 // The kinds of files. A file with a fixed name has that name as its kind.
 const (
-	KindMeta       Kind = metaFile
-	KindState      Kind = stateFile
-	KindEpochs     Kind = epochFile
-	KindPartition  Kind = partitionFile
-	KindCommitted  Kind = committedFile
-	KindLacks      Kind = lacksFile
+	KindMeta       Kind = storage.MetaFile
+	KindState      Kind = storage.StateFile
+	KindEpochs     Kind = storage.EpochFile
+	KindPartition  Kind = storage.PartitionFile
+	KindCommitted  Kind = storage.CommittedFile
+	KindLacks      Kind = storage.LacksFile
 	KindSegment    Kind = "segment"
 	KindCheckpoint Kind = "checkpoint"
 	KindProducers  Kind = "producer snapshot" // Kafka's <20 digits>.snapshot
@@ -44,24 +46,24 @@ const (
 // KindOf returns the kind of a file from its base name.
 func KindOf(name string) Kind {
 	switch name {
-	case metaFile, stateFile, epochFile, partitionFile, committedFile, lacksFile:
+	case storage.MetaFile, storage.StateFile, storage.EpochFile, storage.PartitionFile, storage.CommittedFile, storage.LacksFile:
 		return Kind(name)
-	case spareFile:
+	case storage.SpareFile:
 		return KindSpare
-	case ballastFile:
+	case storage.BallastFile:
 		return KindBallast
-	case lockFile:
+	case storage.LockFile:
 		return KindLock
 	case "bootstrap.checkpoint": // Kafka before 4.4 kept the first records of its metadata here
 		return KindCheckpoint
 	}
-	if _, ok := parseSegmentName(name); ok {
+	if _, ok := storage.ParseSegmentName(name); ok {
 		return KindSegment
 	}
-	if _, ok := parseCheckpointName(name); ok {
+	if _, ok := storage.ParseCheckpointName(name); ok {
 		return KindCheckpoint
 	}
-	if leftover(name) {
+	if storage.IsLeftover(name) {
 		return KindLeftover
 	}
 	switch ext := path.Ext(strings.TrimSuffix(name, ".deleted")); {
@@ -140,10 +142,10 @@ func Inspect(fsys vfs.FS, name string, visit func(Part) error) error {
 		}
 		for _, suffix := range []string{"", ".tmp", ".deleted"} {
 			name := strings.TrimSuffix(base, suffix)
-			if id, ok := parseCheckpointName(name); ok {
+			if id, ok := storage.ParseCheckpointName(name); ok {
 				w.snap.id = &id
 			}
-			if base, ok := parseSegmentName(name); ok {
+			if base, ok := storage.ParseSegmentName(name); ok {
 				w.next = base
 			}
 		}
@@ -165,13 +167,18 @@ func Inspect(fsys vfs.FS, name string, visit func(Part) error) error {
 	return visit(p)
 }
 
+var crcTable = crc32.MakeTable(crc32.Castagnoli)
+
+// resyncBuffer is how many bytes are searched at once for the next valid batch.
+const resyncBuffer = 1 << 20
+
 // maxSmallFile bounds what is read at once: a leader-epoch-checkpoint of a million epochs is smaller.
 const maxSmallFile = 32 << 20
 
 func parseSmall(kind Kind, b []byte) (any, error) {
 	switch kind {
 	case KindMeta:
-		m, err := decodeMeta(b)
+		m, err := storage.DecodeMeta(b)
 		if err != nil {
 			return nil, err
 		}
@@ -179,39 +186,41 @@ func parseSmall(kind Kind, b []byte) (any, error) {
 	case KindState:
 		return parseState(b)
 	case KindPartition:
-		id, err := decodePartition(b)
+		id, err := storage.DecodePartition(b)
 		if err != nil {
 			return nil, err
 		}
-		return id, exact(b, encodePartition(id))
+		return id, exact(b, storage.EncodePartition(id))
 	case KindProducers:
 		return nil, checkProducers(b)
 	case KindCommitted, KindLacks:
-		p, err := decodeCommitted(b)
+		p, err := storage.DecodeCommitted(b)
 		if err != nil {
 			return nil, err
 		}
-		return p, exact(b, encodeCommitted(p))
+		return p, exact(b, storage.EncodeCommitted(p))
 	default:
-		entries, err := decodeEpochs(b)
+		entries, err := storage.DecodeEpochs(b)
 		if err != nil {
 			return nil, err
 		}
 		if len(b) == 0 {
 			return entries, nil
 		}
-		return entries, exact(b, encodeEpochs(entries))
+		return entries, exact(b, storage.EncodeEpochs(entries))
 	}
 }
 
 func parseState(b []byte) (any, error) {
-	election, err := decodeQuorumState(b)
+	election, err := storage.DecodeQuorumState(b)
 	if err != nil {
 		return nil, err
 	}
 	var more struct {
-		Version int16     `json:"data_version"`
-		Voters  []voterV0 `json:"currentVoters"`
+		Version int16 `json:"data_version"`
+		Voters  []struct {
+			VoterID *raft.NodeID `json:"voterId"`
+		} `json:"currentVoters"`
 	}
 	if err := json.Unmarshal(b, &more); err != nil {
 		return nil, err
@@ -225,10 +234,10 @@ func parseState(b []byte) (any, error) {
 		s.Voters = append(s.Voters, *v.VoterID)
 		voters = append(voters, raft.Voter{Key: raft.ReplicaKey{ID: *v.VoterID}})
 	}
-	if !bytes.Contains(b, []byte(stateSum)) {
-		return s, exact(b, plainQuorumState(election, s.Version, voters))
+	if !bytes.Contains(b, []byte(storage.StateSum)) {
+		return s, exact(b, storage.PlainQuorumState(election, s.Version, voters))
 	}
-	want := encodeQuorumState(election, s.Version, voters)
+	want := storage.EncodeQuorumState(election, s.Version, voters)
 	if !bytes.HasSuffix(b, []byte(" ")) { // as it was written before it had a spare
 		want = bytes.TrimRight(want, " ")
 	}
@@ -243,7 +252,7 @@ type unexpectedByteError struct {
 }
 
 func (e *unexpectedByteError) Error() string {
-	return fmt.Sprintf("%s, want %s: nobody writes it so", e.got, e.want)
+	return fmt.Sprintf("%s, want %s: no member writes this", e.got, e.want)
 }
 
 // exact compares a file with its canonical encoding.
@@ -284,11 +293,11 @@ func exactMeta(b []byte) error {
 		}
 		at += int64(len(line))
 	}
-	// Kafka writes an empty comment and the time. We write a checksum, which decodeMeta has already
+	// Kafka writes an empty comment and the time. We write a checksum, which DecodeMeta has already
 	// checked. A person who edits the file deletes that line, as the error message says; a single corrupt
 	// byte cannot.
 	n := len(comments)
-	if n == 0 || n == 1 && strings.HasPrefix(comments[0], textSum) {
+	if n == 0 || n == 1 && strings.HasPrefix(comments[0], storage.TextSum) {
 		return nil
 	}
 	if n == 2 && comments[0] == "#\n" {
@@ -304,7 +313,7 @@ func checkProducers(b []byte) error {
 	if len(b) < 10 || binary.BigEndian.Uint16(b) != 1 {
 		return fmt.Errorf("%d bytes of an unknown version, want at least 10 of version 1", len(b))
 	}
-	if sum, want := crc32.Checksum(b[6:], castagnoli), binary.BigEndian.Uint32(b[2:]); sum != want {
+	if sum, want := crc32.Checksum(b[6:], crcTable), binary.BigEndian.Uint32(b[2:]); sum != want {
 		return fmt.Errorf("CRC is %08x, the file says %08x", sum, want)
 	}
 	return nil
@@ -342,12 +351,12 @@ type snapshot struct {
 }
 
 func (w *walker) run() error {
-	sc := scanner{file: w.file, size: w.size}
+	sc := storage.NewScanner(w.file, 0, w.size)
 	for again := int64(-1); ; {
-		at := sc.position
-		b, err := sc.next()
+		at := sc.Position()
+		b, err := sc.Next()
 		if errors.Is(err, io.ErrUnexpectedEOF) && w.shrunk(at) {
-			sc.have, sc.size = nil, w.size
+			sc.Reset(at, w.size)
 			continue
 		}
 		p := Part{Position: at}
@@ -361,10 +370,11 @@ func (w *walker) run() error {
 			}
 			p.Bytes, p.Err = to-at, w.explain(at, to, err)
 			if w.whole(at) && at != again { // a running member has overwritten its zeros in the meantime
-				sc.have, again = nil, at
+				sc.Reset(at, w.size)
+				again = at
 				continue
 			}
-			sc = scanner{file: w.file, size: w.size, position: to, buf: sc.buf}
+			sc.Reset(to, w.size)
 			w.next, w.at = -1, at
 			if w.snap != nil {
 				w.snap.last, w.snap.torn = 0, true
@@ -375,7 +385,7 @@ func (w *walker) run() error {
 			p.Bytes, p.Value = int64(b.Size), b
 			p.Err = cmp.Or(w.follows(at, b), w.holds(at, b))
 			if w.snap != nil {
-				w.snap.sum = crc32.Update(w.snap.sum, castagnoli, b.Raw)
+				w.snap.sum = crc32.Update(w.snap.sum, crcTable, b.Raw)
 			}
 			w.next, w.epoch, w.at = b.NextOffset(), b.Epoch, at
 			if p.Err != nil {
@@ -404,7 +414,7 @@ func (w *walker) follows(at int64, b record.Batch) error {
 	gap := w.next >= 0 && b.BaseOffset != w.next
 	if s := w.snap; s != nil && s.id != nil {
 		if b.Epoch != s.id.Epoch && s.odd == nil {
-			s.odd = &Part{Position: at, Bytes: int64(b.Size), Err: OutOfPlace("epoch %d in a checkpoint of epoch %d", b.Epoch, s.id.Epoch)}
+			s.odd = &Part{Position: at, Bytes: int64(b.Size), Err: storage.OutOfPlace("epoch %d in a checkpoint of epoch %d", b.Epoch, s.id.Epoch)}
 		}
 		switch {
 		case b.Epoch > s.id.Epoch, b.IsControl() && b.Epoch != s.id.Epoch:
@@ -417,11 +427,11 @@ func (w *walker) follows(at int64, b record.Batch) error {
 	}
 	switch {
 	case gap && w.epoch < 0:
-		return OutOfPlace("base offset %d, want %d", b.BaseOffset, w.next)
+		return storage.OutOfPlace("base offset %d, want %d", b.BaseOffset, w.next)
 	case gap: // either of the two batches may be the corrupt one
-		return OutOfPlace("base offset %d, want %d after the batch at position %d", b.BaseOffset, w.next, w.at)
+		return storage.OutOfPlace("base offset %d, want %d after the batch at position %d", b.BaseOffset, w.next, w.at)
 	case b.Epoch < 0, b.Epoch < w.epoch && (w.snap == nil || w.at > 0):
-		return OutOfPlace("epoch %d after epoch %d at position %d", b.Epoch, w.epoch, w.at)
+		return storage.OutOfPlace("epoch %d after epoch %d at position %d", b.Epoch, w.epoch, w.at)
 	}
 	return nil
 }
@@ -491,7 +501,7 @@ func (w *walker) resync(at int64) (int64, error) {
 			return to, nil
 		}
 	}
-	buf := make([]byte, min(scanBuffer, w.size-at))
+	buf := make([]byte, min(resyncBuffer, w.size-at))
 	for from := at + 1; from+record.HeaderSize <= w.size; from += int64(len(buf) - record.HeaderSize + 1) {
 		n, err := w.file.ReadAt(buf[:min(int64(len(buf)), w.size-from)], from)
 		if err != nil && !errors.Is(err, io.EOF) {
@@ -539,10 +549,10 @@ func (w *walker) whole(at int64) bool {
 
 // explain adds context to the error for a damaged range.
 func (w *walker) explain(at, to int64, err error) error {
-	switch zeros, tail := onlyZeros(w.file, at, to), to == w.size && to-at <= MaxGroup; {
+	switch zeros, tail := storage.OnlyZeros(w.file, at, to), to == w.size && to-at <= storage.MaxGroup; {
 	case zeros && tail && w.next >= w.zerosFrom && at > 0:
 		return fmt.Errorf("%w: %d zero bytes", ErrZerosAhead, to-at)
-	case zeros && tail && slices.Contains(w.later, segmentName(w.next)):
+	case zeros && tail && slices.Contains(w.later, storage.SegmentName(w.next)):
 		return fmt.Errorf("%w: %d zero bytes", errZerosBetween, to-at)
 	case zeros:
 		return fmt.Errorf("%w: %d zero bytes", record.ErrCorrupt, to-at)
@@ -550,4 +560,30 @@ func (w *walker) explain(at, to int64, err error) error {
 		return fmt.Errorf("%w; whole batches go on at position %d", err, to)
 	}
 	return err
+}
+
+// ErrZerosAhead is wrapped by the error for a segment's last part if that part may be preallocated
+// zeros.
+var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
+
+// errZerosBetween is ErrZerosAhead in a segment whose successor continues without a gap
+// (recoverer.zerosBetween).
+var errZerosBetween = fmt.Errorf("%w", ErrZerosAhead)
+
+// zerosAt returns where a file can have preallocated zeros. In the last segment, that is at or after
+// the committed offset. In another segment, it is where one of the later segments begins.
+func zerosAt(fsys vfs.FS, name string) (from int64, later []string) {
+	dir, base := path.Dir(name), path.Base(name)
+	names, err := fsys.List(dir)
+	if err != nil || KindOf(base) != KindSegment {
+		return math.MaxInt64, nil
+	}
+	if later = slices.DeleteFunc(names, func(other string) bool { return KindOf(other) != KindSegment || other <= base }); len(later) > 0 {
+		return math.MaxInt64, later
+	}
+	raw, _ := vfs.ReadFile(fsys, path.Join(dir, storage.CommittedFile))
+	if committed, err := storage.DecodeCommitted(raw); err == nil {
+		return committed.Offset, nil
+	}
+	return 0, nil
 }

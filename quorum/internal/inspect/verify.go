@@ -1,4 +1,4 @@
-package storage
+package inspect
 
 import (
 	"errors"
@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -54,8 +55,8 @@ func (f Finding) Place() string {
 
 // Report is the result of Verify.
 type Report struct {
-	InUse    bool // a member runs on the directory
-	Meta     Meta // zero if it cannot be read
+	InUse    bool         // a member runs on the directory
+	Meta     storage.Meta // zero if it cannot be read
 	Logs     []LogReport
 	Findings []Finding // in the order of reading; at most a thousand
 	Unlisted int       // number of further findings
@@ -104,16 +105,16 @@ func Verify(fsys vfs.FS, dir string, progress func(done, total int64)) (*Report,
 	}
 }
 
-// Remedies. Every member has a copy of the data, so most damage is fixed with a new directory.
+// Remedies. Every member has a copy of the data, so the next start repairs most damage.
 const (
-	doReplace     = "the other voters have what is lost here, if a majority of them is well: format a new directory for this member; a voter is removed first, and added again (quorum voter)"
+	doReplace     = "start the member: if a majority of the other voters is healthy, it sets its log aside and copies it from the leader"
 	doKeepState   = "never edit or delete it: this member may have voted, and must not vote again; format a new one, as after a lost disk"
 	doMeta        = "compare with the configuration and with the annotations or notes made at format"
 	doEpochs      = "nothing is lost: the next start writes it again from the log"
 	doPartition   = "nothing is lost: delete it, and the next start writes it again"
 	doLacks       = "delete it, and start the member while the quorum has a leader"
 	doCommitted   = "if nothing else is damaged: delete it, and it is written again"
-	doCheckpoint  = "if an older checkpoint, or the log from 0, is whole: delete it; else format a new directory for this member"
+	doCheckpoint  = "start the member: it sets the file aside, and copies the log from the leader if no other file replaces it"
 	doProducers   = "nothing is lost: it is not read here, and Kafka makes it again"
 	doUncommitted = "no file `committed` tells what was synced, so this may be a write that a crash cut short; if not, " + doReplace
 )
@@ -140,7 +141,7 @@ func (v *verifier) run() error {
 	if err != nil {
 		return err
 	}
-	if v.report.InUse, err = v.fsys.Locked(path.Join(v.dir, lockFile)); err != nil {
+	if v.report.InUse, err = v.fsys.Locked(path.Join(v.dir, storage.LockFile)); err != nil {
 		return err
 	}
 	logs, err := v.survey(names)
@@ -148,23 +149,23 @@ func (v *verifier) run() error {
 		return err
 	}
 	switch ran := slices.ContainsFunc(logs, (*logVerifier).ran); {
-	case slices.Contains(names, metaFile):
-		m, err := readSmall[Meta](v, metaFile, doMeta)
+	case slices.Contains(names, storage.MetaFile):
+		m, err := readSmall[storage.Meta](v, storage.MetaFile, doMeta)
 		if err != nil {
 			return err
 		}
 		if m != nil {
 			v.report.Meta = *m
 		}
-	case slices.ContainsFunc(names, provesRun):
-		return fault(NotFormatted, "%s has no %s: it is the directory of a log; the member's is the one above", v.dir, metaFile)
+	case slices.ContainsFunc(names, storage.ProvesRun):
+		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is the directory of a log; the member's is the one above", v.dir, storage.MetaFile)}
 	case !ran:
-		return fault(NotFormatted, "%s has no %s: it is no member's directory", v.dir, metaFile)
+		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is no member's directory", v.dir, storage.MetaFile)}
 	default:
-		v.find(Damage, metaFile, -1, -1, doMeta, "is missing beside a log")
+		v.find(Damage, storage.MetaFile, -1, -1, doMeta, "is missing beside a log")
 	}
 	if len(logs) == 0 {
-		v.find(Damage, DefaultTopic+"-0", -1, -1, doReplace, "is missing: there is no log directory")
+		v.find(Damage, storage.DefaultTopic+"-0", -1, -1, doKeepState, "is missing: there is no log directory")
 	}
 	for _, l := range logs {
 		if err := l.run(); err != nil {
@@ -185,7 +186,7 @@ func (v *verifier) survey(names []string) ([]*logVerifier, error) {
 			continue // just gone
 		case err != nil:
 			return nil, err
-		case info.Dir && IsQuarantine(name):
+		case info.Dir && storage.IsQuarantine(name):
 			v.find(Note, name, -1, -1, "delete it once the member has caught up", "holds corrupt files that the member has set aside")
 			continue
 		case !info.Dir:
@@ -231,7 +232,7 @@ func (v *verifier) other(dir, name string) {
 	case KindLeftover:
 		v.find(Note, path.Join(dir, name), -1, -1, "", "left by an interrupted write, or waiting to be deleted: the next start removes it")
 	case KindUnknown:
-		v.find(Note, path.Join(dir, name), -1, -1, "", "is not of a member, and not read")
+		v.find(Note, path.Join(dir, name), -1, -1, "", "is not a member's file, and is ignored")
 	default:
 	}
 }
@@ -270,4 +271,27 @@ func readSmall[T any](v *verifier, file, do string) (value *T, err error) {
 		return nil, nil //nolint:nilnil // no value
 	}
 	return value, err
+}
+
+// Last is the end of the log as an election compares it. It may be the end of a checkpoint that is ahead of the log.
+func (l *LogReport) Last() raft.OffsetAndEpoch {
+	last := raft.OffsetAndEpoch{Offset: l.End}
+	if n := len(l.Epochs); n > 0 {
+		last.Epoch = l.Epochs[n-1].Epoch
+	}
+	if n := len(l.Checkpoints); n > 0 && l.Checkpoints[n-1].Compare(last) > 0 {
+		return l.Checkpoints[n-1]
+	}
+	return last
+}
+
+// Lost returns the first finding of damage to data that the directory holds only once, or nil.
+func (r *Report) Lost() *Finding {
+	i := slices.IndexFunc(r.Findings, func(f Finding) bool {
+		return f.Severity == Damage && f.Do != doEpochs && f.Do != doPartition && f.Do != doProducers && f.Do != doLacks
+	})
+	if i < 0 {
+		return nil
+	}
+	return &r.Findings[i]
 }

@@ -1,4 +1,4 @@
-package storage
+package inspect
 
 import (
 	"cmp"
@@ -9,6 +9,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
 // logVerifier checks one <topic>-0 directory: first each file, then whether the files agree.
@@ -82,26 +83,26 @@ func (l *logVerifier) run() error {
 
 func (l *logVerifier) file(name string) string { return path.Join(l.Name, name) }
 func (l *logVerifier) has(name string) bool    { return slices.Contains(l.names, name) }
-func (l *logVerifier) ran() bool               { return slices.ContainsFunc(l.names, provesRun) }
+func (l *logVerifier) ran() bool               { return slices.ContainsFunc(l.names, storage.ProvesRun) }
 func (l *logVerifier) damage(file, do string, format string, args ...any) {
 	l.find(Damage, l.file(file), -1, -1, do, format, args...)
 }
 
 func (l *logVerifier) readSmallFiles() error {
-	if l.has(committedFile) {
+	if l.has(storage.CommittedFile) {
 		var err error
-		if l.Committed, err = readSmall[raft.OffsetAndEpoch](l.verifier, l.file(committedFile), doCommitted); err != nil {
+		if l.Committed, err = readSmall[raft.OffsetAndEpoch](l.verifier, l.file(storage.CommittedFile), doCommitted); err != nil {
 			return err
 		}
 	}
-	if l.has(lacksFile) {
+	if l.has(storage.LacksFile) {
 		var err error
-		if l.Lacks, err = readSmall[raft.OffsetAndEpoch](l.verifier, l.file(lacksFile), doLacks); err != nil {
+		if l.Lacks, err = readSmall[raft.OffsetAndEpoch](l.verifier, l.file(storage.LacksFile), doLacks); err != nil {
 			return err
 		}
 	}
-	if l.has(epochFile) {
-		p, err := readSmall[[]raft.OffsetAndEpoch](l.verifier, l.file(epochFile), doEpochs)
+	if l.has(storage.EpochFile) {
+		p, err := readSmall[[]raft.OffsetAndEpoch](l.verifier, l.file(storage.EpochFile), doEpochs)
 		if err != nil {
 			return err
 		}
@@ -109,13 +110,13 @@ func (l *logVerifier) readSmallFiles() error {
 			l.epochFile = *p
 		}
 	}
-	if l.has(partitionFile) {
-		id, err := readSmall[raft.UUID](l.verifier, l.file(partitionFile), doPartition)
+	if l.has(storage.PartitionFile) {
+		id, err := readSmall[raft.UUID](l.verifier, l.file(storage.PartitionFile), doPartition)
 		if err != nil {
 			return err
 		}
-		if id != nil && l.Name == DefaultTopic+"-0" && *id != DefaultTopicID {
-			l.damage(partitionFile, doPartition, "topic id %s, want %s for %s, unless topic.id is configured so", *id, DefaultTopicID, DefaultTopic)
+		if id != nil && l.Name == storage.DefaultTopic+"-0" && *id != storage.DefaultTopicID {
+			l.damage(storage.PartitionFile, doPartition, "topic id %s, want %s for %s, unless topic.id is configured so", *id, storage.DefaultTopicID, storage.DefaultTopic)
 		}
 	}
 	for _, name := range l.names {
@@ -150,8 +151,8 @@ func (l *logVerifier) readCheckpoints() error {
 		}
 		c := checkpointContent{file: name}
 		var named bool
-		c.id, named = parseCheckpointName(name)
-		whole, checker := true, NewCheckpointChecker(c.id)
+		c.id, named = storage.ParseCheckpointName(name)
+		whole, checker := true, storage.NewCheckpointChecker(c.id)
 		err := l.read(name, doCheckpoint, func(p Part) error {
 			if b, ok := p.Value.(record.Batch); ok && p.Err == nil && whole && named {
 				p.Err = checker.Add(b)
@@ -213,7 +214,7 @@ func (l *logVerifier) readSegments() error {
 	}
 	l.Segments = len(names)
 	for i, name := range names {
-		base, _ := parseSegmentName(name)
+		base, _ := storage.ParseSegmentName(name)
 		if i == 0 {
 			l.Start, l.End, l.next = base, base, base
 		}
@@ -224,7 +225,7 @@ func (l *logVerifier) readSegments() error {
 			continue
 		}
 		if l.next >= 0 && base != l.next {
-			if err := l.broken(name, Part{Err: OutOfPlace("the segment begins at offset %d, the one before ends at %d", base, l.next)}, behind); err != nil {
+			if err := l.broken(name, Part{Err: storage.OutOfPlace("the segment begins at offset %d, the one before ends at %d", base, l.next)}, behind); err != nil {
 				return nil //nolint:nilerr // the torn tail is where the log ends
 			}
 		}
@@ -236,7 +237,7 @@ func (l *logVerifier) readSegments() error {
 				return nil
 			}
 			if b, ok := p.Value.(record.Batch); ok && p.Err == nil && !l.damaged {
-				if err := CheckBatch(b, l.next, l.previousEpoch()); err != nil {
+				if err := storage.CheckBatch(b, l.next, l.previousEpoch()); err != nil {
 					p.Err = fmt.Errorf("%w (the previous batch: %s)", err, cmp.Or(l.last, "none"))
 				}
 			}
@@ -269,7 +270,7 @@ func (l *logVerifier) copied(before, name string, base int64) bool {
 // of recoverer.judge.
 func (l *logVerifier) broken(name string, p Part, behind int64) error {
 	offset := l.next
-	torn := !l.damaged && behind <= MaxGroup && l.torn(name, p)
+	torn := !l.damaged && behind <= storage.MaxGroup && l.torn(name, p)
 	if torn && l.Committed != nil && l.next >= l.Committed.Offset {
 		why := "a crash left it, and the next start cuts it off"
 		if l.report.InUse {
@@ -298,7 +299,7 @@ func (l *logVerifier) torn(name string, p Part) bool {
 	switch {
 	case p.Bytes == 0:
 		return true // a gap before the segment
-	case p.Value != nil && !errors.Is(p.Err, ErrOutOfPlace):
+	case p.Value != nil && !errors.Is(p.Err, storage.ErrOutOfPlace):
 		return false
 	}
 	f, err := l.fsys.Open(path.Join(l.dir, l.file(name)))
@@ -306,7 +307,7 @@ func (l *logVerifier) torn(name string, p Part) bool {
 		return l.report.InUse // the member has just truncated its log
 	}
 	defer f.Close()
-	torn, err := IsTorn(f, p.Position, max(l.sizes[name], p.Position), l.next)
+	torn, err := storage.IsTorn(f, p.Position, max(l.sizes[name], p.Position), l.next)
 	return torn && err == nil
 }
 
@@ -355,13 +356,13 @@ func (l *logVerifier) take(name string, p Part) error {
 }
 
 func (l *logVerifier) readState() error {
-	if !l.has(stateFile) {
+	if !l.has(storage.StateFile) {
 		if l.ran() {
-			l.damage(stateFile, doKeepState, "is missing beside a log: this member may have voted in an epoch that nothing here remembers")
+			l.damage(storage.StateFile, doKeepState, "is missing beside a log: this member may have voted in an epoch that nothing here remembers")
 		}
 		return nil
 	}
-	s, err := readSmall[State](l.verifier, l.file(stateFile), doKeepState)
+	s, err := readSmall[State](l.verifier, l.file(storage.StateFile), doKeepState)
 	l.State = s
 	return err
 }
@@ -405,14 +406,14 @@ func (l *logVerifier) replaced() bool {
 // checkSegments is the counterpart of recoverer.judgeState.
 func (l *logVerifier) checkSegments() {
 	if _, covered := l.newest(); l.Segments == 0 && !covered && l.State != nil && l.State.Epoch > 0 {
-		l.damage(segmentName(0), doReplace, "is missing, although this member has run until epoch %d", l.State.Epoch)
+		l.damage(storage.SegmentName(0), doReplace, "is missing, although this member has run until epoch %d", l.State.Epoch)
 	}
 }
 
 func (l *logVerifier) checkCommitted() {
 	if l.Committed == nil {
-		if l.Segments > 0 && !l.has(committedFile) && l.Batches > 0 {
-			l.find(Note, l.file(committedFile), -1, -1, "", "is not there: of damage at the end of the log nobody can tell whether it was ever synced")
+		if l.Segments > 0 && !l.has(storage.CommittedFile) && l.Batches > 0 {
+			l.find(Note, l.file(storage.CommittedFile), -1, -1, "", "is not there: damage at the end of the log cannot be told from a torn write")
 		}
 		return
 	}
@@ -421,9 +422,9 @@ func (l *logVerifier) checkCommitted() {
 	switch e, known := l.epochBefore(c.Offset); {
 	case l.damaged || l.replaced() && newest.id.Offset >= c.Offset:
 	case c.Offset > l.End:
-		l.damage(committedFile, doReplace, "all before offset %d was committed and synced, but the log ends at %d", c.Offset, l.End)
+		l.damage(storage.CommittedFile, doReplace, "all before offset %d was committed and synced, but the log ends at %d", c.Offset, l.End)
 	case known && e != c.Epoch:
-		l.damage(committedFile, doReplace, "epoch %d was committed before offset %d, where the log has epoch %d", c.Epoch, c.Offset, e)
+		l.damage(storage.CommittedFile, doReplace, "epoch %d was committed before offset %d, where the log has epoch %d", c.Epoch, c.Offset, e)
 	}
 }
 
@@ -436,9 +437,9 @@ func (l *logVerifier) checkStart() {
 			l.find(Note, l.file(c.file), -1, c.id.Offset, "", "is ahead of the log, which ends at offset %d: a crash right after it came, or after the log up to it was removed, leaves it so; the next start begins the log there", l.End)
 		}
 	case ok:
-		l.damage(segmentName(l.Start), doReplace, "the log starts at offset %d, but the newest whole checkpoint ends at %d: what is between is lost", l.Start, c.id.Offset)
+		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, but the newest whole checkpoint ends at %d: what is between is lost", l.Start, c.id.Offset)
 	default:
-		l.damage(segmentName(l.Start), doReplace, "the log starts at offset %d, and no whole checkpoint holds what is before", l.Start)
+		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, and no whole checkpoint holds what is before", l.Start)
 	}
 }
 
@@ -458,11 +459,11 @@ func (l *logVerifier) checkEpochs() {
 		switch {
 		case ok && f.Offset == e.Offset:
 		case ok && i == 0 && f.Offset < l.Start:
-			l.find(Warning, l.file(epochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, before the log does (%d): a crash right after old segments were removed leaves it so", f.Epoch, f.Offset, l.Start)
+			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, before the log does (%d): a crash right after old segments were removed leaves it so", f.Epoch, f.Offset, l.Start)
 		case ok:
-			l.damage(epochFile, doEpochs, "epoch %d begins at offset %d, in %s at position %d it begins at %d", f.Epoch, f.Offset, e.file, e.position, e.Offset)
+			l.damage(storage.EpochFile, doEpochs, "epoch %d begins at offset %d, in %s at position %d it begins at %d", f.Epoch, f.Offset, e.file, e.position, e.Offset)
 		case e.Offset < settled:
-			l.damage(epochFile, doEpochs, "epoch %d is missing, which begins at offset %d in %s at position %d", e.Epoch, e.Offset, e.file, e.position)
+			l.damage(storage.EpochFile, doEpochs, "epoch %d is missing, which begins at offset %d in %s at position %d", e.Epoch, e.Offset, e.file, e.position)
 		default:
 			behind = true
 		}
@@ -475,14 +476,14 @@ func (l *logVerifier) checkEpochs() {
 		case f.Offset >= l.End && f.Epoch > l.lastEpoch():
 			// a leader that wrote nothing, or a tail that was cut
 		case l.Committed != nil && f.Offset >= settled:
-			l.find(Warning, l.file(epochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, but the log has no such epoch: a crash right after a truncation leaves it so", f.Epoch, f.Offset)
+			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, but the log has no such epoch: a crash right after a truncation leaves it so", f.Epoch, f.Offset)
 		default:
 			e, _ := l.epochBefore(f.Offset + 1)
-			l.damage(epochFile, doEpochs, "epoch %d begins at offset %d, where the log has epoch %d", f.Epoch, f.Offset, e)
+			l.damage(storage.EpochFile, doEpochs, "epoch %d begins at offset %d, where the log has epoch %d", f.Epoch, f.Offset, e)
 		}
 	}
 	if behind && !l.report.InUse {
-		l.find(Note, l.file(epochFile), -1, -1, "", "is behind the log: the next start writes it again")
+		l.find(Note, l.file(storage.EpochFile), -1, -1, "", "is behind the log: the next start writes it again")
 	}
 }
 
@@ -511,26 +512,26 @@ func (l *logVerifier) checkState() {
 	s := *l.State
 	if n := len(l.epochs); n > 0 && !l.damaged && l.lastEpoch() > s.Epoch {
 		last := l.epochs[n-1]
-		l.damage(stateFile, doKeepState, "epoch %d, but in %s at position %d epoch %d begins", s.Epoch, last.file, last.position, last.Epoch)
+		l.damage(storage.StateFile, doKeepState, "epoch %d, but in %s at position %d epoch %d begins", s.Epoch, last.file, last.position, last.Epoch)
 	}
 	if c, ok := l.newest(); ok && c.id.Epoch > s.Epoch {
-		l.damage(stateFile, doKeepState, "epoch %d, but %s has epoch %d", s.Epoch, c.file, c.id.Epoch)
+		l.damage(storage.StateFile, doKeepState, "epoch %d, but %s has epoch %d", s.Epoch, c.file, c.id.Epoch)
 	}
 	if n := len(l.epochFile); n > 0 && l.epochFile[n-1].Epoch > s.Epoch {
-		l.damage(stateFile, doKeepState, "epoch %d, but %s has epoch %d", s.Epoch, epochFile, l.epochFile[n-1].Epoch)
+		l.damage(storage.StateFile, doKeepState, "epoch %d, but %s has epoch %d", s.Epoch, storage.EpochFile, l.epochFile[n-1].Epoch)
 	}
 	lc, known := l.leaders[s.Epoch]
 	if known && s.Leader != raft.None && s.Leader != lc.Leader {
-		l.damage(stateFile, doKeepState, "leader %d of epoch %d, whose LeaderChange in the log names %d", s.Leader, s.Epoch, lc.Leader)
+		l.damage(storage.StateFile, doKeepState, "leader %d of epoch %d, whose LeaderChange in the log names %d", s.Leader, s.Epoch, lc.Leader)
 	}
 	if known && s.Version == 0 && !sameNodes(s.Voters, lc.Voters) {
-		l.damage(stateFile, doKeepState, "voters %v in epoch %d, whose LeaderChange in the log names %v", s.Voters, s.Epoch, lc.Voters)
+		l.damage(storage.StateFile, doKeepState, "voters %v in epoch %d, whose LeaderChange in the log names %v", s.Voters, s.Epoch, lc.Voters)
 	}
 	if s.Version == 0 && s.Voted.ID != raft.None && !slices.Contains(s.Voters, s.Voted.ID) {
-		l.damage(stateFile, doKeepState, "a vote for node %d, which is none of the voters %v", s.Voted.ID, s.Voters)
+		l.damage(storage.StateFile, doKeepState, "a vote for node %d, which is none of the voters %v", s.Voted.ID, s.Voters)
 	}
 	if s.Version == 1 && s.Voted.DirectoryID.IsZero() != (s.Voted.ID == raft.None) {
-		l.find(Warning, l.file(stateFile), -1, -1, doKeepState, "a vote for node %d with directory id %s, want both or neither", s.Voted.ID, s.Voted.DirectoryID)
+		l.find(Warning, l.file(storage.StateFile), -1, -1, doKeepState, "a vote for node %d with directory id %s, want both or neither", s.Voted.ID, s.Voted.DirectoryID)
 	}
 }
 
@@ -641,16 +642,16 @@ func (l *logVerifier) checkIdentity() {
 	for _, k := range l.Voters {
 		switch {
 		case k.DirectoryID == m.DirectoryID && k.ID != m.NodeID:
-			l.find(Damage, metaFile, -1, -1, doMeta, "node.id=%d, but directory.id=%s is that of voter %d", m.NodeID, m.DirectoryID, k.ID)
+			l.find(Damage, storage.MetaFile, -1, -1, doMeta, "node.id=%d, but directory.id=%s is that of voter %d", m.NodeID, m.DirectoryID, k.ID)
 		case k.ID != m.NodeID || k.DirectoryID == m.DirectoryID || k.DirectoryID.IsZero():
 		case !l.ran():
-			l.find(Damage, metaFile, -1, -1, doMeta, "directory.id=%s, but it was formatted for voter %s", m.DirectoryID, k)
+			l.find(Damage, storage.MetaFile, -1, -1, doMeta, "directory.id=%s, but it was formatted for voter %s", m.DirectoryID, k)
 		default:
-			l.find(Warning, metaFile, -1, -1, doMeta, "directory.id=%s, but the voter is %s: on this disk the member is an observer", m.DirectoryID, k)
+			l.find(Warning, storage.MetaFile, -1, -1, doMeta, "directory.id=%s, but the voter is %s: on this disk the member is an observer", m.DirectoryID, k)
 		}
 	}
 	if version, want := cmp.Or(max(l.version, 0), l.knownVersion()), l.State; want != nil && want.Version == 1 && version == 0 {
-		l.find(Warning, l.file(stateFile), -1, -1, "", "is of version 1, but kraft.version is 0")
+		l.find(Warning, l.file(storage.StateFile), -1, -1, "", "is of version 1, but kraft.version is 0")
 	}
 }
 

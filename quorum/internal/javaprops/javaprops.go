@@ -1,0 +1,52 @@
+// Package javaprops decodes the escapes of Java's properties files, for the configuration and meta.properties.
+//
+// Do not rely on this package: it may change with any release.
+package javaprops
+
+import (
+	"errors"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+)
+
+// Unescape resolves the backslash escapes in a key or value, as java.util.Properties does.
+func Unescape(s string) (string, error) {
+	if !utf8.ValidString(s) {
+		return "", errors.New("want UTF-8")
+	}
+	if strings.IndexByte(s, '\\') < 0 {
+		return s, nil
+	}
+	var b strings.Builder
+	for i := 0; i < len(s); i++ {
+		if s[i] != '\\' || i+1 == len(s) {
+			b.WriteByte(s[i])
+			continue
+		}
+		i++
+		switch s[i] {
+		case 't':
+			b.WriteByte('\t')
+		case 'n':
+			b.WriteByte('\n')
+		case 'r':
+			b.WriteByte('\r')
+		case 'f':
+			b.WriteByte('\f')
+		case 'u':
+			if i+5 > len(s) {
+				return "", errors.New(`want four hexadecimal digits after \u`)
+			}
+			r, err := strconv.ParseUint(s[i+1:i+5], 16, 16)
+			if err != nil {
+				return "", errors.New(`want four hexadecimal digits after \u`)
+			}
+			b.WriteRune(rune(r))
+			i += 4
+		default:
+			b.WriteByte(s[i])
+		}
+	}
+	return b.String(), nil
+}
