@@ -222,6 +222,32 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 		arrange: manySnapshots,
 	},
 	{
+		name: "a read trusts the offset and epoch of a stored batch", within: 300,
+		finds:   []string{"CommittedPrefix", "ConsistentCommittedData", "UniquePosition", "NoIllegalState", "ValuesNotStuck"},
+		edits:   []edit{{"storage/chunk.go", "	case c.verified:", "	case c.verified || BUG:"}},
+		arrange: rotPlan,
+	},
+	{
+		name: "a flipped bit at the end of the log passes for a torn write", within: 300,
+		finds:   []string{"NoRecordIsForgotten"},
+		edits:   []edit{{"storage/recover.go", "	case !torn:", "	case !torn && !BUG:"}},
+		arrange: rotPlan,
+	},
+	{
+		name: "an epoch may begin at any batch", within: 300,
+		finds:   []string{"UniquePosition", "RecoversFromCrash", "NoRecordIsForgotten"},
+		edits:   []edit{{"storage/recover.go", "	if r.log.o.anyEpochs {", "	if r.log.o.anyEpochs || BUG {"}},
+		arrange: rotPlan,
+	},
+	{
+		name: "a job takes a truncation for corruption", within: 3000, finds: []string{"NoIllegalState"},
+		edits: []edit{{"storage/read.go", "	if stale {", "	if stale && !BUG {"}},
+		arrange: func(p *plan) {
+			p.voters, p.interleaved, p.scrubInterval, p.snapshots.job = 3, true, time.Millisecond, 500*time.Millisecond
+			p.every[isolate] = time.Second
+		},
+	},
+	{
 		name: "a log is cleaned up to what is committed", within: 20, finds: []string{"SnapshotAtLogStart", "NoIllegalState"},
 		edits:   []edit{{"storage/clean.go", "	if !d.Log.raiseStart(floor)", "	if BUG {\n		floor = o.HighWatermark\n	}\n	if !d.Log.raiseStart(floor)"}},
 		arrange: manySnapshots,
@@ -286,4 +312,9 @@ func staleFlushes(w *world) {
 		w.in(d.between(2*time.Second, 3*time.Second), again)
 	}
 	w.in(time.Second, again)
+}
+
+func rotPlan(p *plan) {
+	p.voters, p.scrubInterval = 3, 0
+	p.every[bitRot], p.every[kill] = 300*time.Millisecond, 500*time.Millisecond
 }

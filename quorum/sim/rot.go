@@ -15,6 +15,8 @@ import (
 // rot is one member with a flipped bit in a segment or checkpoint, from the flip until its files are intact
 // and it has caught up. Crashes and network faults go on meanwhile, and all invariants must hold. Only the
 // faults that could leave no healthy majority wait.
+//
+//	NoRecordIsForgotten  a member that restarts without records that it had flushed knows that it lacks some
 type rot struct {
 	w *world
 	m *member
@@ -109,15 +111,26 @@ func (r *rot) explains(m *member, err error) bool {
 	return r != nil && m == r.m && storage.IsToken(err, storage.LogCorrupt)
 }
 
-// opened reads the disk of the corrupt member again after an attempt to start, which may have moved its files.
+// opened follows an attempt to start. Only the corrupt member may have repaired anything; its disk is read again,
+// because files may have moved.
 func (r *rot) opened(m *member, started *replica.Replica) {
+	repaired := started != nil && started.Integrity().Corruption != ""
 	if r == nil || m != r.m {
+		if repaired {
+			m.w.violate("RecoversFromCrash", "node %d repairs a disk that was not corrupted: %s", m.id, started.Integrity().Corruption)
+		}
 		return
 	}
-	if started != nil && started.Integrity().Corruption != "" && started.Dir().Log.End() == 0 {
+	if repaired && started.Dir().Log.End() == 0 {
 		r.w.saw(logQuarantined)
 	}
-	m.disk.rescan()
+	if m.disk.rescan(); started == nil || started.Status().Lacks.Offset > 0 || len(r.logs) == 0 {
+		return
+	}
+	if had := r.logs[len(r.logs)-1]; m.disk.log.end < had.durableEnd() {
+		r.w.violate("NoRecordIsForgotten", "node %d had flushed up to offset %d, restarts with %d, and would vote as usual",
+			m.id, had.durableEnd(), m.disk.log.end)
+	}
 }
 
 // check ends the fault once the member's files are intact and it has everything that is committed.
