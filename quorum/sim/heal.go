@@ -129,6 +129,9 @@ func (w *world) heal() {
 		}
 		return
 	}
+	if w.rot != nil {
+		return // the member may yet find its flipped bit and exit, so the quorum need not stay quiet
+	}
 	leader := w.leader()
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && w.lockedOut(m, leader) }) {
 		return // it keeps campaigning, and will raise the quorum's epoch if it is added again
