@@ -241,7 +241,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	},
 	{
 		name: "a job takes a truncation for corruption", within: 3000, finds: []string{"NoIllegalState"},
-		edits: []edit{{"storage/read.go", "	if stale {", "	if stale && !BUG {"}},
+		edits: []edit{{"storage/log.go", "	l.generation++\n", "	if !BUG {\n		l.generation++\n	}\n"}},
 		arrange: func(p *plan) {
 			p.voters, p.interleaved, p.scrubInterval, p.snapshots.job = 3, true, time.Millisecond, 500*time.Millisecond
 			p.every[isolate] = time.Second

@@ -84,29 +84,31 @@ func (c *chunk) next(from, upTo int64) (record.Batch, error) {
 
 // parse checks the batch at c.at. It skips the CRC of a batch that ends at or before from: if the length
 // or last offset of that batch is wrong, the next one does not continue it.
-func (c *chunk) parse(from int64) (record.Batch, error) {
+func (c *chunk) parse(from int64) (b record.Batch, err error) {
 	rest := c.data[c.at:]
-	h, err := record.ParseHeader(rest)
-	switch {
-	case err != nil:
-		return record.Batch{}, err
-	case h.Size > len(rest):
-		return record.Batch{}, fmt.Errorf("batch of %d bytes, but only %d were written", h.Size, len(rest))
-	case c.verified:
-		return record.Batch{Header: h, Raw: rest[:h.Size:h.Size]}, nil
-	case h.BaseOffset != c.offset:
-		return record.Batch{}, fmt.Errorf("batch has base offset %d, want %d", h.BaseOffset, c.offset)
+	headerOnly := c.verified
+	if headerOnly || c.offset < from {
+		b.Header, err = record.ParseHeader(rest)
+		headerOnly = headerOnly || b.NextOffset() <= from && b.Size < len(rest)
 	}
+	if !headerOnly {
+		b, err = record.Parse(rest)
+	}
+	if err != nil {
+		return b, err
+	}
+	b.Raw = rest[:b.Size:b.Size]
 	for len(c.epochs) > 1 && c.epochs[1].Offset <= c.offset {
 		c.epochs = c.epochs[1:]
 	}
-	if len(c.epochs) > 0 && c.epochs[0].Offset <= c.offset && h.Epoch != c.epochs[0].Epoch {
-		return record.Batch{}, fmt.Errorf("batch at offset %d has epoch %d, want %d", c.offset, h.Epoch, c.epochs[0].Epoch)
+	switch {
+	case c.verified:
+	case b.BaseOffset != c.offset:
+		err = fmt.Errorf("batch has base offset %d, want %d", b.BaseOffset, c.offset)
+	case len(c.epochs) > 0 && c.epochs[0].Offset <= c.offset && b.Epoch != c.epochs[0].Epoch:
+		err = fmt.Errorf("batch at offset %d has epoch %d, want %d", c.offset, b.Epoch, c.epochs[0].Epoch)
 	}
-	if h.NextOffset() <= from && h.Size < len(rest) {
-		return record.Batch{Header: h}, nil
-	}
-	return record.Parse(rest)
+	return b, err
 }
 
 // readAt reads bytes that are known to have been written, so a file that ends before them is corrupt.
