@@ -95,3 +95,13 @@ func TestTheVoterThatLeavesIsLabelledBeforeItsSuccessorIsScheduled(t *testing.T)
 		t.Errorf("voter %d leaves, want 0", out.NodeID)
 	}
 }
+
+func TestAScaleDownDuringAMigrationRemovesADeletedPVCFirst(t *testing.T) {
+	m := formed(t, 3)
+	m.want.Voters, m.want.Class, m.want.Migrate = 1, "fast", true
+	m.claimOf(1).Deleting = true
+	if out := before[RemoveVoter](m); out.NodeID != 1 {
+		t.Errorf("voter %d leaves first, want 1", out.NodeID)
+	}
+	m.settle(600)
+}

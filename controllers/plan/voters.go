@@ -126,8 +126,10 @@ func voterToRemove(o Observation, all []member) member {
 		}
 		switch {
 		case slices.ContainsFunc(exchanged, func(l member) bool { return l.id == m.id }):
+			leaves = 3
+		case m.claim != nil && m.claim.Deleting: // while it stays, gateRemoveVoter may not let others leave
 			leaves = 2
-		case m.claim != nil && m.claim.Deleting, o.Want.Migrate && o.mismatched(m):
+		case o.Want.Migrate && o.mismatched(m):
 			leaves = 1
 		}
 		if Fault(o, m.id) != "" { // without appends it stays caught up, so it does not count as broken
