@@ -97,10 +97,13 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	}
 	first := !n.learnedCommitted && (n.isVoter || !n.cfg.ObserverOnly)
 	n.learnedCommitted = true
-	// A persisted position beyond this leader's high watermark came from the leader of another quorum, and
-	// is replaced.
+	// A persisted position beyond this leader's high watermark is replaced. It was an upper bound for a corrupt
+	// log, or came from the leader of another quorum.
 	if first && !n.reaches(n.missingCommitted) || committed.Compare(n.savedMissing) < 0 {
-		n.savedMissing, n.ready.Lacks = n.missingCommitted, new(n.missingCommitted)
+		if n.savedMissing = n.missingCommitted; n.flushed < n.log.end {
+			n.savedMissing = committed // a power failure can still lose the records; clearMissing waits for the flush
+		}
+		n.ready.Lacks = new(n.savedMissing)
 	}
 }
 

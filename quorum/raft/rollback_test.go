@@ -20,6 +20,24 @@ func TestWhatALogLacksIsWrittenDownOnce(t *testing.T) {
 	}
 }
 
+// A member that has set its corrupt log aside may get all committed records with the first high watermark.
+func TestLacksIsKeptUntilTheMissingRecordsAreFlushed(t *testing.T) {
+	m, n := followerOf(t)
+	end := n.log.end
+	n.missingCommitted, n.savedMissing = OffsetAndEpoch{1, 8}, OffsetAndEpoch{1, 8}
+	m.kept[n.fetch.correlation] = []testBatch{{Batch: batch(end, 7)}}
+	n.Step(n.now, Outcome{Correlation: n.fetch.correlation, Response: FetchResponse{
+		Header: n.header(NoError), HighWatermark: end + 1, Batches: []Batch{batch(end, 7)},
+	}})
+	if want := (OffsetAndEpoch{end + 1, 7}); n.ready.Lacks == nil || *n.ready.Lacks != want {
+		t.Fatalf("before the flush it stores %+v, want %+v", n.ready.Lacks, want)
+	}
+	m.take()
+	if n.Step(n.now, Flushed{End: end + 1}); n.savedMissing != (OffsetAndEpoch{}) {
+		t.Errorf("after the flush it still lacks %+v", n.savedMissing)
+	}
+}
+
 func TestLateAnswerOfTheLeaderEndsACampaignWithoutCommittedRecords(t *testing.T) {
 	m, n := followerOf(t)
 	late := Outcome{Correlation: n.fetch.correlation, Response: FetchResponse{Header: n.header(NoError), HighWatermark: 40}}
