@@ -24,9 +24,10 @@ var strict = storage.Options{ClusterID: "clusterA", NodeID: 1}
 var laterElection = raft.ElectionState{Epoch: 40, Leader: raft.None, Voted: raft.NoReplica}
 
 // elect appends the batch with which a leader opens an epoch.
-func elect(t *testing.T, d *storage.Dir, epoch raft.Epoch) {
+func elect(t *testing.T, d *storage.Dir, epoch raft.Epoch, more ...raft.ControlRecord) {
 	t.Helper()
-	mustAppend(t, d, record.EncodeLeaderControl(d.Log.End(), epoch, 1000, raft.LeaderChange{Leader: 1, Voters: []raft.NodeID{1}}))
+	change := raft.LeaderChange{Leader: 1, Voters: []raft.NodeID{1}}
+	mustAppend(t, d, record.EncodeLeaderControl(d.Log.End(), epoch, 1000, append([]raft.ControlRecord{change}, more...)...))
 }
 
 // smallDirectory returns what a killed member leaves: two snapshots with gaps, three segments, and flushed
@@ -44,8 +45,8 @@ func smallDirectory(t *testing.T, lastOpens bool) *vfs.Mem {
 		}
 		mustFlush(t, d)
 	}
-	elect(t, d, 1)
-	put(1, "a", "b", "a")
+	elect(t, d, 1, raft.KRaftVersion{Version: 1}, raft.Voters{Set: voters()})
+	put(1, "a")
 	compactTo(t, d, d.Log.End())
 	must(t, d.Log.Roll())
 	elect(t, d, 4)
@@ -62,6 +63,9 @@ func smallDirectory(t *testing.T, lastOpens bool) *vfs.Mem {
 	}
 	mustFlush(t, d)
 	must(t, d.WriteCommitted())
+	if report := verify(t, clone(fsys)); !report.Whole() { // or no test could show that verify finds their damage
+		t.Fatalf("the intact directory has the findings %v", report.Findings)
+	}
 	return fsys
 }
 

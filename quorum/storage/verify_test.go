@@ -450,6 +450,25 @@ func TestVerifyBesideAMember(t *testing.T) {
 	}
 }
 
+// A busy member overwrites its preallocated zeros between any two reads.
+func TestVerifyBesideABusyMember(t *testing.T) {
+	fsys := smallDirectory(t, false)
+	const name = logDir + "/00000000000000000009.log"
+	d := open(t, fsys, strict)
+	defer d.Abandon()
+	segment, position, end := ok(fsys.OpenReadWrite(name)), int64(len(readFile(t, fsys, name))), d.Log.End()
+	ok(segment.WriteAt(make([]byte, 4096), position))
+	r := verify(t, vfs.WithFaults(fsys, func(c vfs.Call) error {
+		if c.Op == vfs.OpOpen && c.Path == name {
+			position, end = position+int64(ok(segment.WriteAt(batch(end, 8, 1), position))), end+1
+		}
+		return nil
+	}))
+	if !r.InUse || !r.Whole() {
+		t.Errorf("in use: %v, %v", r.InUse, r.Findings)
+	}
+}
+
 func TestVerifyKnowsWhatIsNoDirectoryOfAMember(t *testing.T) {
 	fsys := ours(t)
 	_ = fsys.MkdirAll("/empty")

@@ -301,10 +301,12 @@ func (l *logVerifier) torn(name string, p Part) bool {
 		return true // a gap before the segment
 	case p.Value != nil && !errors.Is(p.Err, storage.ErrOutOfPlace):
 		return false
+	case l.report.InUse:
+		return true // IsTorn would read the file again, and find a complete batch where the member has appended since
 	}
 	f, err := l.fsys.Open(path.Join(l.dir, l.file(name)))
 	if err != nil {
-		return l.report.InUse // the member has just truncated its log
+		return false
 	}
 	defer f.Close()
 	torn, err := storage.IsTorn(f, p.Position, max(l.sizes[name], p.Position), l.next)
