@@ -264,7 +264,9 @@ func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
 		if b.NextOffset() <= next {
 			continue
 		}
-		f.gap = f.gap || b.BaseOffset > next || int64(b.Count) < b.NextOffset()-b.BaseOffset
+		// Before Fetch version 11, an empty batch stands in for a control batch. The similar one that ends a snapshot comes alone.
+		hidden := b.Count == 0 && b.LastOffsetDelta == 0 && b.ProducerID < 0 && b.Size < len(p.RecordBatches)
+		f.gap = f.gap || b.BaseOffset > next || !hidden && int64(b.Count) < b.NextOffset()-b.BaseOffset
 		next, epoch = b.NextOffset(), int32(b.Epoch)
 		if !b.IsControl() {
 			f.batches = append(f.batches, b)

@@ -365,6 +365,29 @@ func TestTableDropsAKeyWhoseTombstoneItMissed(t *testing.T) {
 	})
 }
 
+// A table that writes uses a Fetch version that hides control batches. They must not look like compacted records.
+func TestAWritingTableDoesNotLoadAgainAfterAnElection(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1}, func(t *testing.T, q *memquorum.Quorum) {
+		member, laptop := q.Members[0], q.Net.AddHost("laptop")
+		table := openTable(t, q, q.Net.DialFrom(laptop), "")
+		write(t, table, "k=1")
+		events := watched(t, table)
+		events()
+		q.Net.Cut(laptop, member.IP, true)
+		member.Stop()
+		member.Start()
+		writer := openTable(t, q, q.Net.Dial, "")
+		write(t, writer, "k=2")
+		write(t, writer, "k=3")
+		time.Sleep(5 * time.Second)
+		q.Net.Heal(laptop, member.IP)
+		mustSync(t, table)
+		if got, want := events(), "put k 2, put k 3"; got != want {
+			t.Errorf("got the events %q, want %q", got, want)
+		}
+	})
+}
+
 func TestTableStartsOverWithAnotherLog(t *testing.T) {
 	for name, cluster := range map[string]string{"another cluster id": "other", "the same cluster id": memquorum.ClusterID} {
 		t.Run(name, func(t *testing.T) {
