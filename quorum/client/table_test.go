@@ -484,3 +484,34 @@ func TestConditionsAreNotSentToAnOldLeader(t *testing.T) {
 		wantContent(t, table, "", "n=1")
 	})
 }
+
+// A leader without a majority may have been replaced, so it cannot know that a write is not committed elsewhere.
+func TestOnlyAConfirmedLeaderRejectsAWrite(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 3}, func(t *testing.T, q *memquorum.Quorum) {
+		leader := q.Leader()
+		write(t, openTable(t, q, q.Net.Dial, ""), "k=1")
+		log, err := (&client.Client{Dial: q.Net.Dial}).OpenLog([]string{leader.Address(config.Client)}, client.FromEarliest)
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer log.Close()
+		stale := client.Record{Key: []byte("k"), Headers: []client.Header{{Key: client.HeaderIfUnchangedSince, Value: []byte("0")}}}
+		rejected := func() bool {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			_, err := log.AppendBatch(ctx, stale)
+			return strings.Contains(fmt.Sprint(err), "POLICY_VIOLATION")
+		}
+		if !rejected() {
+			t.Error("a leader with a majority does not reject it")
+		}
+		for _, m := range q.Members {
+			if m != leader {
+				q.Net.Cut(m.IP, leader.IP, false)
+			}
+		}
+		if rejected() {
+			t.Error("a leader without a majority rejects it")
+		}
+	})
+}

@@ -79,8 +79,6 @@ type change struct {
 }
 
 // transient is an error that may go away on a retry. All other errors are final.
-//
-//nolint:errname // a reason to wait
 type transient struct{ error }
 
 func (n transient) Unwrap() error { return n.error }

@@ -76,10 +76,6 @@ var conditionBugs = []planted{
 		edits: []edit{{"replica/produce.go", "	d := r.producers.Check(", "	if BUG && !r.admit(e) {\n		return\n	}\n	d := r.producers.Check("}},
 	},
 	{
-		name: "a rejection needs no proof of leadership", within: 1000, finds: []string{"RejectedForCause"}, arrange: withUpdaters,
-		edits: []edit{{"replica/conditions.go", "	if b.Error == raft.NoError {", "	if b.Error == raft.NoError || BUG {"}},
-	},
-	{
 		name: "keys that were only read are not checked", within: 40, finds: []string{"Linearizable"}, arrange: withUpdaters,
 		edits: []edit{{"record/condition.go", "			all = append(all, Condition{Key: h.Value})\n", "			if !BUG {\n				all = append(all, Condition{Key: h.Value})\n			}\n"}},
 	},
