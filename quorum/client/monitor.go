@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -440,6 +441,9 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 			for _, p := range t.Partitions {
 				code, message = p.ErrorCode, p.ErrorMessage
 			}
+		}
+		if raft.ErrorCode(code) == record.ConditionFailed {
+			code = 0 // a normal outcome, which must not be quoted as the reason for a later timeout
 		}
 		c.monitor.attempted(code == 0)
 	case *kmsg.InitProducerIDResponse:
