@@ -50,6 +50,7 @@ type reader struct {
 // fetched is the result of one Fetch.
 type fetched struct {
 	requested time.Time
+	member    string         // the address that sent the batches
 	from      int64          // the position before; the first batch may start earlier
 	batches   []record.Batch // without control batches
 	end       int64          // of the committed records on the member that responded
@@ -99,7 +100,8 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 	if until := r.leaderUntil.Load(); until != nil && time.Now().Before(*until) {
 		version = fetchVersionNoRedirect
 	}
-	if !verified || version == fetchVersionNoRedirect || time.Since(r.replicaSince) > stayOnReplica {
+	mayMove := time.Since(r.replicaSince) > stayOnReplica && r.position.offset >= r.wanted.Load() // a load might start over
+	if !verified || version == fetchVersionNoRedirect || mayMove {
 		r.replica = ""
 	}
 	wait := fetchWait
@@ -255,7 +257,7 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 
 // parse checks the batches of a response, and moves the position past them, also past those without records.
 func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
-	f := fetched{from: r.position.offset, end: p.HighWatermark, logStart: p.LogStartOffset}
+	f := fetched{member: r.conn.address, from: r.position.offset, end: p.HighWatermark, logStart: p.LogStartOffset}
 	next, epoch := r.position.offset, r.position.lastEpoch
 	for b, err := range record.All(p.RecordBatches) {
 		if err != nil {

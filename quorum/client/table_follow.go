@@ -13,7 +13,8 @@ import (
 
 // A tombstone that compaction has removed shows only as a gap in the offsets, and compaction removes it no earlier than
 // delete.retention.ms after it was written. So a gap is harmless if the table was up to date just before. During a load gaps
-// are normal, and harmless as long as the load is not interrupted for long.
+// are normal, and harmless as long as the load is not interrupted for long and stays with one member: members compact at
+// different times, so one may still have a value whose tombstone another has removed.
 const (
 	gapHarmlessFor     = 2 * fetchWait
 	gapHarmlessLoading = 30 * time.Second
@@ -29,6 +30,8 @@ type follower struct {
 	// because keys are missing whose later records have not been read yet.
 	publishAt int64
 	currentAt time.Time // when a fetch last showed that no tombstone was missed
+	member    string    // that sent the last batches
+	mixed     bool      // working has keys from another member; only a load looks at it
 }
 
 func (t *Table) follow(ctx context.Context) {
@@ -69,6 +72,9 @@ func (f *follower) step(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if len(got.batches) > 0 {
+		f.mixed, f.member = f.working.Len() > 0 && (f.mixed || got.member != f.member), got.member
+	}
 	if got.gap && f.mayHaveMissedTombstone() {
 		f.working = nil
 		return nil
@@ -96,7 +102,7 @@ func (f *follower) mayHaveMissedTombstone() bool {
 	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
 	age := max(time.Since(f.currentAt), time.Since(f.currentAt.Round(0)))
 	if f.loading {
-		return age > gapHarmlessLoading && f.working.Len() > 0
+		return (age > gapHarmlessLoading || f.mixed) && f.working.Len() > 0
 	}
 	return age > gapHarmlessFor+fetchWait // currentAt is the start of a long poll
 }

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -361,6 +362,35 @@ func TestTableDropsAKeyWhoseTombstoneItMissed(t *testing.T) {
 		wantContent(t, table, "", "kept=1")
 		if got := events(); got != "delete gone" {
 			t.Errorf("got the events %q", got)
+		}
+	})
+}
+
+// Members compact at different times, so one may still have a value whose tombstone another has already removed.
+func TestALoadThatChangesMembersKeepsNoDeletedKey(t *testing.T) {
+	withQuorum(t, memquorum.Options{Voters: 1, Properties: compactSoon}, func(t *testing.T, q *memquorum.Quorum) {
+		observer := q.Add(1000)
+		observer.Properties = slices.DeleteFunc(observer.Properties, func(p string) bool { return slices.Contains(compactSoon, p) })
+		observer.Start()
+		time.Sleep(5 * time.Second)
+		writer, large := openTable(t, q, q.Net.Dial, ""), strings.Repeat("x", 600<<10) // two of them exceed one response
+		for _, change := range []string{"gone=1", "a=" + large, "b=" + large, "gone", "c=1", "c=2", "c=3", "c=4", "c=5"} {
+			write(t, writer, change)
+			time.Sleep(2 * time.Second)
+		}
+		if keys, _ := history(t, q, 0); !slices.Contains(keys, "gone") {
+			t.Fatalf("the observer has compacted its log to %v", keys)
+		}
+		kill := sync.OnceFunc(observer.Kill)
+		table, err := (&client.Client{Dial: q.Net.Dial}).OpenTable(t.Context(), q.Addresses(config.Client), client.TableOptions{
+			Progress: func(int64, int64) { kill() },
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		if _, kept := table.Get("gone"); kept || table.Status().Keys != 3 {
+			t.Errorf("the table has %d keys; it has the deleted one: %v", table.Status().Keys, kept)
 		}
 	})
 }
