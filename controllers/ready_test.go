@@ -208,7 +208,7 @@ var _ = Describe("Ready", func() {
 				continue
 			}
 			Expect(err).NotTo(HaveOccurred())
-			switch row.effect { //nolint:exhaustive // the others are handled above
+			switch row.effect {
 			case ownCondition:
 				Expect(meta.FindStatusCondition(expectObserved(ctx, mq).Status.Conditions, v1alpha1.ConditionBackedUp)).
 					To(HaveField("Status", Not(Equal(metav1.ConditionTrue))))

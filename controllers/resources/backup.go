@@ -25,7 +25,7 @@ const AnnotationHash = "kraft-operator.io/hash"
 const (
 	componentBackup = "backup"
 	storeDir        = "/backups"
-	credentialsDir  = "/run/kraft-operator/s3" //nolint:gosec // a path
+	credentialsDir  = "/run/kraft-operator/s3"
 	keysDir         = "/run/kraft-operator/encryption"
 
 	// backupOutlivesMembers is the backup's preStop sleep. It is longer than the members' sleep and shutdown,

@@ -202,7 +202,7 @@ func (d *demo) dropPackets(ctx context.Context, ip string) (undo func(), err err
 		chain bridged { type filter hook prerouting priority raw; ip saddr %[1]s drop; ip daddr %[1]s drop; }
 	}`, ip)
 	d.printf("   drop all packets of %s", ip)
-	if _, err := d.show(exec.CommandContext(ctx, "nft", rules)); err != nil { //nolint:gosec // the address is from a Pod's status
+	if _, err := d.show(exec.CommandContext(ctx, "nft", rules)); err != nil {
 		return nil, fmt.Errorf("nft: %w", err)
 	}
 	return sync.OnceFunc(func() {

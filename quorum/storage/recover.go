@@ -145,7 +145,7 @@ func (r *recoverer) scan() (*damage, error) {
 				break
 			}
 			if err := r.check(b); err != nil {
-				return &damage{segment: i, position: at, reason: err}, nil
+				return &damage{segment: i, position: at, reason: err}, nil //nolint:nilerr // the damage is the result
 			}
 			if err := r.take(s, at, b); err != nil {
 				return nil, err

@@ -127,7 +127,10 @@ func observable(d *storage.Dir) (string, error) {
 				return "", fmt.Errorf("nothing to read at offset %d", from)
 			}
 			out.Write(raw)
-			for h := range record.Headers(raw) {
+			for h, err := range record.Headers(raw) {
+				if err != nil {
+					return "", err
+				}
 				from = h.NextOffset()
 			}
 		}

@@ -180,7 +180,10 @@ func (w *chainWriter) read(dir *storage.Dir, upTo int64) ([]byte, error) {
 		return nil, err
 	}
 	from := w.end.Offset
-	for h := range record.Headers(body) {
+	for h, err := range record.Headers(body) {
+		if err != nil {
+			return nil, fmt.Errorf("read the observer's log at offset %d: %w", w.end.Offset, err)
+		}
 		if h.BaseOffset != w.end.Offset {
 			break
 		}

@@ -107,7 +107,7 @@ func (e *encoder) encode(h header, body []byte) []byte {
 		e.object = e.zstd.EncodeAll(body, e.object)
 	} else {
 		e.compressed = e.zstd.EncodeAll(body, e.compressed[:0])
-		e.object = e.key.aead.Seal(e.object, nil, e.compressed, line)
+		e.object = e.key.aead.Seal(e.object, nil, e.compressed, line) //nolint:gosec // this AEAD generates a random nonce itself
 	}
 	sum := sha256.Sum256(e.object)
 	e.object = append(e.object, sum[:]...)

@@ -50,8 +50,14 @@ func (w *world) keysFrom(offset int64) (keys []string) {
 		response := w.untilAccepted(&kmsg.FetchRequest{Version: 4, ReplicaID: -1, MaxBytes: 1 << 20, Topics: []kmsg.FetchRequestTopic{
 			{Topic: storage.DefaultTopic, Partitions: []kmsg.FetchRequestTopicPartition{{FetchOffset: offset, PartitionMaxBytes: 1 << 20}}},
 		}}, func(r kmsg.Response) int16 { return partition(r).ErrorCode })
-		for b := range record.All(partition(response).RecordBatches) {
-			for r := range b.Records() {
+		for b, err := range record.All(partition(response).RecordBatches) {
+			if err != nil {
+				w.Fatal(err)
+			}
+			for r, err := range b.Records() {
+				if err != nil {
+					w.Fatal(err)
+				}
 				if !b.IsControl() && r.Offset >= offset {
 					keys = append(keys, string(r.Key))
 				}

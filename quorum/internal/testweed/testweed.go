@@ -41,7 +41,7 @@ type Server struct {
 // Start installs SeaweedFS if necessary, and runs it until the test ends. Outside CI, the test is skipped if it cannot be installed.
 func Start(t testing.TB) Server {
 	t.Helper()
-	dir, err := os.MkdirTemp("", "weed") // short, because it holds Unix sockets
+	dir, err := os.MkdirTemp("", "weed") //nolint:usetesting // the path must be short, because it holds Unix sockets
 	check(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
 	certificate, key := loopbackCertificate(t)

@@ -105,7 +105,7 @@ func (d *directory) Delete(_ context.Context, name string) error {
 	}
 	for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
 		if d.fs.Remove(path.Join(d.root, dir)) != nil {
-			break // not empty
+			return nil //nolint:nilerr // the directory is not empty
 		}
 	}
 	return nil
