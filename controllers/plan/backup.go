@@ -55,7 +55,7 @@ func backupActions(o Observation) []Action {
 		if o.Now.Sub(pod.Deadline) > forceDeleteAfter {
 			return []Action{DeleteBackupPod{pod.UID, true}}
 		}
-	case pod != nil && (!b.Wanted || pod.Ended || o.hibernates()):
+	case pod != nil && (!b.Wanted || pod.Ended || o.backupHibernates()):
 		return []Action{DeleteBackupPod{UID: pod.UID}}
 	case !b.Wanted || BackupWaitsFor(o) != "" || b.Hash == "":
 	case pod == nil:

@@ -29,13 +29,13 @@ func (o Observation) hibernates() bool { return o.Want.Hibernated && o.recoverin
 
 // stopMembers stops all members at once, unless that would lose data.
 func stopMembers(o Observation) (Step, bool) {
-	if o.Backup.Pod != nil { // backupActions deletes it; while the members run, it can still store what it has fetched
-		return wait(v1alpha1.ReasonHibernating, "waiting for the backup's Pod to terminate")
-	}
 	var stop StopMembers
 	for _, p := range o.Pods {
 		switch c := o.claim(p.Claim); {
 		case p.Terminating:
+		case c == nil && p.Running && o.entry(p.NodeID) != nil:
+			return stall(v1alpha1.ReasonClaimDeleting, "cannot hibernate: PVC %s is gone, so stopping Pod %s would lose its data. "+
+				"Delete the Pod yourself if you intend that", p.Claim, p.Name)
 		case c != nil && c.Deleting && !c.Parked:
 			return stall(v1alpha1.ReasonClaimDeleting, "cannot hibernate: PVC %s is being deleted, so stopping Pod %s would lose its data. "+
 				"Unset spec.hibernated until the member is replaced, or delete the Pod yourself", c.Name, p.Name)
@@ -54,5 +54,14 @@ func stopMembers(o Observation) (Step, bool) {
 	if len(o.Pods) > 0 {
 		return wait(v1alpha1.ReasonHibernating, "waiting for the members' Pods to terminate")
 	}
+	if o.Backup.Pod != nil { // backupActions deletes it
+		return wait(v1alpha1.ReasonHibernating, "waiting for the backup's Pod to terminate")
+	}
 	return Step{}, false
+}
+
+// backupHibernates reports whether the backup should stop. It runs until no member can acknowledge an
+// append any more, so that it stores the last records.
+func (o Observation) backupHibernates() bool {
+	return o.hibernates() && !slices.ContainsFunc(o.Pods, func(p Pod) bool { return !o.onLostNode(&p) })
 }

@@ -10,6 +10,7 @@ import (
 func TestHibernation(t *testing.T) {
 	hibernated := want(func(w *Want) { w.Hibernated = true })
 	stopped := func(o *Observation) { o.Pods, o.View = nil, nil }
+	backup := func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "h", Pod: &BackupPod{UID: "u", Hash: "h"}} }
 	run(t, map[string]row{
 		"all Pods are deleted at once, even without a leader": {
 			o: build(3, 0, hibernated, noLeader, terminating(1)), reason: v1alpha1.ReasonHibernating,
@@ -26,9 +27,16 @@ func TestHibernation(t *testing.T) {
 		"a Pod that holds a deleted PVC is not stopped": {
 			o: quiet(hibernated, deletingClaim(2)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
 		},
-		"the backup stops first": {
-			o:      quiet(hibernated, func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "h", Pod: &BackupPod{UID: "u", Hash: "h"}} }),
-			reason: v1alpha1.ReasonHibernating, actions: []Action{DeleteBackupPod{UID: "u"}},
+		"nor is a voter whose PVC is gone": {o: quiet(hibernated, noClaim(2)), reason: v1alpha1.ReasonClaimDeleting, stalled: true},
+		"the backup continues while the members cannot be stopped": {
+			o: quiet(hibernated, backup, deletingClaim(2)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
+		},
+		"the members stop before the backup": {
+			o: build(1, 0, hibernated, backup), reason: v1alpha1.ReasonHibernating, actions: []Action{StopMembers{[]PodRef{{"orders-0", "u-0"}}}},
+		},
+		"the backup follows them while they shut down": {o: build(1, 0, hibernated, backup, terminating(0)), reason: v1alpha1.ReasonHibernating},
+		"the backup stops last": {
+			o: quiet(hibernated, backup, stopped), reason: v1alpha1.ReasonHibernating, actions: []Action{DeleteBackupPod{UID: "u"}},
 		},
 		"and is not recreated": {
 			o:      build(1, 0, hibernated, func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "h"} }),
