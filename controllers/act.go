@@ -157,6 +157,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.createPod(ctx, s, a.Revision, func(from *resources.Stored) *corev1.Pod { return resources.RecoverPod(mq, from, a, r.DefaultImage) })
 	case plan.CreateFormatPod:
 		return r.createFormatPod(ctx, s, a)
+	case plan.ApplyBackupAccount:
+		return s.backup.keepFailure(r.applyBackupAccount(ctx, s, a))
 	case plan.CreateBackupPod:
 		return s.backup.keepFailure(r.create(ctx, mq, s.backup.wanted))
 	case plan.DeleteBackupPod:

@@ -45,6 +45,13 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 		if last := s.mq.Status.Backup; last != nil {
 			fact.Offset = last.Offset
 		}
+		account, foreign, err := r.compareShared(ctx, s, resources.BackupAccount(s.mq))
+		if err != nil {
+			return err
+		}
+		if fact.Account = account; foreign != nil {
+			b.problem = ownershipConflict(s.mq, string(account.Kind), foreign).Error()
+		}
 	}
 	pod := b.live
 	if pod == nil {
@@ -135,12 +142,19 @@ func (r *MetadataQuorumReconciler) createFormatPod(ctx context.Context, s *scope
 	})
 }
 
-// keepFailure reports the failure of an action on the backup's Pod in BackedUp, and keeps it out of Ready.
+// keepFailure reports the failure of an action for the backup in BackedUp, and keeps it out of Ready.
 func (b *backup) keepFailure(err error) error {
 	if err != nil {
 		b.problem = err.Error()
 	}
 	return nil
+}
+
+func (r *MetadataQuorumReconciler) applyBackupAccount(ctx context.Context, s *scope, a plan.ApplyBackupAccount) error {
+	if a.UID == "" {
+		return r.create(ctx, s.mq, resources.BackupAccount(s.mq))
+	}
+	return r.apply(ctx, resources.BackupAccount(s.mq), a.UID)
 }
 
 func (r *MetadataQuorumReconciler) deleteBackupPod(ctx context.Context, s *scope, a plan.DeleteBackupPod) error {

@@ -483,39 +483,51 @@ func (s *scope) resolveImage() error {
 	return nil
 }
 
-// observeShared compares the shared objects with their desired state. An object that is not in the
-// cache is fetched from the API server, because an object with another owner and no label may have its
-// name.
+// observeShared compares the shared objects with their desired state.
 func (r *MetadataQuorumReconciler) observeShared(ctx context.Context, s *scope) error {
-	s.shared = append(resources.Shared(s.mq, plan.Budget(s.obs)), resources.BackupAccounts(s.mq)...)
+	s.shared = resources.Shared(s.mq, plan.Budget(s.obs))
+	if plan.RestorePending(s.obs) {
+		s.shared = append(s.shared, resources.RestoreAccount(s.mq))
+	}
 	for _, want := range s.shared {
-		live := want.DeepCopyObject().(resources.Object)
-		err := r.Get(ctx, client.ObjectKeyFromObject(want), live)
-		if apierrors.IsNotFound(err) {
-			err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(want), live)
-		}
-		kind := resources.SharedKind(want)
-		fact := plan.Shared{Kind: kind, Name: want.GetName(), UID: live.GetUID()}
-		switch {
-		case apierrors.IsNotFound(err):
-			fact.State, fact.UID = plan.SharedAbsent, ""
+		switch fact, foreign, err := r.compareShared(ctx, s, want); {
 		case err != nil:
-			return fmt.Errorf("get %s %s: %w", kind, want.GetName(), err)
-		case ownership(s.mq, live) != ours:
-			s.addConflict(kind, live)
-			continue
-		case live.GetDeletionTimestamp() != nil:
-			fact.State = plan.SharedDeleting
-		case !plan.LeaderConfirmed(s.obs) && resources.Looser(want, live):
-			fact.State = plan.SharedCurrent // without a confirmed leader, never relax the PDB
-		case resources.Current(live, want):
-			fact.State = plan.SharedCurrent
+			return err
+		case foreign != nil:
+			s.addConflict(fact.Kind, foreign)
 		default:
-			fact.State = plan.SharedOutdated
+			s.obs.Shared = append(s.obs.Shared, fact)
 		}
-		s.obs.Shared = append(s.obs.Shared, fact)
 	}
 	return nil
+}
+
+// compareShared compares an object with its desired state, or returns it as foreign if it has another
+// owner. An object that is not in the cache is fetched from the API server, because a foreign one may have
+// no label.
+func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, want resources.Object) (fact plan.Shared, foreign metav1.Object, err error) {
+	live := want.DeepCopyObject().(resources.Object)
+	if err = r.Get(ctx, client.ObjectKeyFromObject(want), live); apierrors.IsNotFound(err) {
+		err = r.APIReader.Get(ctx, client.ObjectKeyFromObject(want), live)
+	}
+	fact = plan.Shared{Kind: resources.SharedKind(want), Name: want.GetName(), UID: live.GetUID()}
+	switch {
+	case apierrors.IsNotFound(err):
+		fact.State, fact.UID = plan.SharedAbsent, ""
+	case err != nil:
+		return fact, nil, fmt.Errorf("get %s %s: %w", fact.Kind, fact.Name, err)
+	case ownership(s.mq, live) != ours:
+		foreign = live
+	case live.GetDeletionTimestamp() != nil:
+		fact.State = plan.SharedDeleting
+	case !plan.LeaderConfirmed(s.obs) && resources.Looser(want, live):
+		fact.State = plan.SharedCurrent // without a confirmed leader, never relax the PDB
+	case resources.Current(live, want):
+		fact.State = plan.SharedCurrent
+	default:
+		fact.State = plan.SharedOutdated
+	}
+	return fact, foreign, nil
 }
 
 // errNotPolled ends a cached observation when the poller has no responses yet. The scope has its targets.

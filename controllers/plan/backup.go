@@ -13,7 +13,10 @@ type Backup struct {
 	Wanted bool   // spec.backup is set
 	Hash   string // of the wanted Pod; "" if that cannot be built at present
 	Pod    *BackupPod
-	Offset int64 // all records before it are stored, as last reported
+	// Account is its ServiceAccount. It is not in Observation.Shared, because members and disruptive actions
+	// wait for those objects. Its State is empty if it has another owner.
+	Account Shared
+	Offset  int64 // all records before it are stored, as last reported
 }
 
 // BackupPod is the Pod that runs `quorum backup run`.
@@ -25,8 +28,10 @@ type BackupPod struct {
 	Deadline time.Time
 }
 
-// Actions on the backup's Pod. Their failures are reported by the condition BackedUp only.
+// Actions for the backup. Their failures are reported by the condition BackedUp only.
 type (
+	// ApplyBackupAccount creates or updates the backup's ServiceAccount. UID is empty for a new one.
+	ApplyBackupAccount struct{ UID types.UID }
 	// CreateBackupPod creates the wanted Pod.
 	CreateBackupPod struct{}
 	// DeleteBackupPod deletes a Pod that is outdated, has terminated, or is no longer wanted.
@@ -35,6 +40,10 @@ type (
 		Force bool // without a grace period
 	}
 )
+
+func (ApplyBackupAccount) traits() (impact, string) {
+	return optional, "write the backup's ServiceAccount"
+}
 
 func (CreateBackupPod) traits() (impact, string) { return optional, "create the backup's Pod" }
 
@@ -47,7 +56,7 @@ func BackupPodName(quorum string) string { return quorum + "-backup" }
 // runs there, no harm is done: two backups never write the same object.
 const forceDeleteAfter = time.Minute
 
-// backupActions keeps the backup's Pod as the spec describes it.
+// backupActions keeps the backup's ServiceAccount and Pod as the spec describes them.
 func backupActions(o Observation) []Action {
 	b := o.Backup
 	switch pod := b.Pod; {
@@ -57,6 +66,8 @@ func backupActions(o Observation) []Action {
 		}
 	case pod != nil && (!b.Wanted || pod.Ended || o.backupHibernates()):
 		return []Action{DeleteBackupPod{UID: pod.UID}}
+	case o.Identity != nil && (b.Account.State == SharedAbsent || b.Account.State == SharedOutdated):
+		return []Action{ApplyBackupAccount{b.Account.UID}}
 	case !b.Wanted || BackupWaitsFor(o) != "" || b.Hash == "":
 	case pod == nil:
 		return []Action{CreateBackupPod{}}
@@ -74,18 +85,12 @@ func BackupWaitsFor(o Observation) string {
 		return "the end of hibernation"
 	case o.Identity == nil || !LeaderConfirmed(o):
 		return "a leader"
-	case !accountsCurrent(o):
+	case o.Backup.Account.State != SharedCurrent: // workload identity is configured when a Pod is created
 		return "its ServiceAccount"
 	case voterFreesQuota(o) || slices.ContainsFunc(voterSet(o), func(m member) bool { return m.missing(o) }):
 		return "a voter's Pod, which gets quota first"
 	}
 	return ""
-}
-
-// accountsCurrent reports whether the ServiceAccounts have their annotations. Workload identity is
-// configured when a Pod is created.
-func accountsCurrent(o Observation) bool {
-	return !slices.ContainsFunc(o.Shared, func(s Shared) bool { return s.Kind == KindServiceAccount && s.State != SharedCurrent })
 }
 
 // backupAdvice tells a user who is about to accept a recovery that a restore would lose less.

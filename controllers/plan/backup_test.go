@@ -13,15 +13,16 @@ import (
 
 func TestBackupPod(t *testing.T) {
 	backup := func(pod *BackupPod) change {
-		return func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "new", Pod: pod} }
+		return func(o *Observation) {
+			o.Backup = Backup{Wanted: true, Hash: "new", Pod: pod, Account: Shared{State: SharedCurrent}}
+		}
 	}
 	current, outdated := &BackupPod{UID: "b", Hash: "new"}, &BackupPod{UID: "b", Hash: "old"}
 	deleted := func(overdue time.Duration) *BackupPod {
 		return &BackupPod{UID: "b", Hash: "old", Deadline: quiet().Now.Add(-overdue)}
 	}
-	oldAccount := func(o *Observation) {
-		o.Shared = append(o.Shared, Shared{Kind: KindServiceAccount, Name: "orders-backup", State: SharedOutdated})
-	}
+	account := func(state SharedState) change { return func(o *Observation) { o.Backup.Account.State = state } }
+	apply := []Action{ApplyBackupAccount{}}
 	create, remove := []Action{CreateBackupPod{}}, []Action{DeleteBackupPod{UID: "b"}}
 	for name, test := range map[string]struct {
 		changes []change
@@ -37,7 +38,9 @@ func TestBackupPod(t *testing.T) {
 		"keeps its records without a leader":  {[]change{backup(outdated), noLeader}, nil},
 		"keeps running if the spec is broken": {[]change{backup(outdated), func(o *Observation) { o.Backup.Hash = "" }}, nil},
 		"does not take a voter's quota":       {[]change{backup(nil), terminating(1)}, nil},
-		"waits for its ServiceAccount":        {[]change{backup(nil), oldAccount}, nil},
+		"waits for its ServiceAccount":        {[]change{backup(nil), account(SharedOutdated)}, apply},
+		"does not use a foreign account":      {[]change{backup(nil), account("")}, nil},
+		"lets voters start without account":   {[]change{backup(nil), account(SharedAbsent), noPod(1)}, apply},
 		"does not hold up a rollout":          {[]change{backup(nil), upgrade()}, create},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -45,7 +48,7 @@ func TestBackupPod(t *testing.T) {
 			with := Next(o)
 			o.Backup = Backup{}
 			without := Next(o)
-			extra := slices.DeleteFunc(slices.Clone(with.Actions), func(a Action) bool { return !strings.Contains(Describe(a), "backup's Pod") })
+			extra := slices.DeleteFunc(slices.Clone(with.Actions), func(a Action) bool { return !strings.Contains(Describe(a), "backup's") })
 			if !slices.Equal(extra, test.want) {
 				t.Errorf("got %v, want %v", extra, test.want)
 			}
@@ -94,6 +97,10 @@ func TestRestore(t *testing.T) {
 			o: pending(latest), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{CreateFormatPod{0, "c0", "u-c0", newRevision, "cluster", pending().Identity.Voters}},
 		},
+		"does not use a foreign account": {
+			o:      pending(latest, func(o *Observation) { o.Conflicts = []Conflict{{Kind: KindServiceAccount, Name: "orders-restore"}} }),
+			reason: v1alpha1.ReasonNameConflict, stalled: true,
+		},
 		"may take long":                    {o: pending(latest, pod(corev1.PodRunning, "h", 0)), reason: v1alpha1.ReasonRestoring},
 		"starts over if the spec changes":  {o: pending(latest, pod(corev1.PodRunning, "old", 0)), reason: v1alpha1.ReasonRestoring, actions: deletePod},
 		"stalls if it fails":               {o: pending(latest, pod(corev1.PodFailed, "h", 0)), reason: v1alpha1.ReasonRestoreFailed, stalled: true},
@@ -111,6 +118,9 @@ func TestRestore(t *testing.T) {
 			o: pending(pod(corev1.PodSucceeded, "h", 0)), reason: v1alpha1.ReasonBootstrapping, actions: append([]Action{RecordFormatted{"c0", "u-c0"}}, deletePod...),
 		},
 	})
+	if !RestorePending(pending(latest)) || RestorePending(pending(latest, claims(func(c *Claim) { c.FormattedFor = c.UID }, 0))) {
+		t.Error("want the restore to be pending until the PVC is formatted")
+	}
 	if message := Next(pending(latest, pod(corev1.PodFailed, "h", 0))).Message; !strings.Contains(message, "NoSuchBucket") {
 		t.Errorf("the message lacks the cause: %s", message)
 	}

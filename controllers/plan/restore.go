@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -40,6 +41,23 @@ func Restores(initial []InitialVoter) bool { return len(initial) == 1 && initial
 // RanRestore reports whether this resource's own restore created the data, rather than that it adopted PVCs.
 func RanRestore(o Observation) bool {
 	return o.Identity != nil && Restores(o.Identity.Voters) && o.Identity.ClusterID == deriveUUID(o.Want.UID, "cluster")
+}
+
+// RestorePending reports whether the first voter's PVC is waiting for its data. Only then is the restore's
+// ServiceAccount a shared object, so that trouble with it cannot affect a running quorum.
+func RestorePending(o Observation) bool {
+	if o.Want.Restore == nil || o.Identity == nil || !Restores(o.Identity.Voters) {
+		return false
+	}
+	c := o.claim(o.Identity.Voters[0].Claim)
+	return c != nil && c.FormattedFor == ""
+}
+
+// accountsCurrent reports whether the ServiceAccounts belong to the quorum and have their annotations.
+// Workload identity is configured when a Pod is created.
+func accountsCurrent(o Observation) bool {
+	return !slices.ContainsFunc(o.Shared, func(s Shared) bool { return s.Kind == KindServiceAccount && s.State != SharedCurrent }) &&
+		!slices.ContainsFunc(o.Conflicts, func(c Conflict) bool { return c.Kind == KindServiceAccount })
 }
 
 // planRestore turns a new identity record into that of a restore.

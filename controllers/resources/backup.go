@@ -33,23 +33,24 @@ const (
 	backupOutlivesMembers = 12 // seconds
 )
 
-// BackupAccounts builds the ServiceAccounts of the backup and of the restore. They have no RBAC permissions,
-// and exist so that the members' account never gets access to the store.
-func BackupAccounts(mq *v1alpha1.MetadataQuorum) []Object {
-	var accounts []Object
-	add := func(name string, l *v1alpha1.BackupLocation) {
-		a := account(mq)
-		a.Name = name
-		setCustomMetadata(a, customMetadata{annotations: l.ServiceAccountAnnotations})
-		accounts = append(accounts, a)
-	}
-	if b := mq.Spec.Backup; b != nil {
-		add(plan.BackupPodName(mq.Name), &b.BackupLocation)
-	}
-	if r := mq.Spec.Restore; r != nil && r.From != nil {
-		add(restoreLocation(mq))
-	}
-	return accounts
+// BackupAccount builds the ServiceAccount of spec.backup.
+func BackupAccount(mq *v1alpha1.MetadataQuorum) Object {
+	return storeAccount(mq, plan.BackupPodName(mq.Name), &mq.Spec.Backup.BackupLocation)
+}
+
+// RestoreAccount builds the ServiceAccount of spec.restore. Without restore.from it is the backup's.
+func RestoreAccount(mq *v1alpha1.MetadataQuorum) Object {
+	name, location := restoreLocation(mq)
+	return storeAccount(mq, name, location)
+}
+
+// storeAccount builds a ServiceAccount for a location. It has no RBAC permissions, and exists so that the
+// members' account never gets access to the store.
+func storeAccount(mq *v1alpha1.MetadataQuorum, name string, l *v1alpha1.BackupLocation) Object {
+	a := account(mq)
+	a.Name = name
+	setCustomMetadata(a, customMetadata{annotations: l.ServiceAccountAnnotations})
+	return a
 }
 
 // restoreLocation returns the location to restore, and the ServiceAccount that can read it.

@@ -89,7 +89,7 @@ func TestRestorePod(t *testing.T) {
 		if want += " --config=/etc/quorum/quorum.properties --cluster-id=new --directory-id=d"; got != want || c.Image != "operator:2" {
 			t.Errorf("%s: image %s\n got %s\nwant %s", spec, c.Image, got, want)
 		}
-		if !slices.ContainsFunc(BackupAccounts(mq), func(o Object) bool { return o.GetName() == pod.Spec.ServiceAccountName }) {
+		if RestoreAccount(mq).GetName() != pod.Spec.ServiceAccountName {
 			t.Errorf("%s: the ServiceAccount is not created", spec)
 		}
 	}
