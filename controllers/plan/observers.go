@@ -15,8 +15,9 @@ func scaleObservers(o Observation) []Action {
 		return nil
 	}
 	var slots []*Claim
+	corrupt := corruptObserver(o)
 	for _, c := range observerSlots(o) {
-		if !c.Deleting && o.unmountable(c, o.pod(c.NodeID)) { // other members have the same data
+		if c == corrupt || !c.Deleting && o.unmountable(c, o.pod(c.NodeID)) { // other members have the same data
 			acts = append(acts, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
 		} else {
 			slots = append(slots, c)
@@ -49,6 +50,21 @@ func scaleObservers(o Observation) []Action {
 		}
 	}
 	return append(acts, cleanUpObservers(o, append(slots, back...))...)
+}
+
+// corruptObserver returns the PVC of an observer that keeps exiting over corrupt files, if it may be replaced
+// now. Without a leader, its log may be the best one left. A canary is kept, because the new revision may be
+// at fault. The cooldown keeps storage that corrupts every disk from accumulating PVCs quickly.
+func corruptObserver(o Observation) *Claim {
+	slots := observerSlots(o)
+	i := slices.IndexFunc(slots, func(c *Claim) bool { return !c.Deleting && c.Recovery == nil && o.pod(c.NodeID).corrupt() })
+	recent := func(c Claim) bool {
+		return c.NodeID >= v1alpha1.FirstObserverID && c.ParkedAs == ParkedReplaced && o.Now.Sub(c.ParkedAt) < cooldownSameID
+	}
+	if i < 0 || !LeaderConfirmed(o) || !revisionProven(o) || slices.ContainsFunc(o.Claims, recent) {
+		return nil
+	}
+	return slots[i]
 }
 
 // spareClaims returns the parked PVCs of scaled-down observers that can be reused, sorted by node ID.
