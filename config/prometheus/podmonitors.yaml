@@ -11,7 +11,7 @@ spec:
   - port: metrics
     honorLabels: true # namespace is the quorum's, not the operator's
 ---
-# The members of all quorums in all namespaces. Their metrics get the labels namespace, quorum and pod.
+# The members and backups of all quorums in all namespaces. Their metrics get the labels namespace, quorum and pod.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
@@ -22,7 +22,8 @@ spec:
   selector:
     matchLabels:
       app.kubernetes.io/name: metadataquorum
-      app.kubernetes.io/component: member
+    matchExpressions:
+    - {key: app.kubernetes.io/component, operator: In, values: [member, backup]}
   podMetricsEndpoints:
   - port: health
     relabelings:
