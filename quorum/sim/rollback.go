@@ -53,7 +53,7 @@ func (w *world) backUp(m *member, after time.Duration) bool {
 
 func (w *world) mayRollBack(m *member, epoch raft.Epoch) bool {
 	l := w.leader()
-	return w.rollback == nil && l != nil && l != m && m.up && !m.paused() && !m.stopping && !l.paused() && !l.stopping &&
+	return w.rollback == nil && w.rot == nil && l != nil && l != m && m.up && !m.paused() && !m.stopping && !l.paused() && !l.stopping &&
 		m.seen.role == raft.Follower && m.seen.epoch == epoch && l.seen.epoch == epoch && l.seen.highWatermark >= m.disk.log.end &&
 		has(w.votersOf(l), m.key) && sameVoters(w.votersOf(l), w.votersOf(m)) && l.pendingSet() == nil &&
 		!w.net.isCut(m.host, l.host) && !w.net.isCut(l.host, m.host) && !m.disk.full && !l.disk.full && l.disk.crashIn == 0 && l.disk.failSync == nothing
