@@ -301,16 +301,18 @@ func (l *logVerifier) torn(name string, p Part) bool {
 		return true // a gap before the segment
 	case p.Value != nil && !errors.Is(p.Err, storage.ErrOutOfPlace):
 		return false
-	case l.report.InUse:
-		return true // IsTorn would read the file again, and find a complete batch where the member has appended since
 	}
 	f, err := l.fsys.Open(path.Join(l.dir, l.file(name)))
 	if err != nil {
-		return false
+		return l.report.InUse // the member has just truncated its log
 	}
 	defer f.Close()
-	torn, err := storage.IsTorn(f, p.Position, max(l.sizes[name], p.Position), l.next)
-	return torn && err == nil
+	if torn, err := storage.IsTorn(f, p.Position, max(l.sizes[name], p.Position), l.next); torn || err != nil {
+		return torn
+	}
+	// A running member may have completed the batch since it was first read.
+	size, err := f.Size()
+	return l.report.InUse && p.Value == nil && err == nil && (&walker{file: f, size: size}).whole(p.Position)
 }
 
 // previousEpoch is the epoch of the record before the next batch, or -1 if that is unknown.
