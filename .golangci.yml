@@ -49,7 +49,7 @@ linters:
     - wastedassign
   settings:
     depguard:
-      rules: # the arrows of ARCHITECTURE.md, "Who may import whom"
+      rules: # the arrows of ARCHITECTURE.md, "Import rules"
         pure-quorum: # the core takes values and returns values
           files: ["**/quorum/raft/*.go", "**/addrbook/*.go", "**/fencing/*.go", "**/quorum/record/*.go", "**/quorum/group/*.go", "!$test"]
           deny:

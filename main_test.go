@@ -19,7 +19,7 @@ func TestFlagsAreDocumented(t *testing.T) {
 	new(options).bind(fs)
 	fs.VisitAll(func(f *flag.Flag) {
 		if !strings.Contains(string(page), "\n| `--"+f.Name+"` |") {
-			t.Errorf("docs/install.md does not list --%s: add a row under \"Flags of the operator\"", f.Name)
+			t.Errorf("docs/install.md does not list --%s: add a row under \"Operator flags\"", f.Name)
 		}
 	})
 }

@@ -1,4 +1,4 @@
-# A patch for the ConfigMap argocd-cm: docs/gitops.md.
+# A patch for the ConfigMap argocd-cm: docs/platforms.md.
 data:
   resource.customizations.health.kraft-operator.io_MetadataQuorum: |
     local unseen = {status = "Progressing", message = "the operator has not seen this spec yet"}

@@ -10,8 +10,9 @@ import (
 	"time"
 )
 
-// A standalone worker of Kafka Connect copies a file into the topic, with the settings of docs/clients.md, and the topic into
-// another file. The sink goes on over a handoff, and commits how far it has come. The connectors are those of tools/Lines.java.
+// A standalone worker of Kafka Connect copies a file into the topic, with the settings in docs/kafka-compatibility.md,
+// and the topic into another file.
+// The sink goes on over a handoff, and commits how far it has come. The connectors are those of tools/Lines.java.
 func TestKafkaConnect(t *testing.T) {
 	inTurn(t, asking)
 	worker := kafka(t, "org.apache.kafka.connect.cli.ConnectStandalone")
@@ -21,7 +22,7 @@ func TestKafkaConnect(t *testing.T) {
 	worker.start(t, "worker",
 		writeFile(t, "worker.properties", "bootstrap.servers="+d.bootstrap, "listeners=http://127.0.0.1:0", "plugin.discovery=service_load",
 			"key.converter="+text, "value.converter="+text, "offset.flush.interval.ms=500", "offset.storage.file.filename="+filepath.Join(dir, "offsets")),
-		writeFile(t, "source.properties", examples(t)["properties"], "connector.class=Lines$Source", "file="+writeFile(t, "in", "a", "b")),
+		writeFile(t, "source.properties", examples(t, "kafka-compatibility.md")["properties"], "connector.class=Lines$Source", "file="+writeFile(t, "in", "a", "b")),
 		writeFile(t, "sink.properties", "name=out", "connector.class=Lines$Sink", "topics=__cluster_metadata", "file="+out))
 	copied := func(want string) {
 		t.Helper()

@@ -10,11 +10,11 @@ import (
 	"testing"
 )
 
-// examples are the blocks of docs/clients.md, by their language.
-func examples(t *testing.T) map[string]string {
+// examples returns the code blocks of a page in docs, by their language.
+func examples(t *testing.T, page string) map[string]string {
 	t.Helper()
 	all := map[string]string{}
-	for _, block := range strings.Split(readFile(t, "../../docs/clients.md"), "\n```")[1:] {
+	for _, block := range strings.Split(readFile(t, "../../docs/"+page), "\n```")[1:] {
 		language, text, _ := strings.Cut(block, "\n")
 		all[language] = text
 	}
@@ -45,7 +45,7 @@ func TestExamplesOfTheClientsPage(t *testing.T) {
 			if test.needs == "" {
 				t.Skip("the client is not here: make interop says why")
 			}
-			text := examples(t)[test.language]
+			text := examples(t, "clients.md")[test.language]
 			for d, text := range map[dev]string{
 				secure: strings.ReplaceAll(text, "/etc/orders", secure.userFile("dev", "")),
 				plain:  login.ReplaceAllString(text, ""),

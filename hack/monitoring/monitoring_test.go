@@ -162,16 +162,13 @@ func TestAlertsAndDashboard(t *testing.T) {
 	}
 }
 
-// TestAlertsAreExplained: who is woken up finds the section that the alert links to.
+// TestAlertsAreExplained: every alert links to its own section of the troubleshooting page.
 func TestAlertsAreExplained(t *testing.T) {
-	troubleshooting, table := read(t, "docs/troubleshooting.md"), read(t, "docs/metrics.md")
+	troubleshooting := read(t, "docs/troubleshooting.md")
 	rules := string(read(t, "config/prometheus/alerts.yaml"))
 	for _, name := range alertNames(t) {
 		if !bytes.Contains(troubleshooting, []byte("\n### "+name+"\n")) {
 			t.Errorf("docs/troubleshooting.md has no section %s", name)
-		}
-		if !bytes.Contains(table, []byte("| `"+name+"` |")) {
-			t.Errorf("docs/metrics.md does not list %s", name)
 		}
 		if !strings.Contains(rules, "docs/troubleshooting.md#"+strings.ToLower(name)+"\n") {
 			t.Errorf("%s does not link to its section", name)

@@ -10,7 +10,7 @@ import (
 	"testing"
 )
 
-// What the page has to list, in this order: behaviours (with gaps), past bugs, and scenarios.
+// What the index must list, in this order: behaviours (with gaps), past bugs, and scenarios.
 var conformanceIDs = slices.Concat(
 	ids("C-%03d", 1, 23, 30, 56, 60, 78, 80, 104, 110, 125, 130, 143, 150, 166, 170, 177, 180, 201, 210, 216, 220, 225, 230, 248, 250, 253),
 	ids("B-%02d", 1, 70),
@@ -30,10 +30,10 @@ func ids(format string, bounds ...int) (all []string) {
 	return all
 }
 
-// TestConformancePage holds docs/conformance.md to the tests that it names: every id once and in order, no row without a test
-// or a remark, every scenario with a test named after it; and every test, script, table row and invariant is there.
-func TestConformancePage(t *testing.T) {
-	page, err := os.ReadFile(filepath.Join(root, "docs", "conformance.md"))
+// TestConformanceIndex checks that testdata/conformance.md lists every id once and in order, that each row has a test or a
+// remark, that each scenario's id appears in one of its tests, and that everything it names exists.
+func TestConformanceIndex(t *testing.T) {
+	page, err := os.ReadFile("testdata/conformance.md")
 	if err != nil {
 		t.Fatal(err)
 	}

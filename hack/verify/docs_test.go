@@ -121,12 +121,13 @@ func TestCommandsOfTheDocumentsExist(t *testing.T) {
 	}
 }
 
-// TestResourcesInDocumentsAreValid: a field that is misspelt in an example would be refused, or worse, ignored.
+// TestResourcesInDocumentsAreValid: a misspelled field in an example would be rejected, or worse, ignored.
 func TestResourcesInDocumentsAreValid(t *testing.T) {
 	found := 0
 	for name, text := range documents(t) {
 		for _, m := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllStringSubmatch(text, -1) {
-			if !strings.Contains(m[1], "kind: MetadataQuorum") {
+			fragment := strings.HasPrefix(m[1], "spec:") || strings.HasPrefix(m[1], "metadata:")
+			if !fragment && !strings.Contains(m[1], "\nkind: MetadataQuorum") {
 				continue
 			}
 			found++
@@ -142,6 +143,35 @@ func TestResourcesInDocumentsAreValid(t *testing.T) {
 	}
 	if found == 0 {
 		t.Error("no document shows a MetadataQuorum")
+	}
+}
+
+// TestPatchesInDocumentsAreValid does the same for the JSON of `kubectl patch mq`.
+func TestPatchesInDocumentsAreValid(t *testing.T) {
+	found := 0
+	for name, text := range documents(t) {
+		for _, m := range regexp.MustCompile(`kubectl patch mq \w+ --type merge -p '([^']+)'`).FindAllStringSubmatch(text, -1) {
+			found++
+			if err := yaml.UnmarshalStrict([]byte(m[1]), new(v1alpha1.MetadataQuorum)); err != nil {
+				t.Errorf("%s: %s: %v", name, m[1], err)
+			}
+		}
+	}
+	if found == 0 {
+		t.Error("no document patches a MetadataQuorum")
+	}
+}
+
+func TestManualStaysShort(t *testing.T) {
+	const limit = 36000
+	words := 0
+	for name, text := range documents(t) {
+		if name == "README.md" || filepath.Dir(name) == "docs" {
+			words += len(strings.Fields(text))
+		}
+	}
+	if words > limit {
+		t.Errorf("README.md and docs/*.md have %d words, want at most %d: shorten a page, or move details for developers", words, limit)
 	}
 }
 

@@ -523,7 +523,7 @@ func TestReadFollow(t *testing.T) {
 // TestRequestsFromAnotherCluster: a stray node of another cluster, or one that does not say of which it is, changes
 // nothing. Kafka's tools do not say of which cluster they are when they add and remove voters, so these two may be silent,
 // but not wrong.
-// Covers PR-17 of docs/conformance.md.
+// Covers PR-17 of the conformance index.
 func TestRequestsFromAnotherCluster(t *testing.T) {
 	q := startDev(t)
 	before := q.settled()

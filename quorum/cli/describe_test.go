@@ -30,7 +30,7 @@ func TestDescribeStatusNamesMembersAsKafkasToolDoes(t *testing.T) {
 }
 
 // PR-37: ages are by the leader's clock alone, which may be off from that of whoever asks.
-// Covers PR-37 of docs/conformance.md.
+// Covers PR-37 of the conformance index.
 func TestAgesInDescribeReplication(t *testing.T) {
 	for _, off := range []time.Duration{0, time.Hour, -time.Hour} {
 		now := time.Now().Add(off).UnixMilli()

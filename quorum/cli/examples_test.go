@@ -14,7 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestExamplesRun runs what --help and docs/cli.md show, as it stands there but for addresses, ids and paths. Commands that go
+// TestExamplesRun runs the examples of --help, with this quorum's addresses, ids and paths. Commands that go
 // on until they are interrupted have tests of their own.
 func TestExamplesRun(t *testing.T) {
 	shell, err := exec.LookPath("bash")

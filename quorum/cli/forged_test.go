@@ -23,7 +23,7 @@ import (
 // PR-03: a leader, forged on the wire, has a follower store up to offset 120 and tells it that 100 is committed. Then it says
 // that the logs part at 90. The member cuts nothing, says why, and asks that leader again later; its log is as it was, also to
 // the next process.
-// Covers PR-03 of docs/conformance.md.
+// Covers PR-03 of the conformance index.
 func TestForgedTruncationIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stored, committed, parts, epoch = 120, 100, 90, raft.Epoch(3)

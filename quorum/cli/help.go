@@ -2,7 +2,9 @@ package cli
 
 import (
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -63,19 +65,14 @@ func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Command line
 
-The program ` + "`quorum`" + ` runs a member, and is the command line for using and administering a quorum. To get it:
+` + "`quorum`" + ` runs a member, and is also the client and administration tool. Install it with ` + "`go install ./quorum`" + `.
+On Kubernetes, [` + "`kubectl quorum`" + `](install.md#the-kubectl-plugin) takes a quorum's name instead of addresses.
 
-| where | how |
-|---|---|
-| in a clone of this repository | ` + "`go install ./quorum`" + ` puts it into the directory ` + "`bin` of `go env GOPATH`" + `, which has to be on PATH |
-| on Kubernetes | each member has it: ` + "`kubectl exec orders-0 -c quorum -- /quorum …`" + ` |
-| wherever kubectl works | [` + "`kubectl quorum`" + `](install.md#the-kubectl-plugin) has the commands that connect to a quorum, and takes the quorum's name instead of addresses |
-
-This page shows what ` + "`quorum COMMAND --help`" + ` prints. The tests run the examples.
+This page shows what ` + "`quorum COMMAND --help`" + ` prints.
 
 ## Exit codes
 
-| code | meaning |
+| Code | Meaning |
 |---|---|
 | 0 | success; also when a signal stops ` + "`watch`, `read --follow`, `run` or `dev`" + ` |
 | 1 | failure; standard error has the reason, in one line |
@@ -89,7 +86,7 @@ This page shows what ` + "`quorum COMMAND --help`" + ` prints. The tests run the
 
 A flag overrides its variable. ` + "`kubectl quorum`" + ` ignores them, and ` + "`quorum dev`" + ` prints them for its quorum.
 
-| variable | flag |
+| Variable | Flag |
 |---|---|
 | ` + "`QUORUM_BOOTSTRAP_SERVER` | `--bootstrap-server`; without both, `bootstrap.servers` of `--command-config` applies" + ` |
 | ` + "`QUORUM_BOOTSTRAP_CONTROLLER` | `--bootstrap-controller`" + ` |
@@ -103,32 +100,59 @@ A flag overrides its variable. ` + "`kubectl quorum`" + ` ignores them, and ` + 
 * Commands that read or write records may take long: their ` + "`--timeout`" + ` is an idle timeout. For the other commands it limits the total time.
 * A file option takes ` + "`-`" + ` for standard input, and pipes such as ` + "`<(command)`" + `.
 * ` + "`quorum read | quorum append`" + ` copies keys and values byte for byte; with ` + "`-o json` and `--input json`" + ` also headers and times.
-* No command prints colours or asks questions.
+* No command prints colors or asks questions.
 `)
-	root := newRoot(&Env{})
-	for cmd := range leaves(root) {
-		if cmd.Hidden {
-			continue
-		}
-		fmt.Fprintf(&b, "\n## %s\n\n%s.\n\n```\n%s\n```\n", cmd.CommandPath(), escapeMarkdown(cmd.Short), cmd.UseLine())
-		if cmd.Long != "" {
-			fmt.Fprintf(&b, "\n%s\n", escapeMarkdown(strings.TrimSpace(cmd.Long)))
-		}
-		b.WriteString("\n| flag | default | meaning |\n|---|---|---|\n")
-		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
-			name := "`--" + f.Name + "`"
-			if f.Shorthand != "" {
-				name = "`-" + f.Shorthand + "`, " + name
-			}
-			value := ""
-			if f.DefValue != "" && f.DefValue != "false" && f.DefValue != "[]" && !strings.Contains(f.Usage, "default:") {
-				value = "`" + f.DefValue + "`"
-			}
-			fmt.Fprintf(&b, "| %s | %s | %s |\n", name, value, escapeMarkdown(f.Usage))
-		})
-		fmt.Fprintf(&b, "\n```\n%s\n```\n", unindent(cmd.Example))
-	}
+	writeCommands(&b, slices.Collect(leaves(newRoot(&Env{}))))
 	return b.String()
+}
+
+// writeCommands writes a section for each command. Flags that at least three commands have in common are described once.
+func writeCommands(b *strings.Builder, commands []*cobra.Command) {
+	const header = "\n| Flag | Meaning |\n|---|---|\n"
+	commands = slices.DeleteFunc(commands, func(cmd *cobra.Command) bool { return cmd.Hidden })
+	uses := map[string]int{}
+	for _, cmd := range commands {
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) { uses[flagRow(f)]++ })
+	}
+	shared := func(row string) bool { return uses[row] >= 3 }
+	b.WriteString("\n## Shared flags\n" + header)
+	for _, row := range slices.Sorted(maps.Keys(uses)) {
+		if shared(row) {
+			b.WriteString(row)
+		}
+	}
+	for _, cmd := range commands {
+		var own, common []string
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if row := flagRow(f); shared(row) {
+				common = append(common, "`--"+f.Name+"`")
+			} else {
+				own = append(own, row)
+			}
+		})
+		fmt.Fprintf(b, "\n## %s\n\n%s.\n\n```\n%s\n```\n", cmd.CommandPath(), escapeMarkdown(cmd.Short), cmd.UseLine())
+		if cmd.Long != "" {
+			fmt.Fprintf(b, "\n%s\n", escapeMarkdown(strings.TrimSpace(cmd.Long)))
+		}
+		if len(own) > 0 {
+			b.WriteString(header + strings.Join(own, ""))
+		}
+		if len(common) > 0 {
+			fmt.Fprintf(b, "\nShared flags: %s.\n", strings.Join(common, ", "))
+		}
+		fmt.Fprintf(b, "\n```sh\n%s\n```\n", unindent(cmd.Example))
+	}
+}
+
+func flagRow(f *pflag.Flag) string {
+	name, usage := "`--"+f.Name+"`", escapeMarkdown(f.Usage)
+	if f.Shorthand != "" {
+		name += ", `-" + f.Shorthand + "`"
+	}
+	if !slices.Contains([]string{"", "0", "false", "[]"}, f.DefValue) && !strings.Contains(f.Usage, "default:") {
+		usage += " (default: `" + f.DefValue + "`)"
+	}
+	return "| " + name + " | " + usage + " |\n"
 }
 
 var markdown = strings.NewReplacer(`\`, `\\`, "_", `\_`, "*", `\*`, "<", "&lt;", "|", `\|`)

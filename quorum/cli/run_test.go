@@ -179,7 +179,7 @@ func TestRunRefusesDirectoriesThatAreNotItsOwn(t *testing.T) {
 }
 
 // ST-19: two nodes have each other's directory. Both refuse it and change nothing; with their own again they go on.
-// Covers ST-19 of docs/conformance.md.
+// Covers ST-19 of the conformance index.
 func TestSwappedDirectories(t *testing.T) {
 	nodes := []*container{newContainer(t, nil), newContainer(t, nil)}
 	if err := os.RemoveAll(nodes[1].data); err != nil {
@@ -262,7 +262,7 @@ func TestRunNamesThePortInUse(t *testing.T) {
 }
 
 // A directory with a log but without quorum-state may have voted in an epoch that nothing remembers.
-// Covers ST-06 of docs/conformance.md.
+// Covers ST-06 of the conformance index.
 func TestMissingQuorumStateIsFatal(t *testing.T) {
 	c := newContainer(t, nil)
 	c.runFor(func(client *kgo.Client) {

@@ -30,9 +30,11 @@ func TestRandomUUIDIsNewEachTime(t *testing.T) {
 	}
 }
 
-// TestHelpHasNoClusterIDToCopy: two quorums whose owners copy an example would have one id (K-12).
+// TestHelpHasNoClusterIDToCopy: two quorums whose owners copy an example would have the same ID.
 func TestHelpHasNoClusterIDToCopy(t *testing.T) {
-	if found := regexp.MustCompile(`(--cluster-id|-t)[ =]"?[\w-]{22}`).FindAllString(Markdown(), -1); found != nil {
-		t.Errorf("the help shows %q, want a variable or quorum random-uuid", found)
+	for cmd := range leaves(newRoot(&Env{})) {
+		if found := regexp.MustCompile(`(--cluster-id|-t)[ =]"?[\w-]{22}`).FindAllString(cmd.Long+cmd.Example, -1); found != nil {
+			t.Errorf("the help of %s shows %q, want a variable or quorum random-uuid", cmd.Name(), found)
+		}
 	}
 }

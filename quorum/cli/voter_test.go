@@ -52,24 +52,24 @@ func TestVoterOfFile(t *testing.T) {
 	}
 }
 
-// TestReadmeChangesTheVoters runs the commands of that section of quorum/README.md as they stand there.
-func TestReadmeChangesTheVoters(t *testing.T) {
+// TestManualChangesTheVoters runs the commands in that section of docs/standalone.md.
+func TestManualChangesTheVoters(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		text, err := os.ReadFile("../README.md")
+		text, err := os.ReadFile("../../docs/standalone.md")
 		if err != nil {
 			t.Fatal(err)
 		}
-		_, section, _ := strings.Cut(string(text), "## Changing the voters\n")
+		_, section, _ := strings.Cut(string(text), "## Change the voters\n")
 		_, block, _ := strings.Cut(section, "```sh\n")
 		block, _, found := strings.Cut(block, "```")
 		if !found {
-			t.Fatal("quorum/README.md has no commands to change the voters")
+			t.Fatal("docs/standalone.md has no commands to change the voters")
 		}
 		q := startDev(t)
 		q.settled()
 		var printed []string
 		for line := range strings.Lines(strings.ReplaceAll(block, "$CONTROLLER", q.controllers)) {
-			args, ok := strings.CutPrefix(strings.TrimSpace(line), "go run ./quorum ")
+			args, ok := strings.CutPrefix(strings.TrimSpace(line), "quorum ")
 			if !ok {
 				t.Fatalf("%q is no command of quorum", line)
 			}

@@ -390,7 +390,7 @@ func TestRemoveVoter(t *testing.T) {
 }
 
 // TestRemovalThatCostsTheQuorum goes over all quorums of up to seven voters of which some are silent.
-// Covers MB-04 of docs/conformance.md.
+// Covers MB-04 of the conformance index.
 func TestRemovalThatCostsTheQuorum(t *testing.T) {
 	for n := 1; n <= 7; n++ {
 		for down := range 1 << n {

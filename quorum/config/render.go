@@ -32,13 +32,17 @@ func Render(values map[string]string) ([]byte, error) {
 // Reference returns the syntax that refers to an environment variable in a value. Parse expands it.
 func Reference(env string) string { return "${env:" + env + "}" }
 
+// shortType abbreviates the description of a key's values for a table cell.
+var shortType = strings.NewReplacer("an integer from ", "", "an integer of at least ", "≥ ", "milliseconds from ", "",
+	"milliseconds of at least ", "≥ ", " to ", "–", " or ", ", ")
+
 // Markdown is the content of docs/configuration.md.
 func Markdown() string {
 	var b strings.Builder
-	b.WriteString(`# Configuration of a member
+	b.WriteString(`# Configuration reference
 
 On Kubernetes the operator writes this file, and [spec.config](operations.md#configure-members) sets most keys. You can also run
-` + "`quorum run`" + ` on its own. [A quorum without Kubernetes](../quorum/README.md#a-quorum-without-kubernetes) has a complete example.
+` + "`quorum run`" + ` on its own. [Run without Kubernetes](standalone.md) has a complete example.
 
 A member reads one file in the syntax of Java's properties: ` + "`key=value`" + `, comments with ` + "`#`" + `, a line continued by ` + "`\\`" + `, a
 backslash written as ` + "`\\\\`" + `. It can be up to 1 MiB, in UTF-8 or in UTF-16 with a byte order mark. ` + "`${env:NAME}`" + ` in a value is replaced
@@ -46,18 +50,18 @@ by that environment variable. An empty value counts as not set. If a key is unkn
 does not start, and one line names the key, its value and what is allowed.
 
 TLS and authentication are configured in a separate file, which the environment variable ` + "`QUORUM_ACCESS_FILE`" + `
-names. See [Security](security.md). If ` + "`QUORUM_RACK_FILE`" + ` names a file, its content overrides ` + "`broker.rack`" + ` and may change
+names. See [TLS](standalone.md#tls). If ` + "`QUORUM_RACK_FILE`" + ` names a file, its content overrides ` + "`broker.rack`" + ` and may change
 while the member runs.
 
-Keys marked K have the same name and meaning in Kafka. This page is generated from the code.
+Keys marked (K) have the same name and meaning in Kafka. This page is generated from the code.
 
-| key | | allowed | default | meaning |
-|---|---|---|---|---|
+| Key | Values | Default | Meaning |
+|---|---|---|---|
 `)
 	for _, k := range keys {
 		mark, def := "", "`"+k.Default+"`"
 		if k.Kafka {
-			mark = "K"
+			mark = " (K)"
 		}
 		if k.Default == "" {
 			def = ""
@@ -65,7 +69,7 @@ Keys marked K have the same name and meaning in Kafka. This page is generated fr
 		if k.Required {
 			def = "required"
 		}
-		fmt.Fprintf(&b, "| `%s` | %s | %s | %s | %s |\n", k.Name, mark, k.Type, def, k.Doc)
+		fmt.Fprintf(&b, "| `%s`%s | %s | %s | %s |\n", k.Name, mark, shortType.Replace(k.Type), def, k.Doc)
 	}
 	return b.String()
 }

@@ -8,7 +8,7 @@ import (
 // TestBootstrapListsAreOnlyForDiscovery: a member uses the voters in its log and follows their leader,
 // even if its bootstrap list is incomplete or wrong.
 //
-// Covers MB-15 of docs/conformance.md.
+// Covers MB-15 of the conformance index.
 func TestBootstrapListsAreOnlyForDiscovery(t *testing.T) {
 	for name, hosts := range map[string][]string{
 		"itself alone":     {"n1"},

@@ -47,7 +47,7 @@ func TestCommonResponseHandling(t *testing.T) {
 
 // TestPeerWithoutPreVote: one such peer is enough to do without.
 //
-// Covers C-070 of docs/conformance.md.
+// Covers C-070 of the conformance index.
 func TestPeerWithoutPreVote(t *testing.T) {
 	for name, o := range map[string]Outcome{
 		"its versions say so": {Failure: UnsupportedByPeer},

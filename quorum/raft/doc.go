@@ -111,7 +111,8 @@
 // rollbacks) and limits.go.
 //
 // testdata/scripts holds golden scripts, each with one scenario. Start with election, prevote, fast_failover,
-// divergence_two_epochs and handoff_three_voters. docs/conformance.md explains the ids in their names.
+// divergence_two_epochs and handoff_three_voters. The ids in their names
+// are explained in hack/verify/testdata/conformance.md.
 //
 // Others may rely on this package: its exported names stay compatible in later releases.
 package raft

@@ -284,7 +284,7 @@ func TestVoteRequestErrors(t *testing.T) {
 
 // TestOneVoteCountsOnce: five voters, and the same grant three times.
 //
-// Covers PR-16 of docs/conformance.md.
+// Covers PR-16 of the conformance index.
 func TestOneVoteCountsOnce(t *testing.T) {
 	set := testVoters(1, 2, 3, 4, 5)
 	m := newMember(testConfig(1, set), dynamic(set))
@@ -351,7 +351,7 @@ func TestVoteRequestsAreRepeated(t *testing.T) {
 // TestElectionsEnd: three and five voters on symmetric links of 50 ms that all start in the same tick elect a leader
 // within a few rounds, for every seed, and no two of them draw the same timeouts for more than three rounds in a row.
 //
-// Covers PR-08 of docs/conformance.md.
+// Covers PR-08 of the conformance index.
 func TestElectionsEnd(t *testing.T) {
 	seeds := 10_000
 	if testing.Short() {
@@ -436,7 +436,7 @@ func commonRun(a, b []time.Duration) (longest int) {
 // TestPreVotesDoNotFeedPatience: the leader is gone. A voter with a shorter log and short timers asks
 // the other for a pre-vote every 50 ms. The other's timer still expires on time, and it is elected.
 //
-// Covers PR-10 of docs/conformance.md.
+// Covers PR-10 of the conformance index.
 func TestPreVotesDoNotFeedPatience(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newWorld(seed)

@@ -33,7 +33,7 @@ func batch(base int64, epoch Epoch) Batch {
 // TestOnlyBatchesThatContinueTheLog: a response holds bytes of other epochs and offsets, since its sender was truncating
 // (KAFKA-18723, C-156, C-157). What comes before the first bad one is kept.
 //
-// Covers PR-18 of docs/conformance.md.
+// Covers PR-18 of the conformance index.
 func TestOnlyBatchesThatContinueTheLog(t *testing.T) {
 	for name, c := range map[string]struct {
 		batches []Batch
@@ -236,7 +236,7 @@ func TestObserverDoesNotWaitForFlush(t *testing.T) {
 // TestNobodySpins: in every role, a replica whose peers are silent or refuse connections for a minute
 // takes few steps, and each new deadline is in the future (C-166, B-33, B-34).
 //
-// Covers PR-20 of docs/conformance.md.
+// Covers PR-20 of the conformance index.
 func TestNobodySpins(t *testing.T) {
 	roles := map[string]func(t *testing.T) (*member, *Node){
 		"Unattached": func(t *testing.T) (*member, *Node) { return nodeOf(t, ElectionState{3, None, NoReplica}) },

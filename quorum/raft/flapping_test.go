@@ -9,7 +9,7 @@ import (
 // minutes. The leader remembers those that are there, and hardly any of their ghosts; those that do not come back are
 // forgotten after their session.
 //
-// Covers SC-01 of docs/conformance.md.
+// Covers SC-01 of the conformance index.
 func TestFlappingObservers(t *testing.T) {
 	m, n := leaderOf(t)
 	const observers = 200

@@ -120,7 +120,7 @@ func TestUnattachedVoterFindsTheLeader(t *testing.T) {
 // alternates between it and the bootstrap servers. Once the leader responds, the observer stays with
 // it.
 //
-// Covers PR-28 of docs/conformance.md.
+// Covers PR-28 of the conformance index.
 func TestObserverGoesBackToTheLeader(t *testing.T) {
 	set := testVoters(2, 3, 4)
 	m := newMember(testConfig(1, set), dynamic(set))
@@ -170,7 +170,7 @@ func TestObserverGoesBackToTheLeader(t *testing.T) {
 // bootstrap address reaches it. The observer gets data after one timeout and one request to each other
 // server, and then stays with that address.
 //
-// Covers PR-28 of docs/conformance.md.
+// Covers PR-28 of the conformance index.
 func TestLeaderBehindABlackHole(t *testing.T) {
 	for name, servers := range map[string]int{"the only bootstrap server": 1, "one of three": 3} {
 		set := testVoters(2, 3, 4)
@@ -216,7 +216,7 @@ func TestLeaderBehindABlackHole(t *testing.T) {
 // TestNextLeaderIsFound: the leader's machine is gone. The others name it until they have elected another, which the
 // observer follows a moment later.
 //
-// Covers PR-28 of docs/conformance.md.
+// Covers PR-28 of the conformance index.
 func TestNextLeaderIsFound(t *testing.T) {
 	set := testVoters(2, 3, 4)
 	m := newMember(testConfig(1, set), dynamic(set))

@@ -5,7 +5,7 @@ import "testing"
 // TestCampaignEndsWithTheRoom: the winner must write a record to start its epoch, so a replica with a
 // full disk stops campaigning. Its vote for itself stays recorded.
 //
-// Covers ST-02 of docs/conformance.md.
+// Covers ST-02 of the conformance index.
 func TestCampaignEndsWithTheRoom(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -47,7 +47,7 @@ func TestCampaignEndsWithTheRoom(t *testing.T) {
 // TestLeaderWithoutRoomForItsEpoch: the disk fills up before the epoch's first record is appended. No
 // other voter campaigns while there is a leader, so it resigns.
 //
-// Covers ST-02 of docs/conformance.md.
+// Covers ST-02 of the conformance index.
 func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{0, None, NoReplica})
 	n.becomeProspective(causeTimer)
@@ -67,7 +67,7 @@ func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
 
 // TestLeaderWithoutRoomAppendsNothing: what it would append of its own waits, and without keeping it busy.
 //
-// Covers ST-02 of docs/conformance.md.
+// Covers ST-02 of the conformance index.
 func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
 	m, n := leaderOf(t)
 	for _, id := range []NodeID{2, 3} { // no voter can take over
@@ -88,7 +88,7 @@ func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
 // TestPatienceEndsWithRoom: below its reserve a replica has a longer timer. Once there is free space
 // again, the running timer is shortened. A sole voter never waits longer.
 //
-// Covers ST-02 of docs/conformance.md.
+// Covers ST-02 of the conformance index.
 func TestPatienceEndsWithRoom(t *testing.T) {
 	for _, c := range []struct {
 		name  string
@@ -127,7 +127,7 @@ func TestPatienceEndsWithRoom(t *testing.T) {
 // TestFullLeaderWaitsForNoVoterChangeInVain: a change whose record does not fit on the disk is
 // cancelled. One that is in the log delays the handoff only until it is committed.
 //
-// Covers ST-01 of docs/conformance.md.
+// Covers ST-01 of the conformance index.
 func TestFullLeaderWaitsForNoVoterChangeInVain(t *testing.T) {
 	for _, appended := range []bool{false, true} {
 		m, n := leaderOf(t)

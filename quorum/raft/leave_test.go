@@ -9,7 +9,7 @@ import (
 // TestRemovedLeaderGoes: a leader steps down once its removal is committed, even without an eligible
 // successor or after the request has timed out.
 //
-// Covers MB-02 of docs/conformance.md.
+// Covers MB-02 of the conformance index.
 func TestRemovedLeaderGoes(t *testing.T) {
 	removed := func(t *testing.T, full bool) (*member, takeover) {
 		m, n := leaderOf(t)

@@ -61,7 +61,7 @@ func answerTo(answers []Answer, id RequestID) any {
 
 // TestVoterChangeRefusals: each refusal has Kafka's code, says what stands in the way, and changes nothing (C-234, C-237).
 //
-// Covers MB-10 of docs/conformance.md.
+// Covers MB-10 of the conformance index.
 func TestVoterChangeRefusals(t *testing.T) {
 	leader := func(t *testing.T) *member { m, _ := leaderAnd(t, 4); return m }
 	elected := func(t *testing.T) *member {
@@ -314,7 +314,7 @@ func TestSoleVoterAfterARemovalStaysInOffice(t *testing.T) {
 // TestFiftyRounds: an observer is added and removed repeatedly during writes. Each round ends with the
 // right voters and disturbs no other member.
 //
-// Covers MB-16 of docs/conformance.md.
+// Covers MB-16 of the conformance index.
 func TestFiftyRounds(t *testing.T) {
 	m, n := leaderOf(t)
 	flush := func() {
@@ -407,7 +407,7 @@ func TestAdditionIsProbed(t *testing.T) {
 
 // TestRemovalGoesBeforeAnUpdate: a voter with an unreachable address must not keep an administrator waiting.
 //
-// Covers MB-08 of docs/conformance.md.
+// Covers MB-08 of the conformance index.
 func TestRemovalGoesBeforeAnUpdate(t *testing.T) {
 	m, n := leaderOf(t)
 	n.Step(n.now, Inbound{ID: 60, Request: UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: Voter{Key: testKey(3), Endpoints: testEndpoints(8), KRaft: VersionRange{0, 1}}}})

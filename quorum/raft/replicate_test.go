@@ -76,7 +76,7 @@ func TestOneParkedFetchForEachReplica(t *testing.T) {
 // as an observer, a voter, or a voter with a new directory id. The leader responds with records or a
 // snapshot id, and its high watermark stays.
 //
-// Covers PR-04 of docs/conformance.md.
+// Covers PR-04 of the conformance index.
 func TestFetchOffsetGoesBack(t *testing.T) {
 	for _, snapshot := range []bool{false, true} {
 		m, n := leaderOf(t)

@@ -175,7 +175,7 @@ func TestFetchesAreAnsweredByNobodyElse(t *testing.T) {
 
 // TestLoneAppend: C-111. An append that nothing follows is committed when its linger is over, by the linger's own timer.
 //
-// Covers PR-29 of docs/conformance.md.
+// Covers PR-29 of the conformance index.
 func TestLoneAppend(t *testing.T) {
 	const linger, oneWay, flush = 25 * time.Millisecond, time.Millisecond, 20 * time.Millisecond
 	for _, voters := range []int{1, 3} {

@@ -27,7 +27,7 @@ func flushingFollower(t *testing.T) (*member, *Node) {
 // TestAnswersBesideAFlush: whatever a good answer says, the leader is there. Its records are here already; what it has
 // committed is believed as far as it has vouched for our log; where the logs part, ours is cut at once.
 //
-// Covers ST-14 of docs/conformance.md.
+// Covers ST-14 of the conformance index.
 func TestAnswersBesideAFlush(t *testing.T) {
 	held, beyond := OffsetAndEpoch{4, 7}, OffsetAndEpoch{9, 7}
 	for name, c := range map[string]struct {
@@ -72,7 +72,7 @@ func TestAnswersBesideAFlush(t *testing.T) {
 // TestFlushEndsBeforeTheAnswer: the flush ends while the keep-alive Fetch is in flight. The response
 // confirms only the previously durable records; the rest may be from another leader.
 //
-// Covers ST-14 of docs/conformance.md.
+// Covers ST-14 of the conformance index.
 func TestFlushEndsBeforeTheAnswer(t *testing.T) {
 	m, n := flushingFollower(t)
 	n.Step(n.now, m.flushed())
@@ -89,7 +89,7 @@ func TestFlushEndsBeforeTheAnswer(t *testing.T) {
 // TestLeaderThatLowersTheHighWatermark: the follower also detects that in the response to a
 // keep-alive.
 //
-// Covers ST-14 of docs/conformance.md.
+// Covers ST-14 of the conformance index.
 func TestLeaderThatLowersTheHighWatermark(t *testing.T) {
 	m, n := flushingFollower(t)
 	if respond(m, FetchResponse{HighWatermark: 0}); n.highWatermark != 1 || n.Status().Contradiction == "" {
@@ -99,7 +99,7 @@ func TestLeaderThatLowersTheHighWatermark(t *testing.T) {
 
 // TestCampaignWaitsForTheFlush: votes are not asked for before, so an epoch opened earlier would only be lost.
 //
-// Covers ST-14 of docs/conformance.md.
+// Covers ST-14 of the conformance index.
 func TestCampaignWaitsForTheFlush(t *testing.T) {
 	m, n := flushingFollower(t)
 	n.Step(n.election.Add(10*n.cfg.FetchTimeout), Deadline{})
@@ -119,7 +119,7 @@ func TestCampaignWaitsForTheFlush(t *testing.T) {
 // TestSlowLeader: with its own flush running for a fetch timeout, it hands over if the others had all of it on disk in
 // a third of that, and only then.
 //
-// Covers ST-14 of docs/conformance.md.
+// Covers ST-14 of the conformance index.
 func TestSlowLeader(t *testing.T) {
 	for name, c := range map[string]struct {
 		others time.Duration // when they have flushed
@@ -164,7 +164,7 @@ func TestSlowLeader(t *testing.T) {
 // TestPatienceBeginsWithTheVoteOnDisk: after a slow write of quorum-state a replica restarts its
 // timers and allows the others as much time, up to a limit.
 //
-// Covers ST-14 of docs/conformance.md.
+// Covers ST-14 of the conformance index.
 func TestPatienceBeginsWithTheVoteOnDisk(t *testing.T) {
 	after := func(m *member, n *Node, took time.Duration) {
 		n.now = n.now.Add(took)

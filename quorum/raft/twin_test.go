@@ -9,7 +9,7 @@ import (
 // meant for the voter. Its fetches count as an observer's, for neither commits nor check-quorum, and
 // leave the voter's progress unchanged.
 //
-// Covers MB-11 of docs/conformance.md.
+// Covers MB-11 of the conformance index.
 func TestTwinOfAVoter(t *testing.T) {
 	m, n := leaderOf(t)
 	twin := ReplicaKey{2, UUID{9}}

@@ -6,7 +6,7 @@ import (
 
 // TestTruncationUndoesVoterSets: a voter set is in force as soon as it is appended, and no longer than its record lives.
 //
-// Covers C-177 of docs/conformance.md.
+// Covers C-177 of the conformance index.
 func TestTruncationUndoesVoterSets(t *testing.T) {
 	m, n := followerOf(t)
 	without := testVoters(2, 3)
@@ -100,7 +100,7 @@ func TestRemovedVoterIgnoresLaterChanges(t *testing.T) {
 // TestVotersMayChangeByMoreThanOne: a replica that slept through several changes sees them as one step. The rule that binds
 // leaders does not bind readers (KAFKA-17973, C-247).
 //
-// Covers PR-32 of docs/conformance.md.
+// Covers PR-32 of the conformance index.
 func TestVotersMayChangeByMoreThanOne(t *testing.T) {
 	m, n := followerOf(t)
 	control := Batch{BaseOffset: 3, LastOffset: 3, Epoch: 7, Bytes: 10, Control: []ControlRecord{Voters{testVoters(2, 4, 5)}}}

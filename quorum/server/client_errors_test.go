@@ -5,11 +5,12 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 )
 
-var update = goflag.Bool("update", false, "write the table of docs/clients.md anew")
+var update = goflag.Bool("update", false, "rewrite the table in docs/client-errors.md")
 
 // reaction is what a client does with an error.
 type reaction byte
@@ -21,11 +22,25 @@ const (
 	never   reaction = '-' // does not send that request, or cannot get that error
 )
 
-func (r reaction) String() string {
-	return map[reaction]string{repeats: "repeats", fails: "fails", resets: "starts over", never: "–"}[r]
+// summarize describes the libraries' reactions: the most common one, and then the exceptions.
+func summarize(reactions string) string {
+	verbs := map[reaction]string{repeats: "retry", fails: "fail", resets: "reset the offset"}
+	usual := slices.MaxFunc([]reaction{repeats, fails, resets}, func(a, b reaction) int {
+		return strings.Count(reactions, string(a)) - strings.Count(reactions, string(b))
+	})
+	var exceptions []string
+	for i, r := range []reaction(reactions) {
+		if r != usual && r != never {
+			exceptions = append(exceptions, clientLibraries[i]+": "+verbs[r])
+		}
+	}
+	if len(exceptions) == 0 {
+		return verbs[usual]
+	}
+	return verbs[usual] + " (" + strings.Join(exceptions, "; ") + ")"
 }
 
-// clientLibraries are the table's columns. Their reactions come from their source code: Java 4.5,
+// clientLibraries are the clients that the table covers. Their reactions come from their source code: Java 4.5,
 // librdkafka 2.15, kafka-python 3.1, aiokafka 0.14, kafkajs 2.2, sarama 1.62 and franz-go 1.22.
 var clientLibraries = []string{"Java", "librdkafka", "kafka-python", "aiokafka", "kafkajs", "sarama", "franz-go"}
 
@@ -37,58 +52,67 @@ var clientErrors = []struct {
 	reactions      string // one letter for each of clientLibraries
 	when           string
 }{
-	{"Produce", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "another member leads, or none does"},
-	{"Produce", "NOT_ENOUGH_REPLICAS", true, "rrrrrrr", "more appends wait than `append.max.pending`, or an earlier batch of the same producer comes first"},
-	{"Produce", "REQUEST_TIMED_OUT", true, "rrrrrrr", "a majority has not confirmed it in time; it may still"},
-	{"Produce", "KAFKA_STORAGE_ERROR", true, "rrrrrrr", "the disk is below its reserve"},
-	{"Produce", "CORRUPT_MESSAGE", false, "rrffrrf", "the batch is damaged"},
-	{"Produce", "OUT_OF_ORDER_SEQUENCE_NUMBER", false, "rfffffr", "a batch before it is missing, and is not repeated"},
-	{"Produce", "INVALID_PRODUCER_EPOCH", false, "ffffffr", "the same producer id has gone on in a later epoch"},
-	{"Produce", "MESSAGE_TOO_LARGE", false, "fffffff", "the batch is larger than `message.max.bytes`. Java and kafka-python first divide it"},
-	{"Produce", "INVALID_RECORD", false, "fffffff", "a record has no key, or the batch is none of a client's"},
-	{"Produce", "INVALID_REQUEST", false, "fffffff", "a transaction"},
-	{"Produce", "INVALID_REQUIRED_ACKS", false, "fffffff", "`acks` is none of all, 1 and 0"},
-	{"Produce", "UNSUPPORTED_COMPRESSION_TYPE", false, "fffffff", "an unknown codec"},
-	{"InitProducerID", "COORDINATOR_LOAD_IN_PROGRESS", true, "rrrrrrr", "no leader is known"},
-	{"Fetch", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "the member is cut off, has reached its limit of readers, or cannot serve this old client"},
-	{"Fetch", "OFFSET_NOT_AVAILABLE", true, "rrrrrrr", "the member does not know yet that so much is committed"},
-	{"Fetch", "FENCED_LEADER_EPOCH", true, "rrr-rrr", "the client believes in an earlier leader"},
-	{"Fetch", "UNKNOWN_LEADER_EPOCH", true, "rrr-rrr", "the member has not heard of the client's leader yet"},
-	{"Fetch", "OFFSET_OUT_OF_RANGE", false, "sssssfs", "there is no such offset, and never was"},
-	{"ListOffsets", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "another member leads, or none does"},
-	{"ListOffsets", "OFFSET_NOT_AVAILABLE", true, "rrrrrrr", "the leader is new; LEADER_NOT_AVAILABLE to older clients"},
-	{"ListOffsets", "FENCED_LEADER_EPOCH", true, "rrr--rr", "the client believes in an earlier leader"},
-	{"ListOffsets", "UNKNOWN_LEADER_EPOCH", true, "rrr--rr", "the member has not heard of the client's leader yet"},
-	{"ListOffsets", "REQUEST_TIMED_OUT", true, "rrrrrrr", "a majority has not confirmed the leader in time"},
-	{"OffsetForLeaderEpoch", "NOT_LEADER_OR_FOLLOWER", true, "rrr---r", "another member leads, or none does"},
-	{"OffsetForLeaderEpoch", "FENCED_LEADER_EPOCH", true, "rrr---r", "the client believes in an earlier leader"},
-	{"OffsetForLeaderEpoch", "UNKNOWN_LEADER_EPOCH", true, "rrr---r", "the member has not heard of the client's leader yet"},
-	{"Metadata", "LEADER_NOT_AVAILABLE", true, "rrrrrrr", "no leader is known"},
-	{"DescribeQuorum", "NOT_LEADER_OR_FOLLOWER", true, "r-----r", "no leader is known"},
+	{"Produce", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "The member is not the leader, or no leader is known."},
+	{"Produce", "NOT_ENOUGH_REPLICAS", true, "rrrrrrr", "More than `append.max.pending` appends are waiting, or an earlier batch of this producer must come first."},
+	{"Produce", "REQUEST_TIMED_OUT", true, "rrrrrrr", "A majority did not confirm the append in time. It may still commit."},
+	{"Produce", "KAFKA_STORAGE_ERROR", true, "rrrrrrr", "The [disk is full](troubleshooting.md#a-disk-is-full)."},
+	{"Produce", "CORRUPT_MESSAGE", false, "rrffrrf", "The batch is corrupt."},
+	{"Produce", "OUT_OF_ORDER_SEQUENCE_NUMBER", false, "rfffffr", "An earlier batch is missing."},
+	{"Produce", "INVALID_PRODUCER_EPOCH", false, "ffffffr", "The producer ID has a newer epoch."},
+	{"Produce", "MESSAGE_TOO_LARGE", false, "fffffff", "The batch exceeds `message.max.bytes`. Java and kafka-python first split it."},
+	{"Produce", "INVALID_RECORD", false, "fffffff", "A record has no key, the batch is a control batch, or a condition header is invalid."},
+	{"Produce", "POLICY_VIOLATION", false, "fffffff", "The condition of a [conditional write](table.md#in-other-languages) does not hold."},
+	{"Produce", "INVALID_REQUEST", false, "fffffff", "The producer uses transactions."},
+	{"Produce", "INVALID_REQUIRED_ACKS", false, "fffffff", "`acks` is not all, 1 or 0."},
+	{"Produce", "UNSUPPORTED_COMPRESSION_TYPE", false, "fffffff", "The codec is unknown."},
+	{"InitProducerID", "COORDINATOR_LOAD_IN_PROGRESS", true, "rrrrrrr", "No leader is known."},
+	{"Fetch", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "The member is partitioned, is at its reader limit, or cannot serve this old client."},
+	{"Fetch", "OFFSET_NOT_AVAILABLE", true, "rrrrrrr", "The member does not know yet that the offset is committed."},
+	{"Fetch", "FENCED_LEADER_EPOCH", true, "rrr-rrr", "The client's leader epoch is old."},
+	{"Fetch", "UNKNOWN_LEADER_EPOCH", true, "rrr-rrr", "The member has not seen the client's leader epoch yet."},
+	{"Fetch", "OFFSET_OUT_OF_RANGE", false, "sssssfs", "The offset never existed."},
+	{"ListOffsets", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "The member is not the leader, or no leader is known."},
+	{"ListOffsets", "OFFSET_NOT_AVAILABLE", true, "rrrrrrr", "The leader is new. Older clients get LEADER_NOT_AVAILABLE."},
+	{"ListOffsets", "FENCED_LEADER_EPOCH", true, "rrr--rr", "The client's leader epoch is old."},
+	{"ListOffsets", "UNKNOWN_LEADER_EPOCH", true, "rrr--rr", "The member has not seen the client's leader epoch yet."},
+	{"ListOffsets", "REQUEST_TIMED_OUT", true, "rrrrrrr", "A majority did not confirm the leader in time."},
+	{"OffsetForLeaderEpoch", "NOT_LEADER_OR_FOLLOWER", true, "rrr---r", "The member is not the leader, or no leader is known."},
+	{"OffsetForLeaderEpoch", "FENCED_LEADER_EPOCH", true, "rrr---r", "The client's leader epoch is old."},
+	{"OffsetForLeaderEpoch", "UNKNOWN_LEADER_EPOCH", true, "rrr---r", "The member has not seen the client's leader epoch yet."},
+	{"Metadata", "LEADER_NOT_AVAILABLE", true, "rrrrrrr", "No leader is known."},
+	{"DescribeQuorum", "NOT_LEADER_OR_FOLLOWER", true, "r-----r", "The member is not the leader, or no leader is known."},
 }
 
 func TestClientsRetryTransientErrors(t *testing.T) {
-	var table strings.Builder
-	fmt.Fprintf(&table, "| request | error | when | %s |\n|---|---|---|%s\n", strings.Join(clientLibraries, " | "), strings.Repeat("---|", len(clientLibraries)))
+	type entry struct{ error, when, clients string } // requests that agree in all three share a line of the table
+	var entries []entry
+	requests := map[entry][]string{}
 	for _, row := range clientErrors {
 		if len(row.reactions) != len(clientLibraries) {
 			t.Fatalf("%s %s: %d reactions of %d clients", row.request, row.error, len(row.reactions), len(clientLibraries))
 		}
-		fmt.Fprintf(&table, "| %s | `%s` | %s |", row.request, row.error, row.when)
 		for i, r := range []reaction(row.reactions) {
 			if row.transient && r != repeats && r != never {
-				t.Errorf("%s %s passes, and %s %s", row.request, row.error, clientLibraries[i], r)
+				t.Errorf("%s %s is transient, but %s does not retry it", row.request, row.error, clientLibraries[i])
 			}
-			fmt.Fprintf(&table, " %s |", r)
 		}
-		table.WriteString("\n")
+		e := entry{row.error, row.when, summarize(row.reactions)}
+		if requests[e] == nil {
+			entries = append(entries, e)
+		}
+		requests[e] = append(requests[e], row.request)
+	}
+	var table strings.Builder
+	table.WriteString("| Error | Requests | Cause | Clients |\n|---|---|---|---|\n")
+	for _, e := range entries {
+		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", e.error, strings.Join(requests[e], ", "), e.when, e.clients)
 	}
 	const page = clientsPage
 	before, err := os.ReadFile(page)
 	if err != nil {
 		t.Fatal(err)
 	}
-	wanted := regexp.MustCompile(`(?s)\| request \| error .*?\n\n`).ReplaceAllLiteralString(string(before)+"\n", table.String()+"\n")
+	wanted := regexp.MustCompile(`(?s)\| Error \| Requests .*?\n\n`).ReplaceAllLiteralString(string(before)+"\n", table.String()+"\n")
 	if wanted = strings.TrimRight(wanted, "\n") + "\n"; wanted == string(before) {
 		return
 	}
@@ -100,7 +124,7 @@ func TestClientsRetryTransientErrors(t *testing.T) {
 	}
 }
 
-const clientsPage = "../../docs/clients.md"
+const clientsPage = "../../docs/client-errors.md"
 
 // ofGroups matches the requests whose errors are in the page's other table.
 var ofGroups = regexp.MustCompile("Group|Heartbeat|FindCoordinator|Offset(Commit|Fetch|Delete)")

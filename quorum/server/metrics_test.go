@@ -76,6 +76,17 @@ func TestMetricsUseThePrometheusFormat(t *testing.T) {
 	})
 }
 
+// listsMetric reports whether the page names a metric in the section for its type.
+func listsMetric(page, name, kind string) bool {
+	heading := map[string]string{"gauge": "Gauges", "counter": "Counters", "histogram": "Histograms"}[kind]
+	if short, ok := strings.CutPrefix(name, "kafka_server_raft_metrics_"); ok && kind == "gauge" {
+		heading, name = "Kafka's Raft gauges", short
+	}
+	_, section, _ := strings.Cut(page, "\n### "+heading+"\n")
+	section, _, _ = strings.Cut(section, "\n#")
+	return strings.Contains(section, "`"+name+"`")
+}
+
 // docs/metrics.md names every family.
 func TestMetricsAreDocumented(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
@@ -94,7 +105,7 @@ func TestMetricsAreDocumented(t *testing.T) {
 			body, _ := io.ReadAll(r.Body)
 			r.Body.Close()
 			for line := range strings.Lines(string(body)) {
-				if head := typeLine.FindStringSubmatch(strings.TrimSpace(line)); head != nil && !strings.Contains(string(text), "| `"+head[1]+"` | "+head[2]+" |") {
+				if head := typeLine.FindStringSubmatch(strings.TrimSpace(line)); head != nil && !listsMetric(string(text), head[1], head[2]) {
 					t.Errorf("docs/metrics.md does not have %s, a %s", head[1], head[2])
 				}
 			}

@@ -8,7 +8,7 @@
 // Meanwhile clients append, retry and read. Then the faults end for a random majority, and the quorum must recover: a new
 // append commits within ten seconds, the logs converge, and the epoch stops growing.
 //
-// After every event the oracle (oracle.go) checks the invariants that docs/correctness.md lists. It does not trust the
+// After every event the oracle (oracle.go) checks the invariants that README.md lists. It does not trust the
 // replica where it can observe the facts itself: it derives logs, voter sets and durability from file system calls
 // (disk.go), votes from the bytes of quorum-state, and acknowledgements from the messages. At the end, the clients'
 // histories must be linearizable (history.go).

@@ -9,9 +9,8 @@ import (
 	"testing"
 )
 
-// TestCorrectnessPage holds docs/correctness.md to the code: every invariant that a run can violate has a row, every row an
-// invariant, and every seed named there is one of testdata.
-func TestCorrectnessPage(t *testing.T) {
+// TestInvariantsAreDocumented checks that README.md lists exactly the invariants that a run can violate.
+func TestInvariantsAreDocumented(t *testing.T) {
 	read := func(name string) string {
 		t.Helper()
 		raw, err := os.ReadFile(name)
@@ -27,7 +26,7 @@ func TestCorrectnessPage(t *testing.T) {
 		slices.Sort(names)
 		return slices.Compact(names)
 	}
-	page := read("../../docs/correctness.md")
+	page := read("README.md")
 	sources, err := filepath.Glob("*.go")
 	if err != nil {
 		t.Fatal(err)
@@ -41,16 +40,5 @@ func TestCorrectnessPage(t *testing.T) {
 	checked, told := found(`violate\("(\w+)"`, code.String()), found("(?m)^\\| `([A-Z]\\w+)` \\|", page)
 	if !slices.Equal(checked, told) {
 		t.Errorf("invariants of the code:\n%v\nof the page:\n%v", checked, told)
-	}
-	seeds := read("testdata/seeds.txt")
-	for _, seed := range found(`seed (\d{6,})`, page) {
-		if !strings.Contains(seeds, seed) {
-			t.Errorf("seed %s is not in testdata/seeds.txt", seed)
-		}
-	}
-	for _, script := range found("script `(\\w+)`", page) {
-		if _, err := os.Stat("../raft/testdata/scripts/" + script + ".txt"); err != nil {
-			t.Error(err)
-		}
 	}
 }

@@ -20,7 +20,7 @@ import (
 
 // TestDamagedStateFile: what cannot be read is refused and left alone; what only looks odd starts.
 //
-// Scenario ST-05 of docs/conformance.md.
+// Scenario ST-05 of hack/verify/testdata/conformance.md.
 func TestDamagedStateFile(t *testing.T) {
 	good := `{"leaderId":-1,"leaderEpoch":7,"votedId":2,"votedDirectoryId":"AQIDBAUGBwgJCgsMDQ4PEA","data_version":1}`
 	v0 := `{"clusterId":"","leaderId":1,"leaderEpoch":7,"votedId":-1,"appliedOffset":0,"currentVoters":[{"voterId":1}],"data_version":0}`
@@ -294,7 +294,7 @@ func TestDamagedCommittedFileIsRefused(t *testing.T) {
 // TestLogStartsAboveZeroWithoutSnapshot: of no checkpoint, and of one that ends before the log begins, the error tells
 // both offsets.
 //
-// Scenario ST-07 of docs/conformance.md.
+// Scenario ST-07 of hack/verify/testdata/conformance.md.
 func TestLogStartsAboveZeroWithoutSnapshot(t *testing.T) {
 	fsys := kafka(t, "observer-after-snapshot")
 	for _, name := range []string{"00000000000000000709-0000000005.checkpoint", "00000000000000000734-0000000005.checkpoint"} {
@@ -333,7 +333,7 @@ func TestLogStartsAboveZeroWithoutSnapshot(t *testing.T) {
 
 // TestPartialSnapshots: the newest whole one counts.
 //
-// Scenario ST-08 of docs/conformance.md.
+// Scenario ST-08 of hack/verify/testdata/conformance.md.
 func TestPartialSnapshots(t *testing.T) {
 	fsys := kafka(t, "observer-after-snapshot")
 	writeFile(t, fsys, logDir+"/00000000000000000734-0000000005.checkpoint", "")
@@ -574,6 +574,7 @@ func TestNoMoreThanOneGroupIsUnsynced(t *testing.T) {
 	}
 }
 
+// Covers ST-26 of the conformance index.
 func TestUnknownControlRecordStopsTheStart(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)

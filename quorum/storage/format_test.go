@@ -159,7 +159,7 @@ func TestUnformattedDirectoryNamesTheCommand(t *testing.T) {
 
 // TestForeignVolumes: another cluster's or node's directory is refused with both ids, and nothing is written.
 //
-// Scenario ST-18, ST-19 of docs/conformance.md.
+// Scenario ST-18, ST-19 of hack/verify/testdata/conformance.md.
 func TestForeignVolumes(t *testing.T) {
 	for _, tt := range []struct {
 		o     storage.Options
@@ -208,6 +208,7 @@ func TestTopicNameMismatch(t *testing.T) {
 	mustClose(t, open(t, fsys, opts)) // it is as it was
 }
 
+// Covers ST-20 of the conformance index.
 func TestReadOnlyVolumeIsNotWritable(t *testing.T) {
 	fsys := vfs.WithFaults(formatted(t), vfs.ReadOnly)
 	_, err := storage.Open(fsys, dataDir, opts)

@@ -1,0 +1,85 @@
+package cli
+
+import (
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+)
+
+// TestQuickStart follows the README: it starts quorum dev, exports the printed variables, and writes, reads and watches a flag.
+func TestQuickStart(t *testing.T) {
+	readme, err := os.ReadFile("../../README.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	commands := regexp.MustCompile(`(?m)^quorum (.*)$`).FindAllStringSubmatch(string(readme), -1)
+	if len(commands) != 4 {
+		t.Fatalf("the README has the commands %q, want dev, put, get and watch", commands)
+	}
+	synctest.Test(t, func(t *testing.T) {
+		readLine := func(c *command) string {
+			line, err := c.out.ReadString('\n')
+			if err != nil {
+				t.Fatalf("%v; standard error: %s", err, c.stderr)
+			}
+			return strings.TrimSpace(line)
+		}
+		dev := start(t, strings.Fields(commands[0][1])...)
+		defer dev.stop(t)
+		for line := ""; !strings.HasPrefix(line, "Ctrl-C"); line = readLine(dev) {
+			if variable, ok := strings.CutPrefix(line, "export "); ok {
+				name, value, _ := strings.Cut(variable, "=")
+				t.Setenv(name, value)
+			}
+		}
+		for i, want := range []string{"", "on", "flags/checkout\ton"} {
+			c := start(t, strings.Fields(commands[i+1][1])...)
+			if got := readLine(c); !strings.HasSuffix(got, want) {
+				t.Errorf("%s printed %q, want %q", commands[i+1][0], got, want)
+			}
+			c.stop(t)
+		}
+	})
+}
+
+// TestCommandsInTheManualExist checks the subcommand and the flags of every quorum command in a shell block.
+func TestCommandsInTheManualExist(t *testing.T) {
+	pages, err := filepath.Glob("../../docs/*.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	blocks := regexp.MustCompile("(?s)```sh\n(.*?)```")
+	commands := regexp.MustCompile(`(?m)(?:^\s*|\$\(| /)quorum ([^#|\n]*)`)
+	found := 0
+	for _, page := range append(pages, "../../README.md") {
+		if filepath.Base(page) == "cli.md" {
+			continue // TestExamplesRun runs its commands
+		}
+		text, err := os.ReadFile(page)
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, block := range blocks.FindAllStringSubmatch(string(text), -1) {
+			for _, m := range commands.FindAllStringSubmatch(block[1], -1) {
+				found++
+				args := strings.Fields(strings.ReplaceAll(m[1], ")", " "))
+				cmd, _, err := newRoot(&Env{}).Find(args)
+				if err != nil || cmd.HasSubCommands() {
+					t.Errorf("%s: quorum %s: no such command", page, m[1])
+					continue
+				}
+				for _, arg := range args {
+					if name, ok := strings.CutPrefix(arg, "--"); ok && cmd.Flag(name) == nil {
+						t.Errorf("%s: quorum %s: no flag %s", page, m[1], arg)
+					}
+				}
+			}
+		}
+	}
+	if found < 20 {
+		t.Errorf("found %d commands, want at least 20", found)
+	}
+}
