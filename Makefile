@@ -65,6 +65,10 @@ push: ## Build the image for amd64 and arm64, push it to IMAGE=registry/name:tag
 release: ## Build all files of a release into dist/release; REGISTRY=host/path is where its image and chart will be
 	@hack/release/build
 
+.PHONY: docs
+docs: ## Build the manual as a site into dist/site, and check its links; SERVE=1 serves it on localhost instead
+	PYTHONDONTWRITEBYTECODE=1 NO_MKDOCS_2_WARNING=1 "$$(hack/tools/program mkdocs)" $(if $(SERVE),serve,build) --config-file hack/docs/mkdocs.yml
+
 .PHONY: generate
 generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the reference
 	go generate ./...

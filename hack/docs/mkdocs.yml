@@ -1,0 +1,41 @@
+# The manual as a site: `make docs`. A broken link, a missing anchor or a page that is not listed here fails the build.
+site_name: kraft-operator
+repo_url: https://github.com/kraft-operator/kraft-operator
+edit_uri: ""
+docs_dir: ../../docs
+site_dir: ../../dist/site
+strict: true
+hooks: [hooks.py]
+exclude_docs: /examples/
+not_in_nav: /adr/0*.md
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+theme:
+  name: material
+  font: false
+  features: [content.code.copy, navigation.sections, navigation.footer, search.highlight]
+  palette:
+  - {media: "(prefers-color-scheme: light)", scheme: default}
+  - {media: "(prefers-color-scheme: dark)", scheme: slate}
+
+plugins: [search]
+markdown_extensions:
+- tables
+- toc: {permalink: true}
+- pymdownx.highlight
+- pymdownx.superfences:
+    custom_fences:
+    - {name: mermaid, class: mermaid, format: !!python/name:pymdownx.superfences.fence_code_format ""}
+
+nav:
+- Overview: index.md
+- Evaluate: [concepts.md, guarantees.md, kafka-compatibility.md, benchmarks.md, testing.md]
+- Deploy: [install.md, production.md, security.md, external.md, platforms.md, standalone.md]
+- Use: [clients.md, table.md, client-errors.md, go.md]
+- Operate: [operations.md, upgrade.md, backup.md, metrics.md, logging.md, troubleshooting.md]
+- Reference: [reference.md, cli.md, configuration.md, http.md, changelog.md]
+- Contribute: [architecture.md, contributing.md, adr/README.md]
