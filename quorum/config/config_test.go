@@ -53,7 +53,7 @@ func TestDefaults(t *testing.T) {
 		TopicMode: Keyed, TopicName: "__cluster_metadata", TopicID: raft.UUID{15: 1}, ReadReplicas: ReadAuto,
 		ProducerIDExpiry: 24 * time.Hour, DeleteRetention: 24 * time.Hour, OffsetsRetention: 7 * 24 * time.Hour, MaxPendingAppends: 10000,
 		MaxBatchBytes: 8 << 20, MaxRequestBytes: 100 << 20, MaxQueuedBytes: 64 << 20, MaxConnections: 8000, MaxConnectionsIP: math.MaxInt32,
-		MaxConnectionRate: 1000, MaxConnectionsIdle: 10 * time.Minute, MaxObservers: 128, LogLevel: "info", LogFormat: "text",
+		MaxConnectionRate: 1000, MaxConnectionsIdle: 10 * time.Minute, MaxObservers: 160, LogLevel: "info", LogFormat: "text",
 	}
 	if diff := cmp.Diff(want, parse(t, minimal)); diff != "" {
 		t.Errorf("(-want +got)\n%s", diff)

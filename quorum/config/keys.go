@@ -166,7 +166,7 @@ var keys = []Key{
 		"Maximum new connections per second per listener. Further ones wait.")),
 	kafka(millis("connections.max.idle.ms", "600000", 1000, maxMs, func(c *Config, v time.Duration) { c.MaxConnectionsIdle = v },
 		"A connection without a request for this long is closed.")),
-	integer("quorum.max.observers", "128", 0, 100000, func(c *Config, v int64) { c.MaxObservers = int(v) },
+	integer("quorum.max.observers", "160", 0, 100000, func(c *Config, v int64) { c.MaxObservers = int(v) },
 		"Maximum number of observers, by node id, that follow a leader. Further ones are refused."),
 
 	enum("log.level", "info", []string{"debug", "info", "warn", "error"}, func(c *Config, v string) { c.LogLevel = v },

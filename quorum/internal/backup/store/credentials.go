@@ -16,9 +16,9 @@ import (
 )
 
 const (
-	accessKeyID     = "AWS_ACCESS_KEY_ID"
-	secretAccessKey = "AWS_SECRET_ACCESS_KEY" //nolint:gosec // the name of a variable
-	sessionToken    = "AWS_SESSION_TOKEN"     //nolint:gosec // the name of a variable
+	accessKeyID      = "AWS_ACCESS_KEY_ID"
+	secretAccessKey  = "AWS_SECRET_ACCESS_KEY" //nolint:gosec // the name of a variable
+	sessionTokenName = "AWS_SESSION_TOKEN"     //nolint:gosec // the name of a variable
 )
 
 // credentials chooses one source of credentials. There is no chain of fallbacks: it would hide the error of the source that
@@ -37,7 +37,7 @@ func (o Options) credentials(client *http.Client) (*credentials.Credentials, err
 	case o.env(accessKeyID) != "" && o.env(secretAccessKey) == "":
 		return nil, fmt.Errorf("%s is set, but %s is not", accessKeyID, secretAccessKey)
 	case o.env(accessKeyID) != "":
-		return credentials.NewStaticV4(o.env(accessKeyID), o.env(secretAccessKey), o.env(sessionToken)), nil
+		return credentials.NewStaticV4(o.env(accessKeyID), o.env(secretAccessKey), o.env(sessionTokenName)), nil
 	case tokenFile != "":
 		return credentials.New(&credentials.STSWebIdentity{
 			Client: client, STSEndpoint: o.stsEndpoint(), RoleARN: o.env("AWS_ROLE_ARN"),
@@ -81,18 +81,18 @@ func (d *directoryCredentials) RetrieveWithCredContext(*credentials.CredContext)
 
 func (d *directoryCredentials) Retrieve() (credentials.Value, error) {
 	values := map[string]string{}
-	for _, name := range []string{accessKeyID, secretAccessKey, sessionToken} {
+	for _, name := range []string{accessKeyID, secretAccessKey, sessionTokenName} {
 		data, err := vfs.ReadFile(d.fs, path.Join(d.dir, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return credentials.Value{}, err
 		}
-		if values[name] = strings.TrimSpace(string(data)); values[name] == "" && name != sessionToken {
+		if values[name] = strings.TrimSpace(string(data)); values[name] == "" && name != sessionTokenName {
 			return credentials.Value{}, fmt.Errorf("%s is missing or empty", path.Join(d.dir, name))
 		}
 	}
 	d.SetExpiration(time.Now().Add(time.Minute), 0)
 	return credentials.Value{
-		AccessKeyID: values[accessKeyID], SecretAccessKey: values[secretAccessKey], SessionToken: values[sessionToken],
+		AccessKeyID: values[accessKeyID], SecretAccessKey: values[secretAccessKey], SessionToken: values[sessionTokenName],
 		SignerType: credentials.SignatureV4,
 	}, nil
 }
