@@ -22,6 +22,10 @@ type rot struct {
 	m *member
 	// logs are what the member held before each restart. A leader may count an acknowledgement from then.
 	logs []shadow
+	// readers are the jobs that ran when the member's files were first seen intact. They may still have the
+	// corrupt file open, although it has been deleted.
+	readers []*replica.Job
+	intact  bool
 }
 
 const logDir = dataDir + "/" + storage.DefaultTopic + "-0"
@@ -142,7 +146,13 @@ func (r *rot) check() {
 	if r.m.disk.log.durableEnd() < min(had, r.w.oracle.committedEnd()) || r.m.seen.highWatermark < 0 {
 		return
 	}
-	if report, err := inspect.Verify(r.m.disk.mem, dataDir, nil); err == nil && report.Lost() == nil {
+	if report, err := inspect.Verify(r.m.disk.mem, dataDir, nil); err != nil || report.Lost() != nil {
+		return
+	}
+	if !r.intact {
+		r.intact, r.readers = true, slices.Clone(r.m.jobs)
+	}
+	if !slices.ContainsFunc(r.readers, func(job *replica.Job) bool { return slices.Contains(r.m.jobs, job) }) {
 		r.w.rot = nil
 	}
 }
