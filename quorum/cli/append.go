@@ -217,6 +217,7 @@ type appender struct {
 	mu     sync.Mutex
 	result appended // before the first failure
 	after  int      // records that were in flight when one failed, and were appended
+	open   int      // records that were handed to the client, and have no known outcome
 	err    error    // the first failure
 }
 
@@ -246,6 +247,7 @@ func (a *appender) all(records iter.Seq2[input, error]) error {
 			if !more || r.err != nil {
 				return r.err
 			}
+			a.countOpen(1)
 			a.log.AppendRecord(a.work, r.Record, func(offset int64, err error) { a.done(r.input, offset, err) })
 		case <-a.ctx.Done():
 			return context.Cause(a.ctx)
@@ -254,6 +256,12 @@ func (a *appender) all(records iter.Seq2[input, error]) error {
 		}
 	}
 	return nil
+}
+
+func (a *appender) countOpen(n int) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.open += n
 }
 
 func (a *appender) failed() bool {
@@ -272,6 +280,9 @@ func (a *appender) fail(err error) {
 
 // done counts the outcome of one record. Records finish in order.
 func (a *appender) done(r input, offset int64, err error) {
+	if err == nil || a.work.Err() == nil {
+		a.countOpen(-1)
+	}
 	if err != nil {
 		if a.work.Err() != nil {
 			err = a.abortReason() // instead of the last attempt's error
@@ -336,6 +347,9 @@ func (a *appender) summary() string {
 	}
 	if a.after > 0 {
 		s += fmt.Sprintf(", and %d after it", a.after)
+	}
+	if a.open > 0 {
+		s += fmt.Sprintf("; the outcome of %d more is unknown", a.open)
 	}
 	return s
 }

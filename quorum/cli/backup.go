@@ -54,6 +54,9 @@ Problems with the quorum or the store do not end the command: it logs them, repo
 
 With --once it stores everything that is committed now, checks it, and exits. It then deletes only if --retention is given.
 
+With TLS the backup needs an observer's certificate. Create it with "quorum certificate DIR --node-id 9999 --observer --host HOST",
+and pass DIR/member-9999/access.properties as --access-file.
+
 ` + locationHelp,
 		Example: `  quorum backup run /mnt/backups/orders --bootstrap-controller 127.0.0.1:9093
   quorum backup run s3://backups/orders --key-file backup.key --health :8080 --bootstrap-controller 127.0.0.1:9093
@@ -63,7 +66,7 @@ With --once it stores everything that is committed now, checks it, and exits. It
 	r := &backupRun{location: e.locationFlags(cmd), out: outputFlag(cmd)}
 	r.scratchFlag(cmd)
 	f, o := cmd.Flags(), &r.options
-	f.StringSliceVar(&o.Bootstrap, "bootstrap-controller", nil, "CONTROLLER addresses of some members: HOST:PORT,… (required)")
+	f.StringSliceVar(&o.Bootstrap, "bootstrap-controller", nil, "CONTROLLER addresses of some members: HOST:PORT,… [$"+envController+"]")
 	f.BoolVar(&r.once, "once", false, "store and check one complete copy, and exit")
 	f.DurationVar(&o.Interval, "interval", 5*time.Second, "how often new records are stored, from 1s to 1m")
 	f.DurationVar(&o.Retention, "retention", 14*24*time.Hour, "how far back restores must reach; 0s deletes nothing")
@@ -84,6 +87,9 @@ With --once it stores everything that is committed now, checks it, and exits. It
 			return fmt.Errorf("--retention %s: want a duration such as 336h, or 0s", o.Retention)
 		case notInWriter.MatchString(o.Writer):
 			return fmt.Errorf("--writer %q: want only letters, digits, - and _", o.Writer)
+		}
+		if err := e.flagsFromEnvironment(cmd, map[string][]string{"bootstrap-controller": {envController}, "topic": {envTopic}}); err != nil {
+			return err
 		}
 		o.Bootstrap, err = servers("bootstrap-controller", o.Bootstrap)
 		return err

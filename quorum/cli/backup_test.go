@@ -17,7 +17,7 @@ const archive = "../internal/backup/testdata/format-1"
 // memberFile writes the properties of a member with an empty directory.
 func memberFile(t *testing.T, lines ...string) (file, dir string) {
 	file, dir = filepath.Join(t.TempDir(), "quorum.properties"), filepath.Join(t.TempDir(), "data")
-	lines = append(lines, "node.id=0", "log.dirs="+dir, "listeners=CONTROLLER://q-0:9093", "controller.quorum.bootstrap.servers=q-0:9093")
+	lines = append(lines, "node.id=0", "log.dirs="+dir, "listeners=CONTROLLER://127.0.0.1:9093", "controller.quorum.bootstrap.servers=q-0:9093")
 	if err := os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600); err != nil {
 		t.Fatal(err)
 	}
@@ -62,7 +62,23 @@ func TestListVerifyAndRestoreAnArchive(t *testing.T) {
 	if first.Offset != listing.Latest.Offset || first.Existed || !second.Existed || second.ClusterID != first.ClusterID {
 		t.Errorf("restored %+v, and again %+v; the listing has %+v", first, second, listing.Latest)
 	}
+	if text := mustRun(t, "restore", archive+"/plain", "-c", file, "--to-time", listing.Latest.Time); !strings.Contains(text, "Nothing was changed") {
+		t.Errorf("a repeated restore printed:\n%s", text)
+	}
 	mustRun(t, "verify", dir)
+}
+
+func TestRunNamesAnUnfinishedRestore(t *testing.T) {
+	file, dir := memberFile(t)
+	if err := os.MkdirAll(filepath.Join(dir, "restore.tmp"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	refused(t, "NOT_FORMATTED: "+dir+" holds an unfinished restore", "run", "-c", file)
+}
+
+func TestBackupTakesItsAddressFromTheEnvironment(t *testing.T) {
+	t.Setenv(envController, "no-port")
+	refused(t, `--bootstrap-controller "no-port"`, "backup", "run", t.TempDir(), "--once")
 }
 
 func TestRestoreStartsEmptyOnlyFromAnEmptyLocation(t *testing.T) {

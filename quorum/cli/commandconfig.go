@@ -14,14 +14,19 @@ func (e *Env) readCommandConfig(file string) (clientconfig.Settings, error) {
 	return clientconfig.Read(file, func(name string) ([]byte, error) { return e.readFile(name, config.MaxBytes) })
 }
 
-// fitConfigHint adds advice about --command-config to the client's error for a listener that requires TLS. It works on the text,
+// fitConfigHint adds advice about credentials to the client's error if only one side of a connection uses TLS. It works on the text,
 // because one error may cover several members.
 func fitConfigHint(cmd *cobra.Command, text string) string {
 	flag := cmd.Flags().Lookup("command-config")
-	if flag == nil || !strings.Contains(text, "the listener requires TLS") {
-		return text
-	}
+	wantsTLS := strings.Contains(text, "the listener requires TLS")
+	closed := strings.HasSuffix(strings.TrimSuffix(text, ": use the CLIENT address of a member"), "the connection was closed")
 	switch {
+	case wantsTLS && cmd.Flags().Lookup("access-file") != nil:
+		return text + ": set --access-file to the access.properties of an observer; see --help"
+	case closed && flag != nil && flag.Value.String() != "":
+		return text + fmt.Sprintf("; if this quorum has no TLS, do not use %s (--command-config or %s)", flag.Value, envConfig)
+	case flag == nil || !wantsTLS:
+		return text
 	case flag.Value.String() != "":
 		text += fmt.Sprintf(", but %s sets no security.protocol=SSL or SASL_SSL", flag.Value)
 	case flag.Changed:

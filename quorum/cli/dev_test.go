@@ -208,6 +208,14 @@ func TestDevWorksWhereItsFolderLies(t *testing.T) {
 	}
 }
 
+func TestDevRefusesADirectoryInUse(t *testing.T) {
+	dev := []string{"dev", "-o", "json", "--voters", "1", "--observers", "0", "--dir", t.TempDir()}
+	c := start(t, dev...)
+	c.addresses(t)
+	refused(t, "is another quorum dev running", dev...)
+	c.stop(t)
+}
+
 func TestDevRefusesBadNumbers(t *testing.T) {
 	refused(t, "--voters is 0: want 1 to 9", "dev", "--voters", "0")
 	refused(t, "--observers is 99: want 0 to 16", "dev", "--observers", "99")

@@ -64,7 +64,9 @@ func openDevQuorum(ctx context.Context, env *Env, dir string, voters, observers,
 	if err := q.load(); err != nil {
 		return nil, err
 	}
-	q.holdPorts(ctx)
+	if err := q.holdPorts(ctx); err != nil {
+		return nil, err
+	}
 	had := q.count(false)
 	switch {
 	case len(q.members) > 0 && had != voters:
@@ -122,20 +124,22 @@ func (q *devQuorum) load() error {
 	return nil
 }
 
-// holdPorts binds the ports of existing members. If a port is taken, its member reports that when it
-// starts.
-func (q *devQuorum) holdPorts(ctx context.Context) {
+// holdPorts binds the ports of existing members.
+func (q *devQuorum) holdPorts(ctx context.Context) error {
 	for _, m := range q.members {
 		for _, e := range m.cfg.Listeners {
 			if e.Port == 0 {
 				continue
 			}
 			address := q.address(m, e.Name)
-			if l, err := q.env.Listen(ctx, "tcp", address); err == nil {
-				q.held[address] = l
+			l, err := q.env.Listen(ctx, "tcp", address)
+			if err != nil {
+				return fmt.Errorf("member %d: %w; is another quorum dev running with --dir %s?", m.id, err, q.dir)
 			}
+			q.held[address] = l
 		}
 	}
+	return nil
 }
 
 // moved corrects log.dirs in the properties file of a member that was moved or copied. The right

@@ -129,6 +129,7 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 	did := "restored"
 	if result.Existed {
 		did = "an earlier run already restored"
+		point += "\nNothing was changed, and records that were appended since then are still there. To restore again, empty the directory."
 	}
 	_, err = fmt.Fprintf(e.Stdout, `%s %s
 Node %d in %s is the only voter of the new cluster %s. New records start at offset %d.

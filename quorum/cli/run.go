@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -78,7 +79,7 @@ func (env *Env) runMember(ctx context.Context, file, access, level, format strin
 		access, _ = env.LookupEnv("QUORUM_ACCESS_FILE")
 	}
 	rack, _ := env.LookupEnv("QUORUM_RACK_FILE")
-	return server.Run(ctx, server.Options{
+	err = server.Run(ctx, server.Options{
 		Config: cfg,
 		FS:     env.FS,
 		Log:    log,
@@ -90,6 +91,11 @@ func (env *Env) runMember(ctx context.Context, file, access, level, format strin
 		AccessFile: filepath.ToSlash(access),
 		RackFile:   filepath.ToSlash(rack),
 	})
+	// The usual advice, to format the directory, would start an empty quorum.
+	if fatal, ok := errors.AsType[*server.Fatal](err); ok && fatal.Token == server.NotFormatted && backup.Unfinished(env.FS, cfg.LogDir) {
+		fatal.Message = cfg.LogDir + " holds an unfinished restore: run the same `quorum restore` again"
+	}
+	return err
 }
 
 // newLogger writes to w. The level can be changed while it is in use.

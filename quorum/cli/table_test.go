@@ -81,9 +81,13 @@ func TestCommandsForCurrentValues(t *testing.T) {
 }
 
 func TestWriteWithoutAMajorityHasAnUnknownOutcome(t *testing.T) {
-	for _, line := range []string{"put k v", "append k v --if-absent"} {
+	for line, want := range map[string]int{
+		"put k v": unknownOutcome, "delete old": unknownOutcome, "append k v --if-absent": unknownOutcome,
+		"append k v": 1, // as in earlier releases
+	} {
 		withShell(t, memquorum.Options{Voters: 3}, func(s shell) {
 			leader := s.q.Leader()
+			s.want("", "put old v", 0, "")
 			env, _, stderr := s.env("", strings.Fields(line+" --timeout 5s")...)
 			env.Dial = onProduce(env.Dial, func() {
 				for _, m := range s.q.Members {
@@ -91,7 +95,7 @@ func TestWriteWithoutAMajorityHasAnUnknownOutcome(t *testing.T) {
 				}
 				s.q.Net.Cut(s.q.Members[(leader.ID+1)%3].IP, s.q.Members[(leader.ID+2)%3].IP, false)
 			})
-			if code := Run(s.t.Context(), env); code != unknownOutcome {
+			if code := Run(s.t.Context(), env); code != want || !strings.Contains(stderr.String(), "is unknown") {
 				s.t.Errorf("%s: exit code %d: %s", line, code, stderr)
 			}
 		})

@@ -68,12 +68,12 @@ func TestManualChangesTheVoters(t *testing.T) {
 		q := startDev(t)
 		q.settled()
 		var printed []string
-		for line := range strings.Lines(strings.ReplaceAll(block, "$CONTROLLER", q.controllers)) {
+		for line := range strings.Lines(block) {
 			args, ok := strings.CutPrefix(strings.TrimSpace(line), "quorum ")
 			if !ok {
 				t.Fatalf("%q is no command of quorum", line)
 			}
-			printed = append(printed, q.run("", strings.Fields(args)...))
+			printed = append(printed, q.run("", append(strings.Fields(args), "--bootstrap-controller", q.controllers)...))
 		}
 		d := q.describe()
 		if len(printed) != 3 || !strings.HasSuffix(printed[0], " is a voter now; voters: 0, 1, 2, 1000\n") || !strings.HasSuffix(printed[1], " is no voter now; voters: 1, 2, 1000\n") {

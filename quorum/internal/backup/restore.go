@@ -372,3 +372,9 @@ func removeAll(fsys vfs.FS, name string) error {
 	}
 	return fsys.Remove(name)
 }
+
+// Unfinished reports whether a restore into dir is running or was interrupted.
+func Unfinished(fsys vfs.FS, dir string) bool {
+	there, _ := vfs.Exists(fsys, path.Join(dir, workDir))
+	return there
+}

@@ -107,14 +107,14 @@ func Verify(fsys vfs.FS, dir string, progress func(done, total int64)) (*Report,
 
 // Remedies. Every member has a copy of the data, so the next start repairs most damage.
 const (
-	doReplace     = "start the member: if a majority of the other voters is healthy, it sets its log aside and copies it from the leader"
+	doReplace     = "restart the member: if a majority of the other voters is healthy, it sets its log aside and copies it from the leader"
 	doKeepState   = "never edit or delete it: this member may have voted, and must not vote again; format a new one, as after a lost disk"
 	doMeta        = "compare with the configuration and with the annotations or notes made at format"
 	doEpochs      = "nothing is lost: the next start writes it again from the log"
 	doPartition   = "nothing is lost: delete it, and the next start writes it again"
 	doLacks       = "delete it, and start the member while the quorum has a leader"
 	doCommitted   = "if nothing else is damaged: delete it, and it is written again"
-	doCheckpoint  = "start the member: it sets the file aside, and copies the log from the leader if no other file replaces it"
+	doCheckpoint  = "restart the member: it sets the file aside, and copies the log from the leader if no other file replaces it"
 	doProducers   = "nothing is lost: it is not read here, and Kafka makes it again"
 	doUncommitted = "no file `committed` tells what was synced, so this may be a write that a crash cut short; if not, " + doReplace
 )
