@@ -120,9 +120,9 @@ test-unit: ## Run all tests but the operator's envtest suite and the real-time t
 	$(WITH_ENVTEST) go test -tags=$(TEST_TAGS) -shuffle=on -timeout=15m -skip '^TestControllers$$' ./...
 	go test -C hack/bench -shuffle=on .
 
-PROCS ?= 6
+PROCS ?= 3
 .PHONY: test-envtest
-test-envtest: ## Run the operator's suite in PROCS=6 processes; FOCUS=regexp selects specs
+test-envtest: ## Run the operator's suite in PROCS=3 processes; FOCUS=regexp selects specs
 	$(WITH_ENVTEST) go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
 
 .PHONY: test-realtime
