@@ -81,7 +81,7 @@ func accessFacts(s *scope) access.Facts {
 		pods = append(pods, p.NodeID)
 	}
 	ids := slices.Clone(pods)
-	if mq.Spec.Backup != nil { // it gets a member's Secret, but no change waits for it
+	if mq.Spec.Backup != nil { // the backup gets a member's Secret, but certificate rotation does not wait for its Pod
 		ids = append(ids, v1alpha1.BackupNodeID)
 	}
 	for _, c := range s.obs.Claims {

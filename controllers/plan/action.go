@@ -159,7 +159,7 @@ type (
 		NodeID   int32
 		Claim    string
 		ClaimUID types.UID // annotated on the Pod
-		Revision string    // for everything but the image
+		Revision string    // the ControllerRevision that the Pod is built from, except for its image
 		Verdict  string    // --accept
 		As       int32     // the member's node ID afterwards
 	}

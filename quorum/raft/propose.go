@@ -92,7 +92,7 @@ func (n *Node) onAwait(a Await) {
 // local disk.
 func (n *Node) acknowledged() int64 { return min(n.highWatermark, n.flushed) }
 
-// open queues the control batch that starts an epoch ahead of all proposals.
+// open puts the epoch's first control batch at the front of the queue, before any waiting proposal.
 func (q *proposals) open(n *Node, records []ControlRecord) {
 	q.jump(records)
 	q.parkUntil = Never

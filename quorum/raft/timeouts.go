@@ -16,7 +16,8 @@ func (c *Config) announceInterval() time.Duration { return c.FetchTimeout / 2 }
 // keepAliveInterval is how often a follower that is busy with its disk contacts the leader (500 ms).
 func (c *Config) keepAliveInterval() time.Duration { return c.FetchTimeout / 4 }
 
-// safeFetchPause is the longest that a follower delays its next Fetch. It is well within the fetch timeout (1 s).
+// safeFetchPause is the longest that a follower delays its next Fetch (1 s), well within the fetch
+// timeout.
 func (c *Config) safeFetchPause() time.Duration { return c.FetchTimeout / 2 }
 
 // slowRetry is the pause before retrying something that is unlikely to succeed sooner, such as a voter change, a distrusted

@@ -9,12 +9,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// committedEvery is the minimum interval between writes of the file committed while the log grows.
+// committedEvery is the minimum interval between writes of the file named "committed" while the log
+// grows.
 const committedEvery = time.Second
 
-// committed tracks the file committed. Everything before the position in that file was committed and
-// synced, so Open knows that damage there is corruption and not a torn write. The file is written at a
-// roll, at a clean stop, and about once a second.
+// committed maintains the file named "committed". Everything before the position in that file was
+// committed and synced, so Open knows that damage there is corruption and not a torn write. The file
+// is written when a new segment starts, at a clean stop, and about once a second.
 type committed struct {
 	writing sync.Mutex // one writer of the file at a time; taken before Log.mu
 
