@@ -68,12 +68,13 @@ func TestListVerifyAndRestoreAnArchive(t *testing.T) {
 	mustRun(t, "verify", dir)
 }
 
-func TestRunNamesAnUnfinishedRestore(t *testing.T) {
+func TestRunAndFormatNameAnUnfinishedRestore(t *testing.T) {
 	file, dir := memberFile(t)
 	if err := os.MkdirAll(filepath.Join(dir, "restore.tmp"), 0o700); err != nil {
 		t.Fatal(err)
 	}
 	refused(t, "NOT_FORMATTED: "+dir+" holds an unfinished restore", "run", "-c", file)
+	refused(t, "unfinished restore", "format", "--cluster-id", "new", "--standalone", "--config", file)
 }
 
 func TestBackupTakesItsAddressFromTheEnvironment(t *testing.T) {

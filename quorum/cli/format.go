@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
@@ -83,6 +84,9 @@ func (e *Env) format(f formatFlags, o output) error {
 	options.Timestamp = time.Now().UnixMilli()
 	_, err = storage.ReadMeta(e.FS, c.LogDir)
 	existed := err == nil
+	if !existed && backup.Unfinished(e.FS, c.LogDir) {
+		return fmt.Errorf("%s holds an unfinished restore: run the same `quorum restore` again, or empty the directory", c.LogDir)
+	}
 	if err := storage.Format(e.FS, c.LogDir, options); err != nil {
 		return err
 	}
