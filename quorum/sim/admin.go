@@ -195,7 +195,7 @@ func (w *world) strands(m *member, change raft.Request) (refusal raft.Response) 
 	}
 	chosen := 0
 	for _, v := range set {
-		if h := w.holder(v); h != nil && (w.healed == nil || w.healed[h.host]) {
+		if h := w.holder(v); h != nil && (w.healed == nil && !w.rot.affects(h) || w.healed != nil && w.healed[h.host]) {
 			chosen++
 		}
 	}

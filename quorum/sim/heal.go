@@ -32,18 +32,18 @@ func (w *world) heal() {
 	p.down = min(p.down, 200*time.Millisecond) // a process that still crashes from an earlier fsync failure restarts soon
 	healed := w.chooseHealed(d)
 	w.healed = healed
+	w.names.heal(d)
+	w.net.heal(func(host int) bool { return host >= len(w.members) || healed[host] })
 	late := w.now // when the last message from an unhealed member arrives
-	for i := range w.members {
+	for i, m := range w.members {
+		m.pausedUntil, m.slowUntil, m.fsync = 0, 0, 0
+		m.disk.crashIn, m.disk.failSync = 0, nothing
+		m.waited() // sends the messages that waited for an fsync
 		if !healed[i] {
 			late = max(late, w.net.sent[i])
 		}
 	}
-	w.names.heal(d)
-	w.net.heal(func(host int) bool { return host >= len(w.members) || healed[host] })
 	for i, m := range w.members {
-		m.pausedUntil, m.slowUntil, m.fsync = 0, 0, 0
-		m.disk.crashIn, m.disk.failSync = 0, nothing
-		m.waited()
 		m.disk.drain()
 		m.resume()
 		if healed[i] {

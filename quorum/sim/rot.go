@@ -78,6 +78,9 @@ func (r *rot) remember() {
 	r.logs = append(r.logs, l)
 }
 
+// affects reports whether m is the corrupt member.
+func (r *rot) affects(m *member) bool { return r != nil && m == r.m }
+
 // shields reports whether a fault must wait.
 func (r *rot) shields(k faultKind) bool {
 	return r != nil && slices.Contains([]faultKind{loseVoter, loseObserver, changeVoters, changeRashly, upgrade, rollBack}, k)
@@ -93,14 +96,14 @@ func (r *rot) had(v raft.Voter, b *batch) bool {
 
 // dies is called before a process of any member ends.
 func (r *rot) dies(m *member) {
-	if r != nil && m == r.m {
+	if r.affects(m) {
 		r.remember()
 	}
 }
 
 // exits restarts the corrupt member if it has found the corruption, and reports whether it has.
 func (r *rot) exits(m *member, fatal *raft.Fatal) bool {
-	if r == nil || m != r.m || fatal == nil || fatal.Reason != raft.FatalReason(storage.LogCorrupt) {
+	if !r.affects(m) || fatal == nil || fatal.Reason != raft.FatalReason(storage.LogCorrupt) {
 		return false
 	}
 	r.w.trace.member(m, "ends with %s: %s", fatal.Reason, fatal.Message)
@@ -112,14 +115,14 @@ func (r *rot) exits(m *member, fatal *raft.Fatal) bool {
 
 // explains reports whether an error of a member is due to its flipped bit.
 func (r *rot) explains(m *member, err error) bool {
-	return r != nil && m == r.m && storage.IsToken(err, storage.LogCorrupt)
+	return r.affects(m) && storage.IsToken(err, storage.LogCorrupt)
 }
 
 // opened follows an attempt to start. Only the corrupt member may have repaired anything; its disk is read again,
 // because files may have moved.
 func (r *rot) opened(m *member, started *replica.Replica) {
 	repaired := started != nil && started.Integrity().Corruption != ""
-	if r == nil || m != r.m {
+	if !r.affects(m) {
 		if repaired {
 			m.w.violate("RecoversFromCrash", "node %d repairs a disk that was not corrupted: %s", m.id, started.Integrity().Corruption)
 		}
