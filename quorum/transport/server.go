@@ -122,7 +122,8 @@ type Conn struct {
 	awaited atomic.Int64 // when a half-sent request last made progress, in Unix nanoseconds; 0 if there is none
 }
 
-// ErrCloseAfterResponses is an error for Handle to return. It closes the connection once the queued responses are written.
+// ErrCloseAfterResponses is an error for Handle to return. No further request is read, and the connection
+// is closed after the queued responses are written.
 var ErrCloseAfterResponses = errors.New("closed after the last response")
 
 var (
@@ -240,8 +241,11 @@ func (s *Server) serve(ctx context.Context, c *Conn) {
 	var reading sync.WaitGroup
 	reading.Go(func() {
 		defer c.queue.end()
-		if err := s.read(ctx, c); !errors.Is(err, errClosing) && !errors.Is(err, ErrCloseAfterResponses) {
-			c.close(err) // while draining, queued requests still get their responses
+		switch err := s.read(ctx, c); {
+		case errors.Is(err, ErrCloseAfterResponses):
+			c.awaitPeerClose()
+		case !errors.Is(err, errClosing): // while draining, queued requests still get their responses
+			c.close(err)
 		}
 	})
 	s.write(c)
@@ -255,6 +259,17 @@ func (s *Server) serve(ctx context.Context, c *Conn) {
 	s.mu.Unlock()
 	if s.Closed != nil {
 		s.Closed(c, c.why)
+	}
+}
+
+// peerCloseTimeout is how long a client has to read its last response and close the connection.
+const peerCloseTimeout = 500 * time.Millisecond
+
+// awaitPeerClose discards input until the client closes the connection. kafka-python drops a response that
+// arrives together with the end of the stream, and would report a wrong password as a timeout.
+func (c *Conn) awaitPeerClose() {
+	if c.net.SetReadDeadline(time.Now().Add(peerCloseTimeout)) == nil {
+		_, _ = io.CopyN(io.Discard, c.net, 64<<10) // the connection is closed whatever the result
 	}
 }
 
