@@ -18,7 +18,10 @@ type team struct {
 	owners map[int32]string
 	names  map[string]bool // the member ids assigned so far; each must be unique
 	// acked is the highest offset whose commit was acknowledged, or -1. No consumer may resume before it.
-	acked   int64
+	acked int64
+	// late holds the offsets of commits that arrived after their consumer had timed out. As in Kafka, the last
+	// commit to arrive wins within a generation, so such a commit can overwrite a later one.
+	late    map[int64]bool
 	told    int32 // the newest generation with an assigned owner; commits of older generations must fail
 	commits int
 	moves   int
@@ -48,7 +51,7 @@ const (
 
 // newTeam adds consumers to the world, which must have been made with hosts for them.
 func newTeam(w *world, consumers int) *team {
-	t := &team{w: w, owners: map[int32]string{}, names: map[string]bool{}, acked: -1}
+	t := &team{w: w, owners: map[int32]string{}, names: map[string]bool{}, late: map[int64]bool{}, acked: -1}
 	for i := range consumers {
 		host := len(w.members) + len(w.clients) + 1 + i
 		c := &consumer{team: t, dice: newDice(w.plan.seed, fmt.Sprintf("consumer %d", i)), position: -1}
@@ -65,8 +68,14 @@ func newTeam(w *world, consumers int) *team {
 // ask sends a request to the coordinator. If there is no response, or that member is not the
 // coordinator, it tries the next member.
 func (c *consumer) ask(r group.Request, then func(group.Response)) {
-	turn := c.turns
-	call := clientCall{what: fmt.Sprintf("%T", r), event: func(id raft.RequestID) replica.Event { return replica.Group{ID: id, Request: r} }}
+	turn, abandoned := c.turns, false
+	call := clientCall{what: fmt.Sprintf("%T", r), event: func(id raft.RequestID) replica.Event {
+		if commit, ok := r.(group.Commit); ok && abandoned {
+			c.team.late[commit.Position.Offset] = true
+			c.team.w.trace.note(c.team.w, "the commit of offset %d arrives after its timeout", commit.Position.Offset)
+		}
+		return replica.Group{ID: id, Request: r}
+	}}
 	peers := c.quick
 	switch r.(type) {
 	case group.Join, group.Sync:
@@ -74,7 +83,7 @@ func (c *consumer) ask(r group.Request, then func(group.Response)) {
 	default:
 	}
 	peers[c.at].call(call, func(answer any, _ raft.Failure) {
-		if turn != c.turns || c.closed {
+		if abandoned = answer == nil; turn != c.turns || c.closed {
 			return
 		}
 		response, ok := answer.(group.Response)
@@ -297,7 +306,9 @@ func (c *consumer) work() {
 				return
 			}
 			at := response.(group.Fetched).Groups[0].Position.Offset
-			if at < floor {
+			if at < floor && c.team.late[at] {
+				c.team.acked = at
+			} else if at < floor {
 				c.team.w.violate("CommittedOffset", "%s is told offset %d in generation %d, and %d was committed before it asked", c.id, at, c.generation, floor)
 			}
 			c.position = max(at, 0)

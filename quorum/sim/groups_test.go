@@ -39,6 +39,8 @@ func TestGroupsUnderFaults(t *testing.T) {
 func TestGroupSeedsThatFailed(t *testing.T) {
 	for what, p := range map[string]plan{
 		"a coordinator made anew within an epoch named a member like another": drawAs(603388540053179005, 10),
+		"a commit that had timed out arrived after the next one":              drawAs(200366, 17),
+		"a removal left two voters, one of them corrupt":                      drawAs(200393, 17),
 	} {
 		t.Run(what, func(t *testing.T) { watchTeam(t, p) })
 	}
