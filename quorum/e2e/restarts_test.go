@@ -40,7 +40,8 @@ func TestFollowerRestarts(t *testing.T) {
 }
 
 // PR-05, B-09: the leader is killed with appends in flight, and restarts while the others are down. It
-// does not resume its leadership and accepts no append. When the others are back there is a newer
+// does not resume its leadership and accepts no append. It does not campaign either, because it cannot
+// rule out that it is a clone until a peer responds. When the others are back there is a newer
 // epoch, and all acknowledged records are there.
 func TestKilledLeaderComesBackAlone(t *testing.T) {
 	q := start(t, 3)
@@ -59,12 +60,12 @@ func TestKilledLeaderComesBackAlone(t *testing.T) {
 	}
 	alone := dial(t, []string{leader.client()}).SeedBrokers()[0]
 	refused := 0
-	q.await("it to give up its epoch", func() bool {
+	q.await("it to refuse appends for longer than any election timeout", func() bool {
 		s := leader.status()
 		switch {
 		case s == nil:
 			return false
-		case s.Role == "Leader" || s.Epoch == before.Epoch && s.Role != "Resigned":
+		case s.Role != "Resigned" || s.Epoch != before.Epoch:
 			t.Fatalf("%s of epoch %d without the others, led epoch %d", s.Role, s.Epoch, before.Epoch)
 		}
 		answer, err := alone.Request(t.Context(), produce(raw))
@@ -75,10 +76,10 @@ func TestKilledLeaderComesBackAlone(t *testing.T) {
 			t.Fatalf("%s of epoch %d answers an append with %v", s.Role, s.Epoch, kerr.ErrorForCode(got))
 		}
 		refused++
-		return s.Epoch > before.Epoch && refused > 20
+		return s.UptimeMs > 2*s.FetchTimeoutMs && refused > 20
 	})
-	if said := leader.said()[logged:]; !strings.Contains(said, "role=Prospective") || strings.Contains(said, "role=Leader") {
-		t.Errorf("it never says that it campaigns, or says that it leads:\n%s", said)
+	if said := leader.said()[logged:]; strings.Contains(said, "role=Prospective") || strings.Contains(said, "role=Leader") {
+		t.Errorf("it says that it campaigns or leads:\n%s", said)
 	}
 	for _, p := range q.members {
 		if p != leader {
