@@ -167,8 +167,8 @@ func (q *quorum) leads() *process {
 	return q.members[0]
 }
 
-// Distinct keys fill every volume. Appends are refused, each member says what to do, and none exits.
-// When the volumes are enlarged, the quorum continues with all acknowledged records.
+// Distinct keys fill every volume. Values are refused while tombstones are accepted. Below its reserve
+// each member says what to do, and none exits. When the volumes are enlarged, the quorum continues with all acknowledged records.
 func TestLiveDataFillsTheVolumes(t *testing.T) {
 	q := startOn(t, 3, func(p *process) { p.mountMemory(soakVolume) })
 	q.settled()
@@ -196,14 +196,27 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 	}
 	t.Logf("with %d MiB of live data: %v", len(w.newest)*valueBytes>>20, err)
 	unsure := len(w.newest) - appendRecords // some keys from here on may have been stored despite the error
-	q.await("the leader to be below its reserve", func() bool {
+	q.await("the leader to be at its data limit", func() bool {
 		s := q.leads().status()
-		full := s != nil && s.Role == "Leader" && s.Disk.BelowReserve
+		full := s != nil && s.Role == "Leader" && s.Disk.DataBytes+appendRecords*valueBytes > s.Disk.DataLimitBytes
 		if !full {
 			_ = offer(time.Second)
 		}
 		return full
 	})
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if err := dial(t, q.bootstrap()).ProduceSync(ctx, &kgo.Record{Key: []byte("never written")}).FirstErr(); err != nil {
+		t.Fatalf("a tombstone at the data limit: %v", err)
+	}
+	// The data limit keeps a volume above its reserve, so only a smaller volume gets below it.
+	for _, p := range q.members {
+		q.await("a snapshot to replace the log", func() bool {
+			s := p.status()
+			return s != nil && !s.Disk.BelowReserve && s.Disk.FreeBytes > soakVolume*3/8
+		})
+		p.enlarge(soakVolume * 5 / 8)
+	}
 	const advice = "expand the volume"
 	q.await("all members to be below their reserve, and those that follow to say what helps", func() bool {
 		for _, p := range q.members {
