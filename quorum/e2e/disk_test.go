@@ -74,9 +74,17 @@ func (p *process) mountMemory(size int64) {
 // enlarge resizes the file system of mountMemory.
 func (p *process) enlarge(size int64) {
 	p.t.Helper()
-	if out, err := exec.Command("mount", "-o", fmt.Sprintf("remount,size=%d", size), filepath.Join(p.dir, p.volume)).CombinedOutput(); err != nil {
-		p.t.Fatalf("%v\n%s", err, out)
+	if err := p.resize(size); err != nil {
+		p.t.Fatal(err)
 	}
+}
+
+// resize fails while the files take more than size.
+func (p *process) resize(size int64) error {
+	if out, err := exec.Command("mount", "-o", fmt.Sprintf("remount,size=%d", size), filepath.Join(p.dir, p.volume)).CombinedOutput(); err != nil {
+		return fmt.Errorf("%w: %s", err, out)
+	}
+	return nil
 }
 
 func (p *process) filler() string { return filepath.Join(p.dir, p.volume, "filler") }

@@ -309,6 +309,9 @@ func (w *image) compare(p *process) {
 			w.t.Fatal(err)
 		}
 		for _, r := range fetches.Records() {
+			if string(r.Key) == unusedKey {
+				continue
+			}
 			key, _ := strconv.Atoi(string(r.Key))
 			number, _, _ := strings.Cut(string(r.Value), " ")
 			got[key], _ = strconv.Atoi(number)

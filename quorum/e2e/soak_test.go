@@ -23,6 +23,9 @@ var soak = flag.Int("soak", 2, "how many times the size of a volume is appended 
 // member must scale them down.
 const soakVolume = 64 << 20
 
+// unusedKey never has a value, so a tombstone for it changes nothing.
+const unusedKey = "unused"
+
 // lowest records the minimum free space of some volumes.
 type lowest struct {
 	stop  chan struct{}
@@ -206,16 +209,12 @@ func TestLiveDataFillsTheVolumes(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
-	if err := dial(t, q.bootstrap()).ProduceSync(ctx, &kgo.Record{Key: []byte("never written")}).FirstErr(); err != nil {
+	if err := dial(t, q.bootstrap()).ProduceSync(ctx, &kgo.Record{Key: []byte(unusedKey)}).FirstErr(); err != nil {
 		t.Fatalf("a tombstone at the data limit: %v", err)
 	}
 	// The data limit keeps a volume above its reserve, so only a smaller volume gets below it.
 	for _, p := range q.members {
-		q.await("a snapshot to replace the log", func() bool {
-			s := p.status()
-			return s != nil && !s.Disk.BelowReserve && s.Disk.FreeBytes > soakVolume*3/8
-		})
-		p.enlarge(soakVolume * 5 / 8)
+		q.await("the files to fit a smaller volume", func() bool { return p.resize(soakVolume*5/8) == nil })
 	}
 	const advice = "expand the volume"
 	q.await("all members to be below their reserve, and those that follow to say what helps", func() bool {
