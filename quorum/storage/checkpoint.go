@@ -199,6 +199,8 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 	case first:
 	case !i.footer:
 		return bad("%s between its batches", controls[0].Type)
+	case last.Summed && (b.BaseOffset != i.ID.Offset || b.Epoch != i.ID.Epoch): // no CRC covers them; Kafka's footer has no sum
+		return bad("SnapshotFooter at offset %d of epoch %d", b.BaseOffset, b.Epoch)
 	case b.BaseOffset != i.ID.Offset && b.BaseOffset != max(i.after, i.next):
 		return bad("SnapshotFooter at offset %d", b.BaseOffset)
 	}

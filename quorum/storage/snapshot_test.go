@@ -520,11 +520,10 @@ func TestKafkasCheckpointsAreTaken(t *testing.T) {
 
 // TestFsyncErrorOfACheckpointIsFatal: no second fsync of that file or any other, and no call that pretends.
 func TestFsyncErrorOfACheckpointIsFatal(t *testing.T) {
-	source := filled(t, formatted(t), 12)
+	source := filled(t, formatted(t), 24)
 	defer source.Abandon()
-	info := compactTo(t, source, 36)
-	data := snapshotBytes(t, source, info)
-	later := at(info.ID.Offset+100, info.ID.Epoch)
+	info := compactTo(t, source, 72)
+	data, later := snapshotBytes(t, source, info), info.ID
 	for _, tt := range []struct {
 		name, suffix string
 		op           vfs.Op

@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"encoding/binary"
 	"fmt"
 	"maps"
 	"math/rand/v2"
@@ -156,9 +157,17 @@ func TestFullOfOneSegmentMakesRoom(t *testing.T) {
 func TestACheckpointThatEndsInsideABatchIsNoObstacle(t *testing.T) {
 	fsys, o, start := full(t, false)
 	name := func(offset int64) string { return fmt.Sprintf("%s/%020d-%010d.checkpoint", logDir, offset, 4) }
-	if err := fsys.Rename(name(start), name(start+1)); err != nil {
+	raw, footer := []byte(readFile(t, fsys, name(start))), 0
+	if err := fsys.Remove(name(start)); err != nil {
 		t.Fatal(err)
 	}
+	for size := 0; footer+size < len(raw); size = 12 + int(binary.BigEndian.Uint32(raw[footer+8:])) {
+		footer += size
+	}
+	binary.BigEndian.PutUint64(raw[footer:], uint64(start+1)) // the footer's base offset must match the name
+	fsys.SetCapacity(0)
+	writeFile(t, fsys, name(start+1), string(raw))
+	fsys.SetCapacity(used(t, fsys) + 20_000)
 	d := open(t, fsys, o)
 	defer d.Abandon()
 	if all := d.Checkpoints(); all[len(all)-1].ID.Offset != start+1 || d.Log.Start() != 0 || d.Recovery().Freed != 0 {
