@@ -215,7 +215,7 @@ func TestObserversHoldUpNoVoter(t *testing.T) {
 		}
 	}
 	run(t, map[string]row{
-		"one that crashes":    {o: quiet(upgrade(2, 1000), crashed("LOG_CORRUPT", 1000)), reason: v1alpha1.ReasonReplacing, actions: next},
+		"one that crashes":    {o: quiet(upgrade(2, 1000), crashed("DISK_IO_ERROR", 1000)), reason: v1alpha1.ReasonReplacing, actions: next},
 		"one that is behind":  {o: quiet(upgrade(2, 1000), lagging(time.Minute, 1000)), reason: v1alpha1.ReasonReplacing, actions: next},
 		"one that shuts down": {o: quiet(upgrade(2, 1000), terminating(1001)), reason: v1alpha1.ReasonReplacing, actions: next},
 		"one without a Pod": {
