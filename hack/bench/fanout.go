@@ -23,7 +23,8 @@ func fanoutScenarios() []scenario {
 	point := func(readers, perSecond, observers int, delivery, leader, perReader []goal) scenario {
 		return scenario{
 			fmt.Sprintf("fanout=%d", readers), fmt.Sprintf("%d readers, %d writes/s", readers, perSecond),
-			[]kind{etcdKind, oursKind}, fanout(readers, perSecond, observers),
+			[]kind{etcdKind, oursKind},
+			fanout(readers, perSecond, observers),
 			[]row{
 				show(staleP50), show(staleP99, delivery...), show(p99), show(leaderCPU, leader...), show(observerCPU), show(cpu),
 				show(memory), show(observerMemory), show(readerMemory, perReader...),

@@ -84,6 +84,7 @@ func (l *logVerifier) run() error {
 func (l *logVerifier) file(name string) string { return path.Join(l.Name, name) }
 func (l *logVerifier) has(name string) bool    { return slices.Contains(l.names, name) }
 func (l *logVerifier) ran() bool               { return slices.ContainsFunc(l.names, storage.ProvesRun) }
+
 func (l *logVerifier) damage(file, do string, format string, args ...any) {
 	l.find(Damage, l.file(file), -1, -1, do, format, args...)
 }
