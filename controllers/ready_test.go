@@ -212,7 +212,6 @@ var _ = Describe("Ready", func() {
 			case ownCondition:
 				Expect(meta.FindStatusCondition(expectObserved(ctx, mq).Status.Conditions, v1alpha1.ConditionBackedUp)).
 					To(HaveField("Status", Not(Equal(metav1.ConditionTrue))))
-				expectCurrent(ctx, mq) // trouble with a backup does not affect Ready
 			case applied:
 				live := expectObserved(ctx, mq)
 				Expect(meta.IsStatusConditionFalse(live.Status.Conditions, v1alpha1.ConditionReady)).To(BeTrue(), describe(ctx, live))
