@@ -13,7 +13,7 @@ builds:
   env: [CGO_ENABLED=0]
   flags: [-trimpath, -buildvcs=false]
   ldflags: [-s -w]
-  mod_timestamp: "{{ .CommitTimestamp }}"
+  mod_timestamp: "{{ .Env.SOURCE_DATE_EPOCH }}"
   targets: [linux_amd64, linux_arm64, darwin_amd64, darwin_arm64, windows_amd64]
 - <<: *build
   id: kubectl-quorum
@@ -31,7 +31,7 @@ archives:
   ids: [quorum]
   name_template: "{{ .Binary }}_{{ .Version }}_{{ .Os }}_{{ .Arch }}"
   format_overrides: [{goos: windows, formats: [zip]}]
-  builds_info: &info {owner: root, group: root, mode: 0755, mtime: "{{ .CommitDate }}"}
+  builds_info: &info {owner: root, group: root, mode: 0755, mtime: "{{ .Env.SOURCE_DATE }}"}
   files:
   - src: LICENSE
     info: {<<: *info, mode: 0644}
