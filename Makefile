@@ -96,10 +96,7 @@ run: ## Run the operator on this machine, which must reach Pod IPs; members run 
 
 .PHONY: deploy
 deploy: ## Install the CRDs and the operator, with the image IMAGE=name:tag
-	@mkdir -p dist/deploy
-	@echo 'resources: [../../config/default]' >dist/deploy/kustomization.yaml
-	@echo 'images: [{name: "controller:latest", newName: "$(IMAGE)"}]' >>dist/deploy/kustomization.yaml
-	kubectl apply --server-side -k dist/deploy
+	kubectl kustomize config/default | sed 's|image: controller:latest|image: $(IMAGE)|' | kubectl apply --server-side -f -
 
 .PHONY: undeploy
 undeploy: ## Remove the operator; the CRDs and the quorums stay
