@@ -28,7 +28,7 @@ const (
 
 // backup is the state of one reconcile that concerns spec.backup.
 type backup struct {
-	live    *corev1.Pod // the labelled Pod with the backup's name, whoever owns it
+	live    *corev1.Pod // the labelled Pod with the backup's name, regardless of its owner
 	wanted  *corev1.Pod
 	state   *status.Backup // nil if the Pod did not respond
 	problem string         // why the wanted Pod does not exist or does not run
