@@ -316,6 +316,34 @@ func TestWhatTheOperatorCannotSeeIsUnknown(t *testing.T) {
 	}
 }
 
+func TestAQuorumThatWasUnreachableFirstIsReportedLostOnce(t *testing.T) {
+	var before v1alpha1.MetadataQuorumStatus
+	for i, step := range []struct {
+		change func(s *scope, responses []*status.Member)
+		event  string
+	}{
+		{func(*scope, []*status.Member) {}, "Normal QuorumFormed"},
+		{func(_ *scope, a []*status.Member) { clear(a) }, "Warning QuorumUnreachable"},
+		{func(s *scope, a []*status.Member) { crash(s, a, 1, "") }, "Warning QuorumLost"},
+		{func(s *scope, a []*status.Member) { crash(s, a, 1, "") }, ""},
+		{func(*scope, []*status.Member) {}, "Normal QuorumRestored"},
+	} {
+		s := trouble(step.change)
+		s.mq.Status = before
+		next := statusOf(s, plan.Next(s.obs), nil)
+		got := ""
+		for _, event := range announced(s, before, next) {
+			if words := strings.Fields(event); strings.HasPrefix(words[1], "Quorum") {
+				got += words[0] + " " + words[1]
+			}
+		}
+		if got != step.event {
+			t.Errorf("step %d: the events are %q, want %q", i, got, step.event)
+		}
+		before = next
+	}
+}
+
 func TestSecurityThatNeedsAUserStallsWithAnEvent(t *testing.T) {
 	for _, p := range []access.Plan{
 		{Reason: v1alpha1.ReasonImageTooOld},

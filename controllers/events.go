@@ -95,7 +95,8 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 }
 
 // announceAvailability records when the quorum forms, is lost and returns. It counts as up while voters
-// name a leader that the operator cannot confirm.
+// name a leader that the operator cannot confirm. A quorum can be unreachable first and lost later,
+// because a member stops responding before its Pod's status shows it.
 func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1alpha1.MetadataQuorumStatus) {
 	mq := s.mq
 	up := func(s *v1alpha1.MetadataQuorumStatus) bool {
@@ -108,12 +109,12 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	case !formed && is.Status == metav1.ConditionTrue:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
 		r.announceRestore(s)
-	case !formed || up(old) == up(next) || is.Reason == v1alpha1.ReasonHibernated:
-	case up(next):
+	case !formed || is.Reason == v1alpha1.ReasonHibernated:
+	case up(next) && !up(old):
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
-	case is.Status == metav1.ConditionUnknown:
+	case up(old) && !up(next) && is.Status == metav1.ConditionUnknown:
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumUnreachable, actionObserve, "%s", is.Message)
-	default:
+	case is.Status == metav1.ConditionFalse && !meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable):
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumLost, actionObserve, "%s: %s", is.Reason, is.Message)
 	}
 }
