@@ -1,6 +1,7 @@
 package replica
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"time"
@@ -230,12 +231,23 @@ type Range struct {
 	find        func(offset int64, maxBytes int, upTo int64) (storage.Records, error)
 	offset, end int64
 	maxBytes    int
+
+	dir       *storage.Dir
+	committed int64 // when the Range was created
 }
+
+// ErrOutdated means that a snapshot was completed between the creation of a Range and its read. The
+// snapshot lacks records that were overwritten after the end that the response reports, so a client that
+// read up to that end would miss their keys. The driver passes the Read to the replica again.
+var ErrOutdated = errors.New("a newer snapshot has replaced the records")
 
 // rangeOf reads the topic as clients see it: the newest snapshot and the log after it. In opaque mode
 // it reads only the log.
 func (r *Replica) rangeOf(e Read) *Range {
-	g := &Range{read: r.dir.ReadFrom, find: r.dir.FindFrom, offset: e.Offset, end: r.TopicEnd(), maxBytes: e.MaxBytes}
+	g := &Range{
+		read: r.dir.ReadFrom, find: r.dir.FindFrom, offset: e.Offset, end: r.TopicEnd(), maxBytes: e.MaxBytes,
+		dir: r.dir, committed: max(r.highWatermark, r.snapshots.newest.ID.Offset),
+	}
 	if r.cfg.Snapshots.Opaque {
 		g.read, g.find = r.log.Read, r.log.Find
 	}
@@ -248,6 +260,9 @@ func (g *Range) Read() ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the log at offset %d: %w", g.offset, err)
 	}
+	if g.dir.Covered(g.committed) {
+		return nil, ErrOutdated
+	}
 	return records, nil
 }
 
@@ -256,6 +271,12 @@ func (g *Range) Find() (storage.Records, error) {
 	found, err := g.find(g.offset, g.maxBytes, g.end)
 	if err != nil {
 		return storage.Records{}, fmt.Errorf("read the log at offset %d: %w", g.offset, err)
+	}
+	if g.dir.Covered(g.committed) {
+		if found.Section != nil {
+			found.Section.Close()
+		}
+		return storage.Records{}, ErrOutdated
 	}
 	return found, nil
 }

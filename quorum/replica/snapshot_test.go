@@ -2,6 +2,7 @@ package replica
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -80,6 +81,25 @@ func TestSnapshotsAreMadeBySizeAndTheLogIsCleaned(t *testing.T) {
 	}
 	if got := d.r.Snapshots(); got.Newest.ID != s.Newest.ID {
 		t.Errorf("a restart made %+v of %+v", got.Newest, s.Newest)
+	}
+}
+
+func TestAReadThatASnapshotOvertookIsRepeated(t *testing.T) {
+	d := newDriver(t, 1)
+	d.reopenWith(0, Snapshots{Bytes: 3000})
+	d.pass(10 * time.Second)
+	d.r.cfg.AsyncReads = true
+	d.fill(0, 1)
+	early := answer[ReadResult](d, d.read(0, 1, 0))
+	d.fill(1, 100) // overwrites the only key, so the snapshot has no record below the end that early reports
+	if _, err := early.Range.Read(); !errors.Is(err, ErrOutdated) {
+		t.Errorf("Read returned %v, want ErrOutdated", err)
+	}
+	if _, err := early.Range.Find(); !errors.Is(err, ErrOutdated) {
+		t.Errorf("Find returned %v, want ErrOutdated", err)
+	}
+	if records, err := answer[ReadResult](d, d.read(0, 1, 0)).Range.Read(); err != nil || len(records) == 0 {
+		t.Errorf("the repeated read returned %d bytes and %v", len(records), err)
 	}
 }
 

@@ -170,6 +170,11 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 		MaxBytes:    min(f.MaxBytes, maxReadBytes),
 		MaxWait:     min(f.MaxWait, maxReadWait),
 	}
+	return s.serveRead(r, read)
+}
+
+// serveRead passes a consumer's Fetch to the replica, and responds with the records.
+func (s *server) serveRead(r *request, read replica.Read) error {
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, read, func(done replica.ReadResult) {
 			resp := &wire.ClientFetchResponse{
@@ -187,6 +192,14 @@ func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 				} else {
 					found.Bytes, err = done.Range.Read()
 					found.Bytes = shownTo(r, found.Bytes)
+				}
+				if errors.Is(err, replica.ErrOutdated) {
+					s.host.Go(func() { // posting may block, and must not hold a slot for reads meanwhile
+						if s.serveRead(r, read) != nil {
+							r.drop()
+						}
+					})
+					return nil
 				}
 				if err == nil {
 					r.replyRecords(resp, wire.Extra{}, found)

@@ -104,7 +104,7 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	if err := c.write(w); err != nil {
 		return CheckpointInfo{}, err
 	}
-	if c.d.covered(c.from) { // a download was faster
+	if c.d.Covered(c.from) { // a download was faster
 		return CheckpointInfo{}, ErrNothingNew
 	}
 	// Record the committed position before the checkpoint appears. Otherwise Open could mistake damage

@@ -63,7 +63,7 @@ func (d *Dir) find(offset int64) (view, *checkpoint, error) {
 			return c.view, c, nil
 		}
 		v, _, err := d.Log.find(offset)
-		if errors.Is(err, ErrOffset) && d.covered(offset) {
+		if errors.Is(err, ErrOffset) && d.Covered(offset) {
 			continue // a newer checkpoint appeared, and the segment was cleaned in the meantime
 		}
 		return v, nil, err
@@ -75,10 +75,12 @@ func (c *checkpoint) last(upTo int64) []byte {
 	return record.Empty(min(c.ID.Offset, upTo)-1, c.ID.Epoch, c.Timestamp)
 }
 
-// covered reports whether the newest checkpoint covers the offset.
-func (d *Dir) covered(offset int64) bool {
-	infos := d.Checkpoints()
-	return len(infos) > 0 && offset < infos[len(infos)-1].ID.Offset
+// Covered reports whether the newest checkpoint covers the offset. Any goroutine may call it.
+func (d *Dir) Covered(offset int64) bool {
+	c := &d.checkpoints
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return len(c.list) > 0 && offset < c.list[len(c.list)-1].ID.Offset
 }
 
 // Walk calls fn for each batch of the topic from the one that holds from on, up to upTo (exclusive): those of the newest
@@ -102,7 +104,7 @@ func (d *Dir) Walk(from, upTo int64, fn func(record.Batch) error) error {
 			from = c.ID.Offset
 		}
 		err := d.Log.Walk(from, upTo, step)
-		if !errors.Is(err, ErrOffset) || !d.covered(from) {
+		if !errors.Is(err, ErrOffset) || !d.Covered(from) {
 			return err
 		}
 	}
