@@ -120,7 +120,8 @@ func (v *View) Ready() (bool, string) {
 	case v.Foreign && v.Stalled():
 		return false, "has no leader, and a peer's committed records contradict its own: keep this disk, it may hold the only copy"
 	case v.Lacks.Epoch > v.Election.Epoch && v.Stalled():
-		return false, "its log was corrupt and is set aside; it does not vote until the other voters have elected a leader"
+		return false, "its log was corrupt and is set aside; it does not vote until the other voters have elected a leader. " +
+			"If they are too few for that, keep all disks and run quorum recover on an intact voter"
 	case v.Lacks.Offset > 0 && v.Stalled():
 		return false, fmt.Sprintf("hears no leader, and lacks committed records up to offset %d: it votes only for a member that has them. "+
 			"If no disk has them any more, delete the file lacks in its log directory and restart it", v.Lacks.Offset)
