@@ -207,6 +207,8 @@ func (l *load) during(wait func()) (figures, error) {
 		rate:      values / took.Seconds(),
 		p50:       quantile(latencies, 0.5),
 		p99:       quantile(latencies, 0.99),
+		p999:      quantile(latencies, 0.999),
+		written:   float64(all.written-allBefore.written) / (values * float64(l.valueBytes*len(pids))),
 		cpu:       float64((all.cpu - allBefore.cpu).Microseconds()) / values,
 		leaderCPU: float64((leader.cpu - leaderBefore.cpu).Microseconds()) / values,
 		clientCPU: float64((self.cpu - selfBefore.cpu).Microseconds()) / values,

@@ -175,10 +175,10 @@ func megabytesASecond(values int64, d time.Duration) float64 {
 const settle = 250 * time.Millisecond
 
 // gapOf measures the longest time without an acknowledgement, before an event and from then on.
-func gapOf(event func(ctx context.Context, c *cluster, leader *member) error) measurement {
+func gapOf(event func(ctx context.Context, c *cluster, leader *member) error, properties ...string) measurement {
 	w := usual(16, 1)
 	w.clients, w.faults = 4, true
-	return stage{workload: w}.then(func(ctx context.Context, l *load) (figures, error) {
+	return stage{workload: w, properties: properties}.then(func(ctx context.Context, l *load) (figures, error) {
 		if err := l.warmUp(ctx); err != nil {
 			return nil, err
 		}
@@ -208,6 +208,13 @@ func stopBy(by syscall.Signal) func(context.Context, *cluster, *member) error {
 		leader.stop(by)
 		return nil
 	}
+}
+
+// freeze stops the leader's process. Its connections stay open, as they do when a machine loses power.
+func freeze(ctx context.Context, _ *cluster, leader *member) error {
+	err := leader.process.Signal(syscall.SIGSTOP)
+	pause(ctx, faultAttemptMax) // until the responses that it had sent have arrived
+	return err
 }
 
 func handOver(ctx context.Context, c *cluster, leader *member) error {

@@ -15,6 +15,7 @@ type usage struct {
 	switches    int64 // how often a thread was given a processor
 	calls       int64 // of the families of read and write; fsync, futex and epoll are not among them
 	residentKiB int64
+	written     int64 // bytes of the page cache that it made dirty
 }
 
 // usageOf reads /proc. What a kernel does not count is 0.
@@ -28,10 +29,12 @@ func usageOf(pids ...int) (u usage) {
 			u.cpu += time.Duration(ran)
 			u.switches += switches
 		}
-		var reads, writes, resident int64
+		var reads, writes, resident, written int64
 		scan(dir+"io", "syscr:", &reads)
 		scan(dir+"io", "syscw:", &writes)
 		scan(dir+"status", "VmRSS:", &resident)
+		scan(dir+"io", "\nwrite_bytes:", &written)
+		u.written += written
 		u.calls += reads + writes
 		u.residentKiB += resident
 	}
