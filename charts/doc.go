@@ -3,7 +3,7 @@
 // Do not rely on this package: it may change with any release.
 package charts
 
-// The chart's copies of what lies in config/, since Helm reads nothing outside of a chart.
+// Copy files from config/ into the chart, because Helm reads nothing outside a chart.
 //
 //go:generate ../hack/release/chart-version kraft-operator/Chart.yaml
 //go:generate cp ../config/crd/bases/kraft-operator.io_metadataquorums.yaml kraft-operator/files/crd.yaml

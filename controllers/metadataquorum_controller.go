@@ -57,7 +57,7 @@ type MetadataQuorumReconciler struct {
 
 	// Caches. The maps are keyed by quorum, unless noted.
 	acted         sync.Map // time of the last action
-	corruptions   sync.Map // findings that have had their event, by corruptionKey
+	corruptions   sync.Map // corruption that an event has already reported, by corruptionKey
 	routeVersions sync.Map // servedVersion, by route kind
 	zones         nodeZones
 	secrets       sync.Map // Secrets as last read

@@ -44,8 +44,8 @@ type scope struct {
 	labels     map[types.UID]map[string]string // labels to restore, by object
 	recoveries []v1alpha1.QuorumRecovery       // for this quorum, oldest first
 
-	responses        []*status.Member // of the targets, nil for a silent one; answers has the valid ones
-	responsesCurrent bool             // otherwise they are good only for finding out whether there is work
+	responses        []*status.Member // one for each target, nil if it did not respond; answers has the valid ones
+	responsesCurrent bool             // if false, the responses only serve to find out whether there is work
 
 	results plan.Results // of the actions executed so far
 }
@@ -96,7 +96,7 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	s.obs.Now = r.now() // needed early to decide whether a restart is due
 	s.obs.Want = wantOf(mq, r.DefaultImage)
 	s.obs.Memory = memoryOf(mq)
-	// The order matters. Each comment says what the reader needs from those before it.
+	// The order matters. Each line's comment names the earlier results that the function needs.
 	for _, read := range []func(context.Context, *scope) error{
 		r.observeIdentity,
 		r.observeClaims,     // the identity record

@@ -102,7 +102,7 @@ func podCondition(pod *corev1.Pod, t corev1.PodConditionType) *corev1.PodConditi
 	return nil
 }
 
-// readySince is when the pod became Ready, zero if it isn't.
+// readySince returns when the Pod became Ready, or zero if it is not Ready.
 func readySince(pod *corev1.Pod) time.Time {
 	c := podCondition(pod, corev1.PodReady)
 	if c == nil || c.Status != corev1.ConditionTrue {

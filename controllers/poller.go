@@ -36,7 +36,7 @@ type polled struct {
 	serial  int // identifies the poll whose result is wanted
 }
 
-// poll is the responses of some members, with nil for those that did not respond.
+// poll holds the responses of some members, with nil for those that did not respond.
 type poll struct {
 	targets   []Target
 	responses []*status.Member

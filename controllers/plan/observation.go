@@ -171,14 +171,14 @@ const (
 	ParkedReplaced ParkReason = "replaced" // the member has a new disk; only a user deletes this one
 )
 
-// Pod is one member pod, never a format pod.
+// Pod is a member's Pod, never a format Pod.
 type Pod struct {
 	Name   string
 	UID    types.UID
 	NodeID int32
-	Claim  string // name of the claim it mounts
+	Claim  string // name of the PVC that it mounts
 
-	Revision    string    // from its annotation: the ControllerRevision it was made from
+	Revision    string    // from its annotation: the ControllerRevision that it was created from
 	RestartedAt time.Time // from its annotation: rollout.restartedAt at its creation, or zero
 	Created     time.Time
 	Started     time.Time // when the running container started, zero if none runs
@@ -191,7 +191,7 @@ type Pod struct {
 	Running    bool      // the member's container runs right now (not waiting, not terminated)
 	Ready      bool      // condition Ready
 	ReadySince time.Time // its last transition, when Ready
-	// UnreadySince is the last transition of a Pod that is not Ready, zero if it never was.
+	// UnreadySince is when the Pod stopped being Ready, or zero if it never was Ready.
 	UnreadySince time.Time
 	// Silent is true if the Pod's node is unreachable, so that its status is stale, and the member does
 	// not respond either.
@@ -293,7 +293,7 @@ type Orphan struct {
 
 // Revision is the wanted revision: the one whose hash matches the current spec.
 type Revision struct {
-	Name    string // of the ControllerRevision and of the ConfigMap with its properties; the pods' annotation
+	Name    string // of the ControllerRevision and its ConfigMap; Pods carry it in an annotation
 	Stored  bool   // the ControllerRevision exists
 	Newest  bool   // it has the highest number; without spec.image, the newest revision's image is used
 	Config  bool   // its immutable ConfigMap exists

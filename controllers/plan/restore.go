@@ -16,7 +16,7 @@ import (
 
 // Restore is spec.restore.
 type Restore struct {
-	Hash       string // of everything that affects the restore's Pod
+	Hash       string // hash of everything that affects the restore's Pod
 	Request    string // the point, as members report it in Restored
 	History    string
 	Specific   bool // it names a history, a time or an offset

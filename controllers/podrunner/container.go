@@ -166,8 +166,8 @@ func (p *pod) readiness(spec corev1.Container) func(context.Context) bool {
 	}
 }
 
-// environment resolves the container's variables; values may refer to earlier
-// ones, as $(NAME).
+// environment resolves the container's environment variables. A value may refer to an earlier variable
+// as $(NAME).
 func (p *pod) environment(spec corev1.Container) map[string]string {
 	env := map[string]string{"HOSTNAME": p.obj.Spec.Hostname}
 	for _, v := range spec.Env {
@@ -209,7 +209,7 @@ func expand(s string, env map[string]string) string {
 	return s
 }
 
-// tail keeps the end of what is written to it.
+// tail is a writer that keeps only the last bytes written to it.
 type tail struct {
 	max int
 	mu  sync.Mutex

@@ -29,8 +29,8 @@ type network struct {
 	byName map[types.NamespacedName]netip.Addr
 }
 
-// lockPort is the port whose listener marks a subnet as taken by one test
-// process; the members' own ports are in another range.
+// lockPort is the port on which a test process listens to reserve a subnet. Members use ports in
+// another range.
 const lockPort = 19999
 
 func newNetwork(reader client.Reader, stable bool) (*network, error) {

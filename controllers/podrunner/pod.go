@@ -17,10 +17,10 @@ import (
 )
 
 const (
-	probePeriod     = 40 * time.Millisecond // instead of the probe's own whole seconds
+	probePeriod     = 40 * time.Millisecond // replaces the probe's own period, which is at least a second
 	mountPeriod     = 50 * time.Millisecond // poll interval for missing PVCs and ConfigMaps
 	restartDelay    = 100 * time.Millisecond
-	restartDelayMax = 2 * time.Second // kubelet: 10 s doubling to 5 min
+	restartDelayMax = 2 * time.Second // a real kubelet starts at 10 s and doubles up to 5 min
 	apiTimeout      = 10 * time.Second
 )
 
@@ -30,12 +30,12 @@ type pod struct {
 	key    types.NamespacedName
 	uid    types.UID
 	obj    *corev1.Pod // as of the last status written
-	dir    string      // termination message, rendered ConfigMaps
+	dir    string      // holds the termination message and the rendered ConfigMaps
 	addr   netip.Addr
 	cancel context.CancelFunc // stops the pod gracefully
 
 	killOnce sync.Once
-	killed   chan struct{} // closed: the grace period is over
+	killed   chan struct{} // closed when the grace period is over
 
 	mu       sync.Mutex
 	stopping bool   // the object is being deleted

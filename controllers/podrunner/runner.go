@@ -32,13 +32,13 @@ type Options struct {
 	Config *rest.Config
 	// Dir holds the volumes and the pods' files.
 	Dir string
-	// StableAddresses gives a recreated pod the address it had before, as some
-	// networks do; otherwise no address is ever used by a second pod.
+	// StableAddresses gives a recreated pod its previous address, as some networks do. Otherwise addresses
+	// are never reused.
 	StableAddresses bool
-	// Namespaces says in which namespaces this node runs Pods; nil: in all. Two
-	// nodes at one API server must not share a namespace.
+	// Namespaces selects the namespaces in which this node runs pods. Nil means all. Two nodes of one API
+	// server must not share a namespace.
 	Namespaces func(string) bool
-	// Run is the program in the image; cli.Run when nil.
+	// Run stands in for the image's program. Nil means cli.Run.
 	Run func(context.Context, cli.Env) int
 }
 
@@ -129,8 +129,8 @@ func (r *Runner) budgetsOf(ctx context.Context, pod client.Object) []reconcile.R
 	return reqs
 }
 
-// reconcilePod binds new pods to the node, starts what is bound, stops what is
-// being deleted, and kills what has vanished.
+// reconcilePod binds a new pod to the node, starts a bound pod, stops a pod that is being deleted, and
+// kills a pod whose object is gone.
 func (r *Runner) reconcilePod(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	var obj corev1.Pod
 	err := r.client.Get(ctx, req.NamespacedName, &obj)

@@ -10,7 +10,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// secretPeriod is how long a change of a Secret may take to reach a pod; kubelet: a minute or two.
+// secretPeriod is how long a change of a Secret may take to reach a pod. A real kubelet needs a minute
+// or two.
 const secretPeriod = 300 * time.Millisecond
 
 // secretVolume waits for a Secret and keeps its files up to date while the pod runs. The files remain

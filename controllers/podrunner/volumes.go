@@ -22,7 +22,7 @@ import (
 type rootFS struct {
 	vfs.FS
 	terminationLog string      // path on this machine
-	full           func() bool // the volumes have no free byte
+	full           func() bool // reports whether the volumes are full
 }
 
 // FreeSpace implements vfs.FS. Writes succeed even on a full volume, so the member must check the free
@@ -88,7 +88,7 @@ func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 	return root, nil
 }
 
-// volume is the directory behind one of the pod's volumes.
+// volume returns the directory that backs one of the pod's volumes.
 func (p *pod) volume(ctx context.Context, name string) (string, error) {
 	for i := range p.obj.Spec.Volumes {
 		v := &p.obj.Spec.Volumes[i]

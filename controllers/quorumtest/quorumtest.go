@@ -41,7 +41,7 @@ import (
 
 // Cluster is a running API server, with an operator, and a node that runs the Pods of quorums.
 type Cluster struct {
-	Config *rest.Config // of an administrator
+	Config *rest.Config // has administrator permissions
 	Client client.Client
 	Node   *podrunner.Runner // its Dial reaches Pods and Services by name
 }

@@ -1,3 +1,3 @@
-// Package browser tries the page that each member serves, in headless Chromium. It is a module of its own, so that the
-// project does not depend on a browser's protocol.
+// Package browser tests the members' status page in headless Chromium. It is a separate module, so
+// that the project does not depend on a browser library.
 package browser

@@ -15,24 +15,24 @@ import (
 	"time"
 )
 
-// Image is a container image of one layer that holds nothing but its files.
+// Image is a container image with a single layer and no base image.
 type Image struct {
-	Names      []string // each with its tag
+	Names      []string // image references, including the tag
 	User       string   // "uid:gid"; empty is root
 	Entrypoint []string
 	Labels     map[string]string
-	Created    time.Time // also the time of every file
-	Compress   bool      // for a registry; what is loaded on this machine is read faster as it is
+	Created    time.Time // also the modification time of every file
+	Compress   bool      // gzip the layer for a registry; a local runtime loads an uncompressed one faster
 	Platforms  []Platform
 }
 
-// Platform is what an image holds for one architecture.
+// Platform holds an image's files for one architecture.
 type Platform struct {
 	Architecture string // as GOARCH
 	Files        []File
 }
 
-// File is one program of an image: owned by root and executable by everybody.
+// File is a program in an image. It is owned by root and executable by all users.
 type File struct {
 	Path    string // absolute
 	Content []byte
@@ -47,7 +47,7 @@ const (
 	typeGzipped  = typeLayer + "+gzip"
 )
 
-// descriptor points at a blob of the archive.
+// descriptor refers to a blob in the archive.
 type descriptor struct {
 	MediaType   string            `json:"mediaType"`
 	Digest      string            `json:"digest"`
@@ -93,16 +93,16 @@ type index struct {
 	Manifests     []descriptor `json:"manifests"`
 }
 
-// dockerManifest is what docker load reads; its paths are the OCI blobs.
+// dockerManifest is the manifest that docker load reads. Its paths point to the OCI blobs.
 type dockerManifest struct {
 	Config   string
 	RepoTags []string
 	Layers   []string
 }
 
-// Write writes the image as an OCI image layout in a tar file, with the manifest.json that docker load wants beside it,
-// as docker save does since its version 25. An image for several architectures is an index of one manifest each; docker
-// load gets the first. Write answers the digest that a registry knows the image by.
+// Write writes the image as a tar file with an OCI image layout, and returns the image's digest. Like
+// docker save since version 25, it adds the manifest.json that docker load needs. An image for several
+// architectures is an index with one manifest for each; docker load gets the first.
 func (i *Image) Write(w io.Writer) (digest string, err error) {
 	a := archive{tar: tar.NewWriter(w), time: i.Created}
 	var manifests []descriptor
@@ -127,7 +127,7 @@ func (i *Image) Write(w io.Writer) (digest string, err error) {
 		named := image
 		_, tag, _ := strings.Cut(path.Base(name), ":")
 		named.Annotations = map[string]string{
-			"io.containerd.image.name":          name, // what ctr images import and kind go by
+			"io.containerd.image.name":          name, // ctr images import and kind take the name from here
 			"org.opencontainers.image.ref.name": tag,
 		}
 		x.Manifests = append(x.Manifests, named)
@@ -138,7 +138,7 @@ func (i *Image) Write(w io.Writer) (digest string, err error) {
 	return image.Digest, a.close()
 }
 
-// platform writes what is of one architecture: the layer, the configuration and the manifest.
+// platform writes the layer, the configuration and the manifest for one architecture.
 func (i *Image) platform(a *archive, p Platform) (manifestAt, configAt, layerAt descriptor, err error) {
 	layer, err := i.layer(p.Files)
 	if err != nil {
@@ -164,9 +164,9 @@ func (i *Image) platform(a *archive, p Platform) (manifestAt, configAt, layerAt 
 
 func compress(content []byte) []byte {
 	var b bytes.Buffer
-	w := gzip.NewWriter(&b) // no time and no name in its header: the same bytes whenever it's made
+	w := gzip.NewWriter(&b) // the header has no time or name, so the output is reproducible
 	if _, err := w.Write(content); err != nil {
-		panic(err) // a buffer takes all
+		panic(err) // writing to a buffer cannot fail
 	}
 	if err := w.Close(); err != nil {
 		panic(err)
@@ -174,7 +174,7 @@ func compress(content []byte) []byte {
 	return b.Bytes()
 }
 
-// layer is the tar file of the files, in the order of their paths.
+// layer returns a tar file of the files, sorted by path.
 func (i *Image) layer(files []File) ([]byte, error) {
 	files = slices.Clone(files)
 	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
@@ -221,7 +221,7 @@ func (a *archive) file(name string, content []byte) {
 	}
 }
 
-// blob writes content under its own digest.
+// blob writes content to a file that is named after its digest.
 func (a *archive) blob(mediaType string, content []byte) descriptor {
 	d := descriptor{MediaType: mediaType, Digest: digestOf(content), Size: len(content)}
 	a.file(blobPath(d), content)
@@ -248,11 +248,11 @@ func blobPath(d descriptor) string {
 	return "blobs/" + strings.Replace(d.Digest, ":", "/", 1)
 }
 
-// encode is JSON with a fixed order: of struct fields as declared, of maps by key.
+// encode returns deterministic JSON: struct fields in declaration order, and maps sorted by key.
 func encode(value any) []byte {
 	b, err := json.Marshal(value)
 	if err != nil {
-		panic(fmt.Sprintf("encode %T: %v", value, err)) // all values here are ours
+		panic(fmt.Sprintf("encode %T: %v", value, err)) // only this package's types are encoded
 	}
 	return b
 }

@@ -1,11 +1,11 @@
-// Command image makes a container image from files, without Docker and without a
-// base: an archive that Docker, containerd, podman and kind load, and whose bytes
-// depend on nothing but its input.
+// Command image builds a container image from files, without Docker or a base image. The output is a
+// reproducible archive that Docker, containerd, podman and kind can load.
 //
 //	go run ./hack/image --name localhost/kraft-operator:dev --out dist/image.tar \
-//		--user 65532:65532 --entrypoint /manager /manager=dist/amd64/manager /quorum=dist/amd64/quorum
+//	    --user 65532:65532 --entrypoint /manager /manager=dist/amd64/manager /quorum=dist/amd64/quorum
 //
-// With --arch amd64,arm64 it is one image for both, and {arch} in the name of a file stands for each of them.
+// With --arch amd64,arm64 it builds a multi-architecture image, and replaces {arch} in file names with
+// each architecture.
 package main
 
 import (
@@ -29,12 +29,12 @@ func main() {
 	}
 }
 
-// run makes the image that args ask for, as main's doc comment shows them.
+// run builds the image that args describe. The package comment has an example.
 func run(args []string) error {
 	var i Image
 	var out string
 	flags := flag.NewFlagSet("image", flag.ContinueOnError)
-	flags.SetOutput(io.Discard) // a mistake is one line, not a page of usage
+	flags.SetOutput(io.Discard) // report a bad flag in one line, without the usage text
 	flags.Func("name", "a `NAME:TAG` of the image; several names are several flags", func(name string) error {
 		if !strings.Contains(path.Base(name), ":") {
 			return fmt.Errorf("%q has no tag", name)
@@ -100,8 +100,8 @@ func run(args []string) error {
 	return err
 }
 
-// sourceDate is the time that reproducible builds agree on: seconds since 1970,
-// and 1970 itself when nobody said one (https://reproducible-builds.org/specs/source-date-epoch).
+// sourceDate parses SOURCE_DATE_EPOCH, the timestamp for reproducible builds in Unix seconds. It
+// defaults to 1970 (https://reproducible-builds.org/specs/source-date-epoch).
 func sourceDate(epoch string) (time.Time, error) {
 	if epoch == "" {
 		return time.Unix(0, 0).UTC(), nil
@@ -113,8 +113,8 @@ func sourceDate(epoch string) (time.Time, error) {
 	return time.Unix(seconds, 0).UTC(), nil
 }
 
-// writeFile writes the archive beside its place and then moves it there, so that
-// nobody loads half an image.
+// writeFile writes the archive to a temporary file and renames it, so that a partial image is never
+// loaded.
 func writeFile(name string, i *Image) (digest string, err error) {
 	f, err := os.CreateTemp(path.Dir(name), ".image-*")
 	if err != nil {

@@ -1,3 +1,3 @@
-// Package monitoring tests the alerts and the dashboard in config/ with a real Prometheus: on the metrics of a quorum and
-// of an operator that run, and on what a sick one says.
+// Package monitoring tests the alerts and the dashboard in config/ with a real Prometheus. It uses the
+// metrics of a running quorum and operator, and those of an unhealthy quorum.
 package monitoring

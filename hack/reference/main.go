@@ -1,5 +1,5 @@
-// Command reference prints the pages of docs/ that repeat what a custom resource definition says: each field, its type, and
-// its description. `make generate` runs it.
+// Command reference generates the API reference in docs/ from a CRD: each field with its type and
+// description. `make generate` runs it.
 package main
 
 import (
@@ -112,7 +112,8 @@ func typeOf(s apiextensionsv1.JSONSchemaProps) (string, apiextensionsv1.JSONSche
 	return s.Type, s
 }
 
-// line makes a description fit into a cell. What stands in angle brackets would be taken for HTML, except in code.
+// line formats a description for a table cell. It escapes angle brackets outside code, which would be
+// read as HTML.
 func line(text string) string {
 	parts := strings.Split(strings.Join(strings.Fields(text), " "), "`")
 	for i := 0; i < len(parts); i += 2 {

@@ -20,12 +20,12 @@ import (
 // appended is what -o json prints.
 type appended struct {
 	Records     int   `json:"records"`
-	Deletions   int   `json:"deletions"`   // of those records
+	Deletions   int   `json:"deletions"`   // how many of the records are tombstones
 	FirstOffset int64 `json:"firstOffset"` // -1: nothing was appended
 	LastOffset  int64 `json:"lastOffset"`
 }
 
-// appendFlags say what is to be appended.
+// appendFlags holds the flags that describe what to append.
 type appendFlags struct {
 	input     string
 	valueFile string
@@ -215,7 +215,7 @@ type appender struct {
 	progress  *progressLine
 
 	mu     sync.Mutex
-	result appended // before the first failure
+	result appended // the records appended before the first failure
 	after  int      // records that were in flight when one failed, and were appended
 	open   int      // records that were handed to the client, and have no known outcome
 	err    error    // the first failure

@@ -327,7 +327,7 @@ func (q *devQuorum) listen(ctx context.Context, network, address string) (net.Li
 
 func (q *devQuorum) release() {
 	for _, l := range q.held {
-		_ = l.Close() // those that were served are closed already
+		_ = l.Close() // the members have already closed the listeners that they served
 	}
 }
 
@@ -336,7 +336,7 @@ func (q *devQuorum) address(m *devMember, listener string) string {
 	return net.JoinHostPort(e.Host, strconv.Itoa(int(e.Port)))
 }
 
-// addresses are those of all members, voters first.
+// addresses returns the addresses of all members, voters first.
 func (q *devQuorum) addresses(listener string) []string {
 	var all []string
 	for _, m := range q.members {
@@ -345,7 +345,7 @@ func (q *devQuorum) addresses(listener string) []string {
 	return all
 }
 
-// removeAll deletes a directory and all that is in it.
+// removeAll deletes a directory recursively.
 func removeAll(fsys vfs.FS, name string) error {
 	info, err := fsys.Stat(name)
 	if errors.Is(err, fs.ErrNotExist) {

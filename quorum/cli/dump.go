@@ -111,7 +111,7 @@ type dumpBatch struct {
 	Codec         string `json:"codec"`
 	Control       bool   `json:"control"`
 	Transactional bool   `json:"transactional"`
-	DeleteHorizon bool   `json:"deleteHorizon"` // baseTimestamp is one
+	DeleteHorizon bool   `json:"deleteHorizon"` // baseTimestamp holds the delete horizon
 	ProducerID    int64  `json:"producerId"`
 	ProducerEpoch int16  `json:"producerEpoch"`
 	BaseSequence  int32  `json:"baseSequence"`
@@ -216,7 +216,7 @@ func (d *dumper) dir(dir string) error {
 	if err != nil {
 		return err
 	}
-	logs := map[string][]string{} // what is in them
+	logs := map[string][]string{} // the entries of each log directory
 	known := slices.ContainsFunc(names, inspect.Readable)
 	for i, name := range names {
 		if !infos[i].Dir {
@@ -510,7 +510,7 @@ func (d *dumper) control(c batches.Control) error {
 	return err
 }
 
-// small shows a file that is one value.
+// small shows a small file that holds a single value.
 func (d *dumper) small(p inspect.Part) error {
 	line := dumpLine{File: d.name}
 	var words []string

@@ -15,7 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// formatFlags are those of kafka-storage format, short forms included, and our --directory-id.
+// formatFlags holds the flags of kafka-storage format, including their short forms, plus
+// --directory-id.
 type formatFlags struct {
 	clusterID, file    string
 	standalone         bool

@@ -18,7 +18,7 @@ type progressLine struct {
 	terminal bool
 	every    time.Duration
 	last     time.Time // when it was last shown, or the work started
-	width    int       // of what is shown
+	width    int       // length of the line that is shown
 }
 
 const (

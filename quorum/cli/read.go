@@ -81,7 +81,7 @@ func (e *Env) read(ctx context.Context, r *remote, what client.ReadOptions, o ou
 		if err != nil {
 			err = errors.Join(out.Flush(), err)
 			if what.Follow && errors.Is(err, context.Canceled) {
-				return nil // interrupted: that is how --follow ends
+				return nil // an interrupt is the normal way to end --follow
 			}
 			return fmt.Errorf("read: %w", err)
 		}

@@ -67,9 +67,9 @@ remove observer.only in its properties file. After an interruption, run the same
 	return cmd
 }
 
-// verdict is what a recovery would keep and lose. It is also what -o json prints.
+// verdict describes what a recovery would keep and lose. -o json prints it.
 type verdict struct {
-	ID        string        `json:"id"` // what --accept takes
+	ID        string        `json:"id"` // the value to pass to --accept
 	Kept      survivor      `json:"kept"`
 	Committed *dumpPosition `json:"committed"` // newest position that any directory knows to be committed
 	Lost      []string      `json:"lost"`      // voters whose directories were not given
@@ -80,14 +80,14 @@ type verdict struct {
 	topic string
 }
 
-// survivor is a remaining directory.
+// survivor is the data directory of a member that still has its disk.
 type survivor struct {
 	Directory   string     `json:"directory"`
 	ClusterID   string     `json:"clusterId"`
 	NodeID      int32      `json:"nodeId"`
 	DirectoryID string     `json:"directoryId"`
 	Epoch       raft.Epoch `json:"epoch"` // of the last record
-	End         int64      `json:"end"`   // offset after it
+	End         int64      `json:"end"`   // offset after the last record
 	Newest      *time.Time `json:"newest"`
 	InUse       bool       `json:"inUse"`
 
@@ -136,7 +136,8 @@ Start it: quorum run. Then start the other members, and make them voters again: 
 	return err
 }
 
-// judge reads all directories and chooses the log to keep: that of the member that Raft would elect.
+// judge reads all directories and chooses the log to keep: the log of the member that Raft would
+// elect.
 func (e *Env) judge(dirs []string) (*verdict, error) {
 	v := &verdict{Lost: []string{}, Damaged: []string{}}
 	var all []survivor
@@ -186,8 +187,8 @@ func (e *Env) judge(dirs []string) (*verdict, error) {
 	return v, v.findLost(whole)
 }
 
-// findLost lists the voters whose directories are missing. It fails if the others can still elect a
-// leader.
+// findLost lists the voters whose directories are missing. It fails if the remaining voters can still
+// elect a leader.
 func (v *verdict) findLost(whole []survivor) error {
 	voters := v.Kept.voters()
 	var here []string

@@ -39,7 +39,7 @@ because it was disconnected or its output was blocked for long, it prints the di
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		err := e.watch(cmd.Context(), r, prefixOf(args), *o)
 		if errors.Is(err, context.Canceled) {
-			return nil // an interrupt is how it ends
+			return nil // an interrupt is the normal way to end a watch
 		}
 		return err
 	}

@@ -7,7 +7,7 @@ import (
 )
 
 // barrier lets a large record wait for all appends that started before it. Later appends do not count,
-// or it could wait for ever.
+// or it could wait forever.
 type barrier struct {
 	mu   sync.Mutex
 	open []*generation // generations with unfinished appends; only the last can take more

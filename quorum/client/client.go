@@ -75,8 +75,8 @@ type conn struct {
 	versions wire.Versions
 	next     int32
 	address  string
-	cluster  string        // its id; known on CLIENT listeners only
-	epoch    int32         // a leader epoch of the log that this member has
+	cluster  string        // the member's cluster id; known only on CLIENT listeners
+	epoch    int32         // a leader epoch that this member's log is known to have
 	timeout  time.Duration // for each request; 0: none
 	broken   bool          // a request ended without its response, so the connection cannot be used again
 }

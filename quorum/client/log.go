@@ -24,7 +24,7 @@ type Record struct {
 	Epoch     int32
 	Timestamp time.Time
 	Key       []byte // nil: none
-	Value     []byte // nil: none (with a key: it is deleted)
+	Value     []byte // nil: no value, which deletes the key if there is one
 	Headers   []Header
 }
 
@@ -96,7 +96,7 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 // the Kafka client retries until the context ends, and then reports only that.
 func (l *Log) Trouble() error { return l.monitor.lastError() }
 
-// Where Read begins.
+// Special start offsets for Read.
 const (
 	FromLatest   int64 = -1
 	FromEarliest int64 = -2
@@ -315,7 +315,7 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 	l.compacted.Store(false)
 	pending := 1
 	if until < 0 {
-		pending = 0 // a reader that follows the log may wait for ever
+		pending = 0 // a reader that follows the log may wait forever
 	}
 	// The position decides when the read ends, because the records before until may have been compacted away.
 	for until < 0 || r.position.offset < until {

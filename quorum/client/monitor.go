@@ -31,7 +31,7 @@ type monitor struct {
 	served atomic.Bool // a member has responded to Metadata, so the settings are correct
 
 	pending      int       // appends and reads that wait for a member
-	lastProgress time.Time // of one of them
+	lastProgress time.Time // when one of those last made progress
 	retrying     bool      // an attempt failed; until one succeeds, bytes sent may be retransmissions and are not progress
 
 	failover failover
@@ -422,7 +422,7 @@ func (c *monitoredConn) scan(data []byte) []byte {
 	return data
 }
 
-// recordResult records the error code of a response for the quorum's only partition.
+// recordResult records the error code that a response has for the quorum's only partition.
 func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 	resp := kmsg.ResponseForKey(h.Key)
 	resp.SetVersion(h.Version)

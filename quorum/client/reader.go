@@ -20,13 +20,13 @@ var ErrLogChanged = errors.New("the quorum was recovered, restored or replaced, 
 var errUnreadable = errors.New("unreadable record batch")
 
 const (
-	fetchWait     = time.Second // of a long poll
+	fetchWait     = time.Second // maximum wait of a long poll
 	fetchMaxBytes = 4 << 20
 
-	fetchVersion           = 12 // the newest that names the topic, which spares a look-up of its id
+	fetchVersion           = 12 // the newest version that names the topic, which avoids looking up its id
 	fetchVersionNoRedirect = 10 // the newest in which the leader cannot send a reader to another member (KIP-392)
 
-	stayOnReplica = 5 * time.Minute // then the leader may choose a better one
+	stayOnReplica = 5 * time.Minute // after this time, the leader may choose a better replica
 	maxRedirects  = 3
 	stayOnLeader  = 30 * time.Second
 )
@@ -40,7 +40,7 @@ type reader struct {
 	conn         *conn
 	replica      string // the member that the reader was sent to; empty: the leader
 	replicaSince time.Time
-	redirects    int // in a row
+	redirects    int // consecutive redirects
 
 	// Other goroutines may set these.
 	wanted      atomic.Int64              // an offset that is committed, and that a caller waits for

@@ -30,8 +30,8 @@ type follower struct {
 	// because keys are missing whose later records have not been read yet.
 	publishAt int64
 	currentAt time.Time // when a fetch last showed that no tombstone was missed
-	member    string    // that sent the last batches
-	mixed     bool      // working has keys from another member; only a load looks at it
+	member    string    // the member that sent the last batches
+	mixed     bool      // working has keys from more than one member; matters only during a load
 }
 
 func (t *Table) follow(ctx context.Context) {
@@ -45,7 +45,7 @@ func (t *Table) follow(ctx context.Context) {
 			f.working = nil
 		default:
 			if errors.Is(err, errUnreadable) {
-				f.working = nil // it may have a part of a batch
+				f.working = nil // it may contain part of a batch
 			}
 			t.publish(func(s *tableState) { s.err = err }, nil)
 			pause(ctx, time.Second)

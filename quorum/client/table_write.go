@@ -130,7 +130,7 @@ func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
 		}
 		err = got.each(func(b record.Batch, rec record.Record) error {
 			if b.ProducerID == w.producer.id && b.BaseSequence == w.producer.sequence {
-				return committed // and the leader has forgotten the producer
+				return committed // it was committed, but the leader has forgotten the producer
 			}
 			_, written := tx.written[string(rec.Key)]
 			failed = failed || written || tx.read[string(rec.Key)] || int32(b.Epoch) < end.epoch

@@ -1,8 +1,9 @@
-// Package config is a member's configuration: a Kafka-style properties file as a struct.
+// Package config parses a member's configuration, a Kafka-style properties file, into a struct.
 //
-// Keys have Kafka's names where Kafka has one; Keys lists all of them with type, default and meaning. Parse reads and
-// checks a whole file and reports every problem in one line. Render writes a file, the same bytes for the same values,
-// so that the operator and the server share one truth.
+// Keys have Kafka's names where Kafka has one, and Keys lists them all with type, default and meaning.
+// Parse validates a whole file and reports all problems in one line. Render writes a file, with the
+// same bytes for the same values. The operator and the server both use this package, so they cannot
+// disagree.
 //
 // Do not rely on this package: it may change with any release.
 package config

@@ -271,8 +271,7 @@ func distance(a, b string) int {
 	return row[len(b)]
 }
 
-// clusterID, listenerName, topicName and oneDir validate the values that they are named after.
-// ValidClusterID reports whether s may be the value of cluster.id.
+// ValidClusterID reports whether s is a valid value of cluster.id.
 func ValidClusterID(s string) bool {
 	for _, r := range s {
 		if r <= ' ' || r > '~' {

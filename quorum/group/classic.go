@@ -8,11 +8,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// classic is what a group knows whose members share out the partitions themselves.
+// classic is the state of a group that uses the classic protocol, in which the members assign the
+// partitions themselves.
 //
-//	empty ──join──► joining ──all are back, or late──► syncing ──the leader has assigned──► stable
-//	                   ▲                                  │                                    │
-//	                   └──────── somebody comes, goes, or wants something else ────────────────┘
+//	empty ──join──► joining ──all have rejoined, or timeout──► syncing ──the leader has assigned──► stable
+//	                   ▲                                          │                                    │
+//	                   └──────── a member joins, leaves or changes its subscription ───────────────────┘
 type classic struct {
 	phase        phase
 	until        raft.Instant // deadline of the joining or syncing phase; members that miss it are removed

@@ -42,7 +42,7 @@ type Node struct {
 	inFlush    int // the part of unsynced that the running flush covers
 
 	persistBegan Instant
-	persistTook  time.Duration // the last one; 0: no time to speak of
+	persistTook  time.Duration // duration of the last Persist; 0 if it was negligible
 
 	voters        voterHistory
 	highWatermark int64 // Unknown on a new leader until the first record of its epoch commits

@@ -251,7 +251,7 @@ func (n *Node) becomeResigned(successors []ReplicaKey) {
 	n.setRole(Resigned)
 	n.election = n.randomElectionTimeout()
 	n.resigned = newResignedState(n, successors)
-	n.fetch.notBefore = n.now.Add(n.cfg.longestElection()) // as a candidate
+	n.fetch.notBefore = n.now.Add(n.cfg.longestElection()) // wait for the election first, as a candidate does
 	if !n.electable() {
 		n.fetch.notBefore = n.now.Add(n.cfg.usualElection())
 	}

@@ -57,7 +57,7 @@ func (b *Builder) Append(timestamp int64, key, value []byte, headers ...RecordHe
 // Count is the number of records appended so far.
 func (b *Builder) Count() int { return int(b.h.Count) }
 
-// Size is how many bytes the batch takes if nothing is compressed.
+// Size returns the uncompressed size of the batch in bytes.
 func (b *Builder) Size() int { return HeaderSize + len(b.records) }
 
 // Build returns the batch. It fails if the batch is empty or larger than MaxSize (ErrTooLarge).

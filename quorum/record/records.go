@@ -29,7 +29,7 @@ func (r Record) Headers() []RecordHeader {
 	if r.headerCount == 0 {
 		return nil
 	}
-	hs := make([]RecordHeader, 0, r.headerCount) // each takes two bytes at least: checked by parseRecord
+	hs := make([]RecordHeader, 0, r.headerCount) // parseRecord has checked the count: each header takes at least two bytes
 	c := cursor{p: r.headers}
 	for range r.headerCount {
 		key := c.bytes()

@@ -15,8 +15,8 @@ type Check struct {
 	canceled atomic.Bool
 }
 
-// BeginCheck holds the checkpoint; who gets no error calls Run. Any goroutine may call it. ErrNoCheckpoint if there is none
-// with that id, or no more.
+// BeginCheck keeps the checkpoint's file open for a check. Unless it fails, the caller must call Run.
+// It returns ErrNoCheckpoint if there is no checkpoint with that id. Any goroutine may call it.
 func (d *Dir) BeginCheck(id raft.OffsetAndEpoch) (*Check, error) {
 	of, _, err := d.acquireCheckpoint(id, 0, 0)
 	if err != nil {
@@ -25,8 +25,9 @@ func (d *Dir) BeginCheck(id raft.OffsetAndEpoch) (*Check, error) {
 	return &Check{d: d, of: of}, nil
 }
 
-// Run does it, on any goroutine, beside everything else but Close. Damage is LOG_CORRUPT, after which the directory does
-// nothing any more: Open knows what can stand in for a damaged checkpoint. ErrCanceled is no fault.
+// Run validates the checkpoint. It may run on any goroutine, concurrently with everything except
+// Close. Corruption is a LOG_CORRUPT Fault, which stops the directory; the next Open decides what can
+// replace the checkpoint. ErrCanceled is not a fault.
 func (c *Check) Run() error {
 	defer c.of.file.release()
 	err := inspect(c.of.ID).all(cancelable{c.of.file, &c.canceled})

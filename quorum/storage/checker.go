@@ -42,7 +42,7 @@ func CheckBatch(b record.Batch, offset int64, epoch raft.Epoch) error {
 				return OutOfPlace("epoch %d, but its LeaderChange says %d", b.Epoch, c.Epoch)
 			}
 			if change, ok := c.Record.(raft.LeaderChange); ok && (len(change.Granting) > 0 || len(c.GroupRecords) == 0) {
-				opens = true // and is not just a carrier of group records
+				opens = true // the record opens the epoch, and does not just carry group records
 			}
 		}
 	}

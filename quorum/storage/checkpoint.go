@@ -64,7 +64,7 @@ type CheckpointInfo struct {
 	Groups *record.GroupSnapshot
 }
 
-// Errors of reading and making checkpoints. Test with errors.Is.
+// Errors from reading and creating checkpoints. Test with errors.Is.
 var (
 	ErrNoCheckpoint = errors.New("no such checkpoint")              // never existed, or was deleted
 	ErrPosition     = errors.New("position is not in the file")     // below 0, or at or beyond its size
@@ -242,7 +242,7 @@ func damaged(err error) bool {
 	return errors.Is(err, record.ErrCorrupt) || errors.Is(err, record.ErrShort)
 }
 
-// checkpoints are those of an open directory.
+// checkpoints lists the checkpoints of an open directory.
 type checkpoints struct {
 	mu   sync.Mutex
 	list []*checkpoint // ascending; the last is the newest. Not the bootstrap checkpoint

@@ -35,7 +35,7 @@ type Compaction struct {
 	from     int64       // offset where the base ends
 	canceled atomic.Bool
 
-	// what survey finds
+	// Results of survey.
 	id           raft.OffsetAndEpoch
 	timestamp    int64
 	kraftVersion *raft.KRaftVersion

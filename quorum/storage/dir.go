@@ -369,7 +369,7 @@ func (d *Dir) Meta() Meta { return d.meta }
 // ElectionState is what quorum-state holds; epoch 0, no leader and no vote in a new directory.
 func (d *Dir) ElectionState() raft.ElectionState { return d.state }
 
-// LogState is the log as Open found it, for the core.
+// LogState returns the state of the log at Open, for the Raft core.
 func (d *Dir) LogState() raft.LogState { return d.logState }
 
 // Recovery returns what Open found and repaired.

@@ -328,7 +328,7 @@ func (l *Log) flush() (end int64, err error) {
 	var dirty []*segment
 	for _, s := range l.segments {
 		if s.base >= l.dirty {
-			defer s.file.hold().release() // cleaning may take it out meanwhile
+			defer s.file.hold().release() // cleaning may unlist the segment meanwhile
 			dirty = append(dirty, s)
 		}
 	}
@@ -350,7 +350,7 @@ func (l *Log) flush() (end int64, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if generation != l.generation {
-		panic("log truncated during a flush") // flushMu keeps them apart
+		panic("log truncated during a flush") // cannot happen: both hold flushMu
 	}
 	l.flushed, l.dirty = end, last
 	l.unsynced -= bytes

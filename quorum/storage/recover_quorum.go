@@ -11,35 +11,38 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// QuorumRecovery says what RecoverQuorum makes of a directory. Zero values are the defaults named.
+// QuorumRecovery holds the parameters of RecoverQuorum.
 type QuorumRecovery struct {
 	Topic     string              // "": DefaultTopic
-	Last      raft.OffsetAndEpoch // where the log ends, as a person has seen and accepted it
-	NodeID    raft.NodeID         // id that the member goes on with; None: its own
-	Timestamp int64               // of the records, milliseconds since 1970
+	Last      raft.OffsetAndEpoch // the end of the log that the user has seen and accepted
+	NodeID    raft.NodeID         // the member's node id after the recovery; None keeps its current id
+	Timestamp int64               // of the new records, in milliseconds since 1970
 }
 
-// Recovered is what RecoverQuorum has made.
+// Recovered is the result of RecoverQuorum.
 type Recovered struct {
 	Voter   raft.ReplicaKey
 	Epoch   raft.Epoch
-	Already bool // it was so before
+	Already bool // an earlier run had already recovered the directory
 }
 
-// EpochStep is how far a recovery raises the epoch: beyond all that voters who are believed to be gone can have reached.
+// EpochStep is how far a recovery raises the epoch. It is more than the lost voters can have reached
+// if they still run.
 const EpochStep = 1_000_000
 
-// ErrLogMoved is a log that does not end where it should.
+// ErrLogMoved means that the log does not end at QuorumRecovery.Last.
 var ErrLogMoved = errors.New("the log does not end where it did")
 
-// RecoverQuorum makes the member of a directory the only voter of its quorum, for when most of the voters' disks are gone. It
-// leaves the directory as if the member had been elected by itself, in an epoch far above all others, and had stopped. So
-// everything else follows from the rules of every day: it elects itself when it starts, and others follow its higher epoch.
+// RecoverQuorum makes the directory's member the only voter of its quorum, after a majority of the
+// voters' disks is lost. It leaves the directory as if the member had elected itself in a much higher
+// epoch and then stopped. The normal rules do the rest: the member elects itself when it starts, and
+// other members follow its higher epoch.
 //
-// One control batch decides. Until it is on disk the old voters are in force; a process that is killed before can be started as
-// before, or the recovery run again. Once it is there, running it again changes nothing.
+// One control batch commits the recovery. Until that batch is on disk the old voter set applies, so
+// after a crash the user can start the member as before or repeat the recovery. Afterwards, repeating
+// the recovery changes nothing.
 func RecoverQuorum(fsys vfs.FS, dir string, o QuorumRecovery) (Recovered, error) {
-	options := Options{NodeID: raft.None, Topic: o.Topic}.withDefaults() // without a ballast, so that there is room; the next start makes it again
+	options := Options{NodeID: raft.None, Topic: o.Topic}.withDefaults() // no ballast, which frees its space; the next start recreates it
 	b, err := vfs.ReadFile(fsys, path.Join(dir, options.Topic+"-0", PartitionFile))
 	if err == nil {
 		options.TopicID, err = DecodePartition(b)

@@ -22,7 +22,7 @@ type Scrub struct {
 	buf []byte
 
 	checkpoints []CheckpointInfo // still to be read
-	file        *shared          // of the first of them, to recognise it; not held
+	file        *shared          // the file of the first checkpoint, used only to recognise it; no reference is held
 	position    int64            // in that file
 	sum         uint32           // CRC-32C of its bytes before position
 

@@ -111,7 +111,7 @@ type Conn struct {
 	ip     netip.Addr
 	queue  queue
 	closed <-chan struct{}
-	cancel context.CancelFunc // closes closed
+	cancel context.CancelFunc // closes the channel closed
 	once   sync.Once
 	why    error // why it ended; set before closed is closed
 

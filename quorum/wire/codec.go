@@ -22,7 +22,7 @@ type Codec struct {
 	ClientID  string // client ID of requests to peers
 
 	Self     *Introduction      // nil: no introduction is sent
-	KRaft    *raft.VersionRange // kraft.version we support; nil (observer.only) leaves the feature out, so that nobody adds us as a voter
+	KRaft    *raft.VersionRange // supported kraft.version levels; nil (observer.only) omits the feature, so that no leader adds this member as a voter
 	Features func() Features    // finalized features; may be nil, and must be safe for concurrent use
 
 	// Fingerprint is sent with Self. Foreign reports whether a peer's fingerprint shows that it belongs to

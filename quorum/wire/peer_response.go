@@ -14,7 +14,7 @@ import (
 // Reply is a decoded response of a peer.
 type Reply struct {
 	Response raft.Response
-	Records  []byte       // Fetch: as they came, unchecked; FetchSnapshot: bytes of the snapshot. They alias the frame
+	Records  []byte       // Fetch: unchecked record batches; FetchSnapshot: bytes of the snapshot. They alias the frame
 	Pool     []ReaderLoad // Fetch: nil if the peer sent none
 	Table    *MemberTable // Fetch: nil if the peer sent none
 }
@@ -349,7 +349,7 @@ func (c *Codec) fill(h *raft.Header, code int16, leader, epoch int32) {
 	h.Error, h.Leader, h.Epoch = raft.ErrorCode(code), raft.NodeID(leader), raft.Epoch(epoch)
 }
 
-// address takes the leader's address from a list that may have others too.
+// address picks the leader's address from a list of nodes.
 func (c *Codec) address(h *raft.Header, id int32, host string, port int32) {
 	if raft.NodeID(id) == h.Leader && h.Leader >= 0 && host != "" && port > 0 && port <= 65535 {
 		h.LeaderEndpoints = []raft.Endpoint{{Name: c.Listener, Host: host, Port: uint16(port)}}
@@ -376,13 +376,13 @@ func (c *Codec) apiVersionsRequest() kmsg.Request {
 	return req
 }
 
-// EncodeApiVersions makes the request that opens every connection, length prefix included. Begin with version
-// HandshakeVersion.
+// EncodeApiVersions encodes the request that opens every connection, including the length prefix. Try
+// HandshakeVersion first.
 func (c *Codec) EncodeApiVersions(version int16, correlation int32) []byte {
 	return requestFrame(Header{Key: ApiVersions, Version: version, Correlation: correlation, ClientID: c.ClientID}, c.apiVersionsRequest())
 }
 
-// HandshakeVersion is the ApiVersions to open a connection with.
+// HandshakeVersion is the version of ApiVersions that a new connection tries first.
 const HandshakeVersion int16 = probeVersion
 
 // TooHighError means that the peer supports only older versions of ApiVersions. Retry with Max.
@@ -432,7 +432,7 @@ func DecodeApiVersions(version int16, frame []byte) (Versions, error) {
 	}
 }
 
-// decodeProbe reads ApiVersions as the core's own request.
+// decodeProbe decodes the response to an ApiVersions request that the Raft core sent.
 func decodeProbe(h Header, frame []byte) (Reply, error) {
 	v, err := DecodeApiVersions(h.Version, frame)
 	if _, tooHigh := errors.AsType[*TooHighError](err); tooHigh {

@@ -25,7 +25,8 @@ type partitionEcho struct {
 	ours  bool
 }
 
-// topicError is the error for partitions that are not ours. byID: the request names topics by id only.
+// topicError returns the error code for a partition other than the quorum's. byID means that the
+// request names topics only by id.
 func topicError(byID bool) raft.ErrorCode {
 	if byID {
 		return raft.UnknownTopicID

@@ -20,7 +20,7 @@ type (
 
 	// SaslAuthenticateRequest carries a token of the mechanism.
 	SaslAuthenticateRequest struct{ Token []byte }
-	// SaslAuthenticateResponse carries the next one.
+	// SaslAuthenticateResponse carries the server's next token.
 	SaslAuthenticateResponse struct {
 		Error   raft.ErrorCode
 		Message string

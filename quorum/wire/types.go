@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Kafka's numbers for the requests that the quorum speaks.
+// The Kafka API keys of the requests that the quorum supports.
 const (
 	Produce                int16 = 0
 	Fetch                  int16 = 1
@@ -68,7 +68,7 @@ const (
 	UnsupportedEndpointType   raft.ErrorCode = 115
 )
 
-// Header is what precedes every request.
+// Header is the header of a request.
 type Header struct {
 	Key         int16
 	Version     int16
@@ -179,7 +179,7 @@ type Member struct {
 	Address raft.Endpoint
 }
 
-// Node is an address as a response carries it.
+// Node is a member's address in a response.
 type Node struct {
 	ID   raft.NodeID
 	Host string
@@ -202,15 +202,15 @@ type Features struct {
 }
 
 type (
-	// ProduceRequest appends to our partition.
+	// ProduceRequest appends to the quorum's partition.
 	ProduceRequest struct {
 		Acks          int16 // 0 means that no response may be sent
 		Timeout       time.Duration
-		Transactional bool   // it names a transactional id: we have no transactions
-		Records       []byte // as they came, unchecked; alias the frame
+		Transactional bool   // the request has a transactional id, which is not supported
+		Records       []byte // unchecked record batches; they alias the frame
 		Size          int    // size of the records; exceeds len(Records) if the frame was truncated
 	}
-	// ProduceResponse is the outcome for our partition.
+	// ProduceResponse is the result for the quorum's partition.
 	ProduceResponse struct {
 		Error      raft.ErrorCode
 		Message    string // shown by clients from version 8 on
@@ -220,7 +220,7 @@ type (
 		Hint       LeaderHint // shown from version 10 on with an error
 	}
 
-	// ClientFetchRequest reads our partition up to the high watermark.
+	// ClientFetchRequest reads the quorum's partition up to the high watermark.
 	ClientFetchRequest struct {
 		MaxWait          time.Duration
 		MinBytes         int
@@ -230,7 +230,7 @@ type (
 		Offset           int64
 		LastFetchedEpoch raft.Epoch // -1: divergence is not checked
 	}
-	// ClientFetchResponse is the outcome for our partition. Its records are Extra.Records.
+	// ClientFetchResponse is the result for the quorum's partition. Its records are in Extra.Records.
 	ClientFetchResponse struct {
 		Error         raft.ErrorCode
 		HighWatermark int64
@@ -246,7 +246,7 @@ type (
 		LeaderEpoch raft.Epoch // -1: not checked
 		Timestamp   int64      // ms, or one of the constants below
 	}
-	// ListOffsetsResponse is the outcome for our partition.
+	// ListOffsetsResponse is the result for the quorum's partition.
 	ListOffsetsResponse struct {
 		Error       raft.ErrorCode
 		Timestamp   int64 // -1: none
@@ -260,7 +260,7 @@ type (
 	// MetadataResponse describes the members and the leader of the quorum's topic.
 	MetadataResponse struct {
 		Brokers    []Node
-		Controller raft.NodeID // of one of Brokers
+		Controller raft.NodeID // the id of one of Brokers
 		Error      raft.ErrorCode
 		Leader     raft.NodeID
 		Epoch      raft.Epoch
@@ -286,7 +286,8 @@ type (
 		CurrentEpoch raft.Epoch // -1: not checked
 		Epoch        raft.Epoch
 	}
-	// OffsetForLeaderEpochResponse is the largest epoch not above the one asked for, and its end; -1, -1: none.
+	// OffsetForLeaderEpochResponse has the largest epoch at or below the requested one, and its end
+	// offset. Both are -1 if there is none.
 	OffsetForLeaderEpochResponse struct {
 		Error     raft.ErrorCode
 		Epoch     raft.Epoch
@@ -295,7 +296,7 @@ type (
 
 	// FindCoordinatorRequest asks for the coordinator of some groups. One member coordinates all groups.
 	FindCoordinatorRequest struct{}
-	// FindCoordinatorResponse names it.
+	// FindCoordinatorResponse names the coordinator.
 	FindCoordinatorResponse struct {
 		Error       raft.ErrorCode
 		Message     string
@@ -310,9 +311,9 @@ type (
 		Message string
 	}
 
-	// DescribeClusterRequest asks for the members, as this listener reaches them.
+	// DescribeClusterRequest asks for the members and their addresses on this listener.
 	DescribeClusterRequest struct{}
-	// DescribeClusterResponse lists them. Controller is shown as -1 unless it is among Nodes.
+	// DescribeClusterResponse lists the members. Controller is sent as -1 unless it is among Nodes.
 	DescribeClusterResponse struct {
 		Error      raft.ErrorCode
 		Controller raft.NodeID

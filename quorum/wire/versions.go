@@ -26,7 +26,7 @@ const produceMin = 3
 // KeyName is Kafka's name of a request.
 func KeyName(key int16) string { return kmsg.NameForKey(key) }
 
-// Versions is what a peer answered to ApiVersions.
+// Versions is a peer's response to ApiVersions.
 type Versions struct {
 	ranges map[int16]Range
 	// KRaft is the range of kraft.version the peer supports, nil if it does not offer the feature.
@@ -45,14 +45,15 @@ func (v Versions) Of(key int16) (Range, bool) {
 	return r, ok
 }
 
-// Pick returns the newest version both sides speak, not below lowest nor above highest.
+// Pick returns the newest version between lowest and highest that both sides support.
 func (v Versions) Pick(key, lowest, highest int16) (int16, bool) {
 	r, ok := v.ranges[key]
 	version := min(highest, r.Max)
 	return version, ok && version >= max(lowest, r.Min)
 }
 
-// VersionFor returns the version in which r can be sent to the peer. False: it speaks none that can carry r.
+// VersionFor returns the version in which r can be sent to the peer. It returns false if the peer
+// supports no version that can carry r.
 func (v Versions) VersionFor(r raft.Request) (int16, bool) {
 	lowest, highest := carries(r)
 	return v.Pick(KeyOf(r), lowest, highest)

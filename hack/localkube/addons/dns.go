@@ -15,18 +15,18 @@ import (
 )
 
 const (
-	timeToLive = 5               // seconds, as CoreDNS says
-	maxPacket  = 512             // bytes of an answer by UDP; who gets a truncated one asks again by TCP
-	patience   = 5 * time.Second // with a connection that says nothing
+	timeToLive = 5               // seconds, as in CoreDNS
+	maxPacket  = 512             // largest UDP response in bytes; a client retries a truncated one over TCP
+	patience   = 5 * time.Second // closes an idle TCP connection
 )
 
-// dnsServer answers questions for addresses in the cluster's zone, by UDP and TCP.
+// dnsServer answers address queries for the cluster's zone, over UDP and TCP.
 type dnsServer struct {
 	address  string
 	services services
 }
 
-// Start serves until ctx ends. The manager calls it once it has seen all services.
+// Start serves until ctx ends. The manager calls it once the cache of Services has synced.
 func (d *dnsServer) Start(ctx context.Context) error {
 	var config net.ListenConfig
 	packets, err := config.ListenPacket(ctx, "udp", d.address)
@@ -62,7 +62,7 @@ func (d *dnsServer) servePackets(ctx context.Context, packets net.PacketConn) er
 			return err
 		}
 		if answer := d.answer(ctx, question[:n], maxPacket); answer != nil {
-			_, _ = packets.WriteTo(answer, from) // who gets no answer asks again
+			_, _ = packets.WriteTo(answer, from) // the client retries if the response is lost
 		}
 	}
 }
@@ -73,11 +73,11 @@ func (d *dnsServer) serveConnections(ctx context.Context, connections net.Listen
 		if err != nil {
 			return err
 		}
-		go d.serveConnection(ctx, c) // ends by itself: its reads and writes have deadlines
+		go d.serveConnection(ctx, c) // it exits by itself, because its reads and writes have deadlines
 	}
 }
 
-// serveConnection answers questions that each come after their length.
+// serveConnection answers the length-prefixed queries on a TCP connection.
 func (d *dnsServer) serveConnection(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	for {
@@ -100,8 +100,8 @@ func (d *dnsServer) serveConnection(ctx context.Context, c net.Conn) {
 	}
 }
 
-// answer returns the answer to a packed question, truncated if it is longer than
-// limit, or nil if it is no question.
+// answer returns the response to an encoded query, truncated if it is longer than limit. It returns
+// nil for an invalid query.
 func (d *dnsServer) answer(ctx context.Context, packed []byte, limit int) []byte {
 	var p dnsmessage.Parser
 	asked, err := p.Start(packed)
@@ -115,7 +115,7 @@ func (d *dnsServer) answer(ctx context.Context, packed []byte, limit int) []byte
 	header := dnsmessage.Header{ID: asked.ID, Response: true, Authoritative: true, RecursionDesired: asked.RecursionDesired}
 	var addresses []netip.Addr
 	if name := strings.ToLower(question.Name.String()); !strings.HasSuffix(name, "."+zone) {
-		header.RCode = dnsmessage.RCodeRefused // there is no way out of the cluster's network
+		header.RCode = dnsmessage.RCodeRefused // there is no upstream server, because the cluster's network is isolated
 	} else if addresses, err = d.services.addresses(ctx, name); err != nil {
 		header.RCode = dnsmessage.RCodeServerFailure
 	} else if len(addresses) == 0 {
@@ -132,7 +132,7 @@ func (d *dnsServer) answer(ctx context.Context, packed []byte, limit int) []byte
 	return answer
 }
 
-// pack makes an answer with those of the addresses that are of the kind asked for.
+// pack encodes a response with the addresses of the requested family.
 func pack(header dnsmessage.Header, question dnsmessage.Question, addresses []netip.Addr) ([]byte, error) {
 	b := dnsmessage.NewBuilder(nil, header)
 	b.EnableCompression()

@@ -1,7 +1,6 @@
-// Command addons is what a cluster has beside Kubernetes' own programs: a DNS server
-// for the names of its services, and a folder for each claim to a volume. It is made
-// of what the operator links already, so that building it takes seconds; CoreDNS and
-// a provisioner of volumes would be 900 packages more.
+// Command addons runs the add-ons that the local cluster needs: a DNS server for Services, and a
+// provisioner that creates a directory for each PVC. It uses only libraries that the operator already
+// links, so it builds in seconds. CoreDNS and a real provisioner would add 900 packages.
 package main
 
 import (

@@ -11,18 +11,18 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// zone is the cluster's domain, as its kubelets give it to pods.
+// zone is the cluster's DNS domain, which the kubelets configure in Pods.
 const zone = "cluster.local."
 
-// services knows the addresses behind the names of Kubernetes' services:
+// services resolves the DNS names of Services, as specified in
 // https://github.com/kubernetes/dns/blob/master/docs/specification.md
 type services struct {
 	client.Reader
 }
 
-// addresses returns what SERVICE.NAMESPACE.svc and HOST.SERVICE.NAMESPACE.svc in the
-// cluster's zone stand for: the service's own addresses, or without any those of its
-// pods that are ready. Nothing means that there is no such name.
+// addresses resolves SERVICE.NAMESPACE.svc or HOST.SERVICE.NAMESPACE.svc in the cluster's zone. It
+// returns the Service's cluster IPs or, for a headless Service, the addresses of its ready Pods. An
+// empty result means that the name does not exist.
 func (s services) addresses(ctx context.Context, name string) ([]netip.Addr, error) {
 	name, _ = strings.CutSuffix(strings.ToLower(name), "."+zone)
 	labels := strings.Split(name, ".")
@@ -52,7 +52,7 @@ func (s services) addresses(ctx context.Context, name string) ([]netip.Addr, err
 	var found []netip.Addr
 	for _, slice := range slices.Items {
 		for _, e := range slice.Endpoints {
-			ready := e.Conditions.Ready == nil || *e.Conditions.Ready // also of a service that publishes those that are not ready
+			ready := e.Conditions.Ready == nil || *e.Conditions.Ready // always true with publishNotReadyAddresses
 			if ready && (host == "" || e.Hostname != nil && *e.Hostname == host) {
 				found = append(found, parse(e.Addresses)...)
 			}
@@ -61,7 +61,7 @@ func (s services) addresses(ctx context.Context, name string) ([]netip.Addr, err
 	return found, nil
 }
 
-// parse leaves out what is no address: a Service of type ExternalName has none.
+// parse skips values that are not IP addresses. An ExternalName Service has no address.
 func parse(texts []string) []netip.Addr {
 	var addresses []netip.Addr
 	for _, text := range texts {

@@ -14,16 +14,17 @@ import (
 )
 
 const (
-	provisioner = "localkube/folder" // of the StorageClass in cluster.yaml
+	provisioner = "localkube/folder" // as named by the StorageClass in cluster.yaml
 
-	// What the volume controller writes on claims, and reads on volumes, of provisioners outside it:
+	// The annotations on PVCs and volumes through which the volume controller works with external
+	// provisioners:
 	// https://github.com/kubernetes/design-proposals-archive/blob/main/storage/volume-provisioning.md
 	provisionedFor = "volume.kubernetes.io/storage-provisioner"
 	selectedNode   = "volume.kubernetes.io/selected-node"
 	provisionedBy  = "pv.kubernetes.io/provisioned-by"
 )
 
-// volumes makes a folder for each claim, and removes it when its volume is released.
+// volumes creates a directory for each PVC, and removes it when its volume is released.
 type volumes struct {
 	client.Client
 	folder string
@@ -37,14 +38,14 @@ func addVolumes(mgr ctrl.Manager, folder string) error {
 	return ctrl.NewControllerManagedBy(mgr).For(&corev1.PersistentVolume{}).Complete(reconciler(v.remove))
 }
 
-// reconciler is a function that needs to be called again only if it fails.
+// reconciler adapts a function that needs to be retried only if it fails.
 type reconciler func(context.Context, client.ObjectKey) error
 
 func (r reconciler) Reconcile(ctx context.Context, req ctrl.Request) (ctrl.Result, error) {
 	return ctrl.Result{}, client.IgnoreNotFound(r(ctx, req.NamespacedName))
 }
 
-// provision makes the volume of a claim whose pod has got its node.
+// provision creates the volume for a PVC whose Pod has been scheduled.
 func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 	var claim corev1.PersistentVolumeClaim
 	if err := v.Get(ctx, key, &claim); err != nil {
@@ -77,12 +78,12 @@ func (v volumes) provision(ctx context.Context, key client.ObjectKey) error {
 		},
 	})
 	if apierrors.IsAlreadyExists(err) {
-		return nil // the volume controller has yet to bind it
+		return nil // the volume controller has not bound it yet
 	}
 	return err
 }
 
-// remove ends a volume of ours whose claim is gone, with all that is in it.
+// remove deletes one of this provisioner's volumes, including its data, once its PVC is gone.
 func (v volumes) remove(ctx context.Context, key client.ObjectKey) error {
 	var volume corev1.PersistentVolume
 	if err := v.Get(ctx, key, &volume); err != nil {

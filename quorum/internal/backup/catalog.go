@@ -22,7 +22,7 @@ type Catalog struct {
 
 	store   store.Store
 	chains  []*Chain // all, including those whose base was never completed
-	objects int      // all that were listed, including foreign ones
+	objects int      // number of objects listed, including unrelated ones
 	example string   // the name of one of them
 }
 
@@ -50,7 +50,7 @@ type Chain struct {
 	manifest *manifest  // nil if it is missing or damaged
 	log      []logEntry // sorted; the first is the manifest
 	intact   int        // how many entries at the start of log are usable
-	damage   error      // why the next one is not
+	damage   error      // why the entry after those is not usable
 	others   []string   // the remaining objects, relative to the chain: the base, and leftovers of interrupted writes
 }
 

@@ -39,7 +39,7 @@ type observer struct {
 	committed int64
 	marks     []observedMark // the last response of each second
 	contact   time.Time      // of the last good response, or the start
-	refused   raft.ErrorCode // since then
+	refused   raft.ErrorCode // the error that the observer has received since then
 	steppedBy time.Duration  // how far the wall clock is behind the last mark
 }
 

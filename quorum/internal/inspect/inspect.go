@@ -38,7 +38,7 @@ const (
 	KindSpare      Kind = "room for the next quorum-state"
 	KindBallast    Kind = "room for when the disk is full"
 	KindLock       Kind = "lock"
-	KindLeftover   Kind = "leftover" // of an interrupted write, or waiting to be deleted; the next start removes it
+	KindLeftover   Kind = "leftover" // left by an interrupted write, or waiting to be deleted; the next start removes it
 	KindKafka      Kind = "of Kafka" // an index or offset list of Kafka's, which is never read here
 	KindUnknown    Kind = "unknown"
 )
@@ -342,7 +342,7 @@ type expect struct {
 // gaps, all with the epoch in the file name. A compacted checkpoint keeps the offsets and epochs that
 // its batches had in the log.
 type snapshot struct {
-	id         *raft.OffsetAndEpoch // by its name
+	id         *raft.OffsetAndEpoch // from the file name
 	head, last record.ControlType   // first and latest record
 	gaps       bool
 	odd        *Part // the first batch whose epoch differs from the name's
@@ -389,7 +389,7 @@ func (w *walker) run() error {
 			}
 			w.next, w.epoch, w.at = b.NextOffset(), b.Epoch, at
 			if p.Err != nil {
-				w.next = -1 // one complaint is enough
+				w.next = -1 // report the damage only once
 			}
 		}
 		if err := w.visit(p); err != nil {
@@ -419,7 +419,7 @@ func (w *walker) follows(at int64, b record.Batch) error {
 		switch {
 		case b.Epoch > s.id.Epoch, b.IsControl() && b.Epoch != s.id.Epoch:
 			return s.odd.Err
-		case gap && b.IsControl() && b.BaseOffset == s.id.Offset, // the foot
+		case gap && b.IsControl() && b.BaseOffset == s.id.Offset, // the footer
 			// The header batch has its own offsets, which may overlap those of the first data batch.
 			gap && !b.IsControl() && (b.BaseOffset > w.next || w.at == 0) && b.NextOffset() <= s.id.Offset:
 			s.gaps, gap = true, false

@@ -74,7 +74,7 @@ type LogReport struct {
 	Name        string
 	State       *State // nil: no quorum-state, or damaged
 	Start, End  int64
-	Epochs      []raft.OffsetAndEpoch // as the log has them
+	Epochs      []raft.OffsetAndEpoch // as found in the log
 	Segments    int
 	Batches     int64
 	Records     int64
@@ -183,7 +183,7 @@ func (v *verifier) survey(names []string) ([]*logVerifier, error) {
 		info, err := v.fsys.Stat(path.Join(v.dir, name))
 		switch {
 		case errors.Is(err, fs.ErrNotExist):
-			continue // just gone
+			continue // deleted meanwhile
 		case err != nil:
 			return nil, err
 		case info.Dir && storage.IsQuarantine(name):

@@ -20,9 +20,9 @@ type logVerifier struct {
 	sizes map[string]int64
 
 	epochFile []raft.OffsetAndEpoch
-	epochs    []epochStart // as the log has them
+	epochs    []epochStart // as found in the log
 	leaders   map[raft.Epoch]raft.LeaderChange
-	voters    []votersAt // of the log
+	voters    []votersAt // the voter sets in the log
 	version   int16      // newest kraft.version of the log; -1: none
 
 	next    int64  // where the next batch must begin; -1: not known after damage
@@ -130,7 +130,7 @@ func (l *logVerifier) readSmallFiles() error {
 	return nil
 }
 
-// read is inspect with progress.
+// read is inspect with progress reporting.
 func (l *logVerifier) read(name, do string, visit func(Part) error) error {
 	was := l.done
 	err := l.inspect(l.file(name), do, func(p Part) error {
@@ -195,7 +195,7 @@ func (l *logVerifier) readCheckpoints() error {
 	return nil
 }
 
-// controlsOf returns the control records of a part, if it is a batch of them.
+// controlsOf returns the control records of a part, if it is a control batch.
 func controlsOf(p Part) ([]record.Control, error) {
 	if b, ok := p.Value.(record.Batch); ok && b.IsControl() {
 		return record.DecodeControls(b)
@@ -327,7 +327,7 @@ func (l *logVerifier) previousEpoch() raft.Epoch {
 	return -1
 }
 
-// take adds a good batch of the log.
+// take records a valid batch of the log.
 func (l *logVerifier) take(name string, p Part) error {
 	b := p.Value.(record.Batch)
 	l.next, l.End = b.NextOffset(), b.NextOffset()
@@ -372,7 +372,7 @@ func (l *logVerifier) readState() error {
 	return err
 }
 
-// lastEpoch is that of the log's last batch; 0 if it has none.
+// lastEpoch returns the epoch of the log's last batch, or 0 if the log is empty.
 func (l *logVerifier) lastEpoch() raft.Epoch {
 	if n := len(l.epochs); n > 0 {
 		return l.epochs[n-1].Epoch
@@ -380,7 +380,7 @@ func (l *logVerifier) lastEpoch() raft.Epoch {
 	return 0
 }
 
-// epochBefore is the epoch of the record before an offset, where the log has it.
+// epochBefore returns the epoch of the record before an offset, if the log still has that record.
 func (l *logVerifier) epochBefore(offset int64) (raft.Epoch, bool) {
 	if offset <= l.Start || offset > l.End {
 		return 0, false
@@ -393,7 +393,7 @@ func (l *logVerifier) epochBefore(offset int64) (raft.Epoch, bool) {
 	return 0, false
 }
 
-// newest is the last whole checkpoint, if there is one.
+// newest returns the newest intact checkpoint, if there is one.
 func (l *logVerifier) newest() (checkpointContent, bool) {
 	if n := len(l.checkpoints); n > 0 {
 		return l.checkpoints[n-1], true
@@ -479,7 +479,7 @@ func (l *logVerifier) checkEpochs() {
 		}
 		switch {
 		case f.Offset >= l.End && f.Epoch > l.lastEpoch():
-			// a leader that wrote nothing, or a tail that was cut
+			// The epoch's leader wrote nothing, or its records were truncated.
 		case l.Committed != nil && f.Offset >= settled:
 			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, but the log has no such epoch: a crash right after a truncation leaves it so", f.Epoch, f.Offset)
 		default:
@@ -660,7 +660,7 @@ func (l *logVerifier) checkIdentity() {
 	}
 }
 
-// knownVersion is kraft.version as the newest checkpoint has it.
+// knownVersion returns the kraft.version in the newest checkpoint.
 func (l *logVerifier) knownVersion() int16 {
 	if c, ok := l.newest(); ok {
 		return c.version

@@ -11,7 +11,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
 )
 
-// Net is a Network or the machine's own.
+// Net is either an in-memory Network or the machine's real network.
 type Net interface {
 	Listen(ctx context.Context, network, address string) (net.Listener, error)
 	Dial(ctx context.Context, network, address string) (net.Conn, error)

@@ -255,7 +255,7 @@ func (l *listener) Close() error {
 	return nil
 }
 
-// SetDeadline is that of net.TCPListener.
+// SetDeadline works like net.TCPListener.SetDeadline.
 func (l *listener) SetDeadline(t time.Time) error {
 	l.network.mu.Lock()
 	defer l.network.mu.Unlock()

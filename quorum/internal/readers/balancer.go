@@ -37,7 +37,7 @@ type Balancer struct {
 	count    int // conns that are served here
 	pool     pool
 
-	moves      int // since movesSince
+	moves      int // readers moved since movesSince
 	movesSince raft.Instant
 }
 

@@ -39,7 +39,7 @@ type entry struct {
 	Member
 	since  raft.Instant // when it joined the pool
 	sent   int
-	sentAt raft.Instant // of the first of them
+	sentAt raft.Instant // when the first of those readers was sent
 }
 
 func (e *entry) readers(now raft.Instant) int {

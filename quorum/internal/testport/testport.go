@@ -9,7 +9,7 @@ import (
 	"sync/atomic"
 )
 
-// Each process takes one block of ports, below those that kernels choose from.
+// Each process reserves one block of ports below the kernel's ephemeral range.
 const (
 	first, end = 24000, 32000
 	blockSize  = 1000
@@ -28,7 +28,8 @@ var (
 	})
 )
 
-// Listen is that of net.ListenConfig, but for 127.0.0.1:0 it takes the next port of this process's block.
+// Listen works like net.ListenConfig.Listen, but for 127.0.0.1:0 it uses the next port of this
+// process's block.
 func Listen(ctx context.Context, network, address string) (net.Listener, error) {
 	if address != "127.0.0.1:0" {
 		return new(net.ListenConfig).Listen(ctx, network, address)

@@ -8,7 +8,7 @@ import (
 	"syscall"
 )
 
-// Op is a kind of call.
+// Op is a kind of file system call.
 type Op string
 
 // The calls that a hook sees.
@@ -32,12 +32,12 @@ const (
 	OpProtect   Op = "chmod"
 )
 
-// Writes reports whether the call changes the disk, or what of it survives a crash.
+// Writes reports whether the call changes the disk's content, or which content survives a crash.
 func (o Op) Writes() bool {
 	return slices.Contains([]Op{OpCreate, OpRename, OpExchange, OpRemove, OpMkdir, OpSyncDir, OpWrite, OpTruncate, OpAllocate, OpSync, OpProtect}, o)
 }
 
-// Call is one call about to be made.
+// Call describes a file system call that is about to be made.
 type Call struct {
 	Op     Op
 	Path   string // for a rename, the new name; for an exchange, the second name

@@ -23,7 +23,7 @@ type Mem struct {
 	locked   map[*node]bool
 	used     int64
 	capacity int64 // bytes that files may hold; 0: no limit
-	volume   int64 // what VolumeSize says
+	volume   int64 // the result of VolumeSize
 }
 
 // NewMem makes an empty file system.

@@ -48,8 +48,8 @@ func rename(from, to string) error {
 	return nil
 }
 
-// syncDir does nothing: Windows has no call for it. New names and removals are as durable as the journal of the file system
-// makes them, which is why a member whose data matters does not belong on Windows.
+// syncDir does nothing, because Windows cannot sync a directory. Creations and removals are only as
+// durable as the file system's journal makes them, so do not run a production member on Windows.
 func syncDir(string) error { return nil }
 
 func lockFile(f *os.File) error {
