@@ -52,7 +52,7 @@ func Claim(mq *v1alpha1.MetadataQuorum, a plan.CreateClaim, size int64) *corev1.
 func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, error) {
 	id, ok := NodeID(pvc.Labels)
 	if !ok {
-		return plan.Claim{}, fmt.Errorf("PersistentVolumeClaim %s: label %s is %q, want a node id", pvc.Name, v1alpha1.LabelNodeID, pvc.Labels[v1alpha1.LabelNodeID])
+		return plan.Claim{}, fmt.Errorf("PersistentVolumeClaim %s: label %s is %q, expected a node id", pvc.Name, v1alpha1.LabelNodeID, pvc.Labels[v1alpha1.LabelNodeID])
 	}
 	voters, err := decodeVoters(pvc.Annotations[v1alpha1.AnnotationInitialVoters])
 	if err != nil {

@@ -97,7 +97,7 @@ func (f appendFlags) check(args []string) error {
 	case !alone && len(args) == 1:
 		return errors.New("1 argument: KEY needs a VALUE, --value-file FILE or --delete; without arguments, records are read from standard input")
 	case len(args) > 2:
-		return fmt.Errorf("%d arguments: want KEY and VALUE; a text with spaces needs quotes", len(args))
+		return fmt.Errorf("%d arguments: expected KEY and VALUE; a text with spaces needs quotes", len(args))
 	case len(args) > 0 && args[0] == "":
 		return errEmptyKey
 	}

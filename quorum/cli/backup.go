@@ -82,11 +82,11 @@ and pass DIR/member-9999/access.properties as --access-file.
 	checkFirst(cmd, func() (err error) {
 		switch {
 		case o.Interval < time.Second || o.Interval > time.Minute:
-			return fmt.Errorf("--interval %s: want 1s to 1m", o.Interval)
+			return fmt.Errorf("--interval %s: expected 1s to 1m", o.Interval)
 		case o.Retention < 0:
-			return fmt.Errorf("--retention %s: want a duration such as 336h, or 0s", o.Retention)
+			return fmt.Errorf("--retention %s: expected a duration such as 336h, or 0s", o.Retention)
 		case notInWriter.MatchString(o.Writer):
-			return fmt.Errorf("--writer %q: want only letters, digits, - and _", o.Writer)
+			return fmt.Errorf("--writer %q: expected only letters, digits, - and _", o.Writer)
 		}
 		if err := e.flagsFromEnvironment(cmd, map[string][]string{"bootstrap-controller": {envController}, "topic": {envTopic}}); err != nil {
 			return err

@@ -39,7 +39,7 @@ func (e *Env) locationFlags(cmd *cobra.Command) *location {
 	f.StringVar(&l.keyFile, "key-file", "", "encryption keys, 32 bytes in base64 on each line; the first one encrypts")
 	cmd.Args = func(_ *cobra.Command, args []string) error {
 		if len(args) != 1 {
-			return errors.New("want one URL: a directory, or s3://BUCKET/PREFIX")
+			return errors.New("expected one URL: a directory, or s3://BUCKET/PREFIX")
 		}
 		l.url = args[0]
 		return nil
@@ -82,7 +82,7 @@ func (l *location) keys() (backup.Keys, error) {
 
 func (l *location) open(cmd *cobra.Command) (store.Store, backup.Keys, error) {
 	if l.keyFile == "" && cmd.Flags().Changed("key-file") { // an unset shell variable must not turn encryption off
-		return nil, nil, errors.New("--key-file is empty: want a file")
+		return nil, nil, errors.New("--key-file is empty: expected a file")
 	}
 	keys, err := l.keys()
 	if err != nil {

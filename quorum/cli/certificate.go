@@ -41,7 +41,7 @@ Each run also copies access.properties and ca.crt from DIR to the members' direc
   quorum certificate ./access --cluster-id "$CLUSTER_ID" --user billing --role read --group-prefix billing-`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
-				return fmt.Errorf("%s: want one, DIR", plural(len(args), "argument"))
+				return fmt.Errorf("%s: expected one, DIR", plural(len(args), "argument"))
 			}
 			return nil
 		},
@@ -76,7 +76,7 @@ type certificateFlags struct {
 func (f *certificateFlags) check() error {
 	switch {
 	case f.node < -1:
-		return fmt.Errorf("--node-id %d: want at least 0", f.node)
+		return fmt.Errorf("--node-id %d: expected at least 0", f.node)
 	case f.node >= 0 && len(f.hosts) == 0:
 		return errors.New("--host is missing: give the member's host names or addresses")
 	case f.node < 0 && (len(f.hosts) > 0 || f.observer):

@@ -158,7 +158,7 @@ func (o *output) String() string { return string(*o) }
 func (o *output) Type() string   { return "FORM" }
 func (o *output) Set(s string) error {
 	if s != string(table) && s != string(asJSON) {
-		return errors.New("want table or json")
+		return errors.New("expected table or json")
 	}
 	*o = output(s)
 	return nil
@@ -178,13 +178,13 @@ func servers(flag string, values []string) ([]string, error) {
 	for _, v := range values {
 		for a := range strings.SplitSeq(v, ",") {
 			if host, port, err := config.ParseHostPort(strings.TrimSpace(a)); err != nil || host == "" || port == 0 {
-				return nil, fmt.Errorf("--%s %q: want HOST:PORT,…", flag, a)
+				return nil, fmt.Errorf("--%s %q: expected HOST:PORT,…", flag, a)
 			}
 			out = append(out, strings.TrimSpace(a))
 		}
 	}
 	if len(out) == 0 {
-		return nil, fmt.Errorf("--%s is missing: want HOST:PORT,…", flag)
+		return nil, fmt.Errorf("--%s is missing: expected HOST:PORT,…", flag)
 	}
 	return out, nil
 }

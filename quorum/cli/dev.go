@@ -59,11 +59,11 @@ func (o *devOptions) check() error {
 	members := o.voters + o.observers
 	switch {
 	case o.voters < 1 || o.voters > 9:
-		return fmt.Errorf("--voters is %d: want 1 to 9", o.voters)
+		return fmt.Errorf("--voters is %d: expected 1 to 9", o.voters)
 	case o.observers < 0 || o.observers > 16:
-		return fmt.Errorf("--observers is %d: want 0 to 16", o.observers)
+		return fmt.Errorf("--observers is %d: expected 0 to 16", o.observers)
 	case o.portBase != 0 && (o.portBase < 1024 || o.portBase+members*len(devListeners) > 65536):
-		return fmt.Errorf("--port-base is %d: want 1024 to %d for %d members", o.portBase, 65536-members*len(devListeners), members)
+		return fmt.Errorf("--port-base is %d: expected 1024 to %d for %d members", o.portBase, 65536-members*len(devListeners), members)
 	}
 	return nil
 }

@@ -161,7 +161,7 @@ func TestDevGoesOnWithItsDirectory(t *testing.T) {
 		t.Errorf("addresses %+v, want five members", a)
 	}
 	c.stop(t)
-	refused(t, `holds a quorum of 3 voters: want --voters 3`, "dev", "--dir", dir, "--voters", "1")
+	refused(t, `holds a quorum of 3 voters: use --voters 3`, "dev", "--dir", dir, "--voters", "1")
 }
 
 // refused runs a command that must fail with one line.
@@ -217,8 +217,8 @@ func TestDevRefusesADirectoryInUse(t *testing.T) {
 }
 
 func TestDevRefusesBadNumbers(t *testing.T) {
-	refused(t, "--voters is 0: want 1 to 9", "dev", "--voters", "0")
-	refused(t, "--observers is 99: want 0 to 16", "dev", "--observers", "99")
+	refused(t, "--voters is 0: expected 1 to 9", "dev", "--voters", "0")
+	refused(t, "--observers is 99: expected 0 to 16", "dev", "--observers", "99")
 	refused(t, "--port-base is 80", "dev", "--port-base", "80")
 }
 

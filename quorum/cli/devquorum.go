@@ -70,7 +70,7 @@ func openDevQuorum(ctx context.Context, env *Env, dir string, voters, observers,
 	had := q.count(false)
 	switch {
 	case len(q.members) > 0 && had != voters:
-		return nil, fmt.Errorf("%s holds a quorum of %d voters: want --voters %d, or another --dir", dir, had, had)
+		return nil, fmt.Errorf("%s holds a quorum of %d voters: use --voters %d, or another --dir", dir, had, had)
 	case len(q.members) == 0:
 		if err := q.create(ctx, voters, portBase); err != nil {
 			return nil, err
@@ -237,7 +237,7 @@ func (q *devQuorum) choosePorts(ctx context.Context, place, portBase int) (map[s
 		address := net.JoinHostPort("127.0.0.1", strconv.Itoa(port))
 		l, err := q.env.Listen(ctx, "tcp", address)
 		if err != nil {
-			return nil, fmt.Errorf("port %d for listener %s: %w; want another --port-base", port, name, err)
+			return nil, fmt.Errorf("port %d for listener %s: %w; use another --port-base", port, name, err)
 		}
 		ports[name] = l.Addr().String()
 		q.held[ports[name]] = l

@@ -63,7 +63,7 @@ Supported files: ` + readableFiles + `.`,
 func oneArg(what string) cobra.PositionalArgs {
 	return func(_ *cobra.Command, args []string) error {
 		if len(args) != 1 {
-			return fmt.Errorf("%d arguments: want one, %s", len(args), what)
+			return fmt.Errorf("%d arguments: expected one, %s", len(args), what)
 		}
 		return nil
 	}

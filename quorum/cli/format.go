@@ -65,7 +65,7 @@ is allowed. Formatting again succeeds and changes nothing if the ids are the sam
 	o := outputFlag(cmd)
 	checkFirst(cmd, func() error {
 		if f.file == "" {
-			return errors.New("--config is missing: want the member's properties file")
+			return errors.New("--config is missing: expected the member's properties file")
 		}
 		return nil
 	})
@@ -118,10 +118,10 @@ func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 	case o.ClusterID == "":
 		o.ClusterID = c.ClusterID
 	case c.ClusterID != "" && c.ClusterID != o.ClusterID:
-		return o, fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: want the same", o.ClusterID, c.File, c.ClusterID)
+		return o, fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: they must be the same", o.ClusterID, c.File, c.ClusterID)
 	}
 	if o.ClusterID == "" {
-		return o, errors.New("--cluster-id is missing: want the quorum's id")
+		return o, errors.New("--cluster-id is missing: expected the quorum's id")
 	}
 	if !config.ValidClusterID(o.ClusterID) {
 		return o, fmt.Errorf("--cluster-id %q: expected 1 to 128 printable ASCII characters without spaces", o.ClusterID)
@@ -141,13 +141,13 @@ func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 	static := len(c.StaticVoters) > 0
 	switch {
 	case chosen > 1:
-		return o, errors.New("want only one of --standalone, --initial-controllers and --no-initial-controllers")
+		return o, errors.New("use only one of --standalone, --initial-controllers and --no-initial-controllers")
 	case static && (f.standalone || f.initialControllers != ""):
-		return o, fmt.Errorf("%s sets controller.quorum.voters: want neither --standalone nor --initial-controllers, or there would be two voter sets", c.File)
+		return o, fmt.Errorf("%s sets controller.quorum.voters: use neither --standalone nor --initial-controllers, or there would be two voter sets", c.File)
 	case !static && chosen == 0:
-		return o, errors.New("want one of --standalone, --initial-controllers and --no-initial-controllers")
+		return o, errors.New("use one of --standalone, --initial-controllers and --no-initial-controllers")
 	case c.ObserverOnly && (f.standalone || f.initialControllers != ""):
-		return o, fmt.Errorf("%s sets observer.only=true: want --no-initial-controllers", c.File)
+		return o, fmt.Errorf("%s sets observer.only=true: use --no-initial-controllers", c.File)
 	case static:
 		o.KRaftVersion = 0
 	case f.standalone:
@@ -159,7 +159,7 @@ func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 		}
 		self, _ := raft.Find(c.Advertised, c.ControllerListener)
 		if self.Port == 0 {
-			return o, fmt.Errorf("%s advertises %s with port 0: want a fixed port, it is stored in the voter set", c.File, c.ControllerListener)
+			return o, fmt.Errorf("%s advertises %s with port 0: use a fixed port, because it is stored in the voter set", c.File, c.ControllerListener)
 		}
 		o.InitialVoters = raft.VoterSet{{
 			Key: raft.ReplicaKey{ID: c.NodeID, DirectoryID: o.DirectoryID}, Endpoints: []raft.Endpoint{self}, KRaft: raft.VersionRange{Max: 1},
@@ -174,7 +174,7 @@ func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 			return o, fmt.Errorf("--initial-controllers has no entry for node.id=%d of %s", c.NodeID, c.File)
 		}
 		if !o.DirectoryID.IsZero() && o.DirectoryID != self.Key.DirectoryID {
-			return o, fmt.Errorf("--directory-id %s: --initial-controllers has %s for node %d: want the same", o.DirectoryID, self.Key.DirectoryID, c.NodeID)
+			return o, fmt.Errorf("--directory-id %s: --initial-controllers has %s for node %d: they must be the same", o.DirectoryID, self.Key.DirectoryID, c.NodeID)
 		}
 		o.DirectoryID, o.InitialVoters = self.Key.DirectoryID, voters
 	}
@@ -187,12 +187,12 @@ func (f formatFlags) checkFeatures(kraftVersion int16, file string) error {
 		name, level, _ := strings.Cut(feature, "=")
 		switch {
 		case name != "kraft.version":
-			return fmt.Errorf("--feature %s: want kraft.version=LEVEL, there is no other feature", feature)
+			return fmt.Errorf("--feature %s: expected kraft.version=LEVEL, there is no other feature", feature)
 		case level == strconv.Itoa(int(kraftVersion)):
 		case kraftVersion == 0:
-			return fmt.Errorf("--feature %s: %s sets controller.quorum.voters: want kraft.version=0", feature, file)
+			return fmt.Errorf("--feature %s: %s sets controller.quorum.voters: expected kraft.version=0", feature, file)
 		default:
-			return fmt.Errorf("--feature %s: %s has no controller.quorum.voters: want kraft.version=1", feature, file)
+			return fmt.Errorf("--feature %s: %s has no controller.quorum.voters: expected kraft.version=1", feature, file)
 		}
 	}
 	return nil
@@ -204,7 +204,7 @@ func parseControllers(list, listener string) (raft.VoterSet, error) {
 	for entry := range strings.SplitSeq(list, ",") {
 		entry = strings.TrimSpace(entry)
 		bad := func(why string) error {
-			return fmt.Errorf("%q: %s: want ID@HOST:PORT:DIRECTORY-ID", entry, why)
+			return fmt.Errorf("%q: %s: expected ID@HOST:PORT:DIRECTORY-ID", entry, why)
 		}
 		id, rest, ok := strings.Cut(entry, "@")
 		n, err := strconv.ParseInt(id, 10, 32)

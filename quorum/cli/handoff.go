@@ -44,10 +44,10 @@ It uses the ADMIN and HEALTH addresses that the voters publish.`,
 	o := outputFlag(cmd)
 	checkFirst(cmd, func() (err error) {
 		if f.to < 0 && cmd.Flags().Changed("to") {
-			return fmt.Errorf("--to %d: want a node id of at least 0", f.to)
+			return fmt.Errorf("--to %d: expected a node id of at least 0", f.to)
 		}
 		if f.maxPause < 0 {
-			return fmt.Errorf("--max-pause %s: want a time of at least 0", f.maxPause)
+			return fmt.Errorf("--max-pause %s: expected a duration of at least 0", f.maxPause)
 		}
 		if len(f.health) > 0 {
 			f.health, err = servers("health", f.health)
@@ -70,7 +70,7 @@ func (e *Env) handoff(ctx context.Context, r *remote, f handoffFlags, o output) 
 	if admin == "" {
 		address, ok := q.Endpoint(q.LeaderID, config.Admin)
 		if !ok {
-			return fmt.Errorf("node %d leads and publishes no ADMIN address: want --admin HOST:PORT", q.LeaderID)
+			return fmt.Errorf("node %d leads and publishes no ADMIN address: use --admin HOST:PORT", q.LeaderID)
 		}
 		admin = address.Address()
 	}
@@ -111,7 +111,7 @@ func healthAddresses(q *client.Quorum, given []string) ([]string, error) {
 		}
 	}
 	if len(out) == 0 {
-		return nil, errors.New("the handoff has begun, but no voter publishes a HEALTH address to watch it: want --health HOST:PORT,…")
+		return nil, errors.New("the handoff has begun, but no voter publishes a HEALTH address to watch it: use --health HOST:PORT,…")
 	}
 	return out, nil
 }

@@ -52,7 +52,7 @@ func parseFrom(from string) (int64, error) {
 	}
 	offset, err := strconv.ParseInt(from, 10, 64)
 	if err != nil || offset < 0 {
-		return 0, fmt.Errorf("--from %q: want earliest, latest or an offset of at least 0", from)
+		return 0, fmt.Errorf("--from %q: expected earliest, latest or an offset of at least 0", from)
 	}
 	return offset, nil
 }

@@ -43,7 +43,7 @@ remove observer.only in its properties file. After an interruption, run the same
   quorum recover /var/lib/quorum --accept b8tRS7h4TJ2Vt43Dp85v2A:7:1234`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) == 0 {
-				return errors.New("no directory: want log.dirs of each member that is left")
+				return errors.New("no directory: expected log.dirs of each member that is left")
 			}
 			return nil
 		},
@@ -53,7 +53,7 @@ remove observer.only in its properties file. After an interruption, run the same
 	o := outputFlag(cmd)
 	checkFirst(cmd, func() error {
 		if node < 0 && cmd.Flags().Changed("node-id") {
-			return fmt.Errorf("--node-id %d: want at least 0", node)
+			return fmt.Errorf("--node-id %d: expected at least 0", node)
 		}
 		return nil
 	})
@@ -149,11 +149,11 @@ func (e *Env) judge(dirs []string) (*verdict, error) {
 			return nil, err
 		}
 		if i := slices.IndexFunc(all, func(o survivor) bool { return o.ClusterID != s.ClusterID || o.log.Name != s.log.Name }); i >= 0 {
-			return nil, fmt.Errorf("%s is of cluster %s (%s), and %s of cluster %s (%s): want directories of one quorum",
+			return nil, fmt.Errorf("%s is of cluster %s (%s), and %s of cluster %s (%s): expected directories of one quorum",
 				all[i].Directory, all[i].ClusterID, all[i].log.Name, dir, s.ClusterID, s.log.Name)
 		}
 		if i := slices.IndexFunc(all, func(o survivor) bool { return o.DirectoryID == s.DirectoryID }); i >= 0 {
-			return nil, fmt.Errorf("%s and %s are the same directory or a copy of it: want each once", all[i].Directory, dir)
+			return nil, fmt.Errorf("%s and %s are the same directory or a copy of it: give each directory once", all[i].Directory, dir)
 		}
 		all = append(all, s)
 	}
@@ -225,7 +225,7 @@ func (e *Env) survivor(dir string, progress *progressLine) (s survivor, err erro
 		return s, fmt.Errorf("%s: %w", dir, err)
 	}
 	if len(r.Logs) != 1 {
-		return s, fmt.Errorf("%s holds %d logs of a quorum: want one", dir, len(r.Logs))
+		return s, fmt.Errorf("%s holds %d logs of a quorum: expected one", dir, len(r.Logs))
 	}
 	s = survivor{
 		Directory: dir, ClusterID: r.Meta.ClusterID, NodeID: int32(r.Meta.NodeID), DirectoryID: r.Meta.DirectoryID.String(), InUse: r.InUse,

@@ -152,7 +152,7 @@ func TestRecoverRefusals(t *testing.T) {
 		args []string
 	}{
 		{"2 of the 3 voters have their disks, a majority", all[:2]},
-		{"want directories of one quorum", []string{all[0], filepath.Join(other, "1")}},
+		{"expected directories of one quorum", []string{all[0], filepath.Join(other, "1")}},
 		{"are the same directory or a copy of it", []string{all[0], copied}},
 		{"a process runs on this directory: stop it first", []string{leader, "--accept", accepted}},
 		{"recover from that", []string{damaged}},

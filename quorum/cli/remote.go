@@ -53,7 +53,7 @@ func takeName(cmd *cobra.Command, locate func(*cobra.Command, string, string) ([
 	accept, check, run := cmd.Args, cmd.PreRunE, cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
-			return fmt.Errorf("which quorum? want %s", cmd.UseLine())
+			return fmt.Errorf("no quorum is named: usage: %s", cmd.UseLine())
 		}
 		return accept(cmd, args[1:])
 	}

@@ -64,13 +64,13 @@ func (r *restoreRun) check(hasTime, hasOffset bool) (err error) {
 	o := &r.options
 	switch {
 	case r.file == "" && !o.DryRun:
-		return errors.New("--config is missing: want the member's properties file")
+		return errors.New("--config is missing: expected the member's properties file")
 	case hasTime && hasOffset:
-		return errors.New("want only one of --to-time and --to-offset")
+		return errors.New("use only one of --to-time and --to-offset")
 	case hasOffset && o.Request.ToOffset < 1:
-		return fmt.Errorf("--to-offset %d: want at least 1", o.Request.ToOffset)
+		return fmt.Errorf("--to-offset %d: expected at least 1", o.Request.ToOffset)
 	case r.ifEmpty != "fail" && r.ifEmpty != "start":
-		return fmt.Errorf("--if-empty %q: want fail or start", r.ifEmpty)
+		return fmt.Errorf("--if-empty %q: expected fail or start", r.ifEmpty)
 	case r.ifEmpty == "start" && (hasTime || hasOffset || o.Request != backup.Request{}):
 		return errors.New("--if-empty start cannot be combined with a time, an offset, a history or a chain")
 	}
@@ -94,7 +94,7 @@ func parseRestoreTime(text string) (time.Time, error) {
 			return t, nil
 		}
 	}
-	return time.Time{}, fmt.Errorf("--to-time %q: want a time with a zone, such as 2026-12-26T10:00:00Z or 2026-12-26T11:00:00+01:00", text)
+	return time.Time{}, fmt.Errorf("--to-time %q: expected a time with a zone, such as 2026-12-26T10:00:00Z or 2026-12-26T11:00:00+01:00", text)
 }
 
 func (r *restoreRun) run(cmd *cobra.Command) (err error) {
@@ -149,7 +149,7 @@ func (r *restoreRun) readMember(o *backup.RestoreOptions) error {
 	case c.ObserverOnly || len(c.StaticVoters) > 0:
 		return fmt.Errorf("%s sets observer.only or controller.quorum.voters: remove it, because the member becomes the only voter", c.File)
 	case o.ClusterID != "" && c.ClusterID != "" && o.ClusterID != c.ClusterID:
-		return fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: want the same", o.ClusterID, c.File, c.ClusterID)
+		return fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: they must be the same", o.ClusterID, c.File, c.ClusterID)
 	}
 	o.FS, o.Config, o.ClusterID = r.env.FS, c, cmp.Or(o.ClusterID, c.ClusterID)
 	return nil

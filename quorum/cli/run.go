@@ -102,7 +102,7 @@ func (env *Env) runMember(ctx context.Context, file, access, level, format strin
 func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar, error) {
 	levels := new(slog.LevelVar)
 	if err := levels.UnmarshalText([]byte(level)); err != nil || strings.ContainsAny(level, "+-") {
-		return nil, nil, fmt.Errorf("log level %q: want debug, info, warn or error", level)
+		return nil, nil, fmt.Errorf("log level %q: expected debug, info, warn or error", level)
 	}
 	options := &slog.HandlerOptions{Level: levels}
 	switch format {
@@ -111,7 +111,7 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar,
 	case "json":
 		return slog.New(slog.NewJSONHandler(w, options)), levels, nil
 	default:
-		return nil, nil, fmt.Errorf("log format %q: want text or json", format)
+		return nil, nil, fmt.Errorf("log format %q: expected text or json", format)
 	}
 }
 

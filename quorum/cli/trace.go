@@ -72,7 +72,7 @@ func fetchTrace(ctx context.Context, r *remote, health string) (*status.Trace, e
 	}
 	address, ok := q.Endpoint(q.LeaderID, config.Health)
 	if !ok {
-		return nil, fmt.Errorf("node %d leads and publishes no HEALTH address: want --health HOST:PORT", q.LeaderID)
+		return nil, fmt.Errorf("node %d leads and publishes no HEALTH address: use --health HOST:PORT", q.LeaderID)
 	}
 	return c.Trace(ctx, address.Address())
 }

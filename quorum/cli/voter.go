@@ -53,9 +53,9 @@ func (e *Env) voterFlags(cmd *cobra.Command) *voterFlags {
 func (f *voterFlags) voter() (v client.Voter, err error) {
 	switch {
 	case f.node == -1:
-		return v, errors.New("--node-id is missing: want the node id of the member, at least 0")
+		return v, errors.New("--node-id is missing: expected the node id of the member, at least 0")
 	case f.node < 0:
-		return v, fmt.Errorf("--node-id %d: want the node id of the member, at least 0", f.node)
+		return v, fmt.Errorf("--node-id %d: expected the node id of the member, at least 0", f.node)
 	}
 	v.NodeID = f.node
 	if f.directory != "" {
@@ -142,7 +142,7 @@ func (e *Env) voterOfFile(file string) (v client.Voter, err error) {
 	v = client.Voter{NodeID: int32(cfg.NodeID), DirectoryID: meta.DirectoryID, ClusterID: meta.ClusterID}
 	for _, a := range cfg.Advertised {
 		if a.Port == 0 {
-			return v, fmt.Errorf("%s advertises %s with port 0: want a fixed port, it is stored in the voter set", file, a.Name)
+			return v, fmt.Errorf("%s advertises %s with port 0: use a fixed port, because it is stored in the voter set", file, a.Name)
 		}
 		v.Endpoints = append(v.Endpoints, client.Endpoint{Name: a.Name, Host: a.Host, Port: a.Port})
 	}

@@ -26,7 +26,7 @@ func TestVoterOfFile(t *testing.T) {
 	for _, test := range []struct{ name, file, says string }{
 		{"as formatted", properties, ""},
 		{"observer.only", properties + "observer.only=true\n", "/etc/q sets observer.only=true: such a member cannot become a voter"},
-		{"any port", strings.Replace(properties, "q-1:9093\n", "q-1:0\n", 1), "/etc/q advertises CONTROLLER with port 0: want a fixed port, it is stored in the voter set"},
+		{"any port", strings.Replace(properties, "q-1:9093\n", "q-1:0\n", 1), "/etc/q advertises CONTROLLER with port 0: use a fixed port, because it is stored in the voter set"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			env, _, stderr := world(t, "format", "-c", "/etc/q", "-t", "c", "-N", "--directory-id", "b8tRS7h4TJ2Vt43Dp85v2A")
@@ -91,7 +91,7 @@ func TestManualChangesTheVoters(t *testing.T) {
 			t.Errorf("add -o json gave %+v, %v", did, err)
 		}
 		env, _, stderr := world(t, "voter", "remove", "--node-id", "9", "--bootstrap-controller", q.controllers)
-		if code := Run(t.Context(), env); code != 1 || stderr.String() != "quorum: remove voter 9: no such voter: want one of 0, 1, 2, 1000\n" {
+		if code := Run(t.Context(), env); code != 1 || stderr.String() != "quorum: remove voter 9: no such voter: expected one of 0, 1, 2, 1000\n" {
 			t.Errorf("remove of nobody: code %d, %s", code, stderr)
 		}
 		env, _, stderr = world(t, "voter", "add", "--node-id", "9", "--timeout", "300ms", "--bootstrap-controller", q.controllers)
@@ -127,7 +127,7 @@ func TestVoterChangeWhoseAnswerIsLost(t *testing.T) {
 		}
 		q.settled()
 		code, lost, _, stderr = run(wire.RemoveRaftVoter, "remove", "--node-id", "1000")
-		if code != 1 || lost || stderr != "quorum: remove voter 1000: no such voter: node 1000 is an observer: want one of 0, 1, 2\n" {
+		if code != 1 || lost || stderr != "quorum: remove voter 1000: no such voter: node 1000 is an observer: expected one of 0, 1, 2\n" {
 			t.Errorf("removed once more: code %d, lost %v, %s", code, lost, stderr)
 		}
 	})

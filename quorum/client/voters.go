@@ -215,9 +215,9 @@ func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error 
 	if refusal.Message == "" { // in some cases Kafka sends only the code
 		switch _, adds := request.(*kmsg.AddRaftVoterRequest); {
 		case refusal.Code == raft.UnsupportedVersion:
-			refusal.Message = "want a quorum with kraft.version 1"
+			refusal.Message = "the quorum must have kraft.version 1"
 		case refusal.Code == raft.InvalidRequest && adds:
-			refusal.Message = "want a member that supports the quorum's kraft.version"
+			refusal.Message = "the member must support the quorum's kraft.version"
 		}
 	}
 	return fmt.Errorf("node %d answers %w", v.LeaderID, refusal)
@@ -342,7 +342,7 @@ func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 	case len(found) > 1:
 		return nil, transient{fmt.Errorf("node %d was just seen with directories %s and %s: give --directory-id, or stop one of them", id, found[0].DirectoryID, found[1].DirectoryID)}
 	case found[0].DirectoryID == (raft.UUID{}).String():
-		return nil, fmt.Errorf("node %d has no directory id: want one formatted for kraft.version 1", id)
+		return nil, fmt.Errorf("node %d has no directory id: format it for kraft.version 1", id)
 	}
 	return &found[0], nil
 }
@@ -356,7 +356,7 @@ func (v *view) endpoint(id int32) (Endpoint, error) {
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
 	if err != nil {
-		return Endpoint{}, fmt.Errorf("node %d is reached at port %s: want --endpoint CONTROLLER://HOST:PORT", id, port)
+		return Endpoint{}, fmt.Errorf("node %d is reached at port %s: use --endpoint CONTROLLER://HOST:PORT", id, port)
 	}
 	name := "CONTROLLER"
 	if leader, ok := v.Leader(); ok {
@@ -383,7 +383,7 @@ func (v *view) checkMajority(id int32) error {
 		}
 	}
 	if majority := len(stay)/2 + 1; len(able) < majority {
-		return fmt.Errorf("of the voters that would stay, %s, only %d are up to date: want at least %d, or --force", names(stay), len(able), majority)
+		return fmt.Errorf("of the voters that would stay, %s, only %d are up to date: expected at least %d, or --force", names(stay), len(able), majority)
 	}
 	return nil
 }

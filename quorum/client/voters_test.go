@@ -335,21 +335,21 @@ func TestChangeVotersRefused(t *testing.T) {
 			"add voter 2: the voters have node 2 with another directory, " + dirA.String() + ": remove the old entry first: quorum voter remove --node-id 2 --directory-id " + dirA.String(),
 		},
 		{"another cluster", 3, nil, add(Voter{NodeID: 3, ClusterID: "other"}), "add voter 3: node 3 is of cluster other: these are members of cluster c"},
-		{"no directory", 3, func(l *fakeLeader) { l.state.Observers[0] = fresh(3, raft.UUID{}) }, add(Voter{NodeID: 3}), "add voter 3: node 3 has no directory id: want one formatted for kraft.version 1"},
+		{"no directory", 3, func(l *fakeLeader) { l.state.Observers[0] = fresh(3, raft.UUID{}) }, add(Voter{NodeID: 3}), "add voter 3: node 3 has no directory id: format it for kraft.version 1"},
 		{
 			"observer.only", 3, func(l *fakeLeader) { l.on = refuse(raft.InvalidRequest, "") }, add(Voter{NodeID: 3}),
-			"add voter 3: node 0 answers INVALID_REQUEST: want a member that supports the quorum's kraft.version",
+			"add voter 3: node 0 answers INVALID_REQUEST: the member must support the quorum's kraft.version",
 		},
 		{"static voters", 3, func(l *fakeLeader) { l.on = refuse(raft.UnsupportedVersion, "why") }, add(Voter{NodeID: 3}), "add voter 3: node 0 answers UNSUPPORTED_VERSION: why"},
 		{"add, kraft.version 0", 3, static, add(Voter{NodeID: 3}), "add voter 3: " + version0},
 		{"remove, kraft.version 0", 3, static, remove(Voter{NodeID: 2}), "remove voter 2: " + version0},
-		{"MB-10 no such voter", 3, nil, remove(Voter{NodeID: 9}), "remove voter 9: no such voter: want one of 0, 1, 2"},
-		{"MB-10 removed before", 3, nil, remove(Voter{NodeID: 3}), "remove voter 3: no such voter: node 3 is an observer: want one of 0, 1, 2"},
+		{"MB-10 no such voter", 3, nil, remove(Voter{NodeID: 9}), "remove voter 9: no such voter: expected one of 0, 1, 2"},
+		{"MB-10 removed before", 3, nil, remove(Voter{NodeID: 3}), "remove voter 3: no such voter: node 3 is an observer: expected one of 0, 1, 2"},
 		{"MB-10 another directory", 3, nil, remove(Voter{NodeID: 2, DirectoryID: dirB}), "remove voter 2: no such voter: node 2 has directory " + dirA.String() + ", not " + dirB.String()},
 		{"MB-10 the last voter", 1, nil, remove(Voter{NodeID: 0}), "remove voter 0: it is the only voter: add another first"},
 		{
 			"MB-04 too many are gone", 3, func(l *fakeLeader) { l.state.Voters[2] = silent(2, dirA) }, remove(Voter{NodeID: 1}),
-			"remove voter 1: of the voters that would stay, 0, 2, only 1 are up to date: want at least 2, or --force",
+			"remove voter 1: of the voters that would stay, 0, 2, only 1 are up to date: expected at least 2, or --force",
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {

@@ -64,36 +64,36 @@ func TestDefaults(t *testing.T) {
 func TestBadValuesAreExplained(t *testing.T) {
 	for _, test := range []struct{ name, data, want string }{
 		{"unknown key", minimal + "fetch.timeout.ms=1", "quorum.properties: line 5: fetch.timeout.ms=1: unknown key"},
-		{"misspelt key", minimal + "controller.quorum.fetch.timeout.m=1", "quorum.properties: line 5: controller.quorum.fetch.timeout.m=1: unknown key: want controller.quorum.fetch.timeout.ms?"},
-		{"missing keys", "", "quorum.properties: node.id is missing: want an integer from 0 to 2147483647; listeners is missing: want NAME://HOST:PORT,… with names among the controller listener's, CLIENT, EXTERNAL, ADMIN and HEALTH"},
-		{"missing directory", strings.Replace(minimal, "log.dirs", "#", 1), "quorum.properties: log.dirs is missing: want one absolute path"},
-		{"missing bootstrap", strings.Replace(minimal, "controller.quorum.b", "#", 1), "quorum.properties: controller.quorum.bootstrap.servers is missing: want HOST:PORT,… (or controller.quorum.voters)"},
-		{"empty required key", strings.Replace(minimal, "node.id=1", "node.id=", 1), "quorum.properties: line 1: node.id is empty: want an integer from 0 to 2147483647"},
-		{"negative timeout", minimal + "controller.quorum.fetch.timeout.ms=-1", "quorum.properties: line 5: controller.quorum.fetch.timeout.ms=-1: want milliseconds from 1 to 2147483647"},
-		{"no number", minimal + "max.connections=many", "quorum.properties: line 5: max.connections=many: want an integer from 1 to 1000000"},
-		{"no boolean", minimal + "observer.only=yes", "quorum.properties: line 5: observer.only=yes: want true or false"},
-		{"no such mode", minimal + "topic.mode=compact", "quorum.properties: line 5: topic.mode=compact: want keyed or opaque"},
-		{"bad topic id", minimal + "topic.id=AAAAAAAAAAAAAAAAAAAAAA", "quorum.properties: line 5: topic.id=AAAAAAAAAAAAAAAAAAAAAA: want 22 characters of base64url, not all zero"},
-		{"relative path", strings.Replace(minimal, "/var/lib", "lib", 1), "quorum.properties: line 2: log.dirs=lib/quorum: want one absolute path"},
-		{"two directories", strings.Replace(minimal, "/var/lib/quorum", "/a,/b", 1), "quorum.properties: line 2: log.dirs=/a,/b: want one absolute path"},
+		{"misspelt key", minimal + "controller.quorum.fetch.timeout.m=1", "quorum.properties: line 5: controller.quorum.fetch.timeout.m=1: unknown key: did you mean controller.quorum.fetch.timeout.ms?"},
+		{"missing keys", "", "quorum.properties: node.id is missing: expected an integer from 0 to 2147483647; listeners is missing: expected NAME://HOST:PORT,… with names among the controller listener's, CLIENT, EXTERNAL, ADMIN and HEALTH"},
+		{"missing directory", strings.Replace(minimal, "log.dirs", "#", 1), "quorum.properties: log.dirs is missing: expected one absolute path"},
+		{"missing bootstrap", strings.Replace(minimal, "controller.quorum.b", "#", 1), "quorum.properties: controller.quorum.bootstrap.servers is missing: expected HOST:PORT,… (or controller.quorum.voters)"},
+		{"empty required key", strings.Replace(minimal, "node.id=1", "node.id=", 1), "quorum.properties: line 1: node.id is empty: expected an integer from 0 to 2147483647"},
+		{"negative timeout", minimal + "controller.quorum.fetch.timeout.ms=-1", "quorum.properties: line 5: controller.quorum.fetch.timeout.ms=-1: expected milliseconds from 1 to 2147483647"},
+		{"no number", minimal + "max.connections=many", "quorum.properties: line 5: max.connections=many: expected an integer from 1 to 1000000"},
+		{"no boolean", minimal + "observer.only=yes", "quorum.properties: line 5: observer.only=yes: expected true or false"},
+		{"no such mode", minimal + "topic.mode=compact", "quorum.properties: line 5: topic.mode=compact: expected keyed or opaque"},
+		{"bad topic id", minimal + "topic.id=AAAAAAAAAAAAAAAAAAAAAA", "quorum.properties: line 5: topic.id=AAAAAAAAAAAAAAAAAAAAAA: expected 22 characters of base64url, not all zero"},
+		{"relative path", strings.Replace(minimal, "/var/lib", "lib", 1), "quorum.properties: line 2: log.dirs=lib/quorum: expected one absolute path"},
+		{"two directories", strings.Replace(minimal, "/var/lib/quorum", "/a,/b", 1), "quorum.properties: line 2: log.dirs=/a,/b: expected one absolute path"},
 		{"a key twice", minimal + "node.id=2", "quorum.properties: line 5: node.id is set again (first on line 1)"},
-		{"unknown listener", minimal + "advertised.listeners=PLAINTEXT://q-1:1", "quorum.properties: advertised.listeners=PLAINTEXT://q-1:1: want only names that listeners has"},
-		{"listener of no use", strings.Replace(minimal, "9093\n", "9093,SSL://q-1:1\n", 1), "quorum.properties: listeners=SSL://q-1:1: want only the names CONTROLLER, CLIENT, ADMIN, HEALTH, EXTERNAL"},
-		{"listener twice", strings.Replace(minimal, "listeners=", "listeners=CONTROLLER://a:1,", 1), "quorum.properties: line 3: listeners=CONTROLLER://a:1,CONTROLLER://q-1:9093: want NAME://HOST:PORT,… with names among the controller listener's, CLIENT, EXTERNAL, ADMIN and HEALTH (CONTROLLER appears twice)"},
-		{"no controller listener", strings.Replace(minimal, "CONTROLLER:", "CLIENT:", 1), "quorum.properties: listeners has no CONTROLLER://HOST:PORT: want one for controller.listener.names"},
-		{"bad port", strings.Replace(minimal, "q-0:9093", "q-0:99999", 1), `quorum.properties: line 4: controller.quorum.bootstrap.servers=q-0:99999,q-1:9093: want HOST:PORT,… ("q-0:99999": port "99999" is not from 0 to 65535)`},
-		{"bootstrap to nowhere", strings.Replace(minimal, "q-0:9093", "0.0.0.0:9093", 1), `quorum.properties: line 4: controller.quorum.bootstrap.servers=0.0.0.0:9093,q-1:9093: want HOST:PORT,… ("0.0.0.0:9093" cannot be reached)`},
-		{"bad voters", minimal + "controller.quorum.voters=1@a:1,1@b:1", "quorum.properties: line 5: controller.quorum.voters=1@a:1,1@b:1: want ID@HOST:PORT,… (voter set: node id 1 appears twice)"},
-		{"security", minimal + "listener.security.protocol.map=CONTROLLER:SSL", `quorum.properties: line 5: listener.security.protocol.map=CONTROLLER:SSL: want NAME:PLAINTEXT,… ("CONTROLLER:SSL" is not supported)`},
+		{"unknown listener", minimal + "advertised.listeners=PLAINTEXT://q-1:1", "quorum.properties: advertised.listeners=PLAINTEXT://q-1:1: expected only names that listeners has"},
+		{"listener of no use", strings.Replace(minimal, "9093\n", "9093,SSL://q-1:1\n", 1), "quorum.properties: listeners=SSL://q-1:1: expected only the names CONTROLLER, CLIENT, ADMIN, HEALTH, EXTERNAL"},
+		{"listener twice", strings.Replace(minimal, "listeners=", "listeners=CONTROLLER://a:1,", 1), "quorum.properties: line 3: listeners=CONTROLLER://a:1,CONTROLLER://q-1:9093: expected NAME://HOST:PORT,… with names among the controller listener's, CLIENT, EXTERNAL, ADMIN and HEALTH (CONTROLLER appears twice)"},
+		{"no controller listener", strings.Replace(minimal, "CONTROLLER:", "CLIENT:", 1), "quorum.properties: listeners has no CONTROLLER://HOST:PORT: add one for controller.listener.names"},
+		{"bad port", strings.Replace(minimal, "q-0:9093", "q-0:99999", 1), `quorum.properties: line 4: controller.quorum.bootstrap.servers=q-0:99999,q-1:9093: expected HOST:PORT,… ("q-0:99999": port "99999" is not from 0 to 65535)`},
+		{"bootstrap to nowhere", strings.Replace(minimal, "q-0:9093", "0.0.0.0:9093", 1), `quorum.properties: line 4: controller.quorum.bootstrap.servers=0.0.0.0:9093,q-1:9093: expected HOST:PORT,… ("0.0.0.0:9093" cannot be reached)`},
+		{"bad voters", minimal + "controller.quorum.voters=1@a:1,1@b:1", "quorum.properties: line 5: controller.quorum.voters=1@a:1,1@b:1: expected ID@HOST:PORT,… (voter set: node id 1 appears twice)"},
+		{"security", minimal + "listener.security.protocol.map=CONTROLLER:SSL", `quorum.properties: line 5: listener.security.protocol.map=CONTROLLER:SSL: expected NAME:PLAINTEXT,… ("CONTROLLER:SSL" is not supported)`},
 		{"unset variable", minimal + "broker.rack=${env:RACK}", "quorum.properties: line 5: broker.rack=${env:RACK}: environment variable RACK is not set"},
-		{"other reference", minimal + "broker.rack=${file:/a:b}", "quorum.properties: line 5: broker.rack=${file:/a:b}: ${file:/a:b}: want ${env:NAME}"},
-		{"observer that would vote", minimal + "observer.only=true\ncontroller.quorum.auto.join.enable=true", "quorum.properties: controller.quorum.auto.join.enable=true: observer.only=true keeps this member from ever becoming a voter: want only one of them"},
-		{"observer that votes", minimal + "observer.only=true\ncontroller.quorum.voters=1@a:1", "quorum.properties: observer.only=true: node.id=1 is in controller.quorum.voters: want false, or another id"},
-		{"wait longer than the timeout", minimal + "controller.quorum.request.timeout.ms=500", "quorum.properties: controller.quorum.fetch.max.wait.ms=500: want less than controller.quorum.request.timeout.ms, 500"},
-		{"wait longer than a leader is trusted", minimal + "controller.quorum.fetch.timeout.ms=500", "quorum.properties: controller.quorum.fetch.max.wait.ms=500: want less than controller.quorum.fetch.timeout.ms, 500"},
-		{"request smaller than a batch", minimal + "socket.request.max.bytes=65536", "quorum.properties: socket.request.max.bytes=65536: want at least message.max.bytes plus 65536, 8454144"},
-		{"bad escape", minimal + `broker.rack=\u00g0`, `quorum.properties: line 5: broker.rack="\\u00g0": want four hexadecimal digits after \u`},
-		{"two problems", "node.id=x\nlog.dirs=/d\nlisteners=CONTROLLER://a:1\ncontroller.quorum.bootstrap.servers=a:1\nmax.connections=0", "quorum.properties: line 1: node.id=x: want an integer from 0 to 2147483647; line 5: max.connections=0: want an integer from 1 to 1000000"},
+		{"other reference", minimal + "broker.rack=${file:/a:b}", "quorum.properties: line 5: broker.rack=${file:/a:b}: ${file:/a:b}: expected ${env:NAME}"},
+		{"observer that would vote", minimal + "observer.only=true\ncontroller.quorum.auto.join.enable=true", "quorum.properties: controller.quorum.auto.join.enable=true: observer.only=true keeps this member from ever becoming a voter: use only one of them"},
+		{"observer that votes", minimal + "observer.only=true\ncontroller.quorum.voters=1@a:1", "quorum.properties: observer.only=true: node.id=1 is in controller.quorum.voters: use false, or another id"},
+		{"wait longer than the timeout", minimal + "controller.quorum.request.timeout.ms=500", "quorum.properties: controller.quorum.fetch.max.wait.ms=500: expected less than controller.quorum.request.timeout.ms, 500"},
+		{"wait longer than a leader is trusted", minimal + "controller.quorum.fetch.timeout.ms=500", "quorum.properties: controller.quorum.fetch.max.wait.ms=500: expected less than controller.quorum.fetch.timeout.ms, 500"},
+		{"request smaller than a batch", minimal + "socket.request.max.bytes=65536", "quorum.properties: socket.request.max.bytes=65536: expected at least message.max.bytes plus 65536, 8454144"},
+		{"bad escape", minimal + `broker.rack=\u00g0`, `quorum.properties: line 5: broker.rack="\\u00g0": expected four hexadecimal digits after \u`},
+		{"two problems", "node.id=x\nlog.dirs=/d\nlisteners=CONTROLLER://a:1\ncontroller.quorum.bootstrap.servers=a:1\nmax.connections=0", "quorum.properties: line 1: node.id=x: expected an integer from 0 to 2147483647; line 5: max.connections=0: expected an integer from 1 to 1000000"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			_, err := Parse("quorum.properties", []byte(test.data), Host{})
@@ -119,8 +119,8 @@ func TestAdvertisedAddresses(t *testing.T) {
 		{"host's name", wild, "q-1.local", []raft.Endpoint{{Name: "CONTROLLER", Host: "q-1.local", Port: 9093}, {Name: "CLIENT", Host: "q-1.local", Port: 9092}, {Name: "HEALTH", Host: "10.0.0.1"}}, ""},
 		{"advertised", wild + "advertised.listeners=CONTROLLER://x:1,CLIENT://[2001:db8::1]:2", "", []raft.Endpoint{{Name: "CONTROLLER", Host: "x", Port: 1}, {Name: "CLIENT", Host: "2001:db8::1", Port: 2}, {Name: "HEALTH", Host: "10.0.0.1"}}, ""},
 		{"own voter", wild + "controller.quorum.voters=1@v:9093", "h", []raft.Endpoint{{Name: "CONTROLLER", Host: "v", Port: 9093}, {Name: "CLIENT", Host: "v", Port: 9092}, {Name: "HEALTH", Host: "10.0.0.1"}}, ""},
-		{"nothing to go by", wild, "", nil, "quorum.properties: listeners=CONTROLLER://:9093 binds every address: want advertised.listeners to say how others reach it; listeners=CLIENT://[::]:9092 binds every address: want advertised.listeners to say how others reach it"},
-		{"wildcard advertised", wild + "advertised.listeners=CONTROLLER://0.0.0.0:9093", "h", nil, "quorum.properties: advertised.listeners=CONTROLLER://0.0.0.0:9093: want a host that others can reach, not a wildcard"},
+		{"nothing to go by", wild, "", nil, "quorum.properties: listeners=CONTROLLER://:9093 binds every address: use advertised.listeners to say how others reach it; listeners=CLIENT://[::]:9092 binds every address: use advertised.listeners to say how others reach it"},
+		{"wildcard advertised", wild + "advertised.listeners=CONTROLLER://0.0.0.0:9093", "h", nil, "quorum.properties: advertised.listeners=CONTROLLER://0.0.0.0:9093: expected a host that others can reach, not a wildcard"},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			c, err := Parse("quorum.properties", []byte(test.data), Host{Hostname: test.hostname})
@@ -198,7 +198,7 @@ func TestRenderIsReadBack(t *testing.T) {
 	if c.NodeID != 4 || c.Revision != values["config.revision"] || c.ClusterID != "c-1" {
 		t.Errorf("read back node %d revision %q", c.NodeID, c.Revision)
 	}
-	if _, err := Render(map[string]string{"node.idd": "1", "a": "b"}); err == nil || err.Error() != "unknown key a, node.idd: want node.id?" {
+	if _, err := Render(map[string]string{"node.idd": "1", "a": "b"}); err == nil || err.Error() != "unknown key a, node.idd: did you mean node.id?" {
 		t.Errorf("got %v", err)
 	}
 }

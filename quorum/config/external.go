@@ -27,14 +27,14 @@ func ParseExternalAddresses(file []byte) (map[raft.NodeID]raft.Endpoint, error) 
 	for _, key := range slices.Sorted(maps.Keys(lines)) {
 		id, err := strconv.ParseUint(key, 10, 31)
 		if err != nil {
-			return nil, fmt.Errorf("%q is not a valid node id: want lines such as 0=q0.example.com:9094", key)
+			return nil, fmt.Errorf("%q is not a valid node id: expected lines such as 0=q0.example.com:9094", key)
 		}
 		host, port, err := ParseHostPort(strings.TrimSpace(lines[key]))
 		if err != nil {
 			return nil, fmt.Errorf("node %d: %w", id, err)
 		}
 		if wildcard(host) || port == 0 || len(host) > maxHostBytes {
-			return nil, fmt.Errorf("node %d: no client can dial %.300q: want a host and a port, such as q0.example.com:9094", id, lines[key])
+			return nil, fmt.Errorf("node %d: no client can dial %.300q: expected a host and a port, such as q0.example.com:9094", id, lines[key])
 		}
 		addresses[raft.NodeID(id)] = raft.Endpoint{Name: External, Host: host, Port: port}
 	}

@@ -80,16 +80,16 @@ func Parse(name string, data []byte, host Host) (*Config, error) {
 		switch {
 		case ok && p.value != "":
 			if err := k.set(c, p.value); err != nil {
-				complain("line %d: %s=%s: want %s%s%s", p.line, k.Name, p.value, k.Type, quotes(p.value), detail(err))
+				complain("line %d: %s=%s: expected %s%s%s", p.line, k.Name, p.value, k.Type, quotes(p.value), detail(err))
 			}
 		case k.Default != "":
 			if err := k.set(c, k.Default); err != nil {
 				panic(fmt.Sprintf("default of %s: %v", k.Name, err))
 			}
 		case k.Required && seen[k.Name] == 0:
-			complain("%s is missing: want %s", k.Name, k.Type)
+			complain("%s is missing: expected %s", k.Name, k.Type)
 		case k.Required && ok:
-			complain("line %d: %s is empty: want %s", p.line, k.Name, k.Type)
+			complain("line %d: %s is empty: expected %s", p.line, k.Name, k.Type)
 		}
 	}
 	if len(bad.Problems) == 0 {
@@ -104,30 +104,30 @@ func Parse(name string, data []byte, host Host) (*Config, error) {
 // finish checks rules that involve several keys, and fills in derived values.
 func (c *Config) finish(host Host, complain func(string, ...any)) {
 	if c.LogDir == "" {
-		complain("log.dirs is missing: want one absolute path")
+		complain("log.dirs is missing: expected one absolute path")
 	}
 	if len(c.StaticVoters) == 0 && len(c.Bootstrap) == 0 {
-		complain("controller.quorum.bootstrap.servers is missing: want HOST:PORT,… (or controller.quorum.voters)")
+		complain("controller.quorum.bootstrap.servers is missing: expected HOST:PORT,… (or controller.quorum.voters)")
 	}
 	if c.ObserverOnly {
 		if _, ok := c.StaticVoters.ByID(c.NodeID); ok {
-			complain("observer.only=true: node.id=%d is in controller.quorum.voters: want false, or another id", c.NodeID)
+			complain("observer.only=true: node.id=%d is in controller.quorum.voters: use false, or another id", c.NodeID)
 		}
 	}
 	if c.ObserverOnly && c.AutoJoin {
-		complain("controller.quorum.auto.join.enable=true: observer.only=true keeps this member from ever becoming a voter: want only one of them")
+		complain("controller.quorum.auto.join.enable=true: observer.only=true keeps this member from ever becoming a voter: use only one of them")
 	}
 	if c.MaxRequestBytes < c.MaxBatchBytes+64<<10 {
-		complain("socket.request.max.bytes=%d: want at least message.max.bytes plus 65536, %d", c.MaxRequestBytes, c.MaxBatchBytes+64<<10)
+		complain("socket.request.max.bytes=%d: expected at least message.max.bytes plus 65536, %d", c.MaxRequestBytes, c.MaxBatchBytes+64<<10)
 	}
 	if c.MaxQueuedBytes < int64(c.MaxBatchBytes+64<<10) {
-		complain("queued.max.request.bytes=%d: want at least message.max.bytes plus 65536, %d", c.MaxQueuedBytes, c.MaxBatchBytes+64<<10)
+		complain("queued.max.request.bytes=%d: expected at least message.max.bytes plus 65536, %d", c.MaxQueuedBytes, c.MaxBatchBytes+64<<10)
 	}
 	if c.FetchMaxWait >= c.RequestTimeout {
-		complain("controller.quorum.fetch.max.wait.ms=%d: want less than controller.quorum.request.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.RequestTimeout.Milliseconds())
+		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.request.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.RequestTimeout.Milliseconds())
 	}
 	if c.FetchMaxWait >= c.FetchTimeout { // or a follower would time out on an idle leader
-		complain("controller.quorum.fetch.max.wait.ms=%d: want less than controller.quorum.fetch.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.FetchTimeout.Milliseconds())
+		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.fetch.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.FetchTimeout.Milliseconds())
 	}
 	derive := len(c.Bootstrap) == 0
 	for i, v := range c.StaticVoters {
@@ -145,18 +145,18 @@ func (c *Config) checkListeners(complain func(string, ...any)) {
 	allowed := []string{c.ControllerListener, Client, Admin, Health, External}
 	for _, l := range c.Listeners {
 		if !slices.Contains(allowed, l.Name) {
-			complain("listeners=%s://%s: want only the names %s", l.Name, hostPort(l), strings.Join(allowed, ", "))
+			complain("listeners=%s://%s: expected only the names %s", l.Name, hostPort(l), strings.Join(allowed, ", "))
 		}
 	}
 	if _, ok := c.Listener(c.ControllerListener); !ok {
-		complain("listeners has no %s://HOST:PORT: want one for controller.listener.names", c.ControllerListener)
+		complain("listeners has no %s://HOST:PORT: add one for controller.listener.names", c.ControllerListener)
 	}
 	if _, inside := c.Listener(Client); c.ServesExternal() && !inside {
-		complain("listeners has %s and no %s: want both, because members forward client requests over %[2]s", External, Client)
+		complain("listeners has %s and no %s: use both, because members forward client requests over %[2]s", External, Client)
 	}
 	for _, a := range c.Advertised {
 		if _, ok := c.Listener(a.Name); !ok {
-			complain("advertised.listeners=%s://%s: want only names that listeners has", a.Name, hostPort(a))
+			complain("advertised.listeners=%s://%s: expected only names that listeners has", a.Name, hostPort(a))
 		}
 	}
 }
@@ -170,7 +170,7 @@ func (c *Config) advertise(host Host, complain func(string, ...any)) {
 	for _, l := range c.Listeners {
 		a, ok := raft.Find(named, l.Name)
 		if ok && wildcard(a.Host) {
-			complain("advertised.listeners=%s://%s: want a host that others can reach, not a wildcard", a.Name, hostPort(a))
+			complain("advertised.listeners=%s://%s: expected a host that others can reach, not a wildcard", a.Name, hostPort(a))
 		}
 		if !ok {
 			a = l
@@ -181,7 +181,7 @@ func (c *Config) advertise(host Host, complain func(string, ...any)) {
 				a.Host = host.Hostname
 			}
 			if a.Host == "" {
-				complain("listeners=%s://%s binds every address: want advertised.listeners to say how others reach it", l.Name, hostPort(l))
+				complain("listeners=%s://%s binds every address: use advertised.listeners to say how others reach it", l.Name, hostPort(l))
 			}
 		}
 		c.Advertised = append(c.Advertised, a)
@@ -204,7 +204,7 @@ func expand(value string, lookup func(string) (string, bool)) (string, error) {
 	out := reference.ReplaceAllStringFunc(value, func(m string) string {
 		name, ok := strings.CutPrefix(m[2:len(m)-1], "env:")
 		if !ok || name == "" {
-			err = fmt.Errorf("%s: want ${env:NAME}", m)
+			err = fmt.Errorf("%s: expected ${env:NAME}", m)
 			return m
 		}
 		if lookup != nil {
@@ -247,7 +247,7 @@ func suggest(name string) string {
 	if best == "" {
 		return ""
 	}
-	return ": want " + best + "?"
+	return ": did you mean " + best + "?"
 }
 
 // distance returns the Levenshtein distance.

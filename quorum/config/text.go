@@ -32,7 +32,7 @@ func decodeText(data []byte) (string, error) {
 	kept := 0 // text[:kept] has been processed
 	for i, r := range text {
 		if r == 0 {
-			return "", errors.New("it holds zero bytes: want a text file in UTF-8")
+			return "", errors.New("it holds zero bytes: expected a text file in UTF-8")
 		}
 		if invisible(r) {
 			out = append(out, text[kept:i]...)

@@ -70,9 +70,9 @@ func TestWrongFiles(t *testing.T) {
 	}{
 		"huge":      {bytes.Repeat([]byte("a=b\n"), MaxBytes/4+1), "f: it is larger than 1048576 bytes: is it a properties file?"},
 		"many keys": {[]byte(keys.String()), "; and more: is it the properties file of a member?"},
-		"binary":    {[]byte("\x7fELF\x00\x00"), "f: it holds zero bytes: want a text file in UTF-8"},
-		"quotes":    {[]byte(minimal + `max.connections="5"`), `f: line 5: max.connections="5": want an integer from 1 to 1000000, without quotes`},
-		"old text":  {[]byte(minimal + "broker.rack=K\xf6ln"), `f: line 5: broker.rack="K\xf6ln": want UTF-8`},
+		"binary":    {[]byte("\x7fELF\x00\x00"), "f: it holds zero bytes: expected a text file in UTF-8"},
+		"quotes":    {[]byte(minimal + `max.connections="5"`), `f: line 5: max.connections="5": expected an integer from 1 to 1000000, without quotes`},
+		"old text":  {[]byte(minimal + "broker.rack=K\xf6ln"), `f: line 5: broker.rack="K\xf6ln": expected UTF-8`},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := Parse("f", test.data, Host{})

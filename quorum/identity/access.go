@@ -85,14 +85,14 @@ func (a *Access) Render() []byte {
 func ParseAccess(properties map[string]string) (*Access, error) {
 	a := &Access{Step: Step(properties[stepKey]), Users: map[string]Account{}}
 	if !slices.Contains([]Step{StepPlain, StepBoth, StepTLS}, a.Step) {
-		return nil, fmt.Errorf("%s=%s: want %s, %s or %s", stepKey, a.Step, StepPlain, StepBoth, StepTLS)
+		return nil, fmt.Errorf("%s=%s: expected %s, %s or %s", stepKey, a.Step, StepPlain, StepBoth, StepTLS)
 	}
 	switch properties[plainClientsKey] {
 	case "", "false":
 	case "true":
 		a.PlainClients = true
 	default:
-		return nil, fmt.Errorf("%s=%s: want true or false", plainClientsKey, properties[plainClientsKey])
+		return nil, fmt.Errorf("%s=%s: expected true or false", plainClientsKey, properties[plainClientsKey])
 	}
 	for key, value := range properties {
 		name, ok := strings.CutPrefix(key, userKey)
@@ -141,11 +141,11 @@ func parseAccount(value string) (a Account, err error) {
 	}
 	for _, f := range wanted {
 		if *f.into, err = base64.StdEncoding.DecodeString(fields[f.name]); err != nil || len(*f.into) == 0 {
-			return a, fmt.Errorf("%s: want base64", f.name)
+			return a, fmt.Errorf("%s: expected base64", f.name)
 		}
 	}
 	if a.Keys.Iterations, err = strconv.Atoi(fields["iterations"]); err != nil || a.Keys.Iterations < iterations {
-		return a, fmt.Errorf("iterations: want a number of at least %d", iterations)
+		return a, fmt.Errorf("iterations: expected a number of at least %d", iterations)
 	}
 	return a, nil
 }
@@ -154,7 +154,7 @@ func parseAccount(value string) (a Account, err error) {
 func ParseRole(name string) (Role, error) {
 	role := Role(name)
 	if !slices.Contains([]Role{None, Read, Append, Admin}, role) {
-		return "", fmt.Errorf("role %q: want %s, %s, %s or %s", name, None, Read, Append, Admin)
+		return "", fmt.Errorf("role %q: expected %s, %s, %s or %s", name, None, Read, Append, Admin)
 	}
 	return role, nil
 }
@@ -164,7 +164,7 @@ var groupPrefix = regexp.MustCompile(`^[A-Za-z0-9._-]{1,128}$`)
 // CheckGroupPrefix returns an error if prefix is not a valid prefix of group ids.
 func CheckGroupPrefix(prefix string) error {
 	if !groupPrefix.MatchString(prefix) {
-		return fmt.Errorf("group prefix %q: want 1 to 128 letters, digits, '.', '_' and '-', without wildcards", prefix)
+		return fmt.Errorf("group prefix %q: expected 1 to 128 letters, digits, '.', '_' and '-', without wildcards", prefix)
 	}
 	return nil
 }

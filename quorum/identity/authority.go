@@ -179,10 +179,10 @@ func ReadKeyPair(text []byte) (crypto.Signer, []*x509.Certificate, error) {
 			return nil, nil, ErrEncryptedKey
 		case "PRIVATE KEY", "EC PRIVATE KEY", "RSA PRIVATE KEY":
 			if key != nil {
-				return nil, nil, errors.New("it holds two private keys: want one")
+				return nil, nil, errors.New("it holds two private keys: expected one")
 			}
 			if key = parseKey(block); key == nil {
-				return nil, nil, errors.New("its private key cannot be read: want an EC, RSA or Ed25519 key in PKCS#8")
+				return nil, nil, errors.New("its private key cannot be read: expected an EC, RSA or Ed25519 key in PKCS#8")
 			}
 		}
 	}

@@ -60,7 +60,7 @@ var (
 // CheckCluster returns an error if a cluster id cannot be part of a Name.
 func CheckCluster(id string) error {
 	if !clusterID.MatchString(id) {
-		return fmt.Errorf("cluster id %q: want 1 to 64 letters, digits, - and _", id)
+		return fmt.Errorf("cluster id %q: expected 1 to 64 letters, digits, - and _", id)
 	}
 	return nil
 }
@@ -68,7 +68,7 @@ func CheckCluster(id string) error {
 // CheckUser returns an error if name is not a valid user name.
 func CheckUser(name string) error {
 	if !userName.MatchString(name) {
-		return fmt.Errorf("user %q: want 1 to 63 lower-case letters, digits and -, with a letter or digit at both ends", name)
+		return fmt.Errorf("user %q: expected 1 to 63 lower-case letters, digits and -, with a letter or digit at both ends", name)
 	}
 	return nil
 }
@@ -85,7 +85,7 @@ func ParseName(uri string) (Name, error) {
 		case Voter, Observer:
 			node, err := strconv.ParseInt(parts[2], 10, 32)
 			if err != nil || node < 0 {
-				return Name{}, fmt.Errorf("name %q: node id %q: want a number of at least 0", uri, parts[2])
+				return Name{}, fmt.Errorf("name %q: node id %q: expected a number of at least 0", uri, parts[2])
 			}
 			n.Node = int32(node)
 		case User:
@@ -95,7 +95,7 @@ func ParseName(uri string) (Name, error) {
 	}
 	known := n.IsMember() || n.Kind == Operator || n.Kind == User && userName.MatchString(n.User)
 	if !known || !clusterID.MatchString(n.Cluster) || n.String() != uri {
-		return Name{}, fmt.Errorf("name %q: want %sCLUSTERID:voter:0, :observer:1000, :operator or :user:ops", uri, scheme)
+		return Name{}, fmt.Errorf("name %q: expected %sCLUSTERID:voter:0, :observer:1000, :operator or :user:ops", uri, scheme)
 	}
 	return n, nil
 }
@@ -109,7 +109,7 @@ func NameOf(certificate *x509.Certificate) (Name, error) {
 		}
 	}
 	if len(found) != 1 {
-		return Name{}, errors.New("the certificate has no quorum identity: want one URI that begins with " + scheme)
+		return Name{}, errors.New("the certificate has no quorum identity: expected one URI that begins with " + scheme)
 	}
 	return ParseName(found[0].String())
 }

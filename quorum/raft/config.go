@@ -75,16 +75,16 @@ func (c *Config) validate(voters voterHistory) error {
 		{"controller.quorum.retry.backoff.ms", c.RetryBackoff},
 	} {
 		if t.d <= 0 {
-			return fmt.Errorf("%s is %v: want more than 0", t.name, t.d)
+			return fmt.Errorf("%s is %v: expected more than 0", t.name, t.d)
 		}
 	}
 	switch {
 	case c.ElectionBackoffMax < 0 || c.AppendLinger < 0 || c.FetchMaxWait < 0:
-		return fmt.Errorf("election back-off %v, append linger %v, fetch wait %v: want none negative", c.ElectionBackoffMax, c.AppendLinger, c.FetchMaxWait)
+		return fmt.Errorf("election back-off %v, append linger %v, fetch wait %v: none may be negative", c.ElectionBackoffMax, c.AppendLinger, c.FetchMaxWait)
 	case c.FetchLinger < 0:
-		return fmt.Errorf("fetch linger %v: want 0 or more", c.FetchLinger)
+		return fmt.Errorf("fetch linger %v: expected 0 or more", c.FetchLinger)
 	case c.FetchMaxBytes < 1 || c.SnapshotMaxBytes < 0 || c.MaxPending < 1:
-		return fmt.Errorf("fetch size %d, snapshot fetch size %d, pending proposals %d: want at least 1 each", c.FetchMaxBytes, c.SnapshotMaxBytes, c.MaxPending)
+		return fmt.Errorf("fetch size %d, snapshot fetch size %d, pending proposals %d: expected at least 1 each", c.FetchMaxBytes, c.SnapshotMaxBytes, c.MaxPending)
 	case c.Rand == nil:
 		return errors.New("no source of randomness")
 	case c.Self.ID == None && c.State.Voted.ID != None:

@@ -175,9 +175,9 @@ func (n *Node) refuseChange(cluster *string, c *change) refusal {
 	key, version := c.voter.Key, n.voters.version()
 	switch {
 	case key.ID < 0:
-		return refuse(InvalidRequest, "node id %d: want 0 or more", key.ID)
+		return refuse(InvalidRequest, "node id %d: expected 0 or more", key.ID)
 	case key.DirectoryID.IsZero() && (version > 0 || c.kind != ChangeUpdate):
-		return refuse(InvalidRequest, "node %d has no directory id: want that of its metadata log directory", key.ID)
+		return refuse(InvalidRequest, "node %d has no directory id: expected that of its metadata log directory", key.ID)
 	}
 	if c.kind != ChangeRemove {
 		if _, ok := Find(c.voter.Endpoints, n.cfg.Listener); !ok {
@@ -258,7 +258,7 @@ func (n *Node) refuseNewcomer(key ReplicaKey) refusal {
 	switch p := &n.leader.observers[i]; {
 	case n.waitsForMore(key):
 	case n.now > p.lastFetch.Add(n.cfg.FetchTimeout):
-		return refuse(RequestTimedOut, "node %s has not fetched for %v: want at most %v", key, time.Duration(n.now-p.lastFetch).Round(time.Millisecond), n.cfg.FetchTimeout)
+		return refuse(RequestTimedOut, "node %s has not fetched for %v: expected at most %v", key, time.Duration(n.now-p.lastFetch).Round(time.Millisecond), n.cfg.FetchTimeout)
 	case p.lastCaughtUp == Instant(Unknown) || n.now > p.lastCaughtUp.Add(n.cfg.FetchTimeout):
 		return refuse(RequestTimedOut, "node %s is %d offsets behind and was not caught up within the last %v: wait until it has caught up", key, n.log.end-p.end, n.cfg.FetchTimeout)
 	}
@@ -500,7 +500,7 @@ func (n *Node) upgradedVoters(version int16) (VoterSet, refusal) {
 		case !known:
 			return nil, refuse(InvalidUpdateVersion, "node %d has not reported its directory id to this leader: it must run, have one, and support kraft.version %d", v.Key.ID, version)
 		case version < entry.KRaft.Min || version > entry.KRaft.Max:
-			return nil, refuse(InvalidUpdateVersion, "node %d supports kraft.version %d to %d: want %d", v.Key.ID, entry.KRaft.Min, entry.KRaft.Max, version)
+			return nil, refuse(InvalidUpdateVersion, "node %d supports kraft.version %d to %d: expected %d", v.Key.ID, entry.KRaft.Min, entry.KRaft.Max, version)
 		}
 		set = append(set, entry)
 	}

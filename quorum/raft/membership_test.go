@@ -114,7 +114,7 @@ func TestVoterChangeRefusals(t *testing.T) {
 	}{
 		"add: another cluster":     {leader, addTo(func(r *AddRaftVoterRequest) { r.ClusterID = new("other") }), InconsistentClusterID, "cluster id other: this is cluster test"},
 		"remove: another cluster":  {leader, RemoveRaftVoterRequest{ClusterID: new("other"), Voter: testKey(2)}, InconsistentClusterID, "cluster id other"},
-		"add: no id":               {leader, addTo(func(r *AddRaftVoterRequest) { r.Voter.ID = -1 }), InvalidRequest, "node id -1: want 0 or more"},
+		"add: no id":               {leader, addTo(func(r *AddRaftVoterRequest) { r.Voter.ID = -1 }), InvalidRequest, "node id -1: expected 0 or more"},
 		"add: no directory":        {leader, addTo(func(r *AddRaftVoterRequest) { r.Voter.DirectoryID = UUID{} }), InvalidRequest, "node 4 has no directory id"},
 		"remove: no directory":     {leader, RemoveRaftVoterRequest{Voter: ReplicaKey{ID: 2}}, InvalidRequest, "node 2 has no directory id"},
 		"add: no endpoint":         {leader, addTo(func(r *AddRaftVoterRequest) { r.Endpoints = r.Endpoints[:1] }), InvalidRequest, "no endpoint for listener CONTROLLER"},
@@ -132,7 +132,7 @@ func TestVoterChangeRefusals(t *testing.T) {
 				fetch(m, id, ConnID(id), m.node.log.end)
 			}
 			return Deadline{}
-		}), addition(4), RequestTimedOut, "has not fetched for 3s: want at most 2s"},
+		}), addition(4), RequestTimedOut, "has not fetched for 3s: expected at most 2s"},
 		"add: far behind": {after(func(m *member) Event {
 			fetch(m, 5, 5, 0)
 			return Deadline{}
@@ -436,7 +436,7 @@ func TestUpgradeRefusals(t *testing.T) {
 		says    string
 	}{
 		"capable":       {VersionRange{0, 1}, UpgradeKRaft{Version: 1, ExpectEpoch: 1}, pending, ""},
-		"not capable":   {VersionRange{0, 0}, UpgradeKRaft{Version: 1}, InvalidUpdateVersion, "node 2 supports kraft.version 0 to 0: want 1"},
+		"not capable":   {VersionRange{0, 0}, UpgradeKRaft{Version: 1}, InvalidUpdateVersion, "node 2 supports kraft.version 0 to 0: expected 1"},
 		"another epoch": {VersionRange{0, 1}, UpgradeKRaft{Version: 1, ExpectEpoch: 2}, NotLeaderOrFollower, "epoch is 1, expected 2"},
 		"no version":    {VersionRange{0, 1}, UpgradeKRaft{Version: -1}, InvalidUpdateVersion, "cannot go back to -1"},
 		"the same":      {VersionRange{0, 1}, UpgradeKRaft{Version: 0}, NoError, ""},

@@ -48,7 +48,7 @@ func (u UUID) IsZero() bool { return u == UUID{} }
 func ParseUUID(s string) (UUID, error) {
 	b, err := base64.RawURLEncoding.Strict().DecodeString(s)
 	if err != nil || len(b) != 16 {
-		return UUID{}, fmt.Errorf("uuid %q: want 22 characters of base64url", s)
+		return UUID{}, fmt.Errorf("uuid %q: expected 22 characters of base64url", s)
 	}
 	return UUID(b), nil
 }

@@ -106,10 +106,10 @@ func ParseHeader(p []byte) (Header, error) {
 	}
 	length := int32(binary.BigEndian.Uint32(p[8:]))
 	if length < HeaderSize-lengthEnd || length > MaxSize-lengthEnd {
-		return Header{}, corrupt("length field %d, want %d to %d", length, HeaderSize-lengthEnd, MaxSize-lengthEnd)
+		return Header{}, corrupt("length field %d, expected %d to %d", length, HeaderSize-lengthEnd, MaxSize-lengthEnd)
 	}
 	if p[16] != Magic {
-		return Header{}, corrupt("magic %d, want %d", p[16], Magic)
+		return Header{}, corrupt("magic %d, expected %d", p[16], Magic)
 	}
 	if len(p) < HeaderSize {
 		return Header{}, ErrShort

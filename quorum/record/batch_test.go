@@ -195,7 +195,7 @@ func TestCheckProduce(t *testing.T) {
 		{"no keys, keyed", noKeys, record.Keyed, raft.InvalidRecord, "record 0 and 2 more: no key"},
 		{"no key, opaque", noKey, record.Opaque, raft.NoError, ""},
 		{"empty", nil, record.Keyed, raft.CorruptMessage, "0 bytes"},
-		{"old format", old, record.Keyed, raft.InvalidRecord, "message format 1, want 2"},
+		{"old format", old, record.Keyed, raft.InvalidRecord, "message format 1, expected 2"},
 		{"bad CRC", badCRC, record.Keyed, raft.CorruptMessage, "CRC"},
 		{"cut off", keyed[:len(keyed)-1], record.Keyed, raft.CorruptMessage, "longer than"},
 		{"two batches", append(bytes.Clone(keyed), keyed...), record.Keyed, raft.InvalidRecord, "one batch"},

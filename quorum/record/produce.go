@@ -72,7 +72,7 @@ func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 	case b.ProducerID >= 0 && (b.ProducerEpoch < 0 || b.BaseSequence < 0):
 		return Batch{}, reject(raft.InvalidRecord, "producer id %d with epoch %d, sequence %d", b.ProducerID, b.ProducerEpoch, b.BaseSequence)
 	case b.Codec() > Zstd:
-		return Batch{}, reject(UnsupportedCodec, "%s: want none, gzip, snappy, lz4 or zstd", b.Codec())
+		return Batch{}, reject(UnsupportedCodec, "%s: expected none, gzip, snappy, lz4 or zstd", b.Codec())
 	}
 	n := 0
 	var withoutKey []int
@@ -104,7 +104,7 @@ func produced(p []byte) (Batch, error) {
 		return Batch{}, reject(raft.CorruptMessage, "%d bytes are no record batch", len(p))
 	}
 	if p[16] < Magic {
-		return Batch{}, reject(raft.InvalidRecord, "message format %d, want %d", p[16], Magic)
+		return Batch{}, reject(raft.InvalidRecord, "message format %d, expected %d", p[16], Magic)
 	}
 	if n := int64(binary.BigEndian.Uint32(p[8:])) + lengthEnd; n > MaxSize && len(p) > MaxSize {
 		return Batch{}, reject(MessageTooLarge, "batch of %d bytes, limit %d", n, MaxSize)

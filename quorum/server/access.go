@@ -109,17 +109,17 @@ func (s *server) parseAccess(files [3][]byte) (*access, error) {
 // checkCertificate checks that the certificate is valid for this member.
 func (s *server) checkCertificate(a *access) error {
 	if !a.name.IsMember() || raft.NodeID(a.name.Node) != s.cfg.NodeID {
-		return fmt.Errorf("it is the certificate of %s: want that of a member with node.id=%d", a.name, s.cfg.NodeID)
+		return fmt.Errorf("it is the certificate of %s: expected that of a member with node.id=%d", a.name, s.cfg.NodeID)
 	}
 	if dir := s.dir; dir != nil && dir.Meta().ClusterID != a.name.Cluster {
-		return fmt.Errorf("it is the certificate of %s: want one of cluster %s, as in %s", a.name, dir.Meta().ClusterID, s.cfg.LogDir)
+		return fmt.Errorf("it is the certificate of %s: expected one of cluster %s, as in %s", a.name, dir.Meta().ClusterID, s.cfg.LogDir)
 	}
 	if _, err := a.trust.Verify([]*x509.Certificate{a.own.Leaf}, s.Wall()); err != nil {
 		return err
 	}
 	for _, e := range s.cfg.Advertised {
 		if e.Name != config.Health && a.own.Leaf.VerifyHostname(e.Host) != nil {
-			return fmt.Errorf("the certificate does not name %s, which listener %s is advertised as: want quorum certificate --host %s", e.Host, e.Name, e.Host)
+			return fmt.Errorf("the certificate does not name %s, which listener %s is advertised as: run quorum certificate --host %s", e.Host, e.Name, e.Host)
 		}
 	}
 	return nil

@@ -103,10 +103,10 @@ func TestWrongAccessFiles(t *testing.T) {
 		for want, damaged := range map[string]func(){
 			"member.pem: it holds no private key":                   func() { damage(MemberFile, "no key") },
 			"member.pem: it is the certificate of urn:kraft:CLU5TE": func() { damage(MemberFile, string(other)) },
-			"want one of cluster " + testCluster:                    func() { damage(MemberFile, string(elsewhere)) },
+			"expected one of cluster " + testCluster:                func() { damage(MemberFile, string(elsewhere)) },
 			"does not name 127.0.0.1":                               func() { damage(MemberFile, string(nowhere)) },
 			"ca.crt: it holds no certificate":                       func() { damage(AuthorityFile, "") },
-			"access.properties: step=: want plain, both or tls":     func() { damage("access.properties", "") },
+			"access.properties: step=: expected plain, both or tls": func() { damage("access.properties", "") },
 			"ca.crt: file does not exist":                           func() { _ = c.disk.Remove(file(AuthorityFile)) },
 		} {
 			k.write(m)

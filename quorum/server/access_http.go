@@ -42,7 +42,7 @@ func (s *server) guard(h *http.Server, l net.Listener) net.Listener {
 	return &optionalTLSListener{l, secure, s.unauthenticatedLimits(config.Admin)}
 }
 
-var errNotAdmin = errors.New("this wants the certificate of a user with the role admin")
+var errNotAdmin = errors.New("this request requires the certificate of a user with the role admin")
 
 // authorizeHTTP identifies the sender of a request to ADMIN and checks its role. It sets r.TLS.
 func (s *server) authorizeHTTP(r *http.Request) (principal, error) {

@@ -122,7 +122,7 @@ func TestMembersDoNotBootstrapFromAnObserver(t *testing.T) {
 			if n := impostor.received.Load(); n > 0 {
 				t.Fatalf("member %d sent the impostor %d bytes", m.id, n)
 			}
-			c.await("the member to say why", func() bool { return len(m.logs.with("want a voter")) > 0 })
+			c.await("the member to say why", func() bool { return len(m.logs.with("a voter was expected")) > 0 })
 			c.killMember(m)
 		}
 	})

@@ -136,7 +136,7 @@ func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r
 	case r.Key == wire.UpdateRaftVoter && claimed == s.cfg.NodeID && from.node != raft.None:
 		// Any member may tell this leader at which address it has reached it. The request has no other effect.
 	case from.caller == identity.ByObserver && claimed == from.node && votes && (r.Key == wire.Fetch || r.Key == wire.FetchSnapshot):
-		return false, fmt.Errorf("%w: node %d is a voter but has an observer certificate: want one made with --observer=false", errAccess, claimed)
+		return false, fmt.Errorf("%w: node %d is a voter but has an observer certificate: use one made with --observer=false", errAccess, claimed)
 	case verdict == identity.Deny:
 		s.rejectCaller(c, fmt.Sprintf("%v: %s", r.Header, noRole))
 		return true, nil

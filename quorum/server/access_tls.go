@@ -105,7 +105,7 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID
 	case peer.Kind != identity.Voter:
 		_ = secured.Close()
 		if s.observerPeerLog.allow(s.now()) {
-			s.Log.Info("Skipped a peer that has an observer certificate: want a voter", "peer", conn.RemoteAddr().String())
+			s.Log.Info("Skipped a peer that has an observer certificate, but a voter was expected", "peer", conn.RemoteAddr().String())
 		}
 		return nil, raft.None, transport.ErrObserver
 	}

@@ -70,7 +70,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 	r.conn.Protect()
 	arrived := s.now()
 	if p.Acks < -1 || p.Acks > 1 {
-		r.reply(&wire.ProduceResponse{Error: invalidRequiredAcks, Message: fmt.Sprintf("acks is %d: want -1, 0 or 1", p.Acks), Hint: noHint})
+		r.reply(&wire.ProduceResponse{Error: invalidRequiredAcks, Message: fmt.Sprintf("acks is %d: expected -1, 0 or 1", p.Acks), Hint: noHint})
 		return nil
 	}
 	if p.Transactional {

@@ -61,7 +61,7 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		in.Reply(decoded.Answer)
 		return nil
 	case decoded.Body == nil:
-		return fmt.Errorf("%v with acks=0 names a partition that does not exist: want partition 0 of topic %s", decoded.Header, codec.Topic)
+		return fmt.Errorf("%v with acks=0 names a partition that does not exist: expected partition 0 of topic %s", decoded.Header, codec.Topic)
 	}
 	s.metrics.Requests.Count(listener, decoded.Key)
 	if denied {

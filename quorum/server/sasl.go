@@ -103,7 +103,7 @@ func (s *server) deny(r *request) error {
 	switch body := r.Body.(type) {
 	case *wire.ProduceRequest:
 		r.noAck = body.Acks == 0
-		r.reply(&wire.ProduceResponse{Error: topic, Message: noRole + ": want append or admin", Hint: noHint})
+		r.reply(&wire.ProduceResponse{Error: topic, Message: noRole + ": it needs append or admin", Hint: noHint})
 	case *wire.ClientFetchRequest:
 		r.reply(&wire.ClientFetchResponse{Error: topic, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint})
 	case *wire.ListOffsetsRequest:
@@ -115,7 +115,7 @@ func (s *server) deny(r *request) error {
 	case *wire.InitProducerIDRequest:
 		r.reply(&wire.InitProducerIDResponse{Error: cluster, ProducerID: -1, ProducerEpoch: -1})
 	case *wire.FindCoordinatorRequest:
-		r.reply(&wire.FindCoordinatorResponse{Error: groups, Message: noRole + ": want read, append or admin", Coordinator: wire.Node{ID: raft.None}})
+		r.reply(&wire.FindCoordinatorResponse{Error: groups, Message: noRole + ": it needs read, append or admin", Coordinator: wire.Node{ID: raft.None}})
 	case group.Request:
 		r.reply(group.Refuse(body, groups))
 	case *wire.DescribeClusterRequest:
@@ -129,13 +129,13 @@ func (s *server) deny(r *request) error {
 		}
 		r.reply(resp)
 	case *wire.UpdateFeaturesRequest:
-		r.reply(&wire.UpdateFeaturesResponse{Error: cluster, Message: noRole + ": want admin"})
+		r.reply(&wire.UpdateFeaturesResponse{Error: cluster, Message: noRole + ": it needs admin"})
 	case raft.DescribeQuorumRequest:
 		r.reply(raft.DescribeQuorumResponse{Error: cluster, Leader: raft.None})
 	case raft.AddRaftVoterRequest:
-		r.reply(raft.AddRaftVoterResponse{Error: cluster, Message: noRole + ": want admin"})
+		r.reply(raft.AddRaftVoterResponse{Error: cluster, Message: noRole + ": it needs admin"})
 	case raft.RemoveRaftVoterRequest:
-		r.reply(raft.RemoveRaftVoterResponse{Error: cluster, Message: noRole + ": want admin"})
+		r.reply(raft.RemoveRaftVoterResponse{Error: cluster, Message: noRole + ": it needs admin"})
 	default:
 		return errAccess
 	}

@@ -628,7 +628,7 @@ func TestVotersChangeOnExpectedState(t *testing.T) {
 		late := add
 		late.ExpectVotersOffset++
 		refused(leader, late, status.Refused, "the voters are those of offset")
-		refused(leader, status.VotersRequest{Change: "Swap"}, status.InvalidRequest, `change "Swap": want Add or Remove`)
+		refused(leader, status.VotersRequest{Change: "Swap"}, status.InvalidRequest, `change "Swap": expected Add or Remove`)
 		for _, m := range c.members {
 			if m != leader {
 				refused(m, add, status.NotLeader, "")

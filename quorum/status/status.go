@@ -308,7 +308,7 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(time.Duration(d)
 func (d *Duration) UnmarshalText(text []byte) error {
 	v, err := time.ParseDuration(string(text))
 	if err != nil || v < 0 {
-		return fmt.Errorf("duration %q: want a number with a unit, e.g. 250ms or 10s", text)
+		return fmt.Errorf("duration %q: expected a number with a unit, e.g. 250ms or 10s", text)
 	}
 	*d = Duration(v)
 	return nil

@@ -56,7 +56,7 @@ func CheckBatch(b record.Batch, offset int64, epoch raft.Epoch) error {
 func checkOrder(b record.Batch, offset int64, epoch raft.Epoch) error {
 	switch {
 	case offset >= 0 && b.BaseOffset != offset:
-		return OutOfPlace("base offset %d, want %d", b.BaseOffset, offset)
+		return OutOfPlace("base offset %d, expected %d", b.BaseOffset, offset)
 	case b.Epoch < max(epoch, 0):
 		return OutOfPlace("epoch %d after epoch %d", b.Epoch, max(epoch, 0))
 	}

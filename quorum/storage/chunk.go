@@ -104,9 +104,9 @@ func (c *chunk) parse(from int64) (b record.Batch, err error) {
 	switch {
 	case c.verified:
 	case b.BaseOffset != c.offset:
-		err = fmt.Errorf("batch has base offset %d, want %d", b.BaseOffset, c.offset)
+		err = fmt.Errorf("batch has base offset %d, expected %d", b.BaseOffset, c.offset)
 	case len(c.epochs) > 0 && c.epochs[0].Offset <= c.offset && b.Epoch != c.epochs[0].Epoch:
-		err = fmt.Errorf("batch at offset %d has epoch %d, want %d", c.offset, b.Epoch, c.epochs[0].Epoch)
+		err = fmt.Errorf("batch at offset %d has epoch %d, expected %d", c.offset, b.Epoch, c.epochs[0].Epoch)
 	}
 	return b, err
 }

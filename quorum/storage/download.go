@@ -129,7 +129,7 @@ type Download struct {
 // BeginDownload creates an empty partial file. Open removes one that a crash leaves.
 func (d *Dir) BeginDownload(id raft.OffsetAndEpoch) (*Download, error) {
 	if id.Offset <= 0 || id.Epoch < 0 {
-		return nil, fmt.Errorf("download checkpoint %s: want an offset above 0", checkpointName(id))
+		return nil, fmt.Errorf("download checkpoint %s: expected an offset above 0", checkpointName(id))
 	}
 	p, err := d.newPartial(id, ".part")
 	if err != nil {

@@ -60,10 +60,10 @@ func (o FormatOptions) resolved() (FormatOptions, error) {
 		return o, errors.New("no cluster id")
 	}
 	if o.NodeID < 0 {
-		return o, fmt.Errorf("node id %d, want a number from 0", o.NodeID)
+		return o, fmt.Errorf("node id %d, expected a number from 0", o.NodeID)
 	}
 	if o.KRaftVersion < 0 || o.KRaftVersion > 1 {
-		return o, fmt.Errorf("kraft.version %d, want 0 or 1", o.KRaftVersion)
+		return o, fmt.Errorf("kraft.version %d, expected 0 or 1", o.KRaftVersion)
 	}
 	if reserved(o.DirectoryID) && !o.DirectoryID.IsZero() {
 		return o, fmt.Errorf("directory id %s is reserved", o.DirectoryID)

@@ -26,12 +26,12 @@ func TestInspectGoesOnBehindDamage(t *testing.T) {
 		{"a record", func(b []byte) []byte { b[at+80] ^= 1; return b }, "0-1; CRC is; 5-5"},
 		{"the length", func(b []byte) []byte { b[at+10] ^= 1; return b }, "0-1; whole batches go on; 5-5"},
 		{"the magic", func(b []byte) []byte { b[at+16] ^= 1; return b }, "0-1; magic 3; 5-5"},
-		{"the base offset", func(b []byte) []byte { b[at+7] ^= 8; return b }, "0-1; 10-12 base offset 10 want 2; 5-5"},
+		{"the base offset", func(b []byte) []byte { b[at+7] ^= 8; return b }, "0-1; 10-12 base offset 10 expected 2; 5-5"},
 		{"an epoch that falls", func(b []byte) []byte { b[at+15] = 0; return b }, "0-1; 2-4 epoch 0 after epoch 1 at position 0; 5-5"},
 		{"zeros behind", func(b []byte) []byte { return append(b, make([]byte, 5000)...) }, "0-1; 2-4; 5-5; 5000 zero bytes"},
 		{"cut off", func(b []byte) []byte { return b[:len(b)-1] }, "0-1; 2-4; batch is not whole"},
 		{"garbage between", func(b []byte) []byte { return slices.Insert(b, at, []byte("garbage")...) }, "0-1; whole batches go on; 2-4; 5-5"},
-		{"a batch is gone", func(b []byte) []byte { return slices.Delete(b, at, at+len(two)) }, "0-1; 5-5 base offset 5 want 2"},
+		{"a batch is gone", func(b []byte) []byte { return slices.Delete(b, at, at+len(two)) }, "0-1; 5-5 base offset 5 expected 2"},
 		{"empty", func(b []byte) []byte { return nil }, ""},
 	} {
 		fsys := formatted(t)
@@ -94,9 +94,9 @@ func TestInspectFindsAnUnfinishedCheckpoint(t *testing.T) {
 		{"an epoch above the name's", slices.Concat(control(0, header), batch(1, 4, 2), control(3, footer)), "epoch 4 in a checkpoint of epoch 3"},
 		{"another epoch and no gap", slices.Concat(control(0, header), batch(1, 2, 2), control(3, footer)), "epoch 2 in a checkpoint of epoch 3"},
 		{"a negative epoch", slices.Concat(control(0, header), batch(1, -2, 2), control(3, footer)), "epoch -2 after epoch 3"},
-		{"a gap beyond the end offset", slices.Concat(control(0, header), batch(1, 3, 2), batch(8, 3, 2), control(10, footer)), "base offset 8, want 3"},
-		{"a foot too far", slices.Concat(control(0, header), batch(1, 3, 2), control(5, footer)), "base offset 5, want 3"},
-		{"going back", slices.Concat(control(0, header), batch(5, 3, 2), batch(4, 3, 1), control(7, footer)), "base offset 4, want 7"},
+		{"a gap beyond the end offset", slices.Concat(control(0, header), batch(1, 3, 2), batch(8, 3, 2), control(10, footer)), "base offset 8, expected 3"},
+		{"a foot too far", slices.Concat(control(0, header), batch(1, 3, 2), control(5, footer)), "base offset 5, expected 3"},
+		{"going back", slices.Concat(control(0, header), batch(5, 3, 2), batch(4, 3, 1), control(7, footer)), "base offset 4, expected 7"},
 	} {
 		fsys := formatted(t)
 		const name = logDir + "/00000000000000000009-0000000003.checkpoint"

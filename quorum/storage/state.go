@@ -120,7 +120,7 @@ func DecodeQuorumState(b []byte) (raft.ElectionState, error) {
 	b = bytes.TrimRight(b, " ")
 	if i := bytes.LastIndex(b, []byte(StateSum)); i >= 0 {
 		if want := checksum(append(b[:i:i], '}')); string(b[i:]) != StateSum+want+`"}` {
-			return s, fmt.Errorf("it ends in %q, want crc32c %s", b[i:], want)
+			return s, fmt.Errorf("it ends in %q, expected crc32c %s", b[i:], want)
 		}
 	}
 	switch *version.Version {
@@ -147,7 +147,7 @@ func DecodeQuorumState(b []byte) (raft.ElectionState, error) {
 		}
 		s = raft.ElectionState{Epoch: *v.LeaderEpoch, Leader: *v.LeaderID, Voted: raft.ReplicaKey{ID: *v.VotedID, DirectoryID: dir}}
 	default:
-		return s, fmt.Errorf("data_version %d, want 0 or 1", *version.Version)
+		return s, fmt.Errorf("data_version %d, expected 0 or 1", *version.Version)
 	}
 	if s.Epoch < 0 || s.Leader < raft.None || s.Voted.ID < raft.None {
 		return s, fmt.Errorf("leaderEpoch %d, leaderId %d, votedId %d", s.Epoch, s.Leader, s.Voted.ID)
@@ -172,7 +172,7 @@ func DecodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
 	}
 	lines := strings.Split(strings.TrimSuffix(string(b), "\n"), "\n")
 	if lines[0] != "0" {
-		return nil, fmt.Errorf("version %q, want 0", lines[0])
+		return nil, fmt.Errorf("version %q, expected 0", lines[0])
 	}
 	if len(lines) < 2 || lines[1] != strconv.Itoa(len(lines)-2) {
 		return nil, fmt.Errorf("%d lines do not match the count in line 2", len(lines))
@@ -183,7 +183,7 @@ func DecodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
 		e, err1 := strconv.ParseInt(epoch, 10, 32)
 		o, err2 := strconv.ParseInt(offset, 10, 64)
 		if err1 != nil || err2 != nil || e < 0 || o < 0 {
-			return nil, fmt.Errorf("line %d: %q, want an epoch and an offset", i+3, line)
+			return nil, fmt.Errorf("line %d: %q, expected an epoch and an offset", i+3, line)
 		}
 		entry := raft.OffsetAndEpoch{Offset: o, Epoch: raft.Epoch(e)}
 		if n := len(entries); n > 0 && (entries[n-1].Epoch >= entry.Epoch || entries[n-1].Offset > entry.Offset) {
@@ -204,13 +204,13 @@ func EncodeCommitted(p raft.OffsetAndEpoch) []byte {
 func DecodeCommitted(b []byte) (raft.OffsetAndEpoch, error) {
 	if i := bytes.LastIndex(b, []byte(TextSum)); i >= 0 {
 		if want := checksum(b[:i]); string(b[i:]) != TextSum+want+"\n" {
-			return raft.OffsetAndEpoch{}, fmt.Errorf("it ends in %q, want crc32c %s", b[i:], want)
+			return raft.OffsetAndEpoch{}, fmt.Errorf("it ends in %q, expected crc32c %s", b[i:], want)
 		}
 		b = b[:i]
 	}
 	entries, err := DecodeEpochs(b)
 	if err == nil && len(entries) != 1 {
-		err = fmt.Errorf("%d entries, want 1", len(entries))
+		err = fmt.Errorf("%d entries, expected 1", len(entries))
 	}
 	if err != nil {
 		return raft.OffsetAndEpoch{}, err
@@ -236,7 +236,7 @@ func DecodePartition(b []byte) (raft.UUID, error) {
 		}
 	}
 	if version != "0" {
-		return raft.UUID{}, fmt.Errorf("version %q, want 0", version)
+		return raft.UUID{}, fmt.Errorf("version %q, expected 0", version)
 	}
 	return raft.ParseUUID(id)
 }
@@ -252,7 +252,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	m := Meta{NodeID: raft.None}
 	if first, rest, _ := bytes.Cut(b, []byte("\n")); bytes.HasPrefix(first, []byte(TextSum)) {
 		if want := TextSum + checksum(rest); string(first) != want {
-			return m, fmt.Errorf("it begins with %q, want %q; without that line nothing is compared", first, want)
+			return m, fmt.Errorf("it begins with %q, expected %q; without that line nothing is compared", first, want)
 		}
 	}
 	seen := map[string]string{}
@@ -263,7 +263,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		}
 		key, value, ok := strings.Cut(text, "=")
 		if !ok {
-			return m, fmt.Errorf("line %q, want key=value", text)
+			return m, fmt.Errorf("line %q, expected key=value", text)
 		}
 		value, err := javaprops.Unescape(strings.TrimSpace(value))
 		if err != nil {
@@ -272,7 +272,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 		seen[strings.TrimSpace(key)] = value
 	}
 	if v := seen["version"]; v != "1" {
-		return m, fmt.Errorf("version=%q, want 1", v)
+		return m, fmt.Errorf("version=%q, expected 1", v)
 	}
 	m.ClusterID = seen["cluster.id"]
 	if m.ClusterID == "" {
@@ -280,7 +280,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	}
 	id, err := strconv.ParseInt(seen["node.id"], 10, 32)
 	if err != nil || id < 0 {
-		return m, fmt.Errorf("node.id=%q, want a number from 0", seen["node.id"])
+		return m, fmt.Errorf("node.id=%q, expected a number from 0", seen["node.id"])
 	}
 	m.NodeID = raft.NodeID(id)
 	if dir, ok := seen["directory.id"]; ok {

@@ -353,11 +353,11 @@ func TestVerifyNamesWhatIsWrong(t *testing.T) {
 			a, b := readFile(t, fsys, segment), readFile(t, fsys, second)
 			overwrite(t, fsys, segment, b)
 			overwrite(t, fsys, second, a)
-		}, "damage: __cluster_metadata-0/00000000000000000000.log, position 0, offset 0: batch is out of place: base offset 16, want 0"},
+		}, "damage: __cluster_metadata-0/00000000000000000000.log, position 0, offset 0: batch is out of place: base offset 16, expected 0"},
 		{"no epochs", "ours", remove(logDir + "/leader-epoch-checkpoint"), "damage: __cluster_metadata-0/leader-epoch-checkpoint: epoch 1 is missing, which begins at offset 0 in 00000000000000000000.log at position 0"},
 		{"another topic id", "ours", func(t *testing.T, fsys *vfs.Mem) {
 			overwrite(t, fsys, logDir+"/partition.metadata", string(storage.EncodePartition(dir1)))
-		}, "damage: __cluster_metadata-0/partition.metadata: topic id ABEiM0RVZneImaq7zN3u_w, want AAAAAAAAAAAAAAAAAAAAAQ"},
+		}, "damage: __cluster_metadata-0/partition.metadata: topic id ABEiM0RVZneImaq7zN3u_w, expected AAAAAAAAAAAAAAAAAAAAAQ"},
 		{"leftovers", "ours", func(t *testing.T, fsys *vfs.Mem) { overwrite(t, fsys, logDir+"/committed.tmp", "x") }, "note: __cluster_metadata-0/committed.tmp: left by an interrupted write"},
 		{"lost+found", "ours", func(t *testing.T, fsys *vfs.Mem) { _ = fsys.MkdirAll(dataDir + "/lost+found") }, ""},
 		{"ST-07, no checkpoint", "observer-after-snapshot", remove(logDir+"/00000000000000000709-0000000005.checkpoint", logDir+"/00000000000000000734-0000000005.checkpoint"), "damage: __cluster_metadata-0/00000000000000000709.log: the log starts at offset 709, and no whole checkpoint"},

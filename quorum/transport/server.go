@@ -373,7 +373,7 @@ func (s *Server) readFrame(ctx context.Context, c *Conn, in *bufio.Reader) (fram
 	kept := size
 	if s.Limits.KeptBytes > 0 && size > s.Limits.KeptBytes {
 		if h, _, err := wire.ReadHeader(first); err != nil || h.Key != wire.Produce {
-			return nil, 0, fmt.Errorf("%v of %d bytes was announced: want at most %d", h, size, s.Limits.KeptBytes)
+			return nil, 0, fmt.Errorf("%v of %d bytes was announced: expected at most %d", h, size, s.Limits.KeptBytes)
 		}
 		kept = len(first)
 	}
@@ -418,7 +418,7 @@ func frameSize(in io.Reader, most int) (int, error) {
 	}
 	size := int32(binary.BigEndian.Uint32(prefix[:]))
 	if size <= 0 || most > 0 && int(size) > most {
-		return 0, fmt.Errorf("a frame of %d bytes was announced: want 1 to %d", size, most)
+		return 0, fmt.Errorf("a frame of %d bytes was announced: expected 1 to %d", size, most)
 	}
 	return int(size), nil
 }

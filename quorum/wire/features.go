@@ -21,9 +21,9 @@ func (c *Codec) decodeUpdateFeatures(r *Request, body []byte) error {
 	}
 	switch {
 	case len(req.FeatureUpdates) != 1:
-		return refuse(raft.InvalidRequest, "%d features: want one, %s", len(req.FeatureUpdates), kraftVersion)
+		return refuse(raft.InvalidRequest, "%d features: expected one, %s", len(req.FeatureUpdates), kraftVersion)
 	case req.FeatureUpdates[0].Feature != kraftVersion:
-		return refuse(raft.InvalidUpdateVersion, "feature %q: want %s, there is no other", req.FeatureUpdates[0].Feature, kraftVersion)
+		return refuse(raft.InvalidUpdateVersion, "feature %q: expected %s, there is no other", req.FeatureUpdates[0].Feature, kraftVersion)
 	case req.ValidateOnly:
 		return refuse(raft.InvalidRequest, "%s does not support a dry run", kraftVersion)
 	}

@@ -87,7 +87,7 @@ func (s *Handlers) handoffEvent(req status.HandoffRequest) (raft.Handoff, error)
 func replicaKey(k status.ReplicaKey) (raft.ReplicaKey, error) {
 	key := raft.ReplicaKey{ID: raft.NodeID(k.NodeID)}
 	if k.NodeID < 0 {
-		return key, fmt.Errorf("nodeID %d: want 0 or more", k.NodeID)
+		return key, fmt.Errorf("nodeID %d: expected 0 or more", k.NodeID)
 	}
 	if k.DirectoryID == "" {
 		return key, nil

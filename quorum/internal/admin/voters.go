@@ -42,14 +42,14 @@ func votersEvent(req status.VotersRequest) (raft.ChangeVoters, error) {
 	case status.RemoveVoter:
 		c.Kind = raft.ChangeRemove
 	default:
-		return c, fmt.Errorf("change %q: want %s or %s", req.Change, status.AddVoter, status.RemoveVoter)
+		return c, fmt.Errorf("change %q: expected %s or %s", req.Change, status.AddVoter, status.RemoveVoter)
 	}
 	var err error
 	if c.Voter.Key, err = replicaKey(req.Voter); err != nil {
 		return c, fmt.Errorf("voter: %w", err)
 	}
 	if req.ExpectEpoch <= 0 {
-		return c, errors.New("expectEpoch: want the leader's epoch, as in /v1/status")
+		return c, errors.New("expectEpoch: expected the leader's epoch, as in /v1/status")
 	}
 	for _, e := range req.Endpoints {
 		c.Voter.Endpoints = append(c.Voter.Endpoints, raft.Endpoint{Name: e.Name, Host: e.Host, Port: e.Port})

@@ -24,7 +24,7 @@ type Key struct {
 // ParseKeys reads one key of 32 bytes in base64 from each line. A text without a key is an error, so that an empty Secret
 // never leads to an unencrypted backup.
 func ParseKeys(text []byte) (Keys, error) {
-	const how = "want 32 bytes in base64 on each line, as `openssl rand -base64 32` prints them"
+	const how = "expected 32 bytes in base64 on each line, as `openssl rand -base64 32` prints them"
 	var keys Keys
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
 		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {

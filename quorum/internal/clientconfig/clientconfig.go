@@ -58,17 +58,17 @@ func (f *file) security(s *Settings) error {
 	switch protocol := strings.ToUpper(f.values["security.protocol"]); protocol {
 	case "", "PLAINTEXT":
 		if protocol == "" && f.values["sasl.jaas.config"]+f.values["ssl.truststore.certificates"]+f.values["ssl.truststore.location"] != "" {
-			return errors.New("security.protocol is missing: want SASL_SSL for a password, SSL for a certificate, or PLAINTEXT")
+			return errors.New("security.protocol is missing: expected SASL_SSL for a password, SSL for a certificate, or PLAINTEXT")
 		}
 		return nil
 	case "SSL":
 	case "SASL_SSL":
 		logsIn = true
 	default:
-		return fmt.Errorf("security.protocol=%s: want PLAINTEXT, SSL or SASL_SSL", protocol)
+		return fmt.Errorf("security.protocol=%s: expected PLAINTEXT, SSL or SASL_SSL", protocol)
 	}
 	if f.values["sasl.username"]+f.values["ssl.ca.location"] != "" && f.values["sasl.jaas.config"] == "" && logsIn {
-		return errors.New("it has the keys of librdkafka: want the user's client.properties")
+		return errors.New("it has the keys of librdkafka: use the user's client.properties")
 	}
 	s.TLS = &tls.Config{MinVersion: tls.VersionTLS12}
 	for _, set := range []func(*tls.Config) error{f.protocols, f.trust, f.certificate} {
@@ -105,7 +105,7 @@ func (f *file) protocols(t *tls.Config) error {
 		t.MaxVersion = max(t.MaxVersion, version)
 	}
 	if t.MaxVersion == 0 {
-		return errors.New("ssl.enabled.protocols: want TLSv1.2 or TLSv1.3 among them")
+		return errors.New("ssl.enabled.protocols: expected TLSv1.2 or TLSv1.3 among them")
 	}
 	return nil
 }
@@ -158,11 +158,11 @@ var jaasOption = regexp.MustCompile(`/\*(?s:.*?)\*/|//.*|(\w+)\s*=\s*(?:"((?:[^"
 
 func (f *file) login() (user, password string, err error) {
 	if m := f.values["sasl.mechanism"]; m != identity.Mechanism {
-		return "", "", fmt.Errorf("sasl.mechanism=%s: want %s", m, identity.Mechanism)
+		return "", "", fmt.Errorf("sasl.mechanism=%s: expected %s", m, identity.Mechanism)
 	}
 	jaas := f.values["sasl.jaas.config"]
 	if f.values["config.providers"] != "" && strings.Contains(jaas, "${") {
-		return "", "", errors.New("sasl.jaas.config: config.providers are not read: want the values in place of ${…}")
+		return "", "", errors.New("sasl.jaas.config: config.providers are not read: use the values in place of ${…}")
 	}
 	for _, option := range jaasOption.FindAllStringSubmatch(jaas, -1) {
 		value := option[4]
@@ -180,7 +180,7 @@ func (f *file) login() (user, password string, err error) {
 		}
 	}
 	if !strings.Contains(jaas, "ScramLoginModule") || user == "" || password == "" {
-		return "", "", errors.New(`sasl.jaas.config: want org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`)
+		return "", "", errors.New(`sasl.jaas.config: expected org.apache.kafka.common.security.scram.ScramLoginModule required username="…" password="…";`)
 	}
 	return user, password, nil
 }

@@ -152,7 +152,7 @@ func Inspect(fsys vfs.FS, name string, visit func(Part) error) error {
 		return w.run()
 	}
 	if size > maxSmallFile {
-		return visit(Part{Bytes: size, Err: fmt.Errorf("%d bytes, want at most %d", size, maxSmallFile)})
+		return visit(Part{Bytes: size, Err: fmt.Errorf("%d bytes, expected at most %d", size, maxSmallFile)})
 	}
 	b, err := vfs.ReadFile(fsys, name)
 	if err != nil {
@@ -229,7 +229,7 @@ func parseState(b []byte) (any, error) {
 	var voters raft.VoterSet // in the order of the file
 	for _, v := range more.Voters {
 		if v.VoterID == nil || *v.VoterID < 0 || slices.Contains(s.Voters, *v.VoterID) {
-			return s, errors.New("currentVoters: want different ids from 0")
+			return s, errors.New("currentVoters: expected different ids from 0")
 		}
 		s.Voters = append(s.Voters, *v.VoterID)
 		voters = append(voters, raft.Voter{Key: raft.ReplicaKey{ID: *v.VoterID}})
@@ -252,7 +252,7 @@ type unexpectedByteError struct {
 }
 
 func (e *unexpectedByteError) Error() string {
-	return fmt.Sprintf("%s, want %s: no member writes this", e.got, e.want)
+	return fmt.Sprintf("%s, expected %s: no member writes this", e.got, e.want)
 }
 
 // exact compares a file with its canonical encoding.
@@ -311,7 +311,7 @@ func exactMeta(b []byte) error {
 // checkProducers checks the version (1) and the CRC-32C of one of Kafka's producer snapshots.
 func checkProducers(b []byte) error {
 	if len(b) < 10 || binary.BigEndian.Uint16(b) != 1 {
-		return fmt.Errorf("%d bytes of an unknown version, want at least 10 of version 1", len(b))
+		return fmt.Errorf("%d bytes of an unknown version, expected at least 10 of version 1", len(b))
 	}
 	if sum, want := crc32.Checksum(b[6:], crcTable), binary.BigEndian.Uint32(b[2:]); sum != want {
 		return fmt.Errorf("CRC is %08x, the file says %08x", sum, want)
@@ -427,9 +427,9 @@ func (w *walker) follows(at int64, b record.Batch) error {
 	}
 	switch {
 	case gap && w.epoch < 0:
-		return storage.OutOfPlace("base offset %d, want %d", b.BaseOffset, w.next)
+		return storage.OutOfPlace("base offset %d, expected %d", b.BaseOffset, w.next)
 	case gap: // either of the two batches may be the corrupt one
-		return storage.OutOfPlace("base offset %d, want %d after the batch at position %d", b.BaseOffset, w.next, w.at)
+		return storage.OutOfPlace("base offset %d, expected %d after the batch at position %d", b.BaseOffset, w.next, w.at)
 	case b.Epoch < 0, b.Epoch < w.epoch && (w.snap == nil || w.at > 0):
 		return storage.OutOfPlace("epoch %d after epoch %d at position %d", b.Epoch, w.epoch, w.at)
 	}
@@ -463,7 +463,7 @@ func (w *walker) holds(at int64, b record.Batch) error {
 		case at == 0 && s.head == 0:
 			s.head = c.Type
 			if c.Type != record.TypeSnapshotHeader {
-				return fmt.Errorf("offset %d: a checkpoint begins with %s, want SnapshotHeader", c.Offset, c.Type)
+				return fmt.Errorf("offset %d: a checkpoint begins with %s, expected SnapshotHeader", c.Offset, c.Type)
 			}
 		case s.last == record.TypeSnapshotFooter, c.Type == record.TypeSnapshotHeader:
 			return fmt.Errorf("offset %d: %s after %s", c.Offset, c.Type, cmp.Or(s.last, s.head))

@@ -117,7 +117,7 @@ func (l *logVerifier) readSmallFiles() error {
 			return err
 		}
 		if id != nil && l.Name == storage.DefaultTopic+"-0" && *id != storage.DefaultTopicID {
-			l.damage(storage.PartitionFile, doPartition, "topic id %s, want %s for %s, unless topic.id is configured so", *id, storage.DefaultTopicID, storage.DefaultTopic)
+			l.damage(storage.PartitionFile, doPartition, "topic id %s, expected %s for %s, unless topic.id is configured so", *id, storage.DefaultTopicID, storage.DefaultTopic)
 		}
 	}
 	for _, name := range l.names {
@@ -536,7 +536,7 @@ func (l *logVerifier) checkState() {
 		l.damage(storage.StateFile, doKeepState, "a vote for node %d, which is none of the voters %v", s.Voted.ID, s.Voters)
 	}
 	if s.Version == 1 && s.Voted.DirectoryID.IsZero() != (s.Voted.ID == raft.None) {
-		l.find(Warning, l.file(storage.StateFile), -1, -1, doKeepState, "a vote for node %d with directory id %s, want both or neither", s.Voted.ID, s.Voted.DirectoryID)
+		l.find(Warning, l.file(storage.StateFile), -1, -1, doKeepState, "a vote for node %d with directory id %s, expected both or neither", s.Voted.ID, s.Voted.DirectoryID)
 	}
 }
 
@@ -610,7 +610,7 @@ func (l *logVerifier) checkVoters() {
 		case len(v.set) == 1:
 			l.find(Note, l.file(v.file), v.at, v.offset, "", "of the voters %s only %s is left: the quorum was recovered here (quorum recover)", keys(last), v.set[0].Key)
 		default:
-			l.find(Warning, l.file(v.file), v.at, v.offset, "", "the voters change from %s to %s: want one at a time", keys(last), keys(v.set))
+			l.find(Warning, l.file(v.file), v.at, v.offset, "", "the voters change from %s to %s: expected one at a time", keys(last), keys(v.set))
 		}
 		last = v.set
 	}

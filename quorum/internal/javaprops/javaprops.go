@@ -13,7 +13,7 @@ import (
 // Unescape resolves the backslash escapes in a key or value, as java.util.Properties does.
 func Unescape(s string) (string, error) {
 	if !utf8.ValidString(s) {
-		return "", errors.New("want UTF-8")
+		return "", errors.New("expected UTF-8")
 	}
 	if strings.IndexByte(s, '\\') < 0 {
 		return s, nil
@@ -36,11 +36,11 @@ func Unescape(s string) (string, error) {
 			b.WriteByte('\f')
 		case 'u':
 			if i+5 > len(s) {
-				return "", errors.New(`want four hexadecimal digits after \u`)
+				return "", errors.New(`expected four hexadecimal digits after \u`)
 			}
 			r, err := strconv.ParseUint(s[i+1:i+5], 16, 16)
 			if err != nil {
-				return "", errors.New(`want four hexadecimal digits after \u`)
+				return "", errors.New(`expected four hexadecimal digits after \u`)
 			}
 			b.WriteRune(rune(r))
 			i += 4

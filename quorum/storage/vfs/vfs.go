@@ -97,7 +97,7 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 	defer f.Close()
 	data, err := io.ReadAll(io.NewSectionReader(f, 0, maxWhole+1)) // not by Size: devices have none
 	if err == nil && len(data) > maxWhole {
-		err = &fs.PathError{Op: "read", Path: name, Err: fmt.Errorf("more than %d bytes, want a small file", maxWhole)}
+		err = &fs.PathError{Op: "read", Path: name, Err: fmt.Errorf("more than %d bytes, expected a small file", maxWhole)}
 	}
 	return data, err
 }

@@ -375,7 +375,7 @@ func TestReadFileIsForSmallFiles(t *testing.T) {
 	if err := f.Truncate(1 << 40); err != nil { // it has no content, and takes no room
 		t.Skip(err)
 	}
-	if _, err := vfs.ReadFile(vfs.OS, name); err == nil || !strings.Contains(err.Error(), "want a small file") {
+	if _, err := vfs.ReadFile(vfs.OS, name); err == nil || !strings.Contains(err.Error(), "expected a small file") {
 		t.Errorf("got %v", err)
 	}
 }

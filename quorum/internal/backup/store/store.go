@@ -56,9 +56,9 @@ func Open(location string, o Options) (Store, error) {
 		bucket, prefix, _ := strings.Cut(rest, "/")
 		return openS3(bucket, prefix, o)
 	case isURL && (scheme != "file" || !strings.HasPrefix(rest, "/")), location == "":
-		return nil, fmt.Errorf("location %q: want a path, file:///PATH or s3://BUCKET/PREFIX", location)
+		return nil, fmt.Errorf("location %q: expected a path, file:///PATH or s3://BUCKET/PREFIX", location)
 	case o.Endpoint != "":
-		return nil, errors.New("an endpoint is set, but the location is a directory: want s3://BUCKET/PREFIX")
+		return nil, errors.New("an endpoint is set, but the location is a directory: expected s3://BUCKET/PREFIX")
 	case isURL:
 		location = rest
 	}

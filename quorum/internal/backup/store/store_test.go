@@ -145,9 +145,9 @@ func TestOpenExplainsWhatIsWrong(t *testing.T) {
 		env, files         map[string]string
 		want               string
 	}{
-		{"gs://bucket", "", nil, nil, "want a path"},
+		{"gs://bucket", "", nil, nil, "expected a path"},
 		{"file://orders", "", nil, nil, "file:///PATH"},
-		{"bucket/orders", local, nil, nil, "want s3://"},
+		{"bucket/orders", local, nil, nil, "expected s3://"},
 		{"s3:///orders", local, static, nil, "bucket"},
 		{"s3://bucket", "127.0.0.1:1", static, nil, "https://HOST"},
 		{"s3://bucket", local + "/bucket", static, nil, "without a bucket"},
