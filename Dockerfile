@@ -1,4 +1,4 @@
-# The same image as `make image` makes without Docker: two static programs and nothing else.
+# The same image that `make image` builds without Docker: two static binaries and nothing else.
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 ARG TARGETARCH
 WORKDIR /src

@@ -1,11 +1,11 @@
-# What CI runs, a person can run: each target does one thing, and .ci/run calls the same ones.
-# Versions of tools live in go.mod and in hack/tools/*.mod, and nowhere else.
+# .ci/run calls these same targets, so every CI step can also be run by hand.
+# Tool versions are set only in go.mod and hack/tools/*.mod.
 
 SHELL := /bin/bash -o pipefail
 .DEFAULT_GOAL := help
 
-# Binaries depend on their sources alone, so that two machines build the same bytes.
-# Tests are built with the same flags: one build cache then serves image, tests and demo.
+# Builds are reproducible: the binaries depend only on their sources.
+# Tests use the same flags, so that the image, the tests and the demo share one build cache.
 export CGO_ENABLED ?= 0
 export GOFLAGS := $(GOFLAGS) -trimpath
 VERSION := $(shell hack/release/version)
@@ -26,11 +26,11 @@ help: ## Show this help
 ##@ Try it
 
 .PHONY: demo
-demo: ## Bring up a real Kubernetes and show the main job on real pods (root, or a Docker engine)
+demo: ## Start a local Kubernetes cluster and run the demo on real Pods (needs root or Docker)
 	@hack/demo/run
 
 .PHONY: demo-down
-demo-down: ## Remove all that demo left: the cluster, its data and images
+demo-down: ## Remove the demo's cluster, data and images
 	@hack/demo/down
 
 ##@ Build
@@ -54,7 +54,7 @@ image: programs-$(ARCH) ## Build the image IMAGE=name:tag into dist/image.tar, w
 	@go run ./hack/image $(addprefix --name ,$(IMAGE)) --arch $(ARCH) --out dist/image.tar $(IMAGE_FLAGS) $(IMAGE_PROGRAMS)
 
 .PHONY: push
-push: ## Build the image for amd64 and arm64, push it to IMAGE=registry/name:tag, and show how to install it
+push: ## Build the image for amd64 and arm64, push it to IMAGE=registry/name:tag, and print how to install it
 	$(if $(filter file,$(origin IMAGE))$(word 2,$(IMAGE)),$(error which registry? make push IMAGE=registry.example.com/kraft-operator:v1))
 	$(if $(findstring :,$(notdir $(IMAGE))),,$(error $(IMAGE) has no tag: make push IMAGE=$(IMAGE):v1))
 	@$(MAKE) --no-print-directory programs-amd64 programs-arm64
@@ -62,7 +62,7 @@ push: ## Build the image for amd64 and arm64, push it to IMAGE=registry/name:tag
 	@hack/image/push dist/push.tar $(IMAGE)
 
 .PHONY: release
-release: ## Build all files of a release into dist/release; REGISTRY=host/path is where its image and chart will be
+release: ## Build the release files into dist/release; REGISTRY=host/path is where the image and chart will be pushed
 	@hack/release/build
 
 .PHONY: docs
@@ -74,10 +74,10 @@ generate: ## Run all generators: deep copies, CRDs, RBAC, the chart's files, the
 	go generate ./...
 
 .PHONY: manifests
-manifests: generate ## The same: the generators of CRD and RBAC are go:generate lines, too
+manifests: generate ## Same as generate, which includes the CRDs and RBAC
 
 .PHONY: fmt
-fmt: ## Format all Go files as lint wants them
+fmt: ## Format all Go files as the linters require
 	$(LINT) fmt
 
 ##@ Deploy to the cluster of the current kubectl context
@@ -105,7 +105,7 @@ undeploy: ## Remove the operator; the CRDs and the quorums stay
 ##@ Test
 
 .PHONY: test
-test: ## Run all fast tests, envtest included; KUBERNETES=1.32 asks for that version of the API server
+test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version
 	@$(MAKE) --no-print-directory test-unit test-envtest test-realtime
 
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
@@ -127,35 +127,35 @@ test-realtime: ## Run the few tests that measure real time, one package at a tim
 	go test -p=1 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 .PHONY: race
-race: ## Run the quorum's and the planner's tests with the race detector and costly assertions on
+race: ## Run the quorum's and the planner's tests with the race detector and the expensive assertions
 	CGO_ENABLED=1 go test -race -tags=$(TEST_TAGS),invariants -short -shuffle=on -timeout=20m $$(go list ./quorum/... ./controllers/plan/... | grep -v '/quorum/sim$$')
-	GOGC=800 go test -tags=invariants -short -shuffle=on ./quorum/sim # a world is one goroutine: the detector has nothing to find
+	GOGC=800 go test -tags=invariants -short -shuffle=on ./quorum/sim # the simulation is single-threaded, so it needs no race detector
 
 SEEDS ?= 2000
 SEED ?=
 SIM = GOGC=2000 go test ./quorum/sim -count=1 -timeout=0 -v
 .PHONY: sim
-sim: ## Simulate SEEDS=n quorums under faults, fresh ones (and worlds of whole members) or FROM=n on, or one with a trace: SEED=n
+sim: ## Run the simulation with SEEDS=n new seeds (also on full servers), with seeds starting at FROM=n, or with a trace for SEED=n
 	$(SIM) -run 'TestSimulation$$' $(if $(SEED),-seed=$(SEED),-seeds=$(SEEDS) $(if $(FROM),-from=$(FROM)))
 	$(if $(SEED),,$(SIM) -skip 'TestSimulation$$' -long)
 	$(if $(SEED)$(FROM),,go test ./quorum/server -count=1 -timeout=0 -v -run 'TestWorlds$$' -seeds=$$(($(SEEDS) / 500 + 1)))
 
 HOURS ?= 8
 .PHONY: sim-nightly
-sim-nightly: ## Simulate fresh seeds for HOURS=n, or until one fails
+sim-nightly: ## Run the simulation with new seeds for HOURS=n, or until one fails
 	$(SIM) -run 'TestSimulation$$' -hours=$(HOURS)
 
 .PHONY: sim-bugs
-sim-bugs: ## Plant bugs, one after the other, and see how many seeds it takes to find each
+sim-bugs: ## Inject known bugs one at a time, and show how many seeds the simulation needs to find each
 	$(SIM) -run 'TestPlantedBugsAreFound$$|TestPlantedGroupBugs$$|TestBugsOfWholeMembersAreFound$$' -bugs
 
 .PHONY: sim-handoff
-sim-handoff: ## Hand over in 10,000 quorums each of 3, 5 and 7 voters, and show how long it takes
+sim-handoff: ## Simulate 10,000 handoffs each with 3, 5 and 7 voters, and show their duration
 	$(SIM) -run 'TestHandoffStatistics$$' -handoffs=10000
 
 HISTORIES ?= 100000
 .PHONY: histories
-histories: ## Play HISTORIES=n random histories of faults against the operator's planner, and find planted bugs
+histories: ## Run the operator's planner through HISTORIES=n random fault histories, and check that injected bugs are found
 	GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'TestHistories|TestPlantedBugs|TestKilledAnywhere' -exhaustive -histories=$(HISTORIES)
 
 FUZZTIME ?= 30s
@@ -174,7 +174,7 @@ bench: ## Run the benchmarks of the quorum
 ROUNDS ?= 3
 SYSTEMS ?= floor,hashicorp,etcd,ours,bare
 BUILD_ETCD = go build -C hack/bench -buildvcs=false -tags=etcd -o ../../bin/bench-etcd ./etcd
-# $(call side-by-side,SCENARIOS,SYSTEMS). etcd takes minutes to compile, so that is done only if it is to run.
+# $(call side-by-side,SCENARIOS,SYSTEMS). etcd takes minutes to compile, so it is built only if SYSTEMS includes it.
 define side-by-side
 @mkdir -p dist
 go build -buildvcs=false -o bin/quorum ./quorum
@@ -184,36 +184,36 @@ bin/bench -scenarios $1 -systems $2 -rounds $(ROUNDS) -out dist/$@.txt $(BENCH)
 endef
 
 .PHONY: bench-peers
-bench-peers: ## Measure the quorum beside hashicorp/raft and etcd, ROUNDS=3 times; BENCH=-help shows more flags
+bench-peers: ## Compare the quorum with hashicorp/raft and etcd, ROUNDS=3 times; BENCH=-help shows more flags
 	$(call side-by-side,peers,$(SYSTEMS))
 
 .PHONY: bench-readers
-bench-readers: ## Measure 10 to 5,000 readers on default limits, beside etcd's watchers; SYSTEMS=ours leaves etcd out
+bench-readers: ## Compare 10 to 5,000 readers on default limits with etcd's watchers; SYSTEMS=ours skips etcd
 	$(call side-by-side,fanout,$(SYSTEMS))
 
 .PHONY: bench-growth
-bench-growth: ## Measure what readers cost, and 1, 10 and 100 times the keys, bytes, members, clients and groups
+bench-growth: ## Measure the cost of readers, and of 1, 10 and 100 times the keys, bytes, members, clients and groups
 	$(call side-by-side,growth,ours)
 
 MEGABYTES ?= 10,1000
 .PHONY: bench-backup
-bench-backup: ## Measure the speed and memory of backup and restore at MEGABYTES=10,1000, and what a backup costs appends
+bench-backup: ## Measure the speed and memory of backup and restore at MEGABYTES=10,1000, and a backup's effect on appends
 	go test -tags=interop ./quorum/internal/backup -run '^$$' -bench . -benchtime=10s -timeout=0 -megabytes=$(MEGABYTES)
 
 QUORUMS ?= 500
 .PHONY: bench-operator
-bench-operator: ## Measure one operator with QUORUMS=500 quorums: requests, processor time, memory, and how soon it acts
-	$(BUILD_ETCD) # that of conda-forge is too old for so many
+bench-operator: ## Measure one operator with QUORUMS=500 quorums: requests, CPU time, memory and reaction time
+	$(BUILD_ETCD) # conda-forge's etcd is too old for this many objects
 	@assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets TEST_ASSET_ETCD="$(CURDIR)/bin/bench-etcd" go test ./hack/scale -run '^$$' -bench . -benchtime=1x -timeout=0 -quorums=$(QUORUMS)
 
 TIMES ?= 100
 .PHONY: soak
-soak: ## Append TIMES=100 times the size of their volumes to a quorum with its defaults, always of the same keys (root)
+soak: ## Overwrite the same keys in a default quorum until TIMES=100 times its volume size is appended (root)
 	go test -tags=e2e -count=1 -timeout=0 -v ./quorum/e2e -run 'TestSoak' -soak=$(TIMES)
 
 RUNS ?= 10
 .PHONY: e2e
-e2e: ## Do to real processes and real pods what happens to them: kills, power failures, lost disks, upgrades, an install of the release (root)
+e2e: ## Test real processes and Pods with kills, power failures, lost disks, upgrades and a release install (root)
 	go test -tags=e2e -count=1 -timeout=30m -v ./quorum/e2e -runs=$(RUNS)
 	@hack/demo/run --faults
 	@hack/demo/upgrade
@@ -224,16 +224,16 @@ e2e-rot: ## Flip 200 bits in the files of real processes under load; each member
 	go test -tags=e2e -count=1 -timeout=2h -v ./quorum/e2e -run 'TestBitRot' -flips=200
 
 .PHONY: e2e-quick
-e2e-quick: ## The same to processes alone, and briefly: three minutes
+e2e-quick: ## Run a three-minute subset of e2e, with processes only
 	go test -tags=e2e -count=1 -timeout=10m -v ./quorum/e2e -runs=7 -chaos=10s -idempotence=10s -histories=8 -kcats=2 -kills=4 -group-kills=5 -starve=8s
 
 FOR ?= 1h
 .PHONY: churn
-churn: ## Drain, delete, patch and scale a quorum on real pods FOR=1h, in the order of SEED=n, while a client appends (root)
+churn: ## Drain, delete, patch and scale a quorum on real Pods FOR=1h while a client appends; SEED=n sets the order (root)
 	@hack/demo/run --churn $(FOR) --seed $(or $(SEED),$$RANDOM) --pause 150ms --namespace kraft-churn
 
 .PHONY: browser
-browser: ## Try the page that members serve, in headless Chromium; PICTURE=/path/name keeps pictures of it
+browser: ## Test the members' status page in headless Chromium; PICTURE=/path/name saves screenshots
 	cd hack/browser && go test -count=1 -timeout=10m . -args $(if $(PICTURE),-picture=$(PICTURE))
 
 .PHONY: flux
@@ -241,11 +241,11 @@ flux: ## Apply and wait for quorums with Flux's own library
 	$(WITH_ENVTEST) go test -C hack/flux -count=1 .
 
 .PHONY: interop
-interop: ## Test beside real Apache Kafka and kcat; what is missing on the machine is skipped
+interop: ## Test with real Apache Kafka and kcat; tests whose programs are missing are skipped
 	@hack/interop/run
 
 .PHONY: envtest-assets
-envtest-assets: ## Print the folder for KUBEBUILDER_ASSETS; etcd, API server and kubectl are installed where they are missing
+envtest-assets: ## Print the directory for KUBEBUILDER_ASSETS, and install etcd, kube-apiserver and kubectl if they are missing
 	@hack/localkube/programs
 
 ##@ Check
@@ -264,5 +264,5 @@ vulncheck: ## Check the linked modules against the Go vulnerability database; ne
 	go run golang.org/x/vuln/cmd/govulncheck@latest . ./quorum ./controllers/kubectl-quorum
 
 .PHONY: hooks
-hooks: ## Have git check format and commit subjects from now on
+hooks: ## Install git hooks that check formatting and commit subjects
 	git config core.hooksPath hack/githooks
