@@ -15,7 +15,7 @@ func TestFlagsAreDocumented(t *testing.T) {
 		t.Fatal(err)
 	}
 	fs := flag.NewFlagSet("manager", flag.ContinueOnError)
-	ctrl.RegisterFlags(fs) // the program gets these by the import alone
+	ctrl.RegisterFlags(fs) // the real program gets these flags just by importing the package
 	new(options).bind(fs)
 	fs.VisitAll(func(f *flag.Flag) {
 		if !strings.Contains(string(page), "\n| `--"+f.Name+"` |") {

@@ -23,11 +23,11 @@ const (
 	deployment = "Deployment kraft-operator-controller-manager"
 )
 
-// objects by kind, name and, if it is not the operator's own, namespace.
+// objects is keyed by kind and name, plus the namespace if that is not the operator's.
 type objects map[string]map[string]any
 
-// TestChartRendersWhatKustomizeRenders: two ways to install, one result. The Namespace is Helm's to make
-// (--create-namespace).
+// The chart and the kustomization must install the same objects, except for the Namespace, which Helm
+// creates with --create-namespace.
 func TestChartRendersWhatKustomizeRenders(t *testing.T) {
 	want := overlay(t, "../config/default", "images: [{name: controller, newName: "+image+", newTag: v1}]")
 	delete(want, "Namespace kraft-operator-system")
@@ -88,7 +88,7 @@ func TestValuesReachTheOperator(t *testing.T) {
 	}
 }
 
-// TestWatchedNamespacesAreAllThatTheOperatorMayTouch: a Role in each of them in place of the ClusterRole.
+// With watched namespaces, the operator gets a Role in each of them instead of the ClusterRole.
 func TestWatchedNamespacesAreAllThatTheOperatorMayTouch(t *testing.T) {
 	everywhere := render(t, "image.repository="+image)
 	got := render(t, "image.repository="+image, "watchNamespaces={shop,blog}", "rbac.aggregateClusterRoles=false", "crds.install=false",
@@ -131,7 +131,7 @@ func TestMistakesInValuesAreNamed(t *testing.T) {
 	}
 }
 
-// TestValuesOfAnOlderChartAreEnough: `helm upgrade --reuse-values` brings those alone.
+// `helm upgrade --reuse-values` passes only the values of the older chart.
 func TestValuesOfAnOlderChartAreEnough(t *testing.T) {
 	sets := []string{"image.repository=" + image, "image.digest=null"}
 	want := render(t, sets[0])
@@ -149,8 +149,8 @@ func TestValuesOfAnOlderChartAreEnough(t *testing.T) {
 	}
 }
 
-// TestOverlayThatSetsTheImageNamesTheMembersToo: the operator finds its own image, and members run it. Overlays that say
-// it a second time, as they once had to, still work.
+// The operator detects its own image and uses it for members. Older overlays, which had to set the
+// image twice, still work.
 func TestOverlayThatSetsTheImageNamesTheMembersToo(t *testing.T) {
 	images := "images: [{name: controller, newName: " + image + ", newTag: v1}]\n"
 	for _, test := range []struct{ text, members string }{
@@ -181,7 +181,7 @@ func orEmpty(s string) string {
 	return s
 }
 
-// TestOperatorIsRemovedWithoutTheQuorums: what `kubectl delete -k config/operator` deletes.
+// This checks what `kubectl delete -k config/operator` deletes.
 func TestOperatorIsRemovedWithoutTheQuorums(t *testing.T) {
 	all, removed := kustomize(t, "../config/default"), kustomize(t, "../config/operator")
 	for name := range all {
@@ -192,14 +192,14 @@ func TestOperatorIsRemovedWithoutTheQuorums(t *testing.T) {
 	}
 }
 
-// TestSamplesRender: the schema and its rules are the API tests' business.
+// The tests of package v1alpha1 check the samples against the schema.
 func TestSamplesRender(t *testing.T) {
 	if got := kustomize(t, "../config/samples"); got["MetadataQuorum orders"] == nil {
 		t.Errorf("no quorum named orders in %v", got)
 	}
 }
 
-// TestCopiesAreCurrent: what the chart takes from config/ is a copy, since Helm reads nothing outside of a chart.
+// The chart has copies of files in config/, because Helm reads nothing outside a chart.
 func TestCopiesAreCurrent(t *testing.T) {
 	for copied, source := range map[string]string{
 		"crd.yaml":              "crd/bases/kraft-operator.io_metadataquorums.yaml",
@@ -224,7 +224,7 @@ func overlay(t *testing.T, base, more string) objects {
 	if err != nil {
 		t.Fatal(err)
 	}
-	// From the folder's true place: kustomize follows no link.
+	// Use the directory's real path, because kustomize does not follow symbolic links.
 	place, err := filepath.EvalSymlinks(dir)
 	if err != nil {
 		t.Fatal(err)
@@ -273,7 +273,8 @@ func helm(t *testing.T, args ...string) (string, error) {
 	return string(out), err
 }
 
-// program finds a program that Go can't build quickly. Without it a test is skipped, but for CI, which has to have it.
+// program finds a program that Go can't build quickly. If it is missing, the test is skipped, except
+// in CI, where it fails.
 func program(t *testing.T, name string) string {
 	t.Helper()
 	var why bytes.Buffer

@@ -12,8 +12,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 )
 
-// TestInstallations goes the ways of docs/install.md against a real API server, which checks owners, rights and schemas.
-// Nothing runs there, and a quorum named orders stays through all of it.
+// TestInstallations follows the procedures of docs/install.md against a real API server, which checks
+// ownership, RBAC and schemas. No Pods run. A quorum named orders must survive all procedures.
 func TestInstallations(t *testing.T) {
 	assets := os.Getenv("KUBEBUILDER_ASSETS")
 	if assets == "" {
@@ -34,7 +34,7 @@ func TestInstallations(t *testing.T) {
 	}
 	programs := map[string]string{"helm": program(t, "helm"), "kubectl": filepath.Join(assets, "kubectl")}
 
-	// run runs what a person would type, and answers what it printed. An error has to be expected.
+	// run runs a command line and returns its output. An error fails the test unless it is expected.
 	run := func(command string, fails ...string) string {
 		t.Helper()
 		words := strings.Fields(command)
@@ -73,7 +73,7 @@ func TestInstallations(t *testing.T) {
 
 	t.Log("over a definition that kubectl has applied")
 	run("kubectl apply --server-side -k ../config/crd")
-	// As an older release's, it differs from the chart's.
+	// Make the CRD differ from the chart's, like that of an older release.
 	run(`kubectl patch crd metadataquorums.kraft-operator.io --type json --patch ` +
 		`[{"op":"remove","path":"/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/config"}]`)
 	run("kubectl apply -k ../config/samples")
@@ -125,7 +125,7 @@ func TestInstallations(t *testing.T) {
 	run("helm install kraft-operator kraft-operator --set watchNamespaces={shop} --set rbac.aggregateClusterRoles=false --set crds.install=false" + values + namespaced)
 	account := " --as system:serviceaccount:kraft-operator-system:kraft-operator-controller-manager"
 	run("kubectl auth can-i create pods --namespace shop" + account)
-	run("kubectl auth can-i get pods --namespace kraft-operator-system" + account) // its own, for the image
+	run("kubectl auth can-i get pods --namespace kraft-operator-system" + account) // the operator reads its own Pod to find its image
 	run("kubectl auth can-i create pods --namespace default"+account, "no")
 
 	t.Log("by the admin of one namespace, with roles from a cluster administrator")

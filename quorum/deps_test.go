@@ -11,8 +11,8 @@ import (
 
 var update = flag.Bool("update", false, "write deps.txt anew")
 
-// TestDependencies: the member links what deps.txt lists and nothing else. A new line there is a decision to review:
-// no Kubernetes, and at most 32 modules.
+// The quorum binary links only what deps.txt lists. A new line there needs review: no Kubernetes, and
+// at most 32 modules.
 func TestDependencies(t *testing.T) {
 	var modules []string
 	for line := range strings.Lines(list(t, "-deps", "-f", "{{with .Module}}{{.Path}}{{end}}", ".")) {

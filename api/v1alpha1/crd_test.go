@@ -78,7 +78,7 @@ func (c *crd) admit(t *testing.T, text string, old map[string]any) (map[string]a
 		t.Fatal(err)
 	}
 	var obj map[string]any
-	if err := utiljson.Unmarshal(data, &obj); err != nil { // whole numbers stay whole
+	if err := utiljson.Unmarshal(data, &obj); err != nil { // keeps integers as integers
 		t.Fatal(err)
 	}
 	pruning.Prune(obj, c.schema, true)
@@ -86,7 +86,7 @@ func (c *crd) admit(t *testing.T, text string, old map[string]any) (map[string]a
 	if old != nil && obj["metadata"].(map[string]any)["name"] != old["metadata"].(map[string]any)["name"] {
 		t.Fatal("an update keeps its name")
 	}
-	if old != nil { // as the main resource's strategy does: status is the stored one
+	if old != nil { // like the API server, keep the stored status on an update
 		obj["status"] = old["status"]
 	}
 	errs := validation.ValidateCustomResource(nil, obj, c.validator)

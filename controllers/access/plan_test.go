@@ -20,7 +20,7 @@ import (
 
 const (
 	isSecured = v1alpha1.ReasonSecured
-	spreads   = 4 * time.Minute // one change, with room for the passes around it
+	spreads   = 4 * time.Minute // time for one change to reach all members, including the reconciles around it
 )
 
 func TestSlowFirstStart(t *testing.T) {
@@ -61,7 +61,7 @@ func (w *world) moveToTLSAndBack() {
 func TestMoveToTLSAndBack(t *testing.T) {
 	w := newWorld(t, v1alpha1.ModePlain)
 	w.moveToTLSAndBack()
-	for ticks := range 12 { // and somebody who cannot make up their mind
+	for ticks := range 12 { // a user who keeps changing the mode
 		for _, mode := range []v1alpha1.SecurityMode{v1alpha1.ModeMixed, v1alpha1.ModePlain} {
 			w.Spec.Mode = &mode
 			w.run(time.Duration(ticks) * tick)
@@ -86,7 +86,7 @@ func TestOperatorDiesBetweenTwoWrites(t *testing.T) {
 	}
 }
 
-// TestRotationUnderLoad: the load is the world's check, in which a client connects anew with the first ca.crt.
+// The load is the world's own check, in which a client reconnects with the original ca.crt.
 func TestRotationUnderLoad(t *testing.T) {
 	w := secured(t)
 	for i := range 27 {
@@ -189,7 +189,7 @@ func TestDeadKubelet(t *testing.T) {
 	}
 }
 
-// The authority that is under way has signed the stolen key, so another one has to follow it.
+// The CA that is being introduced has signed the stolen key, so another rotation must follow.
 func TestAStolenKeyCannotPutOffItsEnd(t *testing.T) {
 	w := secured(t)
 	w.rotate()
@@ -249,7 +249,7 @@ func TestSecretsDeleted(t *testing.T) {
 }
 
 func TestLeakedPassword(t *testing.T) {
-	for _, wait := range []time.Duration{tick, spreads} { // also if members never hear of the role None
+	for _, wait := range []time.Duration{tick, spreads} { // also if the members never load the role None
 		w := secured(t)
 		leaked := w.password("app")
 		w.Spec.Users = []v1alpha1.UserSpec{{Name: "app", Role: v1alpha1.UserNone}}
@@ -302,7 +302,8 @@ func TestAPasswordOfOnesOwn(t *testing.T) {
 	}
 }
 
-// TestClocks: what was made while all clocks were wrong, or has ended while no operator ran, is made anew.
+// The operator reissues certificates that were created while all clocks were wrong, or that expired
+// while it was not running.
 func TestClocks(t *testing.T) {
 	for _, years := range []int{-1, 2, 20} {
 		w := secured(t)
@@ -329,8 +330,9 @@ func TestAnOldImageKeepsTheStepPlain(t *testing.T) {
 	w.until(v1alpha1.ReasonPlainAllowed, 2*spreads)
 }
 
-// plainAgain is a quorum that was secured, and has gone back to mode Plain. The step of the status comes too early for an old
-// image: members still call by TLS until their kubelets have brought that step.
+// plainAgain returns a quorum that used TLS and was set back to mode Plain. The status shows the step
+// plain before an old image can join: members still dial with TLS until their kubelets have delivered
+// that step.
 func plainAgain(t *testing.T) *world {
 	w := secured(t)
 	w.Spec.Mode = new(v1alpha1.ModePlain)
@@ -344,24 +346,25 @@ func TestBackToAnOldImage(t *testing.T) {
 		for _, p := range w.pods {
 			p.oldImage = true
 			w.check()
-			w.run(propagationTimeout + tick) // each tick checks that nobody is out
+			w.run(propagationTimeout + tick) // each tick checks that no member is cut off
 			w.until(v1alpha1.ReasonPlain, tick)
 		}
 	})
 	t.Run("too early", func(t *testing.T) {
 		w := secured(t)
-		w.pods[2].oldImage, w.cutOff, w.Spec.Mode = true, true, nil // it is out until the step is plain
+		w.pods[2].oldImage, w.cutOff, w.Spec.Mode = true, true, nil // it is cut off until the step is plain
 		w.until(v1alpha1.ReasonPlain, propagationTimeout+spreads)
 		w.run(spreads)
 		w.check()
 	})
 }
 
-// TestBackToAnOldOperator, which makes Pods without Secrets, and forward again: the step of the old record must not count.
+// An old operator creates Pods without Secrets. After the next upgrade, the step in the stale record
+// must be ignored.
 func TestBackToAnOldOperator(t *testing.T) {
 	t.Run("mode Plain first", func(t *testing.T) {
 		w := plainAgain(t)
-		for _, p := range w.pods { // no tick, since this operator does not run
+		for _, p := range w.pods { // no tick, because the current operator is not running
 			p.files = nil
 			w.check()
 		}

@@ -16,32 +16,33 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// world is an API server, kubelets and members, with real keys. After each tick it checks that all members can speak with each
-// other, and that the Secret of the user app lets a client in at each of them.
+// world simulates an API server, kubelets and members, with real keys. After each tick it checks that
+// all members can connect to each other, and that the Secret of the user app lets a client
+// authenticate at each of them.
 type world struct {
 	*testing.T
 	Facts
 	pods []*pod
 	plan Plan
 
-	dies     bool   // the operator does, after each write
-	cutOff   bool   // members or clients may be, for now
-	clientCA []byte // of a client that never reads its Secret again; nil: there is none
+	dies     bool   // the operator crashes after each write
+	cutOff   bool   // members or clients are currently allowed to be cut off
+	clientCA []byte // ca.crt of a client that never rereads its Secret; nil if there is no such client
 	writes   int
 }
 
 type pod struct {
 	id        int32
-	delay     time.Duration // of its kubelet
+	delay     time.Duration // how long its kubelet takes to deliver a Secret
 	exists    bool
-	files     *files // nil: it mounts none
-	away      bool   // with its node
+	files     *files // nil if it mounts no Secret
+	away      bool   // it is down, together with its node
 	stuck     bool   // its kubelet is dead
 	oldImage  bool
 	before030 bool // it supports TLS, but no server certificate
 }
 
-// files are a Secret as a member reads it.
+// files is the content of a Secret, as a member parses it.
 type files struct {
 	*identity.Access
 	generation string
@@ -62,7 +63,7 @@ func must[T any](v T, err error) T {
 	return v
 }
 
-// newWorld has three voters and an observer. They run already if it is plain.
+// newWorld creates three voters and an observer. In a plaintext quorum they are already running.
 func newWorld(t *testing.T, mode v1alpha1.SecurityMode) *world {
 	w := &world{T: t, Facts: Facts{
 		Now: time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC), Quorum: "q", Cluster: "cluster", Bootstrap: "q:9092", Retain: true,
@@ -94,7 +95,7 @@ func (w *world) distrust() {
 	w.Spec.Authority, w.clientCA = &v1alpha1.AuthoritySpec{DistrustBefore: &metav1.Time{Time: w.Now}}, nil
 }
 
-// until goes on until the condition has this reason, and nothing is written.
+// until ticks until the condition has this reason and no more writes are planned.
 func (w *world) until(reason string, limit time.Duration) {
 	w.Helper()
 	w.await(reason, limit, func() bool { return w.plan.Reason == reason && len(w.plan.Writes) == 0 })
@@ -141,7 +142,7 @@ func (w *world) tick() {
 	}
 }
 
-// pass is one of the operator's. It reports whether all writes were made.
+// pass runs one reconcile, and reports whether all writes were made.
 func (w *world) pass() bool {
 	f := w.Facts
 	f.Secrets, f.Confirmed = maps.Clone(w.Secrets), w.plan.Status.UpToDate
@@ -197,7 +198,8 @@ func (p *pod) step() identity.Step {
 	return p.files.Step
 }
 
-// believes goes by the ids of keys, which is a thousand times faster than by signatures. clientSees checks those.
+// believes compares key ids, which is a thousand times faster than verifying signatures. clientSees
+// verifies those.
 func believes(t identity.Trust, other *files) bool {
 	return slices.ContainsFunc(t.Authorities, func(a *x509.Certificate) bool { return bytes.Equal(a.SubjectKeyId, other.chain[0].AuthorityKeyId) })
 }
@@ -247,7 +249,7 @@ func (w *world) clientSees(p *pod, ca []byte) error {
 	return err
 }
 
-// What takes milliseconds is done once.
+// Caches for results that take milliseconds to compute.
 var (
 	storedKeys = map[string][]byte{} // by salt and password
 	verified   = map[string]bool{}

@@ -32,7 +32,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli"
 )
 
-// secret stands wherever a user may have written one.
+// secret is put into every field in which a user might write a secret.
 const secret = "hunter2"
 
 func TestLastWordsOfOtherContainersAreNotReported(t *testing.T) {
@@ -50,7 +50,7 @@ func TestLastWordsOfOtherContainersAreNotReported(t *testing.T) {
 	}
 }
 
-// TestExamplesAreForThePlugin: the commands that it shares with quorum take a name there, and no address.
+// In the plugin, the commands that it shares with quorum take a name instead of an address.
 func TestExamplesAreForThePlugin(t *testing.T) {
 	var look func(cmd *cobra.Command)
 	look = func(cmd *cobra.Command) {
@@ -66,8 +66,8 @@ func TestExamplesAreForThePlugin(t *testing.T) {
 	look(newRoot(&cluster{}, &cli.Env{}))
 }
 
-// TestReportKeepsTheNewestLines: the server here cuts a log as the kubelet does, which writes limitBytes of the lines that
-// were asked for, the oldest first.
+// The test's server truncates a log like the kubelet, which sends the first limitBytes of the
+// requested lines.
 func TestReportKeepsTheNewestLines(t *testing.T) {
 	line := strings.Repeat("x", 999) + "\n"
 	log := "the oldest line\n" + strings.Repeat(line, maxLog/len(line)) + "the newest line\n"
@@ -103,7 +103,7 @@ func TestLastLines(t *testing.T) {
 	}
 }
 
-// TestDeadNodeHoldsNobodyUp: the API server waits for a kubelet that does not answer. Who asks has a limit of his own.
+// The API server waits for a kubelet that does not respond. The plugin must apply its own timeout.
 func TestDeadNodeHoldsNobodyUp(t *testing.T) {
 	over := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-over }))
@@ -123,8 +123,8 @@ func TestDeadNodeHoldsNobodyUp(t *testing.T) {
 	}
 }
 
-// TestPlugin asks a quorum of real members. The API server here has no kubelet, so the way to a Pod is a plain
-// connection, and there are no logs.
+// TestPlugin runs the plugin against a quorum of real members. The API server has no kubelet, so the
+// plugin dials Pods directly, and there are no logs.
 func TestPlugin(t *testing.T) {
 	running := quorumtest.Start(t)
 	orders := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{
@@ -219,7 +219,7 @@ func TestPlugin(t *testing.T) {
 
 	t.Run("explain says what the operator would do", func(t *testing.T) {
 		running.AwaitReady(t, orders)
-		c := &cluster{Client: running.Client, kube: kube, namespace: "default"} // no way to any member
+		c := &cluster{Client: running.Client, kube: kube, namespace: "default"} // no member is reachable
 		c.dialPod = func(context.Context, *corev1.Pod, int) (net.Conn, error) { return nil, net.ErrClosed }
 		mq, err := c.quorum(t.Context(), nil)
 		if err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// pass is one round of observe → plan → act → report, in which act fails after `works` actions.
+// pass runs one reconcile (observe, plan, act, report), in which act fails after `works` actions.
 func (m *model) pass(works int) Step {
 	o := m.observe()
 	s := m.plan(o)
@@ -26,7 +26,7 @@ func (m *model) pass(works int) Step {
 		}
 	}
 	m.memory = Remember(o)
-	if stay := Budget(o); stay > m.budget || LeaderConfirmed(o) { // without a leader it is only made stricter
+	if stay := Budget(o); stay > m.budget || LeaderConfirmed(o) { // without a leader, the PDB only becomes stricter
 		m.budget = stay
 	}
 	var results Results
@@ -44,7 +44,7 @@ func (m *model) pass(works int) Step {
 	return s
 }
 
-const everything = 1000 // actions of a pass that work
+const everything = 1000 // argument of pass for a reconcile in which all actions succeed
 
 // settle runs until nothing is left to do.
 func (m *model) settle(bound int) {
@@ -56,7 +56,7 @@ func (m *model) settle(bound int) {
 		}
 		if idle++; len(last.Actions) > 0 {
 			idle = 0
-		} else if idle > 20 { // it waits for minutes to pass
+		} else if idle > 20 { // the planner is waiting for a delay of minutes
 			m.now = m.now.Add(time.Minute)
 			m.tick()
 		}
@@ -85,7 +85,7 @@ func (m *model) goodOrNone() []int32 {
 	return m.good()
 }
 
-// TestOneHandoffPerRoll: without faults a roll restarts each member once and moves leadership once.
+// Without faults, a rolling update restarts each member once and moves leadership once.
 func TestOneHandoffPerRoll(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		voters := rapid.SampledFrom([]int32{1, 3, 5, 7}).Draw(t, "voters")
@@ -108,7 +108,7 @@ func TestOneHandoffPerRoll(t *testing.T) {
 		m.settle(1000)
 		handoffs, elections := 1, int32(1)
 		if voters == 1 {
-			handoffs = 0 // nobody to hand over to: it elects itself again
+			handoffs = 0 // a sole voter has no successor, and elects itself again
 		}
 		if m.handoffs != handoffs || m.epoch-epoch != elections {
 			t.Fatalf("%d handoffs and %d elections, want %d and %d", m.handoffs, m.epoch-epoch, handoffs, elections)
@@ -121,8 +121,9 @@ func TestOneHandoffPerRoll(t *testing.T) {
 	})
 }
 
-// TestOneBrokenMemberAtMost: a spec that can't run breaks one member and no second one, whatever Pods are deleted and
-// whichever processes die meanwhile, as long as the faults alone leave a majority; and it's taken back without help.
+// A spec that cannot run breaks at most one member, whichever Pods are deleted and whichever processes
+// crash meanwhile, provided that those faults alone leave a majority. Reverting the spec repairs the
+// quorum without manual action.
 func TestOneBrokenMemberAtMost(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		voters := rapid.SampledFrom([]int32{3, 5}).Draw(t, "voters")
@@ -132,7 +133,8 @@ func TestOneBrokenMemberAtMost(t *testing.T) {
 		m.bad["bad"] = true
 		for range 200 {
 			id := rapid.Int32Range(0, voters-1).Draw(t, "id")
-			// The broken one apart, one member at a time has a fault, and not while that costs the quorum by itself.
+			// Apart from the broken member, inject a fault into one member at a time, and only if the fault alone
+			// leaves a majority.
 			if len(m.good()) == int(voters) || (voters == 5 && len(m.good()) == 4) {
 				switch p := m.pods[id]; rapid.IntRange(0, 8).Draw(t, "fault") {
 				case 0:
@@ -159,7 +161,8 @@ func TestOneBrokenMemberAtMost(t *testing.T) {
 	})
 }
 
-// TestGoldenRoll is a whole upgrade as a person would watch it: three voters led by 1, two observers.
+// TestGoldenRoll records every step of a rolling update of three voters, led by voter 1, and two
+// observers.
 func TestGoldenRoll(t *testing.T) {
 	m := newModel(3, 2, t.Fatalf)
 	m.settle(300)
@@ -187,10 +190,10 @@ func TestGoldenRoll(t *testing.T) {
 	golden(t, filepath.Join("testdata", "roll.txt"), b.String())
 }
 
-// golden compares with a file, and writes it anew when REWRITE is set.
+// golden compares with a file, or rewrites the file if REWRITE is set.
 func golden(t *testing.T, name, got string) {
 	t.Helper()
-	for i := 1; i < 200; i++ { // UIDs count up; the file needs no numbers of theirs
+	for i := 1; i < 200; i++ { // UIDs are sequential; keep their numbers out of the file
 		got = strings.ReplaceAll(got, fmt.Sprintf("uid-%d ", i), "… ")
 		got = strings.ReplaceAll(got, fmt.Sprintf("uid-%d}", i), "…}")
 	}

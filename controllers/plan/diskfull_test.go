@@ -7,8 +7,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// TestRollWithoutRoom: no majority of the disks has room, so nothing is committed, and the new revision is to make some.
-// Voter 1 leads.
+// A majority of the disks is full, so nothing can be committed, and the new revision is meant to free
+// space. Voter 1 leads.
 func TestRollWithoutRoom(t *testing.T) {
 	uncommitted := func(o *Observation) { o.View.Committed, o.View.HighWatermark = false, -1 }
 	hour := lagging(time.Hour, 0, 2)

@@ -12,8 +12,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// TestTokensAreReasons: every token that the quorum's code can end with is known here, none is made up, and each is a
-// reason in camel case (ST-04 LOG_CORRUPT, ST-05 STATE_FILE_CORRUPT, ST-07 SNAPSHOT_MISSING, ST-18 CLUSTER_ID_MISMATCH).
+// The planner knows exactly the error codes with which a member can exit, and maps each to a reason in
+// camel case (ST-04 LOG_CORRUPT, ST-05 STATE_FILE_CORRUPT, ST-07 SNAPSHOT_MISSING, ST-18
+// CLUSTER_ID_MISMATCH).
 func TestTokensAreReasons(t *testing.T) {
 	constant := regexp.MustCompile(`(?:Token|FatalReason)\s*=\s*"([A-Z_]+)"`)
 	var declared []string
@@ -55,7 +56,7 @@ func TestTokensAreReasons(t *testing.T) {
 	}
 }
 
-// TestNoMajority: what QuorumAvailable=False says when voters are why.
+// TestNoMajority checks the reason and message of QuorumAvailable=False when the voters are the cause.
 func TestNoMajority(t *testing.T) {
 	for name, c := range map[string]struct {
 		o            Observation

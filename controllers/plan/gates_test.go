@@ -14,8 +14,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// TestEveryQuorum goes through all combinations of one to seven voters that are well, behind, down, or unknown, and
-// each candidate for removal: it may go if and only if enough of the others are well. Unknown counts as down.
+// TestEveryQuorum tries all combinations of one to seven voters that are healthy, lagging, down or
+// unknown. A voter may be restarted if and only if enough of the others are healthy. Unknown counts as
+// down.
 func TestEveryQuorum(t *testing.T) {
 	const (
 		well = iota
@@ -33,7 +34,7 @@ func TestEveryQuorum(t *testing.T) {
 		for code := range combinations {
 			o := base
 			o.View = new(*base.View)
-			o.View.Leader = -1 // whoever leads is well; here nobody's word counts more
+			o.View.Leader = -1 // a leader would always count as healthy, so have none
 			o.View.Voters = append([]Progress(nil), base.View.Voters...)
 			o.Pods = append([]Pod(nil), base.Pods...)
 			healthy := make([]bool, n)
@@ -58,7 +59,7 @@ func TestEveryQuorum(t *testing.T) {
 				}
 				need := n/2 + 1
 				if n >= 5 {
-					need++ // one to spare while it's away
+					need++ // one spare voter during the restart
 				}
 				want := n == 1 || others >= need
 				if got := gateQuorum(o, m).Reason == ""; got != want {
@@ -91,8 +92,8 @@ func TestSafeToRestart(t *testing.T) {
 	}
 }
 
-// TestRememberCountsChangesOfOneRoll: losing the memory costs nothing but patience, and quiet times change nothing, so
-// that status isn't written for it.
+// Losing the Memory only causes delays. While the quorum is idle the Memory stays unchanged, so it
+// causes no status writes.
 func TestRememberCountsChangesOfOneRoll(t *testing.T) {
 	o := quiet()
 	if diff := cmp.Diff(o.Memory, Remember(o)); diff != "" {
@@ -122,7 +123,8 @@ func TestRememberCountsChangesOfOneRoll(t *testing.T) {
 	}
 }
 
-// TestDerivedNames: the same resource always asks for the same objects and ids, another one for others, in Kafka's form.
+// The same resource always gets the same object names and IDs, and another resource gets different
+// ones. IDs have Kafka's format.
 func TestDerivedNames(t *testing.T) {
 	seen := map[string]string{}
 	for i := range 2000 {
@@ -146,8 +148,8 @@ func TestDerivedNames(t *testing.T) {
 	}
 }
 
-// TestRestlessMember: a process that has ended before runs for a while before the next member goes; a memory limit that is too
-// small may take that long to kill it.
+// A member that has crashed before must run for a while before the next one is restarted, because a
+// memory limit that is too low may take that long to kill it.
 func TestRestlessMember(t *testing.T) {
 	for uptime, reason := range map[time.Duration]string{10 * time.Second: v1alpha1.ReasonSettling, time.Minute: v1alpha1.ReasonReplacing} {
 		o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Restarts = 1 }, 2), func(o *Observation) {
@@ -166,7 +168,7 @@ func TestMemberThatEndsAgainAndAgain(t *testing.T) {
 	}
 }
 
-// TestClocksOfOtherMachines: a node whose clock is ahead says that the process began in the future.
+// A node whose clock is ahead reports a start time in the future.
 func TestClocksOfOtherMachines(t *testing.T) {
 	o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Started = now.Add(time.Hour) }, 2), func(o *Observation) {
 		o.View.Uptime = map[int32]time.Duration{2: time.Minute}
@@ -176,7 +178,7 @@ func TestClocksOfOtherMachines(t *testing.T) {
 	}
 }
 
-// TestSettlingOnANodeWithAnotherClock: voter 2 has been ready since a second after its start.
+// Voter 2 became ready one second after it started.
 func TestSettlingOnANodeWithAnotherClock(t *testing.T) {
 	for _, ahead := range []time.Duration{-time.Hour, 0, time.Hour} {
 		for uptime, want := range map[time.Duration]string{5 * time.Second: v1alpha1.ReasonSettling, 12 * time.Second: ""} {

@@ -25,7 +25,7 @@ var (
 	firstHistory = flag.Uint64("first-history", 0, "the seed of the first one")
 )
 
-// TestConvergence plays new histories in each run, and makes one that fails as short as it can.
+// TestConvergence runs new random histories each time, and shrinks one that fails.
 func TestConvergence(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		history(func(from, to int) int { return rapid.IntRange(from, to).Draw(t, "n") }, nil, t.Fatalf)
@@ -50,7 +50,8 @@ func TestHistories(t *testing.T) {
 	t.Logf("%d histories with %d changes of the voters", *histories, changes)
 }
 
-// TestPlantedBugsAreFound: each bug hides a fact from the planner, or changes its step. Some history must fail for that reason.
+// Each planted bug hides a fact from the planner or changes its step. For each, some history must fail
+// with the expected reason.
 func TestPlantedBugsAreFound(t *testing.T) {
 	blind := func(hide change) func(Observation) Step {
 		return func(o Observation) Step {
@@ -98,7 +99,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 	}
 }
 
-// play is the history of a seed: how often the voters changed, or why it failed.
+// play runs the history of a seed, and returns how often the voters changed or why it failed.
 func play(seed uint64, plan func(Observation) Step) (changes int, failure string) {
 	defer func() {
 		if failure != "" {
@@ -113,7 +114,7 @@ func play(seed uint64, plan func(Observation) Step) (changes int, failure string
 	return m.changes, ""
 }
 
-// twice is Next, and checks that the same facts give the same step.
+// twice calls Next, and checks that the same observation gives the same step again.
 func (m *model) twice(o Observation) Step {
 	s := Next(o)
 	if again := Next(m.observe()); !reflect.DeepEqual(s, again) {
@@ -122,8 +123,8 @@ func (m *model) twice(o Observation) Step {
 	return s
 }
 
-// history throws faults at a quorum under the planner's care: the model's oracles hold at every act, and once the faults
-// stop, everything is as the spec wants it.
+// history injects random faults into a quorum that the planner manages. The model's invariants must
+// hold after every action, and once the faults stop, the quorum must match the spec.
 func history(draw func(from, to int) int, plan func(Observation) Step, fail func(string, ...any)) *model {
 	voters := int32(1 + 2*draw(0, 2))
 	m := newModel(voters, int32(draw(0, 3)), fail)
@@ -131,7 +132,8 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 		m.plan = plan
 	}
 	m.want.DeleteWhenScaled = draw(0, 1) == 1
-	// With all faults at once few votes are taken. So two of three histories have only some kinds, and the voters are scaled in all.
+	// With all kinds of fault enabled, the voter set rarely changes. So two of three histories use only
+	// some kinds, and all of them scale the voters.
 	kinds := 1<<27 - 1
 	if draw(0, 2) > 0 {
 		kinds = draw(0, kinds)&(draw(0, kinds)|kinds>>15<<15) | 1<<16
@@ -154,13 +156,13 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			m.revision = fmt.Sprintf("r%d", draw(1, specs))
 		case 2:
 			m.want.Observers = int32(draw(0, 4))
-		case 3: // somebody deletes a Pod
+		case 3: // a user deletes a Pod
 			m.kill(id)
 		case 4: // a process dies
 			if p := m.pods[id]; p != nil && p.Running {
 				p.Running, p.Ready, p.Created = false, false, m.now
 			}
-		case 5: // the kubelet gives a Pod up
+		case 5: // the kubelet evicts a Pod
 			if p := m.pods[id]; p != nil && !p.Terminating {
 				p.Phase, p.Running, p.Ready = corev1.PodFailed, false, false
 			}
@@ -176,15 +178,15 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			}
 		case 8:
 			m.silent = !m.silent
-		case 9, 10: // the API server refuses from the k-th write on
+		case 9, 10: // the API server rejects all writes from the k-th on
 			works = draw(0, 3)
 		case 11: // status is deleted
 			m.memory = Memory{}
-		case 12: // a restart is asked for
+		case 12: // a user requests a restart
 			m.want.RestartedAt = m.now.Add(time.Duration(draw(-5, 5)) * time.Second)
-		case 13: // the record is deleted by a person
+		case 13: // a user deletes the identity record
 			m.identity = nil
-		case 14: // an observer's claim is deleted by a person
+		case 14: // a user deletes an observer's PVC
 			for _, name := range slices.Sorted(maps.Keys(m.claims)) {
 				if c := m.claims[name]; c.NodeID >= v1alpha1.FirstObserverID {
 					c.Deleting = true
@@ -194,11 +196,11 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			}
 		case 16:
 			m.want.Voters = int32(1 + 2*draw(0, 3))
-		case 17: // the answer of the next vote is late: so is the request
+		case 17: // the next voter change is delayed on its way to the leader
 			m.slow = time.Duration(draw(1, 7)) * time.Second
 		case 20:
 			m.commitTakes = time.Duration(draw(1, 15)) * time.Second
-		case 21: // a second manager has seen the same, and acts after the first one's next pass
+		case 21: // a second operator plans on the same state, and acts after the first one's next reconcile
 			for _, a := range m.plan(m.observe()).Actions {
 				if isVote(a) || is[ParkClaim](a) || is[RecordReplacement](a) {
 					m.late = append(m.late, lateAction{a, m.now.Add(2 * time.Second)})
@@ -221,7 +223,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 				m.loseNode(id)
 				break
 			}
-			if fault == 18 { // a person deletes the claim, and leaves the rest to us
+			if fault == 18 { // a user deletes the PVC and does nothing else
 				c.Deleting = true
 				break
 			}
@@ -235,7 +237,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 		}
 		m.pass(works)
 	}
-	// The faults stop, the last spec is a good one.
+	// Stop the faults, and apply a valid spec.
 	m.cut, m.silent, m.want.Hibernated = map[int32]time.Time{}, false, false
 	specs++
 	m.revision = fmt.Sprintf("r%d", specs)

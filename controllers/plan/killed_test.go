@@ -7,8 +7,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// TestKilledAnywhereInARecovery kills the manager after each action of each pass, from the accepted verdict until the quorum has
-// its size again. The next manager begins at once, or after ten minutes.
+// TestKilledAnywhereInARecovery kills the operator after each action of each reconcile, from the
+// accepted verdict until the quorum has its full size again. The next operator starts at once, or
+// after ten minutes.
 func TestKilledAnywhereInARecovery(t *testing.T) {
 	for i, loss := range []majorityLoss{
 		{name: "two of three disks", voters: 3, disks: []int32{0, 1}, kept: 2},
@@ -33,7 +34,8 @@ func TestKilledAnywhereInARecovery(t *testing.T) {
 	}
 }
 
-// majorityLoss says whose disks and whose nodes are gone, and who has the best log of the others.
+// majorityLoss lists the voters that lose their disks or nodes, and the remaining member with the best
+// log.
 type majorityLoss struct {
 	name         string
 	voters       int32
@@ -41,10 +43,11 @@ type majorityLoss struct {
 	kept         int32
 }
 
-// killed says in which pass the manager dies, after how many actions, and for how many seconds there is none.
+// killed says in which reconcile and after how many actions the operator dies, and for how many
+// seconds it is down.
 type killed struct{ pass, actions, seconds int }
 
-// recoverWith goes through one recovery, and returns how many actions each pass has planned.
+// recoverWith runs one recovery, and returns how many actions each reconcile has planned.
 func (l majorityLoss) recoverWith(t *testing.T, k killed) []int {
 	t.Helper()
 	m := formed(t, l.voters)
@@ -58,7 +61,7 @@ func (l majorityLoss) recoverWith(t *testing.T, k killed) []int {
 		away = append(away, m.loseNode(id))
 	}
 	m.untilReason(v1alpha1.ReasonMajorityLost)
-	kept.end = m.end + 1 // a record that nobody else has
+	kept.end = m.end + 1 // a record that no other member has
 	dir, end := kept.dir, kept.end
 	m.acceptVerdict()
 

@@ -13,8 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// model is a world for the planner to act on: an API server, a kubelet and a quorum, each as simple as the planner's
-// questions allow. One tick is one second.
+// model simulates an API server, a kubelet and a quorum, in just enough detail for the planner. One
+// tick is one second.
 type model struct {
 	fail func(format string, args ...any)
 
@@ -29,26 +29,26 @@ type model struct {
 	pods       map[int32]*modelPod
 	formatPods map[int32]*FormatPod
 	shared     map[string]bool
-	budget     int      // how many Pods of voters have to stay ready
+	budget     int      // minAvailable of the voters' PDB
 	revisions  []string // stored, the newest last
 	memory     Memory
 	handoff    *Handoff
-	handoffs   int // that were accepted
+	handoffs   int // number of accepted handoffs
 
 	set         []entry // the voter set in the log, nil before there is one
 	setOffset   int64
 	setAt       time.Time     // it is committed after this
 	before      []entry       // the voter set before it
-	changes     int           // of the voter set, so far
-	commitTakes time.Duration // for the next voter set, beyond the usual second
-	slow        time.Duration // the next vote takes this long to reach the leader
+	changes     int           // number of voter set changes so far
+	commitTakes time.Duration // extra time, beyond the usual second, until the next voter set commits
+	slow        time.Duration // the next voter change takes this long to reach the leader
 	late        []lateAction
-	replacedAt  time.Time // when the latch got its last line
+	replacedAt  time.Time // when the last replacement was recorded
 
 	plan        func(Observation) Step // Next, or Next with a bug
-	refuses     func(Action) bool      // the API server's quota; nil: there is none
-	noImage     map[int32]bool         // members whose nodes cannot pull any
-	old         string                 // a revision whose leaders change no voters
+	refuses     func(Action) bool      // simulates a ResourceQuota; nil if there is none
+	noImage     map[int32]bool         // members whose nodes cannot pull images
+	old         string                 // a revision whose leaders cannot change voters
 	request     *Request
 	recoverPods []FormatPod
 	committed   int64 // the end of what was acknowledged
@@ -60,20 +60,20 @@ type model struct {
 	cut       map[int32]time.Time // members that can't reach the others, and since when
 	silent    bool                // no voter answers the operator
 
-	formatted map[string]types.UID // directory id → the claim it was written to: never two
+	formatted map[string]types.UID // the PVC on which each directory id was formatted; there must be only one
 	diskGone  map[string]bool      // directory ids whose disk was lost
 }
 
-// lateAction is a call that is still on its way.
+// lateAction is a request that is still in flight.
 type lateAction struct {
 	action  Action
 	arrives time.Time
 }
 
-// noSuchClass is a StorageClass that gives no volumes.
+// noSuchClass is a StorageClass that provisions no volumes.
 const noSuchClass = "typo"
 
-// entry is one voter of the voter set: a disk.
+// entry is a voter in the voter set, identified by its disk.
 type entry struct {
 	id  int32
 	dir string
@@ -81,7 +81,7 @@ type entry struct {
 
 type modelClaim struct {
 	Claim
-	dir  string // on the disk, "" if empty
+	dir  string // the directory id on the disk; "" if the disk is empty
 	end  int64
 	full bool
 }
@@ -109,7 +109,7 @@ func (m *model) uid() types.UID {
 	return types.UID(fmt.Sprintf("uid-%d", m.uids))
 }
 
-// observe is what a perfect observer would hand to the planner.
+// observe returns an exact Observation of the model.
 func (m *model) observe() Observation {
 	o := Observation{Now: m.now, Want: m.want, Memory: m.memory, Handoff: m.handoff}
 	if m.identity != nil {
@@ -196,7 +196,7 @@ func (m *model) progress(pod *modelPod, dir string) Progress {
 	return p
 }
 
-// voters are those of the voter set; before there is a log, those that format writes into it.
+// voters returns the voter set or, before the log exists, the initial voters.
 func (m *model) voters() []entry {
 	if m.set != nil || m.identity == nil {
 		return m.set
@@ -208,12 +208,12 @@ func (m *model) voters() []entry {
 	return first
 }
 
-// wanted is how many voters the person who wrote the spec has in mind.
+// wanted returns how many voters the author of the spec intends.
 func (m *model) wanted() int { return int(m.want.Voters) }
 
 func (m *model) setCommitted() bool { return m.now.After(m.setAt) }
 
-// isVoter: its disk holds the directory id that the voter set has for it.
+// isVoter reports whether the member's disk has the directory id that the voter set lists for it.
 func (m *model) isVoter(id int32) bool {
 	pod := m.pods[id]
 	return pod != nil && m.claims[pod.Claim] != nil && slices.Contains(m.voters(), entry{id, m.claims[pod.Claim].dir})
@@ -229,7 +229,7 @@ func (m *model) liveVoters() []int32 {
 	return ids
 }
 
-// disks is how many voters have a disk that stays.
+// disks returns how many voters have a disk that is not being deleted.
 func (m *model) disks() int {
 	n := 0
 	for _, c := range m.claims {
@@ -240,7 +240,7 @@ func (m *model) disks() int {
 	return n
 }
 
-// good are the voters that could commit now, as far as anybody can know: a member that was cut off within the fetch
+// good returns the voters that appear able to commit. A member that was cut off within the fetch
 // timeout still counts.
 func (m *model) good() []int32 {
 	return slices.DeleteFunc(m.liveVoters(), func(id int32) bool {
@@ -310,7 +310,8 @@ func (m *model) kubelet() {
 	}
 }
 
-// formatDisk is `quorum format`, and the oracle of amnesia: a directory id is written to one disk in its life.
+// formatDisk simulates `quorum format`. It checks that a directory id is never written to a second
+// disk, which would forget its votes.
 func (m *model) formatDisk(id int32, p *FormatPod, c *modelClaim) {
 	i := slices.IndexFunc(m.identity.Voters, func(v InitialVoter) bool { return v.NodeID == id })
 	planned := m.identity.Voters[i].DirectoryID
@@ -327,7 +328,8 @@ func (m *model) formatDisk(id int32, p *FormatPod, c *modelClaim) {
 	c.dir, p.Phase = planned, corev1.PodSucceeded
 }
 
-// recoverDisk is `quorum recover`, and the oracle of two halves: the voters of before cannot go on beside it.
+// recoverDisk simulates `quorum recover`. It checks that the old voters cannot continue as a second
+// quorum.
 func (m *model) recoverDisk() {
 	if len(m.recoverPods) == 0 || m.recoverPods[0].Phase == corev1.PodSucceeded {
 		return
@@ -350,7 +352,7 @@ func (m *model) elect() {
 		return
 	}
 	if m.leader < 0 && len(reachable) >= m.majority() {
-		// Who holds most wins; of equals the lowest id.
+		// The longest log wins, and the lowest id breaks a tie.
 		m.lead(slices.MaxFunc(reachable, func(a, b int32) int {
 			return cmp.Or(cmp.Compare(m.claims[m.pods[a].Claim].end, m.claims[m.pods[b].Claim].end), cmp.Compare(b, a))
 		}))
@@ -361,7 +363,7 @@ func (m *model) lead(id int32) {
 	m.set = m.voters()
 	m.leader, m.electedAt = id, m.now
 	m.epoch++
-	for _, p := range m.pods { // a new leader knows of nobody's progress
+	for _, p := range m.pods { // a new leader knows no member's progress
 		p.caughtUp = time.Time{}
 	}
 }
@@ -386,7 +388,7 @@ func (m *model) replicate() {
 	}
 }
 
-// apply is act, with the API server's and the quorum's fences.
+// apply executes actions, with the precondition checks of the API server and the leader.
 func (m *model) apply(a Action) {
 	if add, ok := a.(AddVoter); ok && m.claims[m.pods[add.NodeID].Claim].Parked {
 		m.fail("voter %d is asked to join on a claim that is parked", add.NodeID)
@@ -450,7 +452,7 @@ func (m *model) arrive(a Action) {
 		m.identity.Baseline = &a.Baseline
 	case RecordReplacement:
 		if m.identity == nil || a.UID != m.identity.UID || a.ResourceVersion != m.identity.ResourceVersion {
-			return // somebody wrote first
+			return // another writer was first
 		}
 		if since := m.now.Sub(m.replacedAt); len(m.identity.Replacements) > 0 && since < 10*time.Minute {
 			m.fail("a second disk is replaced %s after the first", since)
@@ -509,8 +511,8 @@ func (m *model) arrive(a Action) {
 	}
 }
 
-// changeVoters is the leader's answer to POST /v1/voters, and the oracle of votes: whatever the operator asks for, and
-// whenever it arrives, a majority is left.
+// changeVoters simulates the leader's handling of POST /v1/voters. It checks that a majority remains,
+// whatever the operator requests and whenever the request arrives.
 func (m *model) changeVoters(a Action) {
 	var leader, epoch int32
 	var offset int64
@@ -521,7 +523,7 @@ func (m *model) changeVoters(a Action) {
 		leader, epoch, offset, newcomer = a.Leader, a.Epoch, a.VotersOffset, a.NodeID
 		pod := m.pods[a.NodeID]
 		if pod == nil || !pod.Running || m.isCut(a.NodeID) || m.now.Sub(pod.caughtUp) > m.want.FetchTimeout || m.claims[pod.Claim].dir != a.DirectoryID {
-			return // it doesn't follow
+			return // the member is not fetching
 		}
 		if slices.ContainsFunc(next, func(e entry) bool { return e.id == a.NodeID }) {
 			return // a duplicate
@@ -543,7 +545,7 @@ func (m *model) changeVoters(a Action) {
 		}
 	}
 	if need := len(next)/2 + 1; ready < need && (newcomer < 0 || len(next) > 2) {
-		return // the leader counts for itself
+		return // the leader's own majority check refuses it
 	}
 	if _, remove := a.(RemoveVoter); remove && a.(RemoveVoter).NodeID == m.leader {
 		m.fail("the leader %d is voted out without a handoff", m.leader)
@@ -568,7 +570,8 @@ func (m *model) held() (end int64) {
 	return end
 }
 
-// mayEvict is the API server's answer to an eviction: the budget of the Pod's pool has room, or the Pod isn't ready.
+// mayEvict simulates the Eviction API: it allows an eviction if the PDB of the Pod's pool does, or if
+// the Pod is not ready.
 func (m *model) mayEvict(id int32) bool {
 	stay, ready := m.budget, 0
 	if id >= v1alpha1.FirstObserverID {
@@ -583,7 +586,8 @@ func (m *model) mayEvict(id int32) bool {
 	return p == nil || !p.Ready || ready > stay
 }
 
-// remove begins a Pod's end, and is the oracle of A1 and A2.
+// remove starts to terminate a Pod for the planner. It checks that a majority remains, and that voters
+// restart one at a time.
 func (m *model) remove(id int32, uid types.UID) {
 	p := m.pods[id]
 	if p == nil || p.UID != uid {
@@ -598,7 +602,7 @@ func (m *model) remove(id int32, uid types.UID) {
 			m.fail("member %d is removed for good while its vote is on its way: %+v; the set is of offset %d\n%s", id, add, m.setOffset, m)
 		}
 	}
-	if m.isVoter(id) && len(m.voters()) > 1 && !c.PinnedTo.Gone && c.Recovery == nil { // a person has accepted a recovery
+	if m.isVoter(id) && len(m.voters()) > 1 && !c.PinnedTo.Gone && c.Recovery == nil { // a user has accepted a recovery
 		for other, q := range m.pods {
 			if m.isVoter(other) && q.Terminating {
 				m.fail("A2: voter %d is removed while %d is shutting down\n%s", id, other, m)
@@ -615,7 +619,7 @@ func (m *model) remove(id int32, uid types.UID) {
 	m.kill(id)
 }
 
-// kill begins a Pod's end, whoever asked for it.
+// kill starts to terminate a Pod, without any check.
 func (m *model) kill(id int32) {
 	if p := m.pods[id]; p != nil && !p.Terminating {
 		p.Terminating, p.TerminatingSince = true, m.now

@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// row is one sentence about the policy: an observation, the reason it leads to, and what is done.
+// row is one case of the policy: an observation, and the expected reason and actions.
 type row struct {
 	o       Observation
 	reason  string
@@ -566,7 +566,7 @@ func TestBootstrap(t *testing.T) {
 	})
 }
 
-// laterDisks: no voter has the claim any more that it began with.
+// laterDisks gives every voter a PVC other than its initial one.
 func laterDisks(o *Observation) {
 	claims(func(c *Claim) { c.Name = fmt.Sprintf("d%d", c.NodeID) }, 0, 1, 2)(o)
 	pods(func(p *Pod) { p.Claim = fmt.Sprintf("d%d", p.NodeID) }, 0, 1, 2)(o)
@@ -656,7 +656,7 @@ func TestObservers(t *testing.T) {
 	})
 }
 
-// TestRoles: a member that is to become a voter is none before the voter set names it.
+// A joiner does not count as a voter until the voter set contains it.
 func TestRoles(t *testing.T) {
 	joins := func(o *Observation) { o.Claims = append(o.Claims, Claim{Name: "c3", UID: "u-c3", NodeID: 3}) }
 	for name, o := range map[string]Observation{

@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// mostLost: the disks of voters 0 and 1 are gone; voter 2 and the observers are left, and nobody leads.
+// mostLost returns a quorum without a leader in which voters 0 and 1 have lost their disks. Voter 2
+// and the observers remain.
 func mostLost(changes ...change) Observation {
 	o := quiet(noClaim(0, 1), noPod(0, 1), noLeader, notFollowing(0, 1, 2), changesNoVoters, func(o *Observation) {
 		o.View.Observers, o.Recoverable = nil, true
@@ -44,7 +45,7 @@ func TestRecovery(t *testing.T) {
 	mark := Recovery{Request: "u-back", Verdict: accepted, NodeID: 2}
 	done := mark
 	done.Done = true
-	alone := func(o *Observation) { // voter 2 leads itself
+	alone := func(o *Observation) { // voter 2 is the sole voter and leads
 		o.View = quiet().View
 		o.View.Leader, o.View.ConfirmedBy, o.View.Voters = 2, 1, []Progress{following(2)}
 	}
@@ -165,7 +166,7 @@ func TestVerdict(t *testing.T) {
 	}
 }
 
-// TestALostMajorityWarnsOfADiskThatGoesWithItsPod: that Pod is not ready, and people restart such Pods before they ask for a verdict.
+// That Pod is not ready, and users tend to restart such Pods before they request a verdict.
 func TestALostMajorityWarnsOfADiskThatGoesWithItsPod(t *testing.T) {
 	const warning = "Do not delete Pod orders-2: its PVC c2 is being deleted, so the disk would be deleted with it"
 	if got := Next(mostLost(deletingClaim(2))).Message; !strings.Contains(got, warning) {

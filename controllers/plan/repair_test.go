@@ -35,7 +35,7 @@ func TestRejectedPods(t *testing.T) {
 	})
 }
 
-// TestMajorityThatDoesNotStart: a person is asked in bounded time, also if no cause is known.
+// The quorum becomes Stalled within a bounded time, even if no cause is known.
 func TestMajorityThatDoesNotStart(t *testing.T) {
 	run(t, map[string]row{
 		"for a moment": {o: quiet(waiting("", 0, 2), created(now.Add(-time.Minute), 0, 2), noLeader), reason: v1alpha1.ReasonNoLeader},

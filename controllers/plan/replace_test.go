@@ -16,14 +16,14 @@ func replacementRecorded(ago time.Duration, ids ...int32) change {
 	}
 }
 
-// latchedOther is a replacement of a disk that voted under this node id before.
+// latchedOther records the replacement of an earlier disk with this node id.
 func latchedOther(ago time.Duration, id int32) change {
 	return func(o *Observation) {
 		o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, "earlier", now.Add(-ago)})
 	}
 }
 
-// TestDisksOfOneVoter: the leader still remembers the disk that was voted out.
+// The leader still lists the disk that was removed from the voter set.
 func TestDisksOfOneVoter(t *testing.T) {
 	for _, old := range []string{"a", "z"} {
 		o := quiet(func(o *Observation) {
@@ -47,7 +47,7 @@ func voteOutOf(id int32) Action { return RemoveVoter{1, 7, -1, id, dir(id)} }
 
 func changesNoVoters(o *Observation) { o.View.ChangesVoters = false }
 
-// TestLostDisks goes through what is known of a disk, and what is done about it.
+// TestLostDisks checks the planner's actions for each known state of a disk.
 func TestLostDisks(t *testing.T) {
 	old := lagging(time.Minute, 2)
 	ancient := lagging(time.Hour, 2)
@@ -151,7 +151,7 @@ func TestLostDisks(t *testing.T) {
 	}
 }
 
-// TestExchange: a person deletes the claim of a voter that works.
+// A user deletes the PVC of a healthy voter.
 func TestExchange(t *testing.T) {
 	joiner := func(o *Observation) {
 		o.Claims = append(o.Claims, Claim{Name: "c3", UID: "u-c3", NodeID: 3, ClusterID: "cluster", Image: "quorum:1", Initial: plan3(), FormattedFor: "u-c3"})

@@ -11,7 +11,7 @@ import (
 
 const gi = int64(1 << 30)
 
-// sized: the spec asks for some size, and every claim asked for 1Gi and has it.
+// sized sets the size in the spec, while every PVC requests and has 1Gi.
 func sized(size int64) change {
 	return func(o *Observation) {
 		o.Want.Size = size
@@ -21,7 +21,7 @@ func sized(size int64) change {
 
 func found(size int64) change { return func(o *Observation) { o.Identity.Baseline.Size = size } }
 
-// notFound: no operator that could grow volumes has noted what the numbers of the spec meant.
+// notFound removes the Baseline, as if no operator that can expand volumes had seen the quorum yet.
 func notFound(specSize int64) change {
 	return func(o *Observation) {
 		o.Identity.Baseline, o.Memory.SpecSize = nil, specSize
@@ -99,21 +99,21 @@ func TestVolumesThatGrow(t *testing.T) {
 	}
 }
 
-// A size that no driver could give is taken back, and then nothing is wrong any more.
+// A user reverts a size that the storage driver could not provide, which clears the problem.
 func TestVolumeThatNeverGrewIsForgotten(t *testing.T) {
 	if s := Next(quiet(sized(gi), resizing(Resize{GaveUp: true}, 9*gi, 1))); s.Reason != v1alpha1.ReasonUpToDate {
 		t.Errorf("got %s: %s", s.Reason, s.Message)
 	}
 }
 
-// TestGrownByHandThenLost: the claim that replaces a lost one is as large as those of the other voters.
+// The PVC that replaces a lost one is as large as those of the other voters.
 func TestGrownByHandThenLost(t *testing.T) {
 	if got := ClaimSize(quiet(sized(gi), resizing(Resize{}, 3*gi, 0, 1), resizing(Resize{GaveUp: true}, 9*gi, 2))); got != 3*gi {
 		t.Errorf("a new claim asks for %s, want 3Gi", SizeText(got))
 	}
 }
 
-// TestUpgradeFindsOtherNumbers: what the spec meant to an earlier operator is noted, and forgotten with the first edit.
+// The Baseline records what the spec meant to an earlier operator, until the spec is first edited.
 func TestUpgradeFindsOtherNumbers(t *testing.T) {
 	o := quiet(sized(2*gi), func(o *Observation) { o.Identity.Baseline, o.Memory.SpecSize, o.Memory.SpecVoters = nil, 2*gi, 1 })
 	note := func(f Baseline) []Action { return []Action{RecordBaseline{"u-identity", f}} }
@@ -121,7 +121,7 @@ func TestUpgradeFindsOtherNumbers(t *testing.T) {
 		t.Errorf("first (-want +got):\n%s", diff)
 	}
 	o.Want.Voters = 1
-	for _, found := range []*Baseline{nil, {Spec: 1, Set: 3, Size: 2 * gi}} { // three voters under replicas: 1, on claims that are too small
+	for _, found := range []*Baseline{nil, {Spec: 1, Set: 3, Size: 2 * gi}} { // three voters although replicas is 1, on PVCs that are smaller than the spec
 		o.Identity.Baseline = found
 		if diff := cmp.Diff(recordBaseline(o), Next(o).Actions); diff != "" {
 			t.Errorf("with %+v noted, nothing else may be done (-want +got):\n%s", found, diff)

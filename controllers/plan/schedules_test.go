@@ -9,10 +9,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Each test here is one order of events that must end well. They run on the model, where an event can be put exactly between two
-// calls, and where its oracles watch every act.
+// Each test in this file is one order of events from which the quorum must recover. They run on the
+// model, where an event can be placed exactly between two requests, and where every action is checked
+// against the invariants.
 
-// formed is a quorum at rest, with one observer. Voter 0 leads.
+// formed returns a stable quorum with one observer. Voter 0 leads.
 func formed(t *testing.T, voters int32) *model {
 	t.Helper()
 	m := newModel(voters, 1, t.Fatalf)
@@ -20,7 +21,7 @@ func formed(t *testing.T, voters int32) *model {
 	return m
 }
 
-// until goes on until the next step is one that is looked for, and does not take it.
+// until runs until the next step matches, and does not execute that step.
 func (m *model) until(what string, found func(Step) bool) Step {
 	var s Step
 	for range 2000 {
@@ -33,7 +34,7 @@ func (m *model) until(what string, found func(Step) bool) Step {
 	return s
 }
 
-// before goes on until the planner asks for an action of this kind, and returns it undone.
+// before runs until the planner returns an action of this kind, and returns it without executing it.
 func before[T Action](m *model) T {
 	s := m.until("an action", func(s Step) bool { return slices.ContainsFunc(s.Actions, is[T]) })
 	return s.Actions[slices.IndexFunc(s.Actions, is[T])].(T)
@@ -52,7 +53,7 @@ func (m *model) untilRolled() {
 	})
 }
 
-// unattended lets time pass without a manager.
+// unattended lets time pass while no operator runs.
 func (m *model) unattended(seconds int) {
 	for range seconds {
 		m.tick()
@@ -60,7 +61,8 @@ func (m *model) unattended(seconds int) {
 	m.memory = Memory{}
 }
 
-// endsWith: the quorum comes to rest with these voters, each on a disk that stays, after so many changes of the voter set.
+// endsWith checks that the quorum settles with these voters, each on a PVC that is not being deleted,
+// after the given number of voter changes.
 func (m *model) endsWith(changes int, ids ...int32) {
 	m.settle(1200)
 	if !slices.Equal(m.liveVoters(), ids) || len(m.set) != len(ids) || m.disks() != len(ids) || m.changes != changes {
@@ -89,9 +91,9 @@ func (m *model) nodesReturn() {
 	}
 }
 
-// drain asks to evict these Pods, and expects that so many are granted.
+// drain tries to evict these Pods, and checks how many evictions are allowed.
 func (m *model) drain(want int, ids ...int32) {
-	m.pass(0) // the budget is written
+	m.pass(0) // writes the PDB
 	granted := 0
 	for _, id := range ids {
 		if m.mayEvict(id) {
@@ -104,7 +106,7 @@ func (m *model) drain(want int, ids ...int32) {
 	}
 }
 
-// refusesVote: the request changes nothing.
+// refusesVote checks that a request to change the voters has no effect.
 func (m *model) refusesVote(a Action) {
 	changes := m.changes
 	if m.arrive(a); m.changes != changes {
@@ -117,7 +119,7 @@ func TestTwoManagersOneSurplusVoterEach(t *testing.T) {
 	m.want.Voters = 3
 	m.apply(before[RemoveVoter](m))
 	one := before[RemoveVoter](m)
-	m.pods[3].Node = "elsewhere" // so the second manager chooses another voter
+	m.pods[3].Node = "elsewhere" // so that the second operator chooses another voter
 	other := before[RemoveVoter](m)
 	if one.NodeID == other.NodeID {
 		t.Fatalf("both choose voter %d", one.NodeID)
@@ -264,7 +266,7 @@ func TestFullDiskClassCannotGrow(t *testing.T) {
 	}
 }
 
-// growthRefused asks for larger volumes, which the API server refuses.
+// growthRefused requests larger volumes, and makes the API server reject that.
 func (m *model) growthRefused() {
 	for _, c := range m.claims {
 		c.Asked, c.Volume = 1<<30, 1<<30
@@ -315,7 +317,7 @@ func TestLeaderThatLeavesHandsOverToAVoterThatStays(t *testing.T) {
 	m.leader, m.want.Voters = 2, 1
 	before[HandOff](m)
 	o := m.observe()
-	o.entry(1).LogEnd++ // it is ahead by chance, and leaves next
+	o.entry(1).LogEnd++ // it happens to be ahead, and is the next to leave
 	s := Next(o)
 	if h := s.Actions[slices.IndexFunc(s.Actions, is[HandOff])].(HandOff); !slices.Equal(h.Candidates, []int32{0}) {
 		t.Errorf("leader 2 hands over to one of %v, want 0", h.Candidates)
@@ -354,7 +356,7 @@ func TestPodsRefusedByQuota(t *testing.T) {
 	before[CreateMemberPod](m)
 	m.revision = "r2"
 	m.untilRolled()
-	m.untilReason(v1alpha1.ReasonScalingVoters) // the report puts the quota's own words in its place
+	m.untilReason(v1alpha1.ReasonScalingVoters) // the reconciler replaces this with the quota's own message
 	if s, want := m.pass(everything), "3 voters, 5 wanted; waiting for member 3 and member 4 to catch up"; s.Message != want || m.changes != 0 {
 		t.Errorf("after %d changes of the voters the step says %q, want none and %q", m.changes, s.Message, want)
 	}
@@ -395,10 +397,11 @@ func (m *model) acceptVerdict() {
 	m.request.Accepted = Judge(m.observe()).ID
 }
 
-// The nodes return after the claim is marked, after the lost ones are parked, and after the first of their Pods is deleted.
+// The nodes return after the PVC is marked, after the lost PVCs are parked, or after the first of
+// their Pods is deleted.
 func TestOldMajorityReturnsDuringRecovery(t *testing.T) {
 	for passes := 1; passes <= 3; passes++ {
-		for _, seconds := range []int{0, 1, 5} { // until the manager looks again
+		for _, seconds := range []int{0, 1, 5} { // until the next reconcile
 			m := formed(t, 3)
 			m.claimOf(2).end -= 5 // the others have acknowledged more
 			m.loseNode(0)
@@ -441,7 +444,8 @@ func TestSurvivorWithUnacknowledgedTail(t *testing.T) {
 	}
 }
 
-// The operator of 47ad2c2 knows the voters of the identity record alone. It makes a disk for each that has none.
+// Release 0.1.0 knows only the voters in the identity record, and creates a PVC for each that has
+// none.
 func TestBackToReleasedOperator(t *testing.T) {
 	m := formed(t, 3)
 	first := maps.Clone(m.claims)
@@ -459,8 +463,8 @@ func TestBackToReleasedOperator(t *testing.T) {
 	}
 }
 
-// A voter with one of the first node ids has left, so the released operator would make it again. The deletion of the claim of
-// the voter that stayed in its place brings that id back.
+// A voter with one of the initial node ids has left, so release 0.1.0 would recreate it. Deleting the
+// PVC of the voter that stayed in its place brings that id back.
 func TestFirstNodeIDComesBack(t *testing.T) {
 	for _, deleteWhenScaled := range []bool{false, true} {
 		m := formed(t, 3)

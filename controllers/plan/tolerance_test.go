@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// on puts members on a node, each of the others has one of its own.
+// on puts these members on one node. Every other member has its own node.
 func on(node string, ids ...int32) change {
 	return func(o *Observation) {
 		for i := range o.Pods {
@@ -43,7 +43,7 @@ func silent(ids ...int32) change {
 	}
 }
 
-// newDisk: the members run on disks that have no vote.
+// newDisk gives these members disks that are not in the voter set.
 func newDisk(ids ...int32) change {
 	return func(o *Observation) {
 		notFollowing(ids...)(o)
@@ -89,7 +89,7 @@ func TestFaultTolerance(t *testing.T) {
 	}
 }
 
-// joinerWithoutNode: member 3 is to become a voter.
+// joinerWithoutNode adds member 3 as a joiner whose Pod is unschedulable.
 func joinerWithoutNode(since time.Duration) change {
 	return func(o *Observation) {
 		o.Claims = append(o.Claims, Claim{Name: "c3", UID: "u-c3", NodeID: 3, ClusterID: "cluster", Image: "quorum:1", Initial: plan3()})
@@ -99,7 +99,7 @@ func joinerWithoutNode(since time.Duration) change {
 	}
 }
 
-// TestBudget: the number is of Pods, and protects votes.
+// The PDB counts Pods, but must protect a majority of votes.
 func TestBudget(t *testing.T) {
 	for name, c := range map[string]struct {
 		o    Observation
@@ -190,12 +190,12 @@ func TestDeadNodes(t *testing.T) {
 	}
 }
 
-// overQuota: a quota refused the Pods of these members in the last pass.
+// overQuota records that a ResourceQuota rejected these members' Pods in the last reconcile.
 func overQuota(ids ...int32) change {
 	return func(o *Observation) { o.Memory.WithoutPod, o.Memory.OverQuota = ids, ids }
 }
 
-// TestObserversHoldUpNoVoter: what observers have costs no commit.
+// Problems of observers do not affect commits, so they must not block voters.
 func TestObserversHoldUpNoVoter(t *testing.T) {
 	next := []Action{EvictPod{"orders-0", "u-0", 0}}
 	alike := func(o *Observation) { o.Revision.PlacedAlike = true }
@@ -294,7 +294,7 @@ func TestObserversHoldUpNoVoter(t *testing.T) {
 	})
 }
 
-// TestRoomInAQuota: a member without a vote waits for room, and a voter's comes free.
+// A member without a vote waits for quota while a voter's quota becomes free.
 func TestRoomInAQuota(t *testing.T) {
 	tried := CreateMemberPod{1001, "c1001", newRevision, time.Time{}}
 	run(t, map[string]row{

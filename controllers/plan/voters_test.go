@@ -7,8 +7,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// TestWhoStaysAndLeads: nothing is appended, so a voter without room holds all of the log. Voter 1 leads unless a row says
-// otherwise.
+// Nothing is appended, so a voter with a full disk still has the whole log. Voter 1 leads unless a row
+// says otherwise.
 func TestWhoStaysAndLeads(t *testing.T) {
 	toOne := func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }
 	leaves := func(id int32) []Action {

@@ -17,7 +17,7 @@ const (
 	newRevision = "orders-new"
 )
 
-// change is what a case differs by from a quiet quorum.
+// change modifies the observation of an idle quorum for one test case.
 type change func(*Observation)
 
 // quiet is a quorum in which nothing is left to do: voters 0, 1, 2, led by 1 in epoch 7, observers 1000 and 1001, all at
@@ -102,7 +102,7 @@ func pods(f func(*Pod), ids ...int32) change {
 	}
 }
 
-// upgrade: a new spec, and only the members named run it.
+// upgrade applies a new spec, which only the given members run so far.
 func upgrade(updated ...int32) change {
 	return func(o *Observation) {
 		for i := range o.Pods {
@@ -119,7 +119,7 @@ func waiting(problem string, ids ...int32) change {
 	}, ids...)
 }
 
-// crashed: the process ends with a token, again and again.
+// crashed makes these members crash-loop with an error code.
 func crashed(token string, ids ...int32) change {
 	return pods(func(p *Pod) {
 		p.Running, p.Ready, p.Started, p.Problem, p.Token = false, false, time.Time{}, "CrashLoopBackOff", token
@@ -152,7 +152,7 @@ func noPod(ids ...int32) change {
 	}
 }
 
-// Changes of claims.
+// Changes of PVCs.
 
 func claims(f func(*Claim), ids ...int32) change {
 	return func(o *Observation) {
@@ -173,7 +173,7 @@ func noClaim(ids ...int32) change {
 func parked(ids ...int32) change      { return claims(func(c *Claim) { c.Parked = true }, ids...) }
 func unformatted(ids ...int32) change { return claims(func(c *Claim) { c.FormattedFor = "" }, ids...) }
 
-// cordoned: only one node can mount the claims, and it takes no new Pods.
+// cordoned pins these members' PVCs to a cordoned node.
 func cordoned(ids ...int32) change {
 	return claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Cordoned: true} }, ids...)
 }
@@ -226,7 +226,7 @@ func logEnd(end int64, id int32) change {
 	}
 }
 
-// Changes of the rest.
+// Other changes.
 
 func want(f func(*Want)) change { return func(o *Observation) { f(&o.Want) } }
 

@@ -29,7 +29,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 )
 
-// orders is a custom resource as the API server hands it out.
+// orders returns a custom resource as read from the API server.
 func orders(spec string) *v1alpha1.MetadataQuorum {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Name: "orders", Namespace: "shop", UID: "7c9e6679-7425-40de-944b-e07fc1f90ae7"}}
 	if err := yaml.UnmarshalStrict([]byte(spec), &mq.Spec); err != nil {
@@ -55,13 +55,13 @@ func render(t *testing.T, mq *v1alpha1.MetadataQuorum) *Stored {
 	return s
 }
 
-// objects is everything that the operator makes for a quorum, in the order of a bootstrap.
+// objects returns all objects that the operator creates for a quorum, in bootstrap order.
 func objects(t *testing.T, mq *v1alpha1.MetadataQuorum) []Object {
 	t.Helper()
 	id := testIdentity()
 	s := render(t, mq)
 	rev := RevisionName(mq, s.Image)
-	stored, err := ReadRevision(Revision(mq, s, 1)) // Pods are made from what is stored
+	stored, err := ReadRevision(Revision(mq, s, 1)) // Pods are built from the stored revision
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -79,7 +79,8 @@ func objects(t *testing.T, mq *v1alpha1.MetadataQuorum) []Object {
 	return objs
 }
 
-// TestGolden: custom resource in, objects out. REWRITE=1 go test writes the objects anew.
+// TestGolden compares the objects for a custom resource with golden files. REWRITE=1 go test rewrites
+// them.
 func TestGolden(t *testing.T) {
 	files, err := filepath.Glob("testdata/*.txtar")
 	if err != nil || len(files) == 0 {
@@ -127,7 +128,7 @@ func marshal(t *testing.T, objs []Object) []byte {
 		if err != nil {
 			t.Fatal(err)
 		}
-		delete(m, "status") // the API server's
+		delete(m, "status") // set by the API server
 		data, err := yaml.Marshal(m)
 		if err != nil {
 			t.Fatal(err)
@@ -166,7 +167,7 @@ func TestPropertiesAreWhatTheServerReads(t *testing.T) {
 	}
 }
 
-// TestRevisionFollowsTheUsersInputs: what reaches a Pod makes another revision, all else makes none.
+// Only fields that affect a Pod change the revision.
 func TestRevisionFollowsTheUsersInputs(t *testing.T) {
 	base := RevisionName(orders(`{}`), "image")
 	for spec, same := range map[string]bool{
@@ -243,7 +244,8 @@ func TestPodTemplate(t *testing.T) {
 	}
 }
 
-// TestVotersStayOnALostNode, unless the user says how long. Of several tolerations that fit a taint the first one counts.
+// Voters tolerate an unreachable node forever, unless the user sets a time. If several tolerations
+// match a taint, the first one applies.
 func TestVotersStayOnALostNode(t *testing.T) {
 	const ever = int64(-1)
 	for _, tc := range []struct {
@@ -261,7 +263,7 @@ func TestVotersStayOnALostNode(t *testing.T) {
 		users, want := tc.users, tc.want
 		mq := orders(`{podTemplate: {spec: {tolerations: ` + users + `}}}`)
 		now := render(t, mq)
-		earlier := render(t, mq) // as stored by an operator that dropped the user's word
+		earlier := render(t, mq) // as stored by an operator that dropped the user's toleration
 		earlier.Voter.Spec.Tolerations = tolerations(nil, v1alpha1.PoolVoters)
 		for _, s := range []*Stored{now, earlier} {
 			pod := MemberPod(mq, s, plan.CreateMemberPod{Revision: RevisionName(mq, s.Image)})
@@ -287,7 +289,8 @@ func orElse[T any](p *T, otherwise T) T {
 	return *p
 }
 
-// TestSpread: the wish stands wherever the user has none, also in what an earlier operator stored.
+// The default spread applies unless the user has set one, also to revisions that an earlier operator
+// stored.
 func TestSpread(t *testing.T) {
 	keys := func(s corev1.PodSpec) string {
 		var constraints, terms []string
@@ -331,7 +334,7 @@ func TestSpread(t *testing.T) {
 	}
 }
 
-// TestStoredBytesMakeTheSamePod: what another version of the operator finds stored is what it makes.
+// Another operator version builds the same Pod from a stored revision.
 func TestStoredBytesMakeTheSamePod(t *testing.T) {
 	mq := orders(`{podTemplate: {spec: {containers: [{name: quorum, env: [{name: A, value: b}]}, {name: sidecar, image: s}]}}}`)
 	s := render(t, mq)
@@ -380,7 +383,8 @@ func TestIdentityAndClaimsReadBack(t *testing.T) {
 	}
 }
 
-// TestPDBsHaveAnAbsoluteMinimum: an absolute number, whatever the number of observers; broken members may always go.
+// minAvailable is an absolute number for any number of observers. Unhealthy members can always be
+// evicted.
 func TestPDBsHaveAnAbsoluteMinimum(t *testing.T) {
 	for voters, want := range map[int]int32{0: 0, 2: 2, 4: 4} {
 		for _, observers := range []int{0, 1, 2, 10} {
@@ -403,7 +407,8 @@ func TestPDBsHaveAnAbsoluteMinimum(t *testing.T) {
 	}
 }
 
-// TestPeersArePublishedBeforeTheyAreReady, and clients' members only after.
+// The peers Service publishes members before they are ready. The clients' Service publishes only ready
+// ones.
 func TestPeersArePublishedBeforeTheyAreReady(t *testing.T) {
 	for _, o := range Shared(orders(`{}`), 3) {
 		if s, ok := o.(*corev1.Service); ok {
@@ -414,7 +419,7 @@ func TestPeersArePublishedBeforeTheyAreReady(t *testing.T) {
 	}
 }
 
-// TestLongestName: with the longest name that the schema admits every derived name is one.
+// With the longest name that the schema allows, every derived name is still valid.
 func TestLongestName(t *testing.T) {
 	mq := orders(`{}`)
 	mq.Name = strings.Repeat("a", 40)
@@ -433,7 +438,7 @@ func TestLongestName(t *testing.T) {
 	}
 }
 
-// TestDefaultsAreNoDrift: what the API server and others add is not ours to fight.
+// Fields that the API server or other controllers add do not count as drift.
 func TestDefaultsAreNoDrift(t *testing.T) {
 	mq := orders(`{observers: {replicas: 2}}`)
 	for _, want := range Shared(mq, 3) {
@@ -472,7 +477,8 @@ func TestUserTemplateOfNothing(t *testing.T) {
 	}
 }
 
-// TestObserversTemplate: it takes the place of spec.podTemplate, and makes another revision, which voters need not run.
+// The observers' template replaces spec.podTemplate for them. It creates a new revision, which voters
+// need not run.
 func TestObserversTemplate(t *testing.T) {
 	with := orders(`{podTemplate: {metadata: {labels: {a: b}}}, observers: {podTemplate: {spec: {priorityClassName: low}}}}`)
 	without := orders(`{podTemplate: {metadata: {labels: {a: b}}}, observers: {podTemplate: {}}}`)
@@ -496,8 +502,8 @@ func TestObserversTemplate(t *testing.T) {
 	}
 }
 
-// TestForeignPortOfAService: somebody may add a port. Applying ours would not remove it, so it is no drift; a selector that is
-// narrower is.
+// A port that a user has added is not drift, because an apply would not remove it. A narrower selector
+// is drift.
 func TestForeignPortOfAService(t *testing.T) {
 	mq := orders(`{}`)
 	edited := bootstrap(mq)
@@ -511,9 +517,9 @@ func TestForeignPortOfAService(t *testing.T) {
 	}
 }
 
-// TestUnsetAssignedIDs: clusters that assign users refuse others, and null says the same by hand.
+// Clusters that assign user IDs reject other IDs. A user can get the same effect by setting null.
 func TestUnsetAssignedIDs(t *testing.T) {
-	for spec, want := range map[string][2]string{ // user and group, where they are not assigned and where they are
+	for spec, want := range map[string][2]string{ // user and group, without and with assigned IDs
 		`{}`: {"65532 65532", "- -"},
 		`{podTemplate: {spec: {securityContext: {runAsUser: null}}}}`: {"- 65532", "- -"},
 		`{podTemplate: {spec: {securityContext: {runAsUser: -1}}}}`:   {"- 65532", "- -"},
@@ -537,7 +543,8 @@ func TestUnsetAssignedIDs(t *testing.T) {
 	}
 }
 
-// TestPreStopSleep: a member serves until Services send nobody to it any more, and the time that it needs to hand over stays.
+// A member keeps serving until Services stop routing to it, and still has its full time for the
+// handoff.
 func TestPreStopSleep(t *testing.T) {
 	for spec, want := range map[string]int64{
 		`{}`: 5,

@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// TestNames: a member's certificate is good for every way to it, and for no other member.
+// A member's certificate is valid for all of its names, and for no other member's.
 func TestNames(t *testing.T) {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "shop", Name: "orders"}}
 	mq.Spec.Security = &v1alpha1.SecuritySpec{DNSNames: []string{"orders.example.com"}}

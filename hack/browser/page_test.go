@@ -97,7 +97,7 @@ func chromium(t *testing.T) context.Context {
 	return ctx
 }
 
-// tab reads the page and clicks in it. What does not work ends the test.
+// tab reads and clicks the page. Any failure ends the test.
 type tab struct {
 	t   *testing.T
 	ctx context.Context
@@ -159,7 +159,8 @@ func value(b tab, expression string) string {
 	return v
 }
 
-// tide is the input of an append that never ends: at most two thousand records a second, now more and now fewer.
+// tide is an endless input for quorum append, with a varying rate of at most two thousand records a
+// second.
 type tide struct{ began time.Time }
 
 func (r *tide) Read(p []byte) (int, error) {
@@ -168,7 +169,7 @@ func (r *tide) Read(p []byte) (int, error) {
 	return copy(p, strings.Repeat("key\tvalue\n", int(25+10*math.Sin(seconds/5)+3*math.Sin(seconds*1.7)))), nil
 }
 
-// handOff asks again while a quorum that has just formed is busy: its voters tell the leader their listeners.
+// handOff retries while a new quorum is busy with its voters' endpoint updates.
 func handOff(t *testing.T, binary, controller string) {
 	t.Helper()
 	for began := time.Now(); ; time.Sleep(50 * time.Millisecond) {
@@ -194,7 +195,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 		}
 	}
 	page := tab{t, chromium(t)}
-	address := "http://" + quorum.Health[3] + "/" // any member shows all: here the one that has no vote
+	address := "http://" + quorum.Health[3] + "/" // any member shows the whole quorum; use the observer
 
 	page.resize(1100, 900, "light")
 	page.do("open "+address, chromedp.Navigate(address))
@@ -213,7 +214,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	page.until(`Number(document.querySelector("#committed").textContent.replaceAll(",", "")) >= 3000`)
 	page.until(`document.querySelector("#curve path").getAttribute("d").length > 20`)
 
-	// A click opens a member, and what is open stays open while the figures move on.
+	// A click expands a member, which stays expanded while the figures update.
 	page.click("#voters details:first-child summary")
 	run("one\tmore\n", "append", "--bootstrap", quorum.Client[0])
 	committed := page.text("#committed")
@@ -223,14 +224,14 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	}
 	page.click("#voters details:first-child summary")
 
-	// Voters come and go. The observer is back in its place when the pictures are taken.
+	// Add and remove voters. The member is an observer again before the screenshots are taken.
 	for _, change := range []struct{ command, want string }{{"add", "became a voter"}, {"remove", "is no voter any more"}} {
 		run("", "voter", change.command, "--node-id", "1000", "--bootstrap-controller", quorum.Controller[0])
 		page.until(fmt.Sprintf(`document.querySelector("#events").textContent.includes("node 1000 %s")`, change.want))
 	}
 	page.until(`document.querySelectorAll("#voters details").length === 3 && document.querySelectorAll("#observers details").length === 1`)
 
-	if *picture != "" { // with a curve worth looking at
+	if *picture != "" { // wait until the chart has enough data
 		appending, stop := context.WithCancel(t.Context())
 		client := exec.CommandContext(appending, binary, "append", "--bootstrap", quorum.Client[0])
 		client.Stdin = &tide{began: time.Now()}
@@ -241,7 +242,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 		time.Sleep(90 * time.Second)
 		page.until(`document.querySelector("#rate").textContent !== "0"`)
 	}
-	page.resize(1100, 100, "light") // pictures are as high as the page, and no less than the window
+	page.resize(1100, 100, "light") // a screenshot is as tall as the page, but at least as tall as the window
 	page.picture("")
 	page.resize(360, 740, "dark")
 	if width := value(page, `String(document.documentElement.scrollWidth)`); width != "360" {
@@ -261,7 +262,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 
 func TestMarkupInANameAppearsAsText(t *testing.T) {
 	const name = "<i class=smuggled>a &amp; b</i>"
-	// A made-up answer, since no real quorum has such a name in all these places.
+	// Use a fake response, because no real quorum has such a name in all these fields.
 	answer := fmt.Sprintf(`{"nodeID": 0, "members": [
 		{"nodeID": 0, "status": {
 			"nodeID": 0, "role": "Leader", "epoch": 1, "ready": true, "clusterID": %[1]q, "disk": {},

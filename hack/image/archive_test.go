@@ -67,7 +67,7 @@ func TestArchiveIsTheSameWheneverItIsMade(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	slices.Reverse(image.Platforms[0].Files) // the order on the command line says nothing
+	slices.Reverse(image.Platforms[0].Files) // the order on the command line must not matter
 	b, err := image.Write(&second)
 	if err != nil {
 		t.Fatal(err)

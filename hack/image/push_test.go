@@ -12,7 +12,7 @@ import (
 	"time"
 )
 
-// TestPushedImageIsOneForAllArchitectures pushes to a registry on loopback, which is the same tool.
+// TestPushedImageIsOneForAllArchitectures pushes to a registry on loopback, which crane also serves.
 func TestPushedImageIsOneForAllArchitectures(t *testing.T) {
 	dir := t.TempDir()
 	for _, arch := range []string{"amd64", "arm64"} {

@@ -1,5 +1,5 @@
-// Package localkube_test holds the scripts of this folder to what they promise, with
-// programs that only say a version.
+// Package localkube_test tests the scripts in this directory, with fake programs that only print a
+// version.
 package localkube_test
 
 import (
@@ -13,7 +13,7 @@ import (
 
 var all = []string{"kube-apiserver", "etcd", "kubectl", "kube-controller-manager", "kube-scheduler", "kube-proxy", "kubelet"}
 
-// machine is one that has nothing but what the scripts themselves need.
+// machine is an environment that has only the tools that the scripts need.
 type machine struct {
 	t       *testing.T
 	folder  string
@@ -57,7 +57,7 @@ func (m *machine) program(folder, name, script string) {
 	}
 }
 
-// kubernetes makes a folder with programs of that version.
+// kubernetes creates a directory with fake programs of that version.
 func (m *machine) kubernetes(name, version string, programs ...string) string {
 	m.t.Helper()
 	folder := m.make(name)
@@ -67,7 +67,7 @@ func (m *machine) kubernetes(name, version string, programs ...string) string {
 	return folder
 }
 
-// installer makes a micromamba that installs programs of the version that it is asked for.
+// installer creates a fake micromamba, which installs programs of the requested version.
 func (m *machine) installer() {
 	m.program(m.path, "micromamba", `echo "$@" >>`+m.folder+`/installs
 while [ "$1" != -p ]; do shift; done
@@ -89,7 +89,7 @@ func (m *machine) chmod() string {
 	return path
 }
 
-// programs runs the script, and returns the folder that it found, and what it said.
+// programs runs the script, and returns the directory that it found and its messages.
 func (m *machine) programs(args ...string) (folder, said string, err error) {
 	cmd := exec.CommandContext(m.t.Context(), "./programs", args...)
 	cmd.Env = append([]string{"PATH=" + m.path, "HOME=" + m.folder, "LOCALKUBE_CACHE=" + filepath.Join(m.folder, "cache")}, m.setting...)
@@ -101,7 +101,7 @@ func (m *machine) programs(args ...string) (folder, said string, err error) {
 
 func TestProgramsThatDoNotFitAreLeft(t *testing.T) {
 	for name, c := range map[string]struct {
-		make func(m *machine) string // the folder that does not fit
+		make func(m *machine) string // creates the unsuitable directory
 		want string
 	}{
 		"half a set": {func(m *machine) string { return m.kubernetes("given", "v1.34.3", all[:3]...) }, "it has no kube-controller-manager"},

@@ -35,7 +35,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// sick is what metrics say when each alert should fire. N grows with every scrape.
+// sick holds, for each alert, metrics that should make it fire. N grows with every scrape.
 const sick = `
 kraft_operator_quorum_condition{namespace="sick",name="q",type="QuorumAvailable"} 0
 kraft_operator_quorum_condition{namespace="sick",name="q",type="Stalled"} 1
@@ -206,7 +206,7 @@ type job struct {
 	Targets     []target `json:"static_configs"`
 }
 
-// members are the targets that the PodMonitor finds, with its labels.
+// members returns the targets that the PodMonitor would find, with its labels.
 func members(t *testing.T, cluster *quorumtest.Cluster, mq *v1alpha1.MetadataQuorum) []target {
 	t.Helper()
 	var pods corev1.PodList
@@ -232,7 +232,7 @@ func serve(t *testing.T, handler http.HandlerFunc) (address string) {
 
 type prometheus struct{ url string }
 
-// startPrometheus runs one that looks and judges every second.
+// startPrometheus runs a Prometheus that scrapes and evaluates rules every second.
 func startPrometheus(t *testing.T, program string, jobs []job) prometheus {
 	t.Helper()
 	dir := t.TempDir()
@@ -249,7 +249,7 @@ func startPrometheus(t *testing.T, program string, jobs []job) prometheus {
 	rules := alertRules(t)
 	for _, group := range rules.Groups {
 		for _, rule := range group.Rules {
-			delete(rule, "for") // nobody waits half an hour here
+			delete(rule, "for") // the test cannot wait half an hour
 		}
 	}
 	write("rules.yml", rules)
@@ -290,7 +290,7 @@ func startPrometheus(t *testing.T, program string, jobs []job) prometheus {
 	}
 }
 
-// query answers the labels of all series that have a value.
+// query returns the labels of all series that have a value.
 func (p prometheus) query(t *testing.T, expression string) []map[string]string {
 	t.Helper()
 	series, err := p.get(t.Context(), expression)
@@ -382,7 +382,7 @@ func alertNames(t *testing.T) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// dashboardQueries are those of each panel, with its variables filled in.
+// dashboardQueries returns the queries of all panels, with their variables filled in.
 func dashboardQueries(t *testing.T) map[string][]string {
 	t.Helper()
 	var dashboard struct {

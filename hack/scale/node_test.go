@@ -23,10 +23,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// node lets every Pod run at once. Its members have no log: each answers as one that is caught up, and voter 0 leads.
+// node runs every Pod immediately. Its fake members have no log: each reports that it is caught up,
+// and voter 0 leads.
 type node struct {
 	client.Client
-	cleanup func(func()) // ends a member with the benchmark
+	cleanup func(func()) // stops a member when the benchmark ends
 	formats sync.Map     // the arguments of a format Pod, by the name of its quorum
 	started atomic.Int32
 	hanging atomic.Int32 // observers of quorums with a lower number never answer

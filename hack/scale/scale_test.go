@@ -91,7 +91,7 @@ func BenchmarkManyQuorums(b *testing.B) {
 	b.ReportMetric(float64(*quorums-hanging-fewest), "starved-false-alarms")
 	b.ReportMetric(slices.Max(addObservers(b, n, 2*hanging)).Seconds(), "starved-new-pod-max-s")
 	var slowest time.Duration
-	for i := 3 * hanging; i < min(3*hanging+5, *quorums); i++ { // no spec changes, so these passes begin on the cache
+	for i := 3 * hanging; i < min(3*hanging+5, *quorums); i++ { // the spec is unchanged, so these reconciles start from the cache
 		pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: name(i) + "-1000"}}
 		must(b, n.Get(b.Context(), client.ObjectKeyFromObject(pod), pod))
 		must(b, n.Delete(b.Context(), pod))
@@ -113,7 +113,8 @@ func awaitPod(b *testing.B, c client.Reader, name string, old types.UID, began t
 	return time.Since(began)
 }
 
-// addObservers gives some quorums, from that one on, a second observer. It returns the times until their Pods, the shortest first.
+// addObservers adds a second observer to some quorums, starting at the given one. It returns the
+// sorted times until their Pods exist.
 func addObservers(b *testing.B, c client.Client, first int) (took []time.Duration) {
 	for i := first; i < min(first+15, *quorums); i++ {
 		began := time.Now()
@@ -125,7 +126,8 @@ func addObservers(b *testing.B, c client.Client, first int) (took []time.Duratio
 	return took
 }
 
-// starve stops a process for 80 of each 100 ms, as a limit on its processor time would, until the function is called.
+// starve stops a process for 80 of every 100 ms, as a CPU limit would, until the returned function is
+// called.
 func starve(p *os.Process) (end func()) {
 	var ended atomic.Bool
 	var wg sync.WaitGroup
@@ -179,7 +181,8 @@ func startOperator(b *testing.B, kubeConfig []byte) (process, *os.Process) {
 	return process{b, http.DefaultClient, "http://" + free.Addr().String() + "/metrics"}, cmd.Process
 }
 
-// watches counts those that the operator has begun. client-go begins each anew after five to ten minutes, however few quorums there are.
+// watches counts the watches that the operator has started. client-go restarts each after five to ten
+// minutes, whatever the number of quorums.
 func watches(b *testing.B, audit string) float64 {
 	log, err := os.ReadFile(audit)
 	must(b, err)
@@ -200,7 +203,7 @@ func awaitReady(b *testing.B, c client.Reader, want int) {
 	b.Fatalf("want %d quorums to be ready", want)
 }
 
-// ready counts the quorums that are, and prints the reasons of all.
+// ready counts the quorums that are ready, and prints the reasons of all quorums.
 func ready(b *testing.B, c client.Reader, began time.Time) int {
 	var list v1alpha1.MetadataQuorumList
 	must(b, c.List(b.Context(), &list))
@@ -214,7 +217,7 @@ func ready(b *testing.B, c client.Reader, began time.Time) int {
 	return reasons[v1alpha1.ReasonUpToDate]
 }
 
-// process is one that serves metrics.
+// process is a process that serves metrics.
 type process struct {
 	b      *testing.B
 	client *http.Client

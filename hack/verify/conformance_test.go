@@ -20,7 +20,7 @@ var conformanceIDs = slices.Concat(
 	[]string{"OB-06", "SC-01"},
 )
 
-// ids numbers from the first to the second of each pair of bounds.
+// ids returns the ids in each of the given ranges, which are pairs of inclusive bounds.
 func ids(format string, bounds ...int) (all []string) {
 	for pair := range slices.Chunk(bounds, 2) {
 		for i := pair[0]; i <= pair[1]; i++ {
@@ -94,8 +94,8 @@ func TestConformanceIndex(t *testing.T) {
 	t.Logf("%d ids: %d shown by tests, %d do not apply, %d not there yet", len(listed), shown, remarked, missing)
 }
 
-// carries reports whether a test, a script or a table row is named after an id: TestPR01…, pr01_…, … (PR-01); or a test has
-// it in the comment above.
+// carries reports whether a test, script or table row has an id in its name (TestPR01…, pr01_…, …
+// (PR-01)), or a test has it in its comment.
 func carries(sources map[string]string, name, id string) bool {
 	upper := strings.ToUpper(name)
 	if strings.Contains(upper, id) || strings.Contains(upper, strings.ReplaceAll(id, "-", "")) {
@@ -112,8 +112,8 @@ func carries(sources map[string]string, name, id string) bool {
 	return found && strings.HasPrefix(above, "\n//") && strings.Contains(above, id)
 }
 
-// named finds what a cell calls a test: "script NAME", "sim: INVARIANT", "package.TestName" or "package.TestName/row", which
-// may be a spec.
+// named checks that a test in the index exists: "script NAME", "sim: INVARIANT", "package.TestName" or
+// "package.TestName/row". A row may be a Ginkgo spec.
 func named(sources map[string]string, name string) error {
 	switch kind, what, _ := strings.Cut(name, " "); kind {
 	case "script":

@@ -175,7 +175,7 @@ func TestManualStaysShort(t *testing.T) {
 	}
 }
 
-// sections are the names by which links reach the headings of a page.
+// sections returns the anchors of a page's headings.
 func sections(text string) map[string]bool {
 	names := make(map[string]bool)
 	for _, m := range regexp.MustCompile(`(?m)^#+ (.*)$`).FindAllStringSubmatch(text, -1) {

@@ -15,7 +15,7 @@ import (
 	"testing"
 )
 
-// TestKeysOfLogsAreDocumented: who filters logs by a key finds it in docs/logging.md, and no key there that is never logged.
+// docs/logging.md lists exactly the keys that the code logs.
 func TestKeysOfLogsAreDocumented(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(root, "docs/logging.md"))
 	if err != nil {
@@ -35,7 +35,7 @@ func TestKeysOfLogsAreDocumented(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if d.Name() == "podrunner" { // a helper of tests
+			if d.Name() == "podrunner" { // a test helper
 				return fs.SkipDir
 			}
 			if !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
@@ -97,7 +97,7 @@ func logKeys(n ast.Node) []string {
 	return keys
 }
 
-// word is the value of a string literal; "" of anything else.
+// word returns the value of a string literal, or "" for any other expression.
 func word(e ast.Expr) string {
 	l, ok := e.(*ast.BasicLit)
 	if !ok || l.Kind != token.STRING {

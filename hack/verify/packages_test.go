@@ -15,7 +15,7 @@ const (
 	module = "github.com/kraft-operator/kraft-operator"
 )
 
-// goList returns what go list prints, a word a line, sorted and without doubles.
+// goList returns the lines that go list prints, sorted and without duplicates.
 func goList(t *testing.T, args ...string) []string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), "go", append([]string{"list"}, args...)...)
@@ -46,7 +46,7 @@ func packages(t *testing.T) []string {
 	return dirs
 }
 
-// TestEveryPackageHasOnePackageComment: and in it those that others could import say whether they may rely on them.
+// The comment of an importable package must also say whether other modules may rely on it.
 func TestEveryPackageHasOnePackageComment(t *testing.T) {
 	for _, dir := range packages(t) {
 		files, err := filepath.Glob(filepath.Join(root, dir, "*.go"))
@@ -87,9 +87,9 @@ func TestEveryPackageHasOnePackageComment(t *testing.T) {
 	}
 }
 
-// TestPluginIsForAllSystems: to compile Kubernetes' client for each would take minutes. It is known to build on them, and
-// `make verify` vets ./quorum for them. So it is enough that no file is missing there, and that the rest of ours calls no
-// system by itself.
+// Compiling Kubernetes' client for every OS would take minutes. It is known to be portable, and `make
+// verify` vets ./quorum for each OS. So it is enough to check that no file is missing on any OS, and
+// that our other packages make no direct system calls.
 func TestPluginIsForAllSystems(t *testing.T) {
 	for _, target := range []string{"linux/arm64", "darwin/arm64", "windows/amd64"} {
 		t.Run(target, func(t *testing.T) {

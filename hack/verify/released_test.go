@@ -22,8 +22,9 @@ var release = flag.Bool("release", false, "add what is new to testdata/released.
 // stable are the packages that others may rely on.
 var stable = []string{"api/v1alpha1", "controllers/quorumtest", "quorum/client", "quorum/raft", "quorum/status"}
 
-// TestReleasedNamesStay: the exported names of the packages that others import, and the fields of the resource, are as they
-// were in every release. With each release the flag -release adds those that are new; none is ever taken out.
+// The exported names of the public packages and the fields of the resources must stay as they were in
+// every release. At each release, the flag -release adds the new ones to the list. None is ever
+// removed.
 func TestReleasedNamesStay(t *testing.T) {
 	const promises = "testdata/released.txt"
 	now := map[string]bool{}
@@ -148,7 +149,7 @@ func signature(f *ast.FuncType) string {
 	return list(f.Params) + " " + list(f.Results)
 }
 
-// fields lists those of a custom resource, by version, with their types.
+// fields lists the fields of a custom resource, by version, with their types.
 func fields(t *testing.T, name string) (lines []string) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("../..", name))

@@ -12,8 +12,8 @@ import (
 	"testing"
 )
 
-// TestTroubleshootingExplainsAllThatUsersAreTold holds the page to the code: who reads a reason, a token or an event
-// finds it there with its meaning, and the page explains nothing that is never said.
+// The troubleshooting page must explain exactly the reasons, error codes and events that the code can
+// report.
 func TestTroubleshootingExplainsAllThatUsersAreTold(t *testing.T) {
 	text, err := os.ReadFile(filepath.Join(root, "docs/troubleshooting.md"))
 	if err != nil {

@@ -17,7 +17,7 @@ type full struct{ vfs.FS }
 
 func (full) FreeSpace(string) (int64, error) { return 500_000, nil }
 
-// TestAppendSaysThatTheDiskIsFull: a member that refuses is asked again until the time is up, and then quoted.
+// The command retries until its timeout, and then prints the member's error.
 func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newContainer(t, func(values map[string]string) { values["log.reserve.bytes"] = "1000000" })

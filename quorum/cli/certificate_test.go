@@ -13,7 +13,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// run runs a command to its end in the machine's world.
+// run runs a command to completion on the real file system and network.
 func (c *command) run(t *testing.T, stdin string, args ...string) (code int, stdout, stderr string) {
 	t.Helper()
 	env, _, _ := world(t, args...)
@@ -22,8 +22,8 @@ func (c *command) run(t *testing.T, stdin string, args ...string) (code int, std
 	return Run(t.Context(), env), out.String(), failed.String()
 }
 
-// TestDevByTLS: every command that asks a quorum does so with the files that quorum dev --tls makes, and says what is missing
-// without them.
+// Every command that connects to a quorum works with the files that quorum dev --tls creates, and says
+// what is missing without them.
 func TestDevByTLS(t *testing.T) {
 	c := start(t, "dev", "--tls", "--voters", "1", "-o", "json")
 	a := c.addresses(t)
@@ -86,7 +86,7 @@ func TestARefusalNamesTheRole(t *testing.T) {
 	c.stop(t)
 }
 
-// TestCertificate: the folders grow together, and nobody else can read a key.
+// The directories stay consistent as members and users are added, and only the owner can read a key.
 func TestCertificate(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "access")
 	c := &command{}
@@ -131,7 +131,7 @@ func TestCertificate(t *testing.T) {
 	}
 }
 
-// TestCommandConfig: files as people have them.
+// TestCommandConfig checks client.properties files as users write them.
 func TestCommandConfig(t *testing.T) {
 	dir := t.TempDir()
 	if code, _, stderr := new(command).run(t, "", "certificate", dir, "--cluster-id", "c", "--user", "ops"); code != 0 {

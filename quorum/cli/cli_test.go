@@ -46,8 +46,8 @@ func world(t testing.TB, args ...string) (Env, *bytes.Buffer, *bytes.Buffer) {
 	}, &stdout, &stderr
 }
 
-// TestBadInput: whatever is wrong, it ends with a code other than 0 and one line that says what and what is wanted: no
-// stack, no usage text, nothing on standard output.
+// Bad input gives a non-zero exit code and one line that says what is wrong and what is expected.
+// There is no stack trace, no usage text and nothing on standard output.
 func TestBadInput(t *testing.T) {
 	closed := closedAddress(t)
 	for _, test := range []struct {
@@ -161,8 +161,9 @@ const (
 	oneVoter    = "1@q-1:9093:Nkij_D9XRiYKNb41SiJo7Q"
 )
 
-// TestFormat goes over the rules of kafka-storage: B-66 and MB-12 (two voter sets), B-67 (none of the three flags), B-68
-// (static voters), and that the same again succeeds while anything else fails.
+// TestFormat checks the rules of kafka-storage: B-66 and MB-12 (two voter sets), B-67 (none of the
+// three flags) and B-68 (static voters). Repeating a format succeeds with the same ids, and fails with
+// others.
 func TestFormat(t *testing.T) {
 	const static = properties + "controller.quorum.voters=1@q-1:9093\n"
 	for _, test := range []struct {
@@ -226,7 +227,7 @@ func TestFormat(t *testing.T) {
 				t.Errorf("got %+v, want %+v", did, want)
 			}
 
-			// Again with the same ids: fine, and says so. With another cluster: not.
+			// Formatting again with the same ids succeeds and says so. With another cluster id it fails.
 			stdout.Reset()
 			env.Args = append(env.Args, "--directory-id", did.DirectoryID)
 			if code := Run(t.Context(), env); code != 0 || !strings.Contains(stdout.String(), `"existed": true`) {
@@ -361,7 +362,7 @@ func (q *quorum) settled() *client.Quorum {
 		if q.t.Context().Err() != nil {
 			q.t.Fatalf("never settled: %+v", d)
 		}
-		time.Sleep(10 * time.Millisecond) // between two looks from outside
+		time.Sleep(10 * time.Millisecond) // poll interval
 	}
 }
 
@@ -454,7 +455,7 @@ func TestQuorumEndToEnd(t *testing.T) {
 			}
 		}
 
-		// What the leader refuses is told in its words.
+		// The command prints the leader's own reason for a refusal.
 		env, _, stderr := world(t, "handoff", "--to", "77", "--bootstrap-controller", q.controllers)
 		if code := Run(t.Context(), env); code == 0 || !strings.HasPrefix(stderr.String(), fmt.Sprintf("quorum: node %d refuses to hand over: ", h.To)) || !strings.Contains(stderr.String(), "77") {
 			t.Errorf("handoff to nobody: code %d, %s", code, stderr)
@@ -465,7 +466,7 @@ func TestQuorumEndToEnd(t *testing.T) {
 			t.Errorf("a line without a key: code %d, %s", code, stderr)
 		}
 
-		// Addresses of other listeners are told for what they are.
+		// The command recognizes the address of a wrong listener, and says so.
 		for _, test := range []struct {
 			says string
 			args []string
@@ -480,7 +481,7 @@ func TestQuorumEndToEnd(t *testing.T) {
 			}
 		}
 
-		// Beside the running members.
+		// These commands work while the members are running.
 		dirs, err := filepath.Glob(filepath.Join(q.dir, "*", "meta.properties"))
 		if err != nil || len(dirs) != 4 {
 			t.Fatalf("%v, %v", dirs, err)
@@ -520,10 +521,9 @@ func TestReadFollow(t *testing.T) {
 	})
 }
 
-// TestRequestsFromAnotherCluster: a stray node of another cluster, or one that does not say of which it is, changes
-// nothing. Kafka's tools do not say of which cluster they are when they add and remove voters, so these two may be silent,
-// but not wrong.
-// Covers PR-17 of the conformance index.
+// Requests from a node of another cluster, or without a cluster id, have no effect. Kafka's tools send
+// no cluster id when they add or remove voters, so these two requests may omit it, but must not have a
+// wrong one. Covers PR-17 of the conformance index.
 func TestRequestsFromAnotherCluster(t *testing.T) {
 	q := startDev(t)
 	before := q.settled()
@@ -603,7 +603,7 @@ func topError(t *testing.T, r raft.Response) raft.ErrorCode {
 	case raft.FetchSnapshotResponse:
 		return r.TopError
 	case raft.UpdateRaftVoterResponse:
-		return r.Error // it has only one place for errors
+		return r.Error // this response has only one error field
 	case raft.AddRaftVoterResponse:
 		return r.Error
 	case raft.RemoveRaftVoterResponse:

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
-// Kafka's tool leaves out the directory id that a static voter has not.
+// Kafka's tool omits the directory id of a static voter, which has none.
 func TestDescribeStatusNamesMembersAsKafkasToolDoes(t *testing.T) {
 	var out strings.Builder
 	err := showStatus(&out, &client.Quorum{
@@ -29,8 +29,8 @@ func TestDescribeStatusNamesMembersAsKafkasToolDoes(t *testing.T) {
 	}
 }
 
-// PR-37: ages are by the leader's clock alone, which may be off from that of whoever asks.
-// Covers PR-37 of the conformance index.
+// Ages use only the leader's clock, which may differ from the client's. Covers PR-37 of the
+// conformance index.
 func TestAgesInDescribeReplication(t *testing.T) {
 	for _, off := range []time.Duration{0, time.Hour, -time.Hour} {
 		now := time.Now().Add(off).UnixMilli()

@@ -155,7 +155,7 @@ func TestDevGoesOnWithItsDirectory(t *testing.T) {
 		appendAndRead(t, a.Client, i*10, 10)
 		c.stop(t)
 	}
-	// One more observer is welcome, another number of voters is not.
+	// A restart may add an observer, but must not change the number of voters.
 	c := start(t, "dev", "-o", "json", "--dir", dir, "--observers", "2")
 	if a := c.addresses(t); len(a.Client) != 5 {
 		t.Errorf("addresses %+v, want five members", a)
@@ -179,7 +179,7 @@ func refused(t *testing.T, says string, args ...string) {
 	}
 }
 
-// TestDevWorksWhereItsFolderLies: a copy is a quorum of its own, and a moved folder goes on.
+// A copy of the directory is a separate quorum, and a moved directory keeps working.
 func TestDevWorksWhereItsFolderLies(t *testing.T) {
 	root := t.TempDir()
 	run := func(dir string, from, n int) {
@@ -201,7 +201,7 @@ func TestDevWorksWhereItsFolderLies(t *testing.T) {
 		t.Fatal(err)
 	}
 	run("moved", 5, 1)
-	// What `quorum run` would read says the same.
+	// The properties file for `quorum run` has the new path too.
 	text, err := os.ReadFile(filepath.Join(root, "moved", "0.properties"))
 	if want := "log.dirs=" + filepath.Join(root, "moved", "0") + "\n"; err != nil || !strings.Contains(string(text), want) {
 		t.Errorf("%v: no %s in\n%s", err, want, text)

@@ -18,7 +18,7 @@ import (
 
 const logDir = "/data/__cluster_metadata-0"
 
-// directory is a member's that has led and stopped.
+// directory returns the data directory of a member that was the leader and has stopped.
 func directory(t *testing.T) *vfs.Mem {
 	t.Helper()
 	fsys := vfs.NewMem()
@@ -145,7 +145,7 @@ func TestDumpJSON(t *testing.T) {
 	}
 }
 
-// TestDamageIsShown: where it is, what follows it, and in the exit code.
+// The output shows where the damage is and what follows it, and the exit code reports it.
 func TestDamageIsShown(t *testing.T) {
 	fsys := directory(t)
 	const name = logDir + "/00000000000000000000.log"
@@ -195,7 +195,7 @@ whole
 	}
 }
 
-// TestDumpAndVerifyStream: a log far larger than what they allocate.
+// The log is far larger than the memory that the commands allocate.
 func TestDumpAndVerifyStream(t *testing.T) {
 	fsys := directory(t)
 	d, err := storage.Open(fsys, "/data", storage.Options{NodeID: 1})

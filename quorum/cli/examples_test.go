@@ -44,9 +44,9 @@ func TestExamplesRun(t *testing.T) {
 		t.Fatal(err)
 	}
 	for cmd := range leaves(newRoot(&Env{})) {
-		variables := "" // the lines that have set some so far
+		variables := "" // the variable assignments seen so far
 		if cmd.Name() == "certificate" {
-			variables = "CLUSTER_ID=" + meta.ClusterID + "\n" // its reader has formatted a quorum
+			variables = "CLUSTER_ID=" + meta.ClusterID + "\n" // the example assumes a formatted quorum
 		}
 		for line := range strings.Lines(strings.ReplaceAll(cmd.Example, "\\\n", "")) {
 			line = strings.TrimSpace(line)

@@ -11,8 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestConfigurationFromAPipe: a file option takes whatever can be read: standard input as "-", and a pipe under a name, as a
-// shell makes one for <(command).
+// A file flag accepts anything readable: "-" for standard input, or a named pipe such as a shell
+// creates for <(command).
 func TestConfigurationFromAPipe(t *testing.T) {
 	env, _, stderr := world(t, "format", "-c", "-", "-t", "c", "-s")
 	env.Stdin = strings.NewReader(properties)
@@ -41,7 +41,7 @@ func TestConfigurationFromAPipe(t *testing.T) {
 	}
 }
 
-// TestWrongFileAsConfiguration: it is refused before all of it is in memory.
+// A wrong file is rejected before all of it is read into memory.
 func TestWrongFileAsConfiguration(t *testing.T) {
 	env, _, stderr := world(t, "format", "-c", "/etc/q", "-t", "c", "-s")
 	if err := vfs.WriteFile(env.FS, "/etc/q", bytes.Repeat([]byte("a=b\n"), config.MaxBytes)); err != nil {

@@ -20,10 +20,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// PR-03: a leader, forged on the wire, has a follower store up to offset 120 and tells it that 100 is committed. Then it says
-// that the logs part at 90. The member cuts nothing, says why, and asks that leader again later; its log is as it was, also to
-// the next process.
-// Covers PR-03 of the conformance index.
+// A fake leader makes a follower store up to offset 120, and tells it that 100 is committed. Then it
+// reports that the logs diverge at 90. The member truncates nothing, logs why, and retries that leader
+// later. Its log is unchanged, also after a restart. Covers PR-03 of the conformance index.
 func TestForgedTruncationIsRefused(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const stored, committed, parts, epoch = 120, 100, 90, raft.Epoch(3)
@@ -44,7 +43,7 @@ func TestForgedTruncationIsRefused(t *testing.T) {
 			raft.FetchRequest
 			diverge func()
 		}
-		arrived := make(chan fetch, 1000) // of a follower that has all
+		arrived := make(chan fetch, 1000) // fetches of the follower once it has caught up
 		codec := &wire.Codec{
 			Serves: wire.Peers, Listener: "CONTROLLER", ClusterID: "one-cluster", Topic: "__cluster_metadata", TopicID: storage.DefaultTopicID,
 			KRaft: &raft.VersionRange{Max: 1},

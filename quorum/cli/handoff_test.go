@@ -14,7 +14,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// A real handoff is too fast to be seen in every phase, so this member goes on by one phase each time that it is asked.
+// A real handoff is too fast to observe in every phase, so this fake member advances by one phase on
+// each request.
 func TestHandoffExplainsEachPhase(t *testing.T) {
 	phases := []string{status.Converging, status.Pausing, status.Resigned, status.Succeeded}
 	var asked atomic.Int32

@@ -10,7 +10,7 @@ import (
 
 var update = flag.Bool("update", false, "write docs/cli.md anew")
 
-// TestReference keeps docs/cli.md as the commands are.
+// TestReference checks that docs/cli.md matches the commands.
 func TestReference(t *testing.T) {
 	const file = "../../docs/cli.md"
 	want := Markdown()

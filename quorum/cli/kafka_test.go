@@ -17,13 +17,13 @@ import (
 // kafkaDirs holds what real Apache Kafka 4.4.0 controllers wrote.
 const kafkaDirs = "../storage/testdata/kafka/"
 
-// TestDumpAndVerifyReadKafkasDirectories: each of them is whole, and shown batch by batch, as a table and as JSON. The storage
-// package compares the batches with what Kafka's own tool says of them.
+// Each of Kafka's directories passes verify, and dump shows it batch by batch, as a table and as JSON.
+// Package storage compares the batches with the output of Kafka's own tool.
 func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 	const cluster, id, staticID = "AAECAwQFBgcICQoLDA0ODw", "AQECAwQFBgcICQoLDA0ODw", "xmahgVzp54ajkiAmmF2Psw"
 	voters := []string{"1@AQECAwQFBgcICQoLDA0ODw", "2@AgECAwQFBgcICQoLDA0ODw", "3@AwECAwQFBgcICQoLDA0ODw"}
 	const table = "log:         __cluster_metadata-0: "
-	// What is dumped of each kind of file: how many batches, and records in them.
+	// dumped counts the batches and records in one kind of file.
 	type dumped struct{ Batches, Records int }
 	tests := []struct {
 		dir      string

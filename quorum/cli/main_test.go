@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// asQuorum makes this test's binary the quorum binary.
+// asQuorum makes the test binary act as the quorum binary.
 const asQuorum = "QUORUM_TEST_IS_QUORUM"
 
 func TestMain(m *testing.M) {
@@ -53,7 +53,7 @@ func ends(t *testing.T, cmd *exec.Cmd) int {
 	}
 }
 
-// TestDevCleansUp: however it ends, the files that it promised to remove are gone. A closed terminal sends SIGHUP.
+// quorum dev removes its temporary files however it is stopped. A closed terminal sends SIGHUP.
 func TestDevCleansUp(t *testing.T) {
 	for _, sig := range []syscall.Signal{syscall.SIGHUP, syscall.SIGINT, syscall.SIGTERM} {
 		t.Run(sig.String(), func(t *testing.T) {
@@ -71,7 +71,7 @@ func TestDevCleansUp(t *testing.T) {
 			if _, err := bufio.NewReader(stdout).ReadString('\n'); err != nil {
 				t.Fatalf("%v; standard error: %s", err, cmd.Stderr)
 			}
-			stdout.Close() // `quorum dev | head -1`: nobody reads what it says at the end
+			stdout.Close() // as in `quorum dev | head -1`, the last output has no reader
 			if err := cmd.Process.Signal(sig); err != nil {
 				t.Fatal(err)
 			}
@@ -86,7 +86,7 @@ func TestDevCleansUp(t *testing.T) {
 	}
 }
 
-// TestInterruptEndsAStuckCommand: whatever holds it. Here it waits for the rest of a file.
+// An interrupt ends a command whatever it is blocked on. Here it waits for the rest of a file.
 func TestInterruptEndsAStuckCommand(t *testing.T) {
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -99,7 +99,7 @@ func TestInterruptEndsAStuckCommand(t *testing.T) {
 	if err := cmd.Start(); err != nil {
 		t.Fatal(err)
 	}
-	if _, err := w.Write(bytes.Repeat([]byte("#"), 100_000)); err != nil { // more than fits into a pipe: now it reads
+	if _, err := w.Write(bytes.Repeat([]byte("#"), 100_000)); err != nil { // more than a pipe holds, so the command is reading when this returns
 		t.Fatal(err)
 	}
 	if err := cmd.Process.Signal(syscall.SIGINT); err != nil {
@@ -110,7 +110,7 @@ func TestInterruptEndsAStuckCommand(t *testing.T) {
 	}
 }
 
-// TestExitCodes: a script can tell its own mistake from a quorum that does not answer.
+// A script can distinguish a usage error from an unreachable quorum.
 func TestExitCodes(t *testing.T) {
 	closed := closedAddress(t)
 	for line, want := range map[string]int{

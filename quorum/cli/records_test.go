@@ -17,7 +17,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
-// strange are values that a line of text cannot simply hold, and some that only look so.
+// strange are values that need quoting in a line of text, and some that only appear to.
 var strange = []client.Record{
 	{Key: []byte("plain"), Value: []byte("hello")},
 	{Key: []byte("two lines"), Value: []byte("line 1\nline 2\n")},
@@ -47,7 +47,7 @@ func readAll(t *testing.T, from iter.Seq2[input, error]) (all []client.Record) {
 	return all
 }
 
-// TestRecordsComeBackAsTheyWere: what read prints is what append takes.
+// quorum append reads the output of quorum read without loss.
 func TestRecordsComeBackAsTheyWere(t *testing.T) {
 	var lines, values bytes.Buffer
 	e := json.NewEncoder(&values)
@@ -71,7 +71,7 @@ func TestRecordsComeBackAsTheyWere(t *testing.T) {
 	}
 }
 
-// TestLinesAsPeopleHaveThem: the same records, however an editor or a shell has saved them.
+// The records are the same, whichever editor or shell saved the file.
 func TestLinesAsPeopleHaveThem(t *testing.T) {
 	const text = "a\t1\nZürich\t2\t3\n\nb\n"
 	want := []client.Record{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("Zürich"), Value: []byte("2\t3")}, {Key: []byte("b")}}
@@ -112,7 +112,7 @@ func TestJSONAsPeopleHaveIt(t *testing.T) {
 	}
 }
 
-// TestInputThatIsRefused says where, and what to do.
+// The error for invalid input says where it is and how to fix it.
 func TestInputThatIsRefused(t *testing.T) {
 	for _, test := range []struct {
 		json     bool
@@ -196,7 +196,7 @@ func TestCopyOfALog(t *testing.T) {
 		if n := len(before); n != len(strange)+2 || *before[n-2].Value != large || *before[n-1].Key != "last" {
 			t.Fatalf("%d records came back", n)
 		}
-		// Whoever reads the output may take his time: only the quorum's silence counts.
+		// A slow reader of the output causes no timeout: only the quorum's silence counts.
 		env, _, stderr := world(t, "read", "--timeout", "200ms", "--bootstrap-server", server)
 		pager := &slowPager{wait: 500 * time.Millisecond}
 		env.Stdout = pager

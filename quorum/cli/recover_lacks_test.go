@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Two of three disks are left, and one of them knows of committed records that neither has. They would elect nobody.
+// Two of three disks are left, and one of them knows of committed records that neither has. They
+// cannot elect a leader.
 func TestRecoverNamesWhatALogLacks(t *testing.T) {
 	dir, _ := stopped(t, 5)
 	d, err := storage.Open(vfs.OS, filepath.Join(dir, "0"), storage.Options{NodeID: raft.None})

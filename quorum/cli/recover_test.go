@@ -35,7 +35,8 @@ func mustRun(t *testing.T, args ...string) string {
 	return stdout
 }
 
-// stopped is a quorum of three voters that has some records and is stopped, with the directory that led it last.
+// stopped creates a stopped quorum of three voters with some records. It also returns the directory of
+// its last leader.
 func stopped(t *testing.T, records int) (dir, leader string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -54,8 +55,8 @@ func stopped(t *testing.T, records int) (dir, leader string) {
 	}
 }
 
-// TestRecoverAfterTheMajorityIsLost does what docs/backup.md says, by its commands: two of three disks are gone, the one
-// that is left goes on alone, and two new members get the lost votes.
+// TestRecoverAfterTheMajorityIsLost runs the commands of docs/backup.md. Two of three disks are lost,
+// the remaining member continues as the sole voter, and two new members are added as voters.
 func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 	dir, left := stopped(t, 50)
 	meta, err := storage.ReadMeta(vfs.OS, left)
@@ -88,7 +89,7 @@ func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 		t.Error("the directory changed before the verdict was accepted")
 	}
 
-	for range 2 { // again is no error: the first answer may be lost
+	for range 2 { // repeating it is not an error, because the first result may be lost
 		mustRun(t, "recover", left, "--accept", v.ID)
 	}
 	if code, _, stderr := onDisk(t, "recover", left); code != 1 || !strings.Contains(stderr, "is the only voter already: start it") {
@@ -114,7 +115,7 @@ func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 	dev.stop(t)
 }
 
-// TestRecoverRefusals: each names the reason and the way out, and changes nothing.
+// Each refusal gives the reason and the remedy, and changes nothing.
 func TestRecoverRefusals(t *testing.T) {
 	dir, leader := stopped(t, 5)
 	other, _ := stopped(t, 1)
@@ -169,7 +170,7 @@ func TestRecoverRefusals(t *testing.T) {
 	}
 }
 
-// hide takes a member out of the folder of quorum dev, and returns what brings it back.
+// hide moves a member out of the directory of quorum dev, and returns a function that moves it back.
 func hide(t *testing.T, dir, id string) (back func()) {
 	t.Helper()
 	file := filepath.Join(dir, id+".properties")
@@ -182,8 +183,8 @@ func hide(t *testing.T, dir, id string) (back func()) {
 	return func() { move(file+".away", file) }
 }
 
-// TestLostVotersComeBackAfterARecovery: most of the old voters were only away, had gone on, and return with all that they
-// committed. They cannot take from the recovered member what it has committed, nor its office.
+// A majority of the old voters was only unreachable, continued to commit, and now returns. The
+// recovered member must lose neither its committed records nor its leadership to them.
 func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		dir, left := stopped(t, 10)
@@ -214,7 +215,7 @@ func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 
 		dev = start(t, "dev", "-o", "json", "--dir", dir, "--observers", "0")
 		controllers, asker := dev.addresses(t).Controller, &client.Client{Dial: memnet.For(t).Dial, Timeout: time.Second}
-		epochs := map[int32]bool{} // that the recovered member led
+		epochs := map[int32]bool{} // the epochs that the recovered member led
 		// For two seconds the others have a leader, which announces itself to the recovered member again and again.
 		for beside, deadline := 0, time.Now().Add(time.Minute); beside < 20; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(deadline) {
@@ -242,7 +243,7 @@ func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 	})
 }
 
-// TestRecoverFromAnObserver: its disk is all that is left. It becomes the voter that clients and members know.
+// Only an observer's disk is left. It becomes a voter under a node id that clients and members know.
 func TestRecoverFromAnObserver(t *testing.T) {
 	dir := t.TempDir()
 	dev := start(t, "dev", "-o", "json", "--dir", dir, "--voters", "1")

@@ -23,8 +23,8 @@ import (
 
 var writeReleased = flag.String("write-released", "", "the `quorum` program of a release, which writes testdata/released/NAME; NAME is its file's name")
 
-// released has a directory for each release whose data must open for ever: data is a member's directory, as a kill has left
-// it, and newest.json the newest record of each key.
+// released has a directory for each release, whose data must remain readable. In it, data is a
+// member's directory after a kill, and newest.json has the newest record of each key.
 const released = "testdata/released"
 
 // The data of every release but the first has one consumer group. Snapshots were made after its last commit.
@@ -34,13 +34,13 @@ const (
 	lastGroupOffset = 7
 )
 
-// kept is what a key has, by its newest record. The value of a deleted key is null.
+// kept is the newest record of a key. The value of a deleted key is null.
 type kept struct {
 	Value   []byte            `json:"value"`
 	Headers map[string]string `json:"headers,omitempty"`
 }
 
-// TestReleasedDataOpensWhole: a member of today finds each key as it was, goes on from there, and leaves a whole directory.
+// The current release finds every key unchanged, continues the log, and leaves a valid directory.
 func TestReleasedDataOpensWhole(t *testing.T) {
 	releases, err := os.ReadDir(released)
 	if err != nil || len(releases) == 0 {
@@ -60,7 +60,7 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 			if err := errors.Join(os.RemoveAll(c.data), os.CopyFS(c.data, os.DirFS(filepath.Join(released, release.Name(), "data")))); err != nil {
 				t.Fatal(err)
 			}
-			for round := range 2 { // the second time what this version has written is read, too
+			for round := range 2 { // the second round also reads what this version has written
 				c.runFor(func(client *kgo.Client) {
 					if diff := cmp.Diff(want, newestOf(t, c, client)); diff != "" {
 						t.Errorf("round %d: the newest records differ (-want +got):\n%s", round, diff)
@@ -84,7 +84,8 @@ func TestReleasedDataOpensWhole(t *testing.T) {
 	}
 }
 
-// newestOf reads all, up to a record that it appends. That is not in the result, and deleted.
+// newestOf appends a marker record and reads the log up to it. It deletes the marker, and omits it
+// from the result.
 func newestOf(t *testing.T, c *container, client *kgo.Client) map[string]kept {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -118,7 +119,8 @@ func newestOf(t *testing.T, c *container, client *kgo.Client) map[string]kept {
 	}
 }
 
-// TestWriteReleasedData lets the program of a release write its directory, by which later ones are judged.
+// TestWriteReleasedData makes a release's binary write the directory that later releases are tested
+// against.
 func TestWriteReleasedData(t *testing.T) {
 	if *writeReleased == "" {
 		t.Skip("only with -write-released=PROGRAM, once for each release")
@@ -137,7 +139,7 @@ func TestWriteReleasedData(t *testing.T) {
 	}
 	var newest map[string]kept
 	codecs := []kgo.CompressionCodec{kgo.NoCompression(), kgo.GzipCompression(), kgo.SnappyCompression(), kgo.Lz4Compression(), kgo.ZstdCompression()}
-	for life := range 2 * len(codecs) { // each ends by a kill, and so has an epoch of its own
+	for life := range 2 * len(codecs) { // each run ends with a kill, and so has its own epoch
 		member := exec.Command(*writeReleased, "run", "--config", c.config)
 		if err := member.Start(); err != nil {
 			t.Fatal(err)
@@ -148,7 +150,7 @@ func TestWriteReleasedData(t *testing.T) {
 			for key := range 20 {
 				r := &kgo.Record{Key: fmt.Append(nil, "key ", key), Value: fmt.Appendf(nil, "%d of life %d, batch %d", key, life, batch)}
 				switch {
-				case key == life && key%2 == 1: // an even one keeps what its last life gave it, in that life's codec
+				case key == life && key%2 == 1: // an even key keeps the value and codec of the last run that wrote it
 					r.Value = nil
 				case key == life+1:
 					r.Value = []byte{}
@@ -163,7 +165,7 @@ func TestWriteReleasedData(t *testing.T) {
 			if err := client.ProduceSync(t.Context(), records...).FirstErr(); err != nil {
 				t.Fatal(err)
 			}
-			time.Sleep(150 * time.Millisecond) // segments and snapshots go by the clock
+			time.Sleep(150 * time.Millisecond) // segments roll and snapshots are created by age
 		}
 		if life <= lastGroupOffset && filepath.Base(*writeReleased) != withoutGroups {
 			commitReleasedGroup(t, client, int64(life))

@@ -92,7 +92,7 @@ func (c *container) env(args ...string) Env {
 	}
 }
 
-// fails runs the member, which must end by itself with the token as its last word: one line, no more.
+// fails runs the member, which must exit by itself with one line that has the given error code.
 func (c *container) fails(token string, says ...string) {
 	c.t.Helper()
 	env := c.env("run", "--config", c.config, "--log-level", "error")
@@ -178,8 +178,8 @@ func TestRunRefusesDirectoriesThatAreNotItsOwn(t *testing.T) {
 	})
 }
 
-// ST-19: two nodes have each other's directory. Both refuse it and change nothing; with their own again they go on.
-// Covers ST-19 of the conformance index.
+// Two nodes get each other's directory. Both refuse it and change nothing, and both start again with
+// their own. Covers ST-19 of the conformance index.
 func TestSwappedDirectories(t *testing.T) {
 	nodes := []*container{newContainer(t, nil), newContainer(t, nil)}
 	if err := os.RemoveAll(nodes[1].data); err != nil {
@@ -261,8 +261,8 @@ func TestRunNamesThePortInUse(t *testing.T) {
 	c.fails("PORT_IN_USE", "HEALTH", l.Addr().String())
 }
 
-// A directory with a log but without quorum-state may have voted in an epoch that nothing remembers.
-// Covers ST-06 of the conformance index.
+// A member with a log but no quorum-state may have cast a vote that it no longer remembers. Covers
+// ST-06 of the conformance index.
 func TestMissingQuorumStateIsFatal(t *testing.T) {
 	c := newContainer(t, nil)
 	c.runFor(func(client *kgo.Client) {
@@ -304,7 +304,8 @@ func (c *container) append(client *kgo.Client, n int) (acked int, err error) {
 	return n, nil
 }
 
-// ST-13: a disk that fails under a running member ends it with one line, and what it acknowledged is there when it comes back.
+// ST-13: a member whose disk fails exits with one line, and has all acknowledged records when it
+// restarts.
 func TestRunEndsWhenTheDiskFails(t *testing.T) {
 	tests := []struct {
 		name  string
@@ -324,7 +325,7 @@ func TestRunEndsWhenTheDiskFails(t *testing.T) {
 				c := newContainer(t, nil)
 				healthy := c.fs
 				var calls atomic.Int64
-				c.fs = vfs.WithFaults(healthy, func(call vfs.Call) error { // for good: a full disk gets a second try, with the ballast's room
+				c.fs = vfs.WithFaults(healthy, func(call vfs.Call) error { // fail permanently, because a write to a full disk is retried after the ballast is deleted
 					if call.Op == test.op && strings.HasSuffix(call.Path, ".log") && calls.Add(1) >= 8 {
 						return test.err
 					}
@@ -380,7 +381,7 @@ func TestRunEndsWhenTheDiskFails(t *testing.T) {
 	}
 }
 
-// observer.only makes no observer of a voter: who has set it hears what does.
+// observer.only does not demote a voter. The member logs a warning that says how to do that.
 func TestRunWarnsOfAnObserverThatVotes(t *testing.T) {
 	for _, only := range []string{"true", "false"} {
 		c := newContainer(t, func(values map[string]string) { values["observer.only"] = only })

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// surface lists what others rely on of the releases so far: commands and flags, keys of JSON, routes and metrics. Lines may
-// be added to it, by the flag -release with each release; none is ever taken out.
+// surface lists the public interface of all releases so far: commands, flags, JSON keys, routes and
+// metrics. The flag -release adds lines at each release. None is ever removed.
 const surface = "testdata/surface.txt"
 
 var release = flag.Bool("release", false, "add what is new to testdata/surface.txt")
@@ -55,7 +55,7 @@ func (n names) keys(t *testing.T, of string, raw []byte) {
 	}
 }
 
-// get is the body of what a route answers; nil if that is an error.
+// get returns the body of a route's response, or nil for an error response.
 func get(t *testing.T, address, route string) []byte {
 	t.Helper()
 	r, err := http.Get("http://" + address + route)
@@ -81,7 +81,7 @@ func accepted(line string) bool {
 	return err == nil && len(rest) == 0 && cmd.Flags().Lookup(name) != nil
 }
 
-// TestWhatIsReleasedStays: whatever a release has offered is there, by its old name too.
+// Everything that a release has offered still exists, also under its old name.
 func TestWhatIsReleasedStays(t *testing.T) {
 	now := names{}
 	for cmd := range leaves(newRoot(&Env{})) {

@@ -9,7 +9,7 @@ func TestTextOfValues(t *testing.T) {
 	for raw, want := range map[string]string{
 		"hello":                   "hello",
 		"":                        "",
-		"a\tb":                    "a\tb", // the first tab ends the key, the others are the value's
+		"a\tb":                    "a\tb", // the first tab ends the key, and later tabs belong to the value
 		" spaces ":                " spaces ",
 		`C:\new "x" 'y' $z`:       `C:\new "x" 'y' $z`,
 		`{"a": "line 1\nline 2"}`: `{"a": "line 1\nline 2"}`,
@@ -21,7 +21,7 @@ func TestTextOfValues(t *testing.T) {
 		"end\r":                   `$'end\r'`,
 		"\ufeffbom":               `$'\xef\xbb\xbfbom'`,
 		`$'x'`:                    `$'x'`,
-		`$'a\nb'`:                 `$'$\'a\\nb\''`, // it looks like a value of two lines, and is none
+		`$'a\nb'`:                 `$'$\'a\\nb\''`, // it looks like a quoted two-line value, but is literal text
 		`$'\q'`:                   `$'\q'`,
 		`$'`:                      `$'`,
 		`$'\x1'`:                  `$'\x1'`,

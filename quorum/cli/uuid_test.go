@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// TestRandomUUIDIsNewEachTime: one id of 64 would begin with a dash by chance, so it takes many to show that none does.
+// One random id in 64 would begin with a dash, so the test needs many ids to show that none does.
 func TestRandomUUIDIsNewEachTime(t *testing.T) {
 	seen := map[raft.UUID]bool{}
 	for form, want := range map[string]*regexp.Regexp{
@@ -30,7 +30,7 @@ func TestRandomUUIDIsNewEachTime(t *testing.T) {
 	}
 }
 
-// TestHelpHasNoClusterIDToCopy: two quorums whose owners copy an example would have the same ID.
+// Two users who copied the example would get quorums with the same ID.
 func TestHelpHasNoClusterIDToCopy(t *testing.T) {
 	for cmd := range leaves(newRoot(&Env{})) {
 		if found := regexp.MustCompile(`(--cluster-id|-t)[ =]"?[\w-]{22}`).FindAllString(cmd.Long+cmd.Example, -1); found != nil {

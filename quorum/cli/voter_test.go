@@ -21,7 +21,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// TestVoterOfFile: --config tells all of a member that Kafka's add-controller reads from it.
+// --config provides the same details of a member that Kafka's add-controller reads from that file.
 func TestVoterOfFile(t *testing.T) {
 	for _, test := range []struct{ name, file, says string }{
 		{"as formatted", properties, ""},
@@ -82,7 +82,7 @@ func TestManualChangesTheVoters(t *testing.T) {
 		if len(d.Voters) != 3 || d.Voters[2].NodeID != 1000 || d.LeaderID == 0 {
 			t.Errorf("described %+v", d)
 		}
-		// Once more is no error when it is so already, and says what there is when it cannot be.
+		// Repeating a change that is in effect is not an error. An impossible change lists the current voters.
 		if got := q.run("", "voter", "add", "--node-id", "1000", "--bootstrap-controller", q.controllers); !strings.Contains(got, " is a voter already; ") {
 			t.Errorf("add again printed %q", got)
 		}
@@ -101,7 +101,8 @@ func TestManualChangesTheVoters(t *testing.T) {
 	})
 }
 
-// TestVoterChangeWhoseAnswerIsLost: the command goes on, finds it done, and says so. Repeated, it is clear as well.
+// The command retries, finds that the change was made, and says so. Running it again also gives a
+// clear message.
 func TestVoterChangeWhoseAnswerIsLost(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		q := startDev(t)
@@ -133,12 +134,13 @@ func TestVoterChangeWhoseAnswerIsLost(t *testing.T) {
 	})
 }
 
-// deafConn hangs up instead of hearing that the first request with that key was granted.
+// deafConn closes the connection instead of delivering the first successful response to a request with
+// that API key.
 type deafConn struct {
 	net.Conn
 	key   int16
 	once  *atomic.Bool
-	asked bool // what was written last has that key
+	asked bool // the last request had that API key
 }
 
 func (c *deafConn) Write(p []byte) (int, error) {

@@ -26,15 +26,16 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// member is a CONTROLLER listener that answers what it is told.
+// member is a fake CONTROLLER listener whose responses the test sets.
 type member struct {
 	address string
-	leader  atomic.Int32 // who it says leads
+	leader  atomic.Int32 // the leader that it reports
 	leads   atomic.Bool
 	nodes   []wire.Node
 }
 
-// startServer answers requests of one kind as a test makes up, the topic's own aside. On nil it hangs up.
+// startServer responds to one kind of request with the test's function, except for requests about the
+// topic itself. A nil response closes the connection.
 func startServer(t *testing.T, serves wire.Serves, answer func(self wire.Node, body any) any) (address string) {
 	t.Helper()
 	ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
@@ -136,7 +137,7 @@ func TestDescribeQuorumFindsTheLeader(t *testing.T) {
 	})
 }
 
-// TestDescribeQuorumDuringAnElection: a member that knows no leader, and one that has just lost it, are asked again.
+// The client retries at a member that knows no leader, and at one that has just lost leadership.
 func TestDescribeQuorumDuringAnElection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := startMember(t)
@@ -181,7 +182,7 @@ func TestDescribeQuorumSaysWhy(t *testing.T) {
 			t.Errorf("got %v, want %s", err, want)
 		}
 
-		// Who leads, by all that is known, is gone.
+		// The leader that the member names is down.
 		m.leader.Store(2)
 		ctx, cancel = context.WithTimeout(t.Context(), 300*time.Millisecond)
 		defer cancel()
@@ -203,7 +204,7 @@ func TestDescribeQuorumSaysWhy(t *testing.T) {
 		}
 		_ = ln.Close()
 
-		// One that never answers.
+		// A listener that never responds.
 		ln = must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
 		defer ln.Close()
 		_, err = (&Client{Dial: memnet.For(t).Dial, Timeout: 30 * time.Millisecond}).DescribeQuorum(t.Context(), []string{ln.Addr().String()})
@@ -220,7 +221,7 @@ func closedAddress(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-// health serves one status after the other; the last for ever.
+// health serves the statuses in order, and then keeps repeating the last.
 func health(t *testing.T, views ...status.Member) string {
 	t.Helper()
 	var n atomic.Int32
@@ -322,7 +323,7 @@ func TestHandoffFollowsTheLeader(t *testing.T) {
 	}
 }
 
-// TestAgree: only what a majority of the leader's own voters says in the same epoch is confirmed.
+// A leader is confirmed only if a majority of its own voters reports it in the same epoch.
 func TestAgree(t *testing.T) {
 	voters := []status.Replica{{NodeID: 0, DirectoryID: "a"}, {NodeID: 1, DirectoryID: "b"}, {NodeID: 2, DirectoryID: "c"}}
 	leader := func(id, epoch int32, committed bool) *status.Member {

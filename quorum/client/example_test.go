@@ -65,7 +65,8 @@ func Example() {
 	// Output: greeting = hello
 }
 
-// Many records go at once. They may take as long as they get on: only ten seconds of silence end them.
+// A program appends many records concurrently. They may take as long as they make progress: only ten
+// seconds of silence cancel them.
 func ExampleLog_WithSilence() {
 	quorum := startQuorum()
 	defer quorum.stop()
@@ -93,7 +94,7 @@ func ExampleLog_WithSilence() {
 	// Output: 1000 records are on a majority of the voters' disks
 }
 
-// The leader tells who votes, and how far each member is.
+// The leader reports the voters and each member's progress.
 func ExampleClient_DescribeQuorum() {
 	quorum := startQuorum()
 	defer quorum.stop()

@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// TestAppendEndsInTime: also if it may have been made, as its answer was lost, and nobody leads since.
+// An append ends with its context, even if its response was lost and there has been no leader since.
 func TestAppendEndsInTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		lost := false

@@ -18,22 +18,22 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// drops is a connection that brings a byte at a time.
+// drops is a connection that delivers one byte at a time.
 type drops struct{ net.Conn }
 
 func (d drops) Read(p []byte) (int, error) { return iotest.OneByteReader(d.Conn).Read(p) }
 
-// TestAppendThatIsNotAnswered: the time is up, and why so is known from what the member said meanwhile.
+// An append times out, and the member's earlier responses explain why.
 func TestAppendThatIsNotAnswered(t *testing.T) {
 	leads := func(self wire.Node) *wire.MetadataResponse {
 		return &wire.MetadataResponse{Brokers: []wire.Node{self}, Replicas: []raft.NodeID{0}, InSync: []raft.NodeID{0}, Epoch: 1}
 	}
 	for _, test := range []struct {
 		name    string
-		produce *wire.ProduceResponse // nil: the member hangs up
+		produce *wire.ProduceResponse // nil: the member closes the connection
 		init    raft.ErrorCode
 		leader  bool
-		says    string // behind the address; empty: nothing is known
+		says    string // the error text after the address; empty if no cause is known
 	}{
 		{"disk full", &wire.ProduceResponse{Error: raft.KafkaStorageError, Message: "its disk is full"}, 0, true, " answers KAFKA_STORAGE_ERROR: its disk is full"},
 		{"no message", &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}, 0, true, " answers NOT_LEADER_OR_FOLLOWER"},
@@ -89,7 +89,7 @@ func TestAppendThatIsNotAnswered(t *testing.T) {
 	}
 }
 
-// said is a connection on which all has been said.
+// said is a connection that returns fixed bytes.
 type said struct {
 	net.Conn
 	*bytes.Reader
@@ -97,7 +97,8 @@ type said struct {
 
 func (s said) Read(p []byte) (int, error) { return s.Reader.Read(p) }
 
-// TestAnswerWithoutRoomForItself: who listens there may be anything. The Kafka client complains.
+// The peer may be any program, and may send a frame that is too short for a header. The Kafka client
+// reports that.
 func TestAnswerWithoutRoomForItself(t *testing.T) {
 	for length := range byte(9) {
 		c := newMonitoredConn(said{Reader: bytes.NewReader([]byte{0, 0, 0, length, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0})}, &monitor{}, "address", time.Second)
@@ -108,7 +109,7 @@ func TestAnswerWithoutRoomForItself(t *testing.T) {
 	}
 }
 
-// TestTroubleIsOver once an append is granted; until then a member that is gone counts, too.
+// Trouble reports a member that is down, until an append succeeds.
 func TestTroubleIsOver(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refuse := 3
@@ -146,7 +147,8 @@ func TestTroubleIsOver(t *testing.T) {
 	})
 }
 
-// A member that ends may close a new connection before its first answer. The Kafka client takes that for a wrong setting.
+// A member that exits may close a new connection before its first response. franz-go takes that for a
+// misconfiguration.
 func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var looks, appends atomic.Int32

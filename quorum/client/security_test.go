@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
 )
 
-// TestPasswordAlone: who sets nothing but a user gets TLS all the same. The member here speaks none.
+// A client that sets only a user still uses TLS. The member in this test does not support TLS.
 func TestPasswordAlone(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)

@@ -16,7 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// startTaker is a member that leads and takes all appends.
+// startTaker starts a fake leader that accepts all appends.
 func startTaker(t *testing.T) (address string) {
 	t.Helper()
 	return startServer(t, wire.Clients, func(self wire.Node, body any) any {
@@ -31,7 +31,7 @@ func startTaker(t *testing.T) (address string) {
 	})
 }
 
-// startSilent is a member that is frozen: its kernel takes connections, and nobody answers.
+// startSilent starts a frozen member: the kernel accepts connections, but there is no response.
 func startSilent(t *testing.T) (address string) {
 	t.Helper()
 	ln := must(memnet.For(t).Listen(t.Context(), "tcp", "127.0.0.1:0"))
@@ -52,7 +52,7 @@ func (c slowConn) Write(p []byte) (written int, err error) {
 	return written, err
 }
 
-// TestSlowLinkIsNotSilent: a record that takes longer than the limit gets there, since it gets on.
+// A record that takes longer than the idle timeout still arrives, because it keeps making progress.
 func TestSlowLinkIsNotSilent(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const limit = 500 * time.Millisecond
@@ -64,7 +64,7 @@ func TestSlowLinkIsNotSilent(t *testing.T) {
 		defer log.Close()
 		ctx, cancel := log.WithSilence(t.Context(), limit)
 		defer cancel()
-		value := make([]byte, 2*sharedBatch)           // it goes alone
+		value := make([]byte, 2*sharedBatch)           // large enough to be sent in its own batch
 		_, _ = rand.NewChaCha8([32]byte{}).Read(value) // and cannot be compressed
 		began := time.Now()
 		offset, err := log.Append(ctx, []byte("k"), value)
@@ -96,7 +96,7 @@ func TestSilenceEndsAnAppend(t *testing.T) {
 	})
 }
 
-// TestAnotherMemberIsTried: one that is silent costs a second, not all the time that there is.
+// A silent member costs one second, not the whole timeout.
 func TestAnotherMemberIsTried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		silent, leader := startSilent(t), startTaker(t)
@@ -142,7 +142,7 @@ func TestRecordThatIsTooLarge(t *testing.T) {
 	})
 }
 
-// TestLargeRecordAmongOthers: one that goes alone waits for those before it, not for those that others append meanwhile.
+// A record that needs its own batch waits for earlier appends, but not for those that start later.
 func TestLargeRecordAmongOthers(t *testing.T) {
 	log := must(new(Client).OpenLog([]string{startTaker(t)}, FromEarliest))
 	defer log.Close()
@@ -190,7 +190,7 @@ func TestSilenceEndsAReadWhoseLeaderCannotBeReached(t *testing.T) {
 	})
 }
 
-// The time may end during a dial, or between two. An HTTP port is silent like this.
+// The deadline may pass during a dial or between two dials. An HTTP port is silent in the same way.
 func TestPingOfASilentPortSaysWhatIsWanted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		log := must(newClient(t).OpenLog([]string{startSilent(t)}, FromEarliest))

@@ -17,7 +17,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// fakeLeader is a leader whose quorum a test makes up. on plays the core: it is called with the lock held.
+// fakeLeader is a leader whose quorum the test defines. on stands in for the Raft core, and is called
+// with the lock held.
 type fakeLeader struct {
 	address string
 
@@ -45,7 +46,8 @@ func silent(id raft.NodeID, directory raft.UUID) raft.ReplicaProgress {
 	return p
 }
 
-// startLeader leads voters 0 to n-1 as node 0. Node 3 observes. edit, if not nil, changes that before anybody asks.
+// startLeader starts node 0 as the leader of voters 0 to n-1, with node 3 as an observer. edit, if not
+// nil, changes that state before the first request.
 func startLeader(t *testing.T, n int, edit func(*fakeLeader)) *fakeLeader {
 	t.Helper()
 	l := &fakeLeader{}
@@ -82,7 +84,7 @@ func startLeader(t *testing.T, n int, edit func(*fakeLeader)) *fakeLeader {
 	return l
 }
 
-// requests are those to change the voters, in order.
+// requests returns the requests to change the voters, in order.
 func (l *fakeLeader) requests() []raft.Request {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -139,8 +141,8 @@ func TestAddVoterNeedsItsNodeIDOnly(t *testing.T) {
 	})
 }
 
-// TestChangeVotersWhoseAnswerIsLost: what was asked is looked for before anything is asked again, and a set that is shown
-// counts only once it is committed.
+// After a lost response, the client checks whether the change was made before it retries. A reported
+// voter set counts only once it is committed.
 func TestChangeVotersWhoseAnswerIsLost(t *testing.T) {
 	add := func(c *Client, l *fakeLeader, tell func(string)) (*Changed, error) {
 		return c.AddVoter(context.Background(), []string{l.address}, Voter{NodeID: 3}, tell)
@@ -194,7 +196,7 @@ func TestChangeVotersWhoseAnswerIsLost(t *testing.T) {
 	}
 }
 
-// TestChangeVotersInVain tells what is known when the time is up.
+// On a timeout, the error says what is known about the change.
 func TestChangeVotersInVain(t *testing.T) {
 	for _, test := range []struct {
 		name      string
@@ -239,7 +241,8 @@ func TestChangeVotersInVain(t *testing.T) {
 	}
 }
 
-// TestChangeVotersInterrupted: who interrupts is told what is known, and not that a question had no answer.
+// On an interrupt, the error says what is known about the change, and not just that a request got no
+// response.
 func TestChangeVotersInterrupted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		for _, midway := range []bool{false, true} {
@@ -261,7 +264,8 @@ func TestChangeVotersInterrupted(t *testing.T) {
 	})
 }
 
-// TestAddVoterThatIsNotKnownYet: what the quorum does not tell now it may tell soon; who cannot wait can say it.
+// The client waits for details that the quorum does not know yet. A caller that cannot wait can supply
+// them.
 func TestAddVoterThatIsNotKnownYet(t *testing.T) {
 	for _, test := range []struct {
 		name string
@@ -296,7 +300,7 @@ func TestAddVoterThatIsNotKnownYet(t *testing.T) {
 	}
 }
 
-// TestChangeVotersRefused says at once what cannot be, and the way out.
+// An impossible change fails at once, and the error gives the remedy.
 func TestChangeVotersRefused(t *testing.T) {
 	refuse := func(code raft.ErrorCode, message string) func(*fakeLeader, raft.Request) (raft.ErrorCode, string, bool) {
 		return func(*fakeLeader, raft.Request) (raft.ErrorCode, string, bool) { return code, message, false }
@@ -370,7 +374,7 @@ func TestRemoveVoter(t *testing.T) {
 			l.state.Voters[2] = silent(2, dirA)
 			l.on = func(l *fakeLeader, r raft.Request) (raft.ErrorCode, string, bool) {
 				if len(l.asked) == 1 {
-					return raft.NotLeaderOrFollower, "", false // it has just lost the lead, and got it back
+					return raft.NotLeaderOrFollower, "", false // it has just lost leadership and regained it
 				}
 				l.obey(r)
 				return raft.NoError, "", false
@@ -401,7 +405,7 @@ func TestRemovalThatCostsTheQuorum(t *testing.T) {
 			for id := range n {
 				r := Replica{NodeID: int32(id), LastFetchTimestamp: 100_000, LastCaughtUpTimestamp: 100_000 - int64(id)*600}
 				if down>>id&1 != 0 {
-					r.LastCaughtUpTimestamp = []int64{-1, 10_000, 94_999}[id%3] // never, gone, fetches but lags
+					r.LastCaughtUpTimestamp = []int64{-1, 10_000, 94_999}[id%3] // never caught up, down, or fetching but lagging
 				}
 				v.Voters = append(v.Voters, r)
 			}

@@ -60,7 +60,8 @@ func TestDefaults(t *testing.T) {
 	}
 }
 
-// TestBadValuesAreExplained: one line that names file, key, value and what is allowed; and all problems of a file at once.
+// The error is one line that names the file, the key, the value and what is allowed. It lists all
+// problems of a file.
 func TestBadValuesAreExplained(t *testing.T) {
 	for _, test := range []struct{ name, data, want string }{
 		{"unknown key", minimal + "fetch.timeout.ms=1", "quorum.properties: line 5: fetch.timeout.ms=1: unknown key"},
@@ -203,7 +204,7 @@ func TestRenderIsReadBack(t *testing.T) {
 	}
 }
 
-// TestEveryKeyIsSet: a value other than the default changes the Config, so that no key is read and then forgotten.
+// A non-default value of each key changes the Config, so no key is parsed and then ignored.
 func TestEveryKeyIsSet(t *testing.T) {
 	other := map[string]string{
 		"node.id": "3", "cluster.id": "x", "broker.rack": "r", "config.revision": "v", "listeners": "CONTROLLER://other:1",
@@ -239,7 +240,7 @@ func TestEveryKeyIsSet(t *testing.T) {
 	}
 }
 
-// TestReference keeps the table of all keys in docs/configuration.md as the code has it.
+// TestReference checks that the table of keys in docs/configuration.md matches the code.
 func TestReference(t *testing.T) {
 	const file = "../../docs/configuration.md"
 	want := Markdown()

@@ -12,7 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp/cmpopts"
 )
 
-// TestFilesAsEditorsSaveThem: what nobody sees in an editor changes nothing.
+// Characters that are invisible in an editor do not affect the result.
 func TestFilesAsEditorsSaveThem(t *testing.T) {
 	const file = minimal + "broker.rack=Zürich 1\nobserver.only=false\n"
 	want := parse(t, file)
@@ -40,13 +40,13 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 		got, err := Parse("quorum.properties", []byte(data), Host{})
 		if err != nil {
 			t.Errorf("%s: %v", name, err)
-		} else if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Config{}, "Set")); diff != "" { // Set has the words as they stand
+		} else if diff := cmp.Diff(want, got, cmpopts.IgnoreFields(Config{}, "Set")); diff != "" { // Set holds the raw text
 			t.Errorf("%s (-want +got)\n%s", name, diff)
 		}
 	}
 }
 
-// TestMarksThatAreMeant: a value with characters that nobody sees is written as escapes, and comes back.
+// A value with intentional invisible characters is written with escapes, and is read back unchanged.
 func TestMarksThatAreMeant(t *testing.T) {
 	const revision = "\u00a0a\u200b\ufeffb \u200c c\u2007d"
 	data, err := Render(map[string]string{"config.revision": revision})
@@ -58,7 +58,7 @@ func TestMarksThatAreMeant(t *testing.T) {
 	}
 }
 
-// TestWrongFiles: a file that is no member's configuration is refused at once, with a short reason.
+// A file that is not a member's configuration is rejected at once, with a short reason.
 func TestWrongFiles(t *testing.T) {
 	var keys strings.Builder
 	for i := 0; keys.Len() < MaxBytes-100; i++ {

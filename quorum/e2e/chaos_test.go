@@ -16,8 +16,9 @@ var (
 	seed  = flag.Uint64("seed", 0, "of TestChaos; 0: a new one, which it prints")
 )
 
-// Members are killed, stopped and frozen at random, one or two at a time, while clients append all the time. Nothing that
-// was acknowledged may be lost, doubled or out of order, and in the end all members have the same log.
+// Members are killed, stopped and frozen at random, one or two at a time, while clients keep
+// appending. No acknowledged record may be lost, duplicated or reordered, and in the end all members
+// have the same log.
 func TestChaos(t *testing.T) {
 	if *seed == 0 {
 		*seed = rand.Uint64()

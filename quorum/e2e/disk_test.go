@@ -162,7 +162,7 @@ func (p *process) takeFreeBytes() {
 	}
 }
 
-// drain gives back what fill took.
+// drain frees the space that fill has used.
 func (p *process) drain() {
 	p.t.Helper()
 	if err := os.Remove(p.filler()); err != nil {

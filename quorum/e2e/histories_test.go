@@ -97,7 +97,7 @@ func (e entry) String() string {
 	return fmt.Sprintf("offset %d: %s=%.20q", e.offset, e.key, e.value)
 }
 
-// batch is one that was appended.
+// batch is a batch that was appended.
 type batch struct {
 	raw    []byte
 	offset int64
@@ -167,7 +167,7 @@ func (h *history) fewestSnapshots() int {
 	return least
 }
 
-// next is a record that no other is equal to.
+// next returns a unique record.
 func (h *history) next() *kgo.Record {
 	h.written++
 	r := &kgo.Record{Key: fmt.Appendf(nil, "key-%d", h.dice.IntN(h.keys))}

@@ -95,7 +95,7 @@ func TestAnEmptyDiskJoins(t *testing.T) {
 	snapshot := max(usage(t, leader.data()).largest, most.largest)
 	t.Logf("e2e: killed while it joins: kills=%d during the download, %d after it, %d before it; back each time; at most on its disk: %d MB, of it %d MB of snapshots and %d MB of log; a snapshot has %d MB",
 		during, after, restarts-during-after, most.all/1e6, most.snapshots/1e6, most.rest/1e6, snapshot/1e6)
-	const meanwhile = 16 << 20 // what is appended while a snapshot is made, and stays to the end of a segment
+	const meanwhile = 16 << 20 // appended while a snapshot is created, and kept until its segment ends
 	if log := betweenSnapshots() + meanwhile; most.snapshots > 2*snapshot || most.rest > log {
 		t.Errorf("the disk held %d bytes of snapshots, want at most two of %d, and %d of log, want at most %d", most.snapshots, snapshot, most.rest, log)
 	}
@@ -148,7 +148,7 @@ func TestThreeEmptyDisksJoinAtOnce(t *testing.T) {
 	}
 	var peaks []string
 	for _, p := range q.members {
-		peak := p.kernel("VmHWM") // of all its life, or since measureMemory
+		peak := p.kernel("VmHWM") // since the process started, or since measureMemory
 		peaks = append(peaks, fmt.Sprintf("%.0f", mib(peak)))
 		if peak >= limit {
 			t.Errorf("member %d held %.0f MiB at its peak, want less than %d", p.id, mib(peak), limit>>20)
@@ -171,7 +171,7 @@ func TestThreeEmptyDisksJoinAtOnce(t *testing.T) {
 	}
 }
 
-// nearlyAllInASnapshot are lines of the configuration with which the log ends up in snapshots.
+// nearlyAllInASnapshot are configuration lines that move most of the log into snapshots.
 func nearlyAllInASnapshot() []string {
 	return []string{
 		"metadata.max.retention.bytes=1", fmt.Sprintf("metadata.log.segment.bytes=%d", segmentBytes()),
@@ -352,7 +352,7 @@ func (p *process) proc(file string) string {
 	return filepath.Join("/proc", strconv.Itoa(p.cmd.Process.Pid), file)
 }
 
-// kernel is a line of /proc/PID/status in bytes.
+// kernel returns a value from /proc/PID/status, in bytes.
 func (p *process) kernel(name string) int64 {
 	p.t.Helper()
 	text, err := os.ReadFile(p.proc("status"))
@@ -396,9 +396,9 @@ func mib(size int64) float64 { return float64(size) / (1 << 20) }
 // disk is what a directory holds, in bytes.
 type disk struct {
 	all       int64
-	snapshots int64 // whole and partial ones
+	snapshots int64 // complete and partial snapshots
 	partial   int64
-	largest   int64 // snapshot that is whole
+	largest   int64 // the largest complete snapshot
 	rest      int64
 }
 

@@ -174,7 +174,7 @@ func (p *process) start() {
 	}
 }
 
-// kill is SIGKILL and the wait for the end.
+// kill sends SIGKILL and waits for the process to exit.
 func (p *process) kill() {
 	if p.cmd != nil {
 		_ = p.cmd.Process.Kill()

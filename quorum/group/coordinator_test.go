@@ -430,7 +430,7 @@ func TestCommitsWithoutMembers(t *testing.T) {
 	}
 	commit := Commit{Group: "g", Generation: -1, Position: Position{Offset: 5, Epoch: -1}}
 	written := 0
-	for range 100 { // a client that stands still commits every five seconds
+	for range 100 { // an idle client commits every five seconds
 		before := b.notes[offsetKey("g")]
 		if got := got[Committed](b, b.ask(commit)); got.Error != raft.NoError {
 			t.Fatalf("told %+v", got)
@@ -458,7 +458,7 @@ func TestIdleGroupsAreForgotten(t *testing.T) {
 	lone := join("")
 	lone.Group, lone.WantsMemberIDOnly = "never", true
 	b.ask(lone)
-	for range 8 * 24 * 60 * 60 / 9 { // a member that is there keeps its group
+	for range 8 * 24 * 60 * 60 / 9 { // a live member keeps its group from expiring
 		b.pass(9 * time.Second)
 		b.beat(one)
 	}

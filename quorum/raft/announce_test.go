@@ -11,8 +11,9 @@ func begin(leader NodeID, epoch Epoch, endpoints []Endpoint) BeginQuorumEpochReq
 	return BeginQuorumEpochRequest{ClusterID: testCluster, Voter: testKey(1), Leader: leader, Epoch: epoch, Endpoints: endpoints}
 }
 
-// TestVotersThatFetchAreLeftAlone: C-080, C-081, C-089, B-15. The leader announces itself to all at once, and from then on only
-// to voters that have not fetched for half a fetch timeout; whether they answered is of no interest.
+// C-080, C-081, C-089, B-15: a new leader announces itself to all voters at once. After that it
+// repeats the announcement only to voters that have not fetched for half a fetch timeout, whether or
+// not they have responded.
 func TestVotersThatFetchAreLeftAlone(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{0, None, NoReplica})
 	win(n)
@@ -118,7 +119,7 @@ func TestBeginQuorumEpochByRole(t *testing.T) {
 					to = i
 				}
 			}
-			if m.flushing { // a leader's own tail comes first
+			if m.flushing { // a former leader flushes its own tail first
 				n.Step(n.now, m.flushed())
 				out, to = m.take(), 0
 			}
@@ -129,8 +130,9 @@ func TestBeginQuorumEpochByRole(t *testing.T) {
 	}
 }
 
-// TestMoreEndpointsRefreshAFollower: C-084, B-10, PR-27. The same leader in the same epoch, but told with more
-// endpoints than before: no new transition, yet the next Fetch goes to where it is. Fewer, or as many, change nothing.
+// C-084, B-10, PR-27: the same leader announces itself in the same epoch with more endpoints than
+// before. The follower keeps its role, but sends its next Fetch to the new address. The same number of
+// endpoints, or fewer, changes nothing.
 func TestMoreEndpointsRefreshAFollower(t *testing.T) {
 	m, n := followerOf(t) // knows the CONTROLLER endpoint of the voter set
 	timer := n.election
@@ -163,8 +165,8 @@ func TestLeaderWithoutEndpoint(t *testing.T) {
 	}
 }
 
-// TestNewsEndAnOffice: C-085 from the sender's side. An answer with a newer epoch makes a leader, or one that resigned, leave;
-// what waited for the leader fails in that step (C-135).
+// C-085 from the sender's side: a response with a newer epoch makes a leader or a resigned leader step
+// down. Requests that waited for it fail in the same step (C-135).
 func TestNewsEndAnOffice(t *testing.T) {
 	m, n := leaderOf(t)
 	n.Step(n.leader.begin, Deadline{})
@@ -195,8 +197,8 @@ func TestNewsEndAnOffice(t *testing.T) {
 	}
 }
 
-// TestResignationIsRepeatedToThoseWhoDidNotAnswer: C-008, C-097. Failures and errors are followed by another try, an answer
-// is not.
+// C-008, C-097: EndQuorumEpoch is retried after a failure or an error, but not after a successful
+// response.
 func TestResignationIsRepeatedToThoseWhoDidNotAnswer(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, 1, NoReplica}, 7)
 	n.election = Never
@@ -267,8 +269,9 @@ func TestOrderOfSuccessors(t *testing.T) {
 	}
 }
 
-// TestEndQuorumEpochIsActedUpon: C-094, C-095, PR-15. The first successor campaigns at once, also if it had not heard of that
-// leader before; another waits its turn and goes on fetching; an observer takes note and stays what it is.
+// C-094, C-095, PR-15: the first successor campaigns at once, even if it did not know that leader. Any
+// other successor waits for its delay and keeps fetching. An observer records the resignation and
+// keeps its role.
 func TestEndQuorumEpochIsActedUpon(t *testing.T) {
 	for name, c := range map[string]struct {
 		state      ElectionState
@@ -324,7 +327,7 @@ func TestEndQuorumEpochIsActedUpon(t *testing.T) {
 	}
 }
 
-// TestRepeatedResignationStartsNoSecondRound: the news may come twice, by a retry or by way of two connections.
+// EndQuorumEpoch may arrive twice, through a retry or on two connections.
 func TestRepeatedResignationStartsNoSecondRound(t *testing.T) {
 	m, n := followerOf(t)
 	r := EndQuorumEpochRequest{ClusterID: testCluster, Leader: 2, Epoch: 7, Successors: []ReplicaKey{testKey(1), testKey(3)}}

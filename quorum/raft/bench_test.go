@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// trio is three voters in one process: messages are handed over at once, flushes end as soon as asked for.
+// trio is three voters in one process. Messages are delivered and flushes complete immediately.
 type trio struct {
 	members []*member
 	queue   []packet
@@ -38,7 +38,7 @@ func newTrio(b *testing.B) *trio {
 	return t
 }
 
-// take is the leanest driver: no log, only the order of effects.
+// take is a minimal driver: it keeps no log, and only preserves the order of effects.
 func (t *trio) take(m *member) {
 	n := m.node
 	for n.HasReady() {
@@ -120,7 +120,8 @@ func BenchmarkProposeCommit(b *testing.B) {
 	}
 }
 
-// BenchmarkStep is the leader's share of an idle follower's fetch: parked, then answered.
+// BenchmarkStep measures the leader's work for an idle follower's Fetch, which is parked and then
+// answered.
 func BenchmarkStep(b *testing.B) {
 	m, n := leaderOf(b)
 	var r Request = FetchRequest{

@@ -6,19 +6,19 @@ import (
 	"time"
 )
 
-// TestChangeVotersIsFenced: a change that was decided on another state is refused, and so is one that would leave no
-// majority which has all of the log. Node 1 leads voters 1, 2 and 3; 4 is an observer that has caught up.
+// The leader refuses a change that was based on another state, and one that would leave no caught-up
+// majority. Node 1 leads voters 1, 2 and 3, and node 4 is an observer that has caught up.
 func TestChangeVotersIsFenced(t *testing.T) {
 	add := ChangeVoters{Kind: ChangeAdd, Voter: Voter{Key: testKey(4), Endpoints: testEndpoints(4)}}
 	remove := ChangeVoters{Kind: ChangeRemove, Voter: Voter{Key: testKey(3)}}
-	const all = 100 * time.Millisecond // ago
+	const all = 100 * time.Millisecond // time since a caught-up replica last fetched
 	const old = time.Minute
 	for name, c := range map[string]struct {
 		change   ChangeVoters
 		edit     func(*ChangeVoters)
-		two      time.Duration // since node 2 had all of the log
+		two      time.Duration // time since node 2 was last caught up
 		three    time.Duration
-		says     string // of a refusal, a part
+		says     string // a part of the refusal's message
 		accepted bool
 	}{
 		"add":                               {change: add, two: all, three: all, accepted: true},

@@ -18,10 +18,15 @@ var (
 	clusterFirst = flag.Uint64("cluster.first", 1, "the first of them")
 )
 
-// TestCluster runs whole quorums on lossy, slow, reordering networks with crashes that lose what was not flushed, while voters
-// are added, removed, and lose their disks. It checks that an epoch has one leader, that logs agree below the high watermark,
-// which is on the disks of a majority of the newest voter set, that an acknowledged write is never lost, that a barrier is
-// never behind, that a voter change answered as committed is, and that with all faults healed a write commits.
+// TestCluster runs whole quorums on lossy, slow, reordering networks, with crashes that lose unflushed
+// records, while voters are added, removed and lose their disks. It checks that:
+//
+//   - an epoch has one leader;
+//   - logs agree below the high watermark, and a majority of the newest voter set has those records on
+//     disk;
+//   - an acknowledged write is never lost, and a barrier is never stale;
+//   - a voter change that is reported as committed really is;
+//   - a write commits once all faults are healed.
 func TestCluster(t *testing.T) {
 	if *clusterSeed != 0 {
 		w := newWorld(*clusterSeed)
@@ -93,8 +98,8 @@ type world struct {
 	faults  bool
 	quiet   bool // no client
 
-	symmetric bool          // all messages take as long
-	looks     func(*member) // after each step, if a test wants to
+	symmetric bool          // all messages have the same delay
+	looks     func(*member) // if set, called after each step
 
 	bootstrap VoterSet
 	admin     map[RequestID]voterAsked
@@ -115,11 +120,11 @@ type world struct {
 	delay     time.Duration
 }
 
-// servedRequest is where an answer goes.
+// servedRequest says where to send a response.
 type servedRequest struct {
 	from, to NodeID
 	corr     Correlation
-	node     *Node // of the sender when it sent
+	node     *Node // the sender's Node at the time of the request
 }
 
 func newWorld(seed uint64) *world {
@@ -563,7 +568,7 @@ func (w *world) restart(m *member) error {
 	return w.take(m)
 }
 
-// healed ends all faults and wants service back.
+// healed ends all faults, and checks that the quorum recovers.
 func (w *world) healed() error {
 	w.faults = false
 	clear(w.cut)
@@ -587,7 +592,8 @@ func (w *world) healed() error {
 		return fmt.Errorf("no write was acknowledged in 5 s although all faults were healed 10 s before: %s", w.summary())
 	}
 	for e := epoch; e < w.epoch(); e++ {
-		// One that was removed may still have waited for a successor to catch up. It alone has a reason to go.
+		// A removed leader may still have been waiting for a successor to catch up. It is the only one that
+		// may step down.
 		leader, led := w.leaders[e]
 		if !led || w.committedVoters().Contains(w.members[leader].cfg.Self) {
 			return fmt.Errorf("the epoch grew from %d to %d without a fault, though nobody had removed the leader of %d", epoch, w.epoch(), e)

@@ -53,7 +53,7 @@ func (w *world) changeVoters() error {
 	return w.step(m, Inbound{ID: id, Request: RemoveRaftVoterRequest{Voter: v.Key}})
 }
 
-// voterAnswer checks that a change that is said to be committed is.
+// voterAnswer checks that a change that is reported as committed really is.
 func (w *world) voterAnswer(m *member, asked voterAsked, r Response) error {
 	var code ErrorCode
 	switch r := r.(type) {

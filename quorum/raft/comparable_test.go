@@ -1,6 +1,7 @@
 package raft
 
-// What users could compare, or use as a key, in the first release stays so. A new field that is a slice, a map or a func breaks it.
+// These types were comparable in 0.1.0 and must stay so. A new field that is a slice, a map or a func
+// breaks that.
 var _ = []func(){
 	comparableIs[Answer],
 	comparableIs[Await],

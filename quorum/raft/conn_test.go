@@ -45,7 +45,7 @@ func TestCommonResponseHandling(t *testing.T) {
 	}
 }
 
-// TestPeerWithoutPreVote: one such peer is enough to do without.
+// A single peer that lacks pre-vote makes the replica skip it.
 //
 // Covers C-070 of the conformance index.
 func TestPeerWithoutPreVote(t *testing.T) {
@@ -113,7 +113,8 @@ func TestBeginAndEndErrors(t *testing.T) {
 	}
 }
 
-// A member has heard from another quorum that node 2 leads its epoch. Node 2 of its own says that node 3 does.
+// Another quorum has told a member that node 2 leads its epoch. Node 2 of its own quorum says that
+// node 3 does.
 func TestALeaderByHearsayIsGivenUp(t *testing.T) {
 	for last, want := range map[Epoch]ElectionState{6: {8, None, NoReplica}, 7: {7, 2, NoReplica}} {
 		m, n := nodeOf(t, ElectionState{7, 2, NoReplica}, last)

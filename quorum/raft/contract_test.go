@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestContractOfTheDriver: what a driver must never do ends the process with a sentence.
+// A driver that breaks the contract causes a panic with a clear message.
 func TestContractOfTheDriver(t *testing.T) {
 	type unknownEvent struct{ Event }
 	type unknownRequest struct{ Request }
@@ -43,7 +43,7 @@ func respondLater(m *member, r FetchResponse) {
 	m.node.Step(m.node.now, Outcome{Correlation: m.node.fetch.correlation, Response: r})
 }
 
-// TestNewRefusesTheRest: what TestNewRefuses has no id for.
+// These are the cases that TestNewRefuses omits because the conformance index has no id for them.
 func TestNewRefusesTheRest(t *testing.T) {
 	for name, change := range map[string]func(*Config){
 		"negative linger":          func(c *Config) { c.AppendLinger = -1 },
@@ -103,7 +103,7 @@ func TestRestartsOfNonVoters(t *testing.T) {
 	}
 }
 
-// TestOddRequests: what only ever is sent is refused when it comes.
+// A replica rejects request types that it only ever sends.
 func TestOddRequests(t *testing.T) {
 	m, n := leaderOf(t)
 	if r := ask(t, m, ApiVersionsRequest{}).(ApiVersionsResponse); r.Error != UnsupportedVersion {
@@ -117,7 +117,7 @@ func TestOddRequests(t *testing.T) {
 	}
 }
 
-// TestErrorIsNoRejection: a voter that answers with an error has not said no, and is asked again.
+// An error response is not a rejected vote, so the voter is asked again.
 func TestErrorIsNoRejection(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, testKey(1)}, 6)
 	for _, id := range []NodeID{2, 3} {
@@ -129,7 +129,7 @@ func TestErrorIsNoRejection(t *testing.T) {
 	}
 }
 
-// TestNames: the forms in which ids are read and written.
+// TestNames checks how ids are parsed and formatted.
 func TestNames(t *testing.T) {
 	const text = "ABEiM0RVZneImaq7zN3u_w"
 	u, err := ParseUUID(text)
@@ -149,7 +149,7 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestLeaderIsNamedWithAllThatIsKnown: a message may have told fewer listeners of the leader than the voter set holds, or more.
+// A message may list fewer or more of the leader's listeners than the voter set does.
 func TestLeaderIsNamedWithAllThatIsKnown(t *testing.T) {
 	m, n := followerOf(t) // by the CONTROLLER endpoint of the voter set
 	named := func() int {
@@ -175,12 +175,12 @@ func TestLeaderIsNamedWithAllThatIsKnown(t *testing.T) {
 	}
 }
 
-// TestChangeOfVotersWithoutRoom: below the disk's reserve writes of clients are refused, also those that wait for their
-// place; a voter change is small, and may be the way out.
+// Below the disk reserve, client writes are rejected, including queued ones. A voter change is
+// allowed, because it is small and may fix the problem.
 func TestChangeOfVotersWithoutRoom(t *testing.T) {
 	m, n := leaderOf(t)
 	m.payloads[50], m.payloads[51] = "x", "y"
-	do(m, Propose{ID: 50, Records: 1, Bytes: 10}) // its flush goes on, so what follows waits
+	do(m, Propose{ID: 50, Records: 1, Bytes: 10}) // its flush is still running, so later records wait
 	do(m, Inbound{ID: 60, Request: removal(3)})
 	do(m, Propose{ID: 51, Records: 1, Bytes: 10})
 	answers := do(m, Reserve{Below: true}).answers
@@ -193,7 +193,7 @@ func TestChangeOfVotersWithoutRoom(t *testing.T) {
 	}
 }
 
-// TestVoterThatSaysTwoThings: C-238. Its request and the listener at its address must agree on the versions that it supports.
+// C-238: a voter's request and the listener at its address must agree on the supported versions.
 func TestVoterThatSaysTwoThings(t *testing.T) {
 	m, n := leaderOf(t)
 	do(m, Inbound{ID: 70, Request: UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: Voter{Key: testKey(2), Endpoints: testEndpoints(7), KRaft: VersionRange{0, 1}}}})
@@ -203,8 +203,8 @@ func TestVoterThatSaysTwoThings(t *testing.T) {
 	}
 }
 
-// TestOddWordOfSnapshots: a verdict on a download that was given up, a snapshot that is older than the newest, and one whose
-// kraft.version this replica does not know. What is being downloaded stands in the status.
+// This covers the verification of an abandoned download, a snapshot that is older than the newest, and
+// one with an unknown kraft.version. The status shows the download in progress.
 func TestOddWordOfSnapshots(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{HighWatermark: 3})
@@ -234,8 +234,8 @@ func TestOddWordOfSnapshots(t *testing.T) {
 	}
 }
 
-// TestNoSnapshotReplacesWhatWasCommittedBeforeTheStart: a follower starts, and knows of its log that all of it was committed. A
-// leader that has lost that offers a snapshot which ends inside. The log stays.
+// A follower starts with a log that it knows to be fully committed. A leader that has lost those
+// records offers a snapshot that ends inside that log. The follower keeps its log.
 func TestNoSnapshotReplacesWhatWasCommittedBeforeTheStart(t *testing.T) {
 	for committed, taken := range map[int64]bool{0: true, 1: true, 2: false, 3: false} {
 		m, n := followerOf(t)

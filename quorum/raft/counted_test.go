@@ -38,8 +38,8 @@ func appendAndFlush(m *member, id RequestID) {
 	do(m, m.flushed())
 }
 
-// TestRemovedLeaderDoesNotCount: C-092, C-121, B-06, B-23. From the moment that the record of its removal is appended a leader
-// counts neither for the high watermark nor for check-quorum: of the three others two are needed.
+// C-092, C-121, B-06, B-23: once the record of its own removal is appended, a leader counts neither
+// for the high watermark nor for check-quorum. Two of the three other voters are needed.
 func TestRemovedLeaderDoesNotCount(t *testing.T) {
 	m, n := leaderOfSet(t, 1, 2, 3, 4)
 	before := n.highWatermark
@@ -49,7 +49,7 @@ func TestRemovedLeaderDoesNotCount(t *testing.T) {
 	if n.isVoter || len(n.leader.set) != 3 || n.flushed != n.log.end {
 		t.Fatalf("voter %v, set %v, flushed %d of %d", n.isVoter, n.leader.set, n.flushed, n.log.end)
 	}
-	// The leader and one other have all of it: that is one of three.
+	// The leader and one other voter have the whole log, which counts as one of three.
 	fetch(m, 2, 2, n.log.end)
 	if n.highWatermark != before {
 		t.Errorf("high watermark %d with one voter of three beyond %d", n.highWatermark, before)
@@ -63,7 +63,8 @@ func TestRemovedLeaderDoesNotCount(t *testing.T) {
 		t.Errorf("resigned after %v, want about %v", time.Duration(n.now), want)
 	}
 
-	// Two voters' fetches do, for as long as they take to store it; then the removal is committed, and it goes.
+	// Two voters' fetches keep it leading until they have stored the removal. Then that is committed, and
+	// the leader steps down.
 	m, n = leaderOfSet(t, 1, 2, 3, 4)
 	before = n.highWatermark
 	do(m, Inbound{ID: 60, Request: removal(1)})
@@ -83,8 +84,8 @@ func TestRemovedLeaderDoesNotCount(t *testing.T) {
 	}
 }
 
-// TestHighWatermarkOverChangesOfVoters: C-120. It does not fall when a voter comes that has nothing yet, and it may rise
-// when one goes that held it down.
+// C-120: the high watermark does not fall when a voter with an empty log is added, and may rise when a
+// lagging voter is removed.
 func TestHighWatermarkOverChangesOfVoters(t *testing.T) {
 	m, n := leaderOfSet(t, 1, 2, 3)
 	fetch(m, 9, 9, n.log.end)
@@ -118,7 +119,7 @@ func TestHighWatermarkOverChangesOfVoters(t *testing.T) {
 	}
 }
 
-// TestProbeAnswersForOneNode: C-235. What another node answers says nothing about the one that is to be added.
+// C-235: a response from another node says nothing about the node that is being added.
 func TestProbeAnswersForOneNode(t *testing.T) {
 	m, n := leaderAnd(t, 4)
 	n.Step(n.leader.begin.Add(n.cfg.FetchTimeout/2), Deadline{}) // BeginQuorumEpoch is under way to others

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestVoteIsNotAskedOfATwinForEver: node 2 runs twice. Its twin, on another disk, listens at the address in the voter set. The
-// voter itself has been seen elsewhere, but did not answer there once. After the twin has said that it is not the voter, the
-// voter is asked again.
+// Node 2 runs twice. The duplicate, on another disk, listens at the address in the voter set. The real
+// voter was seen at another address, but once failed to respond there. After the duplicate has said
+// that it is not the voter, the real voter is asked again.
 func TestVoteIsNotAskedOfATwinForEver(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, testKey(1)}, 6)
 	voter := Endpoint{"CONTROLLER", "voter", 9093}
@@ -36,7 +36,7 @@ func TestVoteIsNotAskedOfATwinForEver(t *testing.T) {
 	}
 }
 
-// TestAnAddressIsLookedAtNowAndThen: the leader says that it is at an address where it does not answer. Its follower looks there
+// The leader advertises an address at which it does not respond. Its follower probes that address
 // every two fetch timeouts, however often it fetches.
 func TestAnAddressIsLookedAtNowAndThen(t *testing.T) {
 	for name, o := range map[string]Outcome{
@@ -97,8 +97,8 @@ func TestRefusedWhereItWasSeen(t *testing.T) {
 	}
 }
 
-// TestAClaimIsNoReasonToLeave: the next leader answers at one address and says that it is at another. Its follower stays where
-// it answers, and goes to the other once it does not.
+// The next leader responds at one address and advertises another. Its follower keeps using the first,
+// and switches only when that fails.
 func TestAClaimIsNoReasonToLeave(t *testing.T) {
 	m, n := followerOf(t)
 	works, _ := Find(n.endpointsOf(3), n.cfg.Listener)

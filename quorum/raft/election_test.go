@@ -135,8 +135,9 @@ func TestNewRefuses(t *testing.T) {
 	}
 }
 
-// TestCandidateAsksWithWhatIsDurable: votes are given to a log, and a candidacy survives a restart. Did its tail not, it
-// would win with the votes that the longer log got (simulation seed 7127875872127963670).
+// Votes are granted for a particular log, and a candidacy survives a restart. If the log's tail did
+// not survive, the candidate would win with the votes for the longer log (simulation seed
+// 7127875872127963670).
 func TestCandidateAsksWithWhatIsDurable(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{5, None, NoReplica}, 1, 2, 4)
 	n.flushed, n.flushing = 2, true
@@ -169,7 +170,7 @@ func TestGranting(t *testing.T) {
 	states := map[string]struct {
 		state   ElectionState
 		prepare func(*Node)
-		// standard vote and pre-vote of replica 2 with an up-to-date log, in epoch 5
+		// Whether replica 2, with an up-to-date log in epoch 5, gets a vote and a pre-vote.
 		vote, preVote bool
 	}{
 		"Unattached":                             {ElectionState{4, None, NoReplica}, enters, true, true},
@@ -203,7 +204,7 @@ func TestGranting(t *testing.T) {
 					want = c.preVote
 				}
 				if last != good {
-					want = false // also from whom our vote went to: it may have lost power, and its tail, since
+					want = false // even for the candidate that got our vote, which may have lost its tail in a power failure since
 				}
 				role, state, timer := n.role, n.state, n.election
 				r := ask(t, m, VoteRequest{ClusterID: testCluster, Voter: testKey(1), Replica: testKey(2), Epoch: 5, Last: last, PreVote: pre})
@@ -303,8 +304,8 @@ func TestOneVoteCountsOnce(t *testing.T) {
 	}
 }
 
-// TestLongPatienceLooksForALeader: on a disk that is slow or nearly full a candidate, or a leader that resigned, waits for
-// long. Meanwhile it was removed, and the new leader tells only its voters: it looks for one itself.
+// On a slow or nearly full disk, a candidate or a resigned leader has a long election timer. If it is
+// removed meanwhile, the new leader does not announce itself to it, so it must search for the leader.
 func TestLongPatienceLooksForALeader(t *testing.T) {
 	for _, state := range []ElectionState{{7, None, testKey(1)}, {7, 1, NoReplica}} {
 		m, n := nodeOf(t, state, 5, 6, 6)
@@ -325,7 +326,8 @@ func TestLongPatienceLooksForALeader(t *testing.T) {
 	}
 }
 
-// TestVoteRequestsAreRepeated: C-050, C-078. Unanswered after the request timeout, failed ones after the back-off.
+// C-050, C-078: unanswered requests are retried after the request timeout, and failed ones after the
+// back-off.
 func TestVoteRequestsAreRepeated(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{3, None, testKey(1)})
 	n.election, n.fetch.notBefore = Never, Never // look at the votes only
@@ -460,7 +462,7 @@ func TestPreVotesDoNotFeedPatience(t *testing.T) {
 			}
 			return done()
 		}
-		// The log of one stays behind, and it comes back when the leader is gone.
+		// One voter's log falls behind, and that voter returns after the leader is gone.
 		for _, m := range []*member{leader, other} {
 			m.log = []testBatch{{Batch: Batch{BaseOffset: 0, LastOffset: 9, Epoch: 1, Bytes: 10}}}
 			m.state = ElectionState{1, None, NoReplica}
@@ -482,7 +484,7 @@ func TestPreVotesDoNotFeedPatience(t *testing.T) {
 			t.Fatalf("seed %d: %s", seed, w.summary())
 		}
 		at, epoch := w.now, other.node.state.Epoch
-		for _, to := range []NodeID{1, 2} { // gone without a sign: no connection is refused
+		for _, to := range []NodeID{1, 2} { // the leader vanishes silently: no connection is refused
 			w.cut[link{0, to}], w.cut[link{to, 0}] = true, true
 		}
 		if err := w.restart(behind); err != nil {

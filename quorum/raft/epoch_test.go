@@ -69,8 +69,8 @@ func TestSuccessorDelay(t *testing.T) {
 	}
 }
 
-// TestLeadershipOfAnotherQuorum: no message changes the known leader of an epoch or makes this member
-// exit. The error in the response is not fatal for Kafka or for our older releases either.
+// No message changes the known leader of an epoch or makes this member exit. The error in the response
+// is not fatal for Kafka or for our older releases either.
 func TestLeadershipOfAnotherQuorum(t *testing.T) {
 	for name, r := range map[string]Request{
 		"begin: another leader": BeginQuorumEpochRequest{ClusterID: testCluster, Voter: testKey(1), Leader: 3, Epoch: 7, Endpoints: testEndpoints(3)},

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// record is a batch with its payload. The core knows the Batch alone.
+// record is a batch with its payload. The core knows only the Batch.
 type record struct {
 	raft.Batch
 	value string
@@ -34,7 +34,7 @@ func (d *driver) end() int64 {
 	return d.log[len(d.log)-1].LastOffset + 1
 }
 
-// network carries messages between the drivers. Time is a number that grows when nothing else is left to do.
+// network carries messages between the drivers. Its clock advances when there is nothing else to do.
 type network struct {
 	now     raft.Instant
 	drivers []*driver // by node id
@@ -43,7 +43,7 @@ type network struct {
 	queue   []func()                                              // messages under way
 }
 
-// step lets one event happen to a node and does what comes of it, in the order of Ready's fields.
+// step applies one event to a node and does the resulting work, in the order of Ready's fields.
 func (w *network) step(id raft.NodeID, event raft.Event) {
 	d := w.drivers[id]
 	d.node.Step(w.now, event)
@@ -70,7 +70,7 @@ func (w *network) step(id raft.NodeID, event raft.Event) {
 		flushed := raft.Flushed{End: d.end(), Generation: d.generation}
 		w.queue = append(w.queue, func() { w.step(id, flushed) })
 	}
-	// 3. What others hear.
+	// 3. Responses and requests.
 	for _, a := range ready.Answers {
 		w.answer(d, a)
 	}
@@ -163,7 +163,7 @@ func Example() {
 			FetchMaxWait: 500 * time.Millisecond, FetchMaxBytes: 1 << 20, MaxPending: 100,
 			Rand:  rand.New(rand.NewPCG(1, uint64(id))),
 			State: raft.ElectionState{Leader: raft.None, Voted: raft.NoReplica},
-			Log: raft.LogState{Control: []raft.ControlAt{ // what a formatted directory says
+			Log: raft.LogState{Control: []raft.ControlAt{ // the content of a formatted directory
 				{Offset: -1, Record: raft.KRaftVersion{Version: 1}}, {Offset: -1, Record: raft.Voters{Set: set}},
 			}},
 		}, w.now)

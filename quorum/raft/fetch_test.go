@@ -30,8 +30,8 @@ func batch(base int64, epoch Epoch) Batch {
 	return Batch{BaseOffset: base, LastOffset: base, Epoch: epoch, Bytes: 10}
 }
 
-// TestOnlyBatchesThatContinueTheLog: a response holds bytes of other epochs and offsets, since its sender was truncating
-// (KAFKA-18723, C-156, C-157). What comes before the first bad one is kept.
+// A response contains batches with other epochs and offsets, because its sender was truncating
+// (KAFKA-18723, C-156, C-157). The follower keeps the batches before the first bad one.
 //
 // Covers PR-18 of the conformance index.
 func TestOnlyBatchesThatContinueTheLog(t *testing.T) {
@@ -89,8 +89,8 @@ func TestLateFetchResponseIsIgnored(t *testing.T) {
 	}
 }
 
-// TestFetchFailover: a leader that does not answer is followed by a bootstrap server at once, then by the leader again
-// (C-159, C-160, C-161), and there is never more than one fetch in flight (C-164).
+// After a Fetch to the leader fails, the next goes to a bootstrap server at once, and then to the
+// leader again (C-159, C-160, C-161). At most one Fetch is in flight (C-164).
 func TestFetchFailover(t *testing.T) {
 	m, n := followerOf(t)
 	n.election = Never
@@ -118,8 +118,9 @@ func TestFetchFailover(t *testing.T) {
 	}
 }
 
-// TestLeaderHeardEndsTheSearch: a connection to the leader ended, and the bootstrap server that is asked next is gone. When
-// the leader says that it misses us, the next Fetch goes to it, and what the server may still answer means nothing.
+// A connection to the leader was closed, and the bootstrap server that is tried next is down. When the
+// leader sends BeginQuorumEpoch, the next Fetch goes to it, and a late response from the server is
+// ignored.
 func TestLeaderHeardEndsTheSearch(t *testing.T) {
 	m, n := followerOf(t)
 	n.Step(n.now, Outcome{Correlation: n.fetch.correlation, Failure: Disconnected})
@@ -146,8 +147,8 @@ func TestLeaderHeardEndsTheSearch(t *testing.T) {
 	}
 }
 
-// TestOldFlushIsIgnored: a flush that began before a truncation says nothing about the log of now. Only an observer fetches
-// while one runs.
+// A flush that began before a truncation says nothing about the current log. Only an observer fetches
+// during a flush.
 func TestOldFlushIsIgnored(t *testing.T) {
 	set := testVoters(2, 3)
 	m := newMember(testConfig(1, set), dynamic(set))
@@ -204,7 +205,7 @@ func TestLeaderlessEpochIsNoNewsToAnObserver(t *testing.T) {
 	}
 }
 
-// TestObserverDoesNotWaitForFlush: C-151. What is unsynced stays within one group all the same.
+// C-151: the unsynced records still stay within one batch group.
 func TestObserverDoesNotWaitForFlush(t *testing.T) {
 	set := testVoters(2, 3)
 	m := newMember(testConfig(1, set), dynamic(set))
@@ -340,8 +341,8 @@ func TestObserverGivesUpOnAFetch(t *testing.T) {
 	}
 }
 
-// TestTruncationFreesTheGroup: what a truncation cut off is not unsynced any more. An observer that counts it as such would
-// refuse the next large batch again and again.
+// Truncated records no longer count as unsynced. Otherwise an observer would keep rejecting the next
+// large batch.
 func TestTruncationFreesTheGroup(t *testing.T) {
 	cfg := testConfig(4, testVoters(1, 2, 3))
 	cfg.ObserverOnly = true
@@ -364,7 +365,7 @@ func TestTruncationFreesTheGroup(t *testing.T) {
 	if n.log.end != 2 {
 		t.Fatalf("log end %d: the batch was refused, %d bytes count as unsynced", n.log.end, n.unsynced)
 	}
-	n.Step(n.now, m.flushed()) // the flush of before the truncation
+	n.Step(n.now, m.flushed()) // the flush that began before the truncation
 	m.take()
 	if n.unsynced < maxGroup/2 {
 		t.Errorf("%d bytes unsynced after a flush that covered none of them", n.unsynced)

@@ -5,9 +5,9 @@ import (
 	"time"
 )
 
-// TestFlappingObservers: two hundred observers restart each five seconds, each time with a new directory id, for ten
-// minutes. The leader remembers those that are there, and hardly any of their ghosts; those that do not come back are
-// forgotten after their session.
+// Two hundred observers restart every five seconds for ten minutes, each time with a new directory id.
+// The leader tracks the running ones and almost none of their old directory ids. Observers that do not
+// return are forgotten after their session.
 //
 // Covers SC-01 of the conformance index.
 func TestFlappingObservers(t *testing.T) {

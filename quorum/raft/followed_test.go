@@ -6,8 +6,8 @@ import (
 	"time"
 )
 
-// TestWhatRestartsTheFetchTimer: C-152, C-165. A successful answer does, with or without records; an error does not, or a
-// leader that only complains would stay for ever.
+// C-152, C-165: a successful response restarts the timer, with or without records. An error does not,
+// or a leader that returns only errors would never be replaced.
 func TestWhatRestartsTheFetchTimer(t *testing.T) {
 	for name, c := range map[string]struct {
 		response FetchResponse
@@ -34,7 +34,8 @@ func TestWhatRestartsTheFetchTimer(t *testing.T) {
 	}
 }
 
-// TestFetchGoesOn: C-150, C-012. What came is appended and flushed, and the next Fetch is from the new end, to the leader.
+// C-150, C-012: the follower appends and flushes the records, and then fetches from its new end at the
+// leader.
 func TestFetchGoesOn(t *testing.T) {
 	for _, epochs := range [][]Epoch{nil, {5, 6, 6}} {
 		m, n := nodeOf(t, ElectionState{7, 2, NoReplica}, epochs...)
@@ -71,7 +72,7 @@ func TestLateFetchResponseOfAnotherLeader(t *testing.T) {
 	}
 }
 
-// TestHighWatermarkSurvivesElections: C-125, C-215. What is committed stays known over every role but that of a new leader.
+// C-125, C-215: the high watermark stays known in every role, except on a new leader.
 func TestHighWatermarkSurvivesElections(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{HighWatermark: 2})
@@ -96,8 +97,8 @@ func TestHighWatermarkSurvivesElections(t *testing.T) {
 	}
 }
 
-// TestUnattachedVoterFindsTheLeader: C-163, B-11. It asks a bootstrap server once no election has come of itself, and
-// follows whom that names, though the leader does not count it as a voter and will never announce itself.
+// C-163, B-11: if no election happens, the voter asks a bootstrap server and follows the leader that
+// it names. That leader does not count it as a voter, and would never announce itself to it.
 func TestUnattachedVoterFindsTheLeader(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, NoReplica}, 6)
 	for n.fetch.correlation == 0 {
@@ -176,7 +177,7 @@ func TestLeaderBehindABlackHole(t *testing.T) {
 		set := testVoters(2, 3, 4)
 		m := newMember(testConfig(1, set), dynamic(set))
 		m.cfg.Bootstrap = m.cfg.Bootstrap[:servers]
-		m.cfg.Bootstrap[0].Host = "elsewhere" // and leads
+		m.cfg.Bootstrap[0].Host = "elsewhere" // this address reaches the leader
 		m.state = ElectionState{7, 2, NoReplica}
 		m.cfg.ObserverOnly = true
 		if err := m.boot(0); err != nil {
@@ -188,7 +189,7 @@ func TestLeaderBehindABlackHole(t *testing.T) {
 		const long = time.Minute
 		for n.now < Instant(long) {
 			switch {
-			case n.fetch.correlation == 0 || n.fetch.to == 2: // to rest, or until it gives up
+			case n.fetch.correlation == 0 || n.fetch.to == 2: // wait for the back-off or the timeout
 				n.Step(n.Deadline(), Deadline{})
 				m.take()
 				answerProbes(m, m.cfg.Bootstrap)
@@ -230,7 +231,7 @@ func TestNextLeaderIsFound(t *testing.T) {
 	elected := Instant(0).Add(m.cfg.RequestTimeout + m.cfg.ElectionTimeout*3/4)
 	for n.state.Epoch == 7 && n.now < elected.Add(time.Minute) {
 		switch h := (Header{Error: NotLeaderOrFollower, Epoch: 7, Leader: 2, LeaderEndpoints: testEndpoints(2)}); {
-		case n.fetch.correlation == 0 || n.fetch.to == 2 || n.fetch.to == m.cfg.Bootstrap[0].ID: // to rest, or until it gives up
+		case n.fetch.correlation == 0 || n.fetch.to == 2 || n.fetch.to == m.cfg.Bootstrap[0].ID: // wait for the back-off or the timeout
 			n.Step(n.Deadline(), Deadline{})
 			m.take()
 			answerProbes(m, m.cfg.Bootstrap[1:])
@@ -246,7 +247,7 @@ func TestNextLeaderIsFound(t *testing.T) {
 	}
 }
 
-// TestDivergenceThatMakesNoSenseIsNotRepeatedAtOnce: the leader says that our logs part beyond our end, again and again.
+// The leader keeps reporting a divergence beyond the end of the follower's log.
 func TestDivergenceThatMakesNoSenseIsNotRepeatedAtOnce(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{Diverging: &OffsetAndEpoch{9, 6}})
@@ -255,8 +256,8 @@ func TestDivergenceThatMakesNoSenseIsNotRepeatedAtOnce(t *testing.T) {
 	}
 }
 
-// TestDanglingEpochIsForgotten: C-154. A leader that never wrote in its epoch, and lost it, has that epoch at the end of
-// its log; the first divergence takes it away, in the epoch checkpoint as well.
+// C-154: a deposed leader that never wrote in its epoch has that epoch at the end of its log. The
+// first divergence removes it, also from the epoch checkpoint.
 func TestDanglingEpochIsForgotten(t *testing.T) {
 	set := testVoters(1, 2, 3)
 	cfg := testConfig(1, set)
@@ -282,7 +283,7 @@ func TestDanglingEpochIsForgotten(t *testing.T) {
 	}
 }
 
-// TestStaticVotersEndWithTheFirstVoterSet: C-020. What the log or the checkpoint says counts, whatever is configured.
+// C-020: the voter set in the log or the checkpoint overrides the configured one.
 func TestStaticVotersEndWithTheFirstVoterSet(t *testing.T) {
 	cfg := testConfig(1, testVoters(1, 2, 3))
 	cfg.StaticVoters = testVoters(1, 2, 3)
@@ -310,7 +311,7 @@ func TestStaticVotersEndWithTheFirstVoterSet(t *testing.T) {
 	}
 }
 
-// TestLogsThatNoLeaderCouldHave: what storage says about a log must make sense, or nothing built on it does.
+// New rejects an inconsistent description of the log, because everything else depends on it.
 func TestLogsThatNoLeaderCouldHave(t *testing.T) {
 	for name, l := range map[string]LogState{
 		"an end before the start":      {Start: 5, End: 4, Snapshot: &OffsetAndEpoch{5, 1}},
@@ -356,8 +357,8 @@ func TestMembersOfTheSameName(t *testing.T) {
 	}
 }
 
-// TestFounderFollowsNoOtherQuorum: people copy a cluster id, and one bootstrap server is another quorum's. A founder with an empty
-// log does not take that one's records for its own.
+// A cluster id was copied, and one bootstrap server belongs to the other quorum. An initial voter with
+// an empty log must not accept that quorum's records.
 func TestFounderFollowsNoOtherQuorum(t *testing.T) {
 	for name, c := range map[string]struct {
 		first VoterSet

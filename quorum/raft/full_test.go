@@ -52,7 +52,7 @@ func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{0, None, NoReplica})
 	n.becomeProspective(causeTimer)
 	n.becomeCandidate()
-	n.flushing = true // of what was truncated since
+	n.flushing = true // a flush of records that were truncated since
 	n.becomeLeader()
 	n.settle()
 	m.take()
@@ -65,7 +65,7 @@ func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
 	}
 }
 
-// TestLeaderWithoutRoomAppendsNothing: what it would append of its own waits, and without keeping it busy.
+// The leader's own records wait for free space, and the leader does not spin meanwhile.
 //
 // Covers ST-02 of the conformance index.
 func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
@@ -100,7 +100,7 @@ func TestPatienceEndsWithRoom(t *testing.T) {
 	} {
 		m, n := nodeOf(t, c.state, 5, 6, 6)
 		do(m, Reserve{Below: true})
-		switch n.role { // a timer of that time
+		switch n.role { // restart the timer while below the reserve
 		case Follower:
 			n.election = n.fetchTimeout()
 		default:

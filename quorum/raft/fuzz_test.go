@@ -7,9 +7,10 @@ import (
 	"time"
 )
 
-// FuzzStep gives one replica any events in any order, as a peer gone mad or a network without manners would. The oracle is
-// Node.check, which Step calls itself, and the driver's own assertions: any panic is a finding. So is a deadline that does
-// not move. A Fatal is a legitimate end: peers that contradict each other within an epoch are not survivable.
+// FuzzStep gives one replica arbitrary events in any order, as a faulty peer or network might. Step
+// itself calls Node.check, and the driver has assertions too, so any panic is a finding. So is a
+// deadline that does not advance. A Fatal is acceptable, because a replica cannot survive peers that
+// contradict each other within an epoch.
 func FuzzStep(f *testing.F) {
 	f.Add([]byte{0, 0, 0, 0})
 	f.Add([]byte{0, 1, 0, 1, 0, 1, 2, 1, 1, 2, 2, 3, 2, 1, 4, 4, 4, 4, 5, 1, 1, 1})
@@ -19,7 +20,7 @@ func FuzzStep(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script []byte) { fuzzRun(t, script, false) })
 }
 
-// FuzzExtremes is FuzzStep with peers that now and then tell epochs and offsets from the ends of their ranges.
+// FuzzExtremes is FuzzStep with peers that sometimes send extreme epochs and offsets.
 func FuzzExtremes(f *testing.F) {
 	f.Add([]byte{0, 2, 192, 0, 0, 0, 0, 0, 0, 21, 1, 1, 0, 21, 1, 1, 2})
 	f.Add([]byte{32, 3, 194, 1, 1, 21, 1, 0, 196, 21, 193, 1, 1, 7, 1, 1, 192})
@@ -85,8 +86,8 @@ func fuzzRun(t *testing.T, script []byte, extremes bool) {
 	}
 }
 
-// fuzzForeign reports whether an event is a request that another cluster's replica sends. To change voters, people may leave
-// the id away.
+// fuzzForeign reports whether an event is a request from another cluster. Requests to change voters
+// may omit the cluster id.
 func fuzzForeign(ev Event, kind byte) bool {
 	in, ok := ev.(Inbound)
 	if !ok {
@@ -133,7 +134,7 @@ func fuzzMember(t *testing.T, kind byte) *member {
 	return m
 }
 
-// fuzzCluster is the cluster id that a request bears: mostly ours, else another's or none.
+// fuzzCluster returns a request's cluster id: usually ours, otherwise another or none.
 func fuzzCluster(kind byte) *string {
 	switch kind / 24 {
 	case 8:
@@ -183,7 +184,7 @@ func fuzzEvent(m *member, kind, a, b, c byte, sent []Send, extremes bool) Event 
 		if m.flushing {
 			return m.flushed()
 		}
-		return Flushed{End: m.flushEnd - int64(a%3), Generation: m.flushGen - min(m.flushGen, uint64(b%2))} // told already, or of a log that was cut
+		return Flushed{End: m.flushEnd - int64(a%3), Generation: m.flushGen - min(m.flushGen, uint64(b%2))} // already reported, or for a log that was truncated
 	case 9:
 		return Propose{ID: id, Records: int32(a%4) + 1, Bytes: int(b) << 15}
 	case 10:
@@ -251,7 +252,7 @@ func fuzzEvent(m *member, kind, a, b, c byte, sent []Send, extremes bool) Event 
 		h.Epoch = max(h.Epoch, n.state.Epoch)
 		f := FetchResponse{Header: h, HighWatermark: max(n.highWatermark, mark)}
 		switch c % 5 {
-		case 0: // logs part between batches, never within one
+		case 0: // logs diverge between batches, never within one
 			if i := int(a) % (len(m.log) + 1); i < len(m.log) {
 				position.Offset = m.log[i].BaseOffset
 			} else {
@@ -272,7 +273,7 @@ func fuzzEvent(m *member, kind, a, b, c byte, sent []Send, extremes bool) Event 
 				f.Batches = append(f.Batches, Batch{BaseOffset: base, LastOffset: base + i, Epoch: n.log.lastEpoch() + Epoch(b%3), Bytes: int(a) << 15})
 				base += i + 1
 			}
-			if len(f.Batches) > 0 && b%5 == 0 { // voters come and go: node 1 and node 4 among them
+			if len(f.Batches) > 0 && b%5 == 0 { // change the voters, including nodes 1 and 4
 				last := &f.Batches[len(f.Batches)-1]
 				last.LastOffset = last.BaseOffset
 				last.Control = []ControlRecord{Voters{[]VoterSet{testVoters(1, 2, 3), testVoters(2, 3), testVoters(2, 3, 4), testVoters(1, 4)}[a%4]}}

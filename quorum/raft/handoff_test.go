@@ -30,8 +30,8 @@ func TestRefusedHandoffShows(t *testing.T) {
 	}
 }
 
-// TestResignationIsNoFailedHandoff: a leader without a majority names successors too. The first of them cannot tell that from a
-// handoff, so it must not call it a failed one if another wins.
+// A leader that has lost its majority also names successors. The first successor cannot distinguish
+// that from a handoff, so it must not report a failed handoff if another voter wins.
 func TestResignationIsNoFailedHandoff(t *testing.T) {
 	m, n := followerOf(t)
 	ask(t, m, EndQuorumEpochRequest{ClusterID: testCluster, Leader: 2, Epoch: 7, Successors: []ReplicaKey{testKey(1), testKey(3)}, Endpoints: testEndpoints(2)})
@@ -44,8 +44,8 @@ func TestResignationIsNoFailedHandoff(t *testing.T) {
 	}
 }
 
-// TestHandoffToATwinEnds: the target's address leads to another disk with its id. That says so at once, each time. It is not
-// asked again without a pause, and soon given up.
+// The target's address leads to another disk with the same node id, which rejects each probe at once.
+// The leader backs off between probes, and soon aborts the handoff.
 func TestHandoffToATwinEnds(t *testing.T) {
 	m, n := leaderOf(t)
 	out := do(m, Handoff{ID: 60, Target: testKey(2)})

@@ -62,7 +62,7 @@ func TestAssignAndTruncate(t *testing.T) {
 	if got := h.position(); got != (OffsetAndEpoch{10, 5}) {
 		t.Errorf("position %v", got)
 	}
-	h.truncate(10) // C-154: no record goes, but the dangling epoch does
+	h.truncate(10) // C-154: this removes no record, only the epoch without records
 	if got, want := h.epochs, []OffsetAndEpoch{{0, 1}, {4, 3}}; !slices.Equal(got, want) {
 		t.Errorf("after truncating to the end: %v, want %v", got, want)
 	}
@@ -81,8 +81,9 @@ func TestAssignAndTruncate(t *testing.T) {
 	}
 }
 
-// TestDivergenceEndsAtCommonPrefix lets random followers find where their log parts from a random leader's: rounds must
-// strictly lower (end, last epoch), never cut below the common prefix, and end on it.
+// TestDivergenceEndsAtCommonPrefix makes random followers find where their log diverges from a random
+// leader's. Each round must strictly lower (end, last epoch) and never truncate below the common
+// prefix, and the last must end on it.
 func TestDivergenceEndsAtCommonPrefix(t *testing.T) {
 	rng := rand.New(rand.NewPCG(1, 2))
 	for round := range 3000 {

@@ -59,7 +59,7 @@ func TestAutoJoinIsAskedFor(t *testing.T) {
 	}
 }
 
-// TestUnsupportedUpdateDoesNotHoldUpFetching: a leader that is too old to hear of voters is still there to fetch from.
+// A leader that is too old for UpdateRaftVoter can still serve fetches.
 func TestUnsupportedUpdateDoesNotHoldUpFetching(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{HighWatermark: 3, Batches: []Batch{batch(3, 7)}})

@@ -69,7 +69,7 @@ func TestRemovedLeaderGoes(t *testing.T) {
 		if n := m.node; n.role != Unattached || n.state != (ElectionState{1, 1, NoReplica}) || n.Status().Leader != None {
 			t.Errorf("%s %+v", n.role, n.state)
 		}
-		// A peer that still believes in it is no news.
+		// A peer that still names it as the leader changes nothing.
 		ask(t, m, BeginQuorumEpochRequest{ClusterID: testCluster, Voter: testKey(1), Leader: 1, Epoch: 1, Endpoints: testEndpoints(1)})
 		if m.node.role != Unattached {
 			t.Errorf("follows itself as %s", m.node.role)
@@ -77,8 +77,8 @@ func TestRemovedLeaderGoes(t *testing.T) {
 	})
 }
 
-// TestRemovedLeaderDoesNotVoteInItsEpoch: it voted for itself there. A second vote of it could make a second leader of the
-// epoch, since others may still count it.
+// The leader voted for itself in that epoch. A second vote could elect a second leader, because other
+// members may still count it as a voter.
 func TestRemovedLeaderDoesNotVoteInItsEpoch(t *testing.T) {
 	set := testVoters(2, 3)
 	m := newMember(testConfig(1, set), dynamic(set))

@@ -39,15 +39,15 @@ type member struct {
 	flushGen  uint64
 	kept      map[Correlation][]testBatch
 	payloads  map[RequestID]string
-	counted   int64 // the high watermark that was last looked at
+	counted   int64 // the high watermark at the last check
 	countedBy *Node
 	inForce   VoterSet
-	joining   Instant // when it was last asked for as a voter
-	disks     byte    // lost
+	joining   Instant // when its addition as a voter was last requested
+	disks     byte    // number of disks that it has lost
 	checked   int     // batches of the log that were compared with what is committed
 }
 
-// takeover is what a Ready leaves to the world outside.
+// takeover holds the messages of a Ready.
 type takeover struct {
 	ready   Ready
 	answers []Answer // fetch responses hold their batches
@@ -239,7 +239,7 @@ func (m *member) flushed() Flushed {
 	return Flushed{End: m.flushEnd, Generation: m.flushGen}
 }
 
-// crash loses what is not on disk; of the rest of the log a prefix may have made it by luck.
+// crash loses the unflushed part of the log, except for a prefix that happened to reach the disk.
 func (m *member) crash(luck *rand.Rand) {
 	keep := m.durable
 	if luck != nil && len(m.log) > len(m.durable) && slices.EqualFunc(m.log[:len(m.durable)], m.durable, sameBatch) {

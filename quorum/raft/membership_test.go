@@ -59,7 +59,7 @@ func answerTo(answers []Answer, id RequestID) any {
 	return answers[i].Result
 }
 
-// TestVoterChangeRefusals: each refusal has Kafka's code, says what stands in the way, and changes nothing (C-234, C-237).
+// Each refusal has Kafka's error code, gives the reason, and changes nothing (C-234, C-237).
 //
 // Covers MB-10 of the conformance index.
 func TestVoterChangeRefusals(t *testing.T) {
@@ -171,7 +171,7 @@ func static(set VoterSet) VoterSet {
 	return set
 }
 
-// uncommitted leaves a removal in the log whose time is up.
+// uncommitted leaves an uncommitted removal in the log, whose request has timed out.
 func uncommitted(m *member) Event {
 	m.node.Step(m.node.now, Inbound{ID: 98, Request: removal(3)})
 	m.take()
@@ -184,7 +184,8 @@ func uncommitted(m *member) Event {
 	return Deadline{}
 }
 
-// corrected leaves an update of voter 2 in the log that is not committed yet. Before it stands there, it makes way.
+// corrected leaves an uncommitted update of voter 2 in the log. An update that is not appended yet
+// would give way to other changes.
 func corrected(m *member) Event {
 	do(m, Inbound{ID: 98, Request: UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: Voter{Key: testKey(2), Endpoints: testEndpoints(7), KRaft: VersionRange{0, 1}}}})
 	return Outcome{Correlation: m.node.conn(2).correlation, Response: ApiVersionsResponse{KRaft: &VersionRange{0, 1}}}
@@ -248,7 +249,7 @@ func TestChangeOfALeaderThatLosesTheLead(t *testing.T) {
 	}
 }
 
-// TestChangeTimesOut: what the answer says depends on how far the change had come.
+// The response depends on how far the change had progressed.
 func TestChangeTimesOut(t *testing.T) {
 	for name, c := range map[string]struct {
 		request Request
@@ -269,8 +270,8 @@ func TestChangeTimesOut(t *testing.T) {
 	}
 }
 
-// TestNewVoterCountsFromItsNextFetch: what it acknowledged before may not be on its disk, if it ran with observer.only until
-// just before.
+// Records that the new voter acknowledged earlier may not be on its disk, if it ran with observer.only
+// until recently.
 func TestNewVoterCountsFromItsNextFetch(t *testing.T) {
 	set := testVoters(1)
 	m := newMember(testConfig(1, set), dynamic(set))
@@ -295,7 +296,7 @@ func TestNewVoterCountsFromItsNextFetch(t *testing.T) {
 	}
 }
 
-// TestSoleVoterAfterARemovalStaysInOffice is C-091 for a quorum that has become one of one.
+// TestSoleVoterAfterARemovalStaysInOffice is C-091 for a quorum that has shrunk to one voter.
 func TestSoleVoterAfterARemovalStaysInOffice(t *testing.T) {
 	m, n := leaderOfSet(t, 1, 2)
 	n.Step(n.now, Inbound{ID: 60, Request: removal(2)})
@@ -420,7 +421,7 @@ func TestRemovalGoesBeforeAnUpdate(t *testing.T) {
 	if s := n.Status(); len(s.Voters) != 2 || s.VoterChange.Kind != ChangeRemove {
 		t.Errorf("voters %v, change %+v", s.Voters, s.VoterChange)
 	}
-	// The probe's late answer belongs to nothing.
+	// The late response to the probe is ignored.
 	outcome(t, m, 3, ApiVersionsResponse{KRaft: &VersionRange{0, 1}})
 	if len(n.Status().Voters) != 2 {
 		t.Errorf("voters %v", n.Status().Voters)
@@ -542,7 +543,7 @@ func TestUpdateRaftVoterErrors(t *testing.T) {
 	}
 }
 
-// TestVoterChangeProbe: what the probe of a new endpoint may say (C-238, KAFKA-20661).
+// TestVoterChangeProbe checks each possible result of probing a new endpoint (C-238, KAFKA-20661).
 func TestVoterChangeProbe(t *testing.T) {
 	for name, c := range map[string]struct {
 		outcome Outcome

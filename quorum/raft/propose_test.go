@@ -5,7 +5,8 @@ import (
 	"time"
 )
 
-// TestGroupsStayWithinTheirBound: what waited for a flush is appended together, up to 8 MiB, and the rest after the next.
+// Proposals that waited for a flush are appended together, up to 8 MiB. The rest follows after the
+// next flush.
 func TestGroupsStayWithinTheirBound(t *testing.T) {
 	m, n := leaderOf(t)
 	propose := func(id RequestID) takeover {
@@ -33,7 +34,7 @@ func TestGroupsStayWithinTheirBound(t *testing.T) {
 	}
 }
 
-// TestHeldBytesAreBounded: while a flush takes its time, what waits may not fill the memory, however few batches it is.
+// Proposals that wait for a slow flush are limited in bytes, however few batches they are.
 func TestHeldBytesAreBounded(t *testing.T) {
 	m, n := leaderOf(t)
 	propose := func(id RequestID) []Answer {
@@ -41,7 +42,7 @@ func TestHeldBytesAreBounded(t *testing.T) {
 		n.Step(n.now, Propose{ID: id, Records: 1, Bytes: maxGroup})
 		return m.take().answers
 	}
-	propose(100) // into the log; its flush goes on
+	propose(100) // it is appended, and its flush stays in progress
 	for i := range RequestID(maxHeld / maxGroup) {
 		if answers := propose(101 + i); len(answers) != 0 {
 			t.Fatalf("proposal %d within the bound: %+v", i, answers)
@@ -53,7 +54,8 @@ func TestHeldBytesAreBounded(t *testing.T) {
 	}
 }
 
-// TestLinger: C-111, C-112. Proposals wait for company, but not a full group, and an empty queue has no timer.
+// C-111, C-112: proposals wait to be batched with others, unless they fill a batch group. An empty
+// queue has no timer.
 func TestLinger(t *testing.T) {
 	m, n := leaderOf(t)
 	n.cfg.AppendLinger = 25 * time.Millisecond
@@ -77,7 +79,7 @@ func TestLinger(t *testing.T) {
 	}
 }
 
-// TestAwait: a duplicate is answered like its original, at once if that is done.
+// A duplicate gets the same response as its original, immediately if that is committed.
 func TestAwait(t *testing.T) {
 	m, n := leaderOf(t)
 	await := func(id RequestID, base, last int64) (ProposeResult, bool) {
@@ -116,8 +118,8 @@ func TestAwait(t *testing.T) {
 	}
 }
 
-// TestHighWatermarkIsNotForgotten: a leader does not know the high watermark until its epoch has committed, but what it knew
-// before is still true when it leaves.
+// A leader does not know the high watermark until its epoch has committed. If it steps down before
+// that, the earlier value still applies.
 func TestHighWatermarkIsNotForgotten(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{HighWatermark: 3})

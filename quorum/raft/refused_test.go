@@ -60,7 +60,8 @@ func TestRefusalsWithSilenceBetweenAreNotFatal(t *testing.T) {
 	}
 }
 
-// Between two refusals a member may wait long for bootstrap servers that are silent. Of that time it knows nothing.
+// Between two rejections, a member may wait a long time for silent bootstrap servers. That time must
+// not count as rejected.
 func TestRefusalsFarApartAreNotFatal(t *testing.T) {
 	_, n := followerOf(t)
 	for range 3 {
@@ -72,7 +73,8 @@ func TestRefusalsFarApartAreNotFatal(t *testing.T) {
 	}
 }
 
-// A bootstrap server that is silent makes long pauses. The member must still find out that it is refused for good.
+// A silent bootstrap server causes long pauses. The member must still detect that it is rejected
+// permanently.
 func TestNotAuthorizedIsFatalBesideASilentServer(t *testing.T) {
 	m, n := followerOf(t)
 	sends := respond(m, FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown}).sends
@@ -129,7 +131,7 @@ func TestUpdateVoterAnswers(t *testing.T) {
 		epoch    Epoch
 		leader   NodeID
 		updated  bool
-		again    time.Duration // when to ask again; 0: not
+		again    time.Duration // when the voter retries; 0: never
 	}{
 		"done":                         {UpdateRaftVoterResponse{Header{Epoch: 7, Leader: 2}}, 0, Follower, 7, 2, true, 0},
 		"a leader that cannot":         {UpdateRaftVoterResponse{Header{Error: UnsupportedVersion, Epoch: 7, Leader: 2}}, 0, Follower, 7, 2, true, 0},

@@ -40,7 +40,8 @@ func TestBarrierNeedsTheSameConnection(t *testing.T) {
 	if answered(answers) {
 		t.Fatal("a fetch on another connection counted")
 	}
-	// It is answered at once, though there is nothing to tell; the next one on that connection counts.
+	// The leader responds at once, although it has no update. The next Fetch on that connection confirms
+	// the barrier.
 	if len(answers) != 1 || len(n.leader.parked) != 0 {
 		t.Fatalf("the fetch was parked although a barrier waits for its successor: %+v", answers)
 	}
@@ -85,7 +86,7 @@ func TestFetchOffsetGoesBack(t *testing.T) {
 			r := FetchRequest{ClusterID: testCluster, Replica: key, Epoch: 1, Offset: offset, LastFetchedEpoch: min(1, Epoch(offset)), MaxBytes: 1 << 20}
 			return answerTo(do(m, Inbound{ID: 90, Conn: ConnID(key.ID), Request: r}).answers, 90).(FetchResponse)
 		}
-		settles := func() { // all have all, but node 3: it is what this is about
+		settles := func() { // all replicas catch up, except node 3, which is under test
 			for m.flushing {
 				do(m, m.flushed())
 			}
@@ -166,7 +167,7 @@ func TestCaughtUp(t *testing.T) {
 	if got := caughtUp(9); got != Instant(2*time.Second) {
 		t.Errorf("caught up %v at the end of the log", got)
 	}
-	// Records come; at its next fetch it has what was the end then.
+	// Records arrive. At its next Fetch, the replica has reached the earlier log end.
 	at(3 * time.Second)
 	n.Step(n.now, Propose{ID: 50, Records: 2, Bytes: 20})
 	m.take()
@@ -180,7 +181,8 @@ func TestCaughtUp(t *testing.T) {
 	if got := caughtUp(9); got != Instant(5*time.Second) {
 		t.Errorf("caught up %v", got)
 	}
-	// It asks again while it flushes, and more records come: then it has what was the end when it first asked.
+	// The replica fetches again during its flush, and more records arrive. It then has the log end from
+	// the time of its first Fetch.
 	for i, offset := range []int64{end + 3, end + 3, end + 4} {
 		at(time.Duration(6+i) * time.Second)
 		n.Step(n.now, m.flushed(), Propose{ID: RequestID(51 + i), Records: 2, Bytes: 20})
@@ -230,8 +232,8 @@ func TestCheckQuorumWindow(t *testing.T) {
 	}
 }
 
-// TestFrozenLeaderIsNoneAnyMore: The process of a leader was frozen. What waited in its sockets, a Fetch and a write, is not
-// answered by a leader.
+// A leader's process was frozen. It steps down before it handles the Fetch and the write that waited
+// in its sockets.
 func TestFrozenLeaderIsNoneAnyMore(t *testing.T) {
 	for name, ev := range map[string]Event{
 		"a fetch": Inbound{ID: 7, Conn: 2, Request: FetchRequest{ClusterID: testCluster, Replica: testKey(2), Epoch: 1, Offset: 1, LastFetchedEpoch: 1}},
@@ -246,11 +248,11 @@ func TestFrozenLeaderIsNoneAnyMore(t *testing.T) {
 	}
 }
 
-// TestNoFetchCountsForTwoWindows: Of five voters 2 fetches once and then is gone; 3 goes on. The leader has had no majority
-// since, so its time runs from there.
+// With five voters, voter 2 fetches once and disappears, while voter 3 continues. The leader has had
+// no majority since that Fetch, so its window starts there.
 func TestNoFetchCountsForTwoWindows(t *testing.T) {
 	m, n := leaderOfSet(t, 1, 2, 3, 4, 5)
-	for _, id := range []NodeID{2, 3, 2} { // the last begins a window in which it need not come again
+	for _, id := range []NodeID{2, 3, 2} { // the last Fetch must not also count for the window that it starts
 		fetch(m, id, ConnID(id), n.log.end)
 	}
 	gone := n.now
@@ -263,8 +265,9 @@ func TestNoFetchCountsForTwoWindows(t *testing.T) {
 	}
 }
 
-// TestDiskThatWentBackIsTold: voter 2 has acknowledged all, and comes back from an older state of its disk. The leader counts what
-// it has, and says so. Old fetches that arrive late say nothing, on however many connections.
+// Voter 2 has acknowledged everything, and returns with an older copy of its disk. The leader counts
+// only what it has now, and reports the rollback. Delayed old fetches are not reported, on any number
+// of connections.
 func TestDiskThatWentBackIsTold(t *testing.T) {
 	m, n := leaderOf(t)
 	for range 3 {
@@ -307,8 +310,8 @@ func TestNoVoteBelowWhatIsCommitted(t *testing.T) {
 	}
 }
 
-// TestNobodyLivingIsReplaced: a process with a copied node.id, on a disk of its own, asks for the place of voter 2. It gets it if
-// that one does not fetch any more.
+// A process with a copied node.id and its own disk asks to replace voter 2. That succeeds only if
+// voter 2 has stopped fetching.
 func TestNobodyLivingIsReplaced(t *testing.T) {
 	twin := ReplicaKey{2, UUID{9}}
 	for name, from := range map[string]*Peer{"it says who it is": {Key: twin}, "it does not": nil} {

@@ -2,7 +2,7 @@ package raft
 
 import "testing"
 
-// Only the first high watermark of a process is written down: each write takes two fsyncs.
+// Only the first high watermark of a process is persisted, because each write takes two fsyncs.
 func TestWhatALogLacksIsWrittenDownOnce(t *testing.T) {
 	m, n := followerOf(t)
 	for _, step := range []struct {
@@ -77,7 +77,7 @@ func TestRemovedLeaderStaysUntilTheVotersHaveWhatIsCommitted(t *testing.T) {
 	if s := n.Status(); s.IsVoter || s.Handoff.Phase != HandoffConverging {
 		t.Fatalf("it has not begun to leave: %+v", s)
 	}
-	fetch(m, 2, 7, n.log.end-1) // the disk of the only voter has gone back
+	fetch(m, 2, 7, n.log.end-1) // the disk of the only voter was rolled back
 	n.Step(n.now.Add(n.cfg.FetchTimeout), Deadline{})
 	if m.take(); n.role != Leader {
 		t.Fatalf("it is %v, although the only voter lacks committed records", n.role)
@@ -106,7 +106,7 @@ func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
 	ours, others := testVoters(1, 2, 3), testVoters(1, 2, 3)
 	others[0].Key.DirectoryID = UUID{9}
 	for name, c := range map[string]struct {
-		leader  NodeID // of epoch 6, by its disk
+		leader  NodeID // the leader of epoch 6, according to quorum-state
 		fetched []Batch
 		want    bool
 	}{
@@ -133,7 +133,8 @@ func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
 	}
 }
 
-// The disk may have gone back to before a vote for another candidate, and two would lead one epoch.
+// The disk may have been rolled back to before a vote for another candidate. A second vote could give
+// the epoch two leaders.
 func TestNoVoteInTheEpochThatWasFoundOnTheDisk(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{5, None, NoReplica}, 1, 2, 4)
 	for _, epoch := range []Epoch{5, 6} {

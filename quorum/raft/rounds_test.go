@@ -84,8 +84,8 @@ func TestCandidateThatCannotWinWaits(t *testing.T) {
 	}
 }
 
-// TestAVoterIsCountedOnce: C-053, C-054, C-075. A voter that has answered is not asked again in that round, and whatever comes
-// later under the same correlation means nothing: a yes never becomes a no, nor the reverse.
+// C-053, C-054, C-075: a voter that has responded is not asked again in that round. Later responses
+// with the same correlation are ignored, so a grant never becomes a rejection, or the reverse.
 func TestAVoterIsCountedOnce(t *testing.T) {
 	for _, first := range []bool{true, false} {
 		set := testVoters(1, 2, 3, 4, 5)
@@ -128,7 +128,7 @@ func TestLostPreVote(t *testing.T) {
 				n.Step(max(n.now, n.election), Deadline{})
 				m.take()
 			}
-			// A rejection is no reason to forget anything.
+			// A rejection must not clear any state.
 			at := n.now
 			reply(m, 2, vote(7, false))
 			reply(m, 3, vote(7, false))
@@ -167,7 +167,7 @@ func TestNoSecondVoteOverRoles(t *testing.T) {
 	}
 }
 
-// TestPreVotesAreRepeated: C-078, and C-074: after the round answers mean nothing.
+// C-078 and C-074: pre-votes are retried, and responses after the round are ignored.
 func TestPreVotesAreRepeated(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, NoReplica}, 6)
 	n.becomeProspective(causeTimer)
@@ -189,7 +189,7 @@ func TestPreVotesAreRepeated(t *testing.T) {
 	}
 }
 
-// TestPreVotesForMany: C-065. One epoch, many askers, and no trace of any.
+// C-065: a voter grants pre-votes to many candidates in one epoch, and records none of them.
 func TestPreVotesForMany(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, NoReplica}, 6)
 	before := n.state
@@ -252,8 +252,8 @@ func TestFollowerNamesItsLeader(t *testing.T) {
 	}
 }
 
-// TestNullClusterIDWithTheCompatibilityKey: C-041. Old peers send none; cluster.id.optional=true lets them in, and another
-// cluster's id is refused all the same.
+// C-041: old peers send no cluster id, which cluster.id.optional=true allows. A wrong cluster id is
+// still refused.
 func TestNullClusterIDWithTheCompatibilityKey(t *testing.T) {
 	for _, optional := range []bool{true, false} {
 		for name, r := range map[string]Request{
@@ -288,7 +288,7 @@ func topErrorOf(result any) ErrorCode {
 	return NoError
 }
 
-// TestVoteResponsesOfAnEarlierRound: C-053, C-074, C-251. A role's requests die with it.
+// C-053, C-074, C-251: a role change abandons the old role's requests.
 func TestVoteResponsesOfAnEarlierRound(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, testKey(1)}, 6)
 	late := []Correlation{n.conn(2).correlation, n.conn(3).correlation, 0, 9999}

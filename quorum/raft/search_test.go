@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// answerProbes lets those servers say that they are there, if they were asked.
+// answerProbes makes these servers respond to their outstanding probes.
 func answerProbes(m *member, servers []Destination) {
 	for _, s := range servers {
 		if m.node.conn(s.ID).probing() {

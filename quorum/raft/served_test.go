@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// ends moves time to an instant, with the deadlines on the way, and returns all answers.
+// ends advances time to an instant, fires the deadlines on the way, and returns all responses.
 func (m *member) ends(at Instant) (answers []Answer) {
 	for m.node.Deadline() <= at {
 		m.node.Step(m.node.Deadline(), Deadline{})
@@ -46,8 +46,8 @@ func TestFetchRequestErrors(t *testing.T) {
 	}
 }
 
-// TestParkedFetchEndsWithItsTime: C-133, C-253. Each parked fetch has its own deadline, which is answered with what there
-// is, and several may fall together.
+// C-133, C-253: each parked fetch has its own deadline, at which it gets whatever is available.
+// Several deadlines may coincide.
 func TestParkedFetchEndsWithItsTime(t *testing.T) {
 	m, n := leaderOf(t)
 	at := n.now
@@ -79,7 +79,7 @@ func TestParkedFetchEndsWithItsTime(t *testing.T) {
 	}
 }
 
-// TestWhatIsParked: C-133, C-137, C-138. A fetch waits if there is nothing that its sender does not know.
+// C-133, C-137, C-138: a fetch is parked if the leader has no update for its sender.
 func TestWhatIsParked(t *testing.T) {
 	leader := func(committed bool) (*member, *Node) {
 		if committed {
@@ -141,7 +141,7 @@ func TestReaderWithoutAnIDIsNotTracked(t *testing.T) {
 	if len(n.leader.observers) != 0 || len(n.Status().Progress) != 3 {
 		t.Errorf("tracked: %+v", n.Status().Progress)
 	}
-	// There may be many of them, so they are bounded: beyond the bound they are answered at once.
+	// The number of such parked fetches is limited. Beyond the limit they get an immediate response.
 	for range 2 * maxParkedFetches {
 		read(n.log.end)
 	}

@@ -24,8 +24,9 @@ func flushingFollower(t *testing.T) (*member, *Node) {
 	return m, n
 }
 
-// TestAnswersBesideAFlush: whatever a good answer says, the leader is there. Its records are here already; what it has
-// committed is believed as far as it has vouched for our log; where the logs part, ours is cut at once.
+// During a flush, any successful response shows that the leader is alive. The follower already has its
+// records. It accepts the high watermark only as far as the leader has confirmed its log, and
+// truncates at once on a divergence.
 //
 // Covers ST-14 of the conformance index.
 func TestAnswersBesideAFlush(t *testing.T) {
@@ -36,7 +37,7 @@ func TestAnswersBesideAFlush(t *testing.T) {
 		end       int64
 		flushed   int64
 		download  bool
-		fetches   bool // goes on at once
+		fetches   bool // it sends the next Fetch at once
 	}{
 		"nothing":                             {FetchResponse{HighWatermark: Unknown}, 1, 5, 3, false, false},
 		"records that are here":               {FetchResponse{HighWatermark: 2, Batches: []Batch{batch(3, 7)}}, 2, 5, 3, false, false},
@@ -97,7 +98,7 @@ func TestLeaderThatLowersTheHighWatermark(t *testing.T) {
 	}
 }
 
-// TestCampaignWaitsForTheFlush: votes are not asked for before, so an epoch opened earlier would only be lost.
+// Votes are requested only after the flush, so an epoch that started earlier would be wasted.
 //
 // Covers ST-14 of the conformance index.
 func TestCampaignWaitsForTheFlush(t *testing.T) {
@@ -116,8 +117,8 @@ func TestCampaignWaitsForTheFlush(t *testing.T) {
 	}
 }
 
-// TestSlowLeader: with its own flush running for a fetch timeout, it hands over if the others had all of it on disk in
-// a third of that, and only then.
+// A leader whose flush has run for a fetch timeout hands off if and only if the other voters flushed
+// the same records in a third of that time.
 //
 // Covers ST-14 of the conformance index.
 func TestSlowLeader(t *testing.T) {

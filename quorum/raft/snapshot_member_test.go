@@ -28,7 +28,7 @@ func (m *member) start() int64 {
 	return m.node.log.start
 }
 
-// recoverSnapshots tells what storage would of the snapshots: which there are, and where the log begins.
+// recoverSnapshots reports what storage would: the snapshots and the start of the log.
 func (m *member) recoverSnapshots(l *LogState) {
 	if len(m.snapshots) == 0 {
 		return
@@ -45,7 +45,7 @@ func (m *member) takeSnapshotWork(r Ready) {
 	if c := r.Chunk; c != nil {
 		if c.Position == 0 {
 			m.download = new(m.files[c.Fetched])
-			m.download.id = c.Snapshot // of a response out of nothing there is no file
+			m.download.id = c.Snapshot // a forged response has no file behind it
 		}
 		if m.download == nil || m.download.id != c.Snapshot {
 			panic(fmt.Sprintf("a chunk of %+v at %d without those before it", c.Snapshot, c.Position))

@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// TestStopOfALeaderNobodyCanFollow: with no voter fit to take over it resigns at once, and says why (C-102).
+// C-102: if no voter can take over, the leader resigns at once and records why.
 func TestStopOfALeaderNobodyCanFollow(t *testing.T) {
 	m, n := leaderOf(t)
 	n.now = n.now.Add(n.cfg.FetchTimeout) // both have been silent for that long
@@ -35,7 +35,7 @@ func TestStopOfALeaderNobodyCanFollow(t *testing.T) {
 	}
 }
 
-// TestSecondStopIsMoreUrgent: asked again with less time it takes less time.
+// A second Shutdown with a shorter timeout brings the deadline forward.
 func TestSecondStopIsMoreUrgent(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, NoReplica}, 7)
 	do(m, Shutdown{Timeout: time.Minute})
@@ -49,7 +49,7 @@ func TestSecondStopIsMoreUrgent(t *testing.T) {
 	}
 }
 
-// TestStopDuringAHandoff: the handoff goes on, with half of the time that is left.
+// The handoff continues, with half of the remaining time.
 func TestStopDuringAHandoff(t *testing.T) {
 	m, n := leaderOf(t)
 	do(m, Handoff{ID: 80, Target: testKey(3)})
@@ -86,7 +86,7 @@ func TestStopBeforeTheEpochIsSettled(t *testing.T) {
 	}
 }
 
-// TestSuccessorThatIsStopping: it takes note of the news, once, and does not campaign.
+// A successor that is shutting down records the resignation once, and does not campaign.
 func TestSuccessorThatIsStopping(t *testing.T) {
 	m, n := followerOf(t)
 	n.stopping, n.shutdown = true, n.now.Add(time.Minute)
@@ -100,7 +100,7 @@ func TestSuccessorThatIsStopping(t *testing.T) {
 	}
 }
 
-// TestStoppingSoleVoterTakesNothingNew: it answers what it has, and goes.
+// It completes its pending writes and exits.
 func TestStoppingSoleVoterTakesNothingNew(t *testing.T) {
 	set := testVoters(1)
 	m := newMember(testConfig(1, set), dynamic(set))

@@ -4,7 +4,7 @@ import (
 	"testing"
 )
 
-// TestTruncationUndoesVoterSets: a voter set is in force as soon as it is appended, and no longer than its record lives.
+// A voter set takes effect when it is appended, and is reverted when its record is truncated.
 //
 // Covers C-177 of the conformance index.
 func TestTruncationUndoesVoterSets(t *testing.T) {
@@ -76,8 +76,8 @@ func TestVoterMatching(t *testing.T) {
 	}
 }
 
-// TestRemovedVoterIgnoresLaterChanges: once its removal is committed, a change of the others, committed or not, does not call
-// it back into elections.
+// Once a voter's removal is committed, later changes of the other voters, committed or not, do not
+// make it campaign again.
 func TestRemovedVoterIgnoresLaterChanges(t *testing.T) {
 	m, n := followerOf(t)
 	change := func(offset int64, voters ...NodeID) FetchResponse {
@@ -97,8 +97,8 @@ func TestRemovedVoterIgnoresLaterChanges(t *testing.T) {
 	}
 }
 
-// TestVotersMayChangeByMoreThanOne: a replica that slept through several changes sees them as one step. The rule that binds
-// leaders does not bind readers (KAFKA-17973, C-247).
+// A replica that missed several changes sees them as one step. The one-voter rule applies only to the
+// leader that writes them (KAFKA-17973, C-247).
 //
 // Covers PR-32 of the conformance index.
 func TestVotersMayChangeByMoreThanOne(t *testing.T) {

@@ -138,7 +138,8 @@ func TestUnknownControlRecordIsNotSkipped(t *testing.T) {
 	}
 }
 
-// damaged returns a batch with bytes overwritten and the checksum made right again: for what only the parser can catch.
+// damaged returns a batch with some bytes overwritten and a corrected checksum, for damage that only
+// the parser can detect.
 func damaged(raw []byte, at int, b ...byte) []byte {
 	out := bytes.Clone(raw)
 	copy(out[at:], b)
@@ -222,7 +223,7 @@ func TestCheckProduce(t *testing.T) {
 	}
 }
 
-// TestDecompressionBombs: what a batch unpacks to is bounded before it is allocated.
+// The decompressed size of a batch is limited before memory is allocated for it.
 func TestDecompressionBombs(t *testing.T) {
 	zeros := make([]byte, record.MaxDecoded+1)
 	for _, codec := range []record.Codec{record.Gzip, record.Snappy, record.LZ4, record.Zstd} {
@@ -237,8 +238,7 @@ func TestDecompressionBombs(t *testing.T) {
 	}
 }
 
-// TestDecompressionRetainsNothing: what batches unpacked to is garbage once they are checked, and so are the buffers that
-// it took.
+// After a batch is checked, its decompressed records and their buffers can be garbage collected.
 func TestDecompressionRetainsNothing(t *testing.T) {
 	const most = 2 << 20
 	noise, rng := make([]byte, record.MaxDecoded/2), rand.New(rand.NewPCG(29, 29))
@@ -251,7 +251,7 @@ func TestDecompressionRetainsNothing(t *testing.T) {
 			t.Fatal(err)
 		}
 		held := func() int64 {
-			for range 3 { // a pool keeps what it holds for one collection more
+			for range 3 { // a sync.Pool keeps its items for one more collection
 				runtime.GC()
 			}
 			var m runtime.MemStats
@@ -289,7 +289,7 @@ func TestWalkingAllocatesNothing(t *testing.T) {
 	}
 }
 
-// TestNothingIsAllocatedForARecord: what the path of an append does to a batch costs the same for one record and a thousand.
+// The append path allocates the same for a batch of one record as for one of a thousand.
 func TestNothingIsAllocatedForARecord(t *testing.T) {
 	few, many := build(t, 0, 1, record.None, 1), build(t, 0, 1, record.None, 1000)
 	for name, do := range map[string]func([]byte) error{
@@ -330,7 +330,7 @@ func FuzzBatches(f *testing.F) {
 		if _, size, err := record.Fetched(p); err == nil && size != whole {
 			t.Fatalf("Fetched took %d bytes, All %d", size, whole)
 		}
-		// Reach behind the checksum: the fuzzer cannot guess it.
+		// Fix the checksum, which the fuzzer cannot guess, to reach the code behind it.
 		sealed := bytes.Clone(p)
 		record.Seal(sealed)
 		b, err := record.Parse(sealed)

@@ -10,7 +10,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// line says all that a client sees of a record.
+// line formats everything that a client sees of a record.
 func line(r record.Record) string {
 	return fmt.Sprintf("%d@%d %q=%q nil:%v %v", r.Offset, r.Timestamp, r.Key, r.Value, r.Value == nil, r.Headers())
 }
@@ -30,7 +30,8 @@ func lines(t *testing.T, b record.Batch, keep func(record.Record) bool) (all []s
 
 func everything(record.Record) bool { return true }
 
-// mixed is a batch of n records of a producer; every third is a tombstone if there are to be any.
+// mixed builds a producer's batch of n records. If tombstones are requested, every third record is
+// one.
 func mixed(t *testing.T, codec record.Codec, n int, tombstones bool) record.Batch {
 	t.Helper()
 	b := record.NewBuilder(5000, codec).Producer(7<<32|1, 3, 40)
@@ -48,8 +49,8 @@ func mixed(t *testing.T, codec record.Codec, n int, tombstones bool) record.Batc
 	return parse(t, raw)
 }
 
-// TestCompactKeepsWhatClientsSee: of the records that stay nothing changes, whatever packed them and wherever the delete
-// horizon lies; nor does what producers are recognised by.
+// Compaction leaves the remaining records and the producer fields unchanged, for any codec and any
+// delete horizon.
 func TestCompactKeepsWhatClientsSee(t *testing.T) {
 	for _, codec := range []record.Codec{record.None, record.Gzip, record.Snappy, record.LZ4, record.Zstd} {
 		for _, tombstones := range []bool{false, true} {
@@ -85,7 +86,7 @@ func TestCompactKeepsWhatClientsSee(t *testing.T) {
 	}
 }
 
-// TestCompactLeavesADeleteHorizonAlone: it counts from the first checkpoint that holds the tombstone.
+// The delete horizon counts from the first checkpoint that holds the tombstone.
 func TestCompactLeavesADeleteHorizonAlone(t *testing.T) {
 	first, _, err := record.Compact(nil, mixed(t, record.Zstd, 30, true), 7000, everything)
 	if err != nil {
@@ -97,7 +98,7 @@ func TestCompactLeavesADeleteHorizonAlone(t *testing.T) {
 	}
 }
 
-// TestCompactedBatchIsNeverTooLarge: deltas from a horizon far away take more bytes than a full batch has left.
+// Timestamp deltas from a distant horizon need more bytes than a full batch has left.
 func TestCompactedBatchIsNeverTooLarge(t *testing.T) {
 	b := record.NewBuilder(5000, record.Zstd)
 	const n = 1000

@@ -97,7 +97,7 @@ func TestGoldenControlValues(t *testing.T) {
 	}
 }
 
-// TestSnapshotFooterWithASum: it stands in a tagged field, one of several perhaps, as Kafka's decoder passes over them.
+// The sum is in a tagged field, possibly one of several, because Kafka's decoder skips those.
 func TestSnapshotFooterWithASum(t *testing.T) {
 	footer := record.Control{Type: record.TypeSnapshotFooter, Offset: 7, Sum: 0x01020304, Summed: true}
 	b := parse(t, record.EncodeControls(7, 2, 1000, footer))

@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// The bytes of notes never change: every later version must read them, and every earlier one must pass over them.
+// The encoding of group records must never change: every later version must read it, and every earlier
+// one must skip it.
 func TestGroupRecordsAreATagOfLeaderChange(t *testing.T) {
 	change := raft.LeaderChange{Leader: 1, Voters: []raft.NodeID{1, 2}}
 	notes := []record.GroupRecord{{Key: []byte("k"), Value: []byte("v")}, {Key: []byte("gone")}, {Key: []byte{}, Value: []byte{}}}
@@ -28,7 +29,7 @@ func TestGroupRecordsAreATagOfLeaderChange(t *testing.T) {
 	if got, err := record.GroupRecords(b); err != nil || cmp.Diff(notes, got) != "" {
 		t.Errorf("read back: %v %s", err, cmp.Diff(notes, got))
 	}
-	// To who knows nothing of notes it is what each leader writes.
+	// A reader that does not know group records sees an ordinary LeaderChange.
 	if got, err := record.DecodeControl(b); err != nil || cmp.Diff([]raft.ControlRecord{change}, got) != "" {
 		t.Errorf("as control records: %v %s", err, cmp.Diff([]raft.ControlRecord{change}, got))
 	}

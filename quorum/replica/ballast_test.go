@@ -16,7 +16,7 @@ type untold struct{ vfs.FS }
 
 func (untold) FreeSpace(string) (int64, error) { return 1 << 40, nil }
 
-// silent is one whose statfs fails.
+// silent is a file system whose statfs fails.
 type silent struct{ vfs.FS }
 
 func (silent) FreeSpace(string) (int64, error) { return 0, syscall.ENOSYS }
@@ -35,7 +35,7 @@ func (d *driver) limit(room int64) {
 	d.fs.SetCapacity(plenty - free + max(room, 1))
 }
 
-// records counts those of clients.
+// records counts the clients' records.
 func (d *driver) records() (n int, err error) {
 	err = d.r.Dir().Walk(0, d.r.Dir().Log.End(), func(b record.Batch) error {
 		if !b.IsControl() {
@@ -46,11 +46,12 @@ func (d *driver) records() (n int, err error) {
 	return n, err
 }
 
-// TestQuotaThatStatfsDoesNotShow is met by an append that is decided already. It is stored in the ballast's room, and what
-// comes after it is refused, for as long as it takes; a start in between is no matter. With room again appends are taken,
-// and the ballast is back. Nothing that was acknowledged is lost, and at no time does the process end.
+// An append that the core has already accepted hits a quota that statfs does not show. It is stored in
+// the ballast's space, and later appends are rejected for as long as the quota is exhausted, even
+// across a restart. Once there is space again, appends succeed and the ballast is recreated. No
+// acknowledged record is lost, and the process never exits.
 func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
-	for _, told := range []bool{false, true} { // log.reserve.bytes=0 is no better
+	for _, told := range []bool{false, true} { // the same holds with log.reserve.bytes=0
 		d := newDriver(t, 1)
 		if d.storage.Ballast, d.storage.SegmentBytes = ballast, 3000; !told {
 			d.through = untold{d.fs}
@@ -101,8 +102,8 @@ func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 	}
 }
 
-// TestAFollowerMeetsAQuota: it stores what it has decided to, drops what comes then, and says in its Fetch that it is below
-// its reserve.
+// The follower stores the records that it has already accepted, drops later ones, and reports in its
+// Fetch that it is below its reserve.
 func TestAFollowerMeetsAQuota(t *testing.T) {
 	d := newDriver(t, 3)
 	d.through, d.storage.Ballast = untold{d.fs}, ballast
@@ -133,7 +134,7 @@ func TestAFollowerMeetsAQuota(t *testing.T) {
 	}
 }
 
-// TestVoteFindsTheBallast where quorum-state cannot be written in place, as on btrfs.
+// A vote uses the ballast's space where quorum-state cannot be overwritten in place, as on btrfs.
 func TestVoteFindsTheBallast(t *testing.T) {
 	d := newDriver(t, 3)
 	d.storage.Ballast = ballast
@@ -160,7 +161,8 @@ func TestVoteFindsTheBallast(t *testing.T) {
 	}
 }
 
-// TestSecondTryThatFails ends the process as before: somebody else has taken the ballast's room, or there was none.
+// If the retry fails too, the process exits: another process has taken the ballast's space, or there
+// was no ballast.
 func TestSecondTryThatFails(t *testing.T) {
 	for _, size := range []int64{0, ballast} {
 		d := newDriver(t, 1)

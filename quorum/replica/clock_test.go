@@ -7,7 +7,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// PR-37: the wall clock only dates records. However it jumps, no timer moves, nobody campaigns or resigns, and appends go on.
+// PR-37: the wall clock only provides timestamps. A jump moves no timer and causes no election or
+// resignation, and appends continue.
 func TestWallClockJumps(t *testing.T) {
 	jumps := []time.Duration{time.Hour, -2 * time.Hour, 10 * 365 * 24 * time.Hour, 0}
 	leader := newDriver(t, 1)

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// note lets a leader write one note.
+// note makes a leader write one group record.
 func (d *driver) note(key, value string) {
 	d.t.Helper()
 	if code := d.tryNote(key, value); code != raft.NoError {
@@ -17,7 +17,7 @@ func (d *driver) note(key, value string) {
 	}
 }
 
-// tryNote is note, and returns what became of it.
+// tryNote is like note, but returns the result.
 func (d *driver) tryNote(key, value string) raft.ErrorCode {
 	d.r.now, d.r.out = d.now, Output{}
 	written := raft.ErrorCode(-2)
@@ -39,7 +39,7 @@ func (d *driver) latest() int64 {
 	return got.Offset
 }
 
-// readAll reads as a client does, up to the end that each answer names, and returns where it comes to rest.
+// readAll reads like a client, up to the end offset in each response, and returns the final position.
 func (d *driver) readAll() (position int64) {
 	d.t.Helper()
 	for {
@@ -63,8 +63,8 @@ func (d *driver) readAll() (position int64) {
 	}
 }
 
-// To clients the topic ends behind its last record, however many notes follow: at the leader, after a restart, and after a
-// compaction that has dropped the last records.
+// For clients the topic ends after its last data record, however many group records follow. That holds
+// at the leader, after a restart, and after a compaction that has dropped the last records.
 func TestClientsWaitBehindTheLastRecord(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Interval: time.Hour})
@@ -123,7 +123,8 @@ func TestClientsWaitBehindTheLastRecord(t *testing.T) {
 	}
 }
 
-// A snapshot holds all notes in its first batch, so they must fit into one: what would make them larger is refused.
+// A snapshot holds all group records in its first batch, so a write that would exceed one batch is
+// rejected.
 func TestAllGroupRecordsFitIntoASnapshot(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Interval: time.Hour})

@@ -24,8 +24,8 @@ func joinOf(name, member string, metadata int) group.Join {
 	}
 }
 
-// A group whose note finds no room goes back to what the log says of it. The others notice nothing, though they are in the midst of
-// something that is not noted yet.
+// A group whose record does not fit reverts to its state in the log. Other groups are not affected,
+// even if they have changes that are not written yet.
 func TestRejectedGroupRecordAffectsOneGroup(t *testing.T) {
 	d := newDriver(t, 1)
 	d.groups = group.Options{Rand: rand.New(rand.NewPCG(1, 1)), Topic: "topic", Retention: time.Hour}
@@ -55,8 +55,8 @@ func TestRejectedGroupRecordAffectsOneGroup(t *testing.T) {
 	}
 }
 
-// All consumers of a large group may begin at once, as after a deployment, while an earlier note is on its way to the disk. Each
-// changes the group's note, and only the last one is written.
+// All consumers of a large group may start at once, as after a deployment, while an earlier group
+// record is being flushed. Each join changes the group's record, and only the last version is written.
 func TestManyJoinAtOnce(t *testing.T) {
 	d := newDriver(t, 1)
 	d.groups = group.Options{Rand: rand.New(rand.NewPCG(1, 1)), Topic: "topic", Retention: time.Hour}

@@ -28,9 +28,9 @@ type driver struct {
 	sends   []raft.Send
 	flush   *Flush
 	jobs    []*Job
-	ran     int // jobs so far
+	ran     int // number of jobs that have run
 	dropped []error
-	through vfs.FS        // what the replica sees of fs; nil: all
+	through vfs.FS        // a wrapper through which the replica uses fs; nil: none
 	hold    bool          // flushes and jobs wait for release
 	wall    time.Duration // how wrong the wall clock is
 	static  raft.VoterSet
@@ -248,9 +248,9 @@ func TestDuplicateWaitsForItsOriginal(t *testing.T) {
 	base := d.r.Status().LogEnd.Offset
 	d.hold = true
 	first := d.produce(d.batch(5, 0, 2), 0)
-	again := d.produce(d.batch(5, 0, 2), 0)  // of one that is appended but not committed
+	again := d.produce(d.batch(5, 0, 2), 0)  // duplicate of a batch that is appended but not committed
 	second := d.produce(d.batch(5, 2, 1), 0) // waits for the flush
-	repeat := d.produce(d.batch(5, 2, 1), 0) // of one that is not appended yet
+	repeat := d.produce(d.batch(5, 2, 1), 0) // duplicate of a batch that is not appended yet
 	for _, id := range []raft.RequestID{first, again, second, repeat} {
 		if d.answered(id) {
 			t.Errorf("request %d is answered before the flush: %+v", id, d.answers[id])
@@ -375,7 +375,8 @@ func TestReadErrors(t *testing.T) {
 	}
 }
 
-// What was once shown as committed is served after a restart, before anybody leads; beyond it clients wait.
+// After a restart, committed records are served even before there is a leader. Clients wait for later
+// offsets.
 func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 	d := newDriver(t, 3)
 	d.respond(d.follow(6), 6, join(logged(t, 0, 6, 6, 6, 6)...), 3)
@@ -407,7 +408,8 @@ func TestHighWatermarkForClientsNeverFalls(t *testing.T) {
 	}
 }
 
-// What was committed before a restart is known from the file committed alone: it counts all the same.
+// Records that were committed before a restart are protected too, although only the file committed
+// records that.
 func TestTruncationBelowHighWatermarkIsRefusedAfterARestart(t *testing.T) {
 	d := newDriver(t, 3)
 	d.respond(d.follow(6), 6, join(logged(t, 0, 6, 6, 6, 6)...), 3)
@@ -422,7 +424,8 @@ func TestTruncationBelowHighWatermarkIsRefusedAfterARestart(t *testing.T) {
 	}
 }
 
-// The leader of another quorum with our cluster id has other batches, so its log may part from ours in the middle of one.
+// The leader of another quorum with the same cluster id has different batches, so the logs may diverge
+// in the middle of a batch.
 func TestACutInsideABatchTakesAllOfIt(t *testing.T) {
 	d := newDriver(t, 3)
 	three, err := record.NewBuilder(0, record.None).Append(0, nil, []byte("a")).Append(0, nil, []byte("b")).Append(0, nil, []byte("c")).Build(1, 6)
@@ -442,7 +445,8 @@ func TestListOffsets(t *testing.T) {
 	d := newDriver(t, 1)
 	d.pass(10 * time.Second)
 	first := answer[ProduceResult](d, d.produce(d.batch(-1, -1, 4), 0)).BaseOffset
-	// The records that open the epoch have the same timestamp. No client sees them, so none is sent there.
+	// The control records that open the epoch have the same timestamp. Clients do not see them, so the
+	// search must skip them.
 	for timestamp, want := range map[int64]int64{Earliest: 0, Latest: d.r.HighWatermark(), MaxTimestamp: first, 1_700_000_000_000: first, 1_700_000_000_001: raft.Unknown} {
 		id := d.id()
 		d.step(ListOffsets{ID: id, LeaderEpoch: -1, Timestamp: timestamp})
@@ -474,7 +478,7 @@ func (d *driver) fetch() raft.Send {
 	return raft.Send{}
 }
 
-// logged makes batches as they stand in a log, one of each epoch in turn.
+// logged builds consecutive log batches, one for each given epoch.
 func logged(t *testing.T, base int64, epochs ...raft.Epoch) [][]byte {
 	t.Helper()
 	var all [][]byte
@@ -526,7 +530,8 @@ func TestFastFollowerStopsAtItsReserve(t *testing.T) {
 	}
 }
 
-// The leader may have been truncating while it sent: what comes is believed up to the first bad or newer batch (B-25).
+// The leader may have been truncating while it sent, so the follower accepts only the batches before
+// the first invalid or newer one (B-25).
 func TestFetchedBytesAreBelievedUpToTheFirstBadBatch(t *testing.T) {
 	flip := func(b []byte) []byte {
 		b = append([]byte{}, b...)
@@ -573,7 +578,7 @@ func TestFetchedBytesAreBelievedUpToTheFirstBadBatch(t *testing.T) {
 	}
 }
 
-// A Fetch acknowledges what is before it: it waits for the disk (PR-13).
+// A Fetch acknowledges all earlier records, so it waits for their flush (PR-13).
 func TestFollowerFetchesOnFromWhatIsOnDisk(t *testing.T) {
 	d := newDriver(t, 3)
 	first := d.follow(6)
@@ -590,7 +595,8 @@ func TestFollowerFetchesOnFromWhatIsOnDisk(t *testing.T) {
 	}
 }
 
-// Beside a long flush it asks for what it has, to stay in touch, and takes what comes again for no fault of anybody (ST-14).
+// During a long flush the follower sends a keep-alive Fetch for records that it already has. Receiving
+// them again is not an error (ST-14).
 func TestRecordsBesideAFlushAreHereAlready(t *testing.T) {
 	d := newDriver(t, 3)
 	first := d.follow(6)

@@ -71,7 +71,7 @@ func TestSnapshotsAreMadeBySizeAndTheLogIsCleaned(t *testing.T) {
 	if records == 0 || records > 40 {
 		t.Errorf("read %d records of one key that was written 100 times", records)
 	}
-	// What the snapshot has swallowed is still known of its producer, also after a restart.
+	// The producer's batches in the snapshot are still recognized as duplicates, also after a restart.
 	for range 2 {
 		if got := answer[ProduceResult](d, d.produce(d.batch(5, 97, 1), 0)); got.Error != raft.NoError {
 			t.Errorf("a repeated batch: %+v, want success", got)
@@ -127,13 +127,14 @@ func TestSnapshotsAreMadeByAgeIfThereIsAnythingNew(t *testing.T) {
 	}
 }
 
-// TestTheAgeOfASnapshotOutlivesTheProcess: what it found at its start is as old as the last record in it, never younger than 0.
+// A snapshot that a process finds at startup is as old as its last record, and its age is never
+// negative.
 func TestTheAgeOfASnapshotOutlivesTheProcess(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Bytes: 500})
 	age := func() time.Duration { s := d.r.Snapshots(); return s.Age + time.Duration(d.now-s.At) }
 	d.pass(10 * time.Second)
-	d.fill(0, 10) // of the calendar's first moment
+	d.fill(0, 10) // their timestamps are at the start of the test's wall clock
 	d.wall = 5 * time.Hour
 	if got := age(); got < 0 || got > time.Second {
 		t.Errorf("just made, it is %v old", got)
@@ -152,8 +153,8 @@ func TestTheAgeOfASnapshotOutlivesTheProcess(t *testing.T) {
 	}
 }
 
-// TestCompactionForgetsExpiredProducers: of each producer that is remembered a checkpoint keeps the last batches, without
-// records if need be. Of those that have expired it keeps none: however many come and go, it does not grow.
+// A checkpoint keeps the last batches of each live producer, without records if necessary, and none of
+// expired producers. So it does not grow as producers come and go.
 func TestCompactionForgetsExpiredProducers(t *testing.T) {
 	d := newDriver(t, 1) // producers expire after an hour
 	d.reopenWith(0, Snapshots{Interval: 30 * time.Minute})
@@ -172,7 +173,7 @@ func TestCompactionForgetsExpiredProducers(t *testing.T) {
 		kept := producersOf(t, d)
 		most = max(most, len(kept))
 		sizes = append(sizes, d.r.Snapshots().Newest.Size)
-		// Those of the hour before it was made are there, and the newest record's.
+		// It has the producers of the hour before it was created, and the producer of the newest record.
 		for id := range kept {
 			if age := time.Duration(1000+i-id) * 10 * time.Minute; age > 2*time.Hour {
 				t.Fatalf("%v after its only batch, producer %d is still in the checkpoint", age, id)
@@ -237,7 +238,7 @@ func TestASnapshotIsMadeAtWhatIsCommittedAndFlushed(t *testing.T) {
 	}
 }
 
-// What a large snapshot costs is spread over half as many bytes of log.
+// The cost of a large snapshot is amortized over at least half its size in new log.
 func TestALargeSnapshotIsNotMadeAnewForLittle(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Bytes: 1000})
@@ -265,12 +266,12 @@ func TestALargeSnapshotIsNotMadeAnewForLittle(t *testing.T) {
 			made++
 		}
 	}
-	if made > 1 { // of some 16 000 bytes
+	if made > 1 { // each is about 16,000 bytes
 		t.Errorf("%d snapshots were made, of %d bytes each", made, large.Newest.Size)
 	}
 }
 
-// A full disk is no reason to end: the snapshot is tried again when there may be room.
+// A full disk is not fatal: the snapshot is retried when there may be space.
 func TestAFullDiskPutsASnapshotOff(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Bytes: 3000})
@@ -307,7 +308,7 @@ func TestAFullDiskPutsASnapshotOff(t *testing.T) {
 	if d.pass(30 * time.Second); d.ran != 0 {
 		t.Errorf("%d attempts within half a minute, with no more room than before", d.ran)
 	}
-	for i := range int64(300) { // others let go of a little, and take it again, all the time
+	for i := range int64(300) { // other processes keep freeing and using a little space
 		leave(i % 2 * 500)
 		d.pass(100 * time.Millisecond)
 	}
@@ -417,7 +418,7 @@ func TestASnapshotOfTheLeaderReplacesTheLog(t *testing.T) {
 			if v := d.r.producers.Check(d.now, state.Batch{ProducerID: 9, BaseSequence: 29, Records: 1}).Verdict; v != state.Duplicate {
 				t.Errorf("the producer's last batch is judged %v, want a duplicate", v)
 			}
-			// A follower of ours could have it from here.
+			// Another follower can now download it from this member.
 			if got := d.r.served(id, 0, 1<<20); !bytes.Equal(got.Data, content) || got.Size != int64(len(content)) || got.Bytes != len(content) {
 				t.Errorf("serves %d bytes of %d: %+v", len(got.Data), got.Size, got.FetchSnapshotResponse)
 			}
@@ -437,7 +438,8 @@ func (r *Replica) served(id raft.OffsetAndEpoch, position int64, maxBytes int) S
 	return last.Result.(SnapshotResult)
 }
 
-// A peer gets the same bytes whether they are read for it or left in place, and hears why it gets none.
+// A peer gets the same bytes whether they are copied or sent from the file. If it gets none, the
+// response has an error code.
 func TestPiecesOfASnapshotAreServed(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	d := newDriver(t, 3)
@@ -485,7 +487,8 @@ func TestPiecesOfASnapshotAreServed(t *testing.T) {
 	}
 }
 
-// A snapshot that has rotted on the leader's disk is found as soon as somebody downloads it. The next process makes another.
+// A corrupt snapshot on the leader's disk is detected as soon as a peer downloads it. The next process
+// creates a new one.
 func TestARottenSnapshotIsNotServedForEver(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Bytes: 3000})
@@ -500,7 +503,7 @@ func TestARottenSnapshotIsNotServedForEver(t *testing.T) {
 			Replica: raft.ReplicaKey{ID: 9, DirectoryID: raft.UUID{9}}, Epoch: d.r.Status().Election.Epoch, Snapshot: newest.ID, Position: position, MaxBytes: 100,
 		}}})
 	}
-	for _, o := range []Output{ask(0), ask(100), ask(0)} { // that it is whole is looked up once
+	for _, o := range []Output{ask(0), ask(100), ask(0)} { // the snapshot is verified only once
 		d.take(o)
 	}
 	if d.now = d.now.Add(time.Minute); d.ran == 0 {
@@ -545,7 +548,8 @@ func TestADamagedSnapshotIsNotBelieved(t *testing.T) {
 	}
 }
 
-// A download that is given up while it is checked leaves nothing behind, and holds up the next one but for a moment.
+// A download that is abandoned during its verification leaves no file, and delays the next download
+// only briefly.
 func TestADownloadIsGivenUpWhileItIsChecked(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	d := newDriver(t, 3)
@@ -583,7 +587,7 @@ func TestAFullDiskPutsADownloadOff(t *testing.T) {
 	free, _ := d.fs.FreeSpace("/")
 	d.fs.SetCapacity(1)
 	d.piece(6, id, content, 100)
-	d.piece(6, id, content, 100) // had been asked for
+	d.piece(6, id, content, 100) // the response to an earlier request
 	if st := d.r.Status(); st.Download != nil {
 		t.Errorf("still downloads: %+v", st.Download)
 	}

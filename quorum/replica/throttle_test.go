@@ -9,7 +9,7 @@ import (
 
 const crowdLinger = 10 * time.Millisecond
 
-// followedBy is a sole voter that has just answered so many readers, who had waited for a record.
+// followedBy returns a sole voter that has just responded to the given number of waiting readers.
 func followedBy(t *testing.T, readers int, linger time.Duration) *driver {
 	t.Helper()
 	d := newDriver(t, 1)
@@ -22,7 +22,7 @@ func followedBy(t *testing.T, readers int, linger time.Duration) *driver {
 	}
 	d.produce(d.batch(-1, -1, 1), 0)
 	for _, id := range ids {
-		answer[ReadResult](d, id) // the first record after a quiet while waits for nothing
+		answer[ReadResult](d, id) // the first record after an idle period is not delayed
 	}
 	return d
 }

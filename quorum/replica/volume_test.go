@@ -13,7 +13,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// defaults are those of the configuration, which a small volume has no room for.
+// defaults are the configuration's defaults, which are too large for a small volume.
 func (d *driver) defaults(volume int64) {
 	d.t.Helper()
 	d.fs.SetVolumeSize(volume)
@@ -43,8 +43,8 @@ func (d *driver) appendTo(i, keys int) raft.RequestID {
 	return d.produce(batch, 0)
 }
 
-// TestWhatIsReplacedNeverFillsAVolume: with the defaults, on volumes of several sizes, for ever. Nothing is refused, and more
-// than the reserve stays free.
+// With the defaults, overwriting the same keys never fills a volume of any of these sizes. No append
+// is rejected, and free space stays above the reserve.
 func TestWhatIsReplacedNeverFillsAVolume(t *testing.T) {
 	for _, volume := range []int64{16 << 20, 64 << 20} {
 		t.Run(fmt.Sprint(volume>>20, " MiB"), func(t *testing.T) {
@@ -68,8 +68,8 @@ func TestWhatIsReplacedNeverFillsAVolume(t *testing.T) {
 	}
 }
 
-// TestSlowReadersDoNotFillAVolume: others download snapshots all the time, each slowly, and what they read stays for a while.
-// So are the snapshots made: 5 MB are appended meanwhile. All that stays leaves more than the reserve.
+// Peers keep downloading snapshots slowly, which delays their deletion. Snapshots are created slowly
+// too: 5 MB are appended meanwhile. Free space still stays above the reserve.
 func TestSlowReadersDoNotFillAVolume(t *testing.T) {
 	for _, keys := range []int{10, 30, 60} {
 		d := newDriver(t, 1)
@@ -106,8 +106,8 @@ func TestSlowReadersDoNotFillAVolume(t *testing.T) {
 	}
 }
 
-// TestLiveDataFillsAVolume: keys that are all new take it up. Then appends are refused, and the process lives; on a larger
-// volume it goes on by itself, and everything is there.
+// Distinct keys fill the volume. Appends are then rejected, but the process keeps running. On a larger
+// volume it continues by itself, with all records.
 func TestLiveDataFillsAVolume(t *testing.T) {
 	const volume = 32 << 20
 	d := newDriver(t, 1)
@@ -137,10 +137,11 @@ func TestLiveDataFillsAVolume(t *testing.T) {
 	}
 }
 
-// TestAFullMemberMakesRoomAlone: its disk is full of one segment, which a process with larger ones has left, and nobody
-// tells it that anything is committed. What the newest snapshot covers goes all the same; the rest stays.
+// The disk is filled by one segment, left by a process with a larger segment size, and no leader
+// reports a high watermark. The member still deletes what the newest snapshot covers, and keeps the
+// rest.
 func TestAFullMemberMakesRoomAlone(t *testing.T) {
-	for _, behind := range []int64{0, 3} { // batches behind the snapshot
+	for _, behind := range []int64{0, 3} { // batches after the snapshot
 		d := newDriver(t, 3)
 		d.reopenWith(1<<30, Snapshots{Bytes: 1000})
 		opening := record.EncodeControl(0, 6, 0, raft.LeaderChange{Leader: 1}, raft.KRaftVersion{Version: 1}, raft.Voters{Set: d.voters})
@@ -165,8 +166,8 @@ func TestAFullMemberMakesRoomAlone(t *testing.T) {
 	}
 }
 
-// TestASnapshotFollowsOneThatWasOvertaken: while a member makes one, another that it downloads replaces the log, and the work
-// was in vain. The next is made as soon as it is due, or the log would grow for a minute.
+// While a member creates a snapshot, a downloaded one replaces the log and makes that work useless.
+// The next snapshot must start as soon as it is due, or the log would grow for a minute.
 func TestASnapshotFollowsOneThatWasOvertaken(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	d := newDriver(t, 3)
@@ -183,7 +184,7 @@ func TestASnapshotFollowsOneThatWasOvertaken(t *testing.T) {
 	d.offer(d.fetch(), 6, id)
 	for d.piece(6, id, content, 1000) {
 	}
-	slices.Reverse(d.jobs) // the download is checked before
+	slices.Reverse(d.jobs) // verify the download first
 	d.hold = false
 	d.release()
 	if got := d.r.Snapshots().Newest.ID; got != id {

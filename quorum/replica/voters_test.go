@@ -39,7 +39,7 @@ func TestVoterIsAddedAndRemembered(t *testing.T) {
 	}
 }
 
-// TestLastVoterStays: a refusal comes through with its reason.
+// The core's refusal reaches the caller with its reason.
 func TestLastVoterStays(t *testing.T) {
 	d := newDriver(t, 1)
 	id := d.id()

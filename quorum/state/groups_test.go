@@ -71,7 +71,8 @@ func (n *notebook) want(recordEnd int64, pairs ...string) {
 	}
 }
 
-// Notes and the end of the records count once they are below the high watermark; what is truncated never did.
+// Group records and the end of the data take effect once they are below the high watermark. Truncated
+// batches never do.
 func TestGroupsFollowTheLog(t *testing.T) {
 	n := &notebook{Groups: NewGroups(), t: t}
 	n.records(3)
@@ -83,7 +84,7 @@ func TestGroupsFollowTheLog(t *testing.T) {
 	n.records(2) // 5 to 6
 	n.Committed(6)
 	n.want(3, "a", "2")
-	n.Truncate(6) // the batch of two is gone as a whole: it ended at 7
+	n.Truncate(6) // this removes the whole batch of two, which ended at 7
 	n.next = 5
 	n.note("a", "3")
 	n.Committed(6)
@@ -93,7 +94,8 @@ func TestGroupsFollowTheLog(t *testing.T) {
 	n.want(7, "a", "3")
 }
 
-// A checkpoint brings its notes. One whose maker did not know them leaves the member incomplete, until all are repeated.
+// A checkpoint contains the group records. One without them leaves the member's state incomplete until
+// the leader writes them all again.
 func TestGroupsBeginWithACheckpoint(t *testing.T) {
 	n := &notebook{Groups: NewGroups(), t: t, next: 10}
 	n.note("a", "2")

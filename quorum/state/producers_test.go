@@ -19,7 +19,7 @@ func at(b Batch, base int64) Batch {
 	return b
 }
 
-// appended is a memory that has seen these batches one after the other from offset 0.
+// appended returns the producer state after these batches, appended in order from offset 0.
 func appended(o Options, batches ...Batch) *Producers {
 	p := New(o, 0)
 	base := int64(0)
@@ -89,15 +89,16 @@ func TestProposalsCountBeforeTheyAreAppended(t *testing.T) {
 	}
 }
 
-// A batch that was refused for a reason that passes is sent again. Those behind it are on their way already: taken before
-// it, they would make it out of order for ever, and a client that is told so gives up.
+// A client retries a batch that got a transient error, while its later batches are already in flight.
+// If the leader accepted those first, the retry would be out of order forever, which is fatal for the
+// client.
 func TestRefusedBatchComesFirst(t *testing.T) {
 	now := raft.Instant(time.Minute)
 	for _, test := range []struct {
 		name  string
 		log   []Batch
 		first int32
-		late  Decision // for the second batch once the patience is over
+		late  Decision // the decision for the second batch after the hold has expired
 	}{
 		{"of a new producer", nil, 0, Decision{}},
 		{"of a known one", []Batch{batch(7, 0, 0, 4)}, 4, Decision{Verdict: Refuse, Error: raft.OutOfOrderSequence}},
@@ -127,7 +128,7 @@ func TestRefusedBatchComesFirst(t *testing.T) {
 
 			send(now, one, Decision{})
 			p.Propose(13, one)
-			send(now, two, Decision{}) // both are on their way
+			send(now, two, Decision{}) // both are in flight
 			p.Append(now, at(one, 10))
 			p.Drop(13, 7)
 			send(now, two, Decision{})
@@ -210,7 +211,8 @@ func boundary(r *rand.Rand, log []Batch, from int64) int64 {
 	return all[r.IntN(len(all))]
 }
 
-// The memory after any appends and truncations is that of a replica that read the remaining log from its start.
+// After any appends and truncations, the state equals that of a replica that has read the remaining
+// log from its start.
 func TestTruncationEqualsRebuild(t *testing.T) {
 	for seed := range uint64(60) {
 		r := rand.New(rand.NewPCG(seed, 1))
@@ -253,7 +255,8 @@ func TestTruncationEqualsRebuild(t *testing.T) {
 	}
 }
 
-// The first batches of a new producer went to a member that does not lead, and the next ones come to the new leader.
+// A new producer's first batches went to a member that is not the leader, and its next ones arrive at
+// the new leader.
 func TestANewLeaderWaitsForAProducersFirstBatch(t *testing.T) {
 	const early, late = raft.Instant(time.Second), raft.Instant(2 * time.Minute)
 	for name, c := range map[string]struct {

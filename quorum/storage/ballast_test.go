@@ -36,8 +36,9 @@ func space(t *testing.T, d *storage.Dir) storage.Space {
 	return s
 }
 
-// TestBallastOverStarts: it is made once, and stays as it is over starts, also on a full disk and if it is longer than it need
-// be. One that was cut short is made anew. Without room for it a start goes well, below the reserve. Who wants none has none.
+// The ballast is created once and kept across restarts, even on a full disk or if it is larger than
+// needed. A truncated one is recreated. Without space for it, Open succeeds and the directory is below
+// its reserve. A size of 0 removes it.
 func TestBallastOverStarts(t *testing.T) {
 	disk := formatted(t)
 	touched := 0
@@ -49,11 +50,11 @@ func TestBallastOverStarts(t *testing.T) {
 	})
 	for i, step := range []struct {
 		what    string
-		size    int64 // wanted
+		size    int64 // the configured size
 		before  func()
 		has     bool
 		touches bool
-		left    int // its length in the end
+		left    int // its size after the start
 	}{
 		{"the first start", ballastSize, func() {}, true, true, ballastSize},
 		{"the next", ballastSize, func() {}, true, false, ballastSize},
@@ -89,8 +90,8 @@ func TestBallastOverStarts(t *testing.T) {
 	}
 }
 
-// TestBallastMakesRoomForAnAppend that meets a limit which statfs does not show. Until it has room again the directory is
-// below its reserve, and full.
+// An append hits a limit that statfs does not show, and uses the ballast's space. Until there is space
+// again, the directory is below its reserve and full.
 func TestBallastMakesRoomForAnAppend(t *testing.T) {
 	disk := formatted(t)
 	d := open(t, untold{disk}, ballasted)
@@ -135,8 +136,8 @@ func TestBallastMakesRoomForAnAppend(t *testing.T) {
 	}
 }
 
-// TestPowerCutAtEveryCallOfTheBallast: whatever is left of it, all that was flushed is there, a start makes up for it if there
-// is room, and does without it if there is none.
+// Whatever a power failure leaves of the ballast, all flushed records survive. Open restores the
+// ballast if there is space, and continues without it otherwise.
 func TestPowerCutAtEveryCallOfTheBallast(t *testing.T) {
 	rng := rand.New(rand.NewPCG(3, 3))
 	disk := formatted(t)
@@ -151,7 +152,7 @@ func TestPowerCutAtEveryCallOfTheBallast(t *testing.T) {
 				left := disk.CrashClone(rng, p)
 				left.SetCapacity(used(t, left) + room)
 				if there, _ := vfs.Exists(left, logDir+"/00000000000000000000.log"); !there {
-					continue // a first start needs some room for other things
+					continue // a first start needs some space for other files
 				}
 				var seen vfs.FS = left
 				if room > 0 && p == 0.5 {
@@ -201,7 +202,7 @@ func TestPowerCutAtEveryCallOfTheBallast(t *testing.T) {
 	}
 }
 
-// TestBallastIsNoFinding of verify, and counts for none of its sums.
+// Verify neither reports the ballast nor includes it in its totals.
 func TestBallastIsNoFinding(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, ballasted)

@@ -27,11 +27,11 @@ func benchDir(b testing.TB) (*storage.Dir, string) {
 	return d, dir
 }
 
-// beside runs ours and plain in turns and reports what ours takes, and in how many times what plain takes: both medians.
-// Of two figures that were taken one after the other on a shared machine the ratio means little, of these it means most.
+// beside alternates between ours and plain, and reports the median time of ours and its median ratio
+// to plain. On a shared machine, only measurements that alternate give a meaningful ratio.
 func beside(b *testing.B, bytes int64, ours, plain func()) {
 	b.Helper()
-	took := make([]time.Duration, 0, 1<<20) // made before: it is not ours to allocate
+	took := make([]time.Duration, 0, 1<<20) // allocated in advance, so that it does not count as an allocation of ours
 	takes := make([]time.Duration, 0, 1<<20)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -51,7 +51,7 @@ func beside(b *testing.B, bytes int64, ours, plain func()) {
 	b.ReportMetric(float64(median)/float64(floor), "x-plain")
 }
 
-// plainFile is a file beside the directory, for what the disk takes at least.
+// plainFile creates an ordinary file next to the directory, as the baseline for the disk.
 func plainFile(b *testing.B) *os.File {
 	b.Helper()
 	f, err := os.Create(filepath.Join(b.TempDir(), "plain"))
@@ -62,7 +62,7 @@ func plainFile(b *testing.B) *os.File {
 	return f
 }
 
-// ok is a value whose error a benchmark has no use for.
+// ok returns a value and drops its error.
 func ok[T any](v T, err error) T {
 	if err != nil {
 		panic(err)
@@ -70,7 +70,7 @@ func ok[T any](v T, err error) T {
 	return v
 }
 
-// BenchmarkAppendFlush is one group of one batch, appended and synced: what a lone writer waits for on each replica.
+// BenchmarkAppendFlush appends and syncs one batch. A single writer waits for that on each replica.
 func BenchmarkAppendFlush(b *testing.B) {
 	for _, size := range []int{100, 4 << 10, 64 << 10, 1 << 20} {
 		b.Run(fmt.Sprintf("bytes=%d", size), func(b *testing.B) {
@@ -90,7 +90,8 @@ func BenchmarkAppendFlush(b *testing.B) {
 	}
 }
 
-// BenchmarkAppend is Append alone, of groups of 100 small batches, beside a write of the same bytes.
+// BenchmarkAppend measures Append alone, for groups of 100 small batches, against a plain write of the
+// same bytes.
 func BenchmarkAppend(b *testing.B) {
 	d, _ := benchDir(b)
 	defer d.Abandon()
@@ -125,7 +126,8 @@ func fill(b *testing.B, d *storage.Dir, bytes int64) {
 	mustFlush(b, d)
 }
 
-// BenchmarkRead reads batches from all over a log of 64 MiB in the page cache, beside a plain read of as many bytes.
+// BenchmarkRead reads batches from all over a cached log of 64 MiB, against a plain read of the same
+// size.
 func BenchmarkRead(b *testing.B) {
 	for _, maxBytes := range []int{1, 1 << 20} {
 		b.Run(fmt.Sprintf("maxBytes=%d", maxBytes), func(b *testing.B) {
@@ -153,8 +155,8 @@ func BenchmarkRead(b *testing.B) {
 	}
 }
 
-// BenchmarkOpen reads a log of 256 MiB from the page cache, checksums included, beside a plain read of it; goal: 1 GiB in
-// 4 s.
+// BenchmarkOpen opens a cached log of 256 MiB, including its checksums, against a plain read. The goal
+// is 1 GiB in 4 s.
 func BenchmarkOpen(b *testing.B) {
 	d, dir := benchDir(b)
 	fill(b, d, 256<<20)

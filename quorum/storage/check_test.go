@@ -9,7 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// TestCheckFindsRot: in a checkpoint that lies there and is served. The next start does without it.
+// Check finds corruption in a checkpoint that is being served. The next start continues without that
+// checkpoint.
 func TestCheckFindsRot(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 40)

@@ -11,8 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestNothingIsCleanedWithoutACheckpoint, however old and large the log is, and a log that starts above its newest one
-// is refused.
+// Without a checkpoint nothing is cleaned, however old and large the log is. Open refuses a log that
+// starts after its newest checkpoint.
 func TestNothingIsCleanedWithoutACheckpoint(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 40)
@@ -36,8 +36,8 @@ func TestNothingIsCleanedWithoutACheckpoint(t *testing.T) {
 	}
 }
 
-// TestCheckpointIsCleanedWhileRead: who reads one now and then keeps it, and the log behind it; those in between go. If
-// it stops, all go, and it hears so.
+// A checkpoint that a peer keeps reading is kept, with the log after it, while the newer ones before
+// the newest are deleted. Once the peer stops it is deleted too, and the peer gets an error.
 func TestCheckpointIsCleanedWhileRead(t *testing.T) {
 	d := filled(t, formatted(t), 30)
 	defer d.Abandon()
@@ -75,7 +75,7 @@ func TestCheckpointIsCleanedWhileRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	clean(raft.Instant(29 * time.Second)) // somebody asks for it
+	clean(raft.Instant(29 * time.Second)) // a peer reads it
 	clean(raft.Instant(58 * time.Second))
 	if infos := d.Checkpoints(); infos[0].ID != slow.ID {
 		t.Errorf("gone after 29 seconds: %v", infos)
@@ -84,7 +84,7 @@ func TestCheckpointIsCleanedWhileRead(t *testing.T) {
 	if _, _, err := d.ReadCheckpoint(nil, slow.ID, 0, 100); !errors.Is(err, storage.ErrNoCheckpoint) {
 		t.Errorf("after a while without reading: %v", err)
 	}
-	// What is still being sent is sent to its end.
+	// A section that is already being sent remains readable to its end.
 	if got := bytesOf(t, storage.Records{Section: left}); !bytes.Equal(got, content) {
 		t.Errorf("of the removed checkpoint %d bytes are left of %d, or others", len(got), len(content))
 	}
@@ -93,7 +93,7 @@ func TestCheckpointIsCleanedWhileRead(t *testing.T) {
 	}
 }
 
-// aged makes a directory that has a checkpoint, and returns what appends some more and compacts it.
+// aged creates a directory with a checkpoint, and returns a function that appends more and compacts.
 func aged(t *testing.T) (d *storage.Dir, fsys *vfs.Mem, grow func()) {
 	t.Helper()
 	fsys = formatted(t)
@@ -108,8 +108,9 @@ func aged(t *testing.T) (d *storage.Dir, fsys *vfs.Mem, grow func()) {
 	return d, fsys, grow
 }
 
-// TestThreeReadersShareTwoCheckpoints: each has begun with another checkpoint, and needs several in which the next ones are
-// made. No more than the newest and one older are kept, and yet each reader gets to an end, again and again.
+// Three readers each start with a different checkpoint, and are so slow that several new ones are
+// created meanwhile. Only the newest and one older checkpoint are kept, yet each reader completes
+// repeatedly.
 func TestThreeReadersShareTwoCheckpoints(t *testing.T) {
 	d, _, grow := aged(t)
 	defer d.Abandon()
@@ -147,9 +148,9 @@ func TestThreeReadersShareTwoCheckpoints(t *testing.T) {
 	}
 }
 
-// TestReaderWithoutEnd reads a byte now and then, for ever, while checkpoints are made and cleaned. The directory holds two
-// checkpoints, the log that may be kept for a reader, and what must stay; without room for that (ReadBytes 0, as below the
-// reserve) just what must stay.
+// A reader keeps reading one byte at a time while checkpoints are created and cleaned. The directory
+// holds at most two checkpoints, ReadBytes of log for the reader, and the log that must stay. With
+// ReadBytes 0, as below the reserve, it holds only what must stay.
 func TestReaderWithoutEnd(t *testing.T) {
 	for _, readBytes := range []int64{0, 3000, 12_000} {
 		d, fsys, grow := aged(t)
@@ -181,7 +182,7 @@ func TestReaderWithoutEnd(t *testing.T) {
 	}
 }
 
-// TestTheDirectoryStaysSmall however long it goes on: log and checkpoints stay within the limit and what must stay.
+// However long the directory is used, log and checkpoints stay within the limit plus what must stay.
 func TestTheDirectoryStaysSmall(t *testing.T) {
 	fsys := formatted(t)
 	o := opts

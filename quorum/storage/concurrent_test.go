@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestReadersBesideTheOwner: readers below the high watermark see the same intact batches at every time while the owner
-// appends, rolls, truncates what is above it, and another goroutine flushes. Run it with the race detector.
+// Readers below the high watermark always see the same intact batches, while the owner appends, rolls
+// and truncates above it, and another goroutine flushes. Run it with the race detector.
 func TestReadersBesideTheOwner(t *testing.T) {
 	dir := t.TempDir()
 	if err := storage.Format(vfs.OS, dir, formatOptions()); err != nil {
@@ -65,7 +65,7 @@ func TestReadersBesideTheOwner(t *testing.T) {
 			d.Log.EndOffsetForEpoch(3)
 		}
 	})
-	wg.Go(func() { // the flusher, and whoever writes the file committed
+	wg.Go(func() { // flushes, and writes the file committed
 		for !done.Load() {
 			if _, err := d.Log.Flush(); err != nil {
 				t.Error(err)
@@ -79,7 +79,8 @@ func TestReadersBesideTheOwner(t *testing.T) {
 	})
 	now := raft.Instant(0)
 	for next := int64(0); next < 300; now += 1e7 {
-		// An offset's epoch is a function of it, but for what is above the high watermark and about to go.
+		// The epoch is a function of the offset, except for the records above the high watermark, which will
+		// be truncated.
 		for range 5 {
 			mustAppend(t, d, batchOf(next, raft.Epoch(1+next/100), 2, 100))
 			next += 2
@@ -104,8 +105,8 @@ func TestReadersBesideTheOwner(t *testing.T) {
 	}
 }
 
-// TestReadersBesideCompactionAndCleaning: clients that read from anywhere meet every key that they should, and nothing twice
-// or backwards, while the owner appends and checkpoints come and go. Run it with the race detector.
+// Clients that read from any offset see every key that they should, in order and without duplicates,
+// while the owner appends and checkpoints are created and deleted. Run it with the race detector.
 func TestReadersBesideCompactionAndCleaning(t *testing.T) {
 	dir := t.TempDir()
 	if err := storage.Format(vfs.OS, dir, formatOptions()); err != nil {
@@ -130,7 +131,7 @@ func TestReadersBesideCompactionAndCleaning(t *testing.T) {
 				for at := from; at < upTo; {
 					data, err := d.ReadFrom(nil, at, 1+rng.IntN(3000), upTo)
 					if newer := highWatermark.Load(); len(data) == 0 && upTo < newer {
-						upTo = newer // all up to there is compacted away by now
+						upTo = newer // everything before that has been compacted away
 						continue
 					}
 					if err != nil || len(data) == 0 {
@@ -156,7 +157,8 @@ func TestReadersBesideCompactionAndCleaning(t *testing.T) {
 						runtime.Gosched()
 					}
 				}
-				// Seven keys take turns: below any limit each stands in the last seven offsets, or newer by now.
+				// Seven keys are written in rotation, so each key's newest record is within the last seven offsets
+				// below the limit, or later.
 				for key, offset := range seen {
 					if upTo-from >= 14 && offset < upTo-7 && offset < highWatermark.Load()-2000 {
 						t.Errorf("read from %d below %d: newest of %s is %d", from, upTo, key, offset)

@@ -23,11 +23,11 @@ var seeds = flag.Uint64("seeds", 25, "how many random lives TestPowerCutAtEveryC
 // model is what a directory has promised so far. The disk after a crash is checked against it.
 type model struct {
 	log     [][]byte // batches from offset 0, as appended; compaction and cleaning change nothing here
-	flushed int      // of them, how many are on disk for sure
+	flushed int      // how many of them are certainly on disk
 	state   raft.ElectionState
-	next    *raft.ElectionState // being written: may be there or not
+	next    *raft.ElectionState // being written, so it may or may not survive
 	floor   int                 // during a truncation: how many batches stay
-	instead [][]byte            // during a download: what may be there instead of log
+	instead [][]byte            // during a download: the batches that may replace log
 }
 
 func (m *model) end() int64 { return endOf(m.log) }
@@ -54,9 +54,12 @@ func header(raw []byte) record.Header {
 	return h
 }
 
-// check opens what a crash has left. It must open; flushed batches are there or in a checkpoint, no others than appended
-// ones follow; of each key the newest record is there; the vote is the promised one; and what was found stays, whatever
-// happens next.
+// check opens the disk after a crash. Open must succeed, and:
+//
+//   - all flushed batches are in the log or a checkpoint, followed only by batches that were appended;
+//   - the newest record of each key is present;
+//   - the vote is the one that was persisted;
+//   - whatever Open found survives the next crash.
 func (m *model) check(disk *vfs.Mem, o storage.Options, rng *rand.Rand) error {
 	d, err := storage.Open(disk, dataDir, o)
 	if err != nil {
@@ -83,7 +86,7 @@ func (m *model) check(disk *vfs.Mem, o storage.Options, rng *rand.Rand) error {
 			return fmt.Errorf("%s is still there", name)
 		}
 	}
-	// The process that recovered acts on what it read. It must be there after the next power cut.
+	// The recovered process acts on what it has read, so that must survive the next power failure.
 	again, err := storage.Open(disk.CrashClone(rng, 0), dataDir, o)
 	if err != nil {
 		return fmt.Errorf("open after a second crash: %w", err)
@@ -96,7 +99,8 @@ func (m *model) check(disk *vfs.Mem, o storage.Options, rng *rand.Rand) error {
 	return nil
 }
 
-// holds checks that a directory has the batches, the first at least of them for sure, as segments or in a checkpoint.
+// holds checks that a directory has these batches, in segments or a checkpoint. The first atLeast of
+// them are required.
 func holds(d *storage.Dir, log [][]byte, atLeast int) error {
 	found, err := walk(d)
 	if err != nil {
@@ -137,7 +141,7 @@ func holds(d *storage.Dir, log [][]byte, atLeast int) error {
 	return nil
 }
 
-// newest notes where and what the newest record of each key is.
+// newest records the offset and value of the newest record of each key.
 func newest(of map[string]string, b record.Batch) error {
 	if b.IsControl() {
 		return nil
@@ -160,9 +164,10 @@ func walk(d *storage.Dir) ([][]byte, error) {
 	return found, err
 }
 
-// TestPowerCutAtEveryCall (ST-12) runs random lives of a directory and cuts the power before every call that reaches
-// the disk: format, appends, rolls, flushes, truncations, votes, epochs, compactions, downloads, replaced logs, cleaning,
-// clean stops, kills. No flushed record and no vote is lost. Its last line is how often, by operation.
+// TestPowerCutAtEveryCall (ST-12) runs random operations on a directory, and cuts the power before
+// every call that reaches the disk. The operations are format, append, roll, flush, truncation, vote,
+// new epoch, compaction, download, log replacement, cleaning, clean stop and kill. No flushed record
+// or vote may be lost. The test logs the number of power cuts by operation.
 func TestPowerCutAtEveryCall(t *testing.T) {
 	n, total := *seeds, crashes{}
 	if testing.Short() {
@@ -232,7 +237,7 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 		if !c.Op.Writes() {
 			return nil
 		}
-		if kind == "append" && c.Op == vfs.OpCreate { // all calls from the new segment on are of the roll
+		if kind == "append" && c.Op == vfs.OpCreate { // from the new segment on, all calls belong to the roll
 			kind = "roll"
 		}
 		n := count[kind]
@@ -244,7 +249,7 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 				fail(fmt.Sprintf("%s, power cut before %s %s at %d, survival %v", doing, c.Op, c.Path, c.Offset, p), err)
 			}
 		}
-		if c.Op == vfs.OpExchange && seed%2 == 1 { // not every file system can
+		if c.Op == vfs.OpExchange && seed%2 == 1 { // not every file system supports it
 			return errors.ErrUnsupported
 		}
 		return nil
@@ -321,7 +326,7 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 			}
 		case n < 24:
 			doing, kind = fmt.Sprintf("compaction up to %d", highWatermark), "compact"
-			// Often it begins now and runs later.
+			// A compaction often begins now and runs later.
 			if compaction == nil {
 				compaction, err = d.BeginCompaction(storage.CompactOptions{UpTo: highWatermark, Now: int64(now), DeleteRetention: 1})
 			}
@@ -344,7 +349,7 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 			}
 		case n < 27:
 			kind = "download"
-			keep := len(m.log) // of what is not committed, another leader may have none
+			keep := len(m.log) // another leader may lack all uncommitted batches
 			for keep > 0 && rng.IntN(3) > 0 && header(m.log[keep-1]).BaseOffset >= highWatermark {
 				keep--
 			}
@@ -389,7 +394,8 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 	return count
 }
 
-// snapshotOf makes a leader that has the given log and some more of its own epoch, and takes its checkpoint of all of it.
+// snapshotOf creates a leader with the given log plus some records of its own epoch, and returns its
+// checkpoint of the whole log.
 func snapshotOf(t *testing.T, log [][]byte, epoch raft.Epoch, rng *rand.Rand) (id raft.OffsetAndEpoch, content []byte, all [][]byte) {
 	t.Helper()
 	leader := open(t, formatted(t), opts)
@@ -430,7 +436,8 @@ func download(d *storage.Dir, id raft.OffsetAndEpoch, content []byte, rng *rand.
 	return w, err
 }
 
-// powerCutsDuringFormat: an interrupted format is no format; run again it succeeds.
+// powerCutsDuringFormat checks that an interrupted format leaves the directory unformatted, and can be
+// run again.
 func powerCutsDuringFormat(t *testing.T, times uint64) (count tally) {
 	for seed := range times {
 		rng := rand.New(rand.NewPCG(seed, 5))
@@ -469,7 +476,7 @@ func powerCutsDuringFormat(t *testing.T, times uint64) (count tally) {
 	return count
 }
 
-// TestPowerCutWhileALongTailIsCut: a truncation that takes more than one group must not leave a hole that looks like rot.
+// A truncation of more than one batch group must not leave a hole that looks like corruption.
 func TestPowerCutWhileALongTailIsCut(t *testing.T) {
 	if testing.Short() {
 		t.Skip("16 MiB at every step")
@@ -513,8 +520,8 @@ func TestPowerCutWhileALongTailIsCut(t *testing.T) {
 	}
 }
 
-// TestFailedFsyncIsNotBelievedAfterARestart: after a failed fsync Linux counts the lost pages as clean. The process that
-// starts next still reads them, and an fsync of its own succeeds without writing them: it must write them again.
+// After a failed fsync, Linux marks the lost pages as clean. The next process can still read them, and
+// its own fsync succeeds without writing them. So it must write them again.
 func TestFailedFsyncIsNotBelievedAfterARestart(t *testing.T) {
 	rng := rand.New(rand.NewPCG(6, 6))
 	disk := formatted(t)

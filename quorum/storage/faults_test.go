@@ -18,7 +18,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestDamagedStateFile: what cannot be read is refused and left alone; what only looks odd starts.
+// An unreadable quorum-state is refused and left unchanged. One that is merely unusual is accepted.
 //
 // Scenario ST-05 of hack/verify/testdata/conformance.md.
 func TestDamagedStateFile(t *testing.T) {
@@ -67,7 +67,8 @@ func TestDamagedStateFile(t *testing.T) {
 	}
 }
 
-// TestMissingStateFile: it may be missing only where nothing ever ran, else the member may vote twice.
+// quorum-state may be missing only if no member has run in the directory. Otherwise the member might
+// vote twice.
 func TestMissingStateFile(t *testing.T) {
 	for _, tt := range []struct {
 		name   string
@@ -101,7 +102,8 @@ func TestMissingStateFile(t *testing.T) {
 	}
 }
 
-// tail prepares a log of three committed batches and one more, and returns where that one lies.
+// tail prepares a log of three committed batches and an uncommitted one, and returns the position of
+// the last.
 func tail(t *testing.T) (fsys *vfs.Mem, segment string, from, size int64) {
 	fsys = formatted(t)
 	d := open(t, fsys, opts)
@@ -118,8 +120,8 @@ func tail(t *testing.T) (fsys *vfs.Mem, segment string, from, size int64) {
 	return fsys, logDir + "/00000000000000000000.log", from, size
 }
 
-// TestTornTail: whatever the end looks like, also cut at each byte of the last batch, the log starts up to the last
-// whole one.
+// Open keeps the log up to its last complete batch, for any kind of torn tail and for a cut at each
+// byte of the last batch.
 func TestTornTail(t *testing.T) {
 	_, _, from, size := tail(t)
 	rng := rand.New(rand.NewPCG(3, 3))
@@ -181,7 +183,7 @@ func TestTornTail(t *testing.T) {
 			d.Abandon()
 			continue
 		}
-		// It goes on from there, and what was cut does not come back.
+		// The log continues from there, and the truncated bytes do not reappear.
 		mustAppend(t, d, batch(tt.end, 2, 1))
 		mustClose(t, d)
 		d = open(t, fsys, opts)
@@ -192,8 +194,8 @@ func TestTornTail(t *testing.T) {
 	}
 }
 
-// TestDamageBelowCommittedIsFatal: every bit below the committed offset, and damage that more follows than one write
-// leaves unsynced. The error names segment, position and offset; nothing is cut.
+// A flipped bit below the committed offset is fatal, and so is damage that is followed by more than
+// MaxGroup bytes. The error names the segment, position and offset, and nothing is truncated.
 func TestDamageBelowCommittedIsFatal(t *testing.T) {
 	fsys, segment, from, _ := tail(t)
 	whole := readFile(t, fsys, segment)
@@ -222,13 +224,13 @@ func TestDamageBelowCommittedIsFatal(t *testing.T) {
 				b := []byte(whole)
 				b[at] ^= 1 << bit
 				want := place(i)
-				switch epoch := int32(binary.BigEndian.Uint32(b[start+12:])); { // has no checksum
+				switch epoch := int32(binary.BigEndian.Uint32(b[start+12:])); { // no checksum covers the epoch
 				case i == 0 && epoch == 0:
-					continue // as good as the other; Verify misses the LeaderChange, see TestAFlippedByteIsFound
+					continue // this epoch is plausible too; only Verify notices the missing LeaderChange (TestAFlippedByteIsFound)
 				case i == 2 && epoch > 1:
 					want = fmt.Sprintf("%s at position %d, offset 9: ", segment, from)
 				case epoch > 1:
-					want = place(i + 1) // which has a smaller one
+					want = place(i + 1) // the next batch then has a lower epoch
 				}
 				check(fmt.Sprintf("bit %d flipped at %d of %d", bit, at, from), string(b), want)
 			}
@@ -291,8 +293,7 @@ func TestDamagedCommittedFileIsRefused(t *testing.T) {
 	}
 }
 
-// TestLogStartsAboveZeroWithoutSnapshot: of no checkpoint, and of one that ends before the log begins, the error tells
-// both offsets.
+// If there is no checkpoint, or it ends before the log begins, the error names both offsets.
 //
 // Scenario ST-07 of hack/verify/testdata/conformance.md.
 func TestLogStartsAboveZeroWithoutSnapshot(t *testing.T) {
@@ -331,7 +332,7 @@ func TestLogStartsAboveZeroWithoutSnapshot(t *testing.T) {
 	}
 }
 
-// TestPartialSnapshots: the newest whole one counts.
+// Open uses the newest complete snapshot.
 //
 // Scenario ST-08 of hack/verify/testdata/conformance.md.
 func TestPartialSnapshots(t *testing.T) {
@@ -348,7 +349,7 @@ func TestPartialSnapshots(t *testing.T) {
 	}
 }
 
-// TestSnapshotAheadOfTheLog: the log that it replaces goes, also if that was interrupted.
+// The log that the snapshot replaces is deleted, even if an earlier deletion was interrupted.
 func TestSnapshotAheadOfTheLog(t *testing.T) {
 	fsys := kafka(t, "observer-after-snapshot")
 	if err := fsys.Rename(logDir+"/00000000000000000734-0000000005.checkpoint", logDir+"/00000000000000000800-0000000006.checkpoint"); err != nil {
@@ -362,7 +363,7 @@ func TestSnapshotAheadOfTheLog(t *testing.T) {
 	mustClose(t, d)
 }
 
-// TestFsyncErrorIsFatal: no second fsync on anything, and no call that pretends.
+// After a failed fsync, no file is synced again and no later call succeeds.
 func TestFsyncErrorIsFatal(t *testing.T) {
 	for _, tt := range []struct {
 		name string
@@ -394,7 +395,7 @@ func TestFsyncErrorIsFatal(t *testing.T) {
 			syncs++
 			if !failed && c.Op == tt.call && strings.HasSuffix(c.Path, tt.path) {
 				failed = true
-				return syscall.ENOSPC // also without space: an fsync that fails is fatal
+				return syscall.ENOSPC // a failed fsync is fatal even if the cause is a full disk
 			}
 			return nil
 		})
@@ -423,8 +424,8 @@ func TestFsyncErrorIsFatal(t *testing.T) {
 	}
 }
 
-// TestFullDisk: a write that finds no space is undone, also if it went half through, and the log goes on once there
-// is space again.
+// A write that finds no space is undone, even a partial one. The log continues once there is space
+// again.
 func TestFullDisk(t *testing.T) {
 	for _, short := range []int{0, 1, 100, 400} {
 		full := false
@@ -533,7 +534,7 @@ func TestReserve(t *testing.T) {
 	}
 }
 
-// TestTwoProcesses: the second waits for its grace and then says who has it.
+// The second process waits for LockGrace, and then reports who holds the lock.
 func TestTwoProcesses(t *testing.T) {
 	fsys := formatted(t)
 	first := open(t, fsys, opts)
@@ -549,7 +550,7 @@ func TestTwoProcesses(t *testing.T) {
 	second.Abandon()
 }
 
-// TestNoMoreThanOneGroupIsUnsynced is what the judgement of a torn tail rests on.
+// The detection of torn tails depends on this limit.
 func TestNoMoreThanOneGroupIsUnsynced(t *testing.T) {
 	syncs := 0
 	fsys := vfs.WithFaults(formatted(t), func(c vfs.Call) error {
@@ -589,7 +590,8 @@ func TestUnknownControlRecordStopsTheStart(t *testing.T) {
 	}
 }
 
-// TestAChangedDigitIsRefused: of epoch, vote, identity and what is committed nothing else tells, so they have a checksum.
+// The epoch, the vote, the identity and the committed position are stored nowhere else, so they have a
+// checksum.
 func TestAChangedDigitIsRefused(t *testing.T) {
 	for _, tt := range []struct{ name, from, to string }{
 		{logDir + "/quorum-state", `"leaderEpoch":9`, `"leaderEpoch":8`},

@@ -72,7 +72,8 @@ func TestFormatWithoutVotersAndStatic(t *testing.T) {
 	}
 }
 
-// TestFormatTwice: the same ids succeed and change nothing, others fail (ST-24: and never over a log).
+// Formatting again with the same ids succeeds and changes nothing. Other ids fail, and an existing log
+// is never overwritten (ST-24).
 func TestFormatTwice(t *testing.T) {
 	other := mustUUID("AQIDBAUGBwgJCgsMDQ4PEA")
 	for _, tt := range []struct {
@@ -141,7 +142,7 @@ func TestUnformattedDirectoryNamesTheCommand(t *testing.T) {
 	if !storage.IsToken(err, storage.NotFormatted) || !strings.Contains(err.Error(), "quorum format") {
 		t.Errorf("missing directory: %v", err)
 	}
-	// ST-20: a fresh ext4 volume is not empty, nor are others.
+	// ST-20: a new volume need not be empty. ext4 has lost+found.
 	_ = fsys.MkdirAll(dataDir + "/lost+found")
 	_ = fsys.MkdirAll(dataDir + "/.snapshot")
 	writeFile(t, fsys, dataDir+"/aquota.user", "quotas")
@@ -205,7 +206,7 @@ func TestTopicNameMismatch(t *testing.T) {
 	if !storage.IsToken(err, storage.TopicNameMismatch) || !strings.Contains(err.Error(), "topic.name=another") {
 		t.Errorf("got %v", err)
 	}
-	mustClose(t, open(t, fsys, opts)) // it is as it was
+	mustClose(t, open(t, fsys, opts)) // the directory is unchanged
 }
 
 // Covers ST-20 of the conformance index.
@@ -226,7 +227,7 @@ func TestReadOnlyVolumeIsNotWritable(t *testing.T) {
 	}
 }
 
-// TestGoldenMetaWithoutDirectoryID: Kafka before 3.7 wrote none; it is made up once and kept.
+// Kafka before 3.7 wrote no directory id. Open generates one and keeps it.
 func TestMetaWithoutDirectoryIDIsCompleted(t *testing.T) {
 	fsys := formatted(t)
 	writeFile(t, fsys, dataDir+"/meta.properties", "#\n#Tue Sep 01 00:00:00 UTC 2026\ncluster.id=clusterA\nversion=1\nnode.id=1\n")

@@ -17,8 +17,9 @@ func ballot(epoch raft.Epoch) raft.ElectionState {
 	return raft.ElectionState{Epoch: epoch, Leader: raft.None, Voted: raft.ReplicaKey{ID: 2, DirectoryID: dir1}}
 }
 
-// TestVotesOnADiskWithoutAByte: others of the volume take every byte before each call, those that the member has just
-// freed too. It votes again and again, and starts, and each vote is there after a power cut at any call.
+// Before each call, other processes use up all free space, including what the member has just freed.
+// The member can still vote repeatedly and restart, and each vote survives a power failure at any
+// call.
 func TestVotesOnADiskWithoutAByte(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 2))
 	disk := formatted(t)
@@ -56,7 +57,7 @@ func TestVotesOnADiskWithoutAByte(t *testing.T) {
 	})
 	for range 3 {
 		d := open(t, fsys, opts)
-		for range 8 { // some of them longer than the one before
+		for range 8 { // some states are longer than the previous one
 			voting++
 			if err := d.WriteElectionState(ballot(voting), 1, nil); err != nil {
 				t.Fatal(err)
@@ -73,8 +74,9 @@ func TestVotesOnADiskWithoutAByte(t *testing.T) {
 	}
 }
 
-// TestVoteWithoutASpare: a spare could not be made, or its room was taken where names cannot be exchanged. Then a vote
-// that finds no room is not given, what was voted before stands, and with the room the spare is back.
+// The spare could not be created, or its space was taken on a file system that cannot exchange names.
+// A vote that finds no space then fails, and the previous vote stays. The spare is recreated once
+// there is space.
 func TestVoteWithoutASpare(t *testing.T) {
 	disk := formatted(t)
 	greedy := false
@@ -88,7 +90,7 @@ func TestVoteWithoutASpare(t *testing.T) {
 		return nil
 	})
 	d := open(t, fsys, opts)
-	for epoch := raft.Epoch(1); epoch < 5; epoch++ { // nobody else wants the room that the old one leaves
+	for epoch := raft.Epoch(1); epoch < 5; epoch++ { // no other process takes the space that the old file frees
 		disk.SetCapacity(used(t, disk))
 		if err := d.WriteElectionState(ballot(epoch), 1, nil); err != nil {
 			t.Fatal(err)
@@ -121,8 +123,8 @@ func TestVoteWithoutASpare(t *testing.T) {
 	d.Abandon()
 }
 
-// TestFullDiskAtEveryWrite lets the disk be full at every write of a life with a compaction, a download and a cleaning,
-// for a while. Whatever fails may be tried again, and nothing is lost.
+// TestFullDiskAtEveryWrite makes the disk temporarily full at each write of a run that includes a
+// compaction, a download and a cleaning. Every failed operation can be retried, and nothing is lost.
 func TestFullDiskAtEveryWrite(t *testing.T) {
 	source := filled(t, formatted(t), 20)
 	defer source.Abandon()
@@ -146,7 +148,7 @@ func TestFullDiskAtEveryWrite(t *testing.T) {
 			return nil
 		})
 		var failed error
-		// try does something until it goes well, once there is space again.
+		// try retries an operation until it succeeds, once there is space again.
 		try := func(what string, do func() error) {
 			t.Helper()
 			err := do()
@@ -196,7 +198,7 @@ func TestFullDiskAtEveryWrite(t *testing.T) {
 			return err
 		})
 		installed := d.Install(w, true)
-		if installed != nil { // no log can be begun: the process ends, and the next one begins it
+		if installed != nil { // the new log cannot be created, so the process exits and the next one creates it
 			if !full || !storage.IsToken(installed, storage.DiskIOError) {
 				t.Fatalf("full at write %d, install: %v", first, installed)
 			}
@@ -228,7 +230,7 @@ func TestFullDiskAtEveryWrite(t *testing.T) {
 	}
 }
 
-// TestCheckpointsLeaveRoomForAVote: at the end of the reserve a compaction and a download stop, and a vote is still written.
+// A compaction or download stops before it uses up the reserve, so a vote can still be written.
 func TestCheckpointsLeaveRoomForAVote(t *testing.T) {
 	fsys := formatted(t)
 	o := opts
@@ -251,7 +253,8 @@ func TestCheckpointsLeaveRoomForAVote(t *testing.T) {
 	}
 }
 
-// TestGroupOfTwoEpochsIsTriedAgain: what found no room leaves no trace, also not of the epochs that it would have begun.
+// A batch group that found no space leaves no trace, not even of the epochs that it would have
+// started.
 func TestGroupOfTwoEpochsIsTriedAgain(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)

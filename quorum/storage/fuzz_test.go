@@ -13,8 +13,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// FuzzOpen gives Open any log, state, epochs and committed position: it opens or says which Fault, and what it opened it
-// opens again the same, without anything left to mend.
+// FuzzOpen gives Open an arbitrary log, quorum-state, epoch file and committed position. Open must
+// succeed or return a Fault. After a success, a second Open must find the same state and nothing to
+// repair.
 func FuzzOpen(f *testing.F) {
 	for _, dir := range []string{"static-voter", "dynamic-leader"} {
 		read := func(name string) []byte {
@@ -54,9 +55,10 @@ func FuzzOpen(f *testing.F) {
 	})
 }
 
-// FuzzCheckpoint offers any bytes as a checkpoint, with the CRCs made right. What is taken is read, walked, compacted and
-// found again by the next start; what is not leaves nothing behind. Put into the directory, it is used or given up. Run it with
-// -fuzzminimizetime 10x: else most of the time goes into making inputs smaller.
+// FuzzCheckpoint offers arbitrary bytes with corrected CRCs as a checkpoint. An accepted one must be
+// readable, compactable and found by the next start. A rejected one must leave no file. If it is
+// placed directly in the directory, Open uses it or sets it aside. Run it with -fuzzminimizetime 10x,
+// or most of the time goes into minimizing inputs.
 func FuzzCheckpoint(f *testing.F) {
 	d := filled(f, formatted(f), 12)
 	ours := snapshotBytes(f, d, compactTo(f, d, 36))
@@ -85,7 +87,7 @@ func FuzzCheckpoint(f *testing.F) {
 			w.Discard()
 			mustClose(t, d)
 			writeFile(t, fsys, checkpointFile(id), string(content))
-			if d, err = storage.Open(fsys, dataDir, opts); err == nil { // it starts without
+			if d, err = storage.Open(fsys, dataDir, opts); err == nil { // Open may succeed without the checkpoint
 				if len(d.Checkpoints()) > 0 {
 					t.Fatal("the start takes what a download does not")
 				}
@@ -129,14 +131,14 @@ func FuzzCheckpoint(f *testing.F) {
 		}
 		mustAppend(t, d, batch(offset, raft.Epoch(epoch), 2))
 		switch err := compactErr(d, mustFlush(t, d)); {
-		case storage.IsToken(err, storage.LogCorrupt): // its records, which nobody has looked into
+		case storage.IsToken(err, storage.LogCorrupt): // its records are invalid, which Verify does not check
 		case err != nil:
 			t.Fatal(err)
 		}
 	})
 }
 
-// reseal makes the CRCs of all batches right.
+// reseal corrects the CRCs of all batches.
 func reseal(p []byte) {
 	for len(p) > 0 {
 		h, err := record.ParseHeader(p)
@@ -148,7 +150,7 @@ func reseal(p []byte) {
 	}
 }
 
-// FuzzSmallFiles: what a decoder accepts, it writes so that it reads the same again.
+// Whatever a decoder accepts must survive being encoded and decoded again.
 func FuzzSmallFiles(f *testing.F) {
 	f.Add([]byte(`{"leaderId":1,"leaderEpoch":7,"votedId":1,"votedDirectoryId":"ABEiM0RVZneImaq7zN3u_w","data_version":1}`))
 	f.Add([]byte("0\n2\n1 0\n3 1\n"))

@@ -119,7 +119,7 @@ func TestKafkasDirectoriesAreReadAndLeftAsTheyAre(t *testing.T) {
 			after := files(t, fsys)
 			for name, data := range before {
 				if strings.HasSuffix(name, ".deleted") {
-					data = "" // Kafka renames before it deletes; we finish that
+					data = "" // Kafka renames files before it deletes them, and Open completes that
 				}
 				if after[name] != data {
 					t.Errorf("%s changed", name)

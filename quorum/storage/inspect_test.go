@@ -12,7 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// TestInspectGoesOnBehindDamage: all bytes are told of, whole batches behind damage included.
+// Inspect reports every byte, including intact batches after the damage.
 func TestInspectGoesOnBehindDamage(t *testing.T) {
 	const name = logDir + "/00000000000000000000.log"
 	one, two, three := batch(0, 1, 2), batch(2, 1, 3), batch(5, 2, 1)
@@ -71,8 +71,8 @@ func TestInspectGoesOnBehindDamage(t *testing.T) {
 	}
 }
 
-// TestInspectFindsAnUnfinishedCheckpoint is for what only a checkpoint has: a head and a foot, and one epoch if there are no
-// gaps.
+// This covers the rules that apply only to checkpoints: a header and a footer, and a single epoch if
+// there are no gaps.
 func TestInspectFindsAnUnfinishedCheckpoint(t *testing.T) {
 	header, footer := record.Control{Type: record.TypeSnapshotHeader}, record.Control{Type: record.TypeSnapshotFooter}
 	control := func(base int64, c record.Control) []byte { return record.EncodeControls(base, 3, 1000, c) }

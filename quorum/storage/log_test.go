@@ -82,7 +82,8 @@ func TestReadReturnsWholeBatches(t *testing.T) {
 				if buf, err = d.Log.Read(buf, offset, maxBytes, upTo); err != nil {
 					t.Fatalf("read(%d, %d, %d): %v", offset, maxBytes, upTo, err)
 				}
-				// The batch that holds offset, and as many whole ones as fit below upTo and in the segment.
+				// Expect the batch that holds offset, and as many complete batches as fit below upTo and in the
+				// segment.
 				i, _ := slices.BinarySearch(starts, offset+1)
 				i--
 				next := offset
@@ -149,7 +150,7 @@ func TestTruncate(t *testing.T) {
 	}
 }
 
-// TestTruncationBelowCommittedIsFatal: a restarted core knows no high watermark; the directory does.
+// After a restart the core knows no high watermark, but the directory does.
 func TestTruncationBelowCommittedIsFatal(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
@@ -216,7 +217,7 @@ func TestOffsetForTimestamp(t *testing.T) {
 	}
 }
 
-// TestSegmentsRollByAge: the age goes by the append clock and starts anew with the process.
+// A segment's age is measured on the clock of the appends, and restarts with the process.
 func TestSegmentsRollByAge(t *testing.T) {
 	fsys := formatted(t)
 	o := opts
@@ -243,8 +244,8 @@ func TestSegmentsRollByAge(t *testing.T) {
 	}
 }
 
-// TestAppendAndReadAllocateNothing, whatever the number of records. The index grows by an entry in 4 KiB: less than one
-// allocation a call.
+// Appends and reads allocate nothing, for any number of records. The index grows by one entry per 4
+// KiB, which is less than one allocation per call.
 func TestAppendAndReadAllocateNothing(t *testing.T) {
 	for _, records := range []int{1, 1000} {
 		dir := t.TempDir()

@@ -74,7 +74,8 @@ func TestZerosGoAway(t *testing.T) {
 	}
 }
 
-// The process that has cut the zeros off ends before that is durable. The next one writes no zeros, and has no room.
+// A process trims the zeros and exits before that is durable. The next process writes no zeros, and
+// its disk is full.
 func TestZerosOfAnEarlierProcessStayAway(t *testing.T) {
 	disk := formatted(t)
 	d := busy(t, disk, 10, 0)
@@ -97,7 +98,7 @@ func TestZerosOfAnEarlierProcessStayAway(t *testing.T) {
 	}
 }
 
-// A file system may bring zeros back although their cut was synced, if a sync before that has failed.
+// After a failed fsync, a file system may bring zeros back even though their truncation was synced.
 func TestZerosBetweenSegmentsCostNoRecord(t *testing.T) {
 	for name, c := range map[string]struct {
 		damage func(segment string) string
@@ -134,7 +135,7 @@ func TestZerosBetweenSegmentsCostNoRecord(t *testing.T) {
 	}
 }
 
-// The power fails while a start puts a copy of a segment's end in the segment's place.
+// The power fails while Open replaces a segment with a copy of its end.
 func TestZerosBeforeACopyCostNoRecord(t *testing.T) {
 	disk := formatted(t)
 	d := busy(t, disk, 10, 0)
@@ -164,7 +165,7 @@ func TestAppendsNeedNoRoomForZeros(t *testing.T) {
 	}
 }
 
-// More than MaxGroup behind the last sync would pass for rot after a crash.
+// After a crash, more than MaxGroup bytes after the last sync would be taken for corruption.
 func TestZerosStayWithinOneGroup(t *testing.T) {
 	disk := formatted(t)
 	d := busy(t, disk, 10, 0)

@@ -43,8 +43,8 @@ func TestQuorumStateRoundTrips(t *testing.T) {
 	}
 }
 
-// TestStartReadsNoDataRecords: a start finds the control records by the batches' headers. The records of a data batch may
-// be anything whose checksum is right.
+// Open finds the control records from the batch headers. It does not parse the records of a data
+// batch, as long as the checksum is right.
 func TestStartReadsNoDataRecords(t *testing.T) {
 	fsys := formatted(t)
 	mustClose(t, open(t, fsys, opts))
@@ -64,8 +64,8 @@ func TestStartReadsNoDataRecords(t *testing.T) {
 	}
 }
 
-// TestIndexesAndEpochsAreRebuilt: C-175, B-39. What Kafka leaves beside the segments is not needed, and the epoch
-// checkpoint may be missing, empty, damaged, or hold what a truncation has taken away: the log itself says what is so.
+// C-175, B-39: Open rebuilds everything from the log. It does not need Kafka's index files, and the
+// epoch checkpoint may be missing, empty, damaged or list truncated epochs.
 func TestIndexesAndEpochsAreRebuilt(t *testing.T) {
 	const segment, epochs = logDir + "/00000000000000000000.log", logDir + "/leader-epoch-checkpoint"
 	for name, damage := range map[string]func(fsys *vfs.Mem){
@@ -102,7 +102,7 @@ func TestIndexesAndEpochsAreRebuilt(t *testing.T) {
 	}
 }
 
-// TestAppendContinuesTheLog: C-171. What does not follow the end of the log is a bug of the caller, and nothing is written.
+// C-171: a batch that does not continue the log is a bug in the caller, and nothing is written.
 func TestAppendContinuesTheLog(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)

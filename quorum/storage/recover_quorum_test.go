@@ -14,7 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// survivor is a directory of node 1, whose quorum has two more voters, and where its log ends.
+// survivor returns the directory of node 1 in a quorum of three voters, and the end of its log.
 func survivor(t *testing.T, id raft.NodeID) (*vfs.Mem, raft.OffsetAndEpoch) {
 	t.Helper()
 	set := voters()
@@ -36,7 +36,8 @@ func survivor(t *testing.T, id raft.NodeID) (*vfs.Mem, raft.OffsetAndEpoch) {
 	return fsys, raft.OffsetAndEpoch{Offset: 10, Epoch: 3}
 }
 
-// soleVoter opens a recovered directory and checks that the member is the only voter, and that the log before is as it was.
+// soleVoter opens a recovered directory, and checks that the member is the only voter and that the
+// earlier log is unchanged.
 func soleVoter(fsys vfs.FS, key raft.ReplicaKey, before []byte) error {
 	d, err := storage.Open(fsys, dataDir, storage.Options{NodeID: key.ID})
 	if err != nil {
@@ -69,7 +70,7 @@ func soleVoter(fsys vfs.FS, key raft.ReplicaKey, before []byte) error {
 	return err
 }
 
-// TestRecoveryKilledAtEveryWrite: whatever a killed recovery leaves, nothing is lost, and running it again ends it.
+// A killed recovery loses nothing, and running it again completes it.
 func TestRecoveryKilledAtEveryWrite(t *testing.T) {
 	for _, test := range []struct {
 		name           string
@@ -115,7 +116,7 @@ func TestRecoveryKilledAtEveryWrite(t *testing.T) {
 	}
 }
 
-// TestRecoveryOfALogThatWentOn: what a person accepted does not count for another log.
+// The user's acceptance does not apply to a log that has changed since.
 func TestRecoveryOfALogThatWentOn(t *testing.T) {
 	disk, last := survivor(t, 1)
 	last.Offset--

@@ -12,7 +12,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// bytesOf reads what was found, and lets go of it.
+// bytesOf reads the result of Find, and closes it.
 func bytesOf(t testing.TB, r storage.Records) []byte {
 	t.Helper()
 	if r.Section == nil {
@@ -26,7 +26,7 @@ func bytesOf(t testing.TB, r storage.Records) []byte {
 	return data
 }
 
-// sectionLog is a log of three segments or so, of batches of all sizes.
+// sectionLog returns a log of about three segments, with batches of many sizes.
 func sectionLog(t testing.TB, fsys vfs.FS, dir string) *storage.Dir {
 	t.Helper()
 	if err := storage.Format(fsys, dir, formatOptions()); err != nil {
@@ -50,7 +50,7 @@ func sectionLog(t testing.TB, fsys vfs.FS, dir string) *storage.Dir {
 	return d
 }
 
-// TestFindIsReadWithoutTheBytes: it finds the very batches that Read returns, whatever is asked for.
+// Find returns exactly the batches that Read returns, for any arguments.
 func TestFindIsReadWithoutTheBytes(t *testing.T) {
 	for name, fsys := range map[string]vfs.FS{"disk": vfs.OS, "memory": vfs.NewMem()} {
 		t.Run(name, func(t *testing.T) {
@@ -89,7 +89,7 @@ func TestFindIsReadWithoutTheBytes(t *testing.T) {
 	}
 }
 
-// TestSectionOutlivesItsSegment: whoever holds one reads a removed segment to its end, and of one that was cut what is left.
+// An open section can read a deleted segment to its end, and the remainder of a truncated one.
 func TestSectionOutlivesItsSegment(t *testing.T) {
 	for name, fsys := range map[string]vfs.FS{"disk": vfs.OS, "memory": vfs.NewMem()} {
 		t.Run(name, func(t *testing.T) {
@@ -134,7 +134,7 @@ func TestSectionOutlivesItsSegment(t *testing.T) {
 	}
 }
 
-// TestFindChecksWhatItFinds: nothing is sent that is damaged.
+// Find validates the batches, so that corrupt ones are never sent.
 func TestFindChecksWhatItFinds(t *testing.T) {
 	fsys := vfs.NewMem()
 	d := sectionLog(t, fsys, dataDir)

@@ -53,8 +53,8 @@ func allocated() uint64 {
 	return s[0].Value.Uint64()
 }
 
-// TestSnapshotsAreStreamed: what making and taking a checkpoint allocates, all together, does not grow with it. So
-// memory cannot either, whatever the garbage collector does.
+// The total allocations for creating or downloading a checkpoint do not grow with its size. So memory
+// use cannot either, whatever the garbage collector does.
 func TestSnapshotsAreStreamed(t *testing.T) {
 	const limit = 24 << 20
 	size := int64(192 << 20)
@@ -128,7 +128,8 @@ func copyCheckpoint(t testing.TB, from, to *storage.Dir, info storage.Checkpoint
 	}
 }
 
-// BenchmarkCompact makes the first checkpoint of a log of 128 MiB, half of which stays; MB/s are of the log.
+// BenchmarkCompact creates the first checkpoint of a 128 MiB log, half of which survives. MB/s refers
+// to the log.
 func BenchmarkCompact(b *testing.B) {
 	d, dir := benchDir(b)
 	images(b, d, 128<<20)
@@ -161,7 +162,7 @@ func withoutCheckpoints(t testing.TB, d *storage.Dir, dir string) *storage.Dir {
 	return d
 }
 
-// BenchmarkCompactAgain takes 1 MiB of log into a checkpoint of 64 MiB; MB/s are of the checkpoint.
+// BenchmarkCompactAgain compacts 1 MiB of log into a 64 MiB checkpoint. MB/s refers to the checkpoint.
 func BenchmarkCompactAgain(b *testing.B) {
 	d, _ := benchDir(b)
 	defer func() { d.Abandon() }()
@@ -183,8 +184,8 @@ func BenchmarkCompactAgain(b *testing.B) {
 	}
 }
 
-// BenchmarkDownload copies a checkpoint of 64 MiB from one directory to another in pieces of 1 MiB, checks it and lets it
-// replace the log, beside a plain copy of the same bytes and its fsync.
+// BenchmarkDownload copies a 64 MiB checkpoint between directories in 1 MiB chunks, verifies it and
+// installs it. The baseline is a plain copy and fsync of the same bytes.
 func BenchmarkDownload(b *testing.B) {
 	d, dir := benchDir(b)
 	defer d.Abandon()

@@ -56,7 +56,7 @@ func compactTo(t testing.TB, d *storage.Dir, upTo int64) storage.CheckpointInfo 
 	return info
 }
 
-// cleanAll lets everything go but the newest checkpoint and the log behind it.
+// cleanAll deletes everything except the newest checkpoint and the log after it.
 func cleanAll(t testing.TB, d *storage.Dir) {
 	t.Helper()
 	if c := d.BeginClean(storage.CleanOptions{HighWatermark: d.Log.End(), MaxBytes: 1}); c != nil {
@@ -106,8 +106,8 @@ func used(t testing.TB, fsys vfs.FS) (size int64) {
 	return size
 }
 
-// TestDamagedCheckpoint: with any byte of the newest damaged, an older one serves as long as the log covers the rest;
-// else nothing is believed and nothing removed.
+// If any byte of the newest checkpoint is corrupt, Open uses an older one, provided that the log
+// covers the rest. Otherwise it fails and removes nothing.
 func TestDamagedCheckpoint(t *testing.T) {
 	rng := rand.New(rand.NewPCG(8, 8))
 	for _, tt := range []struct {
@@ -168,8 +168,8 @@ func TestDamagedCheckpoint(t *testing.T) {
 	}
 }
 
-// TestDamageBelowACheckpointIsFatal: it must not pass for a torn tail just because nobody has written the file committed
-// since, or the log be replaced by a checkpoint that ends before what was acknowledged.
+// Such damage must not be taken for a torn tail just because the file committed is out of date. The
+// log would then be replaced by a checkpoint that ends before the acknowledged records.
 func TestDamageBelowACheckpointIsFatal(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
@@ -192,7 +192,7 @@ func TestDamageBelowACheckpointIsFatal(t *testing.T) {
 	}
 }
 
-// TestPartialFilesGoFirst: they may be what fills the disk.
+// Open deletes partial files first, because they may have filled the disk.
 func TestPartialFilesGoFirst(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 30)
@@ -219,13 +219,13 @@ func TestPartialFilesGoFirst(t *testing.T) {
 	}
 }
 
-// slowReader downloads the newest checkpoint piece by piece, and begins anew when it is gone.
+// slowReader downloads the newest checkpoint in chunks, and starts over if that is deleted.
 type slowReader struct {
 	piece  int
 	id     raft.OffsetAndEpoch
 	at     int64
-	done   int // downloads
-	again  int // times it began anew
+	done   int // completed downloads
+	again  int // how often it started over
 	rounds int // that the last download has taken
 }
 
@@ -250,7 +250,7 @@ func (r *slowReader) read(t *testing.T, d *storage.Dir) {
 	}
 }
 
-// TestOddPieces: whatever the sizes, the bytes are the file's; positions outside are refused, and 2^31 is no border.
+// Chunks of any size match the file. Positions outside the file are refused, and 2^31 is not a limit.
 func TestOddPieces(t *testing.T) {
 	d := filled(t, formatted(t), 30)
 	defer d.Abandon()
@@ -321,8 +321,8 @@ func TestPositionsBeyond31Bits(t *testing.T) {
 	}
 }
 
-// TestCheckpointsEndAtBatches: whatever offset is asked for, the checkpoint ends at a batch's end at or below it, and it
-// and the log behind it are as good as the log.
+// For any requested offset, the checkpoint ends at a batch boundary at or below it. Together with the
+// log after it, it is equivalent to the whole log.
 func TestCheckpointsEndAtBatches(t *testing.T) {
 	source := filled(t, formatted(t), 12)
 	defer source.Abandon()
@@ -354,7 +354,7 @@ func TestCheckpointsEndAtBatches(t *testing.T) {
 	}
 }
 
-// replay gives a follower the checkpoint and the log behind it.
+// replay gives a follower the checkpoint and the log after it.
 func replay(t *testing.T, d *storage.Dir, info storage.CheckpointInfo, want map[string]string) {
 	t.Helper()
 	follower := open(t, formatted(t), opts)
@@ -368,7 +368,7 @@ func replay(t *testing.T, d *storage.Dir, info storage.CheckpointInfo, want map[
 	}
 }
 
-// TestCheckpointHasTheVotersOfItsOffset, not those of the log's end.
+// A checkpoint has the voters as of its own offset, not those at the end of the log.
 func TestCheckpointHasTheVotersOfItsOffset(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
@@ -408,7 +408,7 @@ func TestCheckpointHasTheVotersOfItsOffset(t *testing.T) {
 	}
 }
 
-// TestDownloadsAreCheckedWhole: nothing that is not a whole checkpoint of that name is believed, and nothing of it stays.
+// Anything but a complete checkpoint with the right id is rejected, and leaves no file.
 func TestDownloadsAreCheckedWhole(t *testing.T) {
 	d := filled(t, formatted(t), 12)
 	defer d.Abandon()
@@ -478,7 +478,7 @@ func TestDownloadsAreCheckedWhole(t *testing.T) {
 	}
 }
 
-// TestKafkasCheckpointsAreTaken: those that real controllers made.
+// Checkpoints that real Kafka controllers wrote can be downloaded.
 func TestKafkasCheckpointsAreTaken(t *testing.T) {
 	names, err := filepath.Glob(kafkaDirs + "/*/__cluster_metadata-0/*.checkpoint")
 	if err != nil {
@@ -518,7 +518,7 @@ func TestKafkasCheckpointsAreTaken(t *testing.T) {
 	}
 }
 
-// TestFsyncErrorOfACheckpointIsFatal: no second fsync of that file or any other, and no call that pretends.
+// After a failed fsync, no file is synced again and no later call succeeds.
 func TestFsyncErrorOfACheckpointIsFatal(t *testing.T) {
 	source := filled(t, formatted(t), 24)
 	defer source.Abandon()
@@ -585,7 +585,6 @@ func compactErr(d *storage.Dir, upTo int64) error {
 	return err
 }
 
-// TestCancelledCompactionLeavesNothing.
 func TestCancelledCompactionLeavesNothing(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 12)

@@ -60,7 +60,7 @@ func open(t testing.TB, fsys vfs.FS, o storage.Options) *storage.Dir {
 	return d
 }
 
-// batch makes a batch of n records whose content says where it belongs.
+// batch builds a batch of n records whose content identifies their position.
 func batch(base int64, epoch raft.Epoch, n int) []byte {
 	return batchOf(base, epoch, n, 10)
 }

@@ -44,7 +44,7 @@ func newTopic() *topic {
 	return &topic{batches: map[int64][]record.Header{}, epochs: map[int64]raft.Epoch{}, horizons: map[int64]int64{}, dropped: map[int64]bool{}}
 }
 
-// compact is what a compaction up to an offset does.
+// compact applies a compaction up to an offset to the model.
 func (m *topic) compact(upTo, now int64, retention time.Duration) {
 	m.covered = upTo
 	for _, e := range m.entries {
@@ -59,7 +59,7 @@ func (m *topic) compact(upTo, now int64, retention time.Duration) {
 	}
 }
 
-// visible lists what a client sees that reads from an offset to another.
+// visible lists what a client sees when it reads a range of offsets.
 func (m *topic) visible(from, upTo int64) []entry {
 	newest := map[string]int64{}
 	for _, e := range m.entries {
@@ -77,7 +77,7 @@ func (m *topic) visible(from, upTo int64) []entry {
 	return seen
 }
 
-// history is a random life of a directory, with the model beside it.
+// history is a random sequence of operations on a directory and on its model.
 type history struct {
 	t     *testing.T
 	rng   *rand.Rand
@@ -133,7 +133,7 @@ func (h *history) append() {
 	h.put(raw)
 }
 
-// elect writes down who leads the epoch.
+// elect records the leader of the epoch.
 func (h *history) elect() {
 	if err := h.d.WriteElectionState(raft.ElectionState{Epoch: h.epoch, Leader: 1, Voted: raft.NoReplica}, 1, nil); err != nil {
 		h.t.Fatal(err)
@@ -202,7 +202,8 @@ func (h *history) reopen() {
 	h.checkVoters(h.d.LogState().Control)
 }
 
-// checkProducers: whoever hears the batches knows the last five of each producer.
+// checkProducers checks that the batches passed to the callback include the last five of each
+// producer.
 func (h *history) checkProducers(heard []record.Header) {
 	h.t.Helper()
 	if !slices.IsSortedFunc(heard, func(a, b record.Header) int { return cmp.Compare(a.BaseOffset, b.BaseOffset) }) {
@@ -236,7 +237,7 @@ func (h *history) checkVoters(control []raft.ControlAt) {
 	h.t.Fatal("no voters")
 }
 
-// clean lets retention at it, with limits so low that something must go now and then.
+// clean applies retention, with limits so low that something is deleted regularly.
 func (h *history) clean() {
 	o := storage.CleanOptions{Now: h.clock, HighWatermark: h.d.Log.FlushedEnd(), MaxBytes: 1 + h.rng.Int64N(8000)}
 	if h.rng.IntN(3) == 0 {
@@ -257,8 +258,8 @@ func (h *history) clean() {
 	}
 }
 
-// catchUp gives another directory the newest checkpoint in pieces, and the log behind it; that one goes on in this one's
-// place.
+// catchUp copies the newest checkpoint in chunks and the log after it to another directory, which then
+// replaces this one.
 func (h *history) catchUp() {
 	infos := h.d.Checkpoints()
 	if len(infos) == 0 {
@@ -379,7 +380,7 @@ func (h *history) parse(p []byte, from int64) (seen []entry, next int64) {
 	return seen, next
 }
 
-// reader is a client that reads a bit now and then, whatever happens in between.
+// reader is a client that reads a little at a time, while other operations happen in between.
 type reader struct {
 	next  int64
 	state map[string]string
@@ -434,8 +435,9 @@ func (h *history) check() {
 	}
 }
 
-// TestCompactedTopicEqualsTheModel (ST-11): whatever was put, overwritten, deleted, compacted, cleaned, downloaded and
-// reopened, a client that reads from anywhere sees the newest record of each key at its offset, and then the log.
+// ST-11: after any puts, overwrites, deletes, compactions, cleanings, downloads and restarts, a client
+// that reads from any offset sees the newest record of each key at its original offset, and then the
+// log.
 func TestCompactedTopicEqualsTheModel(t *testing.T) {
 	n, compactions := *histories, 0
 	if testing.Short() {
@@ -462,7 +464,7 @@ func runHistory(t *testing.T, seed uint64) int {
 	h.d = open(t, h.disk, h.o)
 	h.elect()
 	h.put(record.EncodeControl(0, 1, h.now, raft.LeaderChange{Leader: 1}, raft.KRaftVersion{Version: 1}, raft.Voters{Set: h.set}))
-	slow := rng.IntN(2) == 0 // some clients sleep longer than tombstones stay
+	slow := rng.IntN(2) == 0 // some clients pause for longer than tombstones are kept
 	for range 60 {
 		step := rng.Int64N(20_000)
 		if slow && rng.IntN(10) == 0 {

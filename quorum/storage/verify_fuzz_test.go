@@ -11,7 +11,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// seal gives every batch in p the checksum that it should have: a fuzzer cannot guess it.
+// seal corrects the checksum of every batch in p, because a fuzzer cannot guess it.
 func seal(p []byte) []byte {
 	for rest := p; len(rest) > 0; {
 		h, err := record.ParseHeader(rest)
@@ -24,8 +24,9 @@ func seal(p []byte) []byte {
 	return p
 }
 
-// FuzzVerify gives Verify and Open the same files, of any content. What Verify calls whole, Open opens, and finds the same
-// in it; what Open refuses, Verify calls damaged. And no byte is left out or told of twice.
+// FuzzVerify gives Verify and Open the same arbitrary files. If Verify finds no damage, Open must
+// succeed with the same content. If Open fails, Verify must report damage. Every byte is reported
+// exactly once.
 func FuzzVerify(f *testing.F) {
 	const (
 		segment    = "00000000000000000000.log"

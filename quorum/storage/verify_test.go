@@ -34,7 +34,7 @@ func verify(t testing.TB, fsys vfs.FS) *inspect.Report {
 	return r
 }
 
-// findings are those of a severity, as text.
+// findings returns the findings of one severity, as text.
 func findings(r *inspect.Report, s inspect.Severity) (all []string) {
 	for _, f := range r.Findings {
 		if f.Severity == s {
@@ -44,7 +44,7 @@ func findings(r *inspect.Report, s inspect.Severity) (all []string) {
 	return all
 }
 
-// overwrite replaces a file, whoever may write to it.
+// overwrite replaces a file, even a read-only one.
 func overwrite(t testing.TB, fsys vfs.FS, name, data string) {
 	t.Helper()
 	if err := fsys.Remove(name); err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -53,7 +53,7 @@ func overwrite(t testing.TB, fsys vfs.FS, name, data string) {
 	writeFile(t, fsys, name, data)
 }
 
-// TestKafkasDirectoriesAreWhole: of what real controllers wrote nothing is damaged or odd.
+// Verify finds no damage and gives no warning for the directories of real Kafka controllers.
 func TestKafkasDirectoriesAreWhole(t *testing.T) {
 	for _, dir := range kafkasDirs {
 		r := verify(t, kafka(t, dir))
@@ -95,7 +95,7 @@ func ours(t testing.TB) *vfs.Mem {
 	return fsys
 }
 
-// compacted returns ours with two checkpoints beside the log.
+// compacted is like ours, with two checkpoints in addition to the log.
 func compacted(t testing.TB) *vfs.Mem {
 	t.Helper()
 	fsys := ours(t)
@@ -115,19 +115,19 @@ func compacted(t testing.TB) *vfs.Mem {
 	return fsys
 }
 
-// told is how much Verify says of a changed byte.
+// told is how precisely Verify reports a changed byte.
 type told int
 
 const (
 	nothing told = iota
-	warning      // in the file
-	damaged      // the file is
-	placed       // damage, and where: the file if it is a small one; of a file of batches the one that has the byte
+	warning      // a warning about the file
+	damaged      // damage in the file
+	placed       // damage at the exact place: the small file, or the batch that contains the byte
 )
 
-// less are the files of which less can be said than the place, and why.
+// less lists the files for which Verify cannot name the exact place, and why.
 var less = []struct {
-	dirs  string // how their names begin
+	dirs  string // prefix of the directories' names
 	kind  inspect.Kind
 	least told
 	why   string
@@ -140,8 +140,8 @@ var less = []struct {
 	{"kafka: observer", inspect.KindEpochs, warning, "an epoch that begins before the log does is also what a crash leaves"},
 }
 
-// TestAFlippedByteIsFound flips bytes of every file of directories of ours and of Kafka's, and asks Verify for damage at the
-// place: the batch, or the small file. The exceptions are those of less.
+// TestAFlippedByteIsFound flips bytes in every file of our and Kafka's directories. Verify must report
+// damage at the exact batch or small file, except for the files in less.
 func TestAFlippedByteIsFound(t *testing.T) {
 	dirs := map[string]*vfs.Mem{"ours": ours(t), "ours, never run": formatted(t), "ours, compacted": compacted(t)}
 	for _, dir := range kafkasDirs {
@@ -186,12 +186,14 @@ func TestAFlippedByteIsFound(t *testing.T) {
 	}
 }
 
-// tells is what a report says of a change in a file, or in its batch that begins there.
+// tells returns how precisely a report locates a change in a file, or in the batch that starts at the
+// given position.
 func tells(r *inspect.Report, name string, from int) told {
 	got := nothing
 	for _, f := range r.Findings {
 		own := path.Join(dataDir, f.File) == name
-		// What has no checksum contradicts a neighbour, or another file. Then both places are named.
+		// A field without a checksum contradicts a neighbouring batch or another file. The finding then names
+		// both places.
 		other := strings.Contains(f.What, fmt.Sprintf("at position %d", from)) && (own || strings.Contains(f.What, path.Base(name)))
 		if from < 0 {
 			other = strings.Contains(f.What, path.Base(name))
@@ -208,7 +210,7 @@ func tells(r *inspect.Report, name string, from int) told {
 	return got
 }
 
-// batchStarts is where the batches of a file begin; none in a file without.
+// batchStarts returns the positions of a file's batches, if it has any.
 func batchStarts(kind inspect.Kind, data string) (starts []int) {
 	if kind != inspect.KindSegment && kind != inspect.KindCheckpoint {
 		return nil
@@ -224,7 +226,8 @@ func batchStarts(kind inspect.Kind, data string) (starts []int) {
 	return starts
 }
 
-// TestMetaPropertiesMayBeEdited: with our checksum in it an edit is damage, and the error says how it is none.
+// An edit of a file that has our checksum counts as damage, and the error explains how to edit it
+// properly.
 func TestMetaPropertiesMayBeEdited(t *testing.T) {
 	const name = dataDir + "/meta.properties"
 	fsys := ours(t)
@@ -255,8 +258,8 @@ type flip struct {
 	mask byte
 }
 
-// chosen picks what to flip: in text files all bytes to all values; in batches as many as the flag says, half of them in
-// the headers, of which the checksum covers a part only.
+// chosen picks the bytes to flip. In text files it sets every byte to every value. In batches it picks
+// as many as the flag says, half of them in the headers, which the checksum covers only in part.
 func chosen(rng *rand.Rand, starts []int, data string) (all []flip) {
 	switch {
 	case len(starts) == 0 && len(data) < 1000 && *flips == 0:
@@ -287,7 +290,7 @@ func chosen(rng *rand.Rand, starts []int, data string) (all []flip) {
 	return all
 }
 
-// TestVerifyNamesWhatIsWrong: one thing wrong, one finding that says where and what.
+// Each fault gives one finding, which says where it is and what is wrong.
 func TestVerifyNamesWhatIsWrong(t *testing.T) {
 	const segment, second = logDir + "/00000000000000000000.log", logDir + "/00000000000000000016.log"
 	remove := func(names ...string) func(*testing.T, *vfs.Mem) {
@@ -396,7 +399,7 @@ func TestVerifyNamesWhatIsWrong(t *testing.T) {
 	}
 }
 
-// TestVotersThatChangeByMoreThanOne is a warning: a member starts on it, whoever wrote it.
+// This is only a warning, because a member can start on such a log.
 func TestVotersThatChangeByMoreThanOne(t *testing.T) {
 	three := voters()
 	for id := raft.NodeID(2); id < 4; id++ {
@@ -416,7 +419,7 @@ func TestVotersThatChangeByMoreThanOne(t *testing.T) {
 	}
 }
 
-// TestVerifyWhereADiskCannotBeRead: it says which file, and goes on with the others.
+// Verify names the unreadable file, and continues with the others.
 func TestVerifyWhereADiskCannotBeRead(t *testing.T) {
 	for _, name := range []string{"meta.properties", "__cluster_metadata-0/quorum-state", "__cluster_metadata-0/00000000000000000016.log", "__cluster_metadata-0/00000000000000000000-0000000000.checkpoint"} {
 		fsys := vfs.WithFaults(ours(t), func(c vfs.Call) error {
@@ -432,7 +435,7 @@ func TestVerifyWhereADiskCannotBeRead(t *testing.T) {
 	}
 }
 
-// TestVerifyBesideAMember: it says so, and takes nothing.
+// Verify reports that a member is running, and does not take its lock.
 func TestVerifyBesideAMember(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
@@ -479,8 +482,8 @@ func TestVerifyKnowsWhatIsNoDirectoryOfAMember(t *testing.T) {
 	}
 }
 
-// TestVerifyIsCalmAfterACrash: whatever a power cut leaves, at whatever call, is no damage. And what it says of a torn tail
-// comes true at the next start.
+// Whatever a power failure at any call leaves is not reported as damage. The next start truncates a
+// torn tail as Verify has predicted.
 func TestVerifyIsCalmAfterACrash(t *testing.T) {
 	n := *seeds
 	if testing.Short() {
@@ -547,7 +550,7 @@ func TestVerifyIsCalmAfterACrash(t *testing.T) {
 					if err := d.Log.Truncate(to); err != nil {
 						t.Fatal(err)
 					}
-					leads(t, d, d.ElectionState().Epoch+1) // who made us cut it
+					leads(t, d, d.ElectionState().Epoch+1) // the leader that caused the truncation
 				}
 			case 3:
 				mustClose(t, d)

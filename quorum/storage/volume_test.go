@@ -13,8 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// TestLimitsFollowTheVolume: whatever is configured, a segment takes an eighth of the volume at most, and the reserve leaves
-// room for a log.
+// Whatever is configured, a segment takes at most an eighth of the volume, and the reserve leaves
+// space for a log.
 func TestLimitsFollowTheVolume(t *testing.T) {
 	const mib = 1 << 20
 	for _, c := range []struct{ volume, segment, reserve int64 }{
@@ -45,8 +45,9 @@ func TestLimitsFollowTheVolume(t *testing.T) {
 	}
 }
 
-// full is a directory as one with segments of 1 GiB leaves it on a volume of that size, a little smaller: all is in the first
-// segment, but for what came later than segment.ms. The newest checkpoint, which covers nearly all of it, ends at start.
+// full returns a directory as 1 GiB segments leave it on a slightly smaller volume: everything is in
+// the first segment, except what was appended after segment.ms. The newest checkpoint covers nearly
+// all of it, and ends at start.
 func full(t *testing.T, rolled bool) (fsys *vfs.Mem, o storage.Options, start int64) {
 	t.Helper()
 	fsys = formatted(t)
@@ -79,9 +80,9 @@ func full(t *testing.T, rolled bool) (fsys *vfs.Mem, o storage.Options, start in
 	return fsys, o, start
 }
 
-// TestFullOfOneSegmentMakesRoom: a member finds its disk below the reserve, and nearly all of the log in the segment that
-// is being written, which is never cleaned. It keeps what the newest checkpoint does not cover, whether it is committed or
-// not, and gives up the rest. A power cut at any call loses nothing, and the next start goes on.
+// A member starts below its reserve, with nearly all of its log in the active segment, which retention
+// never deletes. It keeps the records after the newest checkpoint, committed or not, and deletes the
+// rest. A power failure at any call loses nothing, and the next start continues the work.
 func TestFullOfOneSegmentMakesRoom(t *testing.T) {
 	for name, rolled := range map[string]bool{"all in one segment": false, "a small one follows": true} {
 		t.Run(name, func(t *testing.T) {
@@ -91,7 +92,7 @@ func TestFullOfOneSegmentMakesRoom(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			d := open(t, disk.CrashClone(rng, 1), opts) // without a reserve nothing is below it
+			d := open(t, disk.CrashClone(rng, 1), opts) // without a reserve, Open does not shorten the log
 			want, end, voted := latest(t, d, d.Log.End()), d.Log.End(), d.ElectionState()
 			if d.Recovery().Freed != 0 || d.Log.Start() != 0 {
 				t.Fatalf("above the reserve the log was cut: it starts at %d", d.Log.Start())
@@ -152,8 +153,8 @@ func TestFullOfOneSegmentMakesRoom(t *testing.T) {
 	}
 }
 
-// TestACheckpointThatEndsInsideABatchIsNoObstacle: Kafka could make such a one (KAFKA-17713). A member that finds its disk below
-// the reserve then keeps all of its log, and starts.
+// Kafka could create such a checkpoint (KAFKA-17713). A member that is below its reserve then keeps
+// its whole log, and starts.
 func TestACheckpointThatEndsInsideABatchIsNoObstacle(t *testing.T) {
 	fsys, o, start := full(t, false)
 	name := func(offset int64) string { return fmt.Sprintf("%s/%020d-%010d.checkpoint", logDir, offset, 4) }
@@ -175,7 +176,8 @@ func TestACheckpointThatEndsInsideABatchIsNoObstacle(t *testing.T) {
 	}
 }
 
-// TestOnlyACopyIsRemoved: a segment that begins inside the one before is damage, unless it is as long as what lies there.
+// A segment that begins inside the previous one is damage, unless it is exactly as long as the rest of
+// that segment.
 func TestOnlyACopyIsRemoved(t *testing.T) {
 	fsys, o, start := full(t, false)
 	o.Reserve = 0

@@ -17,7 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// pipes is a listener without a network, so that a test's clock may be a fake one.
+// pipes is an in-memory listener, so that a test can use a fake clock.
 type pipes struct {
 	accept chan net.Conn
 	closed chan struct{}
@@ -43,7 +43,7 @@ func (p pipes) Close() error {
 
 func (p pipes) Addr() net.Addr { return &net.TCPAddr{} }
 
-// from is a connection with the address that it comes from.
+// from is a connection with a given remote address.
 type from struct {
 	net.Conn
 	ip string
@@ -83,19 +83,19 @@ func isOpen(c net.Conn) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded)
 }
 
-// At a bound, a new connection costs the one that has been idle for longest.
+// At a limit, a new connection evicts the one that has been idle the longest.
 func TestNewConnectionAtABound(t *testing.T) {
 	type client struct {
 		ip     string
-		idle   time.Duration // since its last answer; 0: a request is open
-		closed bool          // it makes room
+		idle   time.Duration // time since its last response; 0: a request is in flight
+		closed bool          // it is evicted
 	}
 	for _, test := range []struct {
 		name    string
 		limits  Limits
 		clients []client
 		comes   string
-		refused string // why the new one is, if it is
+		refused string // the reason why the new connection is refused, if it is
 	}{
 		{"room is left", Limits{Connections: 3}, []client{{"10.0.0.1", time.Hour, false}, {"10.0.0.1", time.Minute, false}}, "10.0.0.1", ""},
 		{"the longest idle goes", Limits{Connections: 3}, []client{
@@ -125,7 +125,7 @@ func TestNewConnectionAtABound(t *testing.T) {
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			var told []string
-			var lock sync.Mutex // of held: each connection has a goroutine
+			var lock sync.Mutex // guards held, because each connection has its own goroutine
 			var held []*Inbound
 			s := &Server{Limits: test.limits, Refused: func(_ net.Addr, why string) { told = append(told, why) }}
 			s.Handle = func(in *Inbound) error {
@@ -181,7 +181,8 @@ func TestNewConnectionAtABound(t *testing.T) {
 	}
 }
 
-// One address that fills a listener with half-sent requests keeps no other one out, and others do not take more than it has.
+// An address that fills a listener with half-sent requests cannot lock out other addresses. They evict
+// its connections only until they have as many.
 func TestHalfSentRequestsMakeRoom(t *testing.T) {
 	s := &Server{Limits: Limits{Connections: 4, Frame: time.Minute}, Handle: echo}
 	inBubble(t, s, func(t *testing.T, dial func(ip string) net.Conn) {
@@ -210,7 +211,7 @@ func TestHalfSentRequestsMakeRoom(t *testing.T) {
 	})
 }
 
-// outOfFiles is a listener of a process that has too many files open, until one is closed.
+// outOfFiles is a listener that fails with too many open files until a connection is closed.
 type outOfFiles struct {
 	pipes
 	left *atomic.Int32
@@ -257,7 +258,7 @@ func TestTooManyOpenFiles(t *testing.T) {
 	})
 }
 
-// A time limit counts silence: a frame and an answer may take as long as they need on a slow link.
+// The limits are idle timeouts, so a request or response may take as long as it needs on a slow link.
 func TestSlowLink(t *testing.T) {
 	s := &Server{Limits: Limits{Frame: time.Second, Write: time.Second}, Handle: echo}
 	inBubble(t, s, func(t *testing.T, dial func(string) net.Conn) {
@@ -287,7 +288,7 @@ func TestSlowLink(t *testing.T) {
 	})
 }
 
-// A Produce that is too large to be kept is read to its end, so that it can be answered, and costs no memory.
+// An oversized Produce is read to its end so that it can get a response, but is not kept in memory.
 func TestBeginningOfALargeProduce(t *testing.T) {
 	var got []*Inbound
 	s := &Server{

@@ -8,7 +8,8 @@ import (
 	"time"
 )
 
-// A name server that does not answer, or not sensibly, keeps nobody from a member that was found before.
+// A DNS server that fails or does not respond does not prevent dialing a member that was resolved
+// before.
 func TestNamesOutliveTheirServer(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// bootstrapName is a name with 30 addresses. ask sends it a request, and counts the handshakes that it takes. Each ends with what
-// shake says of its address.
+// bootstrapName is a name with 30 addresses. ask sends it a request and counts the handshakes. shake
+// decides the result of each handshake by its address.
 func bootstrapName(t *testing.T, shake func(host string) error) (hosts []string, ask func() (raft.Failure, int)) {
 	t.Helper()
 	s := member(func(*wire.Request) any { return nil }, wire.Extra{})
@@ -47,7 +47,7 @@ func bootstrapName(t *testing.T, shake func(host string) error) (hosts []string,
 	}
 }
 
-// voterAt is for bootstrapName: all other addresses are those of observers.
+// voterAt returns a shake function for bootstrapName in which all other addresses are observers.
 func voterAt(voter *atomic.Value) func(string) error {
 	return func(host string) error {
 		if host == voter.Load() {
@@ -124,8 +124,8 @@ func TestEachAddressOfANameHasTimeToConnect(t *testing.T) {
 	}
 }
 
-// A listener for clients serves no Vote. If the core heard that as a voter without pre-vote, it would campaign without one, and
-// depose a healthy leader.
+// A client listener does not serve Vote. If the core took it for a voter without pre-vote, it would
+// skip its own pre-vote and depose a healthy leader.
 func TestAWrongPortIsNoVoterWithoutPreVote(t *testing.T) {
 	clients := codec()
 	clients.Serves = wire.Clients
@@ -144,8 +144,8 @@ func TestAWrongPortIsNoVoterWithoutPreVote(t *testing.T) {
 	}
 }
 
-// Apache Kafka does not say who it is. If one of another cluster passed the probe, the leader would give a vote to a member that it
-// cannot reach, or that can have none.
+// Apache Kafka sends no introduction. If a Kafka node of another cluster passed the probe, the leader
+// would add a voter that it cannot reach or that must not vote.
 func TestAProbeIsNotAnsweredByAStranger(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer raft.Header
@@ -169,7 +169,8 @@ func TestAProbeIsNotAnsweredByAStranger(t *testing.T) {
 	}
 }
 
-// With certificates a request for a vote must name its sender, and that of a probe names nobody.
+// With certificates, a Vote request must name its sender. The Vote that checks the cluster id names
+// none.
 func TestAProbeAsksNoVoteOfAMemberThatSaysWhoItIs(t *testing.T) {
 	theirs, r := codec(), newPeers(t)
 	theirs.Self = &wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 1}}

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// The loop answers, so no client may hold it up. A client asks one request after the other and reads nothing, until the kernel takes
-// no more. Then it reads, and must get every byte in order.
+// The event loop writes responses, so no client may block it. A client sends requests and reads
+// nothing, until the kernel's buffer is full. When it then reads, it must get every byte in order.
 func TestAnswersToAClientThatDoesNotReadNeitherWaitNorGetLost(t *testing.T) {
 	if !writesAtOnce {
 		t.Skip("every answer is left to the writer here")
@@ -21,7 +21,7 @@ func TestAnswersToAClientThatDoesNotReadNeitherWaitNorGetLost(t *testing.T) {
 		return nil
 	}}))
 	var asked []string
-	for full := 0; full < 3; { // two more wait behind the one that is kept
+	for full := 0; full < 3; { // two more responses queue behind the buffered one
 		asked = append(asked, string(rune('a'+len(asked)%26)))
 		if _, err := c.Write(frame(asked[len(asked)-1])); err != nil {
 			t.Fatal(err)

@@ -63,7 +63,7 @@ func destination(t *testing.T, id raft.NodeID, address string) raft.Destination 
 	return raft.Destination{ID: id, Host: host, Port: uint16(n)}
 }
 
-// member answers requests as a real one would, with the response it is told.
+// member responds to requests like a real member, with a response that the test sets.
 func member(answer func(*wire.Request) any, extra wire.Extra) *Server {
 	c := codec()
 	return &Server{Limits: DefaultLimits(), Handle: func(in *Inbound) error {
@@ -160,8 +160,8 @@ func TestOneConnectionServesManyRequests(t *testing.T) {
 	}
 }
 
-// Rule 6 of package raft: a leader takes a Fetch on the same connection for one that follows its last answer. So a request
-// without an outcome and a newer one never share a connection.
+// By rule 6 of package raft, a leader assumes that a Fetch follows its last response on that
+// connection. So a request without an outcome and a newer one never share a connection.
 func TestAConnectionCarriesOneRequestAtATime(t *testing.T) {
 	c := codec()
 	arrived := make(chan *Inbound, 10)
@@ -192,7 +192,7 @@ func TestAConnectionCarriesOneRequestAtATime(t *testing.T) {
 			}
 		}
 	}
-	// Of those that wait for a connection only the newest is sent.
+	// Only the newest of the requests that wait for a connection is sent.
 	for i := range raft.Correlation(20) {
 		r.peers.Send(raft.Send{Correlation: 10 + i, To: to, Request: vote}, nil)
 	}
@@ -287,7 +287,8 @@ func TestPR26RefusedIsToldAndRetried(t *testing.T) {
 	}
 }
 
-// The listener of a killed process may outlast its connections by a moment, and reset the one that it has taken meanwhile.
+// The listener of a killed process may outlive its connections briefly, and reset a connection that it
+// has accepted meanwhile.
 func TestAListenerThatIsAboutToCloseCountsAsRefused(t *testing.T) {
 	s := member(func(*wire.Request) any { return raft.VoteResponse{} }, wire.Extra{})
 	r := newPeers(t)
@@ -310,8 +311,8 @@ func TestAListenerThatIsAboutToCloseCountsAsRefused(t *testing.T) {
 	}
 }
 
-// TestConnectionLost is what fast failover lives on: the open request fails first, then it is told whether the process
-// is gone (refused) or only the connection was cut.
+// Fast failover depends on this order: the open request fails first, and then OnLost reports whether
+// the process is gone (refused) or only the connection was lost.
 func TestConnectionLost(t *testing.T) {
 	for _, test := range []struct {
 		name    string
@@ -363,7 +364,7 @@ func TestConnectionLost(t *testing.T) {
 	}
 }
 
-// TestPR25RequestTimeoutEndsTheConnection: a peer that swallows everything must not hold later requests back.
+// A peer that never responds must not block later requests.
 func TestPR25RequestTimeoutEndsTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := codec()

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// No logs are compared here, so the ids alone must tell.
+// RoundTrip compares no logs, so it must detect the wrong member by its ids.
 func TestAskSendsNothingToAnotherMember(t *testing.T) {
 	meant := raft.ReplicaKey{ID: 1, DirectoryID: raft.UUID{1}}
 	errAsked := errors.New("the request was made")

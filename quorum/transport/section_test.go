@@ -94,7 +94,7 @@ func TestSectionIsSentBehindTheFirstPiece(t *testing.T) {
 	}
 }
 
-// TestTwoConnectionsSendFromOneFile: they do not share a place in it.
+// The connections do not share a file position.
 func TestTwoConnectionsSendFromOneFile(t *testing.T) {
 	const size = 1 << 20
 	content, _, file := sections(t, size)
@@ -129,7 +129,7 @@ func TestTwoConnectionsSendFromOneFile(t *testing.T) {
 	}
 }
 
-// TestSectionThatWasCutEndsTheConnection: an answer that cannot be as long as announced must not leave its reader waiting.
+// If a response cannot reach its announced length, the client must not be left waiting.
 func TestSectionThatWasCutEndsTheConnection(t *testing.T) {
 	const size = 100 << 10
 	_, kinds, file := sections(t, size)
@@ -160,7 +160,7 @@ func TestSectionThatWasCutEndsTheConnection(t *testing.T) {
 	}
 }
 
-// TestSlowReaderOfASectionIsGivenUp when the time for one answer is over, as of an answer from memory.
+// The write timeout applies to a section as it does to a response from memory.
 func TestSlowReaderOfASectionIsGivenUp(t *testing.T) {
 	const size = 32 << 20
 	_, kinds, _ := sections(t, size)
@@ -184,7 +184,7 @@ func TestSlowReaderOfASectionIsGivenUp(t *testing.T) {
 	}
 }
 
-// TestSectionIsClosedIfItIsNeverSent: the connection may end before the answer is there, or before its turn has come.
+// The connection may close before the response is ready, or while it waits behind earlier responses.
 func TestSectionIsClosedIfItIsNeverSent(t *testing.T) {
 	for name, answeredFirst := range map[string]bool{"answered before the end": true, "answered after it": false} {
 		t.Run(name, func(t *testing.T) {
@@ -204,7 +204,7 @@ func TestSectionIsClosedIfItIsNeverSent(t *testing.T) {
 				all = append(all, &testSection{SectionReader: io.NewSectionReader(bytes.NewReader(make([]byte, 9)), 0, 9)})
 			}
 			answer := func() {
-				for i, in := range held[1:] { // the first holds them up
+				for i, in := range held[1:] { // they wait behind the first
 					in.ReplyWith(pieces(9), all[i+1])
 				}
 			}

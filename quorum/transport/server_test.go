@@ -177,7 +177,7 @@ func TestQueuedBytesAreBounded(t *testing.T) {
 		(<-requests).Reply([][]byte{frame("done")})
 		readFrame(t, b)
 
-		// A connection that ends gives back what it held.
+		// A closed connection releases its share of the budget.
 		_, _ = a.Write(frame(string(make([]byte, 900))))
 		held := <-requests
 		_ = a.Close()
@@ -187,7 +187,8 @@ func TestQueuedBytesAreBounded(t *testing.T) {
 	})
 }
 
-// Answers that nobody reads take no more memory than requests may: at the bound the client ends that has read nothing for longest.
+// Unread responses have the same memory limit as requests. At the limit, the server closes the
+// connection that has not read for the longest time.
 func TestUnreadAnswersAreBounded(t *testing.T) {
 	const answer = 16 << 20 // more than the kernel takes in for a client that does not read
 	refused := make(chan string, 1)

@@ -40,7 +40,7 @@ func TestRequestTakesOnlyAStandbyThatFits(t *testing.T) {
 		}, 2, true},
 	} {
 		if test.refused && !writesAtOnce {
-			continue // only on Linux is a socket looked at without waiting
+			continue // only Linux can check a socket without blocking
 		}
 		s, r := voter(), newPeers(t)
 		to := destination(t, 1, serve(t, s))

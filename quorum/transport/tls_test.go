@@ -17,7 +17,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// certificate is a server's for 127.0.0.1, and who trusts it.
+// certificate returns a server certificate for 127.0.0.1, and the means to trust it.
 func certificate(t *testing.T) (server, client *tls.Config) {
 	t.Helper()
 	authority, err := identity.NewAuthority("c", time.Now())
@@ -37,7 +37,7 @@ func certificate(t *testing.T) (server, client *tls.Config) {
 	return &tls.Config{Certificates: []tls.Certificate{own}, MinVersion: tls.VersionTLS12}, &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"}
 }
 
-// TestOnePortSpeaksPlainAndTLS, with an answer that holds a section of a file. The plain caller is still served by the kernel.
+// The response includes a file section, which the kernel still sends directly to the plaintext client.
 func TestOnePortSpeaksPlainAndTLS(t *testing.T) {
 	const size = 300 << 10
 	server, client := certificate(t)
@@ -77,7 +77,7 @@ func TestOnePortSpeaksPlainAndTLS(t *testing.T) {
 	}
 }
 
-// TestWhoIsNotLetInIsClosed at the first byte, before a frame has come.
+// A rejected connection is closed at its first byte, before a frame has arrived.
 func TestWhoIsNotLetInIsClosed(t *testing.T) {
 	server, client := certificate(t)
 	no := errors.New("only TLS")
@@ -121,7 +121,8 @@ func TestWhoIsNotLetInIsClosed(t *testing.T) {
 	}
 }
 
-// TestPeersWantWhomTheyMean: by its certificate, when it says nothing of itself or lies.
+// Peers identifies a member by its certificate, even if the member sends no introduction or a false
+// one.
 func TestPeersWantWhomTheyMean(t *testing.T) {
 	server, client := certificate(t)
 	s := member(func(*wire.Request) any { return raft.VoteResponse{} }, wire.Extra{})
@@ -155,8 +156,8 @@ func TestPeersWantWhomTheyMean(t *testing.T) {
 	}
 }
 
-// TestStrangersTakeNoRoom: who has not said who it is sends small frames only, and a handshake that never ends makes way for who
-// comes next.
+// An unauthenticated client may send only small frames, and a stalled handshake is evicted for a new
+// connection.
 func TestStrangersTakeNoRoom(t *testing.T) {
 	server, client := certificate(t)
 	s := &Server{
@@ -192,7 +193,7 @@ func TestStrangersTakeNoRoom(t *testing.T) {
 			t.Fatalf("got %q", got)
 		}
 	}
-	_, _ = c.Write(large) // it has not said again that it is known
+	_, _ = c.Write(large) // the handler has not marked it as authenticated again
 	if n, err := c.Read(make([]byte, 1)); err == nil {
 		t.Errorf("a stranger's large frame was answered with %d bytes", n)
 	}

@@ -11,7 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// What a quorum cannot do is refused in every version, and where the version has room for it with a sentence.
+// Unsupported changes are refused in every version, with an explanation if the version has a message
+// field.
 func TestChangesAreRefusedWithAReason(t *testing.T) {
 	other := "other"
 	topics := kmsg.NewPtrCreateTopicsRequest()
@@ -33,7 +34,7 @@ func TestChangesAreRefusedWithAReason(t *testing.T) {
 	features.FeatureUpdates = []kmsg.UpdateFeaturesRequestFeatureUpdate{{Feature: kraftVersion, MaxVersionLevel: 1}}
 	for _, test := range []struct {
 		request   kmsg.Request
-		sentences int16 // version from which on there is room for one
+		sentences int16 // the first version with a message field
 		told      func(kmsg.Response) (int16, *string)
 	}{
 		{topics, 1, func(r kmsg.Response) (int16, *string) {
@@ -95,7 +96,7 @@ func TestDescribeConfigs(t *testing.T) {
 		resource := func(kind kmsg.ConfigResourceType, name string, keys ...string) {
 			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kind, ResourceName: name, ConfigNames: keys})
 		}
-		resource(kmsg.ConfigResourceTypeTopic, c.Topic, []string{}...) // an empty list asks for all keys, as none does
+		resource(kmsg.ConfigResourceTypeTopic, c.Topic, []string{}...) // an empty list asks for all keys, like a null one
 		resource(kmsg.ConfigResourceTypeTopic, "foreign")
 		resource(kmsg.ConfigResourceTypeBroker, "3", "other")
 		resource(kmsg.ConfigResourceTypeBroker, "4")
@@ -119,7 +120,7 @@ func TestDescribeConfigs(t *testing.T) {
 	})
 }
 
-// A small request that asks for the same again and again gets no large answer.
+// A small request that repeats the same item does not get a large response.
 func TestWhatIsAskedAgainIsAnsweredOnce(t *testing.T) {
 	const often = 5000
 	c := clientCodec()

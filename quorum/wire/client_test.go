@@ -107,7 +107,7 @@ func TestClientFetch(t *testing.T) {
 			t.Errorf("preferred read replica %d", p.PreferredReadReplica)
 		}
 
-		// Ours not first: the records are put in their place.
+		// If the quorum's partition is not the first, the records are copied into its place.
 		foreign := req.Topics[0].Partitions[0]
 		foreign.Partition = 4
 		req.Topics[0].Partitions = append([]kmsg.FetchRequestTopicPartition{foreign}, req.Topics[0].Partitions...)
@@ -117,7 +117,7 @@ func TestClientFetch(t *testing.T) {
 			t.Errorf("partitions %+v", parts)
 		}
 
-		// A topic without partitions before ours: nobody asks so, but whoever does must not end the process.
+		// No real client puts a topic without partitions first, but such a request must not crash the process.
 		req = fetchRequest(c)
 		req.Topics = append([]kmsg.FetchRequestTopic{{Topic: "t", TopicID: d1}}, req.Topics...)
 		_, resp = answer(t, c, req, version, &ClientFetchResponse{HighWatermark: 50, ReadReplica: -1}, Extra{Records: records})
@@ -136,7 +136,7 @@ func TestClientFetch(t *testing.T) {
 			t.Errorf("leader's address: %v", named)
 		}
 
-		// Another topic, and a replica: wire answers.
+		// Package wire itself responds to a request for another topic, or from a replica.
 		req.Topics[0].Topic, req.Topics[0].TopicID = "t", d1
 		_, resp = answer(t, c, req, version, nil, Extra{})
 		if code := resp.(*kmsg.FetchResponse).Topics[0].Partitions[0].ErrorCode; code != int16(topicError(version >= 13)) {
@@ -184,7 +184,7 @@ func TestListOffsets(t *testing.T) {
 		_, resp = answer(t, c, req, version, &ListOffsetsResponse{Error: raft.OffsetNotAvailable, Offset: 6}, Extra{})
 		code := int16(raft.OffsetNotAvailable)
 		if version < 5 {
-			code = int16(LeaderNotAvailable) // clients of that time do not know the other
+			code = int16(LeaderNotAvailable) // clients of these versions do not know OFFSET_NOT_AVAILABLE
 		}
 		if o := resp.(*kmsg.ListOffsetsResponse).Topics[0].Partitions[0]; o.ErrorCode != code || o.Offset != -1 {
 			t.Errorf("error: %+v", o)

@@ -17,7 +17,7 @@ func apiVersionsRequest(name, version string) *kmsg.ApiVersionsRequest {
 	return req
 }
 
-// TestApiVersionsOfBadSoftware: from version 3 on clients say what they are, by Kafka's rule of what a name may be.
+// From version 3 on, clients send their software name and version, which must follow Kafka's rule.
 func TestApiVersionsOfBadSoftware(t *testing.T) {
 	for _, c := range []struct {
 		name, version string
@@ -37,7 +37,7 @@ func TestApiVersionsOfBadSoftware(t *testing.T) {
 		for version := range int16(5) {
 			want := c.code
 			if version < 3 {
-				want = raft.NoError // nothing is said there
+				want = raft.NoError // these versions have no such field
 			}
 			_, resp := answer(t, peerCodec(), apiVersionsRequest(c.name, c.version), version, nil, Extra{})
 			got := resp.(*kmsg.ApiVersionsResponse)
@@ -84,7 +84,7 @@ func TestApiVersionsOfAnObserverOnly(t *testing.T) {
 	}
 }
 
-// TestApiVersionsTooHigh: a version we do not know is answered in version 0, so that the peer can go down to ours.
+// An unknown version gets a response in version 0, so that the peer can retry with a supported one.
 func TestApiVersionsTooHigh(t *testing.T) {
 	for _, c := range []*Codec{peerCodec(), clientCodec()} {
 		frame := frameOf(kmsg.NewPtrApiVersionsRequest(), 5)
@@ -101,7 +101,7 @@ func TestApiVersionsTooHigh(t *testing.T) {
 	}
 }
 
-// TestNotServed: what no listener serves ends the connection with a sentence.
+// An unsupported request closes the connection, with an error that says why.
 func TestNotServed(t *testing.T) {
 	for _, test := range []struct {
 		codec *Codec
@@ -161,7 +161,7 @@ func TestAnotherTopic(t *testing.T) {
 	}
 }
 
-// TestVersionFor: a request is never sent in a version that drops what matters.
+// A request is never sent in a version that lacks a field which it needs.
 func TestVersionFor(t *testing.T) {
 	peer := Versions{ranges: map[int16]Range{Vote: {0, 1}, Fetch: {4, 12}, AddRaftVoter: {0, 0}, BeginQuorumEpoch: {0, 9}}}
 	for _, test := range []struct {
@@ -187,8 +187,8 @@ func TestVersionFor(t *testing.T) {
 	}
 }
 
-// TestAddRaftVoterVersion0: what the old version cannot say is what it meant: answer when it is committed (KIP-1186).
-// No cluster id, as Kafka's tools send it, is let through: the core decides.
+// Version 0 has no AckWhenCommitted, and implies it (KIP-1186). A request without a cluster id, as
+// Kafka's tools send it, is passed on to the core.
 func TestAddRaftVoterVersion0(t *testing.T) {
 	c := peerCodec()
 	sent := raft.AddRaftVoterRequest{Voter: raft.ReplicaKey{ID: 3, DirectoryID: d2}, Endpoints: q1, AckWhenCommitted: true}

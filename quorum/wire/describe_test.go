@@ -105,7 +105,7 @@ func TestDescribeCluster(t *testing.T) {
 			}
 		})
 	}
-	// A leader that is not in the list is not named: clients would look for it in vain.
+	// A leader that is not in the list is not named, because clients could not find it.
 	req := kmsg.NewPtrDescribeClusterRequest()
 	req.EndpointType = EndpointControllers
 	_, resp := answer(t, peerCodec(), req, 2, &DescribeClusterResponse{Controller: 7, Nodes: response.Nodes}, Extra{})

@@ -15,7 +15,7 @@ func kraftUpgrade() *kmsg.UpdateFeaturesRequest {
 	return req
 }
 
-// TestUpdateFeatures: kraft.version is the only feature, and what is asked of others is refused in words.
+// kraft.version is the only feature. A request for any other is refused with a message.
 func TestUpdateFeatures(t *testing.T) {
 	c := peerCodec()
 	versions(t, c.Serves, UpdateFeatures, func(t *testing.T, version int16) {
@@ -24,7 +24,7 @@ func TestUpdateFeatures(t *testing.T) {
 			t.Errorf("asked for level %d", got)
 		}
 		got := resp.(*kmsg.UpdateFeaturesResponse)
-		// Before version 2 Kafka's client wants a line for each feature.
+		// Before version 2, Kafka's client expects a result for each feature.
 		if wantLines := version < 2; got.ErrorCode != 0 || got.ErrorMessage != nil || len(got.Results) == 1 != wantLines {
 			t.Errorf("answered %+v", got)
 		}

@@ -146,7 +146,7 @@ func typed(t *testing.T, r recorded) bool {
 			t.Fatal(err)
 		}
 		want := r.raw
-		if r.Key == AddRaftVoter { // the timeout means nothing to a leader: ours is always the same
+		if r.Key == AddRaftVoter { // leaders ignore the timeout, so this package always sends the same one
 			want = bytes.Replace(want, timeoutOf(t, h, body), []byte{0, 0, 7, 0xd0}, 1)
 		}
 		if !bytes.Equal(got[4:], want) {
@@ -191,7 +191,7 @@ func timeoutOf(t *testing.T, h Header, body []byte) []byte {
 	return binary.BigEndian.AppendUint32(nil, uint32(req.TimeoutMillis))
 }
 
-// TestFetchFrame: a response put together from pieces is what Kafka's encoder makes in one go, in every version.
+// In every version, a response that is assembled from pieces equals the output of Kafka's encoder.
 func TestFetchFrame(t *testing.T) {
 	for version := int16(4); version <= 18; version++ {
 		for _, records := range [][]byte{nil, []byte("r"), bytes.Repeat([]byte("x"), 200), bytes.Repeat([]byte("y"), 70000)} {

@@ -10,8 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// FuzzDecodeRequest: no bytes of a stranger may crash a member or make it reserve much more than was sent; whatever is
-// accepted can be answered.
+// No input may crash a member, or make it allocate much more than was sent. Every accepted request can
+// be answered.
 func FuzzDecodeRequest(f *testing.F) {
 	for _, file := range []string{"dynamic.jsonl", "static.jsonl"} {
 		for _, r := range recordedFrames(f, file) {
@@ -88,7 +88,7 @@ func FuzzDecodeRequest(f *testing.F) {
 	})
 }
 
-// FuzzDecodeResponse: a peer that went mad must not take us with it.
+// A faulty peer must not crash this member.
 func FuzzDecodeResponse(f *testing.F) {
 	for _, file := range []string{"dynamic.jsonl", "static.jsonl"} {
 		for _, r := range recordedFrames(f, file) {

@@ -43,7 +43,8 @@ func TestFindCoordinator(t *testing.T) {
 	})
 }
 
-// What members of a group say, and hear, is the same in all versions, but for what a version does not have.
+// Group requests and responses are the same in all versions, except for the fields that a version
+// lacks.
 func TestMembersOfGroups(t *testing.T) {
 	c := clientCodec()
 	instance := "i"
@@ -129,7 +130,8 @@ func TestMembersOfGroups(t *testing.T) {
 	})
 }
 
-// Offsets are committed and fetched of our partition. Others have none, and an error if somebody commits one.
+// Offsets are committed and fetched for the quorum's partition. Other partitions have none, and a
+// commit for them fails.
 func TestOffsets(t *testing.T) {
 	c := clientCodec()
 	t.Run("OffsetCommit", func(t *testing.T) {
@@ -198,7 +200,7 @@ func TestOffsets(t *testing.T) {
 				t.Errorf("own partition %+v", p)
 			}
 			if version < 2 {
-				return // no null: nobody asks for all
+				return // this version has no null, so it cannot ask for all topics
 			}
 			if got := ask(group.FetchedGroup{Position: at}); len(got) != 1 || got[0].Topic != c.Topic || got[0].Partitions[0].Offset != 42 {
 				t.Errorf("all that is committed: %+v", got)
@@ -210,7 +212,7 @@ func TestOffsets(t *testing.T) {
 	})
 }
 
-// Of a topic that there is not no offset can be deleted, and the tool that asks says so.
+// Deleting an offset of an unknown topic fails with an error that the tool displays.
 func TestOffsetDeleteOfForeignTopics(t *testing.T) {
 	c := clientCodec()
 	req := kmsg.NewPtrOffsetDeleteRequest()
@@ -233,7 +235,7 @@ func TestOffsetDeleteOfForeignTopics(t *testing.T) {
 	}
 }
 
-// An error for all of a request reaches the client, wherever its version has the place for it.
+// An error for the whole request reaches the client, in whichever field the version has for it.
 func TestRefusedGroups(t *testing.T) {
 	c := clientCodec()
 	for _, key := range []int16{
@@ -292,7 +294,7 @@ func errorIn(resp kmsg.Response) int16 {
 	return 0
 }
 
-// A member of the newer protocol names topics by id, and is told so. What it leaves out stays as it was.
+// The consumer protocol (KIP-848) identifies topics by id. Fields that a member omits stay unchanged.
 func TestConsumerGroupHeartbeat(t *testing.T) {
 	c := clientCodec()
 	versions(t, Clients, ConsumerGroupHeartbeat, func(t *testing.T, version int16) {

@@ -10,8 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// TestFetchBetweenMembersInEachVersion: C-132, C-140, C-143. What a version has no field for is left out, the rest comes
-// through, with the asker's id in the old field or the new one, and the leader's address from version 17 on.
+// C-132, C-140, C-143: each version carries all fields that it has. The sender's id is in the old or
+// the new field, and the leader's address is included from version 17 on.
 func TestFetchBetweenMembersInEachVersion(t *testing.T) {
 	cluster := "clusterA"
 	sent := raft.FetchRequest{
@@ -65,7 +65,7 @@ func TestFetchBetweenMembersInEachVersion(t *testing.T) {
 	}
 }
 
-// TestRecordsAreNeverNull: C-142, B-26. Clients of old do not expect null, in errors as little as in empty answers.
+// C-142, B-26: old clients do not expect null records, in errors or in empty responses.
 func TestRecordsAreNeverNull(t *testing.T) {
 	check := func(t *testing.T, h Header, frame []byte) {
 		t.Helper()
@@ -98,8 +98,7 @@ func TestRecordsAreNeverNull(t *testing.T) {
 	}
 }
 
-// TestSuccessHasNoMessage: B-61. What changes voters says nothing when it succeeds, not even "NONE"; and what stands in the way
-// when it does not.
+// B-61: a successful voter change has no message, not even "NONE". A failed one gives the reason.
 func TestSuccessHasNoMessage(t *testing.T) {
 	c := peerCodec()
 	for _, code := range []raft.ErrorCode{raft.NoError, raft.DuplicateVoter} {

@@ -11,7 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// B-30: a FetchSnapshot is for the one partition that there is. Any other number, or another name, is answered at once.
+// B-30: a FetchSnapshot must name the quorum's only partition. Any other partition or topic gets an
+// immediate error.
 func TestB30FetchSnapshotIsForOnePartition(t *testing.T) {
 	partition := kmsg.NewFetchSnapshotRequestTopicPartition()
 	second := kmsg.NewFetchSnapshotRequestTopicPartition()
@@ -60,7 +61,8 @@ func TestB30FetchSnapshotIsForOnePartition(t *testing.T) {
 	}
 }
 
-// A FetchSnapshot's answer with bytes that are not copied, or sent apart, is what Kafka's encoder makes in one go.
+// A FetchSnapshot response whose bytes are spliced in or sent separately equals the output of Kafka's
+// encoder.
 func TestFetchSnapshotFrame(t *testing.T) {
 	for version := range int16(2) {
 		for _, size := range []int{0, 1, 126, 127, 70_000} {

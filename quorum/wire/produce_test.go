@@ -123,7 +123,7 @@ func TestProduceTransactional(t *testing.T) {
 	}
 }
 
-// TestProduceBounds: what a frame announces must not decide how much is reserved for it.
+// The sizes that a frame announces must not determine how much memory is allocated.
 func TestProduceBounds(t *testing.T) {
 	c := clientCodec()
 	body := append([]byte{0, 255, 255, 0, 0, 0, 1}, 0x81, 0x80, 0x80, 0x04) // 8 Mi topics

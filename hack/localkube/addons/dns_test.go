@@ -18,7 +18,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// cluster is one with a service that has an address, and a headless one with pods.
+// cluster has a Service with a cluster IP, and a headless Service with Pods.
 type cluster struct {
 	pods int // of the headless service
 }
@@ -52,7 +52,7 @@ func (c cluster) List(_ context.Context, list client.ObjectList, _ ...client.Lis
 	return nil
 }
 
-// resolver asks a server that answers for the cluster on a port of loopback.
+// resolver starts a DNS server for the cluster on loopback, and returns a resolver that uses it.
 func resolver(t *testing.T, of cluster) *net.Resolver {
 	t.Helper()
 	probe, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
@@ -75,14 +75,14 @@ func resolver(t *testing.T, of cluster) *net.Resolver {
 	dial := func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return new(net.Dialer).DialContext(ctx, network, address)
 	}
-	for { // it listens by TCP last
+	for { // the server opens its TCP listener last
 		if c, err := dial(t.Context(), "tcp", ""); err == nil {
 			_ = c.Close()
 			break
 		}
 		select {
 		case err := <-ended:
-			ended <- err // which the cleanup tells
+			ended <- err // the cleanup reports it
 			t.Fatal("the server does not listen")
 		default:
 		}
@@ -118,7 +118,7 @@ func TestNamesOfServicesAndPods(t *testing.T) {
 }
 
 func TestLongAnswersComeByTCP(t *testing.T) {
-	const pods = 200 // 16 bytes each, of 512 by UDP
+	const pods = 200 // 16 bytes each, and a UDP response holds 512
 	got, err := resolver(t, cluster{pods: pods}).LookupHost(t.Context(), "headless.ns.svc.cluster.local.")
 	if err != nil || len(got) != pods {
 		t.Fatalf("got %d addresses and %v, want %d", len(got), err, pods)

@@ -8,7 +8,7 @@ import (
 	"time"
 )
 
-// OB-06: what is an integer is written as one, as long as a float64 holds it exactly.
+// OB-06: an integer is written without an exponent, as long as a float64 represents it exactly.
 func TestIntegersHaveNoExponent(t *testing.T) {
 	for _, c := range []struct {
 		value float64
@@ -35,7 +35,8 @@ func TestIntegersHaveNoExponent(t *testing.T) {
 	}
 }
 
-// OB-06: the idle ratio is a share of the time. The mean of these samples would be 1/1002: one that waited, 1001 that did not.
+// OB-06: the idle ratio is weighted by time. The plain mean of these samples would be 1/1002, because
+// the loop waited in only one of them.
 func TestIdleRatioIsByTime(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var idle sampled

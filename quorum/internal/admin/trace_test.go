@@ -17,7 +17,7 @@ func TestTraceListsOnlyWhatItKnows(t *testing.T) {
 		tr.appended.reach(i+1, at+2)
 		tr.fsynced.reach(i+1, at+4)
 		tr.committed.reach(i+1, at+5)
-		if i%2 == 0 { // the others are no client's
+		if i%2 == 0 { // the other batches are not from clients
 			tr.appends.add(tracedAppend{offset: i, arrived: at, checked: at + 1, answered: at + 6})
 		}
 	}

@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Each call of a file system, with each kind of error. What passes is waited for, but never an fsync.
+// This tries each file system call with each kind of error. Transient errors are retried, except for
+// those of an fsync.
 func TestTransientErrorsAreRetried(t *testing.T) {
 	const dir, name = "/d", "/d/f"
 	calls := map[vfs.Op]func(vfs.FS, vfs.File) error{

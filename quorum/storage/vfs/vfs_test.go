@@ -240,7 +240,8 @@ func exists(fsys vfs.FS, name string) bool {
 	return ok
 }
 
-// TestWriteFileAtomicAtEveryCrashPoint: the file holds the old content or the new, always, and the new once it returned.
+// After a crash the file has either the old or the new content, and the new one if the call had
+// returned.
 func TestWriteFileAtomicAtEveryCrashPoint(t *testing.T) {
 	rng := rand.New(rand.NewPCG(2, 2))
 	base := vfs.NewMem()
@@ -315,7 +316,7 @@ func TestProtectedFilesAreNotWritten(t *testing.T) {
 		}
 		_, err1 := fsys.OpenReadWrite(file)
 		_, err2 := fsys.Create(file)
-		if os.Getuid() != 0 || name != "os" && name != "mount" { // root may
+		if os.Getuid() != 0 || name != "os" && name != "mount" { // root ignores file permissions
 			for _, err := range []error{err1, err2} {
 				if !errors.Is(err, syscall.EACCES) {
 					t.Errorf("%s: opened for writing: %v", name, err)
@@ -364,7 +365,7 @@ func TestFaults(t *testing.T) {
 	}
 }
 
-// TestReadFileIsForSmallFiles: a large one under the name of a small one is refused, not taken into memory.
+// A large file in place of a small one is refused instead of being read into memory.
 func TestReadFileIsForSmallFiles(t *testing.T) {
 	name := path.Join(t.TempDir(), "meta.properties")
 	f, err := vfs.OS.Create(name)
@@ -372,7 +373,7 @@ func TestReadFileIsForSmallFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer f.Close()
-	if err := f.Truncate(1 << 40); err != nil { // it has no content, and takes no room
+	if err := f.Truncate(1 << 40); err != nil { // a sparse file, which uses no space
 		t.Skip(err)
 	}
 	if _, err := vfs.ReadFile(vfs.OS, name); err == nil || !strings.Contains(err.Error(), "expected a small file") {
