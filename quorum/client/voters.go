@@ -304,7 +304,7 @@ func removal(w *change, v *view) (kmsg.Request, error) {
 		if _, observes := replica(v.Observers, want.NodeID); observes {
 			is = fmt.Sprintf("node %d is an observer: ", want.NodeID)
 		}
-		return nil, fmt.Errorf("no such voter: %swant one of %s", is, names(v.Voters))
+		return nil, fmt.Errorf("no such voter: %sexpected one of %s", is, names(v.Voters))
 	case other:
 		return nil, fmt.Errorf("no such voter: node %d has directory %s, not %s", want.NodeID, entry.DirectoryID, want.DirectoryID)
 	case len(v.Voters) == 1:
