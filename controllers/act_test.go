@@ -27,7 +27,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// answering is a reconciler whose API server gives one answer to everything.
+// answering returns a reconciler whose API server gives the same response to every request.
 func answering(t *testing.T, code int, retryAfter, body string) *MetadataQuorumReconciler {
 	t.Helper()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -52,8 +52,8 @@ func problemStatus(code int, reason, message string) string {
 	return fmt.Sprintf(`{"kind":"Status","apiVersion":"v1","status":"Failure","reason":%q,"message":%q,"code":%d}`, reason, message, code)
 }
 
-// TestDisruptionEndsWithItsView: a busy API server asks to come back in ten seconds, and the client would. By then the view
-// that the eviction rests on says nothing any more.
+// A busy API server asks the client to retry in ten seconds, and client-go would do so. By then the
+// view that the eviction is based on is stale.
 func TestDisruptionEndsWithItsView(t *testing.T) {
 	r := answering(t, http.StatusTooManyRequests, "10", problemStatus(429, "TooManyRequests", "still being processed"))
 	s := &scope{mq: &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}}
@@ -68,7 +68,8 @@ func TestDisruptionEndsWithItsView(t *testing.T) {
 	}
 }
 
-// TestWhatPasses: an answer that lies with the namespace of today is no fault of the template, and stops no roll.
+// An error that is due to the namespace's current state is not the template's fault, and does not
+// stall a rolling update.
 func TestWhatPasses(t *testing.T) {
 	for message, want := range map[string]string{
 		`pods "q-0" is forbidden: exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3`:           v1alpha1.ReasonRefusedForNow,
@@ -88,7 +89,7 @@ func TestWhatPasses(t *testing.T) {
 
 const exceededQuota = "exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3"
 
-// scopeWithRevision is of the quorum q, whose Pods can be made from the one revision that it has.
+// scopeWithRevision returns the scope of quorum q, which has one stored revision to build Pods from.
 func scopeWithRevision(t *testing.T) *scope {
 	t.Helper()
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}
@@ -99,8 +100,8 @@ func scopeWithRevision(t *testing.T) *scope {
 	return &scope{mq: mq, revisions: []appsv1.ControllerRevision{*resources.Revision(mq, stored, 1)}}
 }
 
-// refusing is a reconciler whose API server refuses to create one object, if says is not empty. It lists what else it was asked
-// to create or delete.
+// refusing returns a reconciler whose API server rejects the creation of one object, if says is not
+// empty. It also lists the other objects that were created or deleted.
 func refusing(name, says string) (*MetadataQuorumReconciler, *[]string) {
 	var done []string
 	return &MetadataQuorumReconciler{Client: interceptor.NewClient(nil, interceptor.Funcs{
@@ -118,7 +119,8 @@ func refusing(name, says string) (*MetadataQuorumReconciler, *[]string) {
 	})}, &done
 }
 
-// TestAQuotaIsRememberedForEachMember: the conditions name one cause, so a volume that cannot grow once hid the quota from the next pass.
+// The conditions name only one cause. A volume that could not be expanded used to hide the quota
+// rejection from the next reconcile.
 func TestAQuotaIsRememberedForEachMember(t *testing.T) {
 	s := scopeWithRevision(t)
 	create := []plan.Action{plan.CreateMemberPod{NodeID: 1000, Claim: "data", Revision: s.revisions[0].Name}}
@@ -145,14 +147,14 @@ func TestAQuotaIsRememberedForEachMember(t *testing.T) {
 	}
 }
 
-// TestAMemberGoesBesideOneOverTheQuota: the plan passes over an observer that a quota has refused, and here nobody answers.
+// The planner skips an observer that a quota has rejected. No member responds in this test.
 func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
 	for says, want := range map[string][]string{
 		exceededQuota: {"delete q-0"},
-		"":            {"q-1000"}, // it has its room after all, and may be the one that has to show that a new revision runs
+		"":            {"q-1000"}, // the quota admits it after all, and it may be the canary for a new revision
 	} {
 		s := scopeWithRevision(t)
-		s.obs.Now, s.obs.Identity = time.Now().Add(time.Hour), &plan.Identity{Sealed: true} // however slow the test, the view counts
+		s.obs.Now, s.obs.Identity = time.Now().Add(time.Hour), &plan.Identity{Sealed: true} // keeps the view fresh however slow the test is
 		s.obs.Memory = plan.Memory{Voters: []int32{0}, OverQuota: []int32{1000}}
 		r, done := refusing("q-1000", says)
 		r.Recorder = events.NewFakeRecorder(1)
@@ -165,7 +167,7 @@ func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
 	}
 }
 
-// TestNobodyTakesTheRoomOfAVoter: a quota refuses one Pod, and would take the next, which is smaller or comes a moment later.
+// A quota rejects one Pod but would admit the next, which is smaller or comes a moment later.
 func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
 	revision := scopeWithRevision(t).revisions[0]
 	var step plan.Step
@@ -193,8 +195,8 @@ func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
 	}
 }
 
-// TestObserversGetRoomInTheirOrder: the quota gives the room of a replaced observer back just after it has refused the successor.
-// The next observer must not take it, unless it may ask for less.
+// The quota of a restarted observer becomes free just after its new Pod was rejected. The next
+// observer must not take it, unless that one may request less.
 func TestObserversGetRoomInTheirOrder(t *testing.T) {
 	s := scopeWithRevision(t)
 	for i, change := range []func(*corev1.Container){

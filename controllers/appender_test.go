@@ -16,8 +16,8 @@ import (
 
 const topic = "__cluster_metadata"
 
-// appender is an ordinary Kafka client with its defaults, that appends one
-// record after another for as long as a spec lasts.
+// appender is a Kafka client with default settings that appends records one after another until the
+// spec ends.
 type appender struct {
 	client *kgo.Client
 	cancel context.CancelFunc
@@ -26,7 +26,7 @@ type appender struct {
 	mu     sync.Mutex
 	acked  []string
 	failed error
-	gap    time.Duration // longest between two acknowledgements
+	gap    time.Duration // the longest time between two acknowledgements
 }
 
 func kafkaClient(mq *v1alpha1.MetadataQuorum, opts ...kgo.Opt) *kgo.Client {
@@ -50,7 +50,7 @@ func startAppender(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
 	return appendAfter(ctx, mq, nil)
 }
 
-// goOn is another client that appends after one that has stopped.
+// goOn starts a new client that continues after one that has stopped.
 func (a *appender) goOn(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
 	GinkgoHelper()
 	mark := fmt.Sprint("after ", a.count()) // the last append may have been cut off
@@ -114,7 +114,7 @@ func (a *appender) expectAllKept(ctx context.Context, mq *v1alpha1.MetadataQuoru
 	Expect(a.failed).NotTo(HaveOccurred(), "an append was refused for good")
 	Expect(a.acked).NotTo(BeEmpty())
 	read := readAll(ctx, mq, a.acked[len(a.acked)-1])
-	// The last append may have been cut off by our own stop: it's there or not.
+	// Our own stop may have interrupted the last append, so it may or may not be there.
 	Expect(read).To(HaveLen(len(a.acked)), "lost or doubled records")
 	Expect(read).To(Equal(a.acked))
 }

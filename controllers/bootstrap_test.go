@@ -17,7 +17,7 @@ import (
 )
 
 var _ = Describe("A new quorum", func() {
-	It("forms and then rests", func(ctx SpecContext) {
+	It("forms and then causes no more writes", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "orders").observers(1).create(ctx)
@@ -32,7 +32,7 @@ var _ = Describe("A new quorum", func() {
 			Expect(meta.IsStatusConditionTrue(live.Status.Conditions, t)).To(BeTrue(), t)
 		}
 
-		By("having formatted each voter's claim exactly once, with the planned directory ids")
+		By("checking that each voter's PVC was formatted exactly once, with the planned directory id")
 		initial := 0
 		for _, pvc := range claimsOf(ctx, mq) {
 			if pvc.Annotations[v1alpha1.AnnotationDirectoryID] != "" {
@@ -57,7 +57,7 @@ var _ = Describe("A new quorum", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(time.Minute))
 
-	It("publishes its peers' names before they are ready, and clients' only after", func(ctx SpecContext) {
+	It("publishes members to peers before they are ready, and to clients only afterwards", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).create(ctx)
@@ -70,7 +70,7 @@ var _ = Describe("A new quorum", func() {
 		Expect(bootstrap.Spec.PublishNotReadyAddresses).To(BeFalse())
 	}, SpecTimeout(time.Minute))
 
-	It("starts on empty volumes without forging an identity when a container restarts before it was formatted", func(ctx SpecContext) {
+	It("does not reuse a voter's directory id on a volume that was wiped before its first start", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -89,7 +89,7 @@ var _ = Describe("A new quorum", func() {
 		Expect(runner.WipeClaim(ctx, key)).To(Succeed())
 		runner.KillProcess(memberPod(mq, 2))
 
-		By("finding that the member runs under another directory id, and has no vote with the old one")
+		By("checking that the member runs with another directory id, and is not a voter")
 		expectAmnesiac(ctx, mq, 2, planned)
 	}, SpecTimeout(time.Minute))
 })
@@ -122,7 +122,7 @@ func expectAmnesiac(ctx context.Context, mq *v1alpha1.MetadataQuorum, id int32, 
 }
 
 var _ = Describe("A quorum that is deleted", func() {
-	It("leaves its claims, and has its data back when it is applied again", func(ctx SpecContext) {
+	It("keeps its PVCs, and has its data when it is applied again", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		builder := testQuorum(ns, "q").observers(1)
@@ -131,7 +131,7 @@ var _ = Describe("A quorum that is deleted", func() {
 		appendOne(ctx, mq, "before")
 		clusterID, claims := live.Status.ClusterID, claimsOf(ctx, mq)
 
-		By("deleting and applying it at once, with the garbage collector late")
+		By("deleting it and applying it again before the garbage collector runs")
 		Expect(c.Delete(ctx, mq)).To(Succeed())
 		again := builder.create(ctx)
 		Eventually(func(g Gomega) {
@@ -140,7 +140,7 @@ var _ = Describe("A quorum that is deleted", func() {
 			g.Expect(reconciling.Reason).To(Equal(v1alpha1.ReasonOldOwner))
 		}).WithContext(ctx).Should(Succeed())
 
-		By("collecting the garbage")
+		By("running the garbage collector")
 		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
 		live = expectCurrent(ctx, again)
 		Expect(live.Status.ClusterID).To(Equal(clusterID))
@@ -161,21 +161,21 @@ var _ = Describe("A quorum that is deleted", func() {
 		Expect(c.Delete(ctx, mq)).To(Succeed())
 		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
 
-		By("asking for another cluster's data")
+		By("applying it with another cluster id")
 		builder.Spec.ClusterID = new("AAAAAAAAAAAAAAAAAAAAAQ")
 		other := builder.create(ctx)
 		Expect(expectStalled(ctx, other, v1alpha1.ReasonIdentityConflict)).To(ContainSubstring(clusterID))
 		Expect(podsOf(ctx, other)).To(BeEmpty())
 		Expect(c.Delete(ctx, other)).To(Succeed())
 
-		By("asking for its own")
+		By("applying it with its own cluster id")
 		builder.Spec.ClusterID = new(clusterID)
 		own := builder.create(ctx)
 		expectCurrent(ctx, own)
 		Expect(readAll(ctx, own, "kept")).To(Equal([]string{"kept"}))
 	}, SpecTimeout(time.Minute))
 
-	It("is waited for, not made anew, when a cluster id is given and there are no claims", func(ctx SpecContext) {
+	It("waits instead of bootstrapping when a cluster id is given and there are no PVCs", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		b := testQuorum(ns, "q")
@@ -186,7 +186,7 @@ var _ = Describe("A quorum that is deleted", func() {
 		Expect(podsOf(ctx, mq)).To(BeEmpty())
 	}, SpecTimeout(time.Minute))
 
-	It("takes its claims along if it was asked to", func(ctx SpecContext) {
+	It("deletes its PVCs if storage.whenDeleted is Delete", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1)
@@ -206,8 +206,8 @@ var _ = Describe("A quorum that is deleted", func() {
 	}, SpecTimeout(time.Minute))
 })
 
-var _ = Describe("A claim that was restored or cloned", func() {
-	It("is no voter's disk until a person says so", func(ctx SpecContext) {
+var _ = Describe("A PVC that was restored or cloned", func() {
+	It("is not used as a voter's disk until a user accepts it", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1)
@@ -221,7 +221,7 @@ var _ = Describe("A claim that was restored or cloned", func() {
 		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
 		Eventually(func() any { return podsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
 
-		By("replacing the claim by one of the same name with the same annotations, as a restore does")
+		By("replacing the PVC by one with the same name and annotations, as a restore does")
 		Expect(c.Delete(ctx, &claim)).To(Succeed())
 		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
 		clone := &corev1.PersistentVolumeClaim{
@@ -237,7 +237,7 @@ var _ = Describe("A claim that was restored or cloned", func() {
 })
 
 var _ = Describe("A name", func() {
-	It("is taken up to 40 characters, and all that is derived from it fits", func(ctx SpecContext) {
+	It("may have 40 characters, and all derived names are valid", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		longest := "q" + strings.Repeat("x", 39)

@@ -13,7 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// A pass on the cache must see what a pass on the API server sees. Otherwise it would ask the API server again and again, or never.
+// A cached reconcile must see the same facts as an uncached one. Otherwise it would query the API
+// server on every reconcile, or never.
 func TestSlimPodsTellTheSame(t *testing.T) {
 	at := metav1.NewTime(time.Unix(1e9, 0))
 	is := func(kind corev1.PodConditionType, status corev1.ConditionStatus) corev1.PodCondition {

@@ -17,8 +17,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// trouble is a pass at three voters, of which 1 leads, after a change to their Pods and to what they answer. A member
-// without an answer is nil.
+// trouble builds a reconcile of three voters, led by voter 1, after a change to their Pods and
+// responses. A member that does not respond is nil.
 func trouble(change func(s *scope, answers []*status.Member)) *scope {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Name: "q", Namespace: "ns", UID: "u-q", Generation: 3}}
 	s := &scope{mq: mq, obs: plan.Observation{
@@ -61,20 +61,21 @@ func trouble(change func(s *scope, answers []*status.Member)) *scope {
 	return s
 }
 
-// crash: a voter's process ends with a token, and says nothing any more.
+// crash makes a voter's process exit with an error code and stop responding.
 func crash(s *scope, answers []*status.Member, id int, token string) {
 	p := &s.obs.Pods[id]
 	p.Running, p.Ready, p.Problem, p.Token = false, false, "CrashLoopBackOff", token
 	answers[id] = nil
 }
 
-// noRoom: a voter's disk falls below its reserve. A follower is then not ready, a leader is.
+// noRoom puts a voter's disk below its reserve. A follower is then not ready, but a leader stays
+// ready.
 func noRoom(s *scope, answers []*status.Member, id int) {
 	answers[id].Disk.BelowReserve = true
 	s.obs.Pods[id].Ready = answers[id].Role == roleLeader
 }
 
-// leaderGone: nobody leads any more.
+// leaderGone makes all members report no leader.
 func leaderGone(answers []*status.Member) {
 	for _, m := range answers {
 		if m != nil {
@@ -83,16 +84,16 @@ func leaderGone(answers []*status.Member) {
 	}
 }
 
-// TestTroubleInConditions: what a person reads who asks why a quorum does not serve, or not with all members (ST-02, ST-04,
-// ST-23). Conditions are shown as they are once the step of the same facts was taken.
+// TestTroubleInConditions checks the conditions that explain why a quorum is unavailable or degraded
+// (ST-02, ST-04, ST-23). They are computed after the planned step has been executed.
 func TestTroubleInConditions(t *testing.T) {
 	for name, c := range map[string]struct {
 		change    func(s *scope, answers []*status.Member)
 		available string // status and reason of QuorumAvailable
-		stalled   string // reason; "" if it is not there
+		stalled   string // reason of Stalled; "" if the condition is absent
 		ready     string // a part of Ready's message
-		member    int    // whose message has
-		message   string // this part
+		member    int    // the member whose message is checked
+		message   string // a part of that message
 	}{
 		"ST-02 all disks are full and the leader still leads": {
 			change: func(s *scope, a []*status.Member) {
@@ -212,7 +213,7 @@ func TestTroubleInConditions(t *testing.T) {
 	}
 }
 
-// TestMajorityLostIsAnEvent: it is told once, as the quorum's loss and as what a person is asked for.
+// A lost majority is reported once, with one event for the outage and one for the required action.
 func TestMajorityLostIsAnEvent(t *testing.T) {
 	well := trouble(func(*scope, []*status.Member) {})
 	before := statusOf(well, plan.Next(well.obs), nil)
@@ -237,7 +238,8 @@ func TestMajorityLostIsAnEvent(t *testing.T) {
 	}
 }
 
-// TestRecordIsDeletedByHand: it is made again from the claims, and the quorum runs on meanwhile: no false alarm.
+// The identity record is rebuilt from the PVCs. The quorum keeps running, so there must be no false
+// alarm.
 func TestRecordIsDeletedByHand(t *testing.T) {
 	s := trouble(func(*scope, []*status.Member) {})
 	before := statusOf(s, plan.Next(s.obs), nil)

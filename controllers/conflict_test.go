@@ -25,7 +25,7 @@ func serverSideApply(ctx context.Context, mq *v1alpha1.MetadataQuorum, manager s
 	return c.Apply(ctx, client.ApplyConfigurationFromUnstructured(u), client.FieldOwner(manager))
 }
 
-var _ = Describe("An object that is in the way", func() {
+var _ = Describe("An object with a conflicting name", func() {
 	foreign := func(ns, name string) metav1.ObjectMeta {
 		return metav1.ObjectMeta{Namespace: ns, Name: name, Annotations: map[string]string{"whose": "somebody else's"}}
 	}
@@ -37,7 +37,7 @@ var _ = Describe("An object that is in the way", func() {
 			AllowPrivilegeEscalation: new(false), Capabilities: &corev1.Capabilities{Drop: []corev1.Capability{"ALL"}},
 		}}},
 	}
-	DescribeTable("is left alone, and the quorum says so and goes on without it when it is gone (A5)",
+	DescribeTable("is left alone and reported, and the quorum proceeds once it is deleted",
 		func(ctx SpecContext, foreigner func(ns string) client.Object) {
 			ns := newNamespace(ctx)
 			obj := foreigner(ns)
@@ -69,7 +69,7 @@ var _ = Describe("An object that is in the way", func() {
 })
 
 var _ = Describe("A paused quorum", func() {
-	It("gets no write but its status, and acts once when it is resumed", func(ctx SpecContext) {
+	It("gets no writes except its status, and is updated once when it is resumed", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -77,7 +77,7 @@ var _ = Describe("A paused quorum", func() {
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Paused = new(true) })
 		Expect(meta.IsStatusConditionTrue(expectCurrent(ctx, mq).Status.Conditions, v1alpha1.ConditionPaused)).To(BeTrue())
 
-		By("deleting a Pod, scaling, and asking for an upgrade")
+		By("deleting a Pod, scaling, and changing the image")
 		before := versionsWithout(ctx, mq, "q-1000")
 		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-1000"}})).To(Succeed())
 		scale(ctx, mq, 2)
@@ -110,8 +110,8 @@ func expectPaused(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	}).WithContext(ctx).Should(Succeed())
 }
 
-// versionsWithout are the resource versions of what a paused operator must not
-// write: all but the resource itself and one Pod.
+// versionsWithout returns the resource versions of the objects that a paused operator must not write:
+// all except the resource itself and one Pod.
 func versionsWithout(ctx context.Context, mq *v1alpha1.MetadataQuorum, pod string) map[string]string {
 	GinkgoHelper()
 	all := versions(ctx, mq.Namespace)

@@ -33,8 +33,8 @@ func expectReplaced(ctx context.Context, mq *v1alpha1.MetadataQuorum, key client
 	}).WithContext(ctx).Should(Succeed())
 }
 
-var _ = Describe("A quorum in trouble", func() {
-	It("loses one voter to two drains at once, and the other eviction is refused", func(ctx SpecContext) {
+var _ = Describe("A disrupted quorum", func() {
+	It("allows only one of two concurrent voter evictions", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -53,7 +53,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("hands over by itself when the leader's Pod is deleted by hand", func(ctx SpecContext) {
+	It("hands off by itself when a user deletes the leader's Pod", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -92,7 +92,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("comes back as a whole when all its Pods vanish at once", func(ctx SpecContext) {
+	It("recovers when all its Pods are deleted at once", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -116,7 +116,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("is not declared dead while its Pods are merely not ready", func(ctx SpecContext) {
+	It("is not reported as unavailable while its Pods are merely not ready", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -134,7 +134,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("removes nothing that could come back while its majority is down, and says so", func(ctx SpecContext) {
+	It("reports that its majority is down, and deletes nothing that could recover", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -156,7 +156,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("says that its disks are full, and goes on when a majority has room (ST-02)", func(ctx SpecContext) {
+	It("reports full disks, and resumes when a majority has free space (ST-02)", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -177,14 +177,14 @@ var _ = Describe("A quorum in trouble", func() {
 			}
 		}).WithContext(ctx).Should(Succeed())
 
-		By("restarting all, which helps nobody")
+		By("restarting all members, which does not help")
 		for id := range 3 {
 			runner.KillProcess(memberPod(mq, id))
 		}
 		Consistently(func() any { return uidsOf(ctx, mq) }).WithContext(ctx).WithTimeout(2 * time.Second).Should(Equal(uids))
 		expectUnavailable(ctx, mq, v1alpha1.ReasonDiskFull)
 
-		By("giving room to one, then to a second")
+		By("freeing space on one disk, then on a second")
 		fill(false, 1)
 		Consistently(func() bool {
 			return meta.IsStatusConditionTrue(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionQuorumAvailable)
@@ -201,7 +201,7 @@ var _ = Describe("A quorum in trouble", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 	}, SpecTimeout(2*time.Minute))
 
-	It("says that a majority of its disks is lost, and leaves the survivor alone (ST-23)", func(ctx SpecContext) {
+	It("reports that a majority of its disks is lost, and leaves the survivor alone (ST-23)", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -216,7 +216,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectStalled(ctx, mq, v1alpha1.ReasonMajorityLost)
 		Eventually(func() []string { return eventsOf(ctx, mq, v1alpha1.ReasonMajorityLost) }).WithContext(ctx).ShouldNot(BeEmpty())
 
-		By("the last voter that was elected with the vote of one that went noticing that nobody is left")
+		By("waiting until the last voter, which may just have been elected, notices that it has no majority")
 		Eventually(func() any { return lookAt(ctx, ns, "q").leader }).WithContext(ctx).Should(BeNil())
 		lost := keysOf(claimsOf(ctx, mq))
 		Consistently(func(g Gomega) {
@@ -228,14 +228,14 @@ var _ = Describe("A quorum in trouble", func() {
 		op.expectClean()
 	}, SpecTimeout(2*time.Minute))
 
-	It("replaces Pods that failed for good", func(ctx SpecContext) {
+	It("replaces Pods that have failed permanently", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
 		expectCurrent(ctx, mq)
 		key := memberPod(mq, 1)
 		old := membersOf(ctx, mq)[key.Name]
-		By("the kubelet evicting a Pod for want of memory")
+		By("simulating an eviction by the kubelet under memory pressure")
 		runner.KillProcess(key)
 		failed := old.DeepCopy()
 		failed.Status.Phase, failed.Status.Reason = corev1.PodFailed, "Evicted"
@@ -246,7 +246,7 @@ var _ = Describe("A quorum in trouble", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("waits with a roll while a voter is down, and says why", func(ctx SpecContext) {
+	It("delays a rolling update while a voter is down, and says why", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -259,7 +259,7 @@ var _ = Describe("A quorum in trouble", func() {
 		}).WithContext(ctx).Should(Succeed())
 		change(ctx, mq, setImage(imageB))
 
-		By("replacing the broken one first, and then nobody")
+		By("checking that only the broken voter is replaced")
 		Eventually(func() any { return uidsOf(ctx, mq)["q-2"] }).WithContext(ctx).ShouldNot(Equal(uids["q-2"]))
 		Consistently(func(g Gomega) {
 			g.Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-0", uids["q-0"]))

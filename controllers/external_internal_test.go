@@ -13,7 +13,7 @@ func TestAnOpenLoadBalancerWaitsForTLS(t *testing.T) {
 	for _, c := range []struct {
 		step           string
 		upToDate, made bool
-		behind         int64 // generations of the spec that the status does not speak of
+		behind         int64 // how many generations the status lags behind the spec
 	}{
 		{step: "plain", upToDate: true},
 		{step: "tls"},

@@ -28,7 +28,7 @@ import (
 )
 
 var _ = Describe("Clients outside the cluster", func() {
-	It("come in by node ports and load balancers, whose addresses change without a restart", func(ctx SpecContext) {
+	It("connect through node ports and load balancers, whose addresses can change without a restart", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -38,7 +38,7 @@ var _ = Describe("Clients outside the cluster", func() {
 			change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.External = e })
 		}
 
-		By("node ports, after one roll")
+		By("enabling node ports, which takes one rolling update")
 		set(&v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort, Annotations: map[string]string{"dns": "q-{member}"}})
 		appendFromOutside(ctx, expectCurrent(ctx, mq))
 		Expect(externalServices(ctx, ns)).To(HaveLen(4))
@@ -47,7 +47,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		Expect(inside.failed).NotTo(HaveOccurred())
 		pods := uidsOf(ctx, mq)
 
-		By("load balancers, which get their addresses later, and then others")
+		By("switching to load balancers, whose addresses arrive later and then change")
 		set(&v1alpha1.ExternalSpec{Type: v1alpha1.ExternalLoadBalancer, SourceRanges: []string{"10.0.0.0/8"}, Port: new(int32(443))})
 		expectNotReady(ctx, mq, "Service q-external-0 has no external address")
 		for _, format := range []string{"192.0.2.%d", "2001:db8::%d"} {
@@ -59,7 +59,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(pods))
 		expectSteadyState(ctx, op, mq)
 
-		By("load balancers without node ports, which sourceRanges does not protect")
+		By("disabling the load balancers' node ports, which sourceRanges does not protect")
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
 			q.Spec.External.AllocateLoadBalancerNodePorts, q.Spec.External.SourceRanges = new(false), []string{"2001:db8::/32"}
 		})
@@ -69,13 +69,13 @@ var _ = Describe("Clients outside the cluster", func() {
 			Expect(s.Spec.LoadBalancerSourceRanges).To(ConsistOf("2001:db8::/32", "0.0.0.0/32"), "the cluster's own family must not stay open")
 		}
 
-		By("nothing")
+		By("disabling external access")
 		set(nil)
 		Expect(expectCurrent(ctx, mq).Status.External).To(BeNil())
 		Expect(externalServices(ctx, ns)).To(BeEmpty())
 	})
 
-	It("get a route for each member, and hear what the Gateway has against it", func(ctx SpecContext) {
+	It("get a route for each member, and the status shows the Gateway's rejections", func(ctx SpecContext) {
 		install := func(kind, version string) {
 			var crd apiextensionsv1.CustomResourceDefinition
 			Expect(yaml.Unmarshal(fmt.Appendf(nil, routeCRD, strings.ToLower(kind), kind, version), &crd)).To(Succeed())
@@ -123,7 +123,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		expectNotReady(ctx, mq, "has not accepted")
 		answer("True")
 
-		By("a second quorum on the same listeners publishes no address")
+		By("checking that a second quorum on the same listeners publishes no address")
 		b = testQuorum(ns, "second").voters(1)
 		b.Spec.External = mq.Spec.External
 		second := b.create(ctx)
@@ -132,7 +132,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		Expect(routes()).To(HaveLen(3))
 		expectCurrent(ctx, mq)
 
-		By("an upgrade of the Gateway API that stops serving the old version")
+		By("upgrading the Gateway API, so that the old version is no longer served")
 		version = "v1"
 		upgrade := `[{"op":"add","path":"/spec/versions/-","value":{"name":"v1","served":true,"storage":false,` +
 			`"schema":{"openAPIV3Schema":{"type":"object","x-kubernetes-preserve-unknown-fields":true}}}},` +
@@ -150,7 +150,7 @@ var _ = Describe("Clients outside the cluster", func() {
 			HaveKeyWithValue("metadata", HaveKeyWithValue("name", HavePrefix("second-")))))), "the listeners are free for the second quorum")
 	})
 
-	It("are not let in by a Service of somebody else", func(ctx SpecContext) {
+	It("are not routed through a Service with another owner", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		theirs := &corev1.Service{Spec: corev1.ServiceSpec{Ports: []corev1.ServicePort{{Port: 80}}}}
 		theirs.Namespace, theirs.Name = ns, "q-external-0"
@@ -185,7 +185,7 @@ spec:
   names: {kind: %[2]s, plural: %[1]ss}
   versions: [{name: %[3]s, served: true, storage: true, schema: {openAPIV3Schema: {type: object, x-kubernetes-preserve-unknown-fields: true}}}]`
 
-// externalServices are the Services for clients outside, by name: the one for bootstrap is the last.
+// externalServices returns the external Services, sorted by name. The bootstrap Service is the last.
 func externalServices(ctx context.Context, ns string) []corev1.Service {
 	GinkgoHelper()
 	var list corev1.ServiceList
@@ -193,7 +193,8 @@ func externalServices(ctx context.Context, ns string) []corev1.Service {
 	return list.Items
 }
 
-// balance plays a cloud, which gives each load balancer an address. It returns when the status tells of the last.
+// balance simulates a cloud provider that gives each load balancer an address. It returns once the
+// status shows the last one.
 func balance(ctx context.Context, mq *v1alpha1.MetadataQuorum, format string) {
 	GinkgoHelper()
 	last := ""
@@ -214,7 +215,7 @@ func expectNotReady(ctx context.Context, mq *v1alpha1.MetadataQuorum, message st
 	}).WithContext(ctx).Should(And(HaveField("Status", BeEquivalentTo("False")), HaveField("Message", ContainSubstring(message))))
 }
 
-// appendFromOutside appends as a client that reaches nothing but the node ports and load balancers that there are now.
+// appendFromOutside appends as a client that can reach only the current node ports and load balancers.
 func appendFromOutside(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
 	ways := map[string]string{}

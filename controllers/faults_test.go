@@ -31,16 +31,16 @@ import (
 type fault string
 
 const (
-	callFails     fault = "fails"        // and has no effect
-	callLost      fault = "answer lost"  // it has its effect, and the operator is told it failed
-	callConflicts fault = "conflicts"    // somebody else wrote first
-	callLate      fault = "answers late" // a whole pass later
+	callFails     fault = "fails"        // the call has no effect
+	callLost      fault = "answer lost"  // the call takes effect, but the operator gets an error
+	callConflicts fault = "conflicts"    // another writer was first
+	callLate      fault = "answers late" // by as long as a whole reconcile
 )
 
 const lateBy = 100 * time.Millisecond
 
-// faultyAPI lets a fault happen to the calls that are picked, reads and writes
-// alike. A call is known by its number, and by what it is: verb, kind, name.
+// faultyAPI injects a fault into selected calls, both reads and writes. A call is selected by its
+// number, or by its verb, kind and name.
 type faultyAPI struct {
 	kind fault
 	pick func(n int, first bool) bool
@@ -92,7 +92,7 @@ func (f *faultyAPI) count() int {
 	return f.calls
 }
 
-// end lets no more faults happen and tells how many did, of how many calls.
+// end stops injecting faults, and returns the numbers of faults and of calls.
 func (f *faultyAPI) end() (hit, calls int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -148,7 +148,7 @@ func (r *faultyReader) List(ctx context.Context, list client.ObjectList, opts ..
 	return r.f.call("list", list, "", func() error { return r.inner.List(ctx, list, opts...) })
 }
 
-// startFaultyOperator runs an operator whose calls meet faults.
+// startFaultyOperator runs an operator whose API calls get faults.
 func startFaultyOperator(ctx context.Context, ns string, f *faultyAPI) *operator {
 	GinkgoHelper()
 	return startOperator(ctx, ns, withFaults(f.wrap), withChange(func(r *controllers.MetadataQuorumReconciler) {
@@ -156,12 +156,12 @@ func startFaultyOperator(ctx context.Context, ns string, f *faultyAPI) *operator
 	}))
 }
 
-// faultStep is how far apart faults are that are picked by number: further than
-// a pass has calls, so that passes get through in between.
+// faultStep is the distance between faults that are selected by number. It exceeds the calls of one
+// reconcile, so that some reconciles succeed.
 const faultStep = 41
 
-// faultRuns is how many of the faultStep runs that together hit the call of
-// every number are made; KRAFT_FAULT_RUNS=41 makes all.
+// faultRuns is how many runs are made. It takes faultStep runs to hit every call number: set
+// KRAFT_FAULT_RUNS=41 for that.
 func faultRuns() int {
 	if n, err := strconv.Atoi(os.Getenv("KRAFT_FAULT_RUNS")); err == nil {
 		return min(n, faultStep)
@@ -169,7 +169,7 @@ func faultRuns() int {
 	return 1
 }
 
-var _ = Describe("A fault at every API call of a bootstrap and a roll", Label("faults"), func() {
+var _ = Describe("A fault at every API call of a bootstrap and a rolling update", Label("faults"), func() {
 	story := func(ctx context.Context, f *faultyAPI) {
 		GinkgoHelper()
 		ns := newNamespace(ctx)
@@ -231,7 +231,7 @@ var _ = It("A fault at every API call of growing volumes leads to the same end",
 				To(HaveValue(HaveField("Reason", v1alpha1.ReasonResizingStorage)))
 		}).WithContext(ctx).Should(Succeed())
 
-		for _, pvc := range claimsOf(ctx, mq) { // as the storage driver
+		for _, pvc := range claimsOf(ctx, mq) { // simulate the storage driver
 			before := pvc.DeepCopy()
 			pvc.Status.Capacity[corev1.ResourceStorage] = size
 			Expect(c.Status().Patch(ctx, &pvc, client.MergeFrom(before))).To(Succeed())

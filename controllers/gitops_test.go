@@ -18,9 +18,9 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// Helm 4 and Flux judge a resource by the same library, kstatus.
+// Helm 4 and Flux both use the library kstatus to judge a resource.
 var _ = Describe("Helm's --wait and Argo CD's health check", func() {
-	It("wait for a quorum, and for a paused one only if the pause holds something back", func(ctx SpecContext) {
+	It("wait for a quorum, and for a paused one only if it has pending changes", func(ctx SpecContext) {
 		program, err := exec.CommandContext(ctx, "../hack/tools/program", "helm").Output()
 		if err != nil && os.Getenv("CI") == "" {
 			Skip("there is no helm")
@@ -58,7 +58,7 @@ var _ = Describe("Helm's --wait and Argo CD's health check", func() {
 	})
 })
 
-// argoHealth runs the health check by the interpreter that Argo CD has, with no library but the base one.
+// argoHealth runs the health check in Argo CD's Lua interpreter, with only the base library.
 func argoHealth(mq *v1alpha1.MetadataQuorum) string {
 	GinkgoHelper()
 	file, err := os.ReadFile("../config/argocd/health.yaml")

@@ -30,8 +30,8 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// The image is a name: the pod runner runs this process's own code whatever
-// it is, unless a spec has broken that image.
+// Images are only names. The pod runner always runs this process's own code, unless a spec has marked
+// the image as broken.
 const (
 	imageA = "quorum.test/quorum:a"
 	imageB = "quorum.test/quorum:b"
@@ -41,7 +41,7 @@ const (
 type operator struct {
 	*controllers.MetadataQuorumReconciler
 	*oracle
-	stop func() // and wait; may be called twice
+	stop func() // stops it and waits; may be called twice
 }
 
 type operatorOption func(*operatorOptions)
@@ -72,8 +72,8 @@ func withKinds(kinds meta.RESTMapper) operatorOption {
 	}
 }
 
-// startOperator runs an operator until the spec ends or it is stopped. At the
-// end of the spec no rule may have been broken.
+// startOperator runs an operator until the spec ends or it is stopped. The spec fails if the operator
+// has broken a rule of the oracle.
 func startOperator(ctx context.Context, ns string, opts ...operatorOption) *operator {
 	GinkgoHelper()
 	o := operatorOptions{image: imageA, oracle: newOracle(), wrap: func(w client.WithWatch) client.WithWatch { return w }}
@@ -98,7 +98,7 @@ func startOperator(ctx context.Context, ns string, opts ...operatorOption) *oper
 	r := &controllers.MetadataQuorumReconciler{
 		Client: mgr.GetClient(), APIReader: mgr.GetAPIReader(), Recorder: mgr.GetEventRecorder("kraft-operator"),
 		Admin: controllers.NewAdmin(nil), DefaultImage: o.image,
-		MaxPoll: 200 * time.Millisecond, // a test has less patience than an operator
+		MaxPoll: 200 * time.Millisecond, // poll faster than in production
 	}
 	if o.change != nil {
 		o.change(r)
@@ -124,10 +124,10 @@ func startOperator(ctx context.Context, ns string, opts ...operatorOption) *oper
 	return op
 }
 
-// quorumBuilder describes a MetadataQuorum in a spec's words.
+// quorumBuilder builds a MetadataQuorum for a spec.
 type quorumBuilder struct{ v1alpha1.MetadataQuorum }
 
-// testQuorum has timeouts that make a test quick and a busy machine still fit.
+// testQuorum returns a quorum whose timeouts are short, but still safe on a busy machine.
 func testQuorum(ns, name string) *quorumBuilder {
 	b := &quorumBuilder{}
 	b.Namespace, b.Name = ns, name
@@ -154,7 +154,7 @@ func (b *quorumBuilder) image(name string) *quorumBuilder {
 	return b
 }
 
-// create makes it in the API and returns it.
+// create creates the quorum in the API server and returns it.
 func (b *quorumBuilder) create(ctx context.Context) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
 	mq := b.DeepCopy()
@@ -196,7 +196,7 @@ func kstatus(mq *v1alpha1.MetadataQuorum) string {
 	return "Current"
 }
 
-// expectCurrent waits until the spec is in effect and everything is well.
+// expectCurrent waits until the spec is in effect and the quorum is healthy.
 func expectCurrent(ctx context.Context, mq *v1alpha1.MetadataQuorum) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
 	var live *v1alpha1.MetadataQuorum
@@ -207,7 +207,7 @@ func expectCurrent(ctx context.Context, mq *v1alpha1.MetadataQuorum) *v1alpha1.M
 	return live
 }
 
-// expectStalled waits until a person is asked, with this reason.
+// expectStalled waits until the quorum is Stalled with this reason.
 func expectStalled(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) string {
 	GinkgoHelper()
 	var message string
@@ -222,7 +222,7 @@ func expectStalled(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason stri
 	return message
 }
 
-// describe is what one wants to see of a spec that waits in vain.
+// describe summarizes a quorum's state, for the failure message of a wait.
 func describe(ctx context.Context, mq *v1alpha1.MetadataQuorum) string {
 	s := "\n"
 	for _, cond := range mq.Status.Conditions {
@@ -270,7 +270,7 @@ func memberPod(mq *v1alpha1.MetadataQuorum, id int) client.ObjectKey {
 	return client.ObjectKey{Namespace: mq.Namespace, Name: mq.Name + "-" + strconv.Itoa(id)}
 }
 
-// claimsOf are the claims by name.
+// claimsOf returns a quorum's PVCs, sorted by name.
 func claimsOf(ctx context.Context, mq *v1alpha1.MetadataQuorum) map[string]corev1.PersistentVolumeClaim {
 	GinkgoHelper()
 	var list corev1.PersistentVolumeClaimList
@@ -282,13 +282,13 @@ func claimsOf(ctx context.Context, mq *v1alpha1.MetadataQuorum) map[string]corev
 	return claims
 }
 
-// expectSteadyState is A4: the resource versions of the MetadataQuorum and of
-// all its objects stand still over 20 more passes.
+// expectSteadyState checks that the resource versions of the MetadataQuorum and all its objects stay
+// unchanged over 20 more reconciles.
 func expectSteadyState(ctx context.Context, op *operator, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
 	expectCurrent(ctx, mq)
-	// The disruption controller and the last status write may still be at it. A pass may be a second away where cores are few,
-	// so the first look takes stock, and the next, a second later, must find the same.
+	// The disruption controller and the last status write may still be running. On a busy machine the next
+	// reconcile can be a second away, so wait until two samples a second apart are equal.
 	before := map[string]string{}
 	Eventually(func() map[string]string {
 		was := before
@@ -321,9 +321,8 @@ func difference(a, b map[string]string) map[string]string {
 	return d
 }
 
-// versions are the resource versions of everything in the namespace that
-// belongs to quorums. The status of a budget is the disruption controller's, so
-// of a budget it's the generation.
+// versions returns the resource versions of all objects of quorums in the namespace. For a PDB it
+// returns the generation, because the disruption controller writes its status.
 func versions(ctx context.Context, ns string) map[string]string {
 	GinkgoHelper()
 	all := map[string]string{}

@@ -13,8 +13,8 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("An identity record that a person has damaged", func() {
-	It("is told of, moves nobody, and is made again from the claims when it is deleted", func(ctx SpecContext) {
+var _ = Describe("An identity record that a user has damaged", func() {
+	It("is reported, restarts no member, and is rebuilt from the PVCs when it is deleted", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -34,7 +34,7 @@ var _ = Describe("An identity record that a person has damaged", func() {
 		Expect(live.Status.ClusterID).To(Equal(clusterID))
 		Expect(readAll(ctx, mq, "kept")).To(Equal([]string{"kept"}))
 
-		By("taking its seal off")
+		By("removing its seal")
 		Expect(c.Patch(ctx, record, client.RawPatch("application/merge-patch+json", []byte(`{"metadata":{"annotations":null}}`)))).To(Succeed())
 		Eventually(func() (map[string]string, error) {
 			err := c.Get(ctx, client.ObjectKeyFromObject(record), record)

@@ -18,14 +18,14 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// label is kubectl label --overwrite; labels is JSON, in which null takes one off.
+// label works like kubectl label --overwrite. labels is JSON, in which null removes a label.
 func label(ctx context.Context, obj client.Object, labels string) {
 	GinkgoHelper()
 	patch := client.RawPatch(types.MergePatchType, fmt.Appendf(nil, `{"metadata":{"labels":%s}}`, labels))
 	Expect(c.Patch(ctx, obj.DeepCopyObject().(client.Object), patch)).To(Succeed())
 }
 
-// labelsByUID are the labels of all that is found by a quorum's.
+// labelsByUID returns the labels of all objects that have a quorum's label.
 func labelsByUID(ctx context.Context, mq *v1alpha1.MetadataQuorum) map[string]map[string]string {
 	GinkgoHelper()
 	all := map[string]map[string]string{}
@@ -43,8 +43,8 @@ func claimObjects(ctx context.Context, mq *v1alpha1.MetadataQuorum) []client.Obj
 	return all
 }
 
-// expectClaimsRelabelled settles with the oracle, which knows a claim by its label alone: it has seen patches of these
-// claims without one, and nothing else.
+// expectClaimsRelabelled clears the expected violations. The oracle recognizes a PVC only by its
+// label, so it must have reported the patches of these unlabelled PVCs, and nothing else.
 func expectClaimsRelabelled(rules *oracle, claims ...client.Object) {
 	GinkgoHelper()
 	var patches []string
@@ -57,10 +57,10 @@ func expectClaimsRelabelled(rules *oracle, claims ...client.Object) {
 	rules.violations = nil
 }
 
-var _ = Describe("Somebody's hand", func() {
+var _ = Describe("A manual change", func() {
 	const off = `{"kraft-operator.io/quorum":null}`
 
-	It("in the labels is undone, and nothing is replaced", func(ctx SpecContext) {
+	It("of labels is reverted, and nothing is replaced", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1).observers(1)
@@ -97,7 +97,7 @@ var _ = Describe("Somebody's hand", func() {
 		expectClaimsRelabelled(op.oracle, claims...)
 	}, SpecTimeout(3*time.Minute))
 
-	It("in the label of a claim does not make a lost disk of it, though its voter is away", func(ctx SpecContext) {
+	It("of a PVC's label does not make it a lost disk, even while its voter is down", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -116,7 +116,7 @@ var _ = Describe("Somebody's hand", func() {
 		expectClaimsRelabelled(op.oracle, &pvc)
 	}, SpecTimeout(2*time.Minute))
 
-	It("in the label of the newest revision does not bring an older image back", func(ctx SpecContext) {
+	It("of the newest revision's label does not bring an older image back", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).create(ctx)
@@ -132,7 +132,7 @@ var _ = Describe("Somebody's hand", func() {
 		}).WithContext(ctx).Should(Succeed())
 	}, SpecTimeout(2*time.Minute))
 
-	It("in a Service or a budget is undone, also where an apply alone is refused", func(ctx SpecContext) {
+	It("of a Service or a PDB is reverted, even if a plain apply would be rejected", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1)

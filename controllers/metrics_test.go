@@ -16,7 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// TestGaugesForgetWhatNobodyKnows: while no voter answers, the last epoch and the last number of voters are no longer true.
+// While no voter responds, the last known epoch and number of voters must not be exported.
 func TestGaugesForgetWhatNobodyKnows(t *testing.T) {
 	series := func() map[string]bool {
 		t.Helper()

@@ -15,7 +15,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = It("A node is gone with its local disk: after five minutes the voter gets a new disk, and votes again", func(ctx SpecContext) {
+var _ = It("A voter whose node is lost with its local disk gets a new disk after five minutes, and votes again", func(ctx SpecContext) {
 	ns := newNamespace(ctx)
 	operatorTime := &clock{}
 	op := startOperator(ctx, ns, withClock(operatorTime))
@@ -25,7 +25,7 @@ var _ = It("A node is gone with its local disk: after five minutes the voter get
 	victim := (live.Status.Leader.NodeID + 1) % 3
 	old := memberStatusOf(live, victim)
 
-	By("binding the claim to a local volume")
+	By("binding the PVC to a local volume")
 	node := &corev1.Node{ObjectMeta: metav1.ObjectMeta{Name: ns, Labels: map[string]string{corev1.LabelHostname: ns}}}
 	Expect(c.Create(ctx, node)).To(Succeed())
 	volume := &corev1.PersistentVolume{ObjectMeta: metav1.ObjectMeta{Name: ns}, Spec: corev1.PersistentVolumeSpec{
@@ -49,7 +49,7 @@ var _ = It("A node is gone with its local disk: after five minutes the voter get
 	Eventually(func() []corev1.PodCondition { return membersOf(ctx, mq)[old.Pod].Status.Conditions }).
 		WithContext(ctx).Should(ContainElement(HaveField("Reason", corev1.PodReasonUnschedulable)))
 
-	By("waiting until the leader has not heard of the voter for ten seconds, so that only the five minutes are missing")
+	By("waiting until the voter has not fetched for ten seconds, so that only the five-minute delay remains")
 	Eventually(func(g Gomega) {
 		leader := lookAt(ctx, ns, mq.Name).leader
 		g.Expect(leader).NotTo(BeNil())

@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// TestPlacedAlike: revisions b and c send observers to other nodes than a does. That voters run b shows nothing about those nodes.
+// Revisions b and c schedule observers on other nodes than a does. Voters that run b say nothing about
+// those nodes.
 func TestPlacedAlike(t *testing.T) {
 	s := &scope{mq: &v1alpha1.MetadataQuorum{}}
 	for name, nodes := range map[string]string{"a": "small", "b": "large", "c": "large"} {

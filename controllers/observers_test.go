@@ -35,7 +35,7 @@ func observersReady(ctx context.Context, mq *v1alpha1.MetadataQuorum, want strin
 }
 
 var _ = Describe("Observers", func() {
-	It("come and go through /scale, and nobody else is touched", func(ctx SpecContext) {
+	It("are scaled through /scale without affecting other members", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -49,7 +49,7 @@ var _ = Describe("Observers", func() {
 		}
 		with := uidsOf(ctx, mq)
 
-		By("going down: the highest go, and their claims are parked")
+		By("scaling down, which removes the highest ids and parks their PVCs")
 		scale(ctx, mq, 1)
 		observersReady(ctx, mq, "1/1")
 		Eventually(func() any { return uidsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(4))
@@ -63,7 +63,7 @@ var _ = Describe("Observers", func() {
 		}
 		Expect(parked).To(HaveLen(2))
 
-		By("going up again: the claims that were set aside are used again")
+		By("scaling up again, which reuses the parked PVCs")
 		scale(ctx, mq, 2)
 		observersReady(ctx, mq, "2/2")
 		Expect(uidsOf(ctx, mq)).To(HaveKey("q-1001"))
@@ -77,7 +77,7 @@ var _ = Describe("Observers", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("take their claims along when whenScaled says Delete", func(ctx SpecContext) {
+	It("have their PVCs deleted if whenScaled is Delete", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1).observers(1)
@@ -88,7 +88,7 @@ var _ = Describe("Observers", func() {
 		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).Should(HaveLen(1))
 	}, SpecTimeout(time.Minute))
 
-	It("belong to whoever sets their number, and the operator owns no field of the spec", func(ctx SpecContext) {
+	It("can be scaled by any field manager, because the operator owns no field of the spec", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		manifest := func(withObservers bool) map[string]any {
@@ -106,18 +106,18 @@ var _ = Describe("Observers", func() {
 		Expect(serverSideApply(ctx, mq, "argocd", manifest(true))).To(Succeed())
 		observersReady(ctx, mq, "1/1")
 
-		By("an autoscaler taking over")
+		By("letting an autoscaler take over the field")
 		scale(ctx, mq, 3)
 		observersReady(ctx, mq, "3/3")
 		err := serverSideApply(ctx, mq, "argocd", manifest(true))
 		Expect(apierrors.IsConflict(err)).To(BeTrue(), "a clean conflict: %v", err)
 		Expect(err.Error()).To(ContainSubstring(".spec.observers.replicas"))
 
-		By("Git giving the field up: the number stays")
+		By("removing the field from Git, which keeps the number")
 		Expect(serverSideApply(ctx, mq, "argocd", manifest(false))).To(Succeed())
 		Expect(*refreshed(ctx, mq).Spec.Observers.Replicas).To(BeEquivalentTo(3))
 
-		By("what an autoscaler reads")
+		By("checking what an autoscaler reads")
 		s := &autoscalingv1.Scale{}
 		Expect(c.SubResource("scale").Get(ctx, refreshed(ctx, mq), s)).To(Succeed())
 		Expect(s.Status.Replicas).To(BeEquivalentTo(3))
@@ -135,7 +135,7 @@ var _ = Describe("Observers", func() {
 		}
 	}, SpecTimeout(time.Minute))
 
-	It("never change what the budgets protect", func(ctx SpecContext) {
+	It("never change what the PDBs protect", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)

@@ -16,7 +16,8 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// openShiftKinds adds the kind by which OpenShift is known. A real definition would change the cluster of all other specs, too.
+// openShiftKinds adds the kind by which the operator detects OpenShift. A real CRD would affect all
+// other specs too.
 type openShiftKinds struct{ meta.RESTMapper }
 
 func (m openShiftKinds) RESTMapping(kind schema.GroupKind, versions ...string) (*meta.RESTMapping, error) {
@@ -43,7 +44,7 @@ var _ = DescribeTable("The user and the groups of a Pod", func(ctx SpecContext, 
 	Entry("are set in any other cluster", false, SpecTimeout(time.Minute)),
 )
 
-var _ = DescribeTable("A user that is left out by kubectl", func(ctx SpecContext, command, user string, want OmegaMatcher) {
+var _ = DescribeTable("A user ID that is unset with kubectl", func(ctx SpecContext, command, user string, want OmegaMatcher) {
 	ns, kubeconfig := newNamespace(ctx), filepath.Join(GinkgoT().TempDir(), "kubeconfig")
 	Expect(os.WriteFile(kubeconfig, adminKubeConfig, 0o600)).To(Succeed())
 	kubectl := exec.CommandContext(ctx, filepath.Join(os.Getenv("KUBEBUILDER_ASSETS"), "kubectl"),

@@ -30,23 +30,22 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// oracle stands between the operators under test and the API server and holds
-// every write against what an operator must never do, in every spec:
+// oracle sits between the operators under test and the API server. In every spec, it checks each write
+// against these rules:
 //
-//	A1 its own act never leaves fewer than a majority of voters running and caught up;
-//	A2 at most one voter is being replaced at a time;
-//	A3 the leader's Pod goes last of the voters: it leads no more when it goes;
-//	A5 it never changes or deletes an object that isn't this quorum's;
-//	A6 it never writes spec or metadata of the MetadataQuorum;
-//	and D20: the spec of a Pod that exists is never touched.
+//   - The operator never leaves less than a majority of voters running and caught up.
+//   - It restarts at most one voter at a time.
+//   - It never deletes the Pod of the current leader.
+//   - It never changes or deletes an object of another owner.
+//   - It never writes the spec or metadata of a MetadataQuorum, or the spec of an existing Pod.
 //
-// A4, zero writes in steady state, is expectSteadyState.
+// expectSteadyState checks one more rule: the operator writes nothing while nothing changes.
 type oracle struct {
 	mu         sync.Mutex
 	violations []string
 	replacing  map[client.ObjectKey]types.UID // voter's Pod → UID that the operator removed
 	writes     int
-	made       []client.ObjectKey // Pods
+	made       []client.ObjectKey // the Pods that the operator has created
 }
 
 func newOracle() *oracle { return &oracle{replacing: map[client.ObjectKey]types.UID{}} }
@@ -70,15 +69,14 @@ func (o *oracle) writeCount() int {
 	return o.writes
 }
 
-// podsMade is how many Pods of this name there have been.
+// podsMade returns how many Pods with this name have been created.
 func (o *oracle) podsMade(name client.ObjectKey) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(slices.DeleteFunc(slices.Clone(o.made), func(other client.ObjectKey) bool { return other != name }))
 }
 
-// wrote counts a write that went through; one that was refused has changed
-// nothing.
+// wrote counts a successful write. A rejected one has changed nothing.
 func (o *oracle) wrote(err error) error {
 	if err == nil {
 		o.mu.Lock()
@@ -88,7 +86,7 @@ func (o *oracle) wrote(err error) error {
 	return err
 }
 
-// wrap is a client that asks the oracle before each write.
+// wrap returns a client that consults the oracle before each write.
 func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 	return interceptor.NewClient(inner, interceptor.Funcs{
 		Create: func(ctx context.Context, w client.WithWatch, obj client.Object, opts ...client.CreateOption) error {
@@ -157,9 +155,8 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 	})
 }
 
-// unhurried takes the deadline off a call while the oracle looks around, and
-// gives it what was left of it afterwards: the operator pays for no question of
-// the test's.
+// unhurried suspends a call's deadline while the oracle runs its checks, so that they do not use up
+// the operator's time.
 func unhurried(ctx context.Context) (free context.Context, resume func() (context.Context, context.CancelFunc)) {
 	free = context.WithoutCancel(ctx)
 	deadline, limited := ctx.Deadline()
@@ -201,7 +198,8 @@ func (o *oracle) checkApply(ctx context.Context, obj runtime.ApplyConfiguration)
 	o.checkChange(ctx, "apply", &meta)
 }
 
-// checkChange is A5 and A6.
+// checkChange checks that a write touches neither the spec or metadata of a MetadataQuorum nor an
+// object of another owner.
 func (o *oracle) checkChange(ctx context.Context, verb string, obj client.Object) {
 	if _, ok := obj.(*v1alpha1.MetadataQuorum); ok || obj.GetObjectKind().GroupVersionKind().Kind == "MetadataQuorum" {
 		o.violated("A6: %s of MetadataQuorum %s", verb, obj.GetName())
@@ -210,8 +208,8 @@ func (o *oracle) checkChange(ctx context.Context, verb string, obj client.Object
 	o.checkOwner(ctx, verb, obj)
 }
 
-// checkOwner is A5: the object that is there now belongs to a quorum of its
-// label's name, by UID; a claim, and an orphan, by label.
+// checkOwner checks that the live object belongs to the quorum that its label names: by owner UID or,
+// for a PVC or an orphan, by label.
 func (o *oracle) checkOwner(ctx context.Context, verb string, obj client.Object) {
 	gvk, err := c.GroupVersionKindFor(obj)
 	if err != nil {
@@ -240,8 +238,8 @@ func (o *oracle) checkOwner(ctx context.Context, verb string, obj client.Object)
 	}
 }
 
-// checkRemoval is A1, A2 and A3, at the moment in which the operator removes a
-// member's Pod. The members themselves are asked, not the operator's status.
+// checkRemoval checks the rules for voters when the operator removes a member's Pod. It asks the
+// members instead of trusting the operator's status.
 func (o *oracle) checkRemoval(ctx context.Context, target *corev1.Pod) {
 	var pod corev1.Pod
 	if err := c.Get(ctx, client.ObjectKeyFromObject(target), &pod); err != nil {
@@ -271,8 +269,8 @@ func (o *oracle) checkRemoval(ctx context.Context, target *corev1.Pod) {
 	o.checkAlone(ctx, &pod)
 }
 
-// recovering reports whether a person has accepted that the quorum of a Pod goes on from one claim alone. Its last leader may
-// still believe that it leads when its Pod is stopped for that.
+// recovering reports whether a user has accepted a recovery of the Pod's quorum from a single PVC. Its
+// last leader may still consider itself the leader when its Pod is stopped for that.
 func recovering(ctx context.Context, pod *corev1.Pod) bool {
 	var claims corev1.PersistentVolumeClaimList
 	if err := c.List(ctx, &claims, client.InNamespace(pod.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: pod.Labels[v1alpha1.LabelQuorum]}); err != nil {
@@ -290,7 +288,7 @@ func hibernated(ctx context.Context, pod *corev1.Pod) bool {
 	return err == nil && *v1alpha1.Resolve(&mq.Spec).Hibernated
 }
 
-// checkAlone is A2: whoever was removed before is back, as another Pod that is ready.
+// checkAlone checks that every voter that was removed earlier has a new Pod that is ready.
 func (o *oracle) checkAlone(ctx context.Context, pod *corev1.Pod) {
 	o.mu.Lock()
 	earlier := maps.Clone(o.replacing)
@@ -318,12 +316,12 @@ func podReady(pod *corev1.Pod) bool {
 	return false
 }
 
-// quorumNow is what the members say right now.
+// quorumNow is the members' current status.
 type quorumNow struct {
 	leader       *status.Member
-	members      []*status.Member // that answered
+	members      []*status.Member // the members that responded
 	answering    map[int32]bool
-	contributing []int32 // voters that run and are caught up, by the leader's word
+	contributing []int32 // voters that run and that the leader reports as caught up
 }
 
 // lookAt asks every member's Pod directly.

@@ -15,11 +15,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// The parts of a pass that need no API server.
+// This file tests the parts of a reconcile that need no API server.
 
 var passTime = time.Date(2026, 11, 30, 12, 0, 0, 0, time.UTC)
 
-// appending is a pass at a quorum of one whose leader's log ends at end.
+// appending builds a reconcile of a single voter whose log ends at end.
 func appending(at time.Time, end int64) *scope {
 	mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Name: "q", Namespace: "ns", UID: "u-q", Generation: 3}}
 	o := plan.Observation{
@@ -35,8 +35,7 @@ func appending(at time.Time, end int64) *scope {
 	return &scope{mq: mq, obs: o}
 }
 
-// TestOffsetsAloneAreNoWrite: appends move offsets all the time. That's no change worth a write, and no condition's
-// transition.
+// Appends move offsets constantly. That alone causes no status write and no condition transition.
 func TestOffsetsAloneAreNoWrite(t *testing.T) {
 	step := plan.Step{Reason: v1alpha1.ReasonUpToDate, Message: "as it should be"}
 	first := appending(passTime, 100)
@@ -64,7 +63,7 @@ func TestOffsetsAloneAreNoWrite(t *testing.T) {
 	}
 }
 
-// TestDisruptionNeedsAFreshView: the writes before it may have taken long, and what was seen then counts for nothing.
+// Earlier writes of the same step may have taken so long that the view is stale.
 func TestDisruptionNeedsAFreshView(t *testing.T) {
 	s := appending(passTime, 100)
 	r := &MetadataQuorumReconciler{Now: func() time.Time { return passTime.Add(3 * time.Second) }} // it has no client: a write would panic
@@ -75,7 +74,7 @@ func TestDisruptionNeedsAFreshView(t *testing.T) {
 	}
 }
 
-// TestEventsFit: the API server takes notes up to 1 kB and refuses the whole event otherwise, which is seen nowhere.
+// The API server rejects an event whose note exceeds 1 kB, and that failure is not visible anywhere.
 func TestEventsFit(t *testing.T) {
 	recorder := events.NewFakeRecorder(1)
 	r := &MetadataQuorumReconciler{Recorder: recorder}

@@ -22,7 +22,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// schedulerName is in the Pods of these specs, and of no others.
+// schedulerName is set only in the Pods of these specs.
 const schedulerName = "the-real-one"
 
 // startScheduler runs Kubernetes' own scheduler, for the Pods that name it.
@@ -51,9 +51,9 @@ profiles: [{schedulerName: %s}]
 	})
 }
 
-// makeNodes makes a Node in each of the zones; "" is a node without one. They
-// are empty and ready, and only Pods that select the pool are placed on them.
-// The first is the largest: where nothing else counts, all go there.
+// makeNodes creates a Node in each of the zones, where "" means no zone. The Nodes are empty and
+// ready, and take only Pods that select the pool. The first is the largest, so without spreading all
+// Pods would go there.
 func makeNodes(ctx context.Context, pool string, zones ...string) {
 	GinkgoHelper()
 	for i, zone := range zones {
@@ -65,7 +65,7 @@ func makeNodes(ctx context.Context, pool string, zones ...string) {
 		Expect(c.Create(ctx, node)).To(Succeed())
 		DeferCleanup(func(ctx SpecContext) { Expect(c.Delete(ctx, node)).To(Succeed()) })
 		before := node.DeepCopy()
-		node.Spec.Taints = nil // of a node whose kubelet has not come up yet
+		node.Spec.Taints = nil // remove the taint of a node whose kubelet has not started
 		Expect(c.Patch(ctx, node, client.MergeFrom(before))).To(Succeed())
 		cpu, memory := "4", "16Gi"
 		if i == 0 {
@@ -80,8 +80,8 @@ func makeNodes(ctx context.Context, pool string, zones ...string) {
 	}
 }
 
-// placeVoters makes the Pods that format a quorum's claims, which decide where
-// the volumes are and so the members, and returns their nodes.
+// placeVoters creates a quorum's format Pods and returns their nodes. These Pods decide where the
+// volumes, and so the members, are placed.
 func placeVoters(ctx context.Context, ns, name, pool string, from, to int32) map[string]int {
 	GinkgoHelper()
 	mq := testQuorum(ns, name).DeepCopy()
@@ -94,7 +94,7 @@ func placeVoters(ctx context.Context, ns, name, pool string, from, to int32) map
 		resources.IgnoreLeavingVoters(pod)
 		pod.OwnerReferences = nil
 		pod.Spec.ServiceAccountName = ""
-		pod.Spec.Volumes, pod.Spec.Containers[0].VolumeMounts = nil, nil // volumes are another plugin's
+		pod.Spec.Volumes, pod.Spec.Containers[0].VolumeMounts = nil, nil // volumes are handled by another scheduler plugin
 		Expect(c.Create(ctx, pod)).To(Succeed())
 	}
 	nodes := map[string]int{}
@@ -109,7 +109,7 @@ func placeVoters(ctx context.Context, ns, name, pool string, from, to int32) map
 	return nodes
 }
 
-var _ = Describe("The scheduler, where nobody says how to spread the voters", Ordered, func() {
+var _ = Describe("The scheduler, with the default spread of voters", Ordered, func() {
 	BeforeAll(startScheduler)
 	DescribeTable("gives each a node of its own",
 		func(ctx SpecContext, pool string, voters int, zones ...string) {

@@ -18,7 +18,7 @@ import (
 )
 
 var _ = Describe("A quorum that lost most of its disks", func() {
-	It("goes on from the one that is left, once a person has accepted what is lost, and grows again", Label("RecoveryKindNotInstalled"), func(ctx SpecContext) {
+	It("continues from the remaining disk once a user has accepted the loss, and grows again", Label("RecoveryKindNotInstalled"), func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		kind := &withoutRecoveries{}
 		op := startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { kind.Reader, r.APIReader = r.APIReader, kind }))
@@ -57,7 +57,7 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(5*time.Minute))
 
-	It("goes on from an observer's disk, if that is all that is left", func(ctx SpecContext) {
+	It("continues from an observer's disk if no other is left", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).observers(1).create(ctx)
@@ -83,7 +83,7 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 	}, SpecTimeout(5*time.Minute))
 })
 
-// withoutRecoveries answers as a cluster does that lacks the kind QuorumRecovery.
+// withoutRecoveries responds like a cluster without the QuorumRecovery CRD.
 type withoutRecoveries struct {
 	client.Reader
 	installed atomic.Bool
@@ -96,8 +96,8 @@ func (w *withoutRecoveries) List(ctx context.Context, list client.ObjectList, op
 	return w.Reader.List(ctx, list, opts...)
 }
 
-// acceptVerdict does what a person does, until the request is complete. The last leader may append to its log until it resigns,
-// so the verdict may change meanwhile.
+// acceptVerdict accepts the verdict as a user would, until the request is complete. The last leader
+// may append to its log until it resigns, so the verdict may change meanwhile.
 func acceptVerdict(ctx context.Context, mq *v1alpha1.MetadataQuorum, request *v1alpha1.QuorumRecovery) {
 	GinkgoHelper()
 	Eventually(func(g Gomega) {

@@ -17,12 +17,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// The tables below are all refusals that a cluster can give: those of the API server and its admission, and those of scheduler
-// and kubelet. Each shows in a condition in its own words, under a reason that fits, is called Stalled in bounded time, and is
-// forgotten when its cause goes.
+// The tables below list the rejections that a cluster can give: by the API server, admission, the
+// scheduler and the kubelet. Each must appear in a condition with its original message and a fitting
+// reason, set Stalled within a bounded time, and disappear with its cause.
 
 func TestRefusalsOfTheAPIServer(t *testing.T) {
-	const now, later = true, false // when a person is asked for
+	const now, later = true, false // when Stalled is set
 	for _, c := range []struct {
 		pod     bool
 		code    int32
@@ -113,7 +113,7 @@ func TestRefusalsOfSchedulerAndKubelet(t *testing.T) {
 		{"CrashLoopBackOff: it exited with code 2", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{crashing("quorum", "Error", 2)}}},
 		{"CrashLoopBackOff: container proxy: it exited with code 1", corev1.PodStatus{Phase: corev1.PodRunning, ContainerStatuses: []corev1.ContainerStatus{runs, crashing("proxy", "Error", 1)}}},
 		{"CrashLoopBackOff: container setup: OOMKilled", corev1.PodStatus{Phase: corev1.PodPending, InitContainerStatuses: []corev1.ContainerStatus{crashing("setup", "OOMKilled", 137)}}},
-		{"its events may say more", corev1.PodStatus{Phase: corev1.PodPending}}, // a volume that can't be mounted, and no event to be read
+		{"its events may say more", corev1.PodStatus{Phase: corev1.PodPending}}, // a volume that cannot be mounted, with no readable event
 	} {
 		t.Run(c.says, func(t *testing.T) {
 			for age, stalled := range map[time.Duration]bool{time.Second: false, 11 * time.Minute: true} {

@@ -30,13 +30,11 @@ const (
 	release020 = "406963f"
 )
 
-// released brings the quorum back that stands in testdata/released.yaml: all
-// objects that the operator of commit 47ad2c2 had written for it, after an
-// upgrade from image a to b and after scaling its observers from 2 to 1. Its
-// members run, and no operator.
+// released recreates the quorum in testdata/released.yaml. The file has all objects that the operator
+// of release 0.1.0 wrote, after an upgrade from image a to b and after scaling the observers from 2 to
+// 1. The members run, but no operator does.
 //
-// The API server gives objects other UIDs than they had. Wherever one stands in
-// another object, the new one is put in its place.
+// The API server assigns new UIDs, so references to the old ones are replaced.
 func released(ctx context.Context) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
 	file, err := os.ReadFile(filepath.Join("testdata", "released.yaml"))
@@ -121,7 +119,7 @@ func startReleasedOperator(ctx context.Context, ns, commit string) (stop func())
 }
 
 var _ = Describe("The released operator", func() {
-	It("takes a quorum back that had five voters and lost a disk, and rolls it (BackToReleasedOperator)", func(ctx SpecContext) {
+	It("manages and updates a quorum that had five voters and lost a disk, after a downgrade", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -139,7 +137,7 @@ var _ = Describe("The released operator", func() {
 		op.stop()
 		uids, claims := uidsOf(ctx, mq), keysOf(claimsOf(ctx, mq))
 
-		By("going back, with an edit that shows when that operator has looked")
+		By("downgrading, with an edit that shows when the old operator has reconciled")
 		stop := startReleasedOperator(ctx, ns, release010)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(1)) })
 		before := expectVoters(ctx, mq, 0, 1, 2)
@@ -165,7 +163,7 @@ var _ = Describe("The released operator", func() {
 })
 
 var _ = Describe("A quorum of a released operator", func() {
-	It("is taken over: nobody restarts, and nothing is written but what mends it", Label("TestPlainQuorumIsLeftAlone"), func(ctx SpecContext) {
+	It("is adopted without a restart, and with only the necessary writes", Label("TestPlainQuorumIsLeftAlone"), func(ctx SpecContext) {
 		mq := released(ctx)
 		writes := startAppender(ctx, mq)
 		uids, epoch := uidsOf(ctx, mq), lookAt(ctx, mq.Namespace, mq.Name).leader.Epoch
@@ -182,7 +180,7 @@ var _ = Describe("A quorum of a released operator", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 		mended := []string{
 			"*v1alpha1.MetadataQuorum orders", // its status
-			"*v1.ConfigMap orders-identity",   // what its number of voters means
+			"*v1.ConfigMap orders-identity",   // the Baseline
 		}
 		for name := range claimsOf(ctx, mq) {
 			mended = append(mended, "*v1.PersistentVolumeClaim "+name)

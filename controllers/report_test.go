@@ -13,8 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// TestStatusIsBounded: 500 observers' claims with the longest names, and a leader whose books hold 12,000 more that came
-// and went (SC-01), make no object that the API server refuses, and no voter is missing in it.
+// SC-01: with 500 observer PVCs of the longest names, and a leader that lists 12,000 departed
+// observers, the status still fits into the API server and contains all voters.
 func TestStatusIsBounded(t *testing.T) {
 	s := appending(passTime, 1<<62)
 	long := func(n int, id int32) string { return fmt.Sprintf("%s-%d", strings.Repeat("x", n-5), id) }

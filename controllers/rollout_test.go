@@ -22,12 +22,12 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// setImage is the user's upgrade.
+// setImage changes the image, as a user would.
 func setImage(image string) func(*v1alpha1.MetadataQuorum) {
 	return func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Image = new(image) }
 }
 
-// expectRolled waits until every member runs the wanted revision and all is well.
+// expectRolled waits until every member runs the wanted revision and the quorum is healthy.
 func expectRolled(ctx context.Context, mq *v1alpha1.MetadataQuorum, image string) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
 	Eventually(func(g Gomega) {
@@ -40,7 +40,7 @@ func expectRolled(ctx context.Context, mq *v1alpha1.MetadataQuorum, image string
 	return refreshed(ctx, mq)
 }
 
-// expectOneElection: the roll cost exactly one, and it was the handoff.
+// expectOneElection checks that the rolling update caused exactly one election, which was the handoff.
 func expectOneElection(before, after *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
 	Expect(after.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch+1), "elections in this roll")
@@ -56,7 +56,7 @@ func expectOneElection(before, after *v1alpha1.MetadataQuorum) {
 	AddReportEntry("write gap of the handoff", handoff.WriteGap.Duration)
 }
 
-// watchSpecs holds that no Pod's spec changes, from its creation to its end.
+// watchSpecs checks that no Pod's spec changes during its life.
 func watchSpecs(ctx context.Context, ns string) (expectUntouched func()) {
 	GinkgoHelper()
 	w, err := c.Watch(ctx, &corev1.PodList{}, client.InNamespace(ns))
@@ -70,7 +70,7 @@ func watchSpecs(ctx context.Context, ns string) (expectUntouched func()) {
 				continue
 			}
 			spec := *pod.Spec.DeepCopy()
-			spec.NodeName = "" // the scheduler's
+			spec.NodeName = "" // set by the scheduler
 			if old, ok := seen[string(pod.UID)]; ok && !equality.Semantic.DeepEqual(old, spec) {
 				changed <- pod.Name
 			}
@@ -121,7 +121,7 @@ var _ = Describe("A rolling upgrade", func() {
 		writes.expectAllKept(ctx, mq)
 		AddReportEntry("longest gap between two acknowledged appends", writes.longestGap())
 
-		By("telling what happened in words")
+		By("checking the events")
 		Eventually(func() []string { return eventsOf(ctx, mq, "LeadershipTransferred") }).WithContext(ctx).
 			Should(ConsistOf(MatchRegexp(`^leadership moved from \S+-\d to \S+-\d \(epoch \d+→\d+\), write gap .+s$`)))
 		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(HaveLen(1))
@@ -129,7 +129,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("rolls five voters with one election, too", func(ctx SpecContext) {
+	It("also needs only one election with five voters", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(5).create(ctx)
@@ -140,7 +140,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("takes a newer image at once, and goes back without rendering anew", func(ctx SpecContext) {
+	It("switches to a newer image at once, and rolls back without rendering again", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").image(imageA).create(ctx)
@@ -161,7 +161,7 @@ var _ = Describe("A rolling upgrade", func() {
 		before := expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 
-		By("waiting for a time that lies in the future")
+		By("waiting for a restartedAt in the future")
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
 			q.Spec.Rollout.RestartedAt = new(metav1.NewTime(time.Now().Add(time.Hour)))
 		})
@@ -182,7 +182,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("rolls a quorum of one, which is down meanwhile", func(ctx SpecContext) {
+	It("updates a single voter, which is unavailable meanwhile", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).create(ctx)
@@ -194,7 +194,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("is finished by another operator after the first was killed in the middle, even without status", func(ctx SpecContext) {
+	It("is finished by another operator if the first is killed, even without the status", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		rules := newOracle()
 		first := startOperator(ctx, ns, withOracle(rules))
@@ -206,7 +206,7 @@ var _ = Describe("A rolling upgrade", func() {
 		first.stop()
 		done := updated(ctx, mq, imageB)
 
-		By("deleting the status as a whole")
+		By("deleting the whole status")
 		live := refreshed(ctx, mq)
 		live.Status = v1alpha1.MetadataQuorumStatus{}
 		Expect(c.Status().Update(ctx, live)).To(Succeed())
@@ -220,7 +220,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, second, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("is the same with two operators at once", func(ctx SpecContext) {
+	It("works the same with two operators at once", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		rules := newOracle()
 		first := startOperator(ctx, ns, withOracle(rules))
@@ -234,7 +234,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, first, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("is not begun by a new operator with another image and another rendering", func(ctx SpecContext) {
+	It("is not triggered by a new operator with another image and another rendering", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		old := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -256,7 +256,7 @@ var _ = Describe("A rolling upgrade", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 		Expect(refreshed(ctx, mq).Status.Image).To(Equal(imageA))
 
-		By("making a lost member from the stored bytes")
+		By("recreating a deleted Pod from the stored revision")
 		Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q-1000"}})).To(Succeed())
 		Eventually(func(g Gomega) {
 			pod := membersOf(ctx, mq)["q-1000"]
@@ -267,7 +267,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectCurrent(ctx, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("follows the operator's image if the user wants it to", func(ctx SpecContext) {
+	It("follows the operator's image with upgradePolicy Follow", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		old := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1)
@@ -279,7 +279,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectRolled(ctx, mq, imageB)
 	}, SpecTimeout(2*time.Minute))
 
-	It("stops at the first member that cannot start, says why, and goes on with a corrected spec", func(ctx SpecContext) {
+	It("stops at the first member that cannot start, says why, and continues with a corrected spec", func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:doesnotexist"
 		runner.BreakImage(broken, true)
 		ns := newNamespace(ctx)
@@ -298,14 +298,14 @@ var _ = Describe("A rolling upgrade", func() {
 			g.Expect(meta.IsStatusConditionTrue(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionQuorumAvailable)).To(BeTrue())
 		}).WithContext(ctx).WithTimeout(time.Second).Should(Succeed())
 
-		By("going back to the good image, without anybody's help")
+		By("reverting to the good image, without other manual steps")
 		change(ctx, mq, setImage(imageA))
 		after := expectRolled(ctx, mq, imageA)
 		Expect(after.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch), "no election was needed")
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("mends a quorum that its spec has broken as a whole, healthy members last", func(ctx SpecContext) {
+	It("repairs a quorum that a bad spec has broken, and restarts healthy members last", func(ctx SpecContext) {
 		const broken = "quorum.test/quorum:neverbuilt"
 		runner.BreakImage(broken, true)
 		ns := newNamespace(ctx)
@@ -320,18 +320,18 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("is refused before anything is touched if the API server would not take the new Pods", func(ctx SpecContext) {
+	It("does not start if the API server would reject the new Pods", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
 		expectCurrent(ctx, mq)
 		uids := uidsOf(ctx, mq)
 		for _, template := range []string{
-			`{"spec":{"containers":[{"name":"quorum","command":["/bin/sh"]}]}}`,                  // ours
-			`{"spec":{"dnsPolicy":"NoSuchPolicy"}}`,                                              // the API server's
+			`{"spec":{"containers":[{"name":"quorum","command":["/bin/sh"]}]}}`,                  // rejected by the operator
+			`{"spec":{"dnsPolicy":"NoSuchPolicy"}}`,                                              // rejected by the API server
 			`{"spec":{"containerz":[{"name":"quorum"}]}}`,                                        // misspelt
-			`{"spec":{"volumes":[{"name":"host","hostPath":{"path":"/"}}]}}`,                     // Pod Security's
-			`{"spec":{"containers":[{"name":"quorum","env":[{"name":"NODE_ID","value":"7"}]}]}}`, // identity
+			`{"spec":{"volumes":[{"name":"host","hostPath":{"path":"/"}}]}}`,                     // rejected by Pod Security
+			`{"spec":{"containers":[{"name":"quorum","env":[{"name":"NODE_ID","value":"7"}]}]}}`, // overrides the member's identity
 		} {
 			change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
 				q.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(template)}
@@ -353,7 +353,7 @@ var _ = Describe("A rolling upgrade", func() {
 		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty())
 	}, SpecTimeout(2*time.Minute))
 
-	DescribeTable("goes through under a quota that has no Pod to spare", func(ctx SpecContext, observers, refused int32) {
+	DescribeTable("completes under a quota without a spare Pod", func(ctx SpecContext, observers, refused int32) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(observers).create(ctx)
@@ -365,7 +365,7 @@ var _ = Describe("A rolling upgrade", func() {
 		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: pods(room)}}
 		Expect(c.Create(ctx, quota)).To(Succeed())
 		var counted time.Time
-		recount := func(g Gomega) { // the API server enforces it; the controller that gives room back does not run here
+		recount := func(g Gomega) { // the API server enforces the quota, but the controller that releases quota does not run here
 			seen := quota.ResourceVersion
 			g.Expect(c.Get(ctx, client.ObjectKeyFromObject(quota), quota)).To(Succeed())
 			if quota.ResourceVersion != seen {
@@ -393,12 +393,12 @@ var _ = Describe("A rolling upgrade", func() {
 		expectRolled(ctx, mq, imageB)
 		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).To(BeEmpty())
 	},
-		Entry("with voters alone", SpecTimeout(2*time.Minute), int32(0), int32(0)),
-		Entry("and refuses the second observer", SpecTimeout(2*time.Minute), int32(1), int32(1)),
+		Entry("with only voters", SpecTimeout(2*time.Minute), int32(0), int32(0)),
+		Entry("while the quota rejects a second observer", SpecTimeout(2*time.Minute), int32(1), int32(1)),
 	)
 })
 
-// updated are the member Pods that were made with the image, by name.
+// updated returns the member Pods that were created with the image, sorted by name.
 func updated(ctx context.Context, mq *v1alpha1.MetadataQuorum, image string) map[string]types.UID {
 	uids := map[string]types.UID{}
 	for name, pod := range membersOf(ctx, mq) {

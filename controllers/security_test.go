@@ -36,15 +36,15 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// Faults that take minutes or years are tried in package access.
+// Faults that take minutes or years are tested in package access.
 var _ = Describe("A quorum with certificates", Label("security"), func() {
-	It("gets new ones and a new authority under load, and keeps its secrets", Label("TestRotationUnderLoad", "TestSecretsStayThere", "TestClocks"), func(ctx SpecContext) {
+	It("renews its certificates and CA under load, and leaks no secrets", Label("TestRotationUnderLoad", "TestSecretsStayThere", "TestClocks"), func(ctx SpecContext) {
 		ns, wrong, said := newNamespace(ctx), &clock{}, gbytes.NewBuffer()
 		GinkgoWriter.TeeTo(said)
 		DeferCleanup(GinkgoWriter.ClearTeeWriters)
 		op := startOperator(ctx, ns, withClock(wrong))
 		b := testQuorum(ns, "q").mode(v1alpha1.ModeTLS)
-		b.Spec.Raft.FetchTimeout.Duration = 10 * time.Second // a busy machine is no reason for an election
+		b.Spec.Raft.FetchTimeout.Duration = 10 * time.Second // a busy machine must not cause an election
 		b.Spec.Security.Users = []v1alpha1.UserSpec{{Name: "ops", Role: v1alpha1.UserAdmin}}
 		b.Spec.External = &v1alpha1.ExternalSpec{Type: v1alpha1.ExternalNodePort}
 		mq := b.create(ctx)
@@ -64,7 +64,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 			Expect(membersOf(ctx, mq)["q-0"].Annotations).To(HaveKey(v1alpha1.AnnotationWritten))
 			secrets = append(secrets, secretsIn(ctx, ns)...)
 		}
-		rounds, _ := strconv.Atoi(os.Getenv("KRAFT_AUTHORITIES")) // 7 makes as many, and 21 renewals
+		rounds, _ := strconv.Atoi(os.Getenv("KRAFT_AUTHORITIES")) // 7 gives seven CAs and 21 certificate renewals
 		for round := range max(rounds, 1) {
 			for i := range min(rounds+1, 3) {
 				renew(func(s *v1alpha1.SecuritySpec) { s.DNSNames = []string{fmt.Sprintf("q-%d-%d.example.com", round, i)} })
@@ -73,7 +73,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		}
 		expectSteadyState(ctx, op, mq)
 
-		By("writing nothing while its clock is a year ahead")
+		By("checking that an operator whose clock is a year ahead writes nothing")
 		before := secretOf(ctx, mq, "member-0").ResourceVersion
 		wrong.forward(365 * 24 * time.Hour)
 		expectSecured(ctx, mq, v1alpha1.ReasonClockWrong)
@@ -81,7 +81,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		expectSecured(ctx, mq, v1alpha1.ReasonSecured)
 		Expect(secretOf(ctx, mq, "member-0").ResourceVersion).To(Equal(before))
 
-		By("getting in again after the authority's Secret was deleted")
+		By("checking that the operator reconnects after the CA's Secret was deleted")
 		Expect(c.Delete(ctx, secretOf(ctx, mq, "authority"))).To(Succeed())
 		expectSecured(ctx, mq, v1alpha1.ReasonNewAuthority)
 		Expect(ping(ctx, mq, first...)).To(Succeed())
@@ -97,7 +97,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		}
 	}, SpecTimeout(10*time.Minute))
 
-	It("is reached from plain with one roll, and goes back with none", Label("TestMoveToTLSAndBack", "TestImageAndModeTogether"), func(ctx SpecContext) {
+	It("moves from plaintext to TLS with one rolling update, and back without one", Label("TestMoveToTLSAndBack", "TestImageAndModeTogether"), func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		faults := &faultyAPI{kind: callLost, pick: func(n int, first bool) bool { return first || n%(3*faultStep) == 0 }}
 		op := startFaultyOperator(ctx, ns, faults)
@@ -155,7 +155,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Expect(readAll(ctx, mq, "kept")).To(Equal([]string{"kept"}))
 	}, SpecTimeout(5*time.Minute))
 
-	It("stays plain while the operator may not read Secrets, or one is somebody else's", Label("TestOldRole"), func(ctx SpecContext) {
+	It("stays in plaintext while the operator may not read Secrets, or a Secret has another owner", Label("TestOldRole"), func(ctx SpecContext) {
 		ns, role := newNamespace(ctx), &oldRole{}
 		startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { role.Reader, r.APIReader = r.APIReader, role }))
 		mq := testQuorum(ns, "q").voters(1).create(ctx)
@@ -176,14 +176,14 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		expectReplaced(ctx, mq, memberPod(mq, 0), pod)
 		appendOne(ctx, mq, "in plain")
 
-		By("replacing no member for its Secret that would not come back")
+		By("checking that a member whose Pod could not be rescheduled is not restarted for its Secret")
 		node := pinToCordonedNode(ctx, claimsOf(ctx, mq)[resources.ClaimOf(&pod)])
 		Expect(c.Delete(ctx, foreign)).To(Succeed())
 		expectStalled(ctx, mq, v1alpha1.ReasonNodeCordoned)
 		Expect(c.Patch(ctx, node, client.RawPatch(types.MergePatchType, []byte(`{"spec":{"unschedulable":false}}`)))).To(Succeed())
 		appendOne(ctx, expectSecured(ctx, mq, v1alpha1.ReasonPlainAllowed), "by TLS")
 
-		By("making a Pod again that has ended, also when the right is lost later")
+		By("checking that a terminated Pod is recreated, even after the permission is revoked")
 		role.renewed.Store(false)
 		expectSecured(ctx, mq, v1alpha1.ReasonForbidden)
 		pod = membersOf(ctx, mq)["q-0"]
@@ -193,7 +193,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 	}, SpecTimeout(3*time.Minute))
 })
 
-// pinToCordonedNode gives a claim a local volume, on a node that takes no new Pods.
+// pinToCordonedNode binds a PVC to a local volume on a cordoned node.
 func pinToCordonedNode(ctx context.Context, claim corev1.PersistentVolumeClaim) *corev1.Node {
 	GinkgoHelper()
 	name := claim.Name
@@ -207,7 +207,7 @@ func pinToCordonedNode(ctx context.Context, claim corev1.PersistentVolumeClaim) 
 	return node
 }
 
-// oldRole refuses Secrets, as the role of the first release does.
+// oldRole denies access to Secrets, like the RBAC role of release 0.1.0.
 type oldRole struct {
 	client.Reader
 	asked, renewed atomic.Bool
@@ -253,7 +253,7 @@ func secretOf(ctx context.Context, mq *v1alpha1.MetadataQuorum, suffix string) *
 	return s
 }
 
-// loginOf is what a client makes of the Secret of the user app, as that is now.
+// loginOf returns the client settings from the current Secret of the user app.
 func loginOf(mq *v1alpha1.MetadataQuorum) []kgo.Opt {
 	GinkgoHelper()
 	files, roots := secretOf(context.Background(), mq, "user-app").Data, x509.NewCertPool()
@@ -272,7 +272,8 @@ func loginOf(mq *v1alpha1.MetadataQuorum) []kgo.Opt {
 	}
 }
 
-// expectNamedOutside: a member's EXTERNAL listener shows a certificate for the address that clients outside are told.
+// expectNamedOutside checks that a member's EXTERNAL listener presents a certificate for its
+// advertised external address.
 func expectNamedOutside(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
 	host, _, err := net.SplitHostPort(mq.Status.External.Members["1"])
@@ -284,14 +285,15 @@ func expectNamedOutside(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	Expect(conn.Close()).To(Succeed())
 }
 
-// ping makes a new connection to any member, ready or not; without a login in plain.
+// ping opens a new connection to any member, ready or not. Without a login it uses plaintext.
 func ping(ctx context.Context, mq *v1alpha1.MetadataQuorum, login ...kgo.Opt) error {
 	cl := kafkaClient(&v1alpha1.MetadataQuorum{ObjectMeta: mq.ObjectMeta}, append(login, kgo.SeedBrokers(mq.Name+"-peers."+mq.Namespace+".svc:9092"))...)
 	defer cl.Close()
 	return cl.Ping(ctx)
 }
 
-// secretsIn are the passwords, their keys, and a line of each private key. Whole values are among them as JSON and Go print bytes.
+// secretsIn returns the passwords, their SCRAM keys, and one line of each private key. It includes
+// whole values as JSON and Go would print their bytes.
 func secretsIn(ctx context.Context, ns string) (secrets []string) {
 	GinkgoHelper()
 	var list corev1.SecretList
@@ -308,7 +310,7 @@ func secretsIn(ctx context.Context, ns string) (secrets []string) {
 	return secrets
 }
 
-// allShown is what somebody sees who may read all of a quorum but its Secrets.
+// allShown returns everything that a user can see who may read a quorum's objects except its Secrets.
 func allShown(ctx context.Context, mq *v1alpha1.MetadataQuorum) string {
 	GinkgoHelper()
 	all := []any{lookAt(ctx, mq.Namespace, mq.Name).members}

@@ -27,8 +27,8 @@ func custom(ns, name, spec string) *unstructured.Unstructured {
 	return u
 }
 
-// refusals are answered by the API server alone, with a message that names the
-// field and tells the way out.
+// The API server itself rejects these specs, with a message that names the field and says how to fix
+// it.
 var _ = Describe("A bad spec", func() {
 	DescribeTable("is refused when it is applied",
 		func(ctx SpecContext, name, spec string, words ...string) {
@@ -43,7 +43,7 @@ var _ = Describe("A bad spec", func() {
 		Entry("nine voters", "q", `{"voters":{"replicas":9}}`, "must be 1, 3, 5 or 7", SpecTimeout(10*time.Second)),
 		Entry("too many observers", "q", `{"observers":{"replicas":129}}`, "observers.replicas", "128", SpecTimeout(10*time.Second)),
 		Entry("a negative number of observers", "q", `{"observers":{"replicas":-1}}`, "observers.replicas", SpecTimeout(10*time.Second)),
-		Entry("a cluster id that is none", "q", `{"clusterID":"orders"}`, "clusterID", SpecTimeout(10*time.Second)),
+		Entry("a malformed cluster id", "q", `{"clusterID":"orders"}`, "clusterID", SpecTimeout(10*time.Second)),
 		Entry("an unknown upgrade policy", "q", `{"upgradePolicy":"Sometimes"}`, "upgradePolicy", "Manual", SpecTimeout(10*time.Second)),
 		Entry("an image with a space", "q", `{"image":"a b"}`, "image", SpecTimeout(10*time.Second)),
 		Entry("an unknown access mode", "q", `{"storage":{"accessMode":"ReadWriteMany"}}`, "accessMode", SpecTimeout(10*time.Second)),
@@ -54,15 +54,15 @@ var _ = Describe("A bad spec", func() {
 		Entry("an append linger out of bounds", "q", `{"raft":{"appendLinger":"2s"}}`, "appendLinger must be at most 1s", SpecTimeout(10*time.Second)),
 		Entry("a back-off above the fetch timeout", "q", `{"raft":{"fetchTimeout":"500ms"}}`, "electionBackoffMax", "fetchTimeout", SpecTimeout(10*time.Second)),
 		Entry("tiny segments", "q", `{"log":{"segmentBytes":"1Mi"}}`, "segmentBytes must be at least 8Mi", SpecTimeout(10*time.Second)),
-		Entry("a pause without end", "q", `{"rollout":{"handoff":{"maxPause":"1m"}}}`, "maxPause must be between", SpecTimeout(10*time.Second)),
-		Entry("a catch-up without end", "q", `{"rollout":{"handoff":{"catchUpTimeout":"1h"}}}`, "catchUpTimeout must be between", SpecTimeout(10*time.Second)),
-		Entry("an impatient member timeout", "q", `{"rollout":{"memberTimeout":"1s"}}`, "memberTimeout must be at least 1m", SpecTimeout(10*time.Second)),
+		Entry("a handoff pause that is too long", "q", `{"rollout":{"handoff":{"maxPause":"1m"}}}`, "maxPause must be between", SpecTimeout(10*time.Second)),
+		Entry("a catch-up timeout that is too long", "q", `{"rollout":{"handoff":{"catchUpTimeout":"1h"}}}`, "catchUpTimeout must be between", SpecTimeout(10*time.Second)),
+		Entry("a member timeout that is too short", "q", `{"rollout":{"memberTimeout":"1s"}}`, "memberTimeout must be at least 1m", SpecTimeout(10*time.Second)),
 		Entry("a name of 41 characters", strings.Repeat("q", 41), `{}`, "at most 40 characters", SpecTimeout(10*time.Second)),
 		Entry("a name with a dot", "a.b", `{}`, "metadata.name", SpecTimeout(10*time.Second)),
 		Entry("a name that begins with a digit", "1q", `{}`, "metadata.name", SpecTimeout(10*time.Second)),
 	)
 
-	DescribeTable("is refused when it changes what cannot be changed",
+	DescribeTable("is refused when it changes an immutable field",
 		func(ctx SpecContext, before, after string, words ...string) {
 			ns := newNamespace(ctx)
 			Expect(c.Create(ctx, custom(ns, "q", before))).To(Succeed())
@@ -73,11 +73,11 @@ var _ = Describe("A bad spec", func() {
 			}
 		},
 		Entry("another cluster id", `{"clusterID":"AAAAAAAAAAAAAAAAAAAAAQ"}`, `{"clusterID":"AAAAAAAAAAAAAAAAAAAAAg"}`, "clusterID is immutable", SpecTimeout(10*time.Second)),
-		Entry("a cluster id taken back", `{"clusterID":"AAAAAAAAAAAAAAAAAAAAAQ"}`, `{"clusterID":null}`, "clusterID is immutable", SpecTimeout(10*time.Second)),
-		Entry("a cluster id later that isn't its own", `{}`, `{"clusterID":"AAAAAAAAAAAAAAAAAAAAAQ"}`, "copy status.clusterID", SpecTimeout(10*time.Second)),
+		Entry("a cluster id that is removed", `{"clusterID":"AAAAAAAAAAAAAAAAAAAAAQ"}`, `{"clusterID":null}`, "clusterID is immutable", SpecTimeout(10*time.Second)),
+		Entry("a cluster id that is added later and differs from the actual one", `{}`, `{"clusterID":"AAAAAAAAAAAAAAAAAAAAAQ"}`, "copy status.clusterID", SpecTimeout(10*time.Second)),
 	)
 
-	It("is told from a good one: defaults may be spelt out, and its own cluster id may be filled in", func(ctx SpecContext) {
+	It("is not confused with a valid one that spells out defaults or adds its own cluster id", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		Expect(c.Create(ctx, custom(ns, "q", `{}`))).To(Succeed())
 		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "q"}}

@@ -34,7 +34,7 @@ import (
 var (
 	cfg             *rest.Config     // of the API server, as its administrator
 	operatorConfig  *rest.Config     // as the operator
-	adminKubeConfig []byte           // the first, as a file
+	adminKubeConfig []byte           // cfg as a kubeconfig file
 	c               client.WithWatch // the specs' own client: no cache, no faults
 	runner          *podrunner.Runner
 	scheme          = runtime.NewScheme()
@@ -51,8 +51,8 @@ func TestControllers(t *testing.T) {
 	RunSpecs(t, "controllers", Label("envtest"))
 }
 
-// One API server serves all of Ginkgo's processes; each has a node of its own,
-// for the Pods of its own namespaces.
+// One API server serves all Ginkgo processes. Each process has its own node, which runs the Pods of
+// its namespaces.
 var _ = SynchronizedBeforeSuite(func() []byte {
 	logToGinkgo()
 	server := &envtest.Environment{
@@ -72,7 +72,7 @@ var _ = SynchronizedBeforeSuite(func() []byte {
 	adminKubeConfig = kubeConfig
 	cfg, err = clientcmd.RESTConfigFromKubeConfig(kubeConfig)
 	Expect(err).NotTo(HaveOccurred())
-	cfg.QPS = -1 // throttling in the client is for servers with other tenants
+	cfg.QPS = -1 // client-side throttling is pointless on a private server
 	c, err = client.NewWithWatch(cfg, client.Options{Scheme: scheme})
 	Expect(err).NotTo(HaveOccurred())
 	operatorConfig = rest.CopyConfig(cfg)
@@ -80,8 +80,8 @@ var _ = SynchronizedBeforeSuite(func() []byte {
 	startRunner()
 })
 
-// operatorUser is who the operators under test are: with the rights of
-// config/rbac and no others, so that a missing one is found here.
+// operatorUser is the identity of the operators under test. It has only the permissions of
+// config/rbac, so that a missing one fails a test.
 const operatorUser = "system:serviceaccount:kraft-operator-system:controller-manager"
 
 // grantOperator gives the operator the ClusterRole that it is installed with.
@@ -136,11 +136,11 @@ func startRunner() {
 	})
 }
 
-// namespacePrefix is of the namespaces of this one of Ginkgo's processes.
+// namespacePrefix is the prefix of this Ginkgo process's namespaces.
 func namespacePrefix() string { return fmt.Sprintf("spec-%d-", GinkgoParallelProcess()) }
 
-// newNamespace gives each spec a world of its own. Pods in it have to meet Pod
-// Security's strictest level, as they should everywhere.
+// newNamespace creates a namespace for one spec. It enforces the restricted Pod Security level, which
+// all of the operator's Pods must meet.
 func newNamespace(ctx context.Context) string {
 	GinkgoHelper()
 	ns := &corev1.Namespace{ObjectMeta: metav1.ObjectMeta{

@@ -21,10 +21,9 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// This file does to a quorum what other people's tools do.
+// This file simulates what GitOps and backup tools do to a quorum.
 
-// objectsOf are all objects that the operator made for a quorum, claims
-// excepted.
+// objectsOf returns all objects that the operator created for a quorum, except PVCs.
 func objectsOf(ctx context.Context, mq *v1alpha1.MetadataQuorum) []client.Object {
 	GinkgoHelper()
 	var all []client.Object
@@ -57,10 +56,10 @@ func deleteOrphaning(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	Expect(c.Patch(ctx, live, client.MergeFrom(before))).To(Succeed())
 }
 
-// exposedToArgoCD are the claims that Argo CD may delete, with automated pruning
-// or with an Application. It takes what has no owner for managed if the instance
-// label names the Application, or another label that it was told to look at, and
-// spares what has both options, which it trims.
+// exposedToArgoCD returns the PVCs that Argo CD could delete, by automated pruning or with an
+// Application. Argo CD treats an object without an owner as managed if the instance label, or another
+// configured label, names the Application. It spares objects that have both sync options, ignoring
+// spaces around them.
 func exposedToArgoCD(application string, claims map[string]corev1.PersistentVolumeClaim) []string {
 	var exposed []string
 	for _, pvc := range claims {
@@ -74,14 +73,14 @@ func exposedToArgoCD(application string, claims map[string]corev1.PersistentVolu
 }
 
 var _ = Describe("Tools that delete and restore", func() {
-	It("find no claim that looks like theirs to prune, nor do claims of earlier operators stay so", func(ctx SpecContext) {
+	It("find no PVC to prune, and PVCs of earlier operators get the same protection", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).observers(1).create(ctx)
 		expectCurrent(ctx, mq)
 		Expect(exposedToArgoCD("q", claimsOf(ctx, mq))).To(BeEmpty())
 
-		By("the claims being as earlier operators made them, one with an option of the user's")
+		By("resetting the PVCs to how earlier operators created them, one with a user's sync option")
 		for _, pvc := range claimsOf(ctx, mq) {
 			before := pvc.DeepCopy()
 			pvc.Labels["app.kubernetes.io/instance"] = "q"
@@ -100,7 +99,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(time.Minute))
 
-	It("may orphan its objects: applied again, the quorum takes them back and restarts nobody (kubectl delete --cascade=orphan)", func(ctx SpecContext) {
+	It("may orphan a quorum's objects, which it adopts again without a restart (kubectl delete --cascade=orphan)", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").observers(1)
@@ -122,7 +121,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		writes.expectAllKept(ctx, again)
 	}, SpecTimeout(2*time.Minute))
 
-	It("may restore its claims from a backup: a person vouches for them, and the quorum has its data back", func(ctx SpecContext) {
+	It("may restore a quorum's PVCs from a backup, and it has its data back once a user accepts them", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").observers(1)
@@ -133,13 +132,13 @@ var _ = Describe("Tools that delete and restore", func() {
 		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
 		Eventually(func() any { return podsOf(ctx, mq) }).WithContext(ctx).Should(BeEmpty())
 
-		By("losing the claims, and restoring them with their volumes, under new UIDs")
+		By("deleting the PVCs, and restoring them with their volumes under new UIDs")
 		restore(ctx, mq)
 		again := b.create(ctx)
 		message := expectStalled(ctx, again, v1alpha1.ReasonIdentityConflict)
 		Expect(podsOf(ctx, again)).To(BeEmpty())
 
-		By("doing what the message says")
+		By("following the condition's instructions")
 		Expect(message).To(ContainSubstring("kubectl annotate pvc -n " + ns + " -l kraft-operator.io/quorum=q kraft-operator.io/accept-restored=true"))
 		for _, pvc := range claimsOf(ctx, again) {
 			patch := client.RawPatch(types.MergePatchType, []byte(`{"metadata":{"annotations":{"kraft-operator.io/accept-restored":"true"}}}`))
@@ -155,9 +154,8 @@ var _ = Describe("Tools that delete and restore", func() {
 	}, SpecTimeout(2*time.Minute))
 })
 
-// restore replaces all claims by copies of the same names, labels and
-// annotations, as a restored backup does: with other UIDs, no owners, and the
-// same data.
+// restore replaces all PVCs by copies with the same names, labels, annotations and data, as restoring
+// a backup does. The copies have new UIDs and no owners.
 func restore(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
 	for _, pvc := range claimsOf(ctx, mq) {

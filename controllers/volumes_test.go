@@ -22,7 +22,7 @@ import (
 )
 
 var _ = Describe("Volumes", func() {
-	It("grow with storage.size, once their class can and the quota has room (QuotaRefusesLargerVolume)", func(ctx SpecContext) {
+	It("grow with storage.size once their StorageClass and the quota allow it", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		class := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: ns}, Provisioner: "example.com/none"}
@@ -38,7 +38,7 @@ var _ = Describe("Volumes", func() {
 			change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Storage.Size = new(resource.MustParse(size)) })
 		}
 
-		size("1024Mi") // what they have
+		size("1024Mi") // their current size
 		expectCurrent(ctx, mq)
 
 		size("2Gi")
@@ -50,7 +50,7 @@ var _ = Describe("Volumes", func() {
 			g.Expect(stalled.Message).To(ContainSubstring("the storageclass that provisions the pvc must support resize"))
 		}).WithContext(ctx).Should(Succeed())
 
-		By("letting the class grow volumes, under a quota that is used up")
+		By("allowing expansion in the StorageClass, under an exhausted quota")
 		all := corev1.ResourceList{corev1.ResourceRequestsStorage: resource.MustParse("1Gi")}
 		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: all}}
 		Expect(c.Create(ctx, quota)).To(Succeed())
@@ -75,7 +75,7 @@ var _ = Describe("Volumes", func() {
 			g.Expect(meta.FindStatusCondition(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionReconciling)).To(HaveField("Reason", v1alpha1.ReasonResizingStorage))
 		}).WithContext(ctx).Should(Succeed())
 
-		By("playing the storage driver")
+		By("simulating the storage driver")
 		bound := pvc.DeepCopy()
 		pvc.Status.Capacity[corev1.ResourceStorage] = resource.MustParse("2Gi")
 		Expect(c.Status().Patch(ctx, &pvc, client.MergeFrom(bound))).To(Succeed())
@@ -89,7 +89,7 @@ var _ = Describe("Volumes", func() {
 	}, SpecTimeout(3*time.Minute))
 })
 
-var _ = It("A volume that cannot be mounted is told of in the kubelet's words", func(ctx SpecContext) {
+var _ = It("A volume that cannot be mounted is reported with the kubelet's message", func(ctx SpecContext) {
 	const says = `MountVolume.SetUp failed for volume "extra" : configmap "extra" not found`
 	ns := newNamespace(ctx)
 	var ahead atomic.Int64

@@ -23,14 +23,13 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// scaleVoters is the user's kubectl patch.
+// scaleVoters changes the number of voters, as kubectl patch would.
 func scaleVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, n int32) {
 	GinkgoHelper()
 	change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Voters = &v1alpha1.VotersSpec{Replicas: new(n)} })
 }
 
-// expectVoters waits until exactly these members vote, and nobody else is left
-// beside the observers.
+// expectVoters waits until exactly these members are voters, and only observers remain besides them.
 func expectVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, ids ...int32) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
 	var live *v1alpha1.MetadataQuorum
@@ -51,9 +50,9 @@ func expectVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, ids ...int32
 }
 
 var _ = Describe("The voters", func() {
-	It("that join get no Pods before the budget counts them, and block drains while a quota refuses them", func(ctx SpecContext) {
+	It("that join get no Pods before the PDB counts them, and block drains while a quota rejects them", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
-		var frozen atomic.Bool // no budget can be written
+		var frozen atomic.Bool // while set, PDB writes fail
 		var failed atomic.Int32
 		startOperator(ctx, ns, withFaults(func(inner client.WithWatch) client.WithWatch {
 			return interceptor.NewClient(inner, interceptor.Funcs{
@@ -75,7 +74,7 @@ var _ = Describe("The voters", func() {
 		Expect(claimsOf(ctx, mq)).To(HaveLen(5))
 		Expect(keysOf(membersOf(ctx, mq))).To(ConsistOf("q-0", "q-1", "q-2"))
 
-		By("letting the budget be written, under a quota that is used up")
+		By("allowing the PDB update, under an exhausted quota")
 		all := corev1.ResourceList{corev1.ResourcePods: resource.MustParse("3")}
 		quota := &corev1.ResourceQuota{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: "tight"}, Spec: corev1.ResourceQuotaSpec{Hard: all}}
 		Expect(c.Create(ctx, quota)).To(Succeed())
@@ -99,7 +98,7 @@ var _ = Describe("The voters", func() {
 		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
 	}, SpecTimeout(4*time.Minute))
 
-	It("are scaled from 3 to 5, to 3 and to 1 while a client appends, with an election for the leader that leaves alone", func(ctx SpecContext) {
+	It("are scaled from 3 to 5, to 3 and to 1 while a client appends, with an election only when the leader leaves", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -134,7 +133,7 @@ var _ = Describe("The voters", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(6*time.Minute))
 
-	It("go and come back with storage.whenScaled: Delete (DownAndUpWithDelete)", func(ctx SpecContext) {
+	It("are scaled down and up again with storage.whenScaled: Delete", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q")
@@ -152,7 +151,7 @@ var _ = Describe("The voters", func() {
 	}, SpecTimeout(5*time.Minute))
 })
 
-// memberStatusOf is what status says of a member.
+// memberStatusOf returns a member's entry in the status.
 func memberStatusOf(mq *v1alpha1.MetadataQuorum, id int32) v1alpha1.MemberStatus {
 	GinkgoHelper()
 	i := slices.IndexFunc(mq.Status.Members, func(m v1alpha1.MemberStatus) bool { return m.NodeID == id })
@@ -160,7 +159,7 @@ func memberStatusOf(mq *v1alpha1.MetadataQuorum, id int32) v1alpha1.MemberStatus
 	return mq.Status.Members[i]
 }
 
-// clock is an operator's, which a test may move forward.
+// clock is an operator's clock, which a test can advance.
 type clock struct{ ahead atomic.Int64 }
 
 func (c *clock) now() time.Time          { return time.Now().Add(time.Duration(c.ahead.Load())) }
@@ -170,14 +169,14 @@ func withClock(c *clock) operatorOption {
 	return withChange(func(r *controllers.MetadataQuorumReconciler) { r.Now = c.now })
 }
 
-// deleteClaim is a person's kubectl delete pvc --wait=false.
+// deleteClaim works like kubectl delete pvc --wait=false.
 func deleteClaim(ctx context.Context, ns, name string) {
 	GinkgoHelper()
 	Expect(c.Delete(ctx, &corev1.PersistentVolumeClaim{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: name}})).To(Succeed())
 }
 
 var _ = Describe("A voter's disk", func() {
-	It("is lost, and nobody does anything: the voter votes again, on a new disk (NewDiskFollows)", func(ctx SpecContext) {
+	It("is lost, and the voter votes again on a new disk without manual action", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -198,7 +197,7 @@ var _ = Describe("A voter's disk", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("is replaced once, and two voters join, with two operators that lose answers", func(ctx SpecContext) {
+	It("is replaced only once while two voters join, with two operators that lose responses", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		first := func(_ int, first bool) bool { return first }
 		startFaultyOperator(ctx, ns, &faultyAPI{kind: callLost, pick: first})
@@ -215,7 +214,7 @@ var _ = Describe("A voter's disk", func() {
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(4*time.Minute))
 
-	It("goes with its claim and its Pod; two of five are replaced, ten minutes apart (TwoOfFiveDisksLost)", func(ctx SpecContext) {
+	It("is deleted with its PVC and Pod, and two of five are replaced ten minutes apart", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		time10 := &clock{}
 		startOperator(ctx, ns, withClock(time10))
@@ -240,7 +239,7 @@ var _ = Describe("A voter's disk", func() {
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(4*time.Minute))
 
-	It("is exchanged when a person deletes the claim of a voter that works: a new one joins first", func(ctx SpecContext) {
+	It("is exchanged when a user deletes a healthy voter's PVC, and the new voter joins first", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -267,7 +266,7 @@ var _ = Describe("A voter's disk", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(4*time.Minute))
 
-	It("is exchanged, and a new image gets through, when both are asked for at once", func(ctx SpecContext) {
+	It("is exchanged and a new image is rolled out when both are requested at once", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)

@@ -22,13 +22,13 @@ import (
 )
 
 var _ = Describe("The operator's writes", func() {
-	It("are none while a busy quorum does nothing but append", func(ctx SpecContext) {
+	It("stop while a busy quorum only appends", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		reads := &faultyAPI{pick: func(int, bool) bool { return false }}
 		op := startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { r.APIReader = reads.reader(r.APIReader) }))
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
 		expectSteadyState(ctx, op, mq)
-		By("the API server not being asked either: the cache tells that there is nothing to do")
+		By("checking that there are no reads either, because the cache shows that there is nothing to do")
 		asked := -1
 		Eventually(func() int {
 			was := asked
@@ -45,7 +45,7 @@ var _ = Describe("The operator's writes", func() {
 		Expect(writes.count()).To(BeNumerically(">", appended))
 	}, SpecTimeout(time.Minute))
 
-	It("put back what somebody changed by hand, and leave what somebody added", func(ctx SpecContext) {
+	It("revert manual changes, and keep fields that others have added", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).create(ctx)
@@ -66,7 +66,7 @@ var _ = Describe("The operator's writes", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(time.Minute))
 
-	It("make no object twice when the cache lags behind them", func(ctx SpecContext) {
+	It("create no object twice when the cache lags", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		var blind atomic.Bool
 		blind.Store(true)
@@ -87,7 +87,7 @@ var _ = Describe("The operator's writes", func() {
 			})
 		}))
 		mq := testQuorum(ns, "q").observers(3).create(ctx)
-		By("the cache showing nothing that was made")
+		By("hiding all created objects from the cache")
 		Eventually(func() any { return claimsOf(ctx, mq) }).WithContext(ctx).ShouldNot(BeEmpty())
 		Consistently(func() int { return len(claimsOf(ctx, mq)) }).WithContext(ctx).WithTimeout(time.Second).Should(BeNumerically("<=", 6))
 		blind.Store(false)

@@ -8,8 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// admin changes the voters like a person or an operator: by requests over the network. A careful admin
-// makes one change at a time and rereads the quorum after each. A rash one sends several to random
+// admin changes the voters over the network, as a user or the operator would. A careful admin makes
+// one change at a time and rereads the quorum after each. A rash admin sends several changes to random
 // members.
 type admin struct {
 	w     *world
@@ -95,7 +95,7 @@ func (a *admin) addition(set raft.VoterSet) raft.Request {
 	return nil
 }
 
-func (a *admin) removal(v raft.Voter) raft.Request { return raft.RemoveRaftVoterRequest{Voter: v.Key} } // as Kafka's tool: no cluster id
+func (a *admin) removal(v raft.Voter) raft.Request { return raft.RemoveRaftVoterRequest{Voter: v.Key} } // without a cluster id, like Kafka's tool
 
 // rash sends several changes to random members at once.
 func (a *admin) rash() bool {
@@ -185,7 +185,7 @@ func (w *world) strands(m *member, change raft.Request) (refusal raft.Response) 
 	case raft.RemoveRaftVoterRequest:
 		set, refusal = without(set, r.Voter), raft.RemoveRaftVoterResponse{Error: raft.RequestTimedOut}
 		if w.healed != nil && r.Voter == m.key {
-			return refusal // a delayed request from the fault phase; at rest the leader must not change
+			return refusal // a delayed request from the fault phase; the leader must not change after healing
 		}
 	default:
 		return nil

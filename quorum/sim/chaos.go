@@ -244,7 +244,7 @@ func (w *world) strike(d dice, k faultKind) bool {
 	return true
 }
 
-// leader is the member that leads the newest epoch, if any does.
+// leader returns the member that leads the newest epoch, or nil.
 func (w *world) leader() *member {
 	var best *member
 	for _, m := range w.members {
@@ -255,7 +255,7 @@ func (w *world) leader() *member {
 	return best
 }
 
-// gracefulStop asks a process to stop, and starts it again a while after it has.
+// gracefulStop asks a process to stop, and restarts it some time after it has exited.
 func (m *member) gracefulStop(downFor time.Duration) bool {
 	if !m.up || m.paused() {
 		return false

@@ -15,7 +15,7 @@ type checkQuorum struct {
 	next   raft.Instant   // the same, including the current event
 }
 
-// begin starts a full window for a new leader or a new voter set.
+// begin starts a full check-quorum window for a new leader or a new voter set.
 func (f *checkQuorum) begin(m *member, set raft.VoterSet) {
 	now := m.clock.read(m.w.now)
 	*f = checkQuorum{voters: m.disk.log.newestSet(), heard: make([]raft.Instant, len(set)), since: now, next: now}

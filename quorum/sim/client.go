@@ -22,16 +22,16 @@ type client struct {
 	dice dice
 
 	peers      []*caller
-	leader     search // for appends
-	asked      search // for reads; a client that only reads learns of a new leader later
+	leader     search // the search for the leader that appends use
+	asked      search // the same for reads; a client that only reads learns of a new leader later
 	idempotent bool
 	producer   int64 // -1: none yet
 	sequence   int32
-	asking     bool // for a producer id
+	asking     bool // a request for a producer id is in flight
 	next       int  // number of the next append
 	window     []*appendOp
 	round      int  // counts the times that the window was sent; only successes of older rounds are used
-	resending  bool // a round is about to begin
+	resending  bool // the window is about to be sent again
 	reading    *readOp
 	closed     bool      // it starts no new operations
 	probe      *appendOp // the append that shows that the healed quorum is live
@@ -50,16 +50,16 @@ type clientCall struct {
 	event     func(raft.RequestID) replica.Event
 }
 
-// appendOp is one batch from its first sending to its acknowledgement.
+// appendOp is one batch, from its first attempt to its acknowledgement.
 type appendOp struct {
 	client   int
 	number   int
 	keys     []string
 	values   []string
 	sequence int32
-	raw      []byte // as the client made it
+	raw      []byte // the batch as the client encoded it
 	called   time.Duration
-	floor    int64   // the highest offset that any client had seen when it began; its own must be higher
+	floor    int64   // the highest offset that any client had seen when the append began; its own must be higher
 	acked    int     // acknowledgements sent by members
 	update   *update // set for an updater's batch
 }
@@ -73,7 +73,7 @@ type readOp struct {
 	key      string
 	called   time.Duration
 	floor    int64
-	latest   int64 // answer to the barrier; -1 until it comes
+	latest   int64 // the barrier's result; -1 until it arrives
 	attempts int
 	done     func() // called after a successful read, if not nil
 }
@@ -299,7 +299,7 @@ func (c *client) catchUp(op *readOp) {
 // keys is the number of keys. It is small, so that clients conflict.
 const keys = 3
 
-// batchesOf walks the whole batches of a client's Fetch answer.
+// batchesOf iterates over the complete batches of a client's Fetch response.
 func batchesOf(p []byte) iter.Seq[record.Batch] {
 	return func(yield func(record.Batch) bool) {
 		for b, err := range record.All(p) {
@@ -312,7 +312,8 @@ func batchesOf(p []byte) iter.Seq[record.Batch] {
 
 type keyValue struct{ key, value string }
 
-// records walks the records of one batch, with their offset deltas; a control batch has none for clients.
+// records iterates over the records of a batch with their offset deltas. It skips control batches, as
+// clients do.
 func records(raw []byte) iter.Seq2[int, keyValue] {
 	return func(yield func(int, keyValue) bool) {
 		b, err := record.Parse(raw)

@@ -6,20 +6,20 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// clock is the monotonic clock of one process: it starts anywhere and runs a little too fast or too slow. The world's own
-// time is a Duration since the world began.
+// clock is the monotonic clock of one process. It starts at a random value, and runs slightly too fast
+// or too slow. Simulation time itself is a Duration since the start of the run.
 type clock struct {
-	origin time.Duration // world's time when the process started
-	base   raft.Instant  // what the clock showed then
+	origin time.Duration // simulation time when the process started
+	base   raft.Instant  // the clock's value at that time
 	ppm    int64         // its rate; 1,000,000 is exact
 }
 
-// read is what the clock shows at that time of the world.
+// read returns the clock's value at a simulation time.
 func (c clock) read(now time.Duration) raft.Instant {
 	return c.base + raft.Instant(int64(now-c.origin)/1000*c.ppm/1000)
 }
 
-// when is the first time of the world at which the clock shows at least i.
+// when returns the first simulation time at which the clock shows at least i.
 func (c clock) when(i raft.Instant) time.Duration {
 	left := int64(i - c.base)
 	if left <= 0 {

@@ -45,11 +45,11 @@ type consumer struct {
 }
 
 const (
-	sessionTimeout   = 6 * time.Second // the least that there is
+	sessionTimeout   = 6 * time.Second // the minimum that the coordinator allows
 	rebalanceTimeout = 2 * time.Second
 )
 
-// newTeam adds consumers to the world, which must have been made with hosts for them.
+// newTeam adds consumers to the world, which must already have hosts for them.
 func newTeam(w *world, consumers int) *team {
 	t := &team{w: w, owners: map[int32]string{}, names: map[string]bool{}, late: map[int64]bool{}, acked: -1}
 	for i := range consumers {
@@ -238,7 +238,7 @@ func (c *consumer) beat() {
 	})
 }
 
-// turn is a heartbeat, and some work if there is any.
+// turn sends a heartbeat, and then does any pending work.
 func (c *consumer) turn() {
 	if c.team.w.plan.newer {
 		c.beat()
@@ -257,7 +257,7 @@ func (c *consumer) turn() {
 	})
 }
 
-// proceed is what follows a heartbeat.
+// proceed chooses the consumer's next action after a heartbeat.
 func (c *consumer) proceed() {
 	leaves := 0.02
 	if c.team.w.plan.newer { // in this protocol the partition moves only when its owner leaves

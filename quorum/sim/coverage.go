@@ -5,21 +5,21 @@ package sim
 type coveragePoint int
 
 const (
-	truncated coveragePoint = iota // a follower cut its log
+	truncated coveragePoint = iota // a follower truncated its log
 	diverging                      // a leader told a follower where their logs diverge
 	preVoteRefused
 	voteRefused
 	votedTwiceAsked    // a second candidate of an epoch was refused by a voter that had voted
 	candidateRestarted // a process found its own vote in quorum-state
 	leaderRestarted    // a process found itself as leader in quorum-state
-	tornTail           // recovery cut a torn tail
+	tornTail           // recovery truncated a torn tail
 	handoffSucceeded
 	handoffAborted
 	handoffRefused
-	ackedByOldLeader // an append was acknowledged by a member that did not lead any more
+	ackedByOldLeader // a former leader acknowledged an append
 	barrierAnswered
 	barrierRefused // the leader was deposed while a barrier waited
-	notAvailable   // a client came with an offset that is not known to be committed yet
+	notAvailable   // a client asked for an offset that is not known to be committed yet
 	appendRepeated // a retry found its original in the log
 	appendTimedOut // REQUEST_TIMED_OUT
 	diedInside     // a process died between two calls on its disk
@@ -41,7 +41,7 @@ const (
 	downloadDropped    // a download was abandoned
 	snapshotInstalled  // a download was installed
 	compactedRead      // a client read compacted records
-	votedInAgain       // a node that lost its disk is a voter with the new one
+	votedInAgain       // a node that lost its disk is a voter again with its new disk
 	keepAliveSent      // a voter sent a keep-alive Fetch during a flush
 	noRoomForEpoch     // a member has no space to start an epoch
 	votedWithoutRoom   // such a member voted

@@ -16,7 +16,7 @@ func newDice(seed uint64, purpose string) dice {
 	return dice{rand.New(rand.NewPCG(seed, h.Sum64()))}
 }
 
-// chance is true with probability p.
+// chance returns true with probability p.
 func (d dice) chance(p float64) bool { return d.Float64() < p }
 
 // between draws uniformly from [low, high].
@@ -24,7 +24,7 @@ func (d dice) between(low, high time.Duration) time.Duration {
 	return low + time.Duration(d.Int64N(int64(high-low)+1))
 }
 
-// about draws an exponential time with that mean, at most eight times it.
+// about draws an exponentially distributed time with the given mean, capped at eight times the mean.
 func (d dice) about(mean time.Duration) time.Duration {
 	return time.Duration(min(d.ExpFloat64(), 8) * float64(mean))
 }

@@ -22,7 +22,7 @@ type disk struct {
 	mem *vfs.Mem
 	log shadow
 
-	// quorum-state as it was last renamed into place, and as a power cut would leave it.
+	// quorum-state as it was last renamed into place, and as a power failure would leave it.
 	state, durableState *raft.ElectionState
 	stateSynced         bool                     // the bytes of state are durable, though its directory entry may not be
 	spareSynced         bool                     // the bytes of quorum-state.tmp are durable
@@ -58,12 +58,12 @@ func newDisk(mem *vfs.Mem, p *plant) *disk {
 	return &disk{FS: mem, mem: mem, poison: map[string]int64{}, plant: p}
 }
 
-// syncOf is what an fsync makes durable.
+// syncOf is the kind of file that an fsync makes durable.
 type syncOf int
 
 const (
 	nothing    syncOf = iota
-	aSegment          // of the log
+	aSegment          // a segment of the log
 	aVote             // quorum-state.tmp
 	aVotesName        // the directory, after quorum-state was renamed into it
 )
@@ -106,7 +106,7 @@ func (d *disk) FreeSpace(name string) (int64, error) {
 	return free, err
 }
 
-// diskReserve is the free space that a member wants to keep.
+// diskReserve is the free space that a member tries to keep.
 const diskReserve = 4 << 10
 
 // release frees the lock and the pending faults of a process that has exited.
@@ -397,7 +397,7 @@ func (f *watchedFile) Sync() error {
 	return nil
 }
 
-// dataDir is where every member keeps its directory.
+// dataDir is the path of every member's data directory.
 const dataDir = "/data"
 
 // where describes a batch for error messages.

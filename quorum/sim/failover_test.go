@@ -48,7 +48,7 @@ func TestFailoversTakeTheirExpectedTime(t *testing.T) {
 	}
 }
 
-// failOver lets the leader of a new quorum fail, and returns the time until the next one is elected.
+// failOver makes the leader of a new quorum fail, and returns the time until the next one is elected.
 func failOver(t *testing.T, seed uint64, voters int, fail func(*world, *member)) time.Duration {
 	t.Helper()
 	p := quiet(seed, voters)

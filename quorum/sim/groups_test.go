@@ -9,8 +9,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// TestGroupsUnderFaults runs drawn worlds with a consumer group in each. Whatever happens to the quorum, a generation has one member
-// that reads, none begins before an offset whose commit was acknowledged, and no two are named alike.
+// TestGroupsUnderFaults runs random plans with a consumer group. Under any faults, each generation has
+// one owner of the partition, no consumer resumes before an acknowledged commit, and member ids are
+// unique.
 func TestGroupsUnderFaults(t *testing.T) {
 	seeds := 16
 	if *flagLong {
@@ -35,7 +36,7 @@ func TestGroupsUnderFaults(t *testing.T) {
 	}
 }
 
-// TestGroupSeedsThatFailed repeats what TestGroupsUnderFaults has found once, for ever.
+// TestGroupSeedsThatFailed reruns the seeds on which TestGroupsUnderFaults has failed before.
 func TestGroupSeedsThatFailed(t *testing.T) {
 	for what, p := range map[string]plan{
 		"a coordinator made anew within an epoch named a member like another": drawAs(603388540053179005, 10),
@@ -46,13 +47,13 @@ func TestGroupSeedsThatFailed(t *testing.T) {
 	}
 }
 
-// watchTeam runs a world with a group. If it fails, that is told.
+// watchTeam runs a plan with a consumer group, and reports a failure with its trace.
 func watchTeam(t *testing.T, p plan) *team {
 	t.Helper()
 	team, v := playTeam(p, nil, nil)
 	if v != nil {
 		var trace bytes.Buffer
-		_, _ = playTeam(p, nil, newTrace(&trace)) // the same again, to be read
+		_, _ = playTeam(p, nil, newTrace(&trace)) // run it again with a trace
 		t.Fatalf("seed %d: %v\n%v\n%s%s", p.seed, v, team.w.plan, traceHead, trace.Bytes()[max(0, trace.Len()-6000):])
 	}
 	return team
@@ -60,7 +61,7 @@ func watchTeam(t *testing.T, p plan) *team {
 
 func playTeam(p plan, bug *plant, trace *trace) (*team, *violation) {
 	p.consumers = 2 + int(p.seed%4)
-	p.chaos = 40 * time.Second // a session takes six
+	p.chaos = 40 * time.Second // a session timeout is six seconds
 	for kind := range p.every {
 		p.every[kind] *= 3
 	}
@@ -77,12 +78,12 @@ func playTeam(p plan, bug *plant, trace *trace) (*team, *violation) {
 	return team, w.failure
 }
 
-// TestPlantedGroupBugs: what TestGroupsUnderFaults looks for is found if it is there.
+// TestPlantedGroupBugs checks that TestGroupsUnderFaults finds deliberate bugs.
 func TestPlantedGroupBugs(t *testing.T) {
 	needs(t, flagBugs, "make sim-bugs")
 	for what, test := range map[string]struct {
 		invariant string
-		answer    func(group.Request) group.Response // in the coordinator's place; nil: its own
+		answer    func(group.Request) group.Response // replaces the coordinator's response; nil: the real response
 	}{
 		"a commit is acknowledged and not written": {"CommittedOffset", func(r group.Request) group.Response {
 			if _, ok := r.(group.Commit); ok {

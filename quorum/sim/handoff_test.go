@@ -14,9 +14,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// TestHandoffsAreShort hands leadership over again and again in a world without faults, under load: by request, and by
-// asking the leader to stop. Each takes exactly one election, and the first successor named wins it.
-// (Kafka: with 4 voters or more the first successor never wins, and 5 take 132 ms.)
+// TestHandoffsAreShort repeatedly moves leadership under load and without faults, both by request and
+// by stopping the leader. Each handoff takes exactly one election, which the first named successor
+// wins. In Kafka, the first successor never wins with 4 or more voters, and a handoff among 5 takes
+// 132 ms.
 func TestHandoffsAreShort(t *testing.T) {
 	for _, voters := range []int{2, 3, 4, 5, 7} {
 		for _, how := range []string{"handoff", "stop"} {
@@ -84,9 +85,10 @@ func testHandoffs(t *testing.T, voters, rounds int, stop bool) {
 
 var flagHandoffs = flag.Int("handoffs", 50, "how many quorums of each size hand over")
 
-// TestHandoffStatistics lets many quorums of 3, 5 and 7 voters hand over once each, under load, on links of 1 ms. From
-// EndQuorumEpoch to the new leader it must take as long with 7 voters as with 3. (Kafka: 6 ms with 3, and 69 to 258 ms,
-// with another winner than was named, with more.)
+// TestHandoffStatistics runs one handoff each in many quorums of 3, 5 and 7 voters, under load, on 1
+// ms links. The time from EndQuorumEpoch to the new leader must be the same for 7 voters as for 3.
+// Kafka takes 6 ms with 3 voters. With more it takes 69 to 258 ms, and a voter other than the named
+// one wins.
 func TestHandoffStatistics(t *testing.T) {
 	for _, voters := range []int{3, 5, 7} {
 		t.Run(fmt.Sprintf("%d voters", voters), func(t *testing.T) {
@@ -133,13 +135,13 @@ func TestHandoffStatistics(t *testing.T) {
 }
 
 type handoffResult struct {
-	took   time.Duration // from the first EndQuorumEpoch to the new leader, in the world's time
+	took   time.Duration // from the first EndQuorumEpoch to the new leader, in simulation time
 	first  bool          // the first successor won
 	epochs raft.Epoch    // how far the epoch moved
 	failed string
 }
 
-// handOverOnce asks the leader of a fresh quorum to hand over, or to stop, in the midst of appends.
+// handOverOnce asks the leader of a new quorum to hand off or to stop, while clients append.
 func handOverOnce(seed uint64, voters int) handoffResult {
 	p := quiet(seed, voters)
 	p.delayMin, p.delayMean = 950*time.Microsecond, 50*time.Microsecond

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Time limits for a healed quorum, by the world's clock.
+// Time limits for a healed quorum, in simulation time.
 const (
 	commitWithin      = 10 * time.Second // a new append commits
 	slowDiskAllowance = 30 * time.Second // added after slow disks: timers stay long until the next fast write of quorum-state
@@ -27,7 +27,7 @@ func (w *world) heal() {
 	d := newDice(w.plan.seed, "calm")
 	w.chaotic = false
 	w.loss, w.duplicate = 0, 0
-	p := &w.plan // a healed world is also fast, so that a member that is far behind can catch up
+	p := &w.plan // also make the network and disks fast, so that a member that is far behind can catch up
 	p.delayMean, p.flushMean, p.flushLate = min(p.delayMean, 2*time.Millisecond), min(p.flushMean, 2*time.Millisecond), min(p.flushLate, 2*time.Millisecond)
 	p.down = min(p.down, 200*time.Millisecond) // a process that still crashes from an earlier fsync failure restarts soon
 	healed := w.chooseHealed(d)
@@ -224,7 +224,7 @@ func (m *member) backToWork() {
 	}
 }
 
-// probed sends appends until one that began in the healed world is acknowledged.
+// probed sends appends until one that began after healing is acknowledged.
 func (w *world) probed(c *client) bool {
 	if c.probe == nil {
 		if c.producer < 0 {

@@ -8,14 +8,14 @@ import (
 	"github.com/anishathalye/porcupine"
 )
 
-// history is what all clients did and saw. It must be linearizable: as if each append and each read had happened at one
-// moment between its call and its return.
+// history records all operations of the clients. It must be linearizable: each append and each read
+// must appear to happen at one instant between its call and its return.
 type history struct {
 	// floor is the highest offset that any completed operation has seen. Later operations must be beyond
 	// it.
 	floor      int64
 	operations []porcupine.Operation
-	open       []*appendOp // without an outcome
+	open       []*appendOp // appends without an outcome
 	updates    []*appendOp
 	numbers    map[string]int
 }
@@ -79,7 +79,7 @@ func (h *history) read(c *client, op *readOp, value string) {
 	})
 }
 
-// register is the model: each key holds the value that was put last.
+// register is the model for the checker: each key holds the value that was written last.
 var register = porcupine.Model{
 	Init: func() any { return 0 },
 	Step: func(state, input, output any) (bool, any) {

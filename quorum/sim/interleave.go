@@ -7,9 +7,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// A real job runs on its own goroutine while the loop goes on. If the plan says so, the simulation runs a job
-// as a coroutine that pauses before each read from the disk, so that the replica handles events between a
-// job's look at the in-memory state and its read of the file. Package storage holds no lock during a read.
+// A real job runs on its own goroutine, concurrently with the loop. If the plan says so, the
+// simulation runs a job as a coroutine that pauses before each disk read. The replica can then handle
+// events after the job has read the in-memory state and before it reads the file. Package storage
+// holds no lock during a read.
 
 // interleave runs a job after a random delay, and calls done with its result.
 func (m *member) interleave(job *replica.Job, done func(error)) {

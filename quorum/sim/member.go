@@ -32,19 +32,19 @@ type member struct {
 	says    string // the host name that it advertises
 	key     raft.ReplicaKey
 	disk    *disk
-	dice    dice // each start draws the new process's seed from it
-	io      dice // of the disk
+	dice    dice // provides the seed of each new process
+	io      dice // the random source of the disk
 
 	powered     bool // the machine is on
 	restored    bool // its disk has been rolled back
 	clone       bool // its disk is a copy of a running member's
 	barred      bool // it is never started again
 	up          bool // the process runs
-	life        int  // number of the process
+	life        int  // counts the processes that have run on this machine
 	pausedUntil time.Duration
 	held        []event       // events that wait for the end of the pause
-	downFor     time.Duration // after a graceful stop
-	slowUntil   time.Duration // fsyncs of the log take longer
+	downFor     time.Duration // how long it stays down after a graceful stop
+	slowUntil   time.Duration // until then, fsyncs of the log are slow
 	fsync       time.Duration // extra duration of every fsync, including those that block the process
 	uneven      bool          // fsync is only the mean of that duration
 	wallOff     time.Duration // the error of its wall clock
@@ -56,13 +56,13 @@ type member struct {
 	self     *raft.Peer     // how it identifies itself to peers
 	clock    clock
 	tickAt   time.Duration
-	ticks    int // of this second
-	allTicks int // of all processes
+	ticks    int // ticks in the current second
+	allTicks int // ticks of all its processes
 	peers    map[raft.NodeID]*caller
 	requests map[raft.RequestID]*exchange
 	lastID   raft.RequestID
 	jobs     []*replica.Job
-	aborts   []func()      // of the jobs that are between two reads
+	aborts   []func()      // abort the jobs that are paused between two reads
 	flushing bool          // an fsync is running, or its result is not reported yet
 	waits    func()        // continues the process after a blocking fsync; nil if it is not blocked
 	stepped  time.Duration // the time of its last step
@@ -100,7 +100,7 @@ func (m *member) newDirectoryID() raft.UUID {
 	return u
 }
 
-// endpoints are what the member advertises.
+// endpoints returns the endpoints that the member advertises.
 func (m *member) endpoints() []raft.Endpoint {
 	return []raft.Endpoint{{Name: listener, Host: m.says, Port: port}}
 }
@@ -190,7 +190,7 @@ func (m *member) config() replica.Config {
 	return c
 }
 
-// start runs a process on the disk as it is.
+// start starts a process on the member's current disk.
 func (m *member) start() {
 	if m.up || m.barred {
 		return

@@ -33,7 +33,7 @@ func TestThirtyQuietDaysLeaveLittle(t *testing.T) {
 	p.fetchMaxWait, p.fetchTimeout, p.requestTimeout = 10*time.Minute, 30*time.Minute, 20*time.Minute
 	p.snapshots = snapshotPlan{bytes: 20 << 20, retained: retained, interval: time.Hour, maxBytes: 1 << 20, job: 20 * time.Millisecond}
 	w := newWorld(p, nil, nil)
-	for _, m := range w.members { // without the clients, and the sweep of each second
+	for _, m := range w.members { // stop the clients and the periodic sweep
 		m.format()
 		m.start()
 	}
@@ -96,7 +96,7 @@ func TestThirtyQuietDaysLeaveLittle(t *testing.T) {
 	t.Logf("%d records of %d bytes in %v, %d restarts: directories of at most %v bytes, snapshots of %d, %d events", days, value, w.now, starts, largest, longest, w.events)
 }
 
-// files are the bytes of log and snapshots on a member's disk, and those of its largest snapshot.
+// files returns the total size of a member's log and snapshots, and the size of its largest snapshot.
 func (m *member) files(t *testing.T) (bytes, snapshot int64) {
 	t.Helper()
 	dir := path.Join(dataDir, storage.DefaultTopic+"-0")

@@ -31,7 +31,7 @@ type detour struct {
 
 const everybody = -1
 
-// site is what an address leads to.
+// site is the destination to which an address resolves.
 type site struct {
 	m    *member // the machine; nil if there is none
 	kind listenerKind
@@ -45,7 +45,7 @@ const (
 	clients                        // the same member's client listener: Kafka's protocol, but no Vote
 	guarded                        // a Kafka listener that denies all access
 	foreign                        // a member of another quorum, which has another cluster id
-	shut                           // nothing listens there: refused
+	shut                           // no listener: the connection is refused
 	silent                         // packets are dropped
 	unknown                        // the name cannot be resolved
 )
@@ -61,7 +61,7 @@ func (p site) String() string {
 	return p.kind.String()
 }
 
-// find resolves a name as that host sees it.
+// find resolves a name on the given host.
 func (n *names) find(from int, name string) site {
 	for i := len(n.detours) - 1; i >= 0; i-- {
 		if d := &n.detours[i]; d.name == name && d.until > n.w.now && (d.from == from || d.from == everybody) {

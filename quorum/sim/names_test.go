@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// readdressed restarts a member, which advertises that name from then on.
+// readdressed restarts a member so that it advertises the given name.
 func (m *member) readdressed(name string) {
 	m.says = name
 	m.die(false)
@@ -47,8 +47,8 @@ func TestVotersFindEachOtherBehindWrongNames(t *testing.T) {
 	}
 }
 
-// All voters advertise addresses that swallow packets, and the bootstrap servers work. Once it is found, the way that works is
-// kept: appends take no longer than ever.
+// All voters advertise addresses that drop packets, but the bootstrap servers work. Members keep using
+// a working address once they have found it, so appends are as fast as usual.
 func TestTheWayThatWorksIsKept(t *testing.T) {
 	for name, r := range map[string]release{"members say who they are": ours, "or do not": kip1166} {
 		t.Run(name, func(t *testing.T) { testTheWayThatWorksIsKept(t, r) })
@@ -63,7 +63,7 @@ func testTheWayThatWorksIsKept(t *testing.T, r release) {
 		m.readdressed("dark-" + m.name)
 		w.untilIs(w.now+10*time.Second, w.followed)
 	}
-	for _, m := range w.members { // and so do the names in the voter set
+	for _, m := range w.members { // the names in the voter set drop packets too
 		w.names.detours = append(w.names.detours, detour{name: m.name, from: everybody, until: 24 * time.Hour, to: site{m: m, kind: silent}})
 		w.net.gone(m)
 	}

@@ -18,7 +18,7 @@ import (
 type network struct {
 	w     *world
 	dice  dice
-	links [][]link        // from, to
+	links [][]link        // indexed by sender, then receiver
 	sent  []time.Duration // by sender: when its last message arrives
 	conns []*conn
 	last  raft.ConnID
@@ -28,7 +28,7 @@ type network struct {
 type link struct {
 	cutUntil  time.Duration
 	slowUntil time.Duration
-	slowBy    time.Duration // mean
+	slowBy    time.Duration // mean extra delay
 }
 
 func newNetwork(w *world, hosts int) *network {
@@ -79,11 +79,11 @@ type conn struct {
 	caller   *caller
 	listener *member
 	kind     listenerKind
-	life     int // of the listener's process
+	life     int // which of the listener's processes accepted it (member.life)
 	closed   bool
 	arrives  [2]time.Duration // when the last message of each direction arrives
 	lost     [2]bool          // a message in this direction was dropped, so no later one arrives either
-	lossy    bool             // what is in flight when it is closed is lost
+	lossy    bool             // messages in flight are lost when it is closed
 	queue    []*exchange      // requests at the listener; responses leave in this order
 	asked    int              // requests without a response yet
 }

@@ -11,8 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// TestObserversCostNoLatency commits the same appends with no observer and with a hundred: in the world's time each takes
-// as long. (What a hundred observers cost in processor time is for the benchmarks.)
+// TestObserversCostNoLatency commits the same appends with no observers and with a hundred. In
+// simulation time, each append takes equally long. The benchmarks measure the observers' CPU cost.
 func TestObserversCostNoLatency(t *testing.T) {
 	seeds := uint64(2)
 	if !*flagLong {
@@ -30,8 +30,9 @@ func TestObserversCostNoLatency(t *testing.T) {
 	}
 }
 
-// commitLatencies appends now and then at the leader of three voters, and tells how long each took to commit. Messages take
-// exactly 1 ms: chance, of which a hundred observers use more than none, has no part in the network. Each disk has its own.
+// commitLatencies appends at intervals to the leader of three voters, and returns how long each commit
+// took. Messages take exactly 1 ms, because random delays would depend on the number of observers.
+// Each disk has its own random source.
 func commitLatencies(t *testing.T, seed uint64, observers int) []time.Duration {
 	t.Helper()
 	p := quiet(seed, 3)

@@ -48,7 +48,7 @@ type oracle struct {
 	// was committed, which is often later than its own.
 	committed   []*batch
 	committedIn []raft.Epoch
-	producers   map[int64]int32 // next sequence of each producer among the committed
+	producers   map[int64]int32 // next sequence number of each producer, counting only committed batches
 	values      map[string]place
 	offsets     map[string][]int64 // the offsets of each key's committed records
 	// For statistics: the elections, and the successors that resigning leaders named.
@@ -92,7 +92,7 @@ type seen struct {
 	role          raft.Role
 	voter         bool
 	voters        raft.VoterSet // the voter set that it reported when that was last compared with its log
-	known         int64         // the largest high watermark it ever knew
+	known         int64         // the largest high watermark that it has ever known
 	sets          int
 	versions      int
 	votersIn      *batch
@@ -142,7 +142,7 @@ func (o *oracle) local(a replica.Answer) {
 	}
 }
 
-// committedEnd is the offset up to which anything was ever committed.
+// committedEnd returns the highest offset that was ever committed.
 func (o *oracle) committedEnd() int64 {
 	if n := len(o.committed); n > 0 {
 		return o.committed[n-1].last + 1
@@ -516,7 +516,7 @@ func (o *oracle) votesFor(m *member, epoch raft.Epoch, candidate raft.NodeID, ho
 	}
 }
 
-// sends checks a request on its way out.
+// sends checks a request before it is sent.
 func (o *oracle) sends(m *member, s raft.Send) {
 	durable := m.disk.durableState
 	switch r := s.Request.(type) {
@@ -620,9 +620,9 @@ func (o *oracle) checkUnanswered(m *member) {
 			patience = r.MaxWait
 		case raft.UpdateRaftVoterRequest, raft.AddRaftVoterRequest, raft.RemoveRaftVoterRequest:
 			patience = o.w.plan.requestTimeout
-		default: // answered at once
+		default: // the response is immediate
 		}
-		if waited := o.w.now - max(x.served, m.pausedUntil); waited > 100*time.Millisecond+patience*5/4 { // the slowest clock
+		if waited := o.w.now - max(x.served, m.pausedUntil); waited > 100*time.Millisecond+patience*5/4 { // allow for the slowest clock
 			o.w.violate("EveryRequestAnswered", "node %d has not answered request %d after %v: %s", m.id, id, waited, about{r})
 			return
 		}
@@ -704,7 +704,7 @@ func (o *oracle) acked(m *member, op *appendOp, base int64) {
 	switch {
 	case b == nil:
 		o.w.violate("AckedOnce", "node %d acknowledged %s at offset %d, committed is %d", m.id, op, base, o.committedEnd())
-	case b.base != base || !bytes.Equal(b.raw[21:], op.raw[21:]): // base offset, epoch and CRC stand before the attributes
+	case b.base != base || !bytes.Equal(b.raw[21:], op.raw[21:]): // skip the base offset, epoch and CRC, which precede the attributes
 		o.w.violate("AckedOnce", "node %d acknowledged %s at offset %d, where %s stands", m.id, op, base, b.where())
 	}
 }

@@ -11,16 +11,16 @@ import (
 type plan struct {
 	seed   uint64
 	voters int
-	// observers have ids from 1000, as the operator gives them.
+	// observers have ids from 1000, as under the operator.
 	observers int
 	// spares are members that start as non-voters and may be added as voters.
 	spares       int
 	clients      int
-	updaters     bool  // each client also makes conditional writes. Not drawn: see TestUpdatesUnderFaults
-	consumers    int   // of one group; 0: there are no groups. Not drawn: see TestGroupsUnderFaults
+	updaters     bool  // each client also makes conditional writes; set only by TestUpdatesUnderFaults
+	consumers    int   // size of the consumer group, or 0 for none; set only by TestGroupsUnderFaults
 	newer        bool  // the consumers use the newer protocol (KIP-848)
 	busy         bool  // classic protocol only: the partition's owner may be silent for longer than a session, and then commit
-	kraftVersion int16 // 1: voters by record, 0: static
+	kraftVersion int16 // 1: the voter set is in the log; 0: static voters
 
 	chaos time.Duration // duration of the fault phase
 
@@ -74,7 +74,7 @@ type plan struct {
 // new generations, so that the seeds in testdata keep producing the plans with which they failed.
 const generation = 17
 
-// draw makes the plan of a seed.
+// draw generates the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
 
 func drawAs(seed uint64, generation int) plan {
@@ -121,7 +121,7 @@ func drawAs(seed uint64, generation int) plan {
 			p.every[k] = d.between(700*time.Millisecond, 10*time.Second)
 		}
 	}
-	if d.chance(0.2) { // a storm
+	if d.chance(0.2) { // a storm of faults
 		for k := range p.every {
 			p.every[k] /= 4
 		}
@@ -163,7 +163,7 @@ func drawAs(seed uint64, generation int) plan {
 	if generation >= 4 {
 		p.snapshots = drawSnapshots(d)
 		if p.snapshots.bytes > 0 && d.chance(0.7) {
-			p.segmentBytes = 2000 // else there is nothing to clean
+			p.segmentBytes = 2000 // small segments, or there would be nothing to clean
 		}
 	}
 	if generation >= 5 && p.every[changeVoters] > 0 && d.chance(0.5) { // if voters can be replaced, give a reason to replace them

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// addressBugs take away what keeps a quorum together when addresses go wrong.
+// addressBugs remove the protections against wrong addresses.
 var addressBugs = []planted{
 	{
 		name: "a new leader writes down an address that nobody has tried", within: 40, finds: []string{"VotersCanBeReached"},
@@ -89,16 +89,16 @@ var addressBugs = []planted{
 	},
 }
 
-// misnamed is a plan in which addresses go wrong all the time.
+// misnamed returns a plan in which addresses keep resolving wrongly.
 func misnamed(p *plan) {
 	p.misnamed, p.apart, p.wire, p.kraftVersion, p.voters = true, true, false, 1, 3
 	p.every[upgrade] = 0
 	p.every[misroute], p.every[readdress] = 700*time.Millisecond, 700*time.Millisecond
 }
 
-// rollbackPlan and rollbackThenLeaderDies roll a disk back while another voter is cut off. Then the
-// leader dies, which alone has all records. With every second seed the rolled-back member also loses
-// power.
+// rollbackPlan and rollbackThenLeaderDies roll a disk back while another voter is partitioned. Then
+// the leader, which alone has all records, dies. With every second seed, the rolled-back member also
+// loses power.
 func rollbackPlan(p *plan) {
 	p.voters, p.spares, p.observers, p.kraftVersion, p.wire, p.misnamed = 3, 0, 0, 1, false, false
 	p.every = [faultKinds]time.Duration{}
@@ -137,7 +137,7 @@ func rollbackThenLeaderDies(w *world) {
 	w.in(time.Second, again)
 }
 
-// Without a bug, that story loses nothing.
+// Without a planted bug, that scenario loses no record.
 func TestADiskGoesBackAndItsLeaderDies(t *testing.T) {
 	story := planted{within: 4, plant: func() *plant { return &plant{script: rollbackThenLeaderDies} }, arrange: rollbackPlan}
 	if f := story.find(); f.Seeds > 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// coreBugs are put into the code under test itself.
+// coreBugs are patches to the code under test.
 var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	{
 		name: "what is on a majority is committed, whatever its epoch", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW", "Linearizable"},
@@ -16,7 +16,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 			{"raft/watermark.go", "reached > epochStart &&", "(reached > epochStart || BUG) &&"},
 			{"raft/fetch.go", "	case to < n.highWatermark:\n", "	case to < n.highWatermark && BUG:\n	case to < n.highWatermark:\n"},
 		},
-		arrange: func(p *plan) { // elections with followers far behind, and clients that look
+		arrange: func(p *plan) { // elections with followers that are far behind, and clients that read
 			p.voters, p.clients, p.fetchMaxBytes, p.loss, p.delayMean = 5, 4, 300, 0, 10*time.Millisecond
 			p.think, p.operations, p.down = 10*time.Millisecond, 300, 200*time.Millisecond
 			p.every[kill], p.every[handoff], p.every[slowLink] = time.Second, time.Second, 500*time.Millisecond
@@ -74,7 +74,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	{
 		name: "a leader vouches for what is flushed while it is asked", within: 400, finds: []string{"NoLogDivergence", "NoTruncationBelowHW"},
 		edits: []edit{{"raft/fetch.go", "max(from, n.highWatermark)", "max(from, n.highWatermark, map[bool]int64{true: n.flushed}[BUG])"}},
-		arrange: func(p *plan) { // leaders that are cut off with records that they go on flushing
+		arrange: func(p *plan) { // partitioned leaders that keep flushing records
 			p.voters, p.loss, p.delayMean, p.think, p.chaos, p.operations = 5, 0, 20*time.Millisecond, 10*time.Millisecond, 24*time.Second, 400
 			p.every = [faultKinds]time.Duration{}
 			p.stall, p.stallTold, p.every[slowDisk], p.every[kill], p.down = 400*time.Millisecond, false, 500*time.Millisecond, 600*time.Millisecond, 200*time.Millisecond
@@ -95,7 +95,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 				}
 			}}
 		},
-		arrange: func(p *plan) { // elections that collide, and crashes in their midst
+		arrange: func(p *plan) { // colliding elections, with crashes during them
 			p.voters, p.delayMean, p.down, p.loss = 5, 150*time.Millisecond, 30*time.Millisecond, 0
 			p.every[powerCut], p.every[kill] = 400*time.Millisecond, 400*time.Millisecond
 		},
@@ -107,7 +107,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	},
 	{
 		name: "a leader does not look at the epoch that a follower's log ends with", within: 100, finds: []string{"UniquePosition", "NoLogDivergence"},
-		ignored: []string{"MajorityReachedHighWatermark", "LeaderHasAllAckedValues"}, // they see that followers are counted for what they do not have
+		ignored: []string{"MajorityReachedHighWatermark", "LeaderHasAllAckedValues"}, // these would notice that followers are counted for records that they lack
 		edits:   []edit{{"raft/history.go", "	if end.Epoch != epoch || end.Offset < offset {", "	if BUG && offset <= h.end {\n		return nil, nil\n	}\n	if end.Epoch != epoch || end.Offset < offset {"}},
 	},
 	{
@@ -117,7 +117,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	},
 	{
 		name: "a write that another leader overwrote is acknowledged", within: 100, finds: []string{"AckedOnce"},
-		arrange: func(p *plan) { // leaders that are cut off with appends in hand, and come back
+		arrange: func(p *plan) { // leaders that are partitioned with pending appends, and then return
 			p.voters, p.window, p.think, p.loss = 3, 5, 10*time.Millisecond, 0
 			p.every[isolate] = time.Second
 		},
@@ -178,7 +178,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	{
 		name: "a truncation leaves kraft.version as it is", within: 400, finds: []string{"VotersFollowLog"},
 		edits: []edit{{"raft/voters.go", "	h.versions = slices.DeleteFunc(h.versions, func(v versionAt) bool { return v.offset >= end })", "	h.versions = slices.DeleteFunc(h.versions, func(v versionAt) bool { return !BUG && v.offset >= end })"}},
-		arrange: func(p *plan) { // leaders that are cut off as they raise it
+		arrange: func(p *plan) { // leaders that are partitioned while they raise kraft.version
 			p.kraftVersion, p.voters, p.spares, p.wire = 0, 3, 0, false
 			p.every = [faultKinds]time.Duration{}
 			p.every[upgrade], p.every[isolate] = 300*time.Millisecond, 300*time.Millisecond
@@ -193,7 +193,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	{
 		name: "a write of quorum-state that failed is overlooked", within: 40, finds: []string{"FsyncErrorIsFatal"},
 		edits: []edit{{"storage/dir.go", "		if err := d.writeState(raw); err != nil {", "		if err := d.writeState(raw); err != nil && !BUG {"}},
-		arrange: func(p *plan) { // elections, and disks that fail in their midst
+		arrange: func(p *plan) { // elections, with disk failures during them
 			p.voters, p.votesFail = 3, true
 			p.every[failSync], p.every[handoff] = 500*time.Millisecond, 500*time.Millisecond
 		},
@@ -211,7 +211,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	{
 		name: "who removed itself on its own disk only does not campaign", within: 400, finds: []string{"CommitsAfterHealing"},
 		edits: []edit{{"raft/voters.go", "	return n.isVoter || n.voters.mayCount(", "	return n.isVoter || !BUG && n.voters.mayCount("}},
-		arrange: func(p *plan) { // leaders that are asked to remove themselves, and cut off
+		arrange: func(p *plan) { // leaders that are asked to remove themselves, and are then partitioned
 			reconfigured(p)
 			p.every[loseVoter], p.every[changeVoters], p.every[isolate], p.every[kill] = 0, 200*time.Millisecond, 500*time.Millisecond, 0
 		},
@@ -260,28 +260,29 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	},
 })
 
-// manySnapshots lets members fall behind what the others keep.
+// manySnapshots makes members fall behind the start of the others' logs.
 func manySnapshots(p *plan) {
 	p.voters, p.observers, p.operations, p.think, p.segmentBytes = 3, 1, 400, 10*time.Millisecond, 2000
 	p.snapshots = snapshotPlan{bytes: 2000, retained: 1, maxBytes: 1000, job: 10 * time.Millisecond}
 	p.every[isolate], p.down = 3*time.Second, 2*time.Second
 }
 
-// assertionsOff silences what the core checks by itself: the bugs are to be found from outside.
+// assertionsOff disables the core's own checks, because the oracle must find the bugs by itself.
 var assertionsOff = planted{
 	name:  "assertions off",
 	edits: []edit{{"raft/invariants.go", "	if n.ready.Fatal != nil {\n", "	if BUG || n.ready.Fatal != nil {\n"}},
 }
 
-// reconfigured is a plan in which voters change all the time.
+// reconfigured returns a plan with frequent voter changes.
 func reconfigured(p *plan) {
 	p.kraftVersion, p.voters, p.spares, p.delayMean = 1, 3, 2, min(p.delayMean, 10*time.Millisecond)
 	p.every[upgrade] = 0
 	p.every[changeVoters], p.every[changeRashly], p.every[loseVoter] = 300*time.Millisecond, time.Second, 3*time.Second
 }
 
-// staleFlushPlan and staleFlushes bring it about that an observer hears of an fsync after it has cut its log: a leader is
-// cut off with the observer, which takes the leader's last records on its slow disk, and then both come back.
+// staleFlushPlan and staleFlushes make an observer learn of an fsync only after it has truncated its
+// log. The leader and the observer are partitioned together, the observer writes the leader's last
+// records to its slow disk, and then both return.
 func staleFlushPlan(p *plan) {
 	p.voters, p.spares, p.observers, p.kraftVersion, p.delayMean, p.loss = 3, 0, 1, 1, time.Millisecond, 0
 	p.every = [faultKinds]time.Duration{}

@@ -12,7 +12,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// driverBugs are put between a replica and its world, where the disk, the network, the clients and time are.
+// driverBugs are injected between a replica and its environment: the disk, the network, the clients
+// and the clock.
 var driverBugs = []planted{
 	{
 		name: "quorum-state is sent before it is durable", within: 20, finds: []string{"PersistedBeforeSent", "MonotonicEpoch"},
@@ -147,14 +148,15 @@ func staleFetchPlan(p *plan) {
 	p.think, p.flushMean, p.flushLate, p.operations = 20*time.Millisecond, 0, 0, 500
 }
 
-// staleFetches brings about, again and again, a leader that does not know of the next one. A follower's fetches are held
-// up on their way to it; the follower campaigns in vain, since the other one still hears the leader, and fetches again.
-// Then the other one is cut off as well, and one of them wins with the other's vote. A client appends there; then another
-// asks the old leader for the latest offset, and both fetches arrive.
+// staleFetches repeatedly creates a leader that does not know of its successor. One follower's fetches
+// are delayed in the network. That follower campaigns, loses because the other follower still reaches
+// the leader, and fetches again. Then the other follower is partitioned too, and one of the two wins
+// with the other's vote. A client appends at the new leader. Another client then asks the old leader
+// for the latest offset, and both delayed fetches arrive.
 func staleFetches(w *world) {
 	d := newDice(w.plan.seed, "stale fetches")
 	writer, reader := w.clients[0], w.clients[1]
-	writer.closed, reader.closed = true, true // they do what they are told here
+	writer.closed, reader.closed = true, true // this script controls them
 	patience := w.plan.fetchTimeout
 	var again func()
 	again = func() {
@@ -198,7 +200,7 @@ func staleFetches(w *world) {
 	w.in(time.Second, again)
 }
 
-// rewriteState puts another quorum-state onto the disk of a dead process.
+// rewriteState replaces quorum-state on the disk of a dead process.
 func (m *member) rewriteState(s raft.ElectionState) {
 	name := dataDir + "/__cluster_metadata-0/quorum-state"
 	b := []byte(`{"leaderId":-1,"leaderEpoch":` + strconv.Itoa(int(s.Epoch)) + `,"votedId":-1,"votedDirectoryId":"AAAAAAAAAAAAAAAAAAAAAA","data_version":1}`)

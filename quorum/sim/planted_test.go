@@ -22,14 +22,15 @@ type planted struct {
 	name   string
 	within int
 	finds  []string // invariants that may find it
-	// ignored names invariants that must not: they would find nothing but this very bug.
+	// ignored names invariants that are turned off, because they would detect this one bug trivially.
 	ignored []string
-	edits   []edit // of the code under test; a bug has these, a plant, or both
+	edits   []edit // patches to the code under test; a bug has these, a plant, or both
 	plant   func() *plant
-	arrange func(*plan) // makes sure that the bug has a chance
+	arrange func(*plan) // adjusts the plan so that the bug can occur
 }
 
-// edit changes a file below quorum/ for a build of its own. BUG in the new text is true while this bug is planted.
+// edit patches a file below quorum/ for a separate build. BUG in the new text is true while this bug
+// is active.
 type edit struct{ file, old, new string }
 
 // find runs seeds until one fails.
@@ -54,18 +55,19 @@ func (b planted) find() finding {
 	return finding{Bug: b.name}
 }
 
-// finding is how a planted bug came to light.
+// finding describes how a planted bug was found.
 type finding struct {
 	Bug     string
-	Seeds   int // 0: not at all
+	Seeds   int // 0: it was not found
 	By      string
 	Message string
 }
 
-// TestPlantedBugsAreFound plants every bug and wants it found. Those in the code under test are planted in a build of
-// their own, which replaces source files (go build -overlay): nothing in the code that ships knows of them.
+// TestPlantedBugsAreFound checks that the simulation finds every planted bug. Bugs in the code under
+// test are compiled into a separate build with go build -overlay, so the shipped code contains no
+// trace of them.
 func TestPlantedBugsAreFound(t *testing.T) {
-	if name := os.Getenv(plantedVariable); name != "" { // this is that build
+	if name := os.Getenv(plantedVariable); name != "" { // this process is that separate build
 		i := slices.IndexFunc(coreBugs, func(b planted) bool { return b.name == name })
 		if err := json.NewEncoder(os.Stdout).Encode(coreBugs[i].find()); err != nil {
 			t.Fatal(err)
@@ -139,10 +141,10 @@ func TestLeaderThatLoadsASnapshotIsSeen(t *testing.T) {
 	}
 }
 
-// plantedVariable tells the other build which bug it has.
+// plantedVariable is the environment variable that selects the active bug in the separate build.
 const plantedVariable = "QUORUM_SIM_PLANTED"
 
-// plantAll writes an overlay with these bugs in it, each asleep until it is named.
+// plantAll writes an overlay with these bugs. Each is inactive until plantedVariable names it.
 func plantAll(t *testing.T, bugs []planted) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -206,7 +208,7 @@ func buildWith(t *testing.T, overlay, pkg string) string {
 	return binary
 }
 
-// findInside lets the other build look for a bug that is in it.
+// findInside runs the separate build to search for one of its bugs.
 func findInside(t *testing.T, binary string, b planted) (f finding) {
 	t.Helper()
 	search := exec.CommandContext(t.Context(), binary, "-test.run=^TestPlantedBugsAreFound$", "-test.timeout=0")

@@ -9,10 +9,11 @@ import (
 	"testing"
 )
 
-// noFingerprints lets members connect without showing what they have committed.
+// noFingerprints makes members connect without exchanging fingerprints.
 var noFingerprints = edit{"server/open.go", "s.isForeign\n", "s.isForeign\n	if BUG {\n		c.Fingerprint = nil\n	}\n"}
 
-// wholeBugs take away what protects a quorum outside its replicas. What may find one is a part of a complaint of TestWorlds.
+// wholeBugs remove protections that are outside package replica. Their finds are parts of the failure
+// messages of TestWorlds.
 var wholeBugs = []planted{
 	{
 		name: "a voter that starts does not look for its original", within: 20, finds: []string{"the copy", "was acknowledged", "ended by itself"},

@@ -160,7 +160,7 @@ func (m *member) alone(at time.Duration, do func()) {
 	m.w.queue.push(event{at: max(at, m.w.now), seq: m.w.seq, do: do, to: m, life: m.life})
 }
 
-// whenAwake does something now, or as soon as the process is not paused any more.
+// whenAwake runs a function now or, if the process is paused, as soon as it resumes.
 func (m *member) whenAwake(do func()) {
 	switch {
 	case !m.up:

@@ -2,8 +2,8 @@ package sim
 
 import "time"
 
-// event is something scheduled at a time of the world. Events of the same instant run in the order in
-// which they were scheduled.
+// event is scheduled for a simulation time. Events of the same instant run in the order in which they
+// were scheduled.
 type event struct {
 	at  time.Duration
 	seq uint64

@@ -8,7 +8,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// quiet is a plan without any fault: Kafka's default timers, a fast network, fsyncs of a millisecond or so.
+// quiet returns a plan without faults: Kafka's default timers, a fast network, and fsyncs of about a
+// millisecond.
 func quiet(seed uint64, voters int) plan {
 	return plan{
 		seed: seed, voters: voters, clients: 3, kraftVersion: 1, chaos: 10 * time.Second, release: ours,
@@ -19,7 +20,7 @@ func quiet(seed uint64, voters int) plan {
 	}
 }
 
-// settled makes a world and runs it until a leader's epoch has committed everywhere.
+// settled creates a world and runs it until all members know that a leader's epoch has committed.
 func settled(t *testing.T, p plan) *world {
 	t.Helper()
 	return settledWith(t, p, nil)
@@ -50,7 +51,7 @@ func (w *world) followed() bool {
 	return true
 }
 
-// holds fails the test if an invariant does not.
+// holds fails the test if an invariant was violated.
 func (w *world) holds(t *testing.T) {
 	t.Helper()
 	if w.failure != nil {
@@ -70,7 +71,7 @@ func (w *world) isolates(m *member, in, out bool, d time.Duration) {
 	}
 }
 
-// follower is a voter that does not lead.
+// follower returns a voter that is not the leader.
 func (w *world) follower() *member {
 	for _, m := range w.members {
 		if m.voter && m.up && m.seen.role == raft.Follower {
@@ -80,7 +81,7 @@ func (w *world) follower() *member {
 	return nil
 }
 
-// asks lets a request of the test's own happen at a member.
+// asks injects a request of the test at a member.
 func (m *member) asks(what string, event func(raft.RequestID) replica.Event) {
 	m.lastID++
 	id := m.lastID

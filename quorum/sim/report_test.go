@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// More public bug reports replayed, of links and machines that are slow rather than broken.
+// This file replays public bug reports about links and machines that are slow rather than broken.
 
 // PR-19 (KAFKA-14145): on an idle log, all members learn of a commit within three message delays,
 // without waiting for a Fetch to time out.
@@ -37,7 +37,7 @@ func TestCommitIsHeardOfAtOnce(t *testing.T) {
 			t.Fatalf("the append is not known everywhere after 2s: %s", w.situation())
 		}
 		longest = max(longest, w.now-at)
-		w.until(w.now + 700*time.Millisecond) // all are parked again
+		w.until(w.now + 700*time.Millisecond) // wait until all fetches are parked again
 	}
 	w.holds(t)
 	if longest > 60*time.Millisecond {
@@ -95,7 +95,7 @@ func TestHandoffsUnderLoad(t *testing.T) {
 	w := settled(t, p)
 	d := newDice(p.seed, "handoffs")
 	kills, won := 0, 0
-	load, lasted := 0, time.Duration(0) // appends before the handoffs: what a killed successor costs is no load
+	load, lasted := 0, time.Duration(0) // count only the appends before the handoffs, because a killed successor pauses the load
 	for round := range rounds {
 		before, began := w.counts.acked, w.now
 		w.until(w.now + d.between(50*time.Millisecond, 300*time.Millisecond))
@@ -156,8 +156,9 @@ func (w *world) member(id raft.NodeID) *member {
 	return nil
 }
 
-// PR-36 (strimzi 11613): leader and a follower get the processor for a part of each second only. A wake-up that comes late is
-// no silent leader: what has arrived meanwhile is looked at before the timers (rule 7 of package raft).
+// PR-36 (strimzi 11613): the leader and a follower get the CPU for only a part of each second. A late
+// wake-up must not look like a silent leader, so messages that arrived meanwhile are handled before
+// the timers (rule 8 of package raft).
 func TestStarvedProcessesKeepTheirLeader(t *testing.T) {
 	starve := func(w *world, who []*member, pause, period, long time.Duration) {
 		for until := w.now + long; w.now < until; {

@@ -65,7 +65,7 @@ func (w *world) flipBit(d dice, m *member) bool {
 		panic(err)
 	}
 	w.rot = &rot{w: w, m: m}
-	m.restored = true // its leader will see it come back with less
+	m.restored = true // its leader will see it return with a shorter log
 	w.trace.note(w, "node %d: byte %d of %s flips by %#x", m.id, at, path.Base(name), mask)
 	w.rot.remember()
 	return true

@@ -11,20 +11,21 @@ import (
 	"time"
 )
 
-// drawn are the plans of n seeds.
+// drawn returns the plans of n seeds.
 func drawn(first uint64, n int) func(int) (plan, bool) {
 	return func(i int) (plan, bool) { return drawAs(first+uint64(i), *flagPlans), i < n }
 }
 
-// maxFailures is how many plans may fail before a run is given up. One rare failure must not cost the rest of a long run.
+// maxFailures is how many plans may fail before a run is aborted. One rare failure must not end a long
+// run.
 const maxFailures = 50
 
-// runAll runs plans on all cores, one world each. A plan that fails is named at once, and the first is run again in the end, to
-// be told. A run that takes long says every ten seconds how far it is.
+// runAll runs plans in parallel on all cores. It reports each failing plan at once, and at the end
+// reruns the first one with a trace. A long run prints its progress every ten seconds.
 func runAll(t *testing.T, next func(i int) (plan, bool)) *tally {
 	t.Helper()
 	total := &tally{began: time.Now()}
-	var lock sync.Mutex // next, total, failed
+	var lock sync.Mutex // guards next, total and failed
 	var failed []plan
 	taken, told := 0, total.began
 	take := func() (p plan, ok bool) {
@@ -65,7 +66,7 @@ func runAll(t *testing.T, next func(i int) (plan, bool)) *tally {
 	return total
 }
 
-// tell runs a plan that fails once more, for its story.
+// tell reruns a failing plan to get its trace.
 func tell(p plan) string {
 	var trace bytes.Buffer
 	w := newWorld(p, nil, newTrace(&trace))
@@ -76,7 +77,7 @@ func tell(p plan) string {
 	return fmt.Sprintf("%v\n%v\n%s%s\nrepeat with the whole trace: make sim SEED=%d", v, p, traceHead, lastLines(trace.Bytes(), 60), p.seed)
 }
 
-// tally adds up what many runs have seen.
+// tally adds up the counts of many runs.
 type tally struct {
 	began   time.Time
 	seeds   int
@@ -97,7 +98,7 @@ func (s *tally) progress() string {
 	return fmt.Sprintf("%d seeds, %.1f a second; %.1f hours simulated", s.seeds, float64(s.seeds)/took.Seconds(), s.virtual.Hours())
 }
 
-// String is the report: what was done, and how often what was seen.
+// String reports what the runs did, and how often each situation occurred.
 func (s *tally) String() string {
 	var b strings.Builder
 	took := time.Since(s.began)
@@ -125,7 +126,7 @@ func table(b *strings.Builder, head string, numbers []int, name func(int) string
 	_ = w.Flush()
 }
 
-// lastLines is the end of a trace: what led to the failure.
+// lastLines returns the end of a trace, which shows what led to the failure.
 func lastLines(b []byte, n int) []byte {
 	at := len(b)
 	for range n + 1 {

@@ -10,9 +10,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// The scenarios below are public bug reports replayed by hand; all of them run with the oracle watching.
+// The scenarios in this file replay public bug reports. The oracle checks all of them.
 
-// PR-01 (KAFKA-15489): a leader that is cut off from its majority stops acting as one, and acknowledges nothing.
+// PR-01 (KAFKA-15489): a leader that is partitioned from its majority steps down, and acknowledges
+// nothing.
 func TestLeaderCutOffFromItsMajorityStepsDown(t *testing.T) {
 	w := settled(t, quiet(1, 3))
 	old := w.leader()
@@ -35,8 +36,8 @@ func TestLeaderCutOffFromItsMajorityStepsDown(t *testing.T) {
 	}
 }
 
-// PR-05 (KAFKA-10527, KAFKA-17333): a leader that crashed with appends that it had not flushed does not go on in its old epoch,
-// nor serve anything.
+// PR-05 (KAFKA-10527, KAFKA-17333): a leader that crashed with unflushed appends does not continue its
+// old epoch, and serves nothing.
 func TestRestartedLeaderIsResigned(t *testing.T) {
 	var old *member
 	refused, alone := 0, false
@@ -83,10 +84,10 @@ func TestRestartedLeaderIsResigned(t *testing.T) {
 	}
 }
 
-// PR-06 (KAFKA-10677): what the followers wait for in Fetch does not delay the election after a resignation.
+// PR-06 (KAFKA-10677): the followers' parked fetches do not delay the election after a resignation.
 func TestParkedFetchesDoNotDelayTheNextElection(t *testing.T) {
 	p := quiet(6, 3)
-	p.operations = 5 // idle soon: both followers are parked
+	p.operations = 5 // the log is soon idle, and both followers' fetches are parked
 	w := settled(t, p)
 	w.until(w.now + 3*time.Second)
 	old, at := w.leader(), w.now
@@ -100,7 +101,7 @@ func TestParkedFetchesDoNotDelayTheNextElection(t *testing.T) {
 
 var flagStarts = flag.Int("starts", 200, "how many quorums TestElectionsEnd starts")
 
-// PR-08 (KAFKA-18345): voters that start at once on slow links do not collide for ever.
+// PR-08 (KAFKA-18345): voters that start at the same time on slow links do not split the vote forever.
 func TestElectionsEnd(t *testing.T) {
 	worst := raft.Epoch(0)
 	seeds := *flagStarts
@@ -246,7 +247,8 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 	}
 }
 
-// A replica hears of an fsync after it has cut its log: what it is told says nothing about the log of now.
+// A replica learns of an fsync after it has truncated its log. That result says nothing about the
+// current log.
 func TestFlushToldAfterATruncation(t *testing.T) {
 	seen := 0
 	for seed := range uint64(3) {
@@ -296,7 +298,8 @@ func TestNobodySpins(t *testing.T) {
 	idle(w, raft.Resigned, old)
 }
 
-// PR-22: a node that can send but not receive raises no epoch; a leader that is so resigns.
+// PR-22: a node that can send but not receive does not raise the epoch. A leader in that state
+// resigns.
 func TestDeafNodes(t *testing.T) {
 	w := settled(t, quiet(22, 3))
 	leader, epoch := w.leader(), w.leader().seen.epoch
@@ -322,7 +325,8 @@ func TestDeafNodes(t *testing.T) {
 	}
 }
 
-// PR-23: A sees B, B sees C, A and C do not see each other; C leads. Nothing happens, for ten minutes.
+// PR-23: B reaches both A and C, but A and C cannot reach each other. C leads. Nothing changes for ten
+// minutes.
 func TestChainPartitionChangesNothing(t *testing.T) {
 	p := quiet(23, 3)
 	p.operations, p.think, p.loss = 1<<30, 300*time.Millisecond, 0.05
@@ -331,7 +335,7 @@ func TestChainPartitionChangesNothing(t *testing.T) {
 	a := w.follower()
 	w.net.cut(a.host, c.host, 10*time.Minute)
 	w.net.cut(c.host, a.host, 10*time.Minute)
-	w.until(w.now + 10*time.Second) // what was on its way is through
+	w.until(w.now + 10*time.Second) // let the messages in flight arrive
 	lag := func() int64 { return c.disk.log.end - a.disk.log.end }
 	for range 59 {
 		before, behind, end := w.counts.acked, lag(), a.disk.log.end
@@ -371,7 +375,7 @@ func TestFollowerRestartsKeepTheLeader(t *testing.T) {
 		m := w.follower()
 		down := d.between(10*time.Millisecond, 500*time.Millisecond)
 		if i%8 == 0 {
-			down *= 8 // longer than the fetch timeout, now and then
+			down *= 8 // sometimes longer than the fetch timeout
 		}
 		switch i % 3 {
 		case 0:
@@ -404,7 +408,7 @@ func TestDiskFullEverywhere(t *testing.T) {
 	w := settled(t, p)
 	epoch := w.leader().seen.epoch
 	for _, m := range w.members {
-		m.disk.fill(0) // at once: no member had a warning
+		m.disk.fill(0) // suddenly, so that no member has a warning
 	}
 	w.until(w.now + 5*time.Second)
 	for _, m := range w.members {
@@ -440,8 +444,8 @@ func TestDiskFullEverywhere(t *testing.T) {
 	}
 }
 
-// ST-14 (etcd 7617, 7312): a disk that is slow, and all of them. Followers stay in touch while they flush, and a leader whose
-// disk alone is slow hands over.
+// ST-14 (etcd 7617, 7312): one disk is slow, or all are. Followers send keep-alives while they flush,
+// and a leader hands off if only its own disk is slow.
 func TestSlowFsync(t *testing.T) {
 	const minutes = 5
 	slow := map[string]func(w *world) []*member{
@@ -452,9 +456,9 @@ func TestSlowFsync(t *testing.T) {
 	for _, c := range []struct {
 		who     string
 		fsync   time.Duration
-		epochs  raft.Epoch // more than there were, at most
-		leaves  bool       // the lead goes to another
-		appends int        // acknowledged, at least
+		epochs  raft.Epoch // the maximum increase of the epoch
+		leaves  bool       // leadership moves to another voter
+		appends int        // the minimum number of acknowledged appends
 	}{
 		{"leader", 100 * time.Millisecond, 0, false, 2000},
 		{"leader", time.Second, 0, false, 250},
@@ -492,7 +496,7 @@ func TestSlowFsync(t *testing.T) {
 	}
 }
 
-// ST-14: an election on slow disks ends, too. Each vote is two fsyncs, for which its giver waits.
+// ST-14: an election also completes on slow disks, where a voter waits for two fsyncs for each vote.
 func TestElectionOnSlowDisks(t *testing.T) {
 	for _, fsync := range []time.Duration{100 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second} {
 		for _, voters := range []int{3, 5} {

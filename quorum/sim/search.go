@@ -61,7 +61,8 @@ func (s *search) named(h *raft.Header) int {
 	return -1
 }
 
-// dialEvery is how often a client that looks for the leader dials all members, and how long it gives them.
+// dialEvery is how often a client that searches for the leader dials all members. It is also the
+// timeout of those dials.
 const dialEvery = 500 * time.Millisecond
 
 func (s *search) dialAll() {

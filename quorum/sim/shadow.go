@@ -44,7 +44,7 @@ type shadow struct {
 type shadowSegment struct {
 	name   string
 	linked bool  // its directory entry is durable
-	synced int64 // bytes
+	synced int64 // the durable size in bytes
 	padded bool  // after a power failure, only zeros follow its last batch
 }
 
@@ -151,14 +151,14 @@ func chain(before uint64, b *batch) uint64 {
 	return h.Sum64()
 }
 
-// cut removes what lies in a segment at or beyond a position.
+// cut removes the batches of a segment at or beyond a position.
 func (l *shadow) cut(name string, position int64) {
 	n := len(l.batches)
 	if n == 0 {
 		return
 	}
 	if last := l.batches[n-1]; last.segment == name && last.position+int64(last.Size) <= position {
-		return // an append
+		return // the write is an append, so nothing is removed
 	}
 	gone := func(b *batch) bool { return b.segment == name && b.position+int64(b.Size) > position }
 	l.batches = slices.DeleteFunc(l.batches, gone)

@@ -68,7 +68,7 @@ func TestSimulation(t *testing.T) {
 	runAll(t, drawn(first, n))
 }
 
-// TestSeedsThatFailed repeats what has failed once, for ever.
+// TestSeedsThatFailed reruns the seeds that have failed before.
 func TestSeedsThatFailed(t *testing.T) {
 	f, err := os.Open("testdata/seeds.txt")
 	if err != nil {
@@ -101,12 +101,13 @@ func TestSeedsThatFailed(t *testing.T) {
 	})
 }
 
-// TestEverythingHappens insists that seeds come across all faults and all odd situations, not only the first hundred.
+// TestEverythingHappens checks that the seeds reach every fault and every coverage point. It also uses
+// seeds beyond the first hundred.
 func TestEverythingHappens(t *testing.T) {
 	needs(t, flagLong, "make sim")
 	seed := uint64(20_000)
 	total := runAll(t, func(i int) (plan, bool) {
-		for i >= 200 && draw(seed).every[upgrade] == 0 { // few plans raise kraft.version, and few of those take it back
+		for i >= 200 && draw(seed).every[upgrade] == 0 { // few plans raise kraft.version, and few of those truncate the upgrade
 			seed++
 		}
 		seed++
@@ -124,9 +125,9 @@ func TestEverythingHappens(t *testing.T) {
 	}
 }
 
-// TestLogsThatElectNobody: a lost disk leaves records that only an observer has, while a follower has
-// a newer set in which that observer votes. Such a quorum is not required to recover, but the
-// exemption must not apply to one that can elect a leader.
+// A lost disk leaves records that only an observer has, while a follower has a newer voter set in
+// which that observer votes. Such a quorum is not required to recover, but the exemption must not
+// apply to one that can elect a leader.
 func TestLogsThatElectNobody(t *testing.T) {
 	needs(t, flagLong, "make sim")
 	// It takes a rare order of events, which any change of the core may shift. So the plan is tried with other delays, too.
@@ -155,7 +156,7 @@ func TestLogsThatElectNobody(t *testing.T) {
 	}
 }
 
-// TestSameSeedSameTrace shows that a seed says it all.
+// TestSameSeedSameTrace checks that a seed determines the whole run.
 func TestSameSeedSameTrace(t *testing.T) {
 	for seed := range uint64(10) {
 		hash := func() uint64 {

@@ -30,11 +30,11 @@ import (
 
 // snapshotPlan says how often snapshots are created and how much log is retained.
 type snapshotPlan struct {
-	bytes    int64 // 0: none
+	bytes    int64 // log bytes between snapshots; 0: no snapshots
 	retained int64
 	interval time.Duration // 0: no snapshots by age
 	maxBytes int           // of one FetchSnapshot
-	job      time.Duration // how long it takes to make, check or remove one
+	job      time.Duration // how long it takes to create, verify or delete a snapshot
 }
 
 func drawSnapshots(d dice) snapshotPlan {
@@ -118,7 +118,7 @@ func (l *shadow) copyEnd(name string, size int64) {
 		return
 	}
 	old, from := l.batches[first].segment, l.batches[first].position
-	moved := map[*batch]*batch{} // other logs may hold the same
+	moved := map[*batch]*batch{} // copy the batches, because other logs may share them
 	for i, b := range l.batches[first:] {
 		if b.segment == old {
 			n := *b
@@ -133,7 +133,7 @@ func (l *shadow) copyEnd(name string, size int64) {
 	}
 }
 
-// covered are the committed batches below an offset.
+// covered returns the committed batches below an offset.
 func (o *oracle) covered(offset int64) []*batch {
 	return o.committed[:sort.Search(len(o.committed), func(i int) bool { return o.committed[i].last >= offset })]
 }

@@ -19,7 +19,7 @@ import (
 type updater struct {
 	*client
 	parent     *client // it stops when this one does
-	consistent bool    // the view is a state that the log had, which it is not in the middle of a snapshot
+	consistent bool    // its view is a state that the log really had, which is not so in the middle of a snapshot
 	pending    *appendOp
 }
 
@@ -31,7 +31,7 @@ type update struct {
 	since         int64
 	reads, writes [accounts]*string // nil: not read, not written
 	uncertain     bool              // an attempt had no clear outcome
-	rejected      bool              // for certain, so it must never be committed
+	rejected      bool              // it was definitely rejected, so it must never be committed
 	returned      time.Duration     // when it was acknowledged; 0: never
 }
 
@@ -53,7 +53,7 @@ func (u *updater) turn() {
 	case u.producer < 0:
 		u.askID()
 	case u.consistent && u.dice.chance(0.3):
-		u.begin() // on an old view: only the leader's check protects it
+		u.begin() // use a stale view, so that only the leader's check protects the update
 	default:
 		u.consistent = false
 		u.beginRead()

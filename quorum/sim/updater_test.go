@@ -8,7 +8,8 @@ import (
 
 func withUpdaters(p *plan) { p.updaters, p.clients = true, max(p.clients, 3) }
 
-// TestUpdatesUnderFaults runs drawn worlds in which clients also increment and transfer by conditional writes.
+// TestUpdatesUnderFaults runs random plans in which clients also increment and transfer balances with
+// conditional writes.
 func TestUpdatesUnderFaults(t *testing.T) {
 	first, seeds := firstSeed(), cmp.Or(*flagSeeds, 16)
 	if *flagLong {

@@ -47,7 +47,7 @@ func (w *world) versionOf(m *member) int16 {
 	if n := len(m.disk.log.versions); n > 0 {
 		return m.disk.log.versions[n-1].version
 	}
-	return w.plan.kraftVersion // of the bootstrap checkpoint
+	return w.plan.kraftVersion // the version in the bootstrap checkpoint
 }
 
 // setsInForce returns all voter sets that some member may use: the newest of each log, the
@@ -90,7 +90,7 @@ func (m *member) pendingSet() raft.VoterSet {
 	return nil
 }
 
-// holder is the member that a voter's entry names, nil if that disk is lost.
+// holder returns the member that a voter's entry names, or nil if that disk is lost.
 func (w *world) holder(v raft.Voter) *member {
 	for _, m := range w.members {
 		if is(v, m.key) {
@@ -100,7 +100,7 @@ func (w *world) holder(v raft.Voter) *member {
 	return nil
 }
 
-// logOf is what a voter holds, or held when it lost its disk.
+// logOf returns a voter's log, or the log that it had when it lost its disk.
 func (w *world) logOf(v raft.Voter) *shadow {
 	if m := w.holder(v); m != nil {
 		return &m.disk.log
@@ -113,7 +113,7 @@ func (w *world) logOf(v raft.Voter) *shadow {
 	return nil
 }
 
-// copies is how many of the voters hold a batch durably, or did when they lost their disks.
+// copies counts the voters that hold a batch durably, or did when they lost their disks.
 func (w *world) copies(voters raft.VoterSet, b *batch) (n int) {
 	for _, v := range voters {
 		if w.rot.had(v, b) {

@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// changes asks the leader for a change of the voters until it is granted, and returns how often it had to ask.
+// changes retries a voter change at the leader until it succeeds, and returns the number of attempts.
 func (w *world) changes(t *testing.T, change func(leader *member) raft.Request) int {
 	t.Helper()
 	asked, waiting, granted := 0, false, false
@@ -44,8 +44,9 @@ func (w *world) commits(t *testing.T, within time.Duration) {
 	}
 }
 
-// MB-05 (zookeeper-operator 575): voters go from 3 to 2, to 5 and back to 1, one at a time, with one on a slow disk. At each
-// size, even ones too, appends commit; with two voters, neither can do without the other.
+// MB-05 (zookeeper-operator 575): the voters go from 3 to 2, to 5 and to 1, one at a time, while one
+// has a slow disk. Appends commit at every size, including even ones. With two voters, both are
+// needed.
 func TestEvenNumbersOfVoters(t *testing.T) {
 	p := quiet(5, 3)
 	p.spares, p.operations, p.think, p.stall = 3, 1<<30, 30*time.Millisecond, 100*time.Millisecond
@@ -65,7 +66,7 @@ func TestEvenNumbersOfVoters(t *testing.T) {
 
 	other := w.holder(without(w.votersOf(w.leader()), w.leader().key)[0])
 	other.die(false)
-	w.until(w.now + 6*time.Second) // what was on its way is through
+	w.until(w.now + 6*time.Second) // let the messages in flight arrive
 	committed := w.oracle.committedEnd()
 	w.until(w.now + 5*time.Second)
 	if now := w.oracle.committedEnd(); now != committed {
@@ -79,7 +80,7 @@ func TestEvenNumbersOfVoters(t *testing.T) {
 		sizes(3 + i)
 	}
 	for left := 4; left >= 1; left-- {
-		w.changes(t, removal) // the leader itself, each time
+		w.changes(t, removal) // always remove the leader itself
 		if !w.untilIs(w.now+10*time.Second, func() bool { l := w.leader(); return l != nil && l.seen.voter && l.seen.highWatermark > 0 }) {
 			t.Fatalf("%d voters, and none of them leads: %s", left, w.situation())
 		}
@@ -89,9 +90,9 @@ func TestEvenNumbersOfVoters(t *testing.T) {
 	w.holds(t)
 }
 
-// PR-13 (KAFKA-17332): power is cut from some in the very step in which an observer becomes a voter, before the record of that
-// is on disk: where it stands in the newcomer's own log, or only in the leader's. Nothing that was acknowledged is lost, and no
-// offset is told that is not durable.
+// PR-13 (KAFKA-17332): some members lose power in the step in which an observer becomes a voter,
+// before that record is on disk. The record is then in the new voter's own log, or only in the
+// leader's. No acknowledged record is lost, and no member reports an offset that is not durable.
 func TestPowerCutAsAnObserverBecomesVoter(t *testing.T) {
 	rounds := 60
 	if !*flagLong {
@@ -150,9 +151,9 @@ func TestPowerCutAsAnObserverBecomesVoter(t *testing.T) {
 	w.holds(t)
 }
 
-// MB-16 (etcd's learners, strimzi's proposal 203): an observer becomes a voter and back, fifty times, under load, now and
-// then after it was cut off and has to catch up first: from nothing, from a few records, and once from 10,000. No round leaves
-// anything behind, and no epoch ends.
+// MB-16 (etcd's learners, strimzi's proposal 203): an observer is promoted and demoted fifty times
+// under load. Sometimes it was partitioned and must catch up first: from an empty log, by a few
+// records, and once by 10,000. No round leaves state behind, and the epoch never changes.
 func TestObserverBecomesVoterAndBack(t *testing.T) {
 	p := quiet(16, 3)
 	p.spares, p.operations, p.think = 1, 1<<30, 10*time.Millisecond

@@ -47,11 +47,11 @@ type counts struct {
 	faults    [faultKinds]int
 	coverage  [coveragePoints]int
 	elections int
-	committed int // batches
+	committed int // committed batches
 	acked     int
 	reads     int
 	updated   int // transactions of updaters that were acknowledged
-	conflicts int // … and rejected
+	conflicts int // transactions of updaters that were rejected
 
 	operations int // operations in the clients' histories
 	unknown    int // histories that porcupine gave up on
@@ -75,7 +75,7 @@ func (c *counts) add(o counts) {
 	c.commitAfter = max(c.commitAfter, o.commitAfter)
 }
 
-// violation is an invariant that did not hold.
+// violation describes a broken invariant.
 type violation struct {
 	invariant string
 	message   string
@@ -212,7 +212,7 @@ func (w *world) diedAtDisk(d *disk) {
 	}
 }
 
-// violate ends the run. The first violation counts.
+// violate ends the run. Only the first violation is kept.
 func (w *world) violate(invariant, format string, args ...any) {
 	if w.failure == nil && !w.over && !slices.Contains(w.oracle.ignored, invariant) {
 		w.failure = &violation{invariant: invariant, message: fmt.Sprintf(format, args...), at: w.now}
