@@ -302,8 +302,8 @@ func expectSteadyState(ctx context.Context, op *operator, mq *v1alpha1.MetadataQ
 		Expect(err).NotTo(HaveOccurred())
 		time.Sleep(20 * time.Millisecond) // for the poll that it starts, and the reconcile that follows
 	}
-	Expect(difference(before, versions(ctx, mq.Namespace))).To(BeEmpty(), "A4: something was written in steady state")
-	Expect(op.writeCount()).To(Equal(writes), "A4: the operator wrote in steady state")
+	Expect(difference(before, versions(ctx, mq.Namespace))).To(BeEmpty(), "something was written in steady state")
+	Expect(op.writeCount()).To(Equal(writes), "the operator wrote in steady state")
 }
 
 func difference(a, b map[string]string) map[string]string {

@@ -49,7 +49,7 @@ func expectClaimsRelabelled(rules *oracle, claims ...client.Object) {
 	GinkgoHelper()
 	var patches []string
 	for _, pvc := range claims {
-		patches = append(patches, "A5: patch of claim "+pvc.GetName()+", which has no quorum's label")
+		patches = append(patches, "ownership rule: patch of PVC "+pvc.GetName()+", which has no quorum's label")
 	}
 	rules.mu.Lock()
 	defer rules.mu.Unlock()

@@ -202,7 +202,7 @@ func (o *oracle) checkApply(ctx context.Context, obj runtime.ApplyConfiguration)
 // object of another owner.
 func (o *oracle) checkChange(ctx context.Context, verb string, obj client.Object) {
 	if _, ok := obj.(*v1alpha1.MetadataQuorum); ok || obj.GetObjectKind().GroupVersionKind().Kind == "MetadataQuorum" {
-		o.violated("A6: %s of MetadataQuorum %s", verb, obj.GetName())
+		o.violated("read-only spec rule: %s of MetadataQuorum %s", verb, obj.GetName())
 		return
 	}
 	o.checkOwner(ctx, verb, obj)
@@ -223,7 +223,7 @@ func (o *oracle) checkOwner(ctx context.Context, verb string, obj client.Object)
 	name := live.Labels[v1alpha1.LabelQuorum]
 	if gvk.Kind == "PersistentVolumeClaim" {
 		if name == "" {
-			o.violated("A5: %s of claim %s, which has no quorum's label", verb, live.Name)
+			o.violated("ownership rule: %s of PVC %s, which has no quorum's label", verb, live.Name)
 		}
 		return
 	}
@@ -234,7 +234,7 @@ func (o *oracle) checkOwner(ctx context.Context, verb string, obj client.Object)
 	ref := metav1.GetControllerOf(&live)
 	orphan := ref == nil && live.Labels["app.kubernetes.io/managed-by"] == "kraft-operator"
 	if !orphan && (ref == nil || (mq.UID != "" && ref.UID != mq.UID)) {
-		o.violated("A5: %s of %s %s, which is not controlled by MetadataQuorum %s", verb, gvk.Kind, live.Name, name)
+		o.violated("ownership rule: %s of %s %s, which is not controlled by MetadataQuorum %s", verb, gvk.Kind, live.Name, name)
 	}
 }
 
@@ -252,7 +252,7 @@ func (o *oracle) checkRemoval(ctx context.Context, target *corev1.Pod) {
 	id, _ := resources.NodeID(pod.Labels)
 	if q.leader == nil {
 		if q.answering[id] && podReady(&pod) {
-			o.violated("A1: Pod %s is removed while nobody leads", pod.Name)
+			o.violated("majority rule: Pod %s is removed while there is no leader", pod.Name)
 		}
 		return
 	}
@@ -261,10 +261,10 @@ func (o *oracle) checkRemoval(ctx context.Context, target *corev1.Pod) {
 	}
 	voters := len(q.leader.Voters)
 	if rest := len(q.contributing) - 1; voters > 1 && rest < voters/2+1 {
-		o.violated("A1: without Pod %s %d of %d voters are running and caught up", pod.Name, rest, voters)
+		o.violated("majority rule: without Pod %s %d of %d voters are running and caught up", pod.Name, rest, voters)
 	}
 	if q.leader.NodeID == id && voters > 1 {
-		o.violated("A3: Pod %s leads when it is removed", pod.Name)
+		o.violated("leader-last rule: Pod %s leads when it is removed", pod.Name)
 	}
 	o.checkAlone(ctx, &pod)
 }
@@ -302,7 +302,7 @@ func (o *oracle) checkAlone(ctx context.Context, pod *corev1.Pod) {
 		var other corev1.Pod
 		err := c.Get(ctx, name, &other)
 		if err != nil || other.UID == uid || !podReady(&other) {
-			o.violated("A2: Pod %s is removed while %s, removed before, is not back", pod.Name, name.Name)
+			o.violated("one-at-a-time rule: Pod %s is removed while %s, removed before, is not back", pod.Name, name.Name)
 		}
 	}
 }

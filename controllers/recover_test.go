@@ -18,7 +18,7 @@ import (
 )
 
 var _ = Describe("A quorum that lost most of its disks", func() {
-	It("continues from the remaining disk once a user has accepted the loss, and grows again", Label("RecoveryKindNotInstalled"), func(ctx SpecContext) {
+	It("continues from the remaining disk once a user has accepted the loss, and grows again", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		kind := &withoutRecoveries{}
 		op := startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { kind.Reader, r.APIReader = r.APIReader, kind }))

@@ -38,7 +38,7 @@ import (
 
 // Faults that take minutes or years are tested in package access.
 var _ = Describe("A quorum with certificates", Label("security"), func() {
-	It("renews its certificates and CA under load, and leaks no secrets", Label("TestRotationUnderLoad", "TestSecretsStayThere", "TestClocks"), func(ctx SpecContext) {
+	It("renews its certificates and CA under load, and leaks no secrets", func(ctx SpecContext) {
 		ns, wrong, said := newNamespace(ctx), &clock{}, gbytes.NewBuffer()
 		GinkgoWriter.TeeTo(said)
 		DeferCleanup(GinkgoWriter.ClearTeeWriters)
@@ -97,7 +97,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		}
 	}, SpecTimeout(10*time.Minute))
 
-	It("moves from plaintext to TLS with one rolling update, and back without one", Label("TestMoveToTLSAndBack", "TestImageAndModeTogether"), func(ctx SpecContext) {
+	It("moves from plaintext to TLS with one rolling update, and back without one", func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		faults := &faultyAPI{kind: callLost, pick: func(n int, first bool) bool { return first || n%(3*faultStep) == 0 }}
 		op := startFaultyOperator(ctx, ns, faults)
@@ -155,7 +155,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Expect(readAll(ctx, mq, "kept")).To(Equal([]string{"kept"}))
 	}, SpecTimeout(5*time.Minute))
 
-	It("stays in plaintext while the operator may not read Secrets, or a Secret has another owner", Label("TestOldRole"), func(ctx SpecContext) {
+	It("stays in plaintext while the operator may not read Secrets, or a Secret has another owner", func(ctx SpecContext) {
 		ns, role := newNamespace(ctx), &oldRole{}
 		startOperator(ctx, ns, withChange(func(r *controllers.MetadataQuorumReconciler) { role.Reader, r.APIReader = r.APIReader, role }))
 		mq := testQuorum(ns, "q").voters(1).create(ctx)

@@ -316,7 +316,7 @@ func (m *model) formatDisk(id int32, p *FormatPod, c *modelClaim) {
 	i := slices.IndexFunc(m.identity.Voters, func(v InitialVoter) bool { return v.NodeID == id })
 	planned := m.identity.Voters[i].DirectoryID
 	if c.dir != "" && c.dir != planned {
-		m.fail("format of claim %s: it holds directory %s, want none or %s", c.Name, c.dir, planned)
+		m.fail("format of PVC %s: it holds directory %s, want none or %s", c.Name, c.dir, planned)
 	}
 	if other, ok := m.formatted[planned]; ok && other != c.UID {
 		m.fail("amnesia: directory %s was written to claim UID %s, and now to %s", planned, other, c.UID)
@@ -605,16 +605,16 @@ func (m *model) remove(id int32, uid types.UID) {
 	if m.isVoter(id) && len(m.voters()) > 1 && !c.PinnedTo.Gone && c.Recovery == nil { // a user has accepted a recovery
 		for other, q := range m.pods {
 			if m.isVoter(other) && q.Terminating {
-				m.fail("A2: voter %d is removed while %d is shutting down\n%s", id, other, m)
+				m.fail("one-at-a-time rule: voter %d is removed while %d is shutting down\n%s", id, other, m)
 			}
 		}
 		others := slices.DeleteFunc(m.good(), func(g int32) bool { return g == id })
 		if p.Running && len(others) < m.majority() {
-			m.fail("A1: voter %d is removed, only %v of the others are good\n%s\n%+v", id, others, m, m.view())
+			m.fail("majority rule: voter %d is removed, only %v of the others are good\n%s\n%+v", id, others, m, m.view())
 		}
 	}
 	if p.Running && id == m.leader && len(m.voters()) > 1 {
-		m.fail("A3: the leader %d is removed without a handoff", id)
+		m.fail("leader-last rule: the leader %d is removed without a handoff", id)
 	}
 	m.kill(id)
 }

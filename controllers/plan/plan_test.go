@@ -134,7 +134,7 @@ func TestRollout(t *testing.T) {
 		"what the leader knew of it before its restart counts for nothing": {
 			o: quiet(upgrade(1000, 2), fresh(2), pods(func(p *Pod) { p.Started = now }, 2), lagging(time.Second, 2)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"A1 a voter that is behind counts for nothing, however patient its followers are": {
+		"a voter that is behind counts for nothing, however patient its followers are": {
 			o:      quiet(upgrade(1000), lagging(20*time.Second, 0), want(func(w *Want) { w.FetchTimeout = time.Minute }), func(o *Observation) { o.Memory.LastLeaderChange = now }),
 			reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
@@ -201,16 +201,16 @@ func TestRollout(t *testing.T) {
 		"an observer that isn't ready is deleted, nobody reads from it": {
 			o: quiet(upgrade(1000, 0, 1, 2), unready(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
-		"A1 no voter goes while another one is behind": {
+		"no voter goes while another one is behind": {
 			o: quiet(upgrade(1000), lagging(5*time.Second, 0)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"A1 a voter that is long behind goes first, if the others are a majority without it": {
+		"a voter that is long behind goes first, if the others are a majority without it": {
 			o: quiet(upgrade(1000), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
 		},
-		"A1 of two voters behind none goes": {
+		"of two voters behind none goes": {
 			o: quiet(upgrade(1000), lagging(time.Minute, 0, 2)), reason: v1alpha1.ReasonQuorumAtStake,
 		},
-		"A1 five voters keep one to spare": {
+		"five voters keep one to spare": {
 			o:      build(5, 0, upgrade(), lagging(time.Minute, 4), func(o *Observation) { o.Pods[4].Revision = newRevision }, noPod(4)),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{4, "c4", newRevision, time.Time{}}},
 		},
@@ -633,7 +633,7 @@ func TestObservers(t *testing.T) {
 		"scaling goes on without a quorum": {
 			o: quiet(scale(1), noView), reason: v1alpha1.ReasonNoLeader, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedScaled}},
 		},
-		"A2 an observer that goes keeps the roll from disrupting in the same pass": {
+		"an observer that goes keeps the roll from disrupting in the same pass": {
 			o: quiet(scale(1), parked(1001), upgrade(1000)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"an observer's claim that is being deleted holds its place": {
