@@ -136,8 +136,8 @@ func (a *admin) ask(to *member, change raft.Request, done func(raft.ErrorCode)) 
 	})
 }
 
-// claim sends a member a request that names a wrong leader for its current epoch.
-func (a *admin) claim(d dice, to *member) bool {
+// claimFalseLeader sends a member a request that names a wrong leader for its current epoch.
+func (a *admin) claimFalseLeader(d dice, to *member) bool {
 	leader := a.w.members[d.IntN(len(a.w.members))].id
 	if !to.up || to.seen.leader == raft.None || to.seen.leader == leader {
 		return false
@@ -174,10 +174,10 @@ type asked struct {
 	until time.Duration
 }
 
-// strands checks a voter change that arrives at a leader. A change is the administrator's mistake if
+// vetVoterChange checks a voter change that arrives at a leader. A change is the administrator's mistake if
 // it would leave no majority with intact disks or, after healing, no healed majority. The quorum
 // cannot detect that, so the simulation rejects it. Other changes are recorded.
-func (w *world) strands(m *member, change raft.Request) (refusal raft.Response) {
+func (w *world) vetVoterChange(m *member, change raft.Request) (refusal raft.Response) {
 	set := w.votersOf(m)
 	switch r := change.(type) {
 	case raft.AddRaftVoterRequest:

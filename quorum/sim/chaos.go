@@ -73,21 +73,21 @@ func (w *world) again(d dice, k faultKind, every time.Duration) {
 	if !w.chaotic {
 		return
 	}
-	if w.strike(d, k) {
+	if w.injectFault(d, k) {
 		w.counts.faults[k]++
 	}
 	w.in(d.about(every), func() { w.again(d, k, every) })
 }
 
-// strike injects one fault. It returns false if no member is in a suitable state.
-func (w *world) strike(d dice, k faultKind) bool {
+// injectFault injects one fault. It returns false if no member is in a suitable state.
+func (w *world) injectFault(d dice, k faultKind) bool {
 	m := w.members[d.IntN(len(w.members))]
 	o := w.members[d.IntN(len(w.members))]
 	long := d.about(oneOf(d, 200*time.Millisecond, time.Second, 4*time.Second))
 	if leader := w.leader(); leader != nil && d.chance(0.4) {
 		m = leader // faults at the leader are the most interesting
 	}
-	if w.rollback.shields(k, m) || w.rot.shields(k) {
+	if w.rollback.blocksFault(k, m) || w.rot.blocksFault(k) {
 		return false
 	}
 	switch k {
@@ -107,7 +107,7 @@ func (w *world) strike(d dice, k faultKind) bool {
 	case stop:
 		return m.gracefulStop(long)
 	case handoff:
-		return w.handOver(d)
+		return w.handOff(d)
 	case pause:
 		m.pause(long)
 		w.trace.member(m, "paused for %v", long)
@@ -231,7 +231,7 @@ func (w *world) strike(d dice, k faultKind) bool {
 		m.die(false)
 		w.in(d.about(w.plan.down), m.start)
 	case falseClaim:
-		return w.admin.claim(d, m)
+		return w.admin.claimFalseLeader(d, m)
 	case rollBack:
 		if m == w.leader() {
 			m = o
@@ -273,8 +273,8 @@ func (m *member) gracefulStop(downFor time.Duration) bool {
 
 const stopTimeout = 5 * time.Second
 
-// handOver asks the leader to hand off, with or without a target.
-func (w *world) handOver(d dice) bool {
+// handOff asks the leader to hand off, with or without a target.
+func (w *world) handOff(d dice) bool {
 	m := w.leader()
 	if m == nil || m.paused() {
 		return false

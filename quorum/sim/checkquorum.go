@@ -24,8 +24,8 @@ func (f *checkQuorum) begin(m *member, set raft.VoterSet) {
 	}
 }
 
-// hears records a voter's request to the leader.
-func (f *checkQuorum) hears(m *member, from raft.ReplicaKey) {
+// onRequest records a voter's request to the leader.
+func (f *checkQuorum) onRequest(m *member, from raft.ReplicaKey) {
 	set := m.w.votersOf(m)
 	if len(f.heard) != len(set) {
 		return

@@ -91,8 +91,8 @@ func newClient(w *world, id int) *client {
 	return c
 }
 
-// turn starts a new operation if possible, and schedules the next turn.
-func (c *client) turn() {
+// nextOperation starts a new operation if possible, and schedules the next turn.
+func (c *client) nextOperation() {
 	if c.closed || c.next >= c.w.plan.operations {
 		return
 	}
@@ -106,7 +106,7 @@ func (c *client) turn() {
 	case c.mayAppend():
 		c.beginAppend()
 	}
-	c.w.in(c.dice.about(c.w.plan.think), c.turn)
+	c.w.in(c.dice.about(c.w.plan.think), c.nextOperation)
 }
 
 // mayAppend reports whether one more append may be in flight. The limit counts from the oldest

@@ -139,13 +139,13 @@ func (c *consumer) join() {
 			c.team.named(c.id)
 			c.join()
 		default:
-			c.again(r.Error)
+			c.rejoin(r.Error)
 		}
 	})
 }
 
-// again rejoins after an error that requires it.
-func (c *consumer) again(code raft.ErrorCode) {
+// rejoin rejoins after an error that requires it.
+func (c *consumer) rejoin(code raft.ErrorCode) {
 	if code != group.RebalanceInProgress && !c.team.w.plan.newer {
 		c.id = ""
 	}
@@ -169,13 +169,13 @@ func (c *consumer) sync(joined group.Joined) {
 	c.ask(s, func(response group.Response) {
 		r := response.(group.Synced)
 		if r.Error != raft.NoError {
-			c.again(r.Error)
+			c.rejoin(r.Error)
 			return
 		}
 		if c.owns = string(r.Assignment) == "everything"; c.owns {
 			c.team.owned(c)
 		}
-		c.turn()
+		c.poll()
 	})
 }
 
@@ -223,7 +223,7 @@ func (c *consumer) beat() {
 	c.ask(r, func(response group.Response) {
 		r := response.(group.ConsumerBeat)
 		if r.Error != raft.NoError {
-			c.again(r.Error)
+			c.rejoin(r.Error)
 			return
 		}
 		c.generation, c.returns = r.Epoch, false
@@ -238,8 +238,8 @@ func (c *consumer) beat() {
 	})
 }
 
-// turn sends a heartbeat, and then does any pending work.
-func (c *consumer) turn() {
+// poll sends a heartbeat, and then does any pending work.
+func (c *consumer) poll() {
 	if c.team.w.plan.newer {
 		c.beat()
 		return
@@ -250,7 +250,7 @@ func (c *consumer) turn() {
 	}
 	c.ask(group.Heartbeat{Group: "team", Member: c.id, Generation: c.generation}, func(response group.Response) {
 		if code := codeOf(response); code != raft.NoError {
-			c.again(code)
+			c.rejoin(code)
 			return
 		}
 		c.proceed()
@@ -271,7 +271,7 @@ func (c *consumer) proceed() {
 		}
 		c.ask(leave, func(group.Response) {
 			c.id = ""
-			c.again(group.UnknownMemberID)
+			c.rejoin(group.UnknownMemberID)
 		})
 	case c.owns:
 		c.work()
@@ -280,7 +280,7 @@ func (c *consumer) proceed() {
 	}
 }
 
-func (c *consumer) rest() { c.later(c.dice.about(300*time.Millisecond), c.turn) }
+func (c *consumer) rest() { c.later(c.dice.about(300*time.Millisecond), c.poll) }
 
 // later schedules do, but skips it if the consumer has rejoined or closed by then.
 func (c *consumer) later(after time.Duration, do func()) {
@@ -302,7 +302,7 @@ func (c *consumer) work() {
 		}
 		c.ask(group.Fetch{Groups: []group.FetchGroup{who}}, func(response group.Response) {
 			if code := codeOf(response); code != raft.NoError {
-				c.again(code)
+				c.rejoin(code)
 				return
 			}
 			at := response.(group.Fetched).Groups[0].Position.Offset
@@ -320,7 +320,7 @@ func (c *consumer) work() {
 	told := c.team.told
 	c.ask(group.Commit{Group: "team", Member: c.id, Generation: c.generation, Position: group.Position{Offset: next, Epoch: -1}}, func(response group.Response) {
 		if code := codeOf(response); code != raft.NoError {
-			c.again(code)
+			c.rejoin(code)
 			return
 		}
 		if c.generation < told {

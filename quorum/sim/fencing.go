@@ -32,7 +32,7 @@ func (m *member) applyFencing() {
 	}
 	hold, changed := m.guard.Hold()
 	if changed || m.guard.IsClone() {
-		m.alone(m.w.now, func() {
+		m.scheduleIfAlive(m.w.now, func() {
 			if !m.guard.IsClone() {
 				m.step(replica.Core{Event: hold}, "holds %+v", hold)
 				return
@@ -46,7 +46,7 @@ func (m *member) applyFencing() {
 	}
 	if due := m.guard.Deadline(); due != raft.Never && due != m.probesAt {
 		m.probesAt = due
-		m.alone(m.clock.when(due), m.probeForOriginal)
+		m.scheduleIfAlive(m.clock.when(due), m.probeForOriginal)
 	}
 }
 

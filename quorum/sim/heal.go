@@ -38,7 +38,7 @@ func (w *world) heal() {
 	for i, m := range w.members {
 		m.pausedUntil, m.slowUntil, m.fsync = 0, 0, 0
 		m.disk.crashIn, m.disk.failSync = 0, nothing
-		m.waited() // sends the messages that waited for an fsync
+		m.resumeAfterFsync() // sends the messages that waited for an fsync
 		if !healed[i] {
 			late = max(late, w.net.sent[i])
 		}
@@ -47,7 +47,7 @@ func (w *world) heal() {
 		m.disk.drain()
 		m.resume()
 		if healed[i] {
-			m.backToWork()
+			m.restart()
 			continue
 		}
 		how := d.IntN(3)
@@ -77,7 +77,7 @@ func (w *world) heal() {
 			w.net.cut(c.host, i, time.Hour)
 			w.net.cut(i, c.host, time.Hour)
 		}
-		m.backToWork()
+		m.restart()
 	}
 	w.trace.note(w, "the world heals for %v", healed)
 
@@ -120,7 +120,7 @@ func (w *world) heal() {
 		}
 		return
 	}
-	if w.plan.every[changeVoters] > 0 && !w.reconfigures(healed) {
+	if w.plan.every[changeVoters] > 0 && !w.checkVoterChangeWorks(healed) {
 		return
 	}
 	if w.until(max(late, w.now)); !w.untilIs(w.now+convergeWithin, func() bool { return w.converged(healed) }) {
@@ -148,9 +148,9 @@ func (w *world) heal() {
 	}
 }
 
-// reconfigures changes the voters of the healed quorum once more. That must succeed, whatever changes
+// checkVoterChangeWorks changes the voters of the healed quorum once more. That must succeed, whatever changes
 // were in progress before.
-func (w *world) reconfigures(healed []bool) bool {
+func (w *world) checkVoterChangeWorks(healed []bool) bool {
 	var change raft.Request
 	var asking bool
 	done := false
@@ -215,9 +215,9 @@ func (w *world) chooseHealed(d dice) []bool {
 	return healed
 }
 
-// backToWork starts a process that is down. A process that is stopping restarts as soon as it has
+// restart starts a process that is down. A process that is stopping restarts as soon as it has
 // stopped.
-func (m *member) backToWork() {
+func (m *member) restart() {
 	m.downFor = 0
 	if !m.up {
 		m.start()

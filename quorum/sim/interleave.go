@@ -16,7 +16,7 @@ import (
 func (m *member) interleave(job *replica.Job, done func(error)) {
 	delay := m.w.plan.snapshots.job
 	if !m.w.plan.interleaved {
-		m.alone(m.w.now+m.io.about(delay), func() { done(job.Run()) })
+		m.scheduleIfAlive(m.w.now+m.io.about(delay), func() { done(job.Run()) })
 		return
 	}
 	var err error
@@ -37,14 +37,14 @@ func (m *member) interleave(job *replica.Job, done func(error)) {
 			return
 		}
 		truncations := disk.cut
-		m.alone(m.w.now+m.io.about(delay/4), func() {
+		m.scheduleIfAlive(m.w.now+m.io.about(delay/4), func() {
 			if disk.cut > truncations {
 				m.w.saw(truncatedBesideJob)
 			}
 			resume()
 		})
 	}
-	m.alone(m.w.now+m.io.about(delay/4), resume)
+	m.scheduleIfAlive(m.w.now+m.io.about(delay/4), resume)
 }
 
 // ReadAt pauses first if a job is reading. After the process has died it fails, which ends the job.

@@ -128,8 +128,8 @@ func (w *world) plannedVoters() raft.VoterSet {
 // voter set from the log.
 func (m *member) format() {
 	m.disk = newDisk(vfs.NewMem(), m.w.plant)
-	m.disk.onState = func(s raft.ElectionState) { m.w.oracle.persisted(m, s) }
-	m.disk.onCheckpoint = func(name string) { m.w.oracle.named(m, name) }
+	m.disk.onState = func(s raft.ElectionState) { m.w.oracle.onPersist(m, s) }
+	m.disk.onCheckpoint = func(name string) { m.w.oracle.checkCheckpoint(m, name) }
 	m.disk.covered = m.w.oracle.covered
 	o := storage.FormatOptions{
 		ClusterID: clusterID, NodeID: m.id, DirectoryID: m.key.DirectoryID,
@@ -217,7 +217,7 @@ func (m *member) start() {
 	m.disk.failed = nothing
 	cfg := m.config()
 	r, err := replica.Open(m.disk, dataDir, options, cfg, m.clock.read(m.w.now))
-	m.w.rot.opened(m, r)
+	m.w.rot.onOpen(m, r)
 	if err != nil && m.disk.full && errors.Is(err, storage.ErrDiskFull) {
 		m.up = false
 		m.disk.release()
@@ -235,7 +235,7 @@ func (m *member) start() {
 		m.guard, m.probesAt = fencing.New(r, r.Dir().Log, cfg.Raft), raft.Never
 		m.applyFencing()
 	}
-	m.w.oracle.started(m)
+	m.w.oracle.onStart(m)
 	m.finish(0, r.Start(m.clock.read(m.w.now)), "starts, process %d", m.life)
 }
 
@@ -269,7 +269,7 @@ func (m *member) die(power bool) {
 		return
 	}
 	before := m.disk.state
-	m.w.rollback.dies(m)
+	m.w.rollback.onExit(m)
 	m.disk.release()
 	m.abortJobs()
 	m.end()
@@ -287,7 +287,7 @@ func (m *member) die(power bool) {
 
 // end discards the process's state.
 func (m *member) end() {
-	m.w.rot.dies(m)
+	m.w.rot.onExit(m)
 	m.up = false
 	m.replica, m.guard, m.waits = nil, nil, nil
 	for _, k := range m.peers {
@@ -302,7 +302,7 @@ func (m *member) stopped() {
 		job.Cancel()
 	}
 	if m.flushing || len(m.jobs) > 0 { // the replica must not be closed during an fsync or a job
-		m.alone(m.w.now+time.Millisecond, m.stopped)
+		m.scheduleIfAlive(m.w.now+time.Millisecond, m.stopped)
 		return
 	}
 	if err := m.replica.Close(); err != nil && m.disk.failed == nothing && !m.disk.full && !m.w.rot.explains(m, err) {

@@ -198,8 +198,8 @@ func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	})
 }
 
-// strayed records that a request reached a wrong listener.
-func (n *names) strayed(c *conn) {
+// recordWrongListener records that a request reached a wrong listener.
+func (n *names) recordWrongListener(c *conn) {
 	for i := range n.detours {
 		if d := &n.detours[i]; d.to == (site{c.listener, c.kind}) && d.since <= c.dialed && c.dialed < d.until {
 			d.used = n.w.now
@@ -207,8 +207,8 @@ func (n *names) strayed(c *conn) {
 	}
 }
 
-// led reports whether a detour has ever resolved a name to that member.
-func (n *names) led(name string, m *member) bool {
+// everResolvedTo reports whether a detour has ever resolved a name to that member.
+func (n *names) everResolvedTo(name string, m *member) bool {
 	return slices.ContainsFunc(n.detours, func(d detour) bool { return d.name == name && d.to == site{m: m} })
 }
 

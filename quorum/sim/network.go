@@ -340,7 +340,7 @@ func (c *conn) arrived(x *exchange) {
 	}
 	c.queue = append(c.queue, x)
 	if r, ok := x.payload.(raft.Request); ok && c.kind != controller {
-		m.w.names.strayed(c)
+		m.w.names.recordWrongListener(c)
 		x.spoken = nil
 		x.reply(c.kind.answer(r))
 		return

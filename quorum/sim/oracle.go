@@ -150,8 +150,8 @@ func (o *oracle) committedEnd() int64 {
 	return 0
 }
 
-// started checks a process that has just opened its directory.
-func (o *oracle) started(m *member) {
+// onStart checks a process that has just opened its directory.
+func (o *oracle) onStart(m *member) {
 	m.disk.log.grown, m.disk.cuts = 0, 0
 	if torn := m.replica.Dir().Recovery().Torn; torn.Bytes > 0 && !torn.Zeros {
 		o.w.saw(tornTail)
@@ -169,14 +169,14 @@ func (o *oracle) started(m *member) {
 	}
 }
 
-// look checks a member after each event.
-func (o *oracle) look(m *member) {
+// checkMember checks a member after each event.
+func (o *oracle) checkMember(m *member) {
 	st := m.replica.Status()
 	before := m.seen
 	s := &m.seen
 	s.role, s.epoch, s.leader, s.highWatermark = st.Role, st.Election.Epoch, st.Election.Leader, st.HighWatermark
-	o.w.rollback.votes(m)
-	o.w.blames(m, st.WentBack)
+	o.w.rollback.onVote(m)
+	o.w.checkRollbackReport(m, st.WentBack)
 	if s.voter = has(o.w.votersOf(m), m.key); s.voter != st.IsVoter {
 		o.w.violate("VotersFollowLog", "node %d takes itself for a voter: %v; by its log it is one: %v", m.id, st.IsVoter, s.voter)
 	}
@@ -211,12 +211,12 @@ func (o *oracle) look(m *member) {
 		s.fetch = fetchSeen{}
 	}
 	if s.leader != raft.None {
-		o.leads(m, s.leader, s.epoch, "believes in")
+		o.recordLeader(m, s.leader, s.epoch, "believes in")
 	}
-	o.campaigns(m, before)
+	o.checkCampaign(m, before)
 	s.looked = true
 	s.known = max(s.known, s.highWatermark)
-	if !s.voter && s.role != raft.Unattached && s.role != raft.Follower && !o.leaving(m) {
+	if !s.voter && s.role != raft.Unattached && s.role != raft.Follower && !o.mayActAsVoter(m) {
 		o.w.violate("StatesMatchRoles", "node %d is no voter, yet a %v", m.id, s.role)
 	}
 	if s.role == raft.Leader && !s.voter && (before.voter || before.role != raft.Leader) {
@@ -226,24 +226,24 @@ func (o *oracle) look(m *member) {
 		o.w.violate("MonotonicEpoch", "node %d is in epoch %d, its quorum-state says %+v", m.id, s.epoch, d)
 	}
 	if s.role == raft.Leader && (before.role != raft.Leader || before.epoch != s.epoch) {
-		o.elected(m)
+		o.checkNewLeader(m)
 		s.checkQuorum = checkQuorum{}
 	}
 	if s.role == raft.Leader && s.highWatermark != raft.Unknown && s.highWatermark <= st.EpochStart {
 		o.w.violate("EpochStartFirst", "node %d, new leader of epoch %d, shows high watermark %d before its epoch's first record at %d has committed", m.id, s.epoch, s.highWatermark, st.EpochStart)
 	}
-	o.lookAtLog(m, &st)
-	o.lookAtVoters(m, &st)
-	o.lookAtHighWatermark(m, before)
-	o.lookAtLogStart(m, &st, before.role)
+	o.checkLog(m, &st)
+	o.checkVoters(m, &st)
+	o.checkHighWatermark(m, before)
+	o.checkLogStart(m, &st, before.role)
 	if s.role == raft.Leader && !m.beside {
 		o.checkLeadership(m)
 	}
 }
 
-// campaigns checks a member that starts a new epoch. That deposes the leader, so it needs the
+// checkCampaign checks a member that starts a new epoch. That deposes the leader, so it needs the
 // pre-votes of a majority (KIP-996) or the leader's nomination.
-func (o *oracle) campaigns(m *member, before seen) {
+func (o *oracle) checkCampaign(m *member, before seen) {
 	s := &m.seen
 	opens := before.looked && s.epoch == before.epoch+1 && (s.role == raft.Candidate || s.role == raft.Leader)
 	if voters := o.w.votersOf(m); opens && o.w.allPreVote() && s.named != before.epoch {
@@ -260,10 +260,10 @@ func (o *oracle) campaigns(m *member, before seen) {
 	}
 }
 
-// leaving reports whether a member may act as a voter although its newest voter set lacks it. That
+// mayActAsVoter reports whether a member may act as a voter although its newest voter set lacks it. That
 // requires an earlier set with it, and either that it does not know that the removal is committed, or
 // that it is the outgoing leader.
-func (o *oracle) leaving(m *member) bool {
+func (o *oracle) mayActAsVoter(m *member) bool {
 	l := &m.disk.log
 	n := len(l.sets)
 	if n == 0 {
@@ -276,8 +276,8 @@ func (o *oracle) leaving(m *member) bool {
 	return had && (l.sets[n-1].last >= m.seen.known || m.seen.role == raft.Leader || m.seen.role == raft.Resigned)
 }
 
-// leads records the leader of an epoch.
-func (o *oracle) leads(m *member, leader raft.NodeID, epoch raft.Epoch, how string) {
+// recordLeader records the leader of an epoch.
+func (o *oracle) recordLeader(m *member, leader raft.NodeID, epoch raft.Epoch, how string) {
 	known, ok := o.leaders[epoch]
 	if !ok {
 		o.leaders[epoch] = leader
@@ -286,11 +286,11 @@ func (o *oracle) leads(m *member, leader raft.NodeID, epoch raft.Epoch, how stri
 	}
 }
 
-// elected checks a new leader's log.
-func (o *oracle) elected(m *member) {
+// checkNewLeader checks a new leader's log.
+func (o *oracle) checkNewLeader(m *member) {
 	o.w.counts.elections++
 	o.elections = append(o.elections, election{m.seen.epoch, m.id, o.w.now})
-	o.leads(m, m.id, m.seen.epoch, "became")
+	o.recordLeader(m, m.id, m.seen.epoch, "became")
 	if o.ledEpochs[m.seen.epoch] {
 		o.w.violate("SingleLeader", "node %d takes office in epoch %d again", m.id, m.seen.epoch)
 	}
@@ -310,8 +310,8 @@ func held(m *member, b *batch) bool {
 	return ok
 }
 
-// lookAtLog records newly appended batches, and compares the replica's view of its log with the disk.
-func (o *oracle) lookAtLog(m *member, st *raft.Status) {
+// checkLog records newly appended batches, and compares the replica's view of its log with the disk.
+func (o *oracle) checkLog(m *member, st *raft.Status) {
 	l := &m.disk.log
 	if m.disk.cuts > 0 {
 		m.disk.cuts = 0
@@ -337,7 +337,7 @@ func (o *oracle) lookAtLog(m *member, st *raft.Status) {
 			o.w.violate("UniquePosition", "node %d appended %s after %s", m.id, b.where(), l.batches[l.grown-1].where())
 		}
 		if b.voters != nil {
-			o.changes(m, st, b)
+			o.checkVoterChange(m, st, b)
 		}
 	}
 	if st.LogEnd.Offset != l.end {
@@ -348,8 +348,8 @@ func (o *oracle) lookAtLog(m *member, st *raft.Status) {
 	}
 }
 
-// changes checks a newly appended batch that changes the voters.
-func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
+// checkVoterChange checks a newly appended batch that changes the voters.
+func (o *oracle) checkVoterChange(m *member, st *raft.Status, b *batch) {
 	l := &m.disk.log
 	i := slices.Index(l.sets, b)
 	var before *batch
@@ -369,7 +369,7 @@ func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
 	if m.seen.role != raft.Leader || b.epoch != m.seen.epoch {
 		return
 	}
-	o.reachable(m, set, b)
+	o.checkAddresses(m, set, b)
 	if b.base == st.EpochStart {
 		return
 	}
@@ -388,9 +388,9 @@ func (o *oracle) changes(m *member, st *raft.Status, b *batch) {
 	}
 }
 
-// reachable checks that each address that a leader writes into a voter set has led to that voter. It
+// checkAddresses checks that each address that a leader writes into a voter set has led to that voter. It
 // applies only if all members identify themselves.
-func (o *oracle) reachable(m *member, before raft.VoterSet, b *batch) {
+func (o *oracle) checkAddresses(m *member, before raft.VoterSet, b *batch) {
 	if !o.w.allIdentify() {
 		return
 	}
@@ -398,14 +398,14 @@ func (o *oracle) reachable(m *member, before raft.VoterSet, b *batch) {
 		known, _ := before.ByID(v.Key.ID)
 		e, ok := raft.Find(v.Endpoints, listener)
 		owner := o.w.holder(v)
-		if ok && owner != nil && !slices.Contains(known.Endpoints, e) && !o.w.owns(owner, e) && !o.w.names.led(e.Host, owner) {
+		if ok && owner != nil && !slices.Contains(known.Endpoints, e) && !o.w.owns(owner, e) && !o.w.names.everResolvedTo(e.Host, owner) {
 			o.w.violate("VotersCanBeReached", "node %d writes that node %d is at %s, where it has never been", m.id, v.Key.ID, e.Host)
 		}
 	}
 }
 
-// lookAtVoters compares the voter set and kraft.version that a member uses with its log.
-func (o *oracle) lookAtVoters(m *member, st *raft.Status) {
+// checkVoters compares the voter set and kraft.version that a member uses with its log.
+func (o *oracle) checkVoters(m *member, st *raft.Status) {
 	s, newest := &m.seen, m.disk.log.newestSet()
 	if version := o.w.versionOf(m); st.KRaftVersion != version {
 		o.w.violate("VotersFollowLog", "node %d goes by kraft.version %d, its log says %d", m.id, st.KRaftVersion, version)
@@ -425,8 +425,8 @@ func (o *oracle) lookAtVoters(m *member, st *raft.Status) {
 
 func sameSet(a, b raft.VoterSet) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
-// lookAtHighWatermark compares newly committed batches with what any member committed before.
-func (o *oracle) lookAtHighWatermark(m *member, before seen) {
+// checkHighWatermark compares newly committed batches with what any member committed before.
+func (o *oracle) checkHighWatermark(m *member, before seen) {
 	s := &m.seen
 	// A new leader's high watermark is Unknown until its epoch commits, or until it becomes a follower
 	// again.
@@ -446,7 +446,7 @@ func (o *oracle) lookAtHighWatermark(m *member, before seen) {
 		return
 	}
 	for ; s.checked < len(l.batches) && l.batches[s.checked].last < hw; s.checked++ {
-		o.commit(m, before.voters, s.checked, l.batches[s.checked])
+		o.checkCommit(m, before.voters, s.checked, l.batches[s.checked])
 	}
 	if s.checked < len(l.batches) && l.batches[s.checked].base < hw {
 		o.w.violate("NoIllegalState", "node %d: high watermark %d lies inside %s", m.id, hw, l.batches[s.checked].where())
@@ -456,10 +456,10 @@ func (o *oracle) lookAtHighWatermark(m *member, before seen) {
 	}
 }
 
-// commit checks the n-th batch of a log when it passes below the high watermark. A majority of the
+// checkCommit checks the n-th batch of a log when it passes below the high watermark. A majority of the
 // newest voter set or of the set before the step must have it, because one step can commit and then
 // append a new set.
-func (o *oracle) commit(m *member, earlier raft.VoterSet, n int, b *batch) {
+func (o *oracle) checkCommit(m *member, earlier raft.VoterSet, n int, b *batch) {
 	if n < len(o.committed) {
 		if c := o.committed[n]; c.chain != b.chain {
 			o.w.violate("NoLogDivergence", "node %d has %s below its high watermark, others committed %s", m.id, b.where(), c.where())
@@ -496,17 +496,17 @@ func (o *oracle) commit(m *member, earlier raft.VoterSet, n int, b *batch) {
 	}
 }
 
-// persisted is called with every durable content of quorum-state.
-func (o *oracle) persisted(m *member, s raft.ElectionState) {
+// onPersist is called with every durable content of quorum-state.
+func (o *oracle) onPersist(m *member, s raft.ElectionState) {
 	if s.Leader != raft.None {
-		o.leads(m, s.Leader, s.Epoch, "wrote down")
+		o.recordLeader(m, s.Leader, s.Epoch, "wrote down")
 	}
 	if s.Voted.ID != raft.None {
-		o.votesFor(m, s.Epoch, s.Voted.ID, "wrote down")
+		o.checkVote(m, s.Epoch, s.Voted.ID, "wrote down")
 	}
 }
 
-func (o *oracle) votesFor(m *member, epoch raft.Epoch, candidate raft.NodeID, how string) {
+func (o *oracle) checkVote(m *member, epoch raft.Epoch, candidate raft.NodeID, how string) {
 	key := ballot{m.key, epoch}
 	known, ok := o.votes[key]
 	if !ok {
@@ -516,15 +516,15 @@ func (o *oracle) votesFor(m *member, epoch raft.Epoch, candidate raft.NodeID, ho
 	}
 }
 
-// sends checks a request before it is sent.
-func (o *oracle) sends(m *member, s raft.Send) {
+// checkRequest checks a request before it is sent.
+func (o *oracle) checkRequest(m *member, s raft.Send) {
 	durable := m.disk.durableState
 	switch r := s.Request.(type) {
 	case raft.VoteRequest:
 		if r.PreVote {
 			return
 		}
-		o.votesFor(m, r.Epoch, m.id, "asks for votes, hence gave itself")
+		o.checkVote(m, r.Epoch, m.id, "asks for votes, hence gave itself")
 		if durable == nil || durable.Epoch != r.Epoch || durable.Voted.ID != m.id {
 			o.w.violate("PersistedBeforeSent", "node %d campaigns in epoch %d, its quorum-state says %+v", m.id, r.Epoch, durable)
 		}
@@ -541,16 +541,16 @@ func (o *oracle) sends(m *member, s raft.Send) {
 			o.resignations[r.Epoch] = resignation{m.id, r.Successors[0].ID, o.w.now}
 		}
 	case raft.FetchRequest:
-		o.fetches(m, s, r)
+		o.checkFetch(m, s, r)
 	case raft.UpdateRaftVoterRequest, raft.AddRaftVoterRequest, raft.RemoveRaftVoterRequest, raft.ApiVersionsRequest: // nothing to check
 	case raft.FetchSnapshotRequest:
-		o.waits(m, s)
+		o.recordFetch(m, s)
 	case raft.DescribeQuorumRequest:
 		o.w.violate("NoIllegalState", "node %d sends a %T", m.id, r)
 	}
 }
 
-func (o *oracle) fetches(m *member, send raft.Send, r raft.FetchRequest) {
+func (o *oracle) checkFetch(m *member, send raft.Send, r raft.FetchRequest) {
 	if durable := m.disk.durableState; durable == nil || durable.Epoch != r.Epoch {
 		o.w.violate("PersistedBeforeSent", "node %d fetches in epoch %d, its quorum-state says %+v", m.id, r.Epoch, durable)
 	}
@@ -560,11 +560,11 @@ func (o *oracle) fetches(m *member, send raft.Send, r raft.FetchRequest) {
 	if m.voter && r.Replica.ID == m.id && r.Offset < m.disk.log.end {
 		o.w.saw(keepAliveSent)
 	}
-	o.waits(m, send)
+	o.recordFetch(m, send)
 }
 
-// waits records that a member has a Fetch or FetchSnapshot in flight.
-func (o *oracle) waits(m *member, send raft.Send) {
+// recordFetch records that a member has a Fetch or FetchSnapshot in flight.
+func (o *oracle) recordFetch(m *member, send raft.Send) {
 	s, f := &m.seen, m.seen.fetch
 	now := m.clock.read(m.stepped) // not the current time: the process may have been blocked on its disk since that step
 	if f.correlation != 0 && now < f.until && s.role == raft.Follower {
@@ -573,18 +573,18 @@ func (o *oracle) waits(m *member, send raft.Send) {
 	s.fetch = fetchSeen{correlation: send.Correlation, to: send.To.ID, until: now.Add(o.w.plan.requestTimeout)}
 }
 
-// heard records a request that a member receives. BeginQuorumEpoch from its leader cancels a Fetch to
+// onRequest records a request that a member receives. BeginQuorumEpoch from its leader cancels a Fetch to
 // a bootstrap server.
-func (o *oracle) heard(m *member, r raft.Request) {
+func (o *oracle) onRequest(m *member, r raft.Request) {
 	s := &m.seen
 	if s.role == raft.Leader {
 		switch r := r.(type) {
 		case raft.FetchRequest:
-			s.checkQuorum.hears(m, r.Replica)
+			s.checkQuorum.onRequest(m, r.Replica)
 		case raft.FetchSnapshotRequest:
-			s.checkQuorum.hears(m, r.Replica)
+			s.checkQuorum.onRequest(m, r.Replica)
 		case raft.UpdateRaftVoterRequest:
-			s.checkQuorum.hears(m, r.Voter.Key)
+			s.checkQuorum.onRequest(m, r.Voter.Key)
 		default: // does not count for check-quorum
 		}
 	}
@@ -596,8 +596,8 @@ func (o *oracle) heard(m *member, r raft.Request) {
 	}
 }
 
-// hears records a response that a member receives.
-func (o *oracle) hears(m *member, request raft.Request, answer raft.Response) {
+// onResponse records a response that a member receives.
+func (o *oracle) onResponse(m *member, request raft.Request, answer raft.Response) {
 	asked, vote := request.(raft.VoteRequest)
 	if given, ok := answer.(raft.VoteResponse); ok && vote && asked.PreVote && given.Granted && asked.Epoch == m.seen.epoch && !slices.Contains(m.seen.granted, asked.Voter.ID) {
 		m.seen.granted = append(m.seen.granted, asked.Voter.ID)
@@ -629,8 +629,8 @@ func (o *oracle) checkUnanswered(m *member) {
 	}
 }
 
-// answers checks a response before it is sent.
-func (o *oracle) answers(m *member, x *exchange, result any) {
+// checkResponse checks a response before it is sent.
+func (o *oracle) checkResponse(m *member, x *exchange, result any) {
 	switch r := result.(type) {
 	case raft.VoteResponse:
 		request := x.payload.(raft.VoteRequest)
@@ -641,7 +641,7 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 		if !r.Granted || request.PreVote {
 			return
 		}
-		o.votesFor(m, request.Epoch, request.Replica.ID, "gave")
+		o.checkVote(m, request.Epoch, request.Replica.ID, "gave")
 		if d := m.disk.durableState; d == nil || d.Epoch != request.Epoch || d.Voted.ID != request.Replica.ID {
 			o.w.violate("PersistedBeforeSent", "node %d votes for %d in epoch %d, its quorum-state says %+v", m.id, request.Replica.ID, request.Epoch, d)
 		}
@@ -653,9 +653,9 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 		op := x.payload.(clientCall).operation.(*appendOp)
 		switch r.Error {
 		case raft.NoError:
-			o.acked(m, op, r.BaseOffset)
+			o.checkAck(m, op, r.BaseOffset)
 		case record.ConditionFailed:
-			o.rejects(m, x.payload.(clientCall), op)
+			o.checkRejection(m, x.payload.(clientCall), op)
 		case raft.RequestTimedOut:
 			o.w.saw(appendTimedOut)
 		case raft.KafkaStorageError:
@@ -666,7 +666,7 @@ func (o *oracle) answers(m *member, x *exchange, result any) {
 		if r.Error == raft.OffsetNotAvailable {
 			o.w.saw(notAvailable)
 		}
-		o.reads(m, x.payload.(clientCall).offset, r)
+		o.checkRead(m, x.payload.(clientCall).offset, r)
 	case replica.ListOffsetsResult:
 		switch {
 		case r.Error == raft.NoError:
@@ -692,8 +692,8 @@ func (o *oracle) coverVote(m *member, request raft.VoteRequest, r raft.VoteRespo
 	}
 }
 
-// acked checks the acknowledgement of an append.
-func (o *oracle) acked(m *member, op *appendOp, base int64) {
+// checkAck checks the acknowledgement of an append.
+func (o *oracle) checkAck(m *member, op *appendOp, base int64) {
 	if m.seen.role != raft.Leader {
 		o.w.saw(ackedByOldLeader)
 	}
@@ -709,8 +709,8 @@ func (o *oracle) acked(m *member, op *appendOp, base int64) {
 	}
 }
 
-// reads checks the records that a client receives.
-func (o *oracle) reads(m *member, offset int64, r replica.ReadResult) {
+// checkRead checks the records that a client receives.
+func (o *oracle) checkRead(m *member, offset int64, r replica.ReadResult) {
 	if r.Error != raft.NoError {
 		return
 	}
@@ -727,7 +727,7 @@ func (o *oracle) reads(m *member, offset int64, r replica.ReadResult) {
 			o.w.violate("CommittedPrefix", "node %d was asked for offset %d and gave %s", m.id, offset, b.where())
 			return
 		}
-		why := o.unlike(raw, o.committedEnd())
+		why := o.compactionDiff(raw, o.committedEnd())
 		if why == "" {
 			why = o.skipped(offset, raw.BaseOffset, o.committedEnd())
 		}

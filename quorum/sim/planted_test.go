@@ -135,7 +135,7 @@ func TestLeaderThatLoadsASnapshotIsSeen(t *testing.T) {
 	w.holds(t)
 	leader := w.leader()
 	leader.seen.download = &raft.DownloadStatus{Snapshot: *leader.replica.Status().Snapshot}
-	w.oracle.look(leader)
+	w.oracle.checkMember(leader)
 	if w.failure == nil || w.failure.invariant != "LeaderNeverLoadSnapshot" {
 		t.Errorf("the oracle says %v", w.failure)
 	}

@@ -45,7 +45,7 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 		m.w.in(m.io.about(m.w.plan.down), m.start)
 		return
 	}
-	if m.w.rot.exits(m, out.Fatal) {
+	if m.w.rot.restartIfDetected(m, out.Fatal) {
 		return
 	}
 	if told := !m.flushing || m.disk.failed != aSegment; m.disk.failed != nothing && told {
@@ -55,7 +55,7 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 		m.w.violate("NoIllegalState", "node %d ended with %s: %s", m.id, out.Fatal.Reason, out.Fatal.Message)
 		return
 	}
-	m.w.oracle.look(m)
+	m.w.oracle.checkMember(m)
 	m.w.trace.member(m, format, args...)
 	m.stepped = m.w.now
 	if took := time.Duration(syncs) * m.slowness(); took > 0 {
@@ -64,7 +64,7 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 		life := m.life
 		m.w.in(took, func() {
 			if m.up && m.life == life {
-				m.waited()
+				m.resumeAfterFsync()
 			}
 		})
 		return
@@ -87,8 +87,8 @@ func (m *member) slowness() time.Duration {
 	return m.io.between(m.fsync*9/10, m.fsync*11/10)
 }
 
-// waited resumes a process that was blocked on its disk.
-func (m *member) waited() {
+// resumeAfterFsync resumes a process that was blocked on its disk.
+func (m *member) resumeAfterFsync() {
 	if goOn := m.waits; goOn != nil {
 		m.waits, m.pausedUntil = nil, max(m.pausedUntil, m.w.now)
 		goOn()
@@ -154,8 +154,8 @@ func (m *member) countTick(at time.Duration) {
 	}
 }
 
-// alone schedules do, but skips it if the process has exited by then.
-func (m *member) alone(at time.Duration, do func()) {
+// scheduleIfAlive schedules do, but skips it if the process has exited by then.
+func (m *member) scheduleIfAlive(at time.Duration, do func()) {
 	m.w.seq++
 	m.w.queue.push(event{at: max(at, m.w.now), seq: m.w.seq, do: do, to: m, life: m.life})
 }
@@ -210,10 +210,10 @@ func (m *member) flush(f *replica.Flush) {
 	}
 	m.flushing = true
 	cut := m.disk.cut
-	m.alone(m.w.now+took, func() {
+	m.scheduleIfAlive(m.w.now+took, func() {
 		err := f.Run()
 		m.w.trace.member(m, "flush done")
-		m.alone(m.w.now+told+m.io.between(0, p.flushLate), func() {
+		m.scheduleIfAlive(m.w.now+told+m.io.between(0, p.flushLate), func() {
 			m.flushing = false
 			if m.disk.cut > cut {
 				m.w.saw(flushedTooLate)
@@ -248,7 +248,7 @@ func (m *member) serve(x *exchange) {
 			x.reply(rejection)
 			return
 		}
-		if refusal := m.w.strands(m, p); refusal != nil {
+		if refusal := m.w.vetVoterChange(m, p); refusal != nil {
 			delete(m.requests, id)
 			x.reply(refusal)
 			return
@@ -256,7 +256,7 @@ func (m *member) serve(x *exchange) {
 		if b := m.w.plant; b != nil && b.receive != nil {
 			p = b.receive(m, p)
 		}
-		m.w.oracle.heard(m, p)
+		m.w.oracle.onRequest(m, p)
 		from := m.callerOf(x).From
 		m.step(replica.Core{Event: raft.Inbound{ID: id, Conn: x.conn.id, From: from, Request: p}}, "<- %d: %s", m.w.hostName(x.conn.dialer), about{p})
 	case clientCall:
@@ -264,7 +264,7 @@ func (m *member) serve(x *exchange) {
 		if b := m.w.plant; b != nil && b.clientAnswer != nil {
 			if result := b.clientAnswer(m, e); result != nil {
 				delete(m.requests, id)
-				m.w.oracle.answers(m, x, result)
+				m.w.oracle.checkResponse(m, x, result)
 				defer x.reply(result)
 			}
 		}
@@ -281,7 +281,7 @@ func (m *member) answer(a replica.Answer) {
 		return
 	}
 	delete(m.requests, a.ID)
-	m.w.oracle.answers(m, x, a.Result)
+	m.w.oracle.checkResponse(m, x, a.Result)
 	if call, ok := x.payload.(clientCall); ok {
 		m.w.trace.member(m, "-> c%d: %s for %s", x.conn.dialer-len(m.w.members), about{a.Result}, call.what)
 	}
@@ -295,7 +295,7 @@ func (m *member) send(s raft.Send) {
 	}
 	to := m.w.named(s.To)
 	peer := m.peer(s.To)
-	m.w.oracle.sends(m, s)
+	m.w.oracle.checkRequest(m, s)
 	if b := m.w.plant; b != nil && b.swallows != nil && b.swallows(m, &s) {
 		return
 	}
@@ -320,7 +320,7 @@ func (m *member) send(s raft.Send) {
 		peer.close() // as transport.Peers does
 	}
 	if at := peer.site(); m.w.plan.wire && !probe && at.m != nil && at.kind == controller {
-		if x.payload, x.spoken = m.speak(at.m, s.Request); x.spoken == nil {
+		if x.payload, x.spoken = m.encodeRequest(at.m, s.Request); x.spoken == nil {
 			m.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })
 			return
 		}
@@ -360,7 +360,7 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 			b.fetched(m, &e)
 		}
 		m.step(e, "<- %d: %s, %d bytes", to, about{r.FetchResponse}, len(r.Records))
-		w.rollback.hears(m, r.FetchResponse)
+		w.rollback.onFetchResponse(m, r.FetchResponse)
 	case replica.SnapshotResult:
 		e := replica.FetchedSnapshot{Correlation: s.Correlation, From: who, Response: r.FetchSnapshotResponse, Data: append([]byte(nil), r.Data...)}
 		if b := m.w.plant; b != nil && b.chunk != nil && len(e.Data) > 0 {
@@ -368,10 +368,10 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 		}
 		m.step(e, "<- %d: %s, %d bytes", to, about{r.FetchSnapshotResponse}, len(r.Data))
 	case raft.Response:
-		m.w.oracle.hears(m, s.Request, r)
+		m.w.oracle.onResponse(m, s.Request, r)
 		if v, known := m.w.votersOf(m).ByID(to); known && m.seen.role == raft.Leader {
 			if _, probe := r.(raft.ApiVersionsResponse); probe {
-				m.seen.checkQuorum.hears(m, v.Key) // the probe completes an update of that voter, which counts for check-quorum
+				m.seen.checkQuorum.onRequest(m, v.Key) // the probe completes an update of that voter, which counts for check-quorum
 			}
 		}
 		m.step(replica.Core{Event: raft.Outcome{Correlation: s.Correlation, From: who, Response: r}}, "<- %d: %s", to, about{r})

@@ -64,9 +64,9 @@ func (m *member) codec() *wire.Codec {
 	}
 }
 
-// speak encodes and decodes a request in the newest version that both members support. It returns nil
+// encodeRequest encodes and decodes a request in the newest version that both members support. It returns nil
 // if no common version can carry the request.
-func (m *member) speak(to *member, r raft.Request) (raft.Request, *spoken) {
+func (m *member) encodeRequest(to *member, r raft.Request) (raft.Request, *spoken) {
 	version, ok := min(m.release, to.release).version(wire.KeyOf(r))
 	if !ok {
 		return nil, nil

@@ -56,7 +56,7 @@ func TestLateVoterIsFoundAtOnce(t *testing.T) {
 			m.format()
 		}
 		for _, c := range w.clients {
-			w.in(time.Second, c.turn)
+			w.in(time.Second, c.nextOperation)
 		}
 		last := w.members[2]
 		w.members[0].start()

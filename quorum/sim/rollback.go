@@ -88,8 +88,8 @@ func (w *world) restore(m *member, copied *vfs.Mem) {
 	m.start()
 }
 
-// shields reports whether a fault must be skipped.
-func (b *rollback) shields(k faultKind, m *member) bool {
+// blocksFault reports whether a fault must be skipped.
+func (b *rollback) blocksFault(k faultKind, m *member) bool {
 	if b == nil {
 		return false
 	}
@@ -97,8 +97,8 @@ func (b *rollback) shields(k faultKind, m *member) bool {
 	return b.heard == 0 || m == b.m && !b.told || !slices.Contains(harmless, k)
 }
 
-// hears records a Fetch response.
-func (b *rollback) hears(m *member, r raft.FetchResponse) {
+// onFetchResponse records a Fetch response.
+func (b *rollback) onFetchResponse(m *member, r raft.FetchResponse) {
 	if b == nil || m != b.m || r.Error != raft.NoError || r.HighWatermark < 0 || !m.up {
 		return
 	}
@@ -120,22 +120,22 @@ func (b *rollback) hears(m *member, r raft.FetchResponse) {
 	}
 }
 
-// blames checks that a reported rollback really happened.
-func (w *world) blames(leader *member, b *raft.WentBack) {
+// checkRollbackReport checks that a reported rollback really happened.
+func (w *world) checkRollbackReport(leader *member, b *raft.WentBack) {
 	if b != nil && !slices.ContainsFunc(w.members, func(m *member) bool { return m.id == b.Voter.ID && m.restored }) {
 		w.violate("RollbackIsReported", "node %d says %+v, and that disk has never gone back", leader.id, *b)
 	}
 }
 
-// votes ends the run if the member has left the epoch before its leader responded.
-func (b *rollback) votes(m *member) {
+// onVote ends the run if the member has left the epoch before its leader responded.
+func (b *rollback) onVote(m *member) {
 	if b != nil && m == b.m && b.heard == 0 && m.seen.epoch != b.epoch {
 		b.w.over = true
 	}
 }
 
-// dies ends the run if the only process that knows what the member lacks exits.
-func (b *rollback) dies(m *member) {
+// onExit ends the run if the only process that knows what the member lacks exits.
+func (b *rollback) onExit(m *member) {
 	if b != nil && (m == b.m && !b.told || b.heard == 0 && m == b.leader) {
 		b.w.over = true
 	}

@@ -81,8 +81,8 @@ func (r *rot) remember() {
 // affects reports whether m is the corrupt member.
 func (r *rot) affects(m *member) bool { return r != nil && m == r.m }
 
-// shields reports whether a fault must wait.
-func (r *rot) shields(k faultKind) bool {
+// blocksFault reports whether a fault must wait.
+func (r *rot) blocksFault(k faultKind) bool {
 	return r != nil && slices.Contains([]faultKind{loseVoter, loseObserver, changeVoters, changeRashly, upgrade, rollBack}, k)
 }
 
@@ -94,15 +94,15 @@ func (r *rot) had(v raft.Voter, b *batch) bool {
 	})
 }
 
-// dies is called before a process of any member ends.
-func (r *rot) dies(m *member) {
+// onExit is called before a process of any member ends.
+func (r *rot) onExit(m *member) {
 	if r.affects(m) {
 		r.remember()
 	}
 }
 
-// exits restarts the corrupt member if it has found the corruption, and reports whether it has.
-func (r *rot) exits(m *member, fatal *raft.Fatal) bool {
+// restartIfDetected restarts the corrupt member if it has found the corruption, and reports whether it has.
+func (r *rot) restartIfDetected(m *member, fatal *raft.Fatal) bool {
 	if !r.affects(m) || fatal == nil || fatal.Reason != raft.FatalReason(storage.LogCorrupt) {
 		return false
 	}
@@ -118,9 +118,9 @@ func (r *rot) explains(m *member, err error) bool {
 	return r.affects(m) && storage.IsToken(err, storage.LogCorrupt)
 }
 
-// opened follows an attempt to start. Only the corrupt member may have repaired anything; its disk is read again,
+// onOpen follows an attempt to start. Only the corrupt member may have repaired anything; its disk is read again,
 // because files may have moved.
-func (r *rot) opened(m *member, started *replica.Replica) {
+func (r *rot) onOpen(m *member, started *replica.Replica) {
 	repaired := started != nil && started.Integrity().Corruption != ""
 	if !r.affects(m) {
 		if repaired {

@@ -66,7 +66,7 @@ func (m *member) run(job *replica.Job) {
 		if err == nil && job.Name == "snapshot" {
 			m.w.saw(snapshotMade)
 		}
-		m.alone(m.w.now+m.io.between(0, m.w.plan.flushLate), func() {
+		m.scheduleIfAlive(m.w.now+m.io.between(0, m.w.plan.flushLate), func() {
 			m.jobs = slices.DeleteFunc(m.jobs, func(j *replica.Job) bool { return j == job })
 			m.step(replica.Done{Job: job, Err: err}, "job %s ended", job.Name)
 		})
@@ -151,8 +151,8 @@ func (o *oracle) newestBelow(key string, end int64) int64 {
 	return all[n-1]
 }
 
-// named checks a checkpoint that has just been renamed into place.
-func (o *oracle) named(m *member, name string) {
+// checkCheckpoint checks a checkpoint that has just been renamed into place.
+func (o *oracle) checkCheckpoint(m *member, name string) {
 	id := checkpointID(name)
 	if id.Offset == 0 {
 		return
@@ -182,7 +182,7 @@ func (o *oracle) named(m *member, name string) {
 		if b.IsControl() {
 			continue
 		}
-		if why := o.unlike(b, id.Offset); why != "" {
+		if why := o.compactionDiff(b, id.Offset); why != "" {
 			bad("%s", why)
 			return
 		}
@@ -197,9 +197,9 @@ func (o *oracle) named(m *member, name string) {
 	}
 }
 
-// unlike returns how b differs from what compaction up to end may leave of the committed batch, or "".
+// compactionDiff returns how b differs from what compaction up to end may leave of the committed batch, or "".
 // An empty batch may mark the end of a compacted range.
-func (o *oracle) unlike(b record.Batch, end int64) string {
+func (o *oracle) compactionDiff(b record.Batch, end int64) string {
 	c := find(o.committed, b.BaseOffset)
 	switch {
 	case c == nil:
@@ -253,8 +253,8 @@ func (o *oracle) skipped(from, to, end int64) string {
 	return ""
 }
 
-// lookAtLogStart compares a log's start with its checkpoints.
-func (o *oracle) lookAtLogStart(m *member, st *raft.Status, before raft.Role) {
+// checkLogStart compares a log's start with its checkpoints.
+func (o *oracle) checkLogStart(m *member, st *raft.Status, before raft.Role) {
 	l := &m.disk.log
 	if len(l.segments) == 0 {
 		return

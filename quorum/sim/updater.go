@@ -44,7 +44,7 @@ func newUpdater(parent *client) *updater {
 	return u
 }
 
-func (u *updater) turn() {
+func (u *updater) nextOperation() {
 	if u.closed = u.parent.closed; u.closed || u.next >= u.w.plan.operations {
 		return
 	}
@@ -62,7 +62,7 @@ func (u *updater) turn() {
 			u.begin()
 		}
 	}
-	u.w.in(u.dice.about(u.w.plan.think), u.turn)
+	u.w.in(u.dice.about(u.w.plan.think), u.nextOperation)
 }
 
 // begin decides on a transaction and sends it.
@@ -168,8 +168,8 @@ func (o *oracle) conditionsHold(b *batch) {
 	}
 }
 
-// rejects checks a member's response that a condition has failed.
-func (o *oracle) rejects(m *member, call clientCall, op *appendOp) {
+// checkRejection checks a member's response that a condition has failed.
+func (o *oracle) checkRejection(m *member, call clientCall, op *appendOp) {
 	if p, committed := o.values[op.values[0]]; committed && p.at < call.sent {
 		o.w.violate("RejectedForCause", "node %d rejects %s, which was committed at offset %d before it was sent again", m.id, call.what, p.offset)
 	}

@@ -130,9 +130,9 @@ func (w *world) boot() {
 		w.in(d.between(0, 50*time.Millisecond), m.start)
 	}
 	for _, c := range w.clients {
-		w.in(d.between(0, time.Second), c.turn)
+		w.in(d.between(0, time.Second), c.nextOperation)
 		if w.plan.updaters {
-			w.in(time.Second, newUpdater(c).turn)
+			w.in(time.Second, newUpdater(c).nextOperation)
 		}
 	}
 	w.in(time.Second, w.sweep)
@@ -179,14 +179,14 @@ func (w *world) untilIs(t time.Duration, done func() bool) bool {
 				continue
 			}
 		}
-		w.happen(e)
+		w.runEvent(e)
 	}
 	return w.failure == nil && !w.over
 }
 
-// happen runs one event. A panic is a failed assertion in the code under test, and counts as a
+// runEvent runs one event. A panic is a failed assertion in the code under test, and counts as a
 // violation.
-func (w *world) happen(e event) {
+func (w *world) runEvent(e event) {
 	defer func() {
 		p := recover()
 		if d, ok := p.(died); ok {
