@@ -54,7 +54,7 @@ func problemStatus(code int, reason, message string) string {
 
 // A busy API server asks the client to retry in ten seconds, and client-go would do so. By then the
 // view that the eviction is based on is stale.
-func TestDisruptionEndsWithItsView(t *testing.T) {
+func TestDisruptiveActionIsCancelledWhenTheViewIsStale(t *testing.T) {
 	r := answering(t, http.StatusTooManyRequests, "10", problemStatus(429, "TooManyRequests", "still being processed"))
 	s := &scope{mq: &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "ns", Name: "q"}}}
 	s.obs.View = &plan.View{At: time.Now().Add(300*time.Millisecond - plan.MaxViewAge)}
@@ -70,7 +70,7 @@ func TestDisruptionEndsWithItsView(t *testing.T) {
 
 // An error that is due to the namespace's current state is not the template's fault, and does not
 // stall a rolling update.
-func TestWhatPasses(t *testing.T) {
+func TestTransientRejectionsDoNotBlameTheTemplate(t *testing.T) {
 	for message, want := range map[string]string{
 		`pods "q-0" is forbidden: exceeded quota: tight, requested: pods=1, used: pods=3, limited: pods=3`:           v1alpha1.ReasonRefusedForNow,
 		`pods "q-0" is forbidden: status unknown for quota: tight, resources: pods`:                                  v1alpha1.ReasonRefusedForNow,
@@ -148,7 +148,7 @@ func TestAQuotaIsRememberedForEachMember(t *testing.T) {
 }
 
 // The planner skips an observer that a quota has rejected. No member responds in this test.
-func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
+func TestRestartProceedsDespiteAnObserverOverQuota(t *testing.T) {
 	for says, want := range map[string][]string{
 		exceededQuota: {"delete q-0"},
 		"":            {"q-1000"}, // the quota admits it after all, and it may be the canary for a new revision
@@ -168,7 +168,7 @@ func TestAMemberGoesBesideOneOverTheQuota(t *testing.T) {
 }
 
 // A quota rejects one Pod but would admit the next, which is smaller or comes a moment later.
-func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
+func TestQuotaIsReservedForAVoter(t *testing.T) {
 	revision := scopeWithRevision(t).revisions[0]
 	var step plan.Step
 	for _, id := range []int32{1, 2, 1000, 3} { // two voters, an observer, a joiner
@@ -197,7 +197,7 @@ func TestNobodyTakesTheRoomOfAVoter(t *testing.T) {
 
 // The quota of a restarted observer becomes free just after its new Pod was rejected. The next
 // observer must not take it, unless that one may request less.
-func TestObserversGetRoomInTheirOrder(t *testing.T) {
+func TestObserversGetQuotaInOrder(t *testing.T) {
 	s := scopeWithRevision(t)
 	for i, change := range []func(*corev1.Container){
 		func(c *corev1.Container) { c.Image = "quorum:0" },

@@ -17,7 +17,7 @@ import (
 )
 
 // While no voter responds, the last known epoch and number of voters must not be exported.
-func TestGaugesForgetWhatNobodyKnows(t *testing.T) {
+func TestGaugesAreRemovedWhileNoVoterResponds(t *testing.T) {
 	series := func() map[string]bool {
 		t.Helper()
 		families, err := metrics.Registry.Gather()

@@ -121,7 +121,7 @@ func TestRotationUnderLoad(t *testing.T) {
 	})
 }
 
-func TestAnOldAuthorityIsReplacedUnasked(t *testing.T) {
+func TestOldCAIsRotatedAutomatically(t *testing.T) {
 	w := secured(t)
 	w.clientCA = nil
 	for range 20 {
@@ -161,7 +161,7 @@ func TestNodeLostInRotation(t *testing.T) {
 	}
 }
 
-func TestSecuredWaitsForAMemberThatMissesALook(t *testing.T) {
+func TestSecuredWaitsForAMemberThatMissesAPoll(t *testing.T) {
 	w := secured(t)
 	w.pods[2].away = true
 	w.until(isSecured, tick) // it has confirmed these files
@@ -190,7 +190,7 @@ func TestDeadKubelet(t *testing.T) {
 }
 
 // The CA that is being introduced has signed the stolen key, so another rotation must follow.
-func TestAStolenKeyCannotPutOffItsEnd(t *testing.T) {
+func TestStolenKeyCannotDelayItsRevocation(t *testing.T) {
 	w := secured(t)
 	w.rotate()
 	stolen := w.pods[2]
@@ -283,7 +283,7 @@ func TestAddingAUserKeepsApp(t *testing.T) {
 	})
 }
 
-func TestAPasswordOfOnesOwn(t *testing.T) {
+func TestUserSuppliedPassword(t *testing.T) {
 	w := secured(t)
 	w.Spec.Users = []v1alpha1.UserSpec{{Name: "own", Role: v1alpha1.UserRead, PasswordSecretName: new("mine")}}
 	w.until(v1alpha1.ReasonInvalidSecret, spreads)

@@ -35,7 +35,7 @@ import (
 // secret is put into every field in which a user might write a secret.
 const secret = "hunter2"
 
-func TestLastWordsOfOtherContainersAreNotReported(t *testing.T) {
+func TestReportOmitsTerminationMessagesOfOtherContainers(t *testing.T) {
 	ended := corev1.ContainerState{Terminated: &corev1.ContainerStateTerminated{Message: "said " + secret}}
 	pod := &corev1.Pod{Status: corev1.PodStatus{
 		InitContainerStatuses: []corev1.ContainerStatus{{Name: "init", State: ended}},
@@ -104,7 +104,7 @@ func TestLastLines(t *testing.T) {
 }
 
 // The API server waits for a kubelet that does not respond. The plugin must apply its own timeout.
-func TestDeadNodeHoldsNobodyUp(t *testing.T) {
+func TestDeadNodeDoesNotBlockThePlugin(t *testing.T) {
 	over := make(chan struct{})
 	server := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { <-over }))
 	defer server.Close()

@@ -9,7 +9,7 @@ import (
 
 // A majority of the disks is full, so nothing can be committed, and the new revision is meant to free
 // space. Voter 1 leads.
-func TestRollWithoutRoom(t *testing.T) {
+func TestRolloutWithFullDisks(t *testing.T) {
 	uncommitted := func(o *Observation) { o.View.Committed, o.View.HighWatermark = false, -1 }
 	hour := lagging(time.Hour, 0, 2)
 	run(t, map[string]row{

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-func TestALoadBalancerIsGivenUpOnlyWhileSomebodyLeads(t *testing.T) {
+func TestLoadBalancerIsDeletedOnlyWithAConfirmedLeader(t *testing.T) {
 	surplus := func(o *Observation) {
 		o.External = External{Wanted: true, Surplus: []Shared{{Kind: KindService, Name: "s"}, {Kind: "TCPRoute", Name: "r"}}}
 	}

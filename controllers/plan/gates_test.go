@@ -150,7 +150,7 @@ func TestDerivedNames(t *testing.T) {
 
 // A member that has crashed before must run for a while before the next one is restarted, because a
 // memory limit that is too low may take that long to kill it.
-func TestRestlessMember(t *testing.T) {
+func TestCrashLoopingMember(t *testing.T) {
 	for uptime, reason := range map[time.Duration]string{10 * time.Second: v1alpha1.ReasonSettling, time.Minute: v1alpha1.ReasonReplacing} {
 		o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Restarts = 1 }, 2), func(o *Observation) {
 			o.View.Uptime = map[int32]time.Duration{2: uptime}
@@ -161,7 +161,7 @@ func TestRestlessMember(t *testing.T) {
 	}
 }
 
-func TestMemberThatEndsAgainAndAgain(t *testing.T) {
+func TestMemberThatCrashesRepeatedly(t *testing.T) {
 	o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Restarts = 3 }, 2), func(o *Observation) { o.View.Uptime = map[int32]time.Duration{2: time.Minute} })
 	if s := Next(o); !s.Stalled || len(s.Actions) > 0 || !strings.Contains(s.Message, "has exited 3 times; the next member is restarted when it has run for 1m20s") {
 		t.Errorf("got %+v, want a roll that is stalled and says why", s)

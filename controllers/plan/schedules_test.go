@@ -162,7 +162,7 @@ func TestVoteArrivesAfterItsClaimWasParked(t *testing.T) {
 	m.endsWith(2, 0, 1, 2, 3, 4)
 }
 
-func TestLateVoteOnAParkedClaimAndNobodyLeads(t *testing.T) {
+func TestLateAddVoterForAParkedPVCWithoutALeader(t *testing.T) {
 	m := formed(t, 1)
 	m.want.Voters = 3
 	add := before[AddVoter](m)

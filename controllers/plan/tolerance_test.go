@@ -196,7 +196,7 @@ func overQuota(ids ...int32) change {
 }
 
 // Problems of observers do not affect commits, so they must not block voters.
-func TestObserversHoldUpNoVoter(t *testing.T) {
+func TestObserversDoNotBlockVoters(t *testing.T) {
 	next := []Action{EvictPod{"orders-0", "u-0", 0}}
 	alike := func(o *Observation) { o.Revision.PlacedAlike = true }
 	votersAlike := func(o *Observation) { o.Revision.VotersPlacedAlike = true }
@@ -295,7 +295,7 @@ func TestObserversHoldUpNoVoter(t *testing.T) {
 }
 
 // A member without a vote waits for quota while a voter's quota becomes free.
-func TestRoomInAQuota(t *testing.T) {
+func TestFreeQuotaGoesToVoters(t *testing.T) {
 	tried := CreateMemberPod{1001, "c1001", newRevision, time.Time{}}
 	run(t, map[string]row{
 		"it is not tried while a voter's Pod shuts down": {

@@ -9,7 +9,7 @@ import (
 
 // Nothing is appended, so a voter with a full disk still has the whole log. Voter 1 leads unless a row
 // says otherwise.
-func TestWhoStaysAndLeads(t *testing.T) {
+func TestVoterWithAFullDiskNeitherStaysNorLeads(t *testing.T) {
 	toOne := func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }
 	leaves := func(id int32) []Action {
 		return []Action{RemoveVoter{Leader: 1, Epoch: 7, VotersOffset: -1, NodeID: id, DirectoryID: dir(id)}}

@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-func TestAClaimThatTheRecordContradictsIsNotTakenBack(t *testing.T) {
+func TestPVCThatContradictsTheIdentityIsNotRelabelled(t *testing.T) {
 	voters := []plan.InitialVoter{{Claim: "orders-0-a", ClaimUID: "sealed", DirectoryID: "d"}}
 	id := &plan.Identity{ClusterID: "ours", Voters: voters, Sealed: true}
 	for annotation, want := range map[string]bool{

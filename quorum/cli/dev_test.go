@@ -180,7 +180,7 @@ func refused(t *testing.T, says string, args ...string) {
 }
 
 // A copy of the directory is a separate quorum, and a moved directory keeps working.
-func TestDevWorksWhereItsFolderLies(t *testing.T) {
+func TestDevWorksInACopiedOrMovedDirectory(t *testing.T) {
 	root := t.TempDir()
 	run := func(dir string, from, n int) {
 		t.Helper()

@@ -72,7 +72,7 @@ func TestRecordsComeBackAsTheyWere(t *testing.T) {
 }
 
 // The records are the same, whichever editor or shell saved the file.
-func TestLinesAsPeopleHaveThem(t *testing.T) {
+func TestLineEndingsAndEncodings(t *testing.T) {
 	const text = "a\t1\nZürich\t2\t3\n\nb\n"
 	want := []client.Record{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("Zürich"), Value: []byte("2\t3")}, {Key: []byte("b")}}
 	wide := func(high, low int) string {
@@ -92,7 +92,7 @@ func TestLinesAsPeopleHaveThem(t *testing.T) {
 	}
 }
 
-func TestJSONAsPeopleHaveIt(t *testing.T) {
+func TestJSONInputVariants(t *testing.T) {
 	want := []client.Record{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("b")}}
 	for name, in := range map[string]string{
 		"lines":       `{"key":"a","value":"1"}` + "\n" + `{"key":"b","value":null}`,

@@ -99,7 +99,7 @@ func (s said) Read(p []byte) (int, error) { return s.Reader.Read(p) }
 
 // The peer may be any program, and may send a frame that is too short for a header. The Kafka client
 // reports that.
-func TestAnswerWithoutRoomForItself(t *testing.T) {
+func TestResponseShorterThanItsHeader(t *testing.T) {
 	for length := range byte(9) {
 		c := newMonitoredConn(said{Reader: bytes.NewReader([]byte{0, 0, 0, length, 0, 0, 0, 7, 0, 0, 0, 0, 0, 0})}, &monitor{}, "address", time.Second)
 		c.inFlight[7] = wire.Header{Key: wire.Produce, Version: 9}
@@ -110,7 +110,7 @@ func TestAnswerWithoutRoomForItself(t *testing.T) {
 }
 
 // Trouble reports a member that is down, until an append succeeds.
-func TestTroubleIsOver(t *testing.T) {
+func TestTroubleIsClearedByASuccessfulAppend(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		refuse := 3
 		address := startServer(t, wire.Clients, func(self wire.Node, body any) any {
@@ -185,7 +185,7 @@ func TestAppendOutlivesAConnectionThatEndsBeforeItsFirstAnswer(t *testing.T) {
 	})
 }
 
-func TestAMemberThatHangsUpAtOnceIsTrouble(t *testing.T) {
+func TestTroubleReportsAnImmediateDisconnect(t *testing.T) {
 	l := &monitor{}
 	l.served.Store(true)
 	_, err := newMonitoredConn(said{Reader: bytes.NewReader(nil)}, l, "q-0:9092", time.Second).Read(make([]byte, 1))

@@ -197,7 +197,7 @@ func TestChangeVotersWhoseAnswerIsLost(t *testing.T) {
 }
 
 // On a timeout, the error says what is known about the change.
-func TestChangeVotersInVain(t *testing.T) {
+func TestChangeVotersTimesOut(t *testing.T) {
 	for _, test := range []struct {
 		name      string
 		on        func(*fakeLeader, raft.Request) (raft.ErrorCode, string, bool)

@@ -47,7 +47,7 @@ func TestFilesAsEditorsSaveThem(t *testing.T) {
 }
 
 // A value with intentional invisible characters is written with escapes, and is read back unchanged.
-func TestMarksThatAreMeant(t *testing.T) {
+func TestIntentionalInvisibleCharactersAreEscaped(t *testing.T) {
 	const revision = "\u00a0a\u200b\ufeffb \u200c c\u2007d"
 	data, err := Render(map[string]string{"config.revision": revision})
 	if err != nil {

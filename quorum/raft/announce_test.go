@@ -167,7 +167,7 @@ func TestLeaderWithoutEndpoint(t *testing.T) {
 
 // C-085 from the sender's side: a response with a newer epoch makes a leader or a resigned leader step
 // down. Requests that waited for it fail in the same step (C-135).
-func TestNewsEndAnOffice(t *testing.T) {
+func TestNewerEpochInAResponseDeposesTheLeader(t *testing.T) {
 	m, n := leaderOf(t)
 	n.Step(n.leader.begin, Deadline{})
 	m.take()

@@ -115,7 +115,7 @@ func TestBeginAndEndErrors(t *testing.T) {
 
 // Another quorum has told a member that node 2 leads its epoch. Node 2 of its own quorum says that
 // node 3 does.
-func TestALeaderByHearsayIsGivenUp(t *testing.T) {
+func TestLeaderLearnedFromAnotherQuorumIsDropped(t *testing.T) {
 	for last, want := range map[Epoch]ElectionState{6: {8, None, NoReplica}, 7: {7, 2, NoReplica}} {
 		m, n := nodeOf(t, ElectionState{7, 2, NoReplica}, last)
 		do(m, Outcome{Correlation: n.fetch.correlation, Response: FetchResponse{Header: Header{Error: NotLeaderOrFollower, Epoch: 7, Leader: 3}}})

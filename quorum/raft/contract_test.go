@@ -177,7 +177,7 @@ func TestLeaderIsNamedWithAllThatIsKnown(t *testing.T) {
 
 // Below the disk reserve, client writes are rejected, including queued ones. A voter change is
 // allowed, because it is small and may fix the problem.
-func TestChangeOfVotersWithoutRoom(t *testing.T) {
+func TestVoterChangeBelowTheReserve(t *testing.T) {
 	m, n := leaderOf(t)
 	m.payloads[50], m.payloads[51] = "x", "y"
 	do(m, Propose{ID: 50, Records: 1, Bytes: 10}) // its flush is still running, so later records wait
@@ -194,7 +194,7 @@ func TestChangeOfVotersWithoutRoom(t *testing.T) {
 }
 
 // C-238: a voter's request and the listener at its address must agree on the supported versions.
-func TestVoterThatSaysTwoThings(t *testing.T) {
+func TestVoterWithContradictoryVersionRanges(t *testing.T) {
 	m, n := leaderOf(t)
 	do(m, Inbound{ID: 70, Request: UpdateRaftVoterRequest{ClusterID: testCluster, Epoch: 1, Voter: Voter{Key: testKey(2), Endpoints: testEndpoints(7), KRaft: VersionRange{0, 1}}}})
 	got, ok := answerTo(outcome(t, m, 2, ApiVersionsResponse{KRaft: &VersionRange{0, 2}}).answers, 70).(UpdateRaftVoterResponse)
@@ -205,7 +205,7 @@ func TestVoterThatSaysTwoThings(t *testing.T) {
 
 // This covers the verification of an abandoned download, a snapshot that is older than the newest, and
 // one with an unknown kraft.version. The status shows the download in progress.
-func TestOddWordOfSnapshots(t *testing.T) {
+func TestUnexpectedSnapshotEvents(t *testing.T) {
 	m, n := followerOf(t)
 	respond(m, FetchResponse{HighWatermark: 3})
 	do(m, SnapshotVerified{Snapshot: OffsetAndEpoch{100, 6}})

@@ -8,7 +8,7 @@ import (
 // Node 2 runs twice. The duplicate, on another disk, listens at the address in the voter set. The real
 // voter was seen at another address, but once failed to respond there. After the duplicate has said
 // that it is not the voter, the real voter is asked again.
-func TestVoteIsNotAskedOfATwinForEver(t *testing.T) {
+func TestCandidateLeavesTheAddressOfADuplicate(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, None, testKey(1)}, 6)
 	voter := Endpoint{"CONTROLLER", "voter", 9093}
 	do(m, Located{Members: []Peer{{Key: testKey(2), Address: voter}}})
@@ -38,7 +38,7 @@ func TestVoteIsNotAskedOfATwinForEver(t *testing.T) {
 
 // The leader advertises an address at which it does not respond. Its follower probes that address
 // every two fetch timeouts, however often it fetches.
-func TestAnAddressIsLookedAtNowAndThen(t *testing.T) {
+func TestAdvertisedAddressIsProbedPeriodically(t *testing.T) {
 	for name, o := range map[string]Outcome{
 		"another listens there": {From: &Peer{Key: testKey(9)}, Response: ApiVersionsResponse{}},
 		"nobody does":           {Failure: Disconnected},
@@ -72,10 +72,10 @@ func TestAnAddressIsLookedAtNowAndThen(t *testing.T) {
 	}
 }
 
-// TestRefusedWhereItWasSeen: the next leader connects from an address that refuses connections, as
+// TestRefusalAtTheSourceAddressFallsBackToTheAdvertisedOne: the next leader connects from an address that refuses connections, as
 // behind a NAT. Its follower retries at the advertised address at once, and suspects the leader only
 // if that fails too.
-func TestRefusedWhereItWasSeen(t *testing.T) {
+func TestRefusalAtTheSourceAddressFallsBackToTheAdvertisedOne(t *testing.T) {
 	for _, failure := range []Failure{Refused, Misdirected} {
 		m, n := followerOf(t)
 		said, _ := Find(n.endpointsOf(3), n.cfg.Listener)
@@ -99,7 +99,7 @@ func TestRefusedWhereItWasSeen(t *testing.T) {
 
 // The next leader responds at one address and advertises another. Its follower keeps using the first,
 // and switches only when that fails.
-func TestAClaimIsNoReasonToLeave(t *testing.T) {
+func TestFollowerKeepsAWorkingAddressOfItsLeader(t *testing.T) {
 	m, n := followerOf(t)
 	works, _ := Find(n.endpointsOf(3), n.cfg.Listener)
 	n.found(3, works, false)

@@ -306,7 +306,7 @@ func TestOneVoteCountsOnce(t *testing.T) {
 
 // On a slow or nearly full disk, a candidate or a resigned leader has a long election timer. If it is
 // removed meanwhile, the new leader does not announce itself to it, so it must search for the leader.
-func TestLongPatienceLooksForALeader(t *testing.T) {
+func TestReplicaWithALongTimerSearchesForTheLeader(t *testing.T) {
 	for _, state := range []ElectionState{{7, None, testKey(1)}, {7, 1, NoReplica}} {
 		m, n := nodeOf(t, state, 5, 6, 6)
 		role := n.role
@@ -435,11 +435,11 @@ func commonRun(a, b []time.Duration) (longest int) {
 	return longest
 }
 
-// TestPreVotesDoNotFeedPatience: the leader is gone. A voter with a shorter log and short timers asks
+// TestPreVotesDoNotResetTheElectionTimer: the leader is gone. A voter with a shorter log and short timers asks
 // the other for a pre-vote every 50 ms. The other's timer still expires on time, and it is elected.
 //
 // Covers PR-10 of the conformance index.
-func TestPreVotesDoNotFeedPatience(t *testing.T) {
+func TestPreVotesDoNotResetTheElectionTimer(t *testing.T) {
 	for seed := range uint64(20) {
 		w := newWorld(seed)
 		w.faults, w.loss, w.delay, w.quiet = false, 0, time.Millisecond, true

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-func TestAVoterThatHasYetToNoticeIsAskedAgainAtOnce(t *testing.T) {
+func TestRejectedPreVoteIsRetriedInAFailover(t *testing.T) {
 	m, n := followerOf(t)
 	do(m, ConnectionLost{Peer: 2, Refused: true})
 	asked, soon := 0, 0
@@ -57,7 +57,7 @@ func TestProspectiveYieldsOnlyToABetterCandidate(t *testing.T) {
 
 // Node 2 was killed and leads again. It connects from an address that refuses connections, as behind a
 // NAT.
-func TestARefusalFromBeforeARestartIsNoSignOfDeath(t *testing.T) {
+func TestRefusalBeforeALeadersRestartCausesNoFailover(t *testing.T) {
 	for _, failure := range []Failure{Refused, Disconnected} {
 		m, n := followerOf(t)
 		own := n.conn(2).to

@@ -178,9 +178,9 @@ func TestOldFlushIsIgnored(t *testing.T) {
 	}
 }
 
-// TestLeaderlessEpochIsNoNewsToAnObserver: the members in that epoch may be cut off permanently, and
+// TestObserverIgnoresALeaderlessEpoch: the members in that epoch may be cut off permanently, and
 // an observer could never leave it.
-func TestLeaderlessEpochIsNoNewsToAnObserver(t *testing.T) {
+func TestObserverIgnoresALeaderlessEpoch(t *testing.T) {
 	for name, test := range map[string]struct {
 		self         NodeID
 		observerOnly bool
@@ -234,11 +234,11 @@ func TestObserverDoesNotWaitForFlush(t *testing.T) {
 	}
 }
 
-// TestNobodySpins: in every role, a replica whose peers are silent or refuse connections for a minute
+// TestIdleReplicasDoNotSpin: in every role, a replica whose peers are silent or refuse connections for a minute
 // takes few steps, and each new deadline is in the future (C-166, B-33, B-34).
 //
 // Covers PR-20 of the conformance index.
-func TestNobodySpins(t *testing.T) {
+func TestIdleReplicasDoNotSpin(t *testing.T) {
 	roles := map[string]func(t *testing.T) (*member, *Node){
 		"Unattached": func(t *testing.T) (*member, *Node) { return nodeOf(t, ElectionState{3, None, NoReplica}) },
 		"Candidate":  func(t *testing.T) (*member, *Node) { return nodeOf(t, ElectionState{3, None, testKey(1)}) },

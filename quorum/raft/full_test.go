@@ -2,11 +2,11 @@ package raft
 
 import "testing"
 
-// TestCampaignEndsWithTheRoom: the winner must write a record to start its epoch, so a replica with a
+// TestFullDiskEndsACampaign: the winner must write a record to start its epoch, so a replica with a
 // full disk stops campaigning. Its vote for itself stays recorded.
 //
 // Covers ST-02 of the conformance index.
-func TestCampaignEndsWithTheRoom(t *testing.T) {
+func TestFullDiskEndsACampaign(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		leads NodeID
@@ -44,11 +44,11 @@ func TestCampaignEndsWithTheRoom(t *testing.T) {
 	}
 }
 
-// TestLeaderWithoutRoomForItsEpoch: the disk fills up before the epoch's first record is appended. No
+// TestLeaderResignsIfItsFirstRecordDoesNotFit: the disk fills up before the epoch's first record is appended. No
 // other voter campaigns while there is a leader, so it resigns.
 //
 // Covers ST-02 of the conformance index.
-func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
+func TestLeaderResignsIfItsFirstRecordDoesNotFit(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{0, None, NoReplica})
 	n.becomeProspective(causeTimer)
 	n.becomeCandidate()
@@ -68,7 +68,7 @@ func TestLeaderWithoutRoomForItsEpoch(t *testing.T) {
 // The leader's own records wait for free space, and the leader does not spin meanwhile.
 //
 // Covers ST-02 of the conformance index.
-func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
+func TestLeaderWithAFullDiskAppendsNothing(t *testing.T) {
 	m, n := leaderOf(t)
 	for _, id := range []NodeID{2, 3} { // no voter can take over
 		n.leader.voter(testKey(id)).belowReserve = true
@@ -85,11 +85,11 @@ func TestLeaderWithoutRoomAppendsNothing(t *testing.T) {
 	}
 }
 
-// TestPatienceEndsWithRoom: below its reserve a replica has a longer timer. Once there is free space
+// TestFreeSpaceShortensTheElectionTimer: below its reserve a replica has a longer timer. Once there is free space
 // again, the running timer is shortened. A sole voter never waits longer.
 //
 // Covers ST-02 of the conformance index.
-func TestPatienceEndsWithRoom(t *testing.T) {
+func TestFreeSpaceShortensTheElectionTimer(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		state ElectionState
@@ -124,11 +124,11 @@ func TestPatienceEndsWithRoom(t *testing.T) {
 	}
 }
 
-// TestFullLeaderWaitsForNoVoterChangeInVain: a change whose record does not fit on the disk is
+// TestFullLeaderCancelsAVoterChangeThatDoesNotFit: a change whose record does not fit on the disk is
 // cancelled. One that is in the log delays the handoff only until it is committed.
 //
 // Covers ST-01 of the conformance index.
-func TestFullLeaderWaitsForNoVoterChangeInVain(t *testing.T) {
+func TestFullLeaderCancelsAVoterChangeThatDoesNotFit(t *testing.T) {
 	for _, appended := range []bool{false, true} {
 		m, n := leaderOf(t)
 		if !appended {

@@ -46,7 +46,7 @@ func TestResignationIsNoFailedHandoff(t *testing.T) {
 
 // The target's address leads to another disk with the same node id, which rejects each probe at once.
 // The leader backs off between probes, and soon aborts the handoff.
-func TestHandoffToATwinEnds(t *testing.T) {
+func TestHandoffToADuplicateNodeIsAborted(t *testing.T) {
 	m, n := leaderOf(t)
 	out := do(m, Handoff{ID: 60, Target: testKey(2)})
 	asked, began := 0, n.now

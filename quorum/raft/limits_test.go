@@ -67,7 +67,7 @@ func TestANewDiskJoinsInAnyEpoch(t *testing.T) {
 	}
 }
 
-func TestNobodyCampaignsInTheLastEpoch(t *testing.T) {
+func TestNoCampaignInTheLastEpoch(t *testing.T) {
 	for _, voters := range []VoterSet{testVoters(1), testVoters(1, 2, 3)} {
 		for _, state := range []ElectionState{{maxEpoch, None, NoReplica}, {maxEpoch, 1, NoReplica}, {maxEpoch - 1, 1, NoReplica}} {
 			m := newMember(testConfig(1, voters), dynamic(voters))
@@ -87,7 +87,7 @@ func TestNobodyCampaignsInTheLastEpoch(t *testing.T) {
 	}
 }
 
-func TestNoLeaderPutsALogAtTheEndOfTheNumbers(t *testing.T) {
+func TestFollowerRejectsExtremeOffsetsAndEpochs(t *testing.T) {
 	for _, r := range []FetchResponse{
 		{Batches: []Batch{batch(math.MaxInt64-1, 7)}},
 		{Batches: []Batch{{BaseOffset: 3, LastOffset: math.MaxInt64, Epoch: 7}}},

@@ -41,7 +41,7 @@ func wantAnswers(t *testing.T, when string, answers []Answer, want ...RequestID)
 	}
 }
 
-func TestOnlyNewsLingersThatNoCommitWaitsFor(t *testing.T) {
+func TestOnlyUpdatesThatNoCommitNeedsLinger(t *testing.T) {
 	m, n := lingering(t)
 	for range 3 {
 		wantAnswers(t, "an append", appendOne(m), 2, 3)
@@ -88,7 +88,7 @@ func TestManyObserversAreAnsweredLessOften(t *testing.T) {
 	}
 }
 
-func TestNewsAfterAQuietWhileDoesNotLinger(t *testing.T) {
+func TestUpdateAfterAnIdlePeriodDoesNotLinger(t *testing.T) {
 	m, n := lingering(t)
 	n.Step(n.now.Add(testLinger), Deadline{})
 	wantAnswers(t, "no news", m.take().answers)
@@ -102,7 +102,7 @@ func TestObserverThatCatchesUpDoesNotLinger(t *testing.T) {
 	}
 }
 
-func TestLeaderThatStopsTellsWhatLingers(t *testing.T) {
+func TestStoppingLeaderSendsDelayedUpdates(t *testing.T) {
 	m, n := lingering(t)
 	appendOne(m)
 	n.Step(n.now, Shutdown{})

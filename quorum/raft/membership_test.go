@@ -296,8 +296,8 @@ func TestNewVoterCountsFromItsNextFetch(t *testing.T) {
 	}
 }
 
-// TestSoleVoterAfterARemovalStaysInOffice is C-091 for a quorum that has shrunk to one voter.
-func TestSoleVoterAfterARemovalStaysInOffice(t *testing.T) {
+// TestSoleVoterAfterARemovalKeepsLeading is C-091 for a quorum that has shrunk to one voter.
+func TestSoleVoterAfterARemovalKeepsLeading(t *testing.T) {
 	m, n := leaderOfSet(t, 1, 2)
 	n.Step(n.now, Inbound{ID: 60, Request: removal(2)})
 	m.take()

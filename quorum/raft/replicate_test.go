@@ -234,7 +234,7 @@ func TestCheckQuorumWindow(t *testing.T) {
 
 // A leader's process was frozen. It steps down before it handles the Fetch and the write that waited
 // in its sockets.
-func TestFrozenLeaderIsNoneAnyMore(t *testing.T) {
+func TestFrozenLeaderStepsDownBeforeServing(t *testing.T) {
 	for name, ev := range map[string]Event{
 		"a fetch": Inbound{ID: 7, Conn: 2, Request: FetchRequest{ClusterID: testCluster, Replica: testKey(2), Epoch: 1, Offset: 1, LastFetchedEpoch: 1}},
 		"a write": Propose{ID: 7, Records: 1, Bytes: 10},
@@ -268,7 +268,7 @@ func TestNoFetchCountsForTwoWindows(t *testing.T) {
 // Voter 2 has acknowledged everything, and returns with an older copy of its disk. The leader counts
 // only what it has now, and reports the rollback. Delayed old fetches are not reported, on any number
 // of connections.
-func TestDiskThatWentBackIsTold(t *testing.T) {
+func TestLeaderReportsADiskRollback(t *testing.T) {
 	m, n := leaderOf(t)
 	for range 3 {
 		appendAndFlush(m, 50)
@@ -312,7 +312,7 @@ func TestNoVoteBelowWhatIsCommitted(t *testing.T) {
 
 // A process with a copied node.id and its own disk asks to replace voter 2. That succeeds only if
 // voter 2 has stopped fetching.
-func TestNobodyLivingIsReplaced(t *testing.T) {
+func TestActiveVoterIsNotReplaced(t *testing.T) {
 	twin := ReplicaKey{2, UUID{9}}
 	for name, from := range map[string]*Peer{"it says who it is": {Key: twin}, "it does not": nil} {
 		m, n := leaderOf(t)

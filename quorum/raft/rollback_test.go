@@ -3,7 +3,7 @@ package raft
 import "testing"
 
 // Only the first high watermark of a process is persisted, because each write takes two fsyncs.
-func TestWhatALogLacksIsWrittenDownOnce(t *testing.T) {
+func TestMissingPositionIsPersistedOnce(t *testing.T) {
 	m, n := followerOf(t)
 	for _, step := range []struct {
 		highWatermark int64
@@ -51,7 +51,7 @@ func TestLateAnswerOfTheLeaderEndsACampaignWithoutCommittedRecords(t *testing.T)
 }
 
 // A member that is told no high watermark also asks bootstrap servers, each time on a new connection. One of them is the leader.
-func TestADiskThatWentBackIsServedThoughItsConnectionsTakeTurns(t *testing.T) {
+func TestRolledBackVoterIsServedOnAlternatingConnections(t *testing.T) {
 	m, n := leaderOf(t)
 	fetch(m, 2, 2, n.log.end)
 	for _, conn := range []ConnID{7, 8, 7} {
@@ -89,7 +89,7 @@ func TestRemovedLeaderStaysUntilTheVotersHaveWhatIsCommitted(t *testing.T) {
 }
 
 // Voter 1 starts with a log that ends at offset 3, follows the leader of epoch 9, and fetches.
-func TestLeaderWhoseDiskWentBackSaysSo(t *testing.T) {
+func TestFormerLeaderReportsItsOwnRollback(t *testing.T) {
 	opening := func(epoch Epoch, leader NodeID, voters VoterSet) []Batch {
 		b := Batch{BaseOffset: 3, LastOffset: 3, Epoch: epoch, Control: []ControlRecord{LeaderChange{Leader: leader, Granting: []NodeID{leader, 3}}}}
 		if voters != nil {

@@ -228,9 +228,9 @@ func TestObserverVotes(t *testing.T) {
 	}
 }
 
-// TestLeaderAnswersVotesOfStrangers: C-033, C-035, C-039, and C-085 for a response. A higher epoch
+// TestLeaderAnswersVotesOfNonVoters: C-033, C-035, C-039, and C-085 for a response. A higher epoch
 // deposes the leader, even if a non-voter sends it.
-func TestLeaderAnswersVotesOfStrangers(t *testing.T) {
+func TestLeaderAnswersVotesOfNonVoters(t *testing.T) {
 	m, n := leaderOf(t)
 	r := VoteRequest{ClusterID: testCluster, Voter: testKey(1), Replica: testKey(9), Epoch: 1, Last: OffsetAndEpoch{99, 0}}
 	if got := ask(t, m, r).(VoteResponse); got.Error != NoError || got.Granted || got.Leader != 1 || got.Epoch != 1 {

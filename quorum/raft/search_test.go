@@ -78,7 +78,7 @@ func TestALeaderThatServesIsNotLeftForAServer(t *testing.T) {
 	}
 }
 
-func TestALeaderThatIsLookedForIsNotAskedAboutTheVoters(t *testing.T) {
+func TestNoVoterRequestWhileSearchingForTheLeader(t *testing.T) {
 	m, leader := updating(t)
 	n := m.node
 	reply(m, leader, UpdateRaftVoterResponse{Header{Error: RequestTimedOut, Epoch: 7, Leader: leader}}) // soon due again

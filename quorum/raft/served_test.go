@@ -153,9 +153,9 @@ func TestReaderWithoutAnIDIsNotTracked(t *testing.T) {
 	}
 }
 
-// TestFetchesAreAnsweredByNobodyElse: C-098, C-131. Only a leader serves fetches. Other replicas name
+// TestOnlyTheLeaderServesFetches: C-098, C-131. Only a leader serves fetches. Other replicas name
 // the leader that they know.
-func TestFetchesAreAnsweredByNobodyElse(t *testing.T) {
+func TestOnlyTheLeaderServesFetches(t *testing.T) {
 	for name, c := range map[string]struct {
 		state  ElectionState
 		leader NodeID
@@ -230,8 +230,8 @@ func TestLoneAppend(t *testing.T) {
 	}
 }
 
-// TestSoleVoterKeepsItsOffice: C-091, B-03.
-func TestSoleVoterKeepsItsOffice(t *testing.T) {
+// TestSoleVoterKeepsLeading: C-091, B-03.
+func TestSoleVoterKeepsLeading(t *testing.T) {
 	set := testVoters(1)
 	m := newMember(testConfig(1, set), dynamic(set))
 	if err := m.boot(0); err != nil {

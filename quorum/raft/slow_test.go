@@ -29,7 +29,7 @@ func flushingFollower(t *testing.T) (*member, *Node) {
 // truncates at once on a divergence.
 //
 // Covers ST-14 of the conformance index.
-func TestAnswersBesideAFlush(t *testing.T) {
+func TestFetchResponsesDuringAFlush(t *testing.T) {
 	held, beyond := OffsetAndEpoch{4, 7}, OffsetAndEpoch{9, 7}
 	for name, c := range map[string]struct {
 		response  FetchResponse
@@ -162,11 +162,11 @@ func TestSlowLeader(t *testing.T) {
 	}
 }
 
-// TestPatienceBeginsWithTheVoteOnDisk: after a slow write of quorum-state a replica restarts its
+// TestTimersRestartAfterASlowPersist: after a slow write of quorum-state a replica restarts its
 // timers and allows the others as much time, up to a limit.
 //
 // Covers ST-14 of the conformance index.
-func TestPatienceBeginsWithTheVoteOnDisk(t *testing.T) {
+func TestTimersRestartAfterASlowPersist(t *testing.T) {
 	after := func(m *member, n *Node, took time.Duration) {
 		n.now = n.now.Add(took)
 		do(m, Persisted{})

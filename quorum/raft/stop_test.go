@@ -7,7 +7,7 @@ import (
 )
 
 // C-102: if no voter can take over, the leader resigns at once and records why.
-func TestStopOfALeaderNobodyCanFollow(t *testing.T) {
+func TestStopOfALeaderWithoutASuccessor(t *testing.T) {
 	m, n := leaderOf(t)
 	n.now = n.now.Add(n.cfg.FetchTimeout) // both have been silent for that long
 	n.Step(n.now, Shutdown{Timeout: time.Second})

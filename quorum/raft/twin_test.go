@@ -5,12 +5,12 @@ import (
 	"time"
 )
 
-// TestTwinOfAVoter: a second process runs with a voter's node id on another disk. It rejects requests
+// TestDuplicateOfAVoter: a second process runs with a voter's node id on another disk. It rejects requests
 // meant for the voter. Its fetches count as an observer's, for neither commits nor check-quorum, and
 // leave the voter's progress unchanged.
 //
 // Covers MB-11 of the conformance index.
-func TestTwinOfAVoter(t *testing.T) {
+func TestDuplicateOfAVoter(t *testing.T) {
 	m, n := leaderOf(t)
 	twin := ReplicaKey{2, UUID{9}}
 	fetchOfTwin := func() {
@@ -64,7 +64,7 @@ func TestTwinOfAVoter(t *testing.T) {
 }
 
 // A new leader has seen no voter yet. Each has exactly one fetch timeout to find it.
-func TestSilenceCountsFromTheStartOfTheOffice(t *testing.T) {
+func TestSilenceCountsFromTheElection(t *testing.T) {
 	for _, lives := range []bool{true, false} {
 		m, n := nodeOf(t, ElectionState{0, None, NoReplica})
 		m.ends(n.now.Add(time.Minute))

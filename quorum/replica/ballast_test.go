@@ -104,7 +104,7 @@ func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 
 // The follower stores the records that it has already accepted, drops later ones, and reports in its
 // Fetch that it is below its reserve.
-func TestAFollowerMeetsAQuota(t *testing.T) {
+func TestFollowerHitsAQuota(t *testing.T) {
 	d := newDriver(t, 3)
 	d.through, d.storage.Ballast = untold{d.fs}, ballast
 	d.reopen()
@@ -135,7 +135,7 @@ func TestAFollowerMeetsAQuota(t *testing.T) {
 }
 
 // A vote uses the ballast's space where quorum-state cannot be overwritten in place, as on btrfs.
-func TestVoteFindsTheBallast(t *testing.T) {
+func TestVoteUsesTheBallast(t *testing.T) {
 	d := newDriver(t, 3)
 	d.storage.Ballast = ballast
 	d.reopen()

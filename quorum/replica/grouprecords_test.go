@@ -65,7 +65,7 @@ func (d *driver) readAll() (position int64) {
 
 // For clients the topic ends after its last data record, however many group records follow. That holds
 // at the leader, after a restart, and after a compaction that has dropped the last records.
-func TestClientsWaitBehindTheLastRecord(t *testing.T) {
+func TestTopicEndsAfterTheLastDataRecord(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Interval: time.Hour})
 	d.pass(10 * time.Second)

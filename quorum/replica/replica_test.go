@@ -532,7 +532,7 @@ func TestFastFollowerStopsAtItsReserve(t *testing.T) {
 
 // The leader may have been truncating while it sent, so the follower accepts only the batches before
 // the first invalid or newer one (B-25).
-func TestFetchedBytesAreBelievedUpToTheFirstBadBatch(t *testing.T) {
+func TestFetchedBytesAreAcceptedUpToTheFirstBadBatch(t *testing.T) {
 	flip := func(b []byte) []byte {
 		b = append([]byte{}, b...)
 		b[len(b)-1] ^= 1
@@ -597,7 +597,7 @@ func TestFollowerFetchesOnFromWhatIsOnDisk(t *testing.T) {
 
 // During a long flush the follower sends a keep-alive Fetch for records that it already has. Receiving
 // them again is not an error (ST-14).
-func TestRecordsBesideAFlushAreHereAlready(t *testing.T) {
+func TestRecordsRefetchedDuringAFlushAreIgnored(t *testing.T) {
 	d := newDriver(t, 3)
 	first := d.follow(6)
 	d.hold = true

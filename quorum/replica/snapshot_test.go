@@ -239,7 +239,7 @@ func TestASnapshotIsMadeAtWhatIsCommittedAndFlushed(t *testing.T) {
 }
 
 // The cost of a large snapshot is amortized over at least half its size in new log.
-func TestALargeSnapshotIsNotMadeAnewForLittle(t *testing.T) {
+func TestLargeSnapshotIsNotRewrittenForASmallLog(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Bytes: 1000})
 	d.pass(10 * time.Second)
@@ -272,7 +272,7 @@ func TestALargeSnapshotIsNotMadeAnewForLittle(t *testing.T) {
 }
 
 // A full disk is not fatal: the snapshot is retried when there may be space.
-func TestAFullDiskPutsASnapshotOff(t *testing.T) {
+func TestFullDiskPostponesASnapshot(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Bytes: 3000})
 	d.pass(10 * time.Second)
@@ -489,7 +489,7 @@ func TestPiecesOfASnapshotAreServed(t *testing.T) {
 
 // A corrupt snapshot on the leader's disk is detected as soon as a peer downloads it. The next process
 // creates a new one.
-func TestARottenSnapshotIsNotServedForEver(t *testing.T) {
+func TestCorruptSnapshotIsDetectedWhenServed(t *testing.T) {
 	d := newDriver(t, 1)
 	d.reopenWith(0, Snapshots{Bytes: 3000})
 	d.pass(10 * time.Second)
@@ -532,7 +532,7 @@ func TestARottenSnapshotIsNotServedForEver(t *testing.T) {
 	}
 }
 
-func TestADamagedSnapshotIsNotBelieved(t *testing.T) {
+func TestDamagedSnapshotIsRejected(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	content[len(content)/2] ^= 1
 	d := newDriver(t, 3)
@@ -550,7 +550,7 @@ func TestADamagedSnapshotIsNotBelieved(t *testing.T) {
 
 // A download that is abandoned during its verification leaves no file, and delays the next download
 // only briefly.
-func TestADownloadIsGivenUpWhileItIsChecked(t *testing.T) {
+func TestDownloadIsAbandonedDuringVerification(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	d := newDriver(t, 3)
 	d.offer(d.follow(6), 6, id)
@@ -580,7 +580,7 @@ func TestADownloadIsGivenUpWhileItIsChecked(t *testing.T) {
 	}
 }
 
-func TestAFullDiskPutsADownloadOff(t *testing.T) {
+func TestFullDiskPostponesADownload(t *testing.T) {
 	id, content := leaderSnapshot(t)
 	d := newDriver(t, 3)
 	d.offer(d.follow(6), 6, id)

@@ -140,7 +140,7 @@ func TestLiveDataFillsAVolume(t *testing.T) {
 // The disk is filled by one segment, left by a process with a larger segment size, and no leader
 // reports a high watermark. The member still deletes what the newest snapshot covers, and keeps the
 // rest.
-func TestAFullMemberMakesRoomAlone(t *testing.T) {
+func TestFullMemberFreesSpaceWithoutALeader(t *testing.T) {
 	for _, behind := range []int64{0, 3} { // batches after the snapshot
 		d := newDriver(t, 3)
 		d.reopenWith(1<<30, Snapshots{Bytes: 1000})

@@ -61,7 +61,7 @@ func TestAppendsAreRefusedBelowTheReserve(t *testing.T) {
 // ST-01, with a quota that statfs does not show: the append that hits the quota is still stored. The
 // leader hands off to a voter that has space, and continues as a follower that stores nothing. When
 // the quota is raised it resumes without a restart, and no acknowledged record is lost.
-func TestLeaderThatMeetsAQuotaHandsOver(t *testing.T) {
+func TestLeaderThatHitsAQuotaHandsOff(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster(t, 3, 0)
 		leader := c.leader()

@@ -49,7 +49,7 @@ func TestVotersFindEachOtherBehindWrongNames(t *testing.T) {
 
 // All voters advertise addresses that drop packets, but the bootstrap servers work. Members keep using
 // a working address once they have found it, so appends are as fast as usual.
-func TestTheWayThatWorksIsKept(t *testing.T) {
+func TestWorkingAddressIsKept(t *testing.T) {
 	for name, r := range map[string]release{"members say who they are": ours, "or do not": kip1166} {
 		t.Run(name, func(t *testing.T) { testTheWayThatWorksIsKept(t, r) })
 	}
@@ -83,7 +83,7 @@ func testTheWayThatWorksIsKept(t *testing.T, r release) {
 
 // A member exits with an error if its leader denies it access for a whole fetch timeout. Here the
 // leader's names lead to an unrelated listener.
-func TestMemberThatIsTurnedAwayEnds(t *testing.T) {
+func TestMemberThatIsDeniedAccessExits(t *testing.T) {
 	p := quiet(103, 3)
 	p.misnamed, p.observers, p.operations = true, 1, 1<<30
 	w := settled(t, p)

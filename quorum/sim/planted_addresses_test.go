@@ -138,7 +138,7 @@ func rollbackThenLeaderDies(w *world) {
 }
 
 // Without a planted bug, that scenario loses no record.
-func TestADiskGoesBackAndItsLeaderDies(t *testing.T) {
+func TestDiskRollbackFollowedByLeaderCrash(t *testing.T) {
 	story := planted{within: 4, plant: func() *plant { return &plant{script: rollbackThenLeaderDies} }, arrange: rollbackPlan}
 	if f := story.find(); f.Seeds > 0 {
 		t.Errorf("%+v", f)

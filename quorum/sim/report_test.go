@@ -13,7 +13,7 @@ import (
 
 // PR-19 (KAFKA-14145): on an idle log, all members learn of a commit within three message delays,
 // without waiting for a Fetch to time out.
-func TestCommitIsHeardOfAtOnce(t *testing.T) {
+func TestCommitReachesAllMembersAtOnce(t *testing.T) {
 	p := quiet(19, 3)
 	p.observers, p.operations, p.clients = 2, 3, 1
 	p.delayMin, p.delayMean = 10*time.Millisecond, 10*time.Microsecond

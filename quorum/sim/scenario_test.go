@@ -249,7 +249,7 @@ func TestPowerCutsLoseNothing(t *testing.T) {
 
 // A replica learns of an fsync after it has truncated its log. That result says nothing about the
 // current log.
-func TestFlushToldAfterATruncation(t *testing.T) {
+func TestFlushReportedAfterATruncation(t *testing.T) {
 	seen := 0
 	for seed := range uint64(3) {
 		p := draw(1400 + seed)
@@ -265,7 +265,7 @@ func TestFlushToldAfterATruncation(t *testing.T) {
 }
 
 // PR-20 (KAFKA-17751, KAFKA-19605): no member spins while it is idle.
-func TestNobodySpins(t *testing.T) {
+func TestIdleReplicasDoNotSpin(t *testing.T) {
 	idle := func(w *world, role raft.Role, m *member) {
 		t.Helper()
 		before, from := m.allTicks, w.now
@@ -300,7 +300,7 @@ func TestNobodySpins(t *testing.T) {
 
 // PR-22: a node that can send but not receive does not raise the epoch. A leader in that state
 // resigns.
-func TestDeafNodes(t *testing.T) {
+func TestNodesThatCannotReceive(t *testing.T) {
 	w := settled(t, quiet(22, 3))
 	leader, epoch := w.leader(), w.leader().seen.epoch
 	w.isolates(w.follower(), true, false, time.Minute)

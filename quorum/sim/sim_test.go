@@ -128,7 +128,7 @@ func TestEverythingHappens(t *testing.T) {
 // A lost disk leaves records that only an observer has, while a follower has a newer voter set in
 // which that observer votes. Such a quorum is not required to recover, but the exemption must not
 // apply to one that can elect a leader.
-func TestLogsThatElectNobody(t *testing.T) {
+func TestLogsThatCannotElectALeader(t *testing.T) {
 	needs(t, flagLong, "make sim")
 	// It takes a rare order of events, which any change of the core may shift. So the plan is tried with other delays, too.
 	var w *world

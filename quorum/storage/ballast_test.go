@@ -39,7 +39,7 @@ func space(t *testing.T, d *storage.Dir) storage.Space {
 // The ballast is created once and kept across restarts, even on a full disk or if it is larger than
 // needed. A truncated one is recreated. Without space for it, Open succeeds and the directory is below
 // its reserve. A size of 0 removes it.
-func TestBallastOverStarts(t *testing.T) {
+func TestBallastAcrossRestarts(t *testing.T) {
 	disk := formatted(t)
 	touched := 0
 	fsys := vfs.WithFaults(disk, func(c vfs.Call) error {
@@ -92,7 +92,7 @@ func TestBallastOverStarts(t *testing.T) {
 
 // An append hits a limit that statfs does not show, and uses the ballast's space. Until there is space
 // again, the directory is below its reserve and full.
-func TestBallastMakesRoomForAnAppend(t *testing.T) {
+func TestBallastFreesSpaceForAnAppend(t *testing.T) {
 	disk := formatted(t)
 	d := open(t, untold{disk}, ballasted)
 	defer d.Abandon()

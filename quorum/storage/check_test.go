@@ -11,7 +11,7 @@ import (
 
 // Check finds corruption in a checkpoint that is being served. The next start continues without that
 // checkpoint.
-func TestCheckFindsRot(t *testing.T) {
+func TestCheckFindsCorruption(t *testing.T) {
 	fsys := formatted(t)
 	d := filled(t, fsys, 40)
 	older := compactTo(t, d, 60)

@@ -522,7 +522,7 @@ func TestPowerCutWhileALongTailIsCut(t *testing.T) {
 
 // After a failed fsync, Linux marks the lost pages as clean. The next process can still read them, and
 // its own fsync succeeds without writing them. So it must write them again.
-func TestFailedFsyncIsNotBelievedAfterARestart(t *testing.T) {
+func TestRestartRewritesPagesAfterAFailedFsync(t *testing.T) {
 	rng := rand.New(rand.NewPCG(6, 6))
 	disk := formatted(t)
 	fail := false

@@ -231,7 +231,7 @@ func TestFullDiskAtEveryWrite(t *testing.T) {
 }
 
 // A compaction or download stops before it uses up the reserve, so a vote can still be written.
-func TestCheckpointsLeaveRoomForAVote(t *testing.T) {
+func TestCheckpointsLeaveSpaceForAVote(t *testing.T) {
 	fsys := formatted(t)
 	o := opts
 	o.Reserve = 4000

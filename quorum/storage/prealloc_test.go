@@ -76,7 +76,7 @@ func TestZerosGoAway(t *testing.T) {
 
 // A process trims the zeros and exits before that is durable. The next process writes no zeros, and
 // its disk is full.
-func TestZerosOfAnEarlierProcessStayAway(t *testing.T) {
+func TestTrimmedZerosDoNotReappearAfterARestart(t *testing.T) {
 	disk := formatted(t)
 	d := busy(t, disk, 10, 0)
 	d.MarkCommitted(0, 100)
@@ -151,7 +151,7 @@ func TestZerosBeforeACopyCostNoRecord(t *testing.T) {
 	}
 }
 
-func TestAppendsNeedNoRoomForZeros(t *testing.T) {
+func TestAppendsNeedNoSpaceForPreallocation(t *testing.T) {
 	disk, refused := formatted(t), 0
 	d := busy(t, vfs.WithFaults(disk, func(c vfs.Call) error {
 		if c.Op == vfs.OpWrite && c.Path == busySegment && c.Offset >= 16<<10 {

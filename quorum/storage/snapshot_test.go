@@ -251,7 +251,7 @@ func (r *slowReader) read(t *testing.T, d *storage.Dir) {
 }
 
 // Chunks of any size match the file. Positions outside the file are refused, and 2^31 is not a limit.
-func TestOddPieces(t *testing.T) {
+func TestCheckpointChunksOfAnySize(t *testing.T) {
 	d := filled(t, formatted(t), 30)
 	defer d.Abandon()
 	info := compactTo(t, d, 90)

@@ -484,7 +484,7 @@ func TestVerifyKnowsWhatIsNoDirectoryOfAMember(t *testing.T) {
 
 // Whatever a power failure at any call leaves is not reported as damage. The next start truncates a
 // torn tail as Verify has predicted.
-func TestVerifyIsCalmAfterACrash(t *testing.T) {
+func TestVerifyFindsNoDamageAfterACrash(t *testing.T) {
 	n := *seeds
 	if testing.Short() {
 		n = min(n, 4)

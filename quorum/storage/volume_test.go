@@ -83,7 +83,7 @@ func full(t *testing.T, rolled bool) (fsys *vfs.Mem, o storage.Options, start in
 // A member starts below its reserve, with nearly all of its log in the active segment, which retention
 // never deletes. It keeps the records after the newest checkpoint, committed or not, and deletes the
 // rest. A power failure at any call loses nothing, and the next start continues the work.
-func TestFullOfOneSegmentMakesRoom(t *testing.T) {
+func TestOpenShortensASegmentThatFillsTheDisk(t *testing.T) {
 	for name, rolled := range map[string]bool{"all in one segment": false, "a small one follows": true} {
 		t.Run(name, func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(3, 3))

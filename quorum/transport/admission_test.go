@@ -183,7 +183,7 @@ func TestNewConnectionAtABound(t *testing.T) {
 
 // An address that fills a listener with half-sent requests cannot lock out other addresses. They evict
 // its connections only until they have as many.
-func TestHalfSentRequestsMakeRoom(t *testing.T) {
+func TestHalfSentRequestsAreEvicted(t *testing.T) {
 	s := &Server{Limits: Limits{Connections: 4, Frame: time.Minute}, Handle: echo}
 	inBubble(t, s, func(t *testing.T, dial func(ip string) net.Conn) {
 		var conns []net.Conn

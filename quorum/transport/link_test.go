@@ -146,7 +146,7 @@ func TestAWrongPortIsNoVoterWithoutPreVote(t *testing.T) {
 
 // Apache Kafka sends no introduction. If a Kafka node of another cluster passed the probe, the leader
 // would add a voter that it cannot reach or that must not vote.
-func TestAProbeIsNotAnsweredByAStranger(t *testing.T) {
+func TestProbeRejectsAnotherCluster(t *testing.T) {
 	for name, c := range map[string]struct {
 		answer raft.Header
 		want   raft.Failure
@@ -171,7 +171,7 @@ func TestAProbeIsNotAnsweredByAStranger(t *testing.T) {
 
 // With certificates, a Vote request must name its sender. The Vote that checks the cluster id names
 // none.
-func TestAProbeAsksNoVoteOfAMemberThatSaysWhoItIs(t *testing.T) {
+func TestProbeSendsNoVoteToAnIdentifiedMember(t *testing.T) {
 	theirs, r := codec(), newPeers(t)
 	theirs.Self = &wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 1}}
 	r.peers.Codec.Self = &wire.Introduction{ClusterID: "c", Key: raft.ReplicaKey{ID: 2}}

@@ -78,7 +78,7 @@ func TestOnePortSpeaksPlainAndTLS(t *testing.T) {
 }
 
 // A rejected connection is closed at its first byte, before a frame has arrived.
-func TestWhoIsNotLetInIsClosed(t *testing.T) {
+func TestRejectedConnectionIsClosedAtItsFirstByte(t *testing.T) {
 	server, client := certificate(t)
 	no := errors.New("only TLS")
 	why := make(chan error, 3)
@@ -123,7 +123,7 @@ func TestWhoIsNotLetInIsClosed(t *testing.T) {
 
 // Peers identifies a member by its certificate, even if the member sends no introduction or a false
 // one.
-func TestPeersWantWhomTheyMean(t *testing.T) {
+func TestPeersAreIdentifiedByCertificate(t *testing.T) {
 	server, client := certificate(t)
 	s := member(func(*wire.Request) any { return raft.VoteResponse{} }, wire.Extra{})
 	s.Secure = func(bool) (*tls.Config, error) { return server, nil }
@@ -158,7 +158,7 @@ func TestPeersWantWhomTheyMean(t *testing.T) {
 
 // An unauthenticated client may send only small frames, and a stalled handshake is evicted for a new
 // connection.
-func TestStrangersTakeNoRoom(t *testing.T) {
+func TestUnauthenticatedClientsAreLimited(t *testing.T) {
 	server, client := certificate(t)
 	s := &Server{
 		Limits: Limits{Connections: 5, FrameBytes: 1 << 20, InFlight: 1},

@@ -22,7 +22,7 @@ func fewStrangers() *Unauthenticated {
 	return &Unauthenticated{Max: 3, FailureRate: 10, Refused: func(net.Addr, string) {}}
 }
 
-func TestTheAddressWithMostStrangersMakesRoom(t *testing.T) {
+func TestAddressWithMostUnauthenticatedConnectionsIsEvicted(t *testing.T) {
 	s := fewStrangers()
 	callers := []*caller{{host: 1}, {host: 2}, {host: 2}, {host: 3}}
 	for _, c := range callers {
@@ -107,7 +107,7 @@ func TestHandshakesOfOneAddressWaitUnlessItsCallersGetIn(t *testing.T) {
 	})
 }
 
-func TestStrangerThatLostItsPlaceGetsNoHandshake(t *testing.T) {
+func TestEvictedConnectionGetsNoHandshake(t *testing.T) {
 	s := &Unauthenticated{Max: 1, FailureRate: 100, Refused: func(net.Addr, string) {}}
 	first := &caller{host: 1}
 	s.Enter(first)
