@@ -50,8 +50,8 @@ func startAppender(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
 	return appendAfter(ctx, mq, nil)
 }
 
-// goOn starts a new client that continues after one that has stopped.
-func (a *appender) goOn(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
+// resume starts a new client that continues after one that has stopped.
+func (a *appender) resume(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
 	GinkgoHelper()
 	mark := fmt.Sprint("after ", a.count()) // the last append may have been cut off
 	appendOne(ctx, mq, mark)

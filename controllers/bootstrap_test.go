@@ -90,16 +90,16 @@ var _ = Describe("A new quorum", func() {
 		runner.KillProcess(memberPod(mq, 2))
 
 		By("checking that the member runs with another directory id, and is not a voter")
-		expectAmnesiac(ctx, mq, 2, planned)
+		expectNewDirectoryID(ctx, mq, 2, planned)
 	}, SpecTimeout(time.Minute))
 })
 
-// expectAmnesiac waits until a member is back on an empty disk, under a new
+// expectNewDirectoryID waits until a member is back on an empty disk, under a new
 // directory id. It never comes back under the old one.
-func expectAmnesiac(ctx context.Context, mq *v1alpha1.MetadataQuorum, id int32, oldDirectory string) {
+func expectNewDirectoryID(ctx context.Context, mq *v1alpha1.MetadataQuorum, id int32, oldDirectory string) {
 	GinkgoHelper()
 	Eventually(func(g Gomega) {
-		q := lookAt(ctx, mq.Namespace, mq.Name)
+		q := pollMembers(ctx, mq.Namespace, mq.Name)
 		g.Expect(q.leader).NotTo(BeNil())
 		var found bool
 		for _, m := range q.members {
@@ -112,7 +112,7 @@ func expectAmnesiac(ctx context.Context, mq *v1alpha1.MetadataQuorum, id int32, 
 		g.Expect(found).To(BeTrue(), "member %d does not answer", id)
 	}).WithContext(ctx).Should(Succeed())
 	Consistently(func(g Gomega) {
-		q := lookAt(ctx, mq.Namespace, mq.Name)
+		q := pollMembers(ctx, mq.Namespace, mq.Name)
 		for _, m := range q.members {
 			if m.NodeID == id {
 				g.Expect(m.DirectoryID).NotTo(Equal(oldDirectory))

@@ -68,9 +68,9 @@ func crash(s *scope, answers []*status.Member, id int, token string) {
 	answers[id] = nil
 }
 
-// noRoom puts a voter's disk below its reserve. A follower is then not ready, but a leader stays
+// diskFull puts a voter's disk below its reserve. A follower is then not ready, but a leader stays
 // ready.
-func noRoom(s *scope, answers []*status.Member, id int) {
+func diskFull(s *scope, answers []*status.Member, id int) {
 	answers[id].Disk.BelowReserve = true
 	s.obs.Pods[id].Ready = answers[id].Role == roleLeader
 }
@@ -98,7 +98,7 @@ func TestTroubleInConditions(t *testing.T) {
 		"ST-02 all disks are full and the leader still leads": {
 			change: func(s *scope, a []*status.Member) {
 				for id := range a {
-					noRoom(s, a, id)
+					diskFull(s, a, id)
 				}
 			},
 			available: "False DiskFull", stalled: "DiskFull", ready: "q-0", member: 1, message: "less free space than its reserve",
@@ -107,7 +107,7 @@ func TestTroubleInConditions(t *testing.T) {
 			change: func(s *scope, a []*status.Member) {
 				leaderGone(a)
 				for id := range a {
-					noRoom(s, a, id)
+					diskFull(s, a, id)
 				}
 			},
 			available: "False DiskFull", stalled: "DiskFull", ready: "q-0", member: 2, message: "less free space than its reserve",
@@ -121,15 +121,15 @@ func TestTroubleInConditions(t *testing.T) {
 			available: "False DiskFull", stalled: "DiskFull", ready: "DISK_FULL", member: 0, message: "CrashLoopBackOff: DISK_FULL",
 		},
 		"ST-02 the leader's disk alone is full": {
-			change:    func(s *scope, a []*status.Member) { noRoom(s, a, 1) },
+			change:    func(s *scope, a []*status.Member) { diskFull(s, a, 1) },
 			available: "False DiskFull", ready: "leader 1: its disk", member: 1, message: "less free space than its reserve",
 		},
 		"ST-02 a follower's disk alone is full": {
-			change:    func(s *scope, a []*status.Member) { noRoom(s, a, 2) },
+			change:    func(s *scope, a []*status.Member) { diskFull(s, a, 2) },
 			available: "True Available", stalled: "DiskFull", ready: "q-2 is not ready: its disk", member: 2, message: "less free space than its reserve",
 		},
 		"ST-02 two disks of three have room again": {
-			change:    func(s *scope, a []*status.Member) { noRoom(s, a, 0) },
+			change:    func(s *scope, a []*status.Member) { diskFull(s, a, 0) },
 			available: "True Available", stalled: "DiskFull", ready: "q-0", member: 1, message: "",
 		},
 		"ST-04 a follower's log is damaged": {

@@ -41,7 +41,7 @@ var _ = Describe("A disrupted quorum", func() {
 		expectCurrent(ctx, mq)
 		writes := startAppender(ctx, mq)
 		old := membersOf(ctx, mq)
-		budgetReady(ctx, mq)
+		awaitPDBStatus(ctx, mq)
 
 		Expect(evict(ctx, memberPod(mq, 0))).To(Succeed())
 		err := evict(ctx, memberPod(mq, 1))
@@ -217,11 +217,11 @@ var _ = Describe("A disrupted quorum", func() {
 		Eventually(func() []string { return eventsOf(ctx, mq, v1alpha1.ReasonMajorityLost) }).WithContext(ctx).ShouldNot(BeEmpty())
 
 		By("waiting until the last voter, which may just have been elected, notices that it has no majority")
-		Eventually(func() any { return lookAt(ctx, ns, "q").leader }).WithContext(ctx).Should(BeNil())
+		Eventually(func() any { return pollMembers(ctx, ns, "q").leader }).WithContext(ctx).Should(BeNil())
 		lost := keysOf(claimsOf(ctx, mq))
 		Consistently(func(g Gomega) {
 			g.Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(lost), "no lost disk is replaced")
-			g.Expect(lookAt(ctx, ns, "q").leader).To(BeNil(), "the empty ones are no quorum")
+			g.Expect(pollMembers(ctx, ns, "q").leader).To(BeNil(), "the empty ones are no quorum")
 		}).WithContext(ctx).WithTimeout(3 * time.Second).Should(Succeed())
 		Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue("q-2", survivor))
 		Expect(claimsOf(ctx, mq)).To(HaveKey(live.Status.Members[2].Claim))
@@ -297,8 +297,8 @@ func letGo(mq *v1alpha1.MetadataQuorum, ids ...int) {
 	}
 }
 
-// budgetReady waits until the disruption controller has counted the Pods.
-func budgetReady(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
+// awaitPDBStatus waits until the disruption controller has counted the Pods.
+func awaitPDBStatus(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
 	Eventually(func(g Gomega) {
 		var pdb policyv1.PodDisruptionBudget

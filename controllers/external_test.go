@@ -51,7 +51,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		set(&v1alpha1.ExternalSpec{Type: v1alpha1.ExternalLoadBalancer, SourceRanges: []string{"10.0.0.0/8"}, Port: new(int32(443))})
 		expectNotReady(ctx, mq, "Service q-external-0 has no external address")
 		for _, format := range []string{"192.0.2.%d", "2001:db8::%d"} {
-			balance(ctx, mq, format)
+			assignLoadBalancers(ctx, mq, format)
 			appendFromOutside(ctx, expectCurrent(ctx, mq))
 		}
 		Expect(externalServices(ctx, ns)[1].Annotations).NotTo(HaveKey("dns"))
@@ -193,9 +193,9 @@ func externalServices(ctx context.Context, ns string) []corev1.Service {
 	return list.Items
 }
 
-// balance simulates a cloud provider that gives each load balancer an address. It returns once the
+// assignLoadBalancers simulates a cloud provider that gives each load balancer an address. It returns once the
 // status shows the last one.
-func balance(ctx context.Context, mq *v1alpha1.MetadataQuorum, format string) {
+func assignLoadBalancers(ctx context.Context, mq *v1alpha1.MetadataQuorum, format string) {
 	GinkgoHelper()
 	last := ""
 	for i, service := range externalServices(ctx, mq.Namespace) {

@@ -51,7 +51,7 @@ var _ = It("A voter whose node is lost with its local disk gets a new disk after
 
 	By("waiting until the voter has not fetched for ten seconds, so that only the five-minute delay remains")
 	Eventually(func(g Gomega) {
-		leader := lookAt(ctx, ns, mq.Name).leader
+		leader := pollMembers(ctx, ns, mq.Name).leader
 		g.Expect(leader).NotTo(BeNil())
 		g.Expect(leader.Voters).To(ContainElement(And(
 			HaveField("NodeID", victim), HaveField("LastCaughtUpMs", Or(BeNumerically(">", 10_000), BeNumerically("<", 0))))))

@@ -69,8 +69,8 @@ func (o *oracle) writeCount() int {
 	return o.writes
 }
 
-// podsMade returns how many Pods with this name have been created.
-func (o *oracle) podsMade(name client.ObjectKey) int {
+// podsCreated returns how many Pods with this name have been created.
+func (o *oracle) podsCreated(name client.ObjectKey) int {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return len(slices.DeleteFunc(slices.Clone(o.made), func(other client.ObjectKey) bool { return other != name }))
@@ -99,7 +99,7 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 			return err
 		},
 		Delete: func(ctx context.Context, w client.WithWatch, obj client.Object, opts ...client.DeleteOption) error {
-			ctx, resume := unhurried(ctx)
+			ctx, resume := suspendDeadline(ctx)
 			o.checkOwner(ctx, "delete", obj)
 			if pod, ok := obj.(*corev1.Pod); ok {
 				options := (&client.DeleteOptions{}).ApplyOptions(opts)
@@ -134,7 +134,7 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 			return errors.New("refused by the oracle")
 		},
 		SubResourceCreate: func(ctx context.Context, w client.Client, sub string, obj, body client.Object, opts ...client.SubResourceCreateOption) error {
-			ctx, resume := unhurried(ctx)
+			ctx, resume := suspendDeadline(ctx)
 			if e, ok := body.(*policyv1.Eviction); ok {
 				if e.DeleteOptions == nil || e.DeleteOptions.Preconditions == nil || e.DeleteOptions.Preconditions.UID == nil {
 					o.violated("eviction of Pod %s has no UID precondition", obj.GetName())
@@ -155,9 +155,9 @@ func (o *oracle) wrap(inner client.WithWatch) client.WithWatch {
 	})
 }
 
-// unhurried suspends a call's deadline while the oracle runs its checks, so that they do not use up
+// suspendDeadline suspends a call's deadline while the oracle runs its checks, so that they do not use up
 // the operator's time.
-func unhurried(ctx context.Context) (free context.Context, resume func() (context.Context, context.CancelFunc)) {
+func suspendDeadline(ctx context.Context) (free context.Context, resume func() (context.Context, context.CancelFunc)) {
 	free = context.WithoutCancel(ctx)
 	deadline, limited := ctx.Deadline()
 	left := time.Until(deadline)
@@ -248,7 +248,7 @@ func (o *oracle) checkRemoval(ctx context.Context, target *corev1.Pod) {
 	if pod.Labels[v1alpha1.LabelPool] != v1alpha1.PoolVoters || pod.DeletionTimestamp != nil || recovering(ctx, &pod) || hibernated(ctx, &pod) {
 		return
 	}
-	q := lookAt(ctx, pod.Namespace, pod.Labels[v1alpha1.LabelQuorum])
+	q := pollMembers(ctx, pod.Namespace, pod.Labels[v1alpha1.LabelQuorum])
 	id, _ := resources.NodeID(pod.Labels)
 	if q.leader == nil {
 		if q.answering[id] && podReady(&pod) {
@@ -266,7 +266,7 @@ func (o *oracle) checkRemoval(ctx context.Context, target *corev1.Pod) {
 	if q.leader.NodeID == id && voters > 1 {
 		o.violated("leader-last rule: Pod %s leads when it is removed", pod.Name)
 	}
-	o.checkAlone(ctx, &pod)
+	o.checkOneAtATime(ctx, &pod)
 }
 
 // recovering reports whether a user has accepted a recovery of the Pod's quorum from a single PVC. Its
@@ -288,8 +288,8 @@ func hibernated(ctx context.Context, pod *corev1.Pod) bool {
 	return err == nil && *v1alpha1.Resolve(&mq.Spec).Hibernated
 }
 
-// checkAlone checks that every voter that was removed earlier has a new Pod that is ready.
-func (o *oracle) checkAlone(ctx context.Context, pod *corev1.Pod) {
+// checkOneAtATime checks that every voter that was removed earlier has a new Pod that is ready.
+func (o *oracle) checkOneAtATime(ctx context.Context, pod *corev1.Pod) {
 	o.mu.Lock()
 	earlier := maps.Clone(o.replacing)
 	key := client.ObjectKeyFromObject(pod)
@@ -324,8 +324,8 @@ type quorumNow struct {
 	contributing []int32 // voters that run and that the leader reports as caught up
 }
 
-// lookAt asks every member's Pod directly.
-func lookAt(ctx context.Context, namespace, quorum string) quorumNow {
+// pollMembers asks every member's Pod directly.
+func pollMembers(ctx context.Context, namespace, quorum string) quorumNow {
 	q := quorumNow{answering: map[int32]bool{}}
 	var pods corev1.PodList
 	if err := c.List(ctx, &pods, client.InNamespace(namespace), client.MatchingLabels{v1alpha1.LabelQuorum: quorum}); err != nil {

@@ -64,7 +64,7 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 		live := expectCurrent(ctx, mq)
 		appendOne(ctx, mq, "kept")
 		Eventually(func(g Gomega) {
-			q := lookAt(ctx, ns, "q")
+			q := pollMembers(ctx, ns, "q")
 			g.Expect(q.members).To(HaveLen(2))
 			g.Expect(q.members[0].LogEndOffset).To(Equal(q.members[1].LogEndOffset))
 		}).WithContext(ctx).Should(Succeed())

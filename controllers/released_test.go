@@ -85,7 +85,7 @@ func released(ctx context.Context) *v1alpha1.MetadataQuorum {
 		for _, p := range pods {
 			g.Expect(podReady(&p)).To(BeTrue(), p.Name)
 		}
-		g.Expect(lookAt(ctx, ns, mq.Name).contributing).To(HaveLen(3))
+		g.Expect(pollMembers(ctx, ns, mq.Name).contributing).To(HaveLen(3))
 	}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
 	return refreshed(ctx, mq)
 }
@@ -166,7 +166,7 @@ var _ = Describe("A quorum of a released operator", func() {
 	It("is adopted without a restart, and with only the necessary writes", func(ctx SpecContext) {
 		mq := released(ctx)
 		writes := startAppender(ctx, mq)
-		uids, epoch := uidsOf(ctx, mq), lookAt(ctx, mq.Namespace, mq.Name).leader.Epoch
+		uids, epoch := uidsOf(ctx, mq), pollMembers(ctx, mq.Namespace, mq.Name).leader.Epoch
 		before := versions(ctx, mq.Namespace)
 
 		op := startOperator(ctx, mq.Namespace)

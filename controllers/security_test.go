@@ -111,7 +111,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Eventually(func() []string { return refreshed(ctx, mq).Status.Security.PlainAddresses }).WithContext(ctx).Should(ContainElement(HaveSuffix(".0.1")))
 		writes.expectAllKept(ctx, mq)
 
-		writes = writes.goOn(ctx, mq) // by TLS
+		writes = writes.resume(ctx, mq) // by TLS
 		change(ctx, mq, setMode(v1alpha1.ModeTLS))
 		expectSecured(ctx, mq, v1alpha1.ReasonSecured)
 		Expect(ping(ctx, mq)).NotTo(Succeed(), "in plain")
@@ -120,7 +120,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		expectSecured(ctx, mq, v1alpha1.ReasonPlain)
 		writes.expectAllKept(ctx, plain)
 		for id := range 3 {
-			Expect(op.podsMade(memberPod(mq, id))).To(Equal(2), "Pods of member %d", id)
+			Expect(op.podsCreated(memberPod(mq, id))).To(Equal(2), "Pods of member %d", id)
 		}
 	}, SpecTimeout(5*time.Minute))
 
@@ -313,7 +313,7 @@ func secretsIn(ctx context.Context, ns string) (secrets []string) {
 // allShown returns everything that a user can see who may read a quorum's objects except its Secrets.
 func allShown(ctx context.Context, mq *v1alpha1.MetadataQuorum) string {
 	GinkgoHelper()
-	all := []any{lookAt(ctx, mq.Namespace, mq.Name).members}
+	all := []any{pollMembers(ctx, mq.Namespace, mq.Name).members}
 	for _, list := range []client.ObjectList{
 		&v1alpha1.MetadataQuorumList{}, &corev1.EventList{}, &corev1.ConfigMapList{}, &appsv1.ControllerRevisionList{}, &corev1.PodList{}, &corev1.PersistentVolumeClaimList{},
 	} {

@@ -116,7 +116,7 @@ var _ = Describe("A member whose disk is damaged", func() {
 			}
 		}
 		holdDown(mq, int(victim))
-		Eventually(func() bool { return lookAt(ctx, ns, "q").answering[victim] }).WithContext(ctx).Should(BeFalse())
+		Eventually(func() bool { return pollMembers(ctx, ns, "q").answering[victim] }).WithContext(ctx).Should(BeFalse())
 		state := findFile(runner.VolumeDir(&claim), "quorum-state")
 		Expect(os.WriteFile(state, []byte("garbage"), 0o600)).To(Succeed())
 		letGo(mq, int(victim))

@@ -25,7 +25,7 @@ const (
 
 func TestSlowFirstStart(t *testing.T) {
 	w := newWorld(t, v1alpha1.ModeTLS)
-	if w.pass(); w.password("app") == "" {
+	if w.reconcile(); w.password("app") == "" {
 		t.Fatal("the user app has no Secret before the first Pod")
 	}
 	w.pods[2].away = true // it pulls its image
@@ -100,7 +100,7 @@ func TestRotationUnderLoad(t *testing.T) {
 			w.Spec.DNSNames = append(w.Spec.DNSNames, strings.Repeat("a", i))
 		}
 		w.until(isSecured, 3*spreads)
-		if now := w.pods[0].files; now.chain[0].Equal(before.chain[0]) || believes(now.trust, before) != (i >= 7) {
+		if now := w.pods[0].files; now.chain[0].Equal(before.chain[0]) || trusts(now.trust, before) != (i >= 7) {
 			t.Fatalf("round %d: the certificate is the same, or the wrong authority is believed", i)
 		}
 	}
@@ -183,7 +183,7 @@ func TestDeadKubelet(t *testing.T) {
 		t.Fatalf("rotateBefore must wait for a member that runs, and name it: %s", w.plan.Message)
 	}
 	w.distrust()
-	w.await("the end of the stolen key", 2*propagationTimeout, func() bool { return !believes(w.pods[3].files.trust, stolen.files) })
+	w.await("the end of the stolen key", 2*propagationTimeout, func() bool { return !trusts(w.pods[3].files.trust, stolen.files) })
 	if bytes.Equal(salt, w.pods[0].files.Users["app"].Keys.Salt) || w.clientSees(w.pods[0], ca) == nil || w.clientSees(stolen, w.user("app")[identity.AuthorityFile]) == nil {
 		t.Error("the old salt or the old authority is still good for something")
 	}
@@ -199,7 +199,7 @@ func TestStolenKeyCannotDelayItsRevocation(t *testing.T) {
 	})
 	stolen.stuck, stolen.files.generation = true, "not confirmed"
 	w.distrust()
-	w.await("the end of the stolen key", 10*time.Minute, func() bool { return !believes(w.pods[3].files.trust, stolen.files) })
+	w.await("the end of the stolen key", 10*time.Minute, func() bool { return !trusts(w.pods[3].files.trust, stolen.files) })
 }
 
 func TestSecretsDeleted(t *testing.T) {
@@ -267,7 +267,7 @@ func TestAddingAUserKeepsApp(t *testing.T) {
 	w := secured(t)
 	before := w.Secrets["q-user-app"].Written
 	w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserAdmin}}
-	w.await("the Secret of billing", spreads, func() bool { w.pass(); return w.user("billing") != nil })
+	w.await("the Secret of billing", spreads, func() bool { w.reconcile(); return w.user("billing") != nil })
 	w.expectLogin("billing", w.password("billing"), true)
 	if !w.Secrets["q-user-app"].Written.Equal(before) || w.user("app")[identity.KeyFile] != nil {
 		t.Error("the Secret of app was written, or has a key")
@@ -393,7 +393,7 @@ func TestSecretsComeAndGoWithTheirOwners(t *testing.T) {
 	other.Cluster, other.Secrets = "another", w.Secrets
 	other.until(isSecured, spreads)
 	other.expectLogin("app", password, false)
-	if believes(other.pods[0].files.trust, w.pods[0].files) {
+	if trusts(other.pods[0].files.trust, w.pods[0].files) {
 		t.Error("a new cluster believes the authority that an old one of its name has left")
 	}
 }

@@ -120,7 +120,7 @@ func (w *world) run(d time.Duration) {
 
 func (w *world) tick() {
 	w.Helper()
-	whole := w.pass()
+	whole := w.reconcile()
 	w.Now = w.Now.Add(tick)
 	rolled := false
 	for _, p := range w.pods {
@@ -142,8 +142,8 @@ func (w *world) tick() {
 	}
 }
 
-// pass runs one reconcile, and reports whether all writes were made.
-func (w *world) pass() bool {
+// reconcile runs the operator once, and reports whether all writes were made.
+func (w *world) reconcile() bool {
 	f := w.Facts
 	f.Secrets, f.Confirmed = maps.Clone(w.Secrets), w.plan.Status.UpToDate
 	for _, p := range w.pods {
@@ -159,7 +159,7 @@ func (w *world) pass() bool {
 		}
 		m.Follows = speaks(p, w.pods[0])
 		m.Responds = StepOf(f, r) == identity.StepPlain ||
-			p.knowsTLS() && !r.empty() && believes(r.trust(), p.files) && slices.ContainsFunc(p.files.trust.Authorities, r.signer().certificate.Equal)
+			p.knowsTLS() && !r.empty() && trusts(r.trust(), p.files) && slices.ContainsFunc(p.files.trust.Authorities, r.signer().certificate.Equal)
 		if m.Responds && p.knowsTLS() {
 			m.Access = &status.Access{Generation: p.files.generation, CertificateEnds: p.files.chain[0].NotAfter}
 			if m.Before030 = p.before030; !p.before030 {
@@ -198,9 +198,9 @@ func (p *pod) step() identity.Step {
 	return p.files.Step
 }
 
-// believes compares key ids, which is a thousand times faster than verifying signatures. clientSees
+// trusts compares key ids, which is a thousand times faster than verifying signatures. clientSees
 // verifies those.
-func believes(t identity.Trust, other *files) bool {
+func trusts(t identity.Trust, other *files) bool {
 	return slices.ContainsFunc(t.Authorities, func(a *x509.Certificate) bool { return bytes.Equal(a.SubjectKeyId, other.chain[0].AuthorityKeyId) })
 }
 
@@ -208,7 +208,7 @@ func speaks(from, to *pod) bool {
 	if from.step() == identity.StepPlain {
 		return to.step() != identity.StepTLS
 	}
-	return to.knowsTLS() && believes(from.files.trust, to.files) && believes(to.files.trust, from.files)
+	return to.knowsTLS() && trusts(from.files.trust, to.files) && trusts(to.files.trust, from.files)
 }
 
 func (w *world) check() {

@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// pass runs one reconcile (observe, plan, act, report), in which act fails after `works` actions.
-func (m *model) pass(works int) Step {
+// reconcile runs the operator once (observe, plan, act, report), in which act fails after `works` actions.
+func (m *model) reconcile(works int) Step {
 	o := m.observe()
 	s := m.plan(o)
 	for i, a := range s.Actions {
@@ -44,14 +44,14 @@ func (m *model) pass(works int) Step {
 	return s
 }
 
-const everything = 1000 // argument of pass for a reconcile in which all actions succeed
+const everything = 1000 // argument of reconcile for a reconcile in which all actions succeed
 
 // settle runs until nothing is left to do.
 func (m *model) settle(bound int) {
 	var last Step
 	idle := 0
 	for range bound {
-		if last = m.pass(everything); last.Reason == v1alpha1.ReasonUpToDate && len(last.Actions) == 0 && len(m.late) == 0 {
+		if last = m.reconcile(everything); last.Reason == v1alpha1.ReasonUpToDate && len(last.Actions) == 0 && len(m.late) == 0 {
 			return
 		}
 		if idle++; len(last.Actions) > 0 {
@@ -145,7 +145,7 @@ func TestOneBrokenMemberAtMost(t *testing.T) {
 					}
 				}
 			}
-			m.pass(everything)
+			m.reconcile(everything)
 			broken := 0
 			for _, p := range m.pods {
 				if p.Revision == "bad" {
@@ -174,7 +174,7 @@ func TestGoldenRoll(t *testing.T) {
 	last := ""
 	for range 1000 {
 		at := m.now.Sub(start)
-		s := m.pass(everything)
+		s := m.reconcile(everything)
 		line := fmt.Sprintf("%-18s %s\n", s.Reason, s.Message)
 		for _, a := range s.Actions {
 			line += fmt.Sprintf("                 %s\n", strings.TrimPrefix(fmt.Sprintf("%T%+v", a, a), "plan."))

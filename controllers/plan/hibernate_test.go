@@ -51,7 +51,7 @@ func TestHibernationAtEveryStepOfOtherChanges(t *testing.T) {
 		m := formed(t, 3)
 		m.want.Voters, m.revision = 5, "r2"
 		for range 2 * passes {
-			m.pass(everything)
+			m.reconcile(everything)
 		}
 		m.want.Hibernated = true
 		m.untilReason(v1alpha1.ReasonHibernated)

@@ -235,7 +235,7 @@ func history(draw func(from, to int) int, plan func(Observation) Step, fail func
 			}
 			m.kill(id)
 		}
-		m.pass(works)
+		m.reconcile(works)
 	}
 	// Stop the faults, and apply a valid spec.
 	m.cut, m.silent, m.want.Hibernated = map[int32]time.Time{}, false, false

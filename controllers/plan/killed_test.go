@@ -71,7 +71,7 @@ func (l majorityLoss) recoverWith(t *testing.T, k killed) []int {
 		if len(planned) == k.pass {
 			works = k.actions
 		}
-		s := m.pass(works)
+		s := m.reconcile(works)
 		planned = append(planned, len(s.Actions))
 		if works == everything { // the report comes last, and only it completes the request
 			done, _, _, _ := Answer(o, s)

@@ -34,7 +34,7 @@ func TestMigrationReplacesOneMemberAtATime(t *testing.T) {
 			m.settle(300)
 			began, size := m.now, int(voters)+2
 			m.want.Class, m.want.Migrate, m.want.DeleteWhenScaled = "fast", true, deleteOld
-			for m.pass(everything).Reason != v1alpha1.ReasonUpToDate {
+			for m.reconcile(everything).Reason != v1alpha1.ReasonUpToDate {
 				ready := 0
 				for _, p := range m.pods {
 					if p.Ready && !m.claims[p.Claim].Parked {

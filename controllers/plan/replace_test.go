@@ -16,8 +16,8 @@ func replacementRecorded(ago time.Duration, ids ...int32) change {
 	}
 }
 
-// latchedOther records the replacement of an earlier disk with this node id.
-func latchedOther(ago time.Duration, id int32) change {
+// replacedEarlier records the replacement of an earlier disk with this node id.
+func replacedEarlier(ago time.Duration, id int32) change {
 	return func(o *Observation) {
 		o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, "earlier", now.Add(-ago)})
 	}
@@ -111,14 +111,14 @@ func TestLostDisks(t *testing.T) {
 			actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
 		"another disk was replaced just now": {
-			o: quiet(newDisk(2), latchedOther(9*time.Minute, 0)), reason: v1alpha1.ReasonVoterLost,
+			o: quiet(newDisk(2), replacedEarlier(9*time.Minute, 0)), reason: v1alpha1.ReasonVoterLost,
 		},
 		"ten minutes ago": {
-			o: quiet(newDisk(2), latchedOther(10*time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
+			o: quiet(newDisk(2), replacedEarlier(10*time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{RecordReplacement{"u-identity", "", []Replacement{{0, "earlier", now.Add(-10 * time.Minute)}, {2, dir(2), now}}}},
 		},
 		"the same voter again within the hour": {
-			o: quiet(newDisk(2), latchedOther(59*time.Minute, 2)), reason: v1alpha1.ReasonReplacedTwice, stalled: true,
+			o: quiet(newDisk(2), replacedEarlier(59*time.Minute, 2)), reason: v1alpha1.ReasonReplacedTwice, stalled: true,
 		},
 		"the others are no majority: 1 of 2": {
 			o: quiet(newDisk(2), lagging(time.Minute, 0)), reason: v1alpha1.ReasonVoterLost,
@@ -174,7 +174,7 @@ func TestExchange(t *testing.T) {
 			o: quiet(deletingClaim(2), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"nor just after another replacement": {
-			o: quiet(deletingClaim(2), latchedOther(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
+			o: quiet(deletingClaim(2), replacedEarlier(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
 		"a new member is made": {
 			o: quiet(deletingClaim(2), second), reason: v1alpha1.ReasonScalingVoters, actions: []Action{newClaim(quiet(), 3)},

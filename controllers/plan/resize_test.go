@@ -21,8 +21,8 @@ func sized(size int64) change {
 
 func found(size int64) change { return func(o *Observation) { o.Identity.Baseline.Size = size } }
 
-// notFound removes the Baseline, as if no operator that can expand volumes had seen the quorum yet.
-func notFound(specSize int64) change {
+// withoutBaseline removes the Baseline, as if no operator that can expand volumes had seen the quorum yet.
+func withoutBaseline(specSize int64) change {
 	return func(o *Observation) {
 		o.Identity.Baseline, o.Memory.SpecSize = nil, specSize
 		o.View = nil
@@ -57,9 +57,9 @@ func TestGrowVolumes(t *testing.T) {
 		"a claim without a volume can't change":      {quiet(sized(2*gi), claims(func(c *Claim) { c.Volume = 0 }, 0)), grown(1, 2, 1000, 1001)},
 		"nobody has to lead":                         {quiet(sized(2*gi), noView), grown(0, 1, 2, 1000, 1001)},
 		"an upgrade of the operator grows nothing":   {quiet(sized(2*gi), found(2*gi)), nil},
-		"nor does it before it is noted":             {quiet(sized(2*gi), notFound(2*gi)), nil},
-		"an edit counts all the same":                {quiet(sized(2*gi), notFound(gi)), grown(0, 1, 2, 1000, 1001)},
-		"so does a resource that nobody has seen":    {quiet(sized(2*gi), notFound(0)), grown(0, 1, 2, 1000, 1001)},
+		"nor does it before it is noted":             {quiet(sized(2*gi), withoutBaseline(2*gi)), nil},
+		"an edit counts all the same":                {quiet(sized(2*gi), withoutBaseline(gi)), grown(0, 1, 2, 1000, 1001)},
+		"so does a resource that nobody has seen":    {quiet(sized(2*gi), withoutBaseline(0)), grown(0, 1, 2, 1000, 1001)},
 		"a driver that gave up is not asked again":   {quiet(sized(2*gi), resizing(Resize{GaveUp: true}, 2*gi, 0, 1, 2, 1000, 1001)), nil},
 		"a mistake is taken back where it gave up":   {quiet(sized(2*gi), resizing(Resize{}, 2*gi, 1, 2, 1000, 1001), resizing(Resize{GaveUp: true}, 9*gi, 0)), []Action{ResizeClaim{"c0", "u-c0", 9 * gi, 2 * gi}}},
 		"but only to more than the volume has":       {quiet(sized(gi), resizing(Resize{GaveUp: true}, 9*gi, 0)), nil},

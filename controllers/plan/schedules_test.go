@@ -28,7 +28,7 @@ func (m *model) until(what string, found func(Step) bool) Step {
 		if s = Next(m.observe()); found(s) {
 			return s
 		}
-		m.pass(everything)
+		m.reconcile(everything)
 	}
 	m.fail("waited in vain for %s; %s: %s\n%s", what, s.Reason, s.Message, m)
 	return s
@@ -93,7 +93,7 @@ func (m *model) nodesReturn() {
 
 // drain tries to evict these Pods, and checks how many evictions are allowed.
 func (m *model) drain(want int, ids ...int32) {
-	m.pass(0) // writes the PDB
+	m.reconcile(0) // writes the PDB
 	granted := 0
 	for _, id := range ids {
 		if m.mayEvict(id) {
@@ -156,7 +156,7 @@ func TestVoteArrivesAfterItsClaimWasParked(t *testing.T) {
 	m.want.Voters = 5
 	add := before[AddVoter](m)
 	m.want.Voters = 3
-	m.pass(everything)
+	m.reconcile(everything)
 	m.arrive(add)
 	m.want.Voters = 5
 	m.endsWith(2, 0, 1, 2, 3, 4)
@@ -167,7 +167,7 @@ func TestLateAddVoterForAParkedPVCWithoutALeader(t *testing.T) {
 	m.want.Voters = 3
 	add := before[AddVoter](m)
 	m.want.Voters = 1
-	m.pass(everything)
+	m.reconcile(everything)
 	m.arrive(add)
 	m.kill(add.NodeID)
 	m.endsWith(2, 0)
@@ -280,7 +280,7 @@ func TestUpDownUpQuickly(t *testing.T) {
 		m := formed(t, 3)
 		for _, m.want.Voters = range []int32{5, 3, 5, 1} {
 			for range pause {
-				m.pass(everything)
+				m.reconcile(everything)
 			}
 		}
 		m.settle(300)
@@ -357,7 +357,7 @@ func TestPodsRefusedByQuota(t *testing.T) {
 	m.revision = "r2"
 	m.untilRolled()
 	m.untilReason(v1alpha1.ReasonScalingVoters) // the reconciler replaces this with the quota's own message
-	if s, want := m.pass(everything), "3 voters, 5 wanted; waiting for member 3 and member 4 to catch up"; s.Message != want || m.changes != 0 {
+	if s, want := m.reconcile(everything), "3 voters, 5 wanted; waiting for member 3 and member 4 to catch up"; s.Message != want || m.changes != 0 {
 		t.Errorf("after %d changes of the voters the step says %q, want none and %q", m.changes, s.Message, want)
 	}
 	m.refuses = nil
@@ -409,7 +409,7 @@ func TestOldMajorityReturnsDuringRecovery(t *testing.T) {
 			committed := m.committed
 			m.acceptVerdict()
 			for range passes {
-				m.pass(everything)
+				m.reconcile(everything)
 			}
 			m.nodesReturn()
 			m.unattended(seconds)
@@ -488,7 +488,7 @@ func TestFirstNodeIDComesBack(t *testing.T) {
 func TestRunningVotersClaimDeleted(t *testing.T) {
 	m := formed(t, 3)
 	m.claimOf(2).Deleting = true
-	for begun := m.now; m.isVoter(2) && m.now.Sub(begun) < time.Minute; m.pass(everything) {
+	for begun := m.now; m.isVoter(2) && m.now.Sub(begun) < time.Minute; m.reconcile(everything) {
 		m.drain(0, 0, 1, 2)
 	}
 	m.endsWith(2, 0, 1, 3)
@@ -498,7 +498,7 @@ func TestRunningVotersClaimDeleted(t *testing.T) {
 func TestOnlyVotersClaimDeleted(t *testing.T) {
 	m := formed(t, 1)
 	m.claimOf(0).Deleting = true
-	for begun := m.now; m.isVoter(0) && m.now.Sub(begun) < time.Minute; m.pass(everything) {
+	for begun := m.now; m.isVoter(0) && m.now.Sub(begun) < time.Minute; m.reconcile(everything) {
 		m.drain(0, 0)
 	}
 	m.endsWith(2, 1)

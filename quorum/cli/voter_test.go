@@ -112,7 +112,7 @@ func TestVoterChangeWhoseAnswerIsLost(t *testing.T) {
 			var once atomic.Bool
 			env.Dial = func(ctx context.Context, network, address string) (net.Conn, error) {
 				conn, err := memnet.For(t).Dial(ctx, network, address)
-				return &deafConn{Conn: conn, key: key, once: &once}, err
+				return &responseDropper{Conn: conn, key: key, once: &once}, err
 			}
 			code = Run(t.Context(), env)
 			return code, once.Load(), out.String(), errs.String()
@@ -134,21 +134,21 @@ func TestVoterChangeWhoseAnswerIsLost(t *testing.T) {
 	})
 }
 
-// deafConn closes the connection instead of delivering the first successful response to a request with
+// responseDropper closes the connection instead of delivering the first successful response to a request with
 // that API key.
-type deafConn struct {
+type responseDropper struct {
 	net.Conn
 	key   int16
 	once  *atomic.Bool
 	asked bool // the last request had that API key
 }
 
-func (c *deafConn) Write(p []byte) (int, error) {
+func (c *responseDropper) Write(p []byte) (int, error) {
 	c.asked = int16(binary.BigEndian.Uint16(p[4:])) == c.key
 	return c.Conn.Write(p)
 }
 
-func (c *deafConn) Read(p []byte) (int, error) {
+func (c *responseDropper) Read(p []byte) (int, error) {
 	n, err := c.Conn.Read(p)
 	const before = 4 + 4 + 1 + 4 // the error code: length, correlation, tags, throttle time
 	if granted := c.asked && n >= before+2 && binary.BigEndian.Uint16(p[before:]) == 0; granted && c.once.CompareAndSwap(false, true) {

@@ -15,7 +15,7 @@ func TestPasswordAlone(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
 		defer cancel()
 		c := Client{Dial: memnet.For(t).Dial, Security: &Security{User: "app", Password: "secret"}}
-		if conn, err := c.connect(ctx, startTaker(t)); err == nil {
+		if conn, err := c.connect(ctx, startAcceptingLeader(t)); err == nil {
 			_ = conn.Close()
 			t.Error("connected in plain")
 		}

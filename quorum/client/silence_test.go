@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// startTaker starts a fake leader that accepts all appends.
-func startTaker(t *testing.T) (address string) {
+// startAcceptingLeader starts a fake leader that accepts all appends.
+func startAcceptingLeader(t *testing.T) (address string) {
 	t.Helper()
 	return startServer(t, wire.Clients, func(self wire.Node, body any) any {
 		switch body.(type) {
@@ -60,7 +60,7 @@ func TestSlowLinkIsNotSilent(t *testing.T) {
 			conn, err := memnet.For(t).Dial(ctx, network, address)
 			return slowConn{conn}, err
 		}}
-		log := must(c.OpenLog([]string{startTaker(t)}, FromEarliest))
+		log := must(c.OpenLog([]string{startAcceptingLeader(t)}, FromEarliest))
 		defer log.Close()
 		ctx, cancel := log.WithSilence(t.Context(), limit)
 		defer cancel()
@@ -99,7 +99,7 @@ func TestSilenceEndsAnAppend(t *testing.T) {
 // A silent member costs one second, not the whole timeout.
 func TestAnotherMemberIsTried(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		silent, leader := startSilent(t), startTaker(t)
+		silent, leader := startSilent(t), startAcceptingLeader(t)
 		for _, bootstrap := range [][]string{{silent, leader}, {leader, silent}} {
 			log := must(newClient(t).OpenLog(bootstrap, FromEarliest))
 			ctx, cancel := context.WithTimeout(t.Context(), 8*time.Second)
@@ -131,7 +131,7 @@ func TestAnotherMemberIsAskedWhoLeads(t *testing.T) {
 
 func TestRecordThatIsTooLarge(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		log := must(newClient(t).OpenLog([]string{startTaker(t)}, FromEarliest))
+		log := must(newClient(t).OpenLog([]string{startAcceptingLeader(t)}, FromEarliest))
 		defer log.Close()
 		_, err := log.Append(t.Context(), []byte("k"), make([]byte, MaxRecordBytes))
 		const want = "MESSAGE_TOO_LARGE: key, value and headers have 8388609 bytes: including length prefixes, " +
@@ -144,7 +144,7 @@ func TestRecordThatIsTooLarge(t *testing.T) {
 
 // A record that needs its own batch waits for earlier appends, but not for those that start later.
 func TestLargeRecordAmongOthers(t *testing.T) {
-	log := must(new(Client).OpenLog([]string{startTaker(t)}, FromEarliest))
+	log := must(new(Client).OpenLog([]string{startAcceptingLeader(t)}, FromEarliest))
 	defer log.Close()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 	defer cancel()

@@ -25,7 +25,7 @@ func TestStaticMembersChangeTheirAssignor(t *testing.T) {
 	b.share(first, second)
 
 	got[Joined](b, start("a", "roundrobin", "range"))
-	b.anew() // the new coordinator must still know both assignors of a
+	b.recreate() // the new coordinator must still know both assignors of a
 	if !b.waits(start("b", "roundrobin", "range")) {
 		t.Fatal("the group did not rebalance when all members preferred another assignor")
 	}

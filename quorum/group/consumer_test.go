@@ -10,7 +10,7 @@ import (
 // newer is a client of the consumer protocol. Like the Java client, it omits fields that have not
 // changed.
 type newer struct {
-	b        *board
+	b        *fakeLeader
 	id       string
 	instance string
 	epoch    int32

@@ -14,9 +14,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// board stands in for the quorum's leader: it collects the responses, and stores the group records as
+// fakeLeader stands in for the quorum's leader: it collects the responses, and stores the group records as
 // the log would.
-type board struct {
+type fakeLeader struct {
 	t       testing.TB
 	c       *Coordinator
 	rand    *rand.Rand
@@ -28,20 +28,20 @@ type board struct {
 	notes   map[string][]byte
 }
 
-func newBoard(t testing.TB) *board {
-	b := &board{t: t, rand: rand.New(rand.NewPCG(1, 1)), now: raft.Instant(time.Hour), answers: map[raft.RequestID]Answer{}, notes: map[string][]byte{}}
+func newBoard(t testing.TB) *fakeLeader {
+	b := &fakeLeader{t: t, rand: rand.New(rand.NewPCG(1, 1)), now: raft.Instant(time.Hour), answers: map[raft.RequestID]Answer{}, notes: map[string][]byte{}}
 	b.lead()
 	return b
 }
 
 // lead starts the next leader's coordinator from the stored records.
-func (b *board) lead() {
+func (b *fakeLeader) lead() {
 	b.epoch++
-	b.anew()
+	b.recreate()
 }
 
-// anew creates another coordinator in the same epoch.
-func (b *board) anew() {
+// recreate creates another coordinator in the same epoch.
+func (b *fakeLeader) recreate() {
 	var notes []record.GroupRecord
 	for key, value := range b.notes {
 		notes = append(notes, record.GroupRecord{Key: []byte(key), Value: value})
@@ -49,9 +49,11 @@ func (b *board) anew() {
 	b.c = New(Options{Epoch: b.epoch, Rand: b.rand, Topic: "topic", Retention: 7 * 24 * time.Hour, FirstJoinDelay: b.delay}, b.now, b.wall(), notes)
 }
 
-func (b *board) wall() time.Time { return time.UnixMilli(1_700_000_000_000).Add(time.Duration(b.now)) }
+func (b *fakeLeader) wall() time.Time {
+	return time.UnixMilli(1_700_000_000_000).Add(time.Duration(b.now))
+}
 
-func (b *board) take(out Output) {
+func (b *fakeLeader) take(out Output) {
 	b.t.Helper()
 	for _, n := range out.Records {
 		if n.Value == nil {
@@ -69,7 +71,7 @@ func (b *board) take(out Output) {
 }
 
 // ask sends a request; its answer may come later.
-func (b *board) ask(r Request) raft.RequestID {
+func (b *fakeLeader) ask(r Request) raft.RequestID {
 	b.t.Helper()
 	b.lastID++
 	b.take(b.c.Step(b.now, b.wall(), b.lastID, r))
@@ -77,7 +79,7 @@ func (b *board) ask(r Request) raft.RequestID {
 }
 
 // pass advances the time and calls Tick at each deadline.
-func (b *board) pass(d time.Duration) {
+func (b *fakeLeader) pass(d time.Duration) {
 	b.t.Helper()
 	for until := b.now.Add(d); ; {
 		if next := b.c.Deadline(); next > until {
@@ -95,7 +97,7 @@ func (b *board) pass(d time.Duration) {
 }
 
 // got returns a response that must have been sent by now.
-func got[T Response](b *board, id raft.RequestID) T {
+func got[T Response](b *fakeLeader, id raft.RequestID) T {
 	b.t.Helper()
 	r, ok := b.answers[id].Response.(T)
 	if !ok {
@@ -104,7 +106,7 @@ func got[T Response](b *board, id raft.RequestID) T {
 	return r
 }
 
-func (b *board) waits(id raft.RequestID) bool { _, answered := b.answers[id]; return !answered }
+func (b *fakeLeader) waits(id raft.RequestID) bool { _, answered := b.answers[id]; return !answered }
 
 func join(member string) Join {
 	return Join{
@@ -115,7 +117,7 @@ func join(member string) Join {
 
 // enter joins a new member, as clients do from version 4 on. The other members rejoin when a heartbeat
 // tells them to.
-func (b *board) enter(others ...string) (id string) {
+func (b *fakeLeader) enter(others ...string) (id string) {
 	b.t.Helper()
 	first := join("")
 	first.WantsMemberIDOnly = true
@@ -134,11 +136,11 @@ func (b *board) enter(others ...string) (id string) {
 	return named.Member
 }
 
-func (b *board) generation() int32 { return b.c.groups["g"].generation }
+func (b *fakeLeader) generation() int32 { return b.c.groups["g"].generation }
 
 // share syncs all members. The group leader assigns the partition to the lowest id, as the range
 // assignor does.
-func (b *board) share(joined ...raft.RequestID) {
+func (b *fakeLeader) share(joined ...raft.RequestID) {
 	b.t.Helper()
 	var leader Sync
 	var syncs []raft.RequestID
@@ -169,7 +171,7 @@ func (b *board) share(joined ...raft.RequestID) {
 }
 
 // owner returns the member that has the partition.
-func (b *board) owner() string {
+func (b *fakeLeader) owner() string {
 	b.t.Helper()
 	owner := ""
 	for _, m := range b.c.groups["g"].members {
@@ -183,7 +185,7 @@ func (b *board) owner() string {
 	return owner
 }
 
-func (b *board) beat(member string) raft.ErrorCode {
+func (b *fakeLeader) beat(member string) raft.ErrorCode {
 	b.t.Helper()
 	return got[Beat](b, b.ask(Heartbeat{Group: "g", Member: member, Generation: b.generation()})).Error
 }
@@ -403,7 +405,7 @@ func TestNoTwoMembersHaveOneID(t *testing.T) {
 	named := join("")
 	named.WantsMemberIDOnly = true
 	forgotten := got[Joined](b, b.ask(named)).Member
-	b.anew()
+	b.recreate()
 	one := b.enter()
 	if one == forgotten {
 		t.Fatalf("two clients are named %s", one)
@@ -413,7 +415,7 @@ func TestNoTwoMembersHaveOneID(t *testing.T) {
 	}
 }
 
-func (b *board) position(group string) Position {
+func (b *fakeLeader) position(group string) Position {
 	b.t.Helper()
 	f := b.c.Fetched(Fetch{Groups: []FetchGroup{{Group: group, Epoch: -1}}}, func(key string) []byte { return b.notes[key] })
 	if f.Error != raft.NoError || f.Groups[0].Error != raft.NoError {
@@ -551,7 +553,7 @@ func TestGroupsAreBounded(t *testing.T) {
 func TestFirstJoinWaits(t *testing.T) {
 	b := newBoard(t)
 	b.delay = FirstJoinDelay
-	b.anew()
+	b.recreate()
 	first := b.ask(join(""))
 	b.pass(FirstJoinDelay - time.Millisecond)
 	second := b.ask(join(""))

@@ -18,7 +18,7 @@ func FuzzCoordinator(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script []byte) {
 		b := newBoard(t)
 		b.delay = FirstJoinDelay * time.Duration(len(script)%2)
-		b.anew()
+		b.recreate()
 		type client struct {
 			id         string
 			generation int32

@@ -11,10 +11,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// untold is a file system with a limit that statfs does not show.
-type untold struct{ vfs.FS }
+// hiddenQuota is a file system with a limit that statfs does not show.
+type hiddenQuota struct{ vfs.FS }
 
-func (untold) FreeSpace(string) (int64, error) { return 1 << 40, nil }
+func (hiddenQuota) FreeSpace(string) (int64, error) { return 1 << 40, nil }
 
 // silent is a file system whose statfs fails.
 type silent struct{ vfs.FS }
@@ -54,7 +54,7 @@ func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 	for _, told := range []bool{false, true} { // the same holds with log.reserve.bytes=0
 		d := newDriver(t, 1)
 		if d.storage.Ballast, d.storage.SegmentBytes = ballast, 3000; !told {
-			d.through = untold{d.fs}
+			d.through = hiddenQuota{d.fs}
 		}
 		d.reopen()
 		d.pass(10 * time.Second)
@@ -106,7 +106,7 @@ func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 // Fetch that it is below its reserve.
 func TestFollowerHitsAQuota(t *testing.T) {
 	d := newDriver(t, 3)
-	d.through, d.storage.Ballast = untold{d.fs}, ballast
+	d.through, d.storage.Ballast = hiddenQuota{d.fs}, ballast
 	d.reopen()
 	to := d.follow(6)
 	d.limit(2000)

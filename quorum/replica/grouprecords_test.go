@@ -9,16 +9,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// note makes a leader write one group record.
-func (d *driver) note(key, value string) {
+// writeGroupRecord makes a leader write one group record.
+func (d *driver) writeGroupRecord(key, value string) {
 	d.t.Helper()
-	if code := d.tryNote(key, value); code != raft.NoError {
+	if code := d.tryGroupRecord(key, value); code != raft.NoError {
 		d.t.Fatalf("note %s=%s: error %d", key, value, code)
 	}
 }
 
-// tryNote is like note, but returns the result.
-func (d *driver) tryNote(key, value string) raft.ErrorCode {
+// tryGroupRecord is like writeGroupRecord, but returns the result.
+func (d *driver) tryGroupRecord(key, value string) raft.ErrorCode {
 	d.r.now, d.r.out = d.now, Output{}
 	written := raft.ErrorCode(-2)
 	d.r.writeGroupRecords([]record.GroupRecord{{Key: []byte(key), Value: []byte(value)}}, func(code raft.ErrorCode) { written = code })
@@ -74,8 +74,8 @@ func TestTopicEndsAfterTheLastDataRecord(t *testing.T) {
 	}
 	last := answer[ProduceResult](d, d.produce(d.batch(-1, -1, 3), 0)).BaseOffset + 3
 	wait := d.read(last, 1, time.Hour)
-	d.note("a", "1")
-	d.note("a", "2")
+	d.writeGroupRecord("a", "1")
+	d.writeGroupRecord("a", "2")
 	if d.answered(wait) {
 		t.Errorf("a reader that waits for records was answered %+v for a note", d.answers[wait])
 	}
@@ -107,7 +107,7 @@ func TestTopicEndsAfterTheLastDataRecord(t *testing.T) {
 	}
 	last = answer[ProduceResult](d, d.produce(batch, 0)).BaseOffset + 1
 	for range 3 { // the first snapshot keeps the tombstone
-		d.note("a", "3")
+		d.writeGroupRecord("a", "3")
 		d.wall += 2 * time.Hour
 		d.pass(2 * time.Hour)
 		check("after a snapshot")
@@ -130,11 +130,11 @@ func TestAllGroupRecordsFitIntoASnapshot(t *testing.T) {
 	d.reopenWith(0, Snapshots{Interval: time.Hour})
 	d.pass(10 * time.Second)
 	large := strings.Repeat("x", maxGroupBytes*3/4)
-	d.note("a", large)
-	if code := d.tryNote("b", large); code != raft.RecordBatchTooLarge {
+	d.writeGroupRecord("a", large)
+	if code := d.tryGroupRecord("b", large); code != raft.RecordBatchTooLarge {
 		t.Errorf("a note that is too much was answered error %d, want %d", code, raft.RecordBatchTooLarge)
 	}
-	d.note("a", large) // it replaces itself
+	d.writeGroupRecord("a", large) // it replaces itself
 	d.pass(2 * time.Hour)
 	if d.r.Snapshots().Newest.ID.Offset == 0 {
 		t.Fatal("no snapshot was made")

@@ -9,14 +9,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// notebook follows a log that a test writes.
-type notebook struct {
+// groupLog follows a log that a test writes.
+type groupLog struct {
 	*Groups
 	t    *testing.T
 	next int64
 }
 
-func (n *notebook) records(count int64) {
+func (n *groupLog) records(count int64) {
 	n.t.Helper()
 	b := record.NewBuilder(0, record.None)
 	for range count {
@@ -29,7 +29,7 @@ func (n *notebook) records(count int64) {
 	n.append(raw)
 }
 
-func (n *notebook) note(pairs ...string) {
+func (n *groupLog) note(pairs ...string) {
 	n.t.Helper()
 	var notes []record.GroupRecord
 	for i := 0; i < len(pairs); i += 2 {
@@ -44,7 +44,7 @@ func (n *notebook) note(pairs ...string) {
 	n.append(raw)
 }
 
-func (n *notebook) append(raw []byte) {
+func (n *groupLog) append(raw []byte) {
 	n.t.Helper()
 	b, err := record.Parse(raw)
 	if err != nil {
@@ -55,7 +55,7 @@ func (n *notebook) append(raw []byte) {
 	clear(raw) // a batch is valid during the call only
 }
 
-func (n *notebook) want(recordEnd int64, pairs ...string) {
+func (n *groupLog) want(recordEnd int64, pairs ...string) {
 	n.t.Helper()
 	want, got := map[string]string{}, map[string]string{}
 	size := 0
@@ -74,7 +74,7 @@ func (n *notebook) want(recordEnd int64, pairs ...string) {
 // Group records and the end of the data take effect once they are below the high watermark. Truncated
 // batches never do.
 func TestGroupsFollowTheLog(t *testing.T) {
-	n := &notebook{Groups: NewGroups(), t: t}
+	n := &groupLog{Groups: NewGroups(), t: t}
 	n.records(3)
 	n.note("a", "1", "b", "1")
 	n.want(0)
@@ -97,7 +97,7 @@ func TestGroupsFollowTheLog(t *testing.T) {
 // A checkpoint contains the group records. One without them leaves the member's state incomplete until
 // the leader writes them all again.
 func TestGroupsBeginWithACheckpoint(t *testing.T) {
-	n := &notebook{Groups: NewGroups(), t: t, next: 10}
+	n := &groupLog{Groups: NewGroups(), t: t, next: 10}
 	n.note("a", "2")
 	n.Begin(10, &record.GroupSnapshot{RecordEnd: 8, Records: []record.GroupRecord{{Key: []byte("a"), Value: []byte("1")}, {Key: []byte("b"), Value: []byte("1")}}})
 	n.want(8, "a", "1", "b", "1")
@@ -107,7 +107,7 @@ func TestGroupsBeginWithACheckpoint(t *testing.T) {
 		t.Errorf("for the next checkpoint (-want +got)\n%s", diff)
 	}
 
-	n = &notebook{Groups: NewGroups(), t: t, next: 10}
+	n = &groupLog{Groups: NewGroups(), t: t, next: 10}
 	n.Begin(10, nil)
 	n.note("a", "2")
 	n.Committed(11)

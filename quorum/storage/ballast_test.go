@@ -22,10 +22,10 @@ var ballasted = func() storage.Options {
 	return o
 }()
 
-// untold is a file system with a limit that statfs does not show.
-type untold struct{ vfs.FS }
+// hiddenQuota is a file system with a limit that statfs does not show.
+type hiddenQuota struct{ vfs.FS }
 
-func (untold) FreeSpace(string) (int64, error) { return 1 << 40, nil }
+func (hiddenQuota) FreeSpace(string) (int64, error) { return 1 << 40, nil }
 
 func space(t *testing.T, d *storage.Dir) storage.Space {
 	t.Helper()
@@ -94,7 +94,7 @@ func TestBallastAcrossRestarts(t *testing.T) {
 // again, the directory is below its reserve and full.
 func TestBallastFreesSpaceForAnAppend(t *testing.T) {
 	disk := formatted(t)
-	d := open(t, untold{disk}, ballasted)
+	d := open(t, hiddenQuota{disk}, ballasted)
 	defer d.Abandon()
 	mustAppend(t, d, batch(0, 1, 3))
 	if s := space(t, d); s.Below || s.Full {
@@ -156,7 +156,7 @@ func TestPowerCutAtEveryCallOfTheBallast(t *testing.T) {
 				}
 				var seen vfs.FS = left
 				if room > 0 && p == 0.5 {
-					seen = untold{left}
+					seen = hiddenQuota{left}
 				}
 				d, err := storage.Open(seen, dataDir, ballasted)
 				if err != nil {

@@ -27,9 +27,9 @@ func benchDir(b testing.TB) (*storage.Dir, string) {
 	return d, dir
 }
 
-// beside alternates between ours and plain, and reports the median time of ours and its median ratio
+// compareWithPlain alternates between ours and plain, and reports the median time of ours and its median ratio
 // to plain. On a shared machine, only measurements that alternate give a meaningful ratio.
-func beside(b *testing.B, bytes int64, ours, plain func()) {
+func compareWithPlain(b *testing.B, bytes int64, ours, plain func()) {
 	b.Helper()
 	took := make([]time.Duration, 0, 1<<20) // allocated in advance, so that it does not count as an allocation of ours
 	takes := make([]time.Duration, 0, 1<<20)
@@ -78,7 +78,7 @@ func BenchmarkAppendFlush(b *testing.B) {
 			defer d.Abandon()
 			raw := batchOf(0, 1, 1, size)
 			f, at := plainFile(b), int64(0)
-			beside(b, int64(len(raw)), func() {
+			compareWithPlain(b, int64(len(raw)), func() {
 				record.Stamp(raw, d.Log.End(), 1)
 				mustAppend(b, d, raw)
 				mustFlush(b, d)
@@ -102,7 +102,7 @@ func BenchmarkAppend(b *testing.B) {
 	all := slices.Concat(group...)
 	f, at := plainFile(b), int64(0)
 	unsynced := 0
-	beside(b, int64(len(all)), func() {
+	compareWithPlain(b, int64(len(all)), func() {
 		for i, raw := range group {
 			record.Stamp(raw, d.Log.End()+int64(i), 1)
 		}
@@ -140,7 +140,7 @@ func BenchmarkRead(b *testing.B) {
 			buf, same := make([]byte, 2<<20), make([]byte, 2<<20)
 			n := len(ok(d.Log.Read(buf, 0, maxBytes, end)))
 			offset, at := int64(0), int64(0)
-			beside(b, int64(n), func() {
+			compareWithPlain(b, int64(n), func() {
 				ok(d.Log.Read(buf, offset, maxBytes, end))
 				if offset += 7919; offset >= end-2000 {
 					offset -= end - 2000
@@ -164,7 +164,7 @@ func BenchmarkOpen(b *testing.B) {
 	d.MarkCommitted(0, d.Log.End())
 	mustClose(b, d)
 	buf := make([]byte, 1<<20)
-	beside(b, size, func() {
+	compareWithPlain(b, size, func() {
 		ok(storage.Open(vfs.OS, dir, opts)).Abandon()
 	}, func() {
 		f := ok(os.Open(filepath.Join(dir, "__cluster_metadata-0", "00000000000000000000.log")))

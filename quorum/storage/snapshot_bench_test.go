@@ -197,7 +197,7 @@ func BenchmarkDownload(b *testing.B) {
 	defer func() { _ = from.Close() }()
 	to := plainFile(b)
 	buf := make([]byte, 1<<20)
-	beside(b, info.Size, func() {
+	compareWithPlain(b, info.Size, func() {
 		copyCheckpoint(b, d, follower, info, buf)
 	}, func() {
 		ok(0, to.Truncate(0))
@@ -223,7 +223,7 @@ func BenchmarkReadCheckpoint(b *testing.B) {
 	defer func() { _ = from.Close() }()
 	buf := make([]byte, 2<<20)
 	offset, position := int64(0), int64(0)
-	beside(b, 1<<20, func() {
+	compareWithPlain(b, 1<<20, func() {
 		data := ok(d.ReadFrom(buf, offset, 1<<20, info.ID.Offset))
 		for h, err := range record.Headers(data) {
 			if err != nil {

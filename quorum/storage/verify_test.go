@@ -115,21 +115,21 @@ func compacted(t testing.TB) *vfs.Mem {
 	return fsys
 }
 
-// told is how precisely Verify reports a changed byte.
-type told int
+// precision is how precisely Verify reports a changed byte.
+type precision int
 
 const (
-	nothing told = iota
-	warning      // a warning about the file
-	damaged      // damage in the file
-	placed       // damage at the exact place: the small file, or the batch that contains the byte
+	nothing precision = iota
+	warning           // a warning about the file
+	damaged           // damage in the file
+	placed            // damage at the exact place: the small file, or the batch that contains the byte
 )
 
-// less lists the files for which Verify cannot name the exact place, and why.
-var less = []struct {
+// imprecise lists the files for which Verify cannot name the exact place, and why.
+var imprecise = []struct {
 	dirs  string // prefix of the directories' names
 	kind  inspect.Kind
-	least told
+	least precision
 	why   string
 }{
 	{"ours, compacted", inspect.KindCheckpoint, damaged, "its footer sums up all offsets and epochs, so one that changed within a gap is known, but not whose"},
@@ -141,7 +141,7 @@ var less = []struct {
 }
 
 // TestAFlippedByteIsFound flips bytes in every file of our and Kafka's directories. Verify must report
-// damage at the exact batch or small file, except for the files in less.
+// damage at the exact batch or small file, except for the files in imprecise.
 func TestAFlippedByteIsFound(t *testing.T) {
 	dirs := map[string]*vfs.Mem{"ours": ours(t), "ours, never run": formatted(t), "ours, compacted": compacted(t)}
 	for _, dir := range kafkasDirs {
@@ -156,7 +156,7 @@ func TestAFlippedByteIsFound(t *testing.T) {
 				data := all[name]
 				kind := inspect.KindOf(path.Base(name))
 				least, why := placed, ""
-				for _, l := range less {
+				for _, l := range imprecise {
 					if l.kind == kind && strings.HasPrefix(dir, l.dirs) {
 						least, why = l.least, l.why
 					}
@@ -174,7 +174,7 @@ func TestAFlippedByteIsFound(t *testing.T) {
 						}
 					}
 					r := verify(t, fsys)
-					got := tells(r, name, from)
+					got := precisionOf(r, name, from)
 					if count[got]++; got < least {
 						t.Errorf("%s: byte %d of what begins at %d: %#02x became %#02x: %v", name, f.at, from, data[f.at], b[f.at], r.Findings)
 					}
@@ -186,9 +186,9 @@ func TestAFlippedByteIsFound(t *testing.T) {
 	}
 }
 
-// tells returns how precisely a report locates a change in a file, or in the batch that starts at the
+// precisionOf returns how precisely a report locates a change in a file, or in the batch that starts at the
 // given position.
-func tells(r *inspect.Report, name string, from int) told {
+func precisionOf(r *inspect.Report, name string, from int) precision {
 	got := nothing
 	for _, f := range r.Findings {
 		own := path.Join(dataDir, f.File) == name
