@@ -182,7 +182,7 @@ func TestQuotaIsReservedForAVoter(t *testing.T) {
 		made          []string
 	}{
 		{"a voter is refused", view, "q-1", exceededQuota, []string{"q-2"}},
-		{"a voter is refused while nobody answers", nil, "q-1", exceededQuota, []string{"q-2"}},
+		{"a voter is refused while no member responds", nil, "q-1", exceededQuota, []string{"q-2"}},
 		{"an observer is refused", view, "q-1000", exceededQuota, []string{"q-1", "q-2", "q-3"}},
 		{"a voter is refused, and not by a quota", view, "q-1", "no team", []string{"q-2", "q-1000", "q-3"}},
 	} {
@@ -221,7 +221,7 @@ func TestObserversGetQuotaInOrder(t *testing.T) {
 	s.obs.Revision.SameQuota = s.sameQuota()
 	r, made := refusing("q-1000", exceededQuota)
 	if err, want := r.act(t.Context(), s, step), []string{"q-1003"}; !isRefusal(err) || !slices.Equal(*made, want) || !s.results.OverQuota(s.obs, 1001) {
-		t.Errorf("made %v, want %v; observer 1001 waits for room: %t; the error is %v", *made, want, s.results.OverQuota(s.obs, 1001), err)
+		t.Errorf("made %v, want %v; observer 1001 waits for quota: %t; the error is %v", *made, want, s.results.OverQuota(s.obs, 1001), err)
 	}
 }
 

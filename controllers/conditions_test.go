@@ -103,7 +103,7 @@ func TestTroubleInConditions(t *testing.T) {
 			},
 			available: "False DiskFull", stalled: "DiskFull", ready: "q-0", member: 1, message: "less free space than its reserve",
 		},
-		"ST-02 all disks are full and nobody leads": {
+		"ST-02 all disks are full and there is no leader": {
 			change: func(s *scope, a []*status.Member) {
 				leaderGone(a)
 				for id := range a {
@@ -128,7 +128,7 @@ func TestTroubleInConditions(t *testing.T) {
 			change:    func(s *scope, a []*status.Member) { diskFull(s, a, 2) },
 			available: "True Available", stalled: "DiskFull", ready: "q-2 is not ready: its disk", member: 2, message: "less free space than its reserve",
 		},
-		"ST-02 two disks of three have room again": {
+		"ST-02 two disks of three have space again": {
 			change:    func(s *scope, a []*status.Member) { diskFull(s, a, 0) },
 			available: "True Available", stalled: "DiskFull", ready: "q-0", member: 1, message: "",
 		},
@@ -152,7 +152,7 @@ func TestTroubleInConditions(t *testing.T) {
 			},
 			available: "False MajorityLost", stalled: "MajorityLost", ready: "1 of 3 voters have their disks", member: 0, message: "there is no Pod",
 		},
-		"a person has accepted a recovery, and is no longer asked for": {
+		"a user has accepted a recovery, and is no longer asked for": {
 			change: func(s *scope, a []*status.Member) {
 				s.obs.Claims, s.obs.Pods = s.obs.Claims[2:], s.obs.Pods[2:]
 				s.obs.Claims[0].Recovery, s.obs.Request = &plan.Recovery{Verdict: "v", NodeID: 2}, &plan.Request{Accepted: "v"}
@@ -187,7 +187,7 @@ func TestTroubleInConditions(t *testing.T) {
 			step := plan.Next(s.obs)
 			for _, a := range step.Actions {
 				if _, observerOnly := a.(plan.CreateClaim); plan.Disruptive(a) || observerOnly {
-					t.Errorf("it does %T %v, want nothing of this kind without a person", a, a)
+					t.Errorf("it does %T %v, want nothing of this kind without a user", a, a)
 				}
 			}
 			next := statusOf(s, step, nil)

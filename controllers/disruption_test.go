@@ -195,7 +195,7 @@ var _ = Describe("A disrupted quorum", func() {
 			g.Expect(meta.IsStatusConditionTrue(live.Status.Conditions, v1alpha1.ConditionQuorumAvailable)).To(BeTrue(), func() string { return describe(ctx, live) })
 			g.Expect(live.Status.Members[0].Message).To(ContainSubstring("less free space than its reserve"))
 		}).WithContext(ctx).Should(Succeed())
-		appendOne(ctx, mq, "two of three have room")
+		appendOne(ctx, mq, "two of three have space")
 		fill(false, 0)
 		expectSteadyState(ctx, op, mq)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))

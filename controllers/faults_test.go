@@ -237,7 +237,7 @@ var _ = It("A fault at every API call of growing volumes leads to the same end",
 			Expect(c.Status().Patch(ctx, &pvc, client.MergeFrom(before))).To(Succeed())
 		}
 		expectCurrent(ctx, mq)
-		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
 		Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(claims))
 	}
 }, SpecTimeout(4*time.Minute))

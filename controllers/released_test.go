@@ -141,7 +141,7 @@ var _ = Describe("The released operator", func() {
 		stop := startReleasedOperator(ctx, ns, release010)
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(1)) })
 		before := expectVoters(ctx, mq, 0, 1, 2)
-		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
 		var budget policyv1.PodDisruptionBudget
 		Expect(c.Get(ctx, client.ObjectKey{Namespace: ns, Name: "q-voters"}, &budget)).To(Succeed())
 		Expect(budget.Spec.MinAvailable).To(HaveValue(Equal(intstr.FromInt32(2))))
@@ -156,7 +156,7 @@ var _ = Describe("The released operator", func() {
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Rollout.MinReadySeconds = new(int32(0)) })
 		expectVoters(ctx, mq, 0, 1, 2)
 		expectSteadyState(ctx, op, mq)
-		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
 		Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(claims), "no disk is made, and none is deleted")
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(10*time.Minute))

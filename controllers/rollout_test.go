@@ -348,7 +348,7 @@ var _ = Describe("A rolling upgrade", func() {
 		}
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.PodTemplate = nil })
 		expectSteadyState(ctx, op, mq)
-		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody was restarted")
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member was restarted")
 		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).NotTo(BeEmpty())
 		Expect(eventsOf(ctx, mq, "RolloutStarted")).To(BeEmpty())
 	}, SpecTimeout(2*time.Minute))
@@ -388,7 +388,7 @@ var _ = Describe("A rolling upgrade", func() {
 			recount(g)
 			g.Expect(updated(ctx, mq, imageB)).To(HaveLen(room), func() string { return describe(ctx, refreshed(ctx, mq)) })
 		}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
-		Expect(membersOf(ctx, mq)).NotTo(HaveKey("q-1001"), "it has taken the room of another member")
+		Expect(membersOf(ctx, mq)).NotTo(HaveKey("q-1001"), "it has taken the quota of another member")
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Observers.Replicas = new(observers) })
 		expectRolled(ctx, mq, imageB)
 		Expect(eventsOf(ctx, mq, v1alpha1.ReasonInvalidTemplate)).To(BeEmpty())

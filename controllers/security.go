@@ -102,7 +102,7 @@ func accessFacts(s *scope) access.Facts {
 func (s *scope) planSecurity() (err error) {
 	sec := s.security
 	if sec == nil || sec.problem != nil {
-		return nil //nolint:nilerr // the status tells of it
+		return nil //nolint:nilerr // the status reports it
 	}
 	for i := range sec.facts.Members {
 		m := &sec.facts.Members[i]

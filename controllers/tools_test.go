@@ -112,7 +112,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		again := b.create(ctx)
 		after := expectCurrent(ctx, again)
 		Expect(after.Status.ClusterID).To(Equal(before.Status.ClusterID))
-		Expect(after.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch), "nobody was elected")
+		Expect(after.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch), "there was no election")
 		Expect(uidsOf(ctx, again)).To(Equal(uids))
 		expectSteadyState(ctx, op, again)
 		for _, obj := range objectsOf(ctx, again) {

@@ -85,7 +85,7 @@ var _ = Describe("Volumes", func() {
 		expectCurrent(ctx, mq)
 		pvc = claim()
 		Expect(pvc.Spec.Resources.Requests.Storage().String()).To(Equal("2Gi"), "nothing shrinks")
-		Expect(uidsOf(ctx, mq)).To(Equal(uids), "nobody restarts")
+		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
 	}, SpecTimeout(3*time.Minute))
 })
 

@@ -108,7 +108,7 @@ var _ = Describe("The voters", func() {
 
 		scaleVoters(ctx, mq, 5)
 		five := expectVoters(ctx, mq, 0, 1, 2, 3, 4)
-		Expect(five.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch), "nobody was elected on the way up")
+		Expect(five.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch), "there was no election on the way up")
 		Expect(five.Status.Quorum.Tolerates).To(BeEquivalentTo(2))
 		for name, uid := range uids {
 			Expect(uidsOf(ctx, mq)).To(HaveKeyWithValue(name, uid), "%s was restarted", name)
@@ -191,7 +191,7 @@ var _ = Describe("A voter's disk", func() {
 		Eventually(func() string { return memberStatusOf(refreshed(ctx, mq), victim).DirectoryID }).WithContext(ctx).ShouldNot(Equal(old.DirectoryID))
 		healed := expectVoters(ctx, mq, 0, 1, 2)
 		Expect(memberStatusOf(healed, victim).Claim).To(Equal(old.Claim), "the disk that is there is used")
-		Expect(healed.Status.Leader.Epoch).To(Equal(live.Status.Leader.Epoch), "nobody was elected")
+		Expect(healed.Status.Leader.Epoch).To(Equal(live.Status.Leader.Epoch), "there was no election")
 		Eventually(func() []string { return eventsOf(ctx, mq, "VoterReplaced") }).WithContext(ctx).Should(HaveLen(1))
 		writes.expectAllKept(ctx, mq)
 		expectSteadyState(ctx, op, mq)

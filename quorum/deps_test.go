@@ -9,7 +9,7 @@ import (
 	"testing"
 )
 
-var update = flag.Bool("update", false, "write deps.txt anew")
+var update = flag.Bool("update", false, "rewrite deps.txt")
 
 // The quorum binary links only what deps.txt lists. A new line there needs review: no Kubernetes, and
 // at most 32 modules.

@@ -210,6 +210,6 @@ func golden(t *testing.T, name, got string) {
 		t.Fatal(err)
 	}
 	if diff := cmp.Diff(string(want), got); diff != "" {
-		t.Errorf("%s differs (-want +got); REWRITE=1 go test writes it anew:\n%s", name, diff)
+		t.Errorf("%s differs (-want +got); REWRITE=1 go test rewrites it:\n%s", name, diff)
 	}
 }

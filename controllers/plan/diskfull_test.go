@@ -21,18 +21,18 @@ func TestRolloutWithFullDisks(t *testing.T) {
 			o: quiet(upgrade(), full(0, 1, 2), unready(0, 1, 2), hour, uncommitted), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{CheckPod{2, "c2", newRevision}, DeletePod{"orders-2", "u-2", 2}},
 		},
-		"also if the disks are so full that nobody stands for election": {
+		"also if the disks are so full that no voter campaigns": {
 			o: quiet(upgrade(), full(0, 1, 2), unready(0, 1, 2), notFollowing(0, 1, 2), noLeader), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{CheckPod{2, "c2", newRevision}, DeletePod{"orders-2", "u-2", 2}},
 		},
-		"the second one, once the first has made room and leads": {
+		"the second one, once the first has freed space and leads": {
 			o: quiet(upgrade(2), leader(2), full(0, 1), unready(0, 1, 2), lagging(time.Hour, 0, 1), uncommitted), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{DeletePod{"orders-1", "u-1", 1}},
 		},
 		"not before the first has what the leader has": {
 			o: quiet(upgrade(2), full(0, 1), unready(0, 1, 2), hour, uncommitted), reason: v1alpha1.ReasonLeaderNotCommitting,
 		},
-		"nor if the first has made no room": {
+		"nor if the first has freed no space": {
 			o: quiet(upgrade(2), full(0, 1, 2), unready(0, 2), hour), reason: v1alpha1.ReasonDiskFull, stalled: true,
 		},
 		"nor while another voter starts again": {
@@ -44,7 +44,7 @@ func TestRolloutWithFullDisks(t *testing.T) {
 		"the leader waits for one to hand over to": {
 			o: quiet(upgrade(0, 2), full(1), uncommitted), reason: v1alpha1.ReasonLeaderNotCommitting,
 		},
-		"with room on a majority the usual order holds": {
+		"with space on a majority the usual order holds": {
 			o: quiet(upgrade(), full(2), unready(2)), reason: v1alpha1.ReasonReplacing,
 			actions: []Action{CheckPod{1000, "c1000", newRevision}, EvictPod{"orders-1000", "u-1000", 1000}},
 		},

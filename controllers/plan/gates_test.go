@@ -77,7 +77,7 @@ func TestSafeToRestart(t *testing.T) {
 	}{
 		"a quiet quorum is safe":                       {quiet(), ""},
 		"there is none yet":                            {empty(), v1alpha1.ReasonNotBootstrapped},
-		"nobody leads":                                 {quiet(noLeader), v1alpha1.ReasonNoLeader},
+		"there is no leader":                           {quiet(noLeader), v1alpha1.ReasonNoLeader},
 		"the next candidate speaks for all":            {quiet(upgrade(1000, 2), fresh(2)), v1alpha1.ReasonSettling},
 		"one voter down leaves none to spare":          {quiet(lagging(time.Minute, 0), upgrade(1000)), v1alpha1.ReasonQuorumAtStake},
 		"and what it has from it goes first":           {quiet(waiting("CrashLoopBackOff", 0), upgrade(1000)), v1alpha1.ReasonMemberNotReady},

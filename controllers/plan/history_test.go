@@ -82,7 +82,7 @@ func TestPlantedBugsAreFound(t *testing.T) {
 				o.Identity.Replacements[i].At = time.Time{}
 			}
 		})},
-		{"whoever runs is caught up", "majority rule", blind(lagging(0, 0, 1, 2, 3, 4, 5, 6))},
+		{"every running member counts as caught up", "majority rule", blind(lagging(0, 0, 1, 2, 3, 4, 5, 6))},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
 			for seed := range uint64(5000) {

@@ -84,7 +84,7 @@ func TestQuietTimes(t *testing.T) {
 			o:      quiet(func(o *Observation) { o.Revision.Newest = false }),
 			reason: v1alpha1.ReasonApplying, actions: []Action{RaiseRevision{newRevision}},
 		},
-		"revisions that nobody uses are dropped beyond ten, the oldest first": {
+		"revisions that no Pod uses are dropped beyond ten, the oldest first": {
 			o: quiet(func(o *Observation) {
 				for _, n := range []string{"a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l"} {
 					o.Revisions = append(o.Revisions, OldRevision{Name: n, UID: "u", Config: "v"})
@@ -168,7 +168,7 @@ func TestRollout(t *testing.T) {
 			o:      quiet(upgrade(1000, 0, 2), func(o *Observation) { o.Handoff = &Handoff{ID: "h1", From: 1, To: 2, FromEpoch: 7, Ended: now} }),
 			reason: v1alpha1.ReasonHandoffBackoff,
 		},
-		"nobody to hand over to": {
+		"no successor for a handoff": {
 			o: quiet(upgrade(1000, 0, 2), unready(0, 2), fresh(0, 2)), reason: v1alpha1.ReasonMemberNotReady,
 		},
 		"the old leader goes as a follower": {
@@ -198,7 +198,7 @@ func TestRollout(t *testing.T) {
 		"the other observers come last": {
 			o: quiet(upgrade(1000, 0, 1, 2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-1001", "u-1001", 1001}},
 		},
-		"an observer that isn't ready is deleted, nobody reads from it": {
+		"an observer that isn't ready is deleted, because no client reads from it": {
 			o: quiet(upgrade(1000, 0, 1, 2), unready(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"no voter goes while another one is behind": {
@@ -272,7 +272,7 @@ func TestRollout(t *testing.T) {
 			o: quiet(upgrade(), func(o *Observation) { o.Revision = Revision{Name: newRevision} }), reason: v1alpha1.ReasonApplying,
 			actions: []Action{CreateRevision{newRevision}},
 		},
-		"a spec that can't be rendered restarts nobody": {
+		"a spec that can't be rendered restarts no member": {
 			o: quiet(upgrade(), func(o *Observation) { o.Revision = Revision{Name: newRevision, Invalid: "bad"} }), reason: v1alpha1.ReasonInvalidTemplate, stalled: true,
 		},
 	})
@@ -313,7 +313,7 @@ func TestBrokenMembers(t *testing.T) {
 			}),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", oldRevision, time.Time{}}},
 		},
-		"of two that are gone one tries a spec that nobody has run": {
+		"of two that are gone one tries a spec that no member has run": {
 			o: quiet(upgrade(), noPod(0, 1000), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
@@ -375,7 +375,7 @@ func TestBrokenMembers(t *testing.T) {
 		"not without a quorum": {
 			o: quiet(noPod(2), noClaim(2), noView), reason: v1alpha1.ReasonNoLeader,
 		},
-		"ST-23 a majority of claims lost is for a person": {
+		"ST-23 a majority of lost PVCs stalls": {
 			o: quiet(noPod(0, 2), noClaim(0, 2), noView), reason: v1alpha1.ReasonMajorityLost, stalled: true,
 		},
 		"ST-23 so is a majority of disks that were emptied, one of them before the quorum was lost": {
@@ -397,13 +397,13 @@ func TestBrokenMembers(t *testing.T) {
 			o: quiet(upgrade(), crashed("CONFIG_INVALID", 0, 1, 2), noView), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{CheckPod{0, "c0", newRevision}, DeletePod{"orders-0", "u-0", 0}},
 		},
-		"ST-02 a follower without room is named": {
+		"ST-02 a follower without space is named": {
 			o: quiet(full(2), unready(2)), reason: v1alpha1.ReasonDiskFull, stalled: true,
 		},
-		"ST-02 a majority without room that nobody leads is for a person": {
+		"ST-02 a majority with full disks and no leader stalls": {
 			o: quiet(full(0, 2), unready(0, 1, 2), noLeader), reason: v1alpha1.ReasonDiskFull, stalled: true,
 		},
-		"ST-02 some that ended for want of room, others that run without any": {
+		"ST-02 some that exited over a full disk, others that run with one": {
 			o: quiet(full(0), unready(0, 1), crashed("DISK_FULL", 2), noLeader), reason: v1alpha1.ReasonDiskFull, stalled: true,
 		},
 	})
@@ -488,7 +488,7 @@ func TestBootstrap(t *testing.T) {
 			o: build(3, 0, noClaim(0), noPod(0), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{CreateClaim{claimName("orders", "u-orders", 0, 1), 0, "cluster", "quorum:1", plan3()}},
 		},
-		"a claim of the planned name that somebody else made is not trusted": {
+		"a claim of the planned name that the operator did not create is not trusted": {
 			o:      bare(unformatted(0, 1, 2), claims(func(c *Claim) { c.UID = "u-other" }, 0)),
 			reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
@@ -517,14 +517,14 @@ func TestBootstrap(t *testing.T) {
 		"nor is a record of another cluster": {
 			o: quiet(want(func(w *Want) { w.ClusterID = "other" })), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"claims that disagree with each other are a person's to sort": {
+		"claims that disagree with each other need manual action": {
 			o: bare(noIdentity, claims(func(c *Claim) { c.ClusterID = "other" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"a record that can't be read is a person's to mend, and nothing is made over it": {
+		"a record that can't be read needs manual repair, and is not overwritten": {
 			o:      bare(noIdentity, func(o *Observation) { o.Unreadable = "ConfigMap orders-identity: no" }),
 			reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"a restored claim is a person's to judge": {
+		"a restored claim needs a user's acceptance": {
 			o: bare(noIdentity, claims(func(c *Claim) { c.UID = "u-restored" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
 		"also beside a running quorum": {
@@ -538,7 +538,7 @@ func TestBootstrap(t *testing.T) {
 			o:      quiet(claims(func(c *Claim) { c.FormattedFor = "u-before" }, 2), claims(func(c *Claim) { c.Accepted = true }, 2, 1000)),
 			reason: v1alpha1.ReasonBootstrapping, actions: []Action{AcceptClaim{"c2", "u-c2", true}, AcceptClaim{"c1000", "u-c1000", false}},
 		},
-		"nobody can vouch for a claim that was never formatted: another voter may have had that identity": {
+		"a user cannot accept a PVC that was never formatted: another voter may have had that identity": {
 			o: quiet(claims(func(c *Claim) { c.UID, c.Accepted, c.FormattedFor = "u-made", true, "" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
 		"a claim that is being deleted is waited for": {
@@ -552,7 +552,7 @@ func TestBootstrap(t *testing.T) {
 			o:      empty(func(o *Observation) { o.Conflicts = []Conflict{{KindClaim, "c0", true}} }),
 			reason: v1alpha1.ReasonOldOwner,
 		},
-		"an object of somebody else stops what touches it, and members, and nothing else": {
+		"an object of another owner stops what touches it, and members, and nothing else": {
 			o: quiet(upgrade(), func(o *Observation) {
 				o.Conflicts = []Conflict{{KindService, "orders-bootstrap", false}}
 				o.Shared[0].State = SharedAbsent
@@ -578,7 +578,7 @@ func TestObservers(t *testing.T) {
 		return CreateClaim{claimName("orders", "u-orders", id, 0), id, "cluster", "quorum:1", plan3()}
 	}
 	run(t, map[string]row{
-		"scaling up touches nobody": {
+		"scaling up restarts no member": {
 			o: quiet(scale(4)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1002), claim(1003)},
 		},
 		"scaling down parks the claim before the Pod goes": {
@@ -660,10 +660,10 @@ func TestObservers(t *testing.T) {
 func TestRoles(t *testing.T) {
 	joins := func(o *Observation) { o.Claims = append(o.Claims, Claim{Name: "c3", UID: "u-c3", NodeID: 3}) }
 	for name, o := range map[string]Observation{
-		"while a leader tells":  quiet(joins),
-		"while nobody leads":    quiet(joins, noLeader),
-		"while nobody answers":  quiet(joins, noView, func(o *Observation) { o.Memory.Voters = []int32{0, 1, 2} }),
-		"before there is a log": build(3, 0, joins, noView),
+		"while a leader tells":     quiet(joins),
+		"while there is no leader": quiet(joins, noLeader),
+		"while no member responds": quiet(joins, noView, func(o *Observation) { o.Memory.Voters = []int32{0, 1, 2} }),
+		"before there is a log":    build(3, 0, joins, noView),
 	} {
 		for _, m := range Members(o) {
 			if want := m.NodeID < 3; m.Voter != want {

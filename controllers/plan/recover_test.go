@@ -60,7 +60,7 @@ func TestRecovery(t *testing.T) {
 	setAside := claims(func(c *Claim) { c.Parked, c.ParkedAs = true, ParkedReplaced }, 0, 1)
 	run(t, map[string]row{
 		"nothing is done without a request":  {o: mostLost(), reason: v1alpha1.ReasonMajorityLost, stalled: true},
-		"nor before a person accepts":        {o: mostLost(requested("")), reason: v1alpha1.ReasonMajorityLost, stalled: true},
+		"nor before a user accepts":          {o: mostLost(requested("")), reason: v1alpha1.ReasonMajorityLost, stalled: true},
 		"nor when the verdict is another":    {o: mostLost(requested("dir-2:7:99")), reason: v1alpha1.ReasonMajorityLost, stalled: true},
 		"nor for a request that is complete": {o: mostLost(requested(accepted), func(o *Observation) { o.Request.Complete = true }), reason: v1alpha1.ReasonMajorityLost, stalled: true},
 		"nor while a majority has its disks": {o: quiet(noLeader, requested(accepted)), reason: v1alpha1.ReasonNoLeader},
@@ -90,7 +90,7 @@ func TestRecovery(t *testing.T) {
 		"which takes a moment": {
 			o: mostLost(requested(accepted), marked(false), noPod(2), recoverPod(corev1.PodRunning)), reason: v1alpha1.ReasonRecovering,
 		},
-		"a Pod that does not start is told of": {
+		"a Pod that does not start is reported": {
 			o: mostLost(requested(accepted), marked(false), noPod(2), recoverPod(corev1.PodPending)), reason: v1alpha1.ReasonRecovering, stalled: true,
 		},
 		"it goes if the person takes the verdict back": {

@@ -20,7 +20,7 @@ func TestRejectedPods(t *testing.T) {
 		"one stays, and holds up the roll": {
 			o: build(3, 0, upgrade(2), rejected(time.Second, 2)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
-		"it is told of without a quorum, too": {
+		"it is reported without a quorum, too": {
 			o: quiet(rejected(time.Second, 0, 1, 2), noView), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"it is tried again": {

@@ -103,7 +103,7 @@ func TestLostDisks(t *testing.T) {
 		"an I/O error may pass, so the disk stays": {
 			o: quiet(crashed("DISK_IO_ERROR", 2), ancient), reason: "DiskIOError", stalled: true,
 		},
-		"until a person deletes the claim": {
+		"until a user deletes the claim": {
 			o: quiet(crashed("LOG_CORRUPT", 2), ancient, deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
 		},
 		"then the Pod goes, and the disk with it": {

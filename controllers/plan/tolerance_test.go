@@ -77,7 +77,7 @@ func TestFaultTolerance(t *testing.T) {
 		"two of five do":                         {o: build(5, 0, on("a", 0, 2)), tolerates: 2},
 		"and another one is behind":              {build(5, 0, on("a", 0, 2), lagging(time.Minute, 4)), 1, v1alpha1.ReasonNodeHoldsMajority, "node a"},
 		"two of three share a zone":              {quiet(apart, inZone("eu-1", 0, 1), inZone("eu-2", 2)), 1, v1alpha1.ReasonZoneHoldsMajority, "zone eu-1 runs voters 0, 1"},
-		"nobody leads, so nobody knows":          {quiet(noLeader), 0, v1alpha1.ReasonNoLeader, ""},
+		"without a leader it is unknown":         {quiet(noLeader), 0, v1alpha1.ReasonNoLeader, ""},
 		"there is no quorum yet, nor a majority": {empty(), 0, v1alpha1.ReasonNoLeader, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -118,7 +118,7 @@ func TestBudget(t *testing.T) {
 		"a voter that runs somewhere else has no disk that we know": {quiet(func(o *Observation) { o.View.Voters = append(o.View.Voters, following(7)) }), 4},
 		"of three and one to come":                                  {quiet(joinerWithoutNode(time.Second)), 3},
 		"of three if that one has long found no node":               {quiet(joinerWithoutNode(time.Minute)), 2},
-		"nobody knows who votes then, if none leads":                {quiet(joinerWithoutNode(time.Minute), noLeader), 3},
+		"without a leader the voter set is then unknown":            {quiet(joinerWithoutNode(time.Minute), noLeader), 3},
 		"claims that are not made yet are not lost":                 {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), 2},
 		"nothing is known yet":                                      {empty(), 0},
 	} {
@@ -162,7 +162,7 @@ func TestDeadNodes(t *testing.T) {
 		"also when a roll waits for it": {
 			quiet(silent(2), upgrade(1000)), v1alpha1.ReasonNodeNotReady, []string{"kubectl delete node node-2", "no other voter is restarted"},
 		},
-		"also when nobody leads for want of two": {
+		"also when two missing voters leave no leader": {
 			quiet(silent(0, 2), noLeader), v1alpha1.ReasonNodeNotReady, []string{"1 of 3 voters run", "kubectl delete node node-0"},
 		},
 		"also when a Pod was told to end and nobody heard it": {
@@ -225,7 +225,7 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 		"but the first has to show that a new revision runs": {
 			o: quiet(upgrade(1000), unready(1000), fresh(1000)), reason: v1alpha1.ReasonMemberNotReady,
 		},
-		"unless there is no room for it, and the revision is not why": {
+		"unless there is no quota for it, and the revision is not why": {
 			o: build(3, 1, upgrade(1000), unplaced(1000), alike), reason: v1alpha1.ReasonReplacing,
 			actions: []Action{EvictPod{"orders-2", "u-2", 2}},
 		},
@@ -267,7 +267,7 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 			o: quiet(upgrade(), noPod(1001), alike, votersAlike, refusedPod, func(o *Observation) { o.Memory.OverQuota = nil }), reason: v1alpha1.ReasonCreatingMembers,
 			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
 		},
-		"the one that went first takes its room back, and tries the new revision": {
+		"the one that went first takes its quota back, and tries the new revision": {
 			o: quiet(upgrade(), noPod(1000, 1001), func(o *Observation) {
 				o.Memory.WithoutPod, o.Revisions = []int32{1000}, []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),

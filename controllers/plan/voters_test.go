@@ -18,7 +18,7 @@ func TestVoterWithAFullDiskNeitherStaysNorLeads(t *testing.T) {
 		return []Action{HandOff{Leader: from, Epoch: 7, Target: to, TargetDir: dir(to), Candidates: []int32{to}, MaxPause: 250 * time.Millisecond, CatchUpTimeout: 10 * time.Second}}
 	}
 	run(t, map[string]row{
-		"a voter without room leaves first": {
+		"a voter without space leaves first": {
 			o: quiet(toOne, full(0), unready(0)), reason: v1alpha1.ReasonScalingVoters, actions: leaves(0),
 		},
 		"but after one that is down": {

@@ -39,6 +39,6 @@ func TestNames(t *testing.T) {
 		t.Error("it is good for another member")
 	}
 	if !identity.Names(chain[0], name, hosts) {
-		t.Error("the operator would make it anew in every pass")
+		t.Error("the operator would recreate it in every reconcile")
 	}
 }

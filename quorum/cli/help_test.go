@@ -8,7 +8,7 @@ import (
 	"unicode/utf8"
 )
 
-var update = flag.Bool("update", false, "write docs/cli.md anew")
+var update = flag.Bool("update", false, "rewrite docs/cli.md")
 
 // TestReference checks that docs/cli.md matches the commands.
 func TestReference(t *testing.T) {

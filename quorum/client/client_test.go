@@ -338,7 +338,7 @@ func TestAgree(t *testing.T) {
 		views []*status.Member
 		want  Agreement
 	}{
-		{"nobody answers", []*status.Member{nil, nil, nil}, none},
+		{"no member responds", []*status.Member{nil, nil, nil}, none},
 		{"all agree", []*status.Member{follower(0, "a", 1, 7), leader(1, 7, true), follower(2, "c", 1, 7)}, Agreement{1, 7, []int32{0, 1, 2}, 3}},
 		{"a majority", []*status.Member{nil, leader(1, 7, true), follower(2, "c", 1, 7)}, Agreement{1, 7, []int32{1, 2}, 3}},
 		{"the leader alone", []*status.Member{nil, leader(1, 7, true), nil}, none},

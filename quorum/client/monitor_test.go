@@ -134,7 +134,7 @@ func TestTroubleIsClearedByASuccessfulAppend(t *testing.T) {
 		}
 		defer log.Close()
 		if err := log.Ping(t.Context()); err == nil || log.Trouble() == nil || !strings.HasPrefix(log.Trouble().Error(), gone.Addr().String()+": ") {
-			t.Errorf("nobody answers: %v, trouble %v", err, log.Trouble())
+			t.Errorf("no member responds: %v, trouble %v", err, log.Trouble())
 		}
 		log, err = newClient(t).OpenLog([]string{address}, FromEarliest)
 		if err != nil {

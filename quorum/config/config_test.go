@@ -15,7 +15,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-var update = flag.Bool("update", false, "write the golden files anew")
+var update = flag.Bool("update", false, "rewrite the golden files")
 
 // minimal is the smallest file that is accepted.
 const minimal = `node.id=1

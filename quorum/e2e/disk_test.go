@@ -293,19 +293,19 @@ func TestDiskFullEverywhere(t *testing.T) {
 		}
 	}
 	if n := l.total.Load(); n != before {
-		t.Errorf("%d appends were acknowledged without room anywhere", n-before)
+		t.Errorf("%d appends were acknowledged without space anywhere", n-before)
 	}
 	q.members[1].drain()
 	time.Sleep(2 * time.Second) // unless its log is behind, the full members vote for it
 	for _, p := range q.members {
 		if s := p.status(); s != nil && s.Role == "Leader" {
-			t.Logf("member %d leads epoch %d, with the vote of a member that has no room", p.id, s.Epoch)
+			t.Logf("member %d leads epoch %d, with the vote of a member that has no space", p.id, s.Epoch)
 		}
 	}
 	q.members[2].drain()
 	began := time.Now()
 	l.run(*steady)
-	t.Logf("appends went on %v after two had room", time.Since(began).Round(time.Millisecond))
+	t.Logf("appends went on %v after two had space", time.Since(began).Round(time.Millisecond))
 	q.livesOn()
 	q.members[0].drain()
 	q.settled()

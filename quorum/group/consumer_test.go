@@ -47,14 +47,14 @@ func TestConsumerPartitionMovesToTheNextMember(t *testing.T) {
 	one, two, three := &newer{b: b, id: "c"}, &newer{b: b, id: "b"}, &newer{b: b, id: "a"}
 	for i, n := range []*newer{one, two, three} {
 		if got := n.join("topic"); got.Error != raft.NoError || got.Epoch <= 0 || got.Interval <= 0 || got.Has == nil || n.has != (i == 0) {
-			t.Fatalf("member %d joins and is told %+v", i, got)
+			t.Fatalf("member %d joins and gets %+v", i, got)
 		}
 	}
 	if got := one.stay(); got.Error != raft.NoError || got.Has != nil || got.Epoch != 1 {
 		t.Errorf("that others came changes something for the owner: %+v", got)
 	}
 	if got := one.beat(ConsumerHeartbeat{Epoch: LeaveEpoch}); got.Error != raft.NoError || got.Epoch != LeaveEpoch {
-		t.Errorf("leaving it is told %+v", got)
+		t.Errorf("leaving it gets %+v", got)
 	}
 	if three.stay(); three.has {
 		t.Error("the youngest member got the partition")
@@ -70,7 +70,7 @@ func TestConsumerPartitionMovesToTheNextMember(t *testing.T) {
 		t.Error("the last member has not got the partition from one that is silent")
 	}
 	if got := two.stay(); got.Error != UnknownMemberID {
-		t.Errorf("the silent one is told %+v", got)
+		t.Errorf("the silent one gets %+v", got)
 	}
 	if two.join("topic"); two.has {
 		t.Error("who comes back takes the partition away")
@@ -87,7 +87,7 @@ func TestConsumerGivesBackBeforeAnotherGets(t *testing.T) {
 			one.join("topic")
 			two.join("topic")
 			if got := one.beat(ConsumerHeartbeat{Topics: []string{"other"}}); got.Has == nil || *got.Has {
-				t.Fatalf("without a subscription it is told %+v", got)
+				t.Fatalf("without a subscription it gets %+v", got)
 			}
 			if two.stay(); two.has {
 				t.Fatal("both have the partition")
@@ -135,7 +135,7 @@ func TestConsumerStaticMemberComesBack(t *testing.T) {
 	two.join("topic")
 	twin := &newer{b: b, id: "c", instance: "i"}
 	if got := twin.join("topic"); got.Error != UnreleasedInstanceID {
-		t.Errorf("a second process is told %+v", got)
+		t.Errorf("a second process gets %+v", got)
 	}
 	one.beat(ConsumerHeartbeat{Epoch: AwayEpoch})
 	b.lead()
@@ -144,10 +144,10 @@ func TestConsumerStaticMemberComesBack(t *testing.T) {
 		t.Error("another member has the partition of one that is away for a moment")
 	}
 	if got := twin.join("topic"); got.Error != raft.NoError || !twin.has {
-		t.Errorf("the next process is told %+v", got)
+		t.Errorf("the next process gets %+v", got)
 	}
 	if got := one.stay(); got.Error != FencedInstanceID && got.Error != UnknownMemberID {
-		t.Errorf("the one before is told %+v", got)
+		t.Errorf("the one before gets %+v", got)
 	}
 	twin.beat(ConsumerHeartbeat{Epoch: AwayEpoch})
 	for range 12 {
@@ -155,7 +155,7 @@ func TestConsumerStaticMemberComesBack(t *testing.T) {
 		two.stay()
 	}
 	if !two.has {
-		t.Error("the place of one that stays away is kept for ever")
+		t.Error("the place of one that stays away is kept forever")
 	}
 }
 
@@ -207,7 +207,7 @@ func TestConsumerEpochs(t *testing.T) {
 	}
 	one.epoch++
 	if got := one.stay(); got.Error != FencedMemberEpoch {
-		t.Errorf("with an epoch that nobody gave it is told %+v", got)
+		t.Errorf("with an epoch that nobody gave it gets %+v", got)
 	}
 	d := got[Described](b, b.ask(Describe{Groups: []string{"g"}, Consumer: true})).Groups[0]
 	if d.Type != "Consumer" || d.State != "Stable" || len(d.Members) != 1 || !d.Members[0].Has || !d.Members[0].Target {

@@ -128,7 +128,7 @@ func (b *fakeLeader) enter(others ...string) (id string) {
 	joined := []raft.RequestID{b.ask(join(named.Member))}
 	for _, other := range others {
 		if beat := got[Beat](b, b.ask(Heartbeat{Group: "g", Member: other, Generation: b.generation()})); beat.Error != RebalanceInProgress {
-			b.t.Fatalf("%s is told %+v while another joins", other, beat)
+			b.t.Fatalf("%s gets %+v while another joins", other, beat)
 		}
 		joined = append(joined, b.ask(join(other)))
 	}
@@ -204,7 +204,7 @@ func TestClassicPartitionMovesToTheNextMember(t *testing.T) {
 		t.Errorf("leaving (-want +got)\n%s", diff)
 	}
 	if got := b.beat(two); got != RebalanceInProgress {
-		t.Errorf("the next member is told %d", got)
+		t.Errorf("the next member gets %d", got)
 	}
 	first := b.ask(join(two))
 	if !b.waits(first) {
@@ -223,7 +223,7 @@ func TestClassicPartitionMovesToTheNextMember(t *testing.T) {
 		t.Errorf("%s has the partition, want %s", got, three)
 	}
 	if got := b.beat(two); got != UnknownMemberID {
-		t.Errorf("one that was given up is told %d", got)
+		t.Errorf("one that was given up gets %d", got)
 	}
 	b.ask(Leave{Group: "g", Members: []Leaver{{Member: three}}})
 	if g := b.c.groups["g"]; g.stateName() != "Empty" || len(g.members) > 0 {
@@ -248,7 +248,7 @@ func TestClassicRebalanceDoesNotWaitForEver(t *testing.T) {
 		t.Errorf("%q has the partition, want the second member", got)
 	}
 	if got := b.beat(one); got != UnknownMemberID {
-		t.Errorf("the busy one is told %d", got)
+		t.Errorf("the busy one gets %d", got)
 	}
 }
 
@@ -282,13 +282,13 @@ func TestClassicFencing(t *testing.T) {
 		r    Request
 		want raft.ErrorCode
 	}{
-		"heartbeat of a stranger":            {Heartbeat{Group: "g", Member: "x", Generation: generation}, UnknownMemberID},
+		"heartbeat of an unknown member":     {Heartbeat{Group: "g", Member: "x", Generation: generation}, UnknownMemberID},
 		"heartbeat to an unknown group":      {Heartbeat{Group: "h", Member: one, Generation: generation}, UnknownMemberID},
 		"heartbeat of a former generation":   {Heartbeat{Group: "g", Member: one, Generation: generation - 1}, IllegalGeneration},
-		"join of a stranger":                 {join("x"), UnknownMemberID},
+		"join of an unknown member":          {join("x"), UnknownMemberID},
 		"sync of a former generation":        {Sync{Group: "g", Member: one, Generation: generation - 1}, IllegalGeneration},
 		"sync for another protocol":          {Sync{Group: "g", Member: one, Generation: generation, Protocol: "sticky"}, InconsistentGroupProtocol},
-		"commit of a stranger":               {Commit{Group: "g", Member: "x", Generation: generation}, UnknownMemberID},
+		"commit of an unknown member":        {Commit{Group: "g", Member: "x", Generation: generation}, UnknownMemberID},
 		"commit of a former generation":      {Commit{Group: "g", Member: one, Generation: generation - 1}, IllegalGeneration},
 		"commit without a member":            {Commit{Group: "g", Generation: -1}, UnknownMemberID},
 		"commit to an unknown group":         {Commit{Group: "h", Member: one, Generation: 1}, GroupIDNotFound},
@@ -308,7 +308,7 @@ func TestClassicFencing(t *testing.T) {
 		}
 	}
 	if got := b.beat(one); got != raft.NoError {
-		t.Errorf("after all that the member is told %d", got)
+		t.Errorf("after all that the member gets %d", got)
 	}
 	if len(b.c.groups) != 1 {
 		t.Errorf("%d groups were made on the way", len(b.c.groups)-1)
@@ -358,10 +358,10 @@ func TestStaticMemberComesBack(t *testing.T) {
 		t.Errorf("its share is %q", synced.Assignment)
 	}
 	if got := b.beat(got[Joined](b, second).Member); got != raft.NoError {
-		t.Errorf("the other member is told %d", got)
+		t.Errorf("the other member gets %d", got)
 	}
 	if got := got[Beat](b, b.ask(Heartbeat{Group: "g", Member: before.Member, Instance: "i", Generation: generation})); got.Error != FencedInstanceID {
-		t.Errorf("the process before is told %+v", got)
+		t.Errorf("the process before gets %+v", got)
 	}
 	gone := got[Left](b, b.ask(Leave{Group: "g", Members: []Leaver{{Instance: "i"}}})) // an administrator's
 	if gone.Members[0].Error != raft.NoError || len(b.c.groups["g"].members) != 1 {
@@ -411,7 +411,7 @@ func TestNoTwoMembersHaveOneID(t *testing.T) {
 		t.Fatalf("two clients are named %s", one)
 	}
 	if got := errorOf(b.answers[b.ask(Commit{Group: "g", Member: forgotten, Generation: b.generation()})].Response); got != UnknownMemberID {
-		t.Errorf("a commit of the one that was forgotten is told %d", got)
+		t.Errorf("a commit of the one that was forgotten gets %d", got)
 	}
 }
 
@@ -447,7 +447,7 @@ func TestCommitsWithoutMembers(t *testing.T) {
 	}
 	b.enter()
 	if got := got[Committed](b, b.ask(commit)); got.Error != UnknownMemberID {
-		t.Errorf("beside a member it is told %+v", got)
+		t.Errorf("beside a member it gets %+v", got)
 	}
 }
 
@@ -516,21 +516,21 @@ func TestGroupsAreBounded(t *testing.T) {
 		b.ask(Commit{Group: fmt.Sprint(i), Generation: -1})
 	}
 	if got := got[Committed](b, b.ask(Commit{Group: "one more", Generation: -1})); got.Error != InvalidCommitOffsetSize {
-		t.Errorf("beyond %d groups a commit is told %+v", maxGroups, got)
+		t.Errorf("beyond %d groups a commit gets %+v", maxGroups, got)
 	}
 	if got := got[Joined](b, b.ask(join(""))); got.Error != GroupMaxSizeReached {
-		t.Errorf("beyond %d groups a member is told %+v", maxGroups, got)
+		t.Errorf("beyond %d groups a member gets %+v", maxGroups, got)
 	}
 	shy := newBoard(t)
 	newcomer := join("")
 	newcomer.WantsMemberIDOnly = true
 	for range maxMembers {
 		if got := got[Joined](shy, shy.ask(newcomer)); got.Error != MemberIDRequired {
-			t.Fatalf("a newcomer is told %+v", got)
+			t.Fatalf("a newcomer gets %+v", got)
 		}
 	}
 	if got := got[Joined](shy, shy.ask(newcomer)); got.Error != GroupMaxSizeReached {
-		t.Errorf("beyond %d that were named and never joined, a newcomer is told %+v", maxMembers, got)
+		t.Errorf("beyond %d that were named and never joined, a newcomer gets %+v", maxMembers, got)
 	}
 	full := newBoard(t)
 	metadata := string(make([]byte, maxMetadata))
@@ -563,7 +563,7 @@ func TestFirstJoinWaits(t *testing.T) {
 	b.pass(time.Millisecond)
 	one, two := got[Joined](b, first), got[Joined](b, second)
 	if one.Generation != 1 || len(one.Members) != 2 {
-		t.Errorf("the first member is told %+v, want generation 1 with two members", one)
+		t.Errorf("the first member gets %+v, want generation 1 with two members", one)
 	}
 	b.share(first, second)
 	b.enter(one.Member, two.Member)

@@ -135,7 +135,7 @@ func TestLeaderHeardEndsTheSearch(t *testing.T) {
 		t.Fatalf("after the leader was heard: %+v, want one Fetch to it", again)
 	}
 	if n.election != patience {
-		t.Error("a leader that we only hear has won patience")
+		t.Error("a leader that we only hear has restarted the fetch timer")
 	}
 	n.Step(heard, Outcome{Correlation: sends[0].Correlation, Response: FetchResponse{Header: Header{Error: NotLeaderOrFollower, Epoch: 7, Leader: None}}})
 	if n.fetch.correlation != again[0].Correlation || n.fetch.misses != 0 {
@@ -200,7 +200,7 @@ func TestObserverIgnoresALeaderlessEpoch(t *testing.T) {
 		m.take()
 		respond(m, FetchResponse{Header: Header{Error: FencedLeaderEpoch, Epoch: 9, Leader: None}})
 		if got := m.node.state.Epoch; got != test.want {
-			t.Errorf("%s is told of epoch 9 without a leader: it goes from epoch 7 to %d, want %d", name, got, test.want)
+			t.Errorf("%s is reported epoch 9 without a leader: it goes from epoch 7 to %d, want %d", name, got, test.want)
 		}
 	}
 }

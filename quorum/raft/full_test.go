@@ -39,7 +39,7 @@ func TestFullDiskEndsACampaign(t *testing.T) {
 		}
 		do(m, Reserve{})
 		if do(m, Deadline{}); n.role != Prospective {
-			t.Errorf("%s, with room again: %s, want Prospective", c.name, n.role)
+			t.Errorf("%s, with space again: %s, want Prospective", c.name, n.role)
 		}
 	}
 }
@@ -81,7 +81,7 @@ func TestLeaderWithAFullDiskAppendsNothing(t *testing.T) {
 	}
 	do(m, Reserve{Below: true})
 	if n.log.end != end+1 {
-		t.Errorf("log end %d with room again, want %d", n.log.end, end+1)
+		t.Errorf("log end %d with space again, want %d", n.log.end, end+1)
 	}
 }
 
@@ -109,7 +109,7 @@ func TestFreeSpaceShortensTheElectionTimer(t *testing.T) {
 		do(m, Reserve{})
 		n.Step(n.fetchTimeout(), Deadline{})
 		if m.take(); n.role != Prospective {
-			t.Errorf("%s: %s one timeout after its disk had room again, want Prospective", c.name, n.role)
+			t.Errorf("%s: %s one timeout after its disk had space again, want Prospective", c.name, n.role)
 		}
 	}
 	set := testVoters(1)
@@ -120,7 +120,7 @@ func TestFreeSpaceShortensTheElectionTimer(t *testing.T) {
 	}
 	m.take()
 	if n := m.node; n.role != Resigned || n.election > n.now.Add(2*n.cfg.ElectionTimeout) {
-		t.Errorf("a sole voter without room: %s, election timer in %d ns", n.role, n.election-n.now)
+		t.Errorf("a sole voter without space: %s, election timer in %d ns", n.role, n.election-n.now)
 	}
 }
 

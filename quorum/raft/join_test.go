@@ -12,13 +12,13 @@ func TestAutoJoinIsAskedFor(t *testing.T) {
 		log    []ControlRecord // in addition to the voters 2 and 3
 		joins  bool
 	}{
-		"told to":              {func(*Config) {}, nil, true},
-		"not told":             {func(c *Config) { c.AutoJoin = false }, nil, false},
-		"an observer for ever": {func(c *Config) { c.ObserverOnly = true }, nil, false},
-		"without identity":     {func(c *Config) { c.Self = NoReplica }, nil, false},
-		"was a voter":          {func(*Config) {}, []ControlRecord{Voters{testVoters(2, 3, 4)}, Voters{testVoters(2, 3)}}, false},
-		"kraft.version 0":      {func(c *Config) { c.StaticVoters = static(testVoters(2, 3)) }, nil, false},
-		"is a voter":           {func(c *Config) { c.Endpoints = c.Endpoints[1:] }, []ControlRecord{Voters{testVoters(2, 3, 4)}}, false},
+		"told to":             {func(*Config) {}, nil, true},
+		"not told":            {func(c *Config) { c.AutoJoin = false }, nil, false},
+		"an observer forever": {func(c *Config) { c.ObserverOnly = true }, nil, false},
+		"without identity":    {func(c *Config) { c.Self = NoReplica }, nil, false},
+		"was a voter":         {func(*Config) {}, []ControlRecord{Voters{testVoters(2, 3, 4)}, Voters{testVoters(2, 3)}}, false},
+		"kraft.version 0":     {func(c *Config) { c.StaticVoters = static(testVoters(2, 3)) }, nil, false},
+		"is a voter":          {func(c *Config) { c.Endpoints = c.Endpoints[1:] }, []ControlRecord{Voters{testVoters(2, 3, 4)}}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			set := testVoters(2, 3)

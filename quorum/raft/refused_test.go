@@ -30,7 +30,7 @@ func TestNotAuthorizedIsFatal(t *testing.T) {
 			}
 		}
 	}
-	t.Errorf("refused by everybody, %d times at bootstrap servers, it goes on for ever", strangers)
+	t.Errorf("refused by everybody, %d times at bootstrap servers, it goes on forever", strangers)
 }
 
 // The leader's address may sometimes lead to an unrelated server while the leader is unreachable.
@@ -94,7 +94,7 @@ func TestNotAuthorizedIsFatalBesideASilentServer(t *testing.T) {
 		}
 		sends = append(sends[min(1, len(sends)):], out.sends...)
 	}
-	t.Error("it goes on for ever")
+	t.Error("it goes on forever")
 }
 
 func refusedAs(r Request) Response {

@@ -261,7 +261,7 @@ func TestNoFetchCountsForTwoWindows(t *testing.T) {
 		m.ends(n.now.Add(100 * time.Millisecond))
 	}
 	if late := time.Duration(n.now-gone) - n.cfg.FetchTimeout*3/2; late < 0 || late > 200*time.Millisecond {
-		t.Errorf("in office for %v without a majority, want %v and a tick", time.Duration(n.now-gone), n.cfg.FetchTimeout*3/2)
+		t.Errorf("led for %v without a majority, want %v and a tick", time.Duration(n.now-gone), n.cfg.FetchTimeout*3/2)
 	}
 }
 

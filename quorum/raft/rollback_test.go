@@ -110,14 +110,14 @@ func TestFormerLeaderReportsItsOwnRollback(t *testing.T) {
 		fetched []Batch
 		want    bool
 	}{
-		"an office that it has forgotten":    {2, opening(8, 1, ours), true},
-		"another's office":                   {2, opening(8, 3, ours), false},
-		"the office of its id on other disk": {2, opening(8, 1, others), false},
-		"a log that names no directories":    {2, opening(8, 1, nil), false},
-		"an opening that was not flushed":    {1, opening(6, 1, ours), false},
-		"a group that was not flushed":       {1, groups(1), false},
-		"more of its own than that":          {1, groups(3), true},
-		"as much of another leader's":        {2, groups(3), false},
+		"a leadership that it has forgotten":       {2, opening(8, 1, ours), true},
+		"another member's leadership":              {2, opening(8, 3, ours), false},
+		"the leadership of its id on another disk": {2, opening(8, 1, others), false},
+		"a log that names no directories":          {2, opening(8, 1, nil), false},
+		"an opening that was not flushed":          {1, opening(6, 1, ours), false},
+		"a group that was not flushed":             {1, groups(1), false},
+		"more of its own than that":                {1, groups(3), true},
+		"as much of another leader's":              {2, groups(3), false},
 	} {
 		m, n := nodeOf(t, ElectionState{6, c.leader, NoReplica}, 5, 5, 5)
 		ask(t, m, BeginQuorumEpochRequest{ClusterID: testCluster, Voter: testKey(1), Leader: 3, Epoch: 9})

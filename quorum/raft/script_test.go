@@ -19,7 +19,7 @@ import (
 //	… static directories      … whose static voters have a directory id
 //	… leader=N                … and started, with that leader, and let settle
 //	log node=N epochs=(…)     one record of each of these epochs stands in the log before the start
-//	start [node=(…)] [full]   boot members (all); full: there is no room on their disks
+//	start [node=(…)] [full]   boot members (all); full: there is no space on their disks
 //	run MS [quiet]            let time pass: timers, messages and flushes happen as they come (1 ms each way)
 //	tick node=N               jump to the node's deadline and give it
 //	deliver [max=N] [drop=(…)] [quiet]   hand over what is in flight until nothing is, without time passing; drop loses messages from and to these nodes

@@ -51,7 +51,7 @@ func TestFetchResponsesDuringAFlush(t *testing.T) {
 			before := n.election
 			out := respond(m, c.response)
 			if n.role != Follower || n.election <= before || n.fetch.misses > 0 {
-				t.Errorf("%s, patience restarted %v, %d misses", n.role, n.election > before, n.fetch.misses)
+				t.Errorf("%s, fetch timer restarted %v, %d misses", n.role, n.election > before, n.fetch.misses)
 			}
 			if n.highWatermark != c.committed || n.log.end != c.end || n.flushed != c.flushed || (n.download != nil) != c.download || len(out.ready.Appends) > 0 {
 				t.Errorf("high watermark %d, log end %d, flushed %d, %d appends, downloads %v", n.highWatermark, n.log.end, n.flushed, len(out.ready.Appends), n.download != nil)

@@ -43,7 +43,7 @@ func TestDuplicateOfAVoter(t *testing.T) {
 		m.ends(n.now.Add(500 * time.Millisecond))
 	}
 	if n.now > Instant(2*n.cfg.FetchTimeout) {
-		t.Errorf("in office for %v by the fetches of a twin", time.Duration(n.now))
+		t.Errorf("led for %v by the fetches of a twin", time.Duration(n.now))
 	}
 
 	// The twin is an observer by its own voter set, and rejects a request meant for the voter.
@@ -77,7 +77,7 @@ func TestSilenceCountsFromTheElection(t *testing.T) {
 		m.ends(n.now.Add(n.cfg.FetchTimeout / 2))
 		do(m, Inbound{ID: 20, Conn: 99, From: &Peer{Key: ReplicaKey{2, UUID{9}}}, Request: removal(2)})
 		if m.ends(end - 1); !n.voters.current().Contains(testKey(2)) {
-			t.Fatal("voter 2 has lost its place to a twin within the first fetch timeout of the office")
+			t.Fatal("voter 2 has lost its place to a twin within the first fetch timeout after the election")
 		}
 		if lives {
 			fetch(m, 2, 2, n.log.end)

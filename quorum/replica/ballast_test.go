@@ -87,12 +87,12 @@ func TestQuotaThatStatfsDoesNotShow(t *testing.T) {
 				}
 			}
 			if d.pass(10 * time.Minute); !told && !d.r.Status().Full {
-				t.Error("the disk refuses what statfs says there is room for, and does not count as full")
+				t.Error("the disk refuses what statfs says there is space for, and does not count as full")
 			}
 			d.limit(1 << 20)
 			d.pass(10 * time.Second)
 			if d.r.BelowReserve() || d.r.Status().BelowReserve || !d.r.Dir().HasBallast() {
-				t.Fatalf("round %d: with room again: below the reserve: %v, has ballast: %v", round, d.r.BelowReserve(), d.r.Dir().HasBallast())
+				t.Fatalf("round %d: with space again: below the reserve: %v, has ballast: %v", round, d.r.BelowReserve(), d.r.Dir().HasBallast())
 			}
 		}
 		d.fill(sequence, 1)

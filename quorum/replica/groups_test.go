@@ -35,23 +35,23 @@ func TestRejectedGroupRecordAffectsOneGroup(t *testing.T) {
 		return answer[group.Committed](d, d.ask(group.Commit{Group: name, Generation: -1, Position: group.Position{Offset: offset}})).Error
 	}
 	if code := commit("large", 5); code != raft.NoError {
-		t.Fatalf("a commit is told %d", code)
+		t.Fatalf("a commit gets %d", code)
 	}
 	other := answer[group.Joined](d, d.ask(joinOf("small", "", 1)))
 	large := answer[group.Joined](d, d.ask(joinOf("large", "", maxGroupBytes)))
 	sync := group.Sync{Group: "large", Member: large.Member, Generation: large.Generation}
 	if got := answer[group.Synced](d, d.ask(sync)); got.Error != raft.UnknownServerError {
-		t.Errorf("a member whose note is too large is told %+v", got)
+		t.Errorf("a member whose note is too large gets %+v", got)
 	}
 	if got := answer[group.Synced](d, d.ask(sync)); got.Error != group.UnknownMemberID {
-		t.Errorf("asking again it is told %+v", got)
+		t.Errorf("asking again it gets %+v", got)
 	}
 	if code := commit("large", 6); code != raft.NoError {
-		t.Errorf("without the member a commit is told %d", code)
+		t.Errorf("without the member a commit gets %d", code)
 	}
 	sync = group.Sync{Group: "small", Member: other.Member, Generation: other.Generation}
 	if got := answer[group.Synced](d, d.ask(sync)); got.Error != raft.NoError {
-		t.Errorf("a member of another group is told %+v", got)
+		t.Errorf("a member of another group gets %+v", got)
 	}
 }
 
@@ -74,7 +74,7 @@ func TestManyJoinAtOnce(t *testing.T) {
 	d.release()
 	for i, id := range joins {
 		if got := answer[group.ConsumerBeat](d, id); got.Error != raft.NoError {
-			t.Fatalf("consumer %d of %d is told error %d", i+1, len(joins), got.Error)
+			t.Fatalf("consumer %d of %d gets error %d", i+1, len(joins), got.Error)
 		}
 	}
 	if size, one := d.r.dir.Log.Size(), int64(d.r.groupState.Bytes()); size > 2*one {

@@ -108,7 +108,7 @@ func (r *Replica) keepIntegrity() {
 		r.startScrubStep()
 	}
 	if i.quarantined && (i.redundant || r.epochCommitted) && (r.reserve.Below || r.tight()) {
-		i.quarantined = false // the member needs the space more than a person needs the files
+		i.quarantined = false // the member needs the space more than a user needs the files
 		r.out.Jobs = append(r.out.Jobs, &Job{Name: "clean", run: r.dir.DeleteQuarantined, done: func(error) {}})
 	}
 }

@@ -306,21 +306,21 @@ func TestFullDiskPostponesASnapshot(t *testing.T) {
 	}
 	d.ran = 0
 	if d.pass(30 * time.Second); d.ran != 0 {
-		t.Errorf("%d attempts within half a minute, with no more room than before", d.ran)
+		t.Errorf("%d attempts within half a minute, with no more space than before", d.ran)
 	}
 	for i := range int64(300) { // other processes keep freeing and using a little space
 		leave(i % 2 * 500)
 		d.pass(100 * time.Millisecond)
 	}
 	if d.ran == 0 || d.ran > 30/5+1 {
-		t.Errorf("%d attempts within half a minute, with a little more room now and then: want some, but at most one in 5 s", d.ran)
+		t.Errorf("%d attempts within half a minute, with a little more space now and then: want some, but at most one in 5 s", d.ran)
 	}
 	leave(0)
 	d.pass(5 * time.Second)
 	leave(1 << 20)
 	d.pass(5 * time.Second)
 	if s := d.r.Snapshots(); s.Newest.ID.Offset == 0 {
-		t.Errorf("5 s after there was room again: %+v", s)
+		t.Errorf("5 s after there was space again: %+v", s)
 	}
 }
 
@@ -597,7 +597,7 @@ func TestFullDiskPostponesADownload(t *testing.T) {
 	for d.piece(6, id, content, 100) {
 	}
 	if st := d.r.Status(); st.LogEnd != id {
-		t.Errorf("with room again the log ends at %v, want %v", st.LogEnd, id)
+		t.Errorf("with space again the log ends at %v, want %v", st.LogEnd, id)
 	}
 }
 

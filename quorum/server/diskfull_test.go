@@ -146,14 +146,14 @@ func TestLeaderWithAFullDiskHandsOver(t *testing.T) {
 		}
 		notReady()
 		if code, why := c.health(leader, "/livez"); code != http.StatusOK {
-			t.Errorf("with a full disk /livez answers %d %q: a restart makes no room", code, why)
+			t.Errorf("with a full disk /livez answers %d %q: a restart makes no space", code, why)
 		}
 		if c.metric(leader, "quorum_disk_full") != 1 {
 			t.Error("the metric does not show the full disk")
 		}
 		c.awaitProgress()
 		disk.free.Store(1 << 20) // some space, but less than the reserve
-		c.await("it to have room", func() bool { s := c.status(leader); return s != nil && !s.Disk.Full })
+		c.await("it to have space", func() bool { s := c.status(leader); return s != nil && !s.Disk.Full })
 		notReady()
 		end := c.status(leader).LogEndOffset
 		disk.free.Store(1 << 40)

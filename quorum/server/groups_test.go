@@ -259,7 +259,7 @@ func TestOversizedMembersAreRefused(t *testing.T) {
 					t.Fatalf("the connection was closed for %d bytes", size)
 				}
 				if code := reflect.ValueOf(response).Elem().FieldByName("ErrorCode").Int(); code != int64(kerr.UnknownServerError.Code) {
-					t.Errorf("%s of %d bytes is told error %d", kmsg.NameForKey(request.Key()), size, code)
+					t.Errorf("%s of %d bytes gets error %d", kmsg.NameForKey(request.Key()), size, code)
 				}
 			}
 		}

@@ -292,7 +292,7 @@ func (o *oracle) checkNewLeader(m *member) {
 	o.elections = append(o.elections, election{m.seen.epoch, m.id, o.w.now})
 	o.recordLeader(m, m.id, m.seen.epoch, "became")
 	if o.ledEpochs[m.seen.epoch] {
-		o.w.violate("SingleLeader", "node %d takes office in epoch %d again", m.id, m.seen.epoch)
+		o.w.violate("SingleLeader", "node %d becomes the leader of epoch %d again", m.id, m.seen.epoch)
 	}
 	o.ledEpochs[m.seen.epoch] = true
 	// A candidate may win after a later epoch has already committed records, so only earlier epochs count.

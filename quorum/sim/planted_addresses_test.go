@@ -13,7 +13,7 @@ var addressBugs = []planted{
 		arrange: misnamed,
 	},
 	{
-		name: "whoever answers at an address is taken for the voter", within: 40, finds: []string{"VotersCanBeReached"}, ignored: []string{"PreVotesFirst"},
+		name: "any process at an address is taken for the voter", within: 40, finds: []string{"VotersCanBeReached"}, ignored: []string{"PreVotesFirst"},
 		plant:   func() *plant { return &plant{trusting: true} },
 		edits:   []edit{{"raft/membership.go", "	case who != nil && who.Key != key:", "	case !BUG && who != nil && who.Key != key:"}},
 		arrange: misnamed,
@@ -24,7 +24,7 @@ var addressBugs = []planted{
 		arrange: misnamed,
 	},
 	{
-		name: "anybody's refusal ends a member", within: 100, finds: []string{"NoIllegalState"},
+		name: "any server's refusal makes a member exit", within: 100, finds: []string{"NoIllegalState"},
 		edits:   []edit{{"raft/conn.go", "	if c.id != n.state.Leader {\n", "	if BUG {\n		n.fatal(reason, \"node %d\", c.id)\n	}\n	if c.id != n.state.Leader {\n"}},
 		arrange: misnamed,
 	},
@@ -44,7 +44,7 @@ var addressBugs = []planted{
 		arrange: func(p *plan) { p.voters, p.every[pause], p.every[slowDisks] = 3, time.Second, 0 },
 	},
 	{
-		name: "one voter of many keeps a leader in office", within: 200, finds: []string{"CheckQuorum"},
+		name: "one voter of many keeps a leader leading", within: 200, finds: []string{"CheckQuorum"},
 		edits:   []edit{{"raft/replicate.go", "	p.heard = n.now\n", "	p.heard = n.now\n	if BUG {\n		l.resetCheckQuorum(n)\n	}\n"}},
 		arrange: func(p *plan) { p.voters, p.every[split], p.every[slowDisks] = 5, time.Second, 0 },
 	},
@@ -64,7 +64,7 @@ var addressBugs = []planted{
 		},
 	},
 	{
-		name: "nobody looks whether a disk has gone back", within: 40, finds: []string{"RollbackIsReported"},
+		name: "disk rollbacks are not detected", within: 40, finds: []string{"RollbackIsReported"},
 		edits:   []edit{{"raft/rollback.go", "	if offset >= p.maxAcked {", "	if offset >= p.maxAcked || BUG {"}},
 		arrange: func(p *plan) { p.voters, p.every[rollBack] = 3, 500*time.Millisecond },
 	},

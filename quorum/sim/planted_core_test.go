@@ -23,7 +23,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 		},
 	},
 	{
-		name: "an observer's Fetch keeps the leader in office", within: 100, finds: []string{"ValuesNotStuck", "CommitsAfterHealing"}, ignored: []string{"CheckQuorum"},
+		name: "an observer's Fetch counts for check-quorum", within: 100, finds: []string{"ValuesNotStuck", "CommitsAfterHealing"}, ignored: []string{"CheckQuorum"},
 		edits: []edit{{"raft/replicate.go", "		if voter {\n			l.markSeen(n, p)", "		if BUG && !voter {\n			l.resetCheckQuorum(n)\n		}\n		if voter {\n			l.markSeen(n, p)"}},
 		arrange: func(p *plan) {
 			p.voters, p.observers, p.aside = 3, 2, true
@@ -38,7 +38,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 		edits: []edit{{"raft/roles.go", "		if n.electable() {\n			n.becomeResigned(nil)", "		if n.electable() && BUG {\n			n.becomeLeader()\n		} else if n.electable() {\n			n.becomeResigned(nil)"}},
 	},
 	{
-		name: "parked fetches are forgotten with the office", within: 20, finds: []string{"EveryRequestAnswered"},
+		name: "parked fetches are dropped when leadership ends", within: 20, finds: []string{"EveryRequestAnswered"},
 		edits: []edit{{"raft/replicate.go", "	for _, f := range l.parked {\n		n.answer(f.id, FetchResponse{Header: n.header(NotLeaderOrFollower)", "	for _, f := range l.parked {\n		if BUG {\n			break\n		}\n		n.answer(f.id, FetchResponse{Header: n.header(NotLeaderOrFollower)"}},
 	},
 	{
@@ -199,7 +199,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 		},
 	},
 	{
-		name: "a leader that is removed stays in office", within: 60, finds: []string{"ValuesNotStuck", "ReconfigurationNotStuck"},
+		name: "a leader that is removed keeps leading", within: 60, finds: []string{"ValuesNotStuck", "ReconfigurationNotStuck"},
 		edits:   []edit{{"raft/voters.go", "	return n.role == Leader && !n.isVoter &&", "	return !BUG && n.role == Leader && !n.isVoter &&"}},
 		arrange: reconfigured,
 	},

@@ -125,7 +125,7 @@ func TestHandoffsUnderLoad(t *testing.T) {
 		over := func() bool { l := w.leader(); return l != nil && l.seen.epoch > epoch && l.seen.highWatermark > 0 }
 		if !w.untilIs(w.now+10*time.Second, over) {
 			w.holds(t)
-			t.Fatalf("round %d: nobody leads 10s later: %s", round, w.situation())
+			t.Fatalf("round %d: there is no leader 10s later: %s", round, w.situation())
 		}
 		if w.leader() == successor && !killed {
 			won++

@@ -120,7 +120,7 @@ func TestElectionsEnd(t *testing.T) {
 		w.holds(t)
 		l := w.leader()
 		if l == nil {
-			t.Fatalf("seed %d: nobody leads after 20s: %s", p.seed, w.situation())
+			t.Fatalf("seed %d: there is no leader after 20s: %s", p.seed, w.situation())
 		}
 		worst = max(worst, l.seen.epoch)
 	}
@@ -421,21 +421,21 @@ func TestDiskFullEverywhere(t *testing.T) {
 	w.holds(t)
 	for _, m := range w.members {
 		if !m.up || !m.seen.full || m.life != 2 || m.seen.epoch != epoch {
-			t.Fatalf("a minute later, without room: %s", w.situation())
+			t.Fatalf("a minute later, without space: %s", w.situation())
 		}
 	}
 	w.members[0].disk.drain()
 	w.untilIs(w.now+10*time.Second, func() bool { return w.leader() == w.members[0] })
 	w.holds(t)
 	if w.leader() != w.members[0] {
-		t.Fatalf("one has room, and does not lead: %s", w.situation())
+		t.Fatalf("one has space, and does not lead: %s", w.situation())
 	}
 	w.members[1].disk.drain()
 	committed := w.oracle.committedEnd()
 	w.untilIs(w.now+10*time.Second, func() bool { return w.oracle.committedEnd() > committed+3 })
 	w.holds(t)
 	if end := w.oracle.committedEnd(); end <= committed+3 {
-		t.Errorf("two have room: committed up to %d, was %d; %s", end, committed, w.situation())
+		t.Errorf("two have space: committed up to %d, was %d; %s", end, committed, w.situation())
 	}
 	for _, m := range w.members {
 		if m.life != 2 {

@@ -66,7 +66,7 @@ func TestBallastAcrossRestarts(t *testing.T) {
 			}
 			disk.SetCapacity(used(t, disk) + ballastSize - 1)
 		}, false, false, -1},
-		{"room again", ballastSize, func() { disk.SetCapacity(0) }, true, true, ballastSize},
+		{"space again", ballastSize, func() { disk.SetCapacity(0) }, true, true, ballastSize},
 		{"cut short", ballastSize, func() { writeFile(t, disk, ballastFile, "half") }, true, true, ballastSize},
 		{"none is wanted", 0, func() {}, true, true, -1},
 		{"nor now", 0, func() {}, true, false, -1},
@@ -118,17 +118,17 @@ func TestBallastFreesSpaceForAnAppend(t *testing.T) {
 			t.Fatalf("round %d: released twice: %v, %v", round, released, err)
 		}
 		if err := d.ProvideBallast(); err != nil || d.HasBallast() {
-			t.Fatalf("round %d: without room for it the ballast is there: %v, %v", round, d.HasBallast(), err)
+			t.Fatalf("round %d: without space for it the ballast is there: %v, %v", round, d.HasBallast(), err)
 		}
 		if _, there := files(t, disk)[ballastFile]; there {
-			t.Errorf("round %d: some of it is left, which takes the last of the room", round)
+			t.Errorf("round %d: some of it is left, which takes the last of the space", round)
 		}
 		if s := space(t, d); !s.Below || !s.Full {
 			t.Errorf("round %d: without it: %+v", round, s)
 		}
 		disk.SetCapacity(used(t, disk) + ballastSize)
 		if err := d.ProvideBallast(); err != nil || !d.HasBallast() {
-			t.Fatalf("round %d: with room for it the ballast is there: %v, %v", round, d.HasBallast(), err)
+			t.Fatalf("round %d: with space for it the ballast is there: %v, %v", round, d.HasBallast(), err)
 		}
 		if s := space(t, d); s.Below || s.Full {
 			t.Errorf("round %d: with it again: %+v", round, s)
@@ -160,11 +160,11 @@ func TestPowerCutAtEveryCallOfTheBallast(t *testing.T) {
 				}
 				d, err := storage.Open(seen, dataDir, ballasted)
 				if err != nil {
-					t.Fatalf("cut before %s %s, survival %v, room %d: %v", c.Op, c.Path, p, room, err)
+					t.Fatalf("cut before %s %s, survival %v, space %d: %v", c.Op, c.Path, p, room, err)
 				}
 				size := int64(len(files(t, left)[ballastFile]))
 				if d.HasBallast() != (size >= ballastSize) || room > ballastSize && !d.HasBallast() || size > 0 && size < ballastSize {
-					t.Fatalf("cut before %s %s, survival %v, room %d: has ballast: %v, of %d bytes", c.Op, c.Path, p, room, d.HasBallast(), size)
+					t.Fatalf("cut before %s %s, survival %v, space %d: has ballast: %v, of %d bytes", c.Op, c.Path, p, room, d.HasBallast(), size)
 				}
 				if end := d.Log.End(); end < flushed || end > flushed+3 {
 					t.Fatalf("cut before %s %s, survival %v: the log ends at %d, flushed was %d", c.Op, c.Path, p, end, flushed)

@@ -138,7 +138,7 @@ func TestThreeReadersShareTwoCheckpoints(t *testing.T) {
 		}
 	}
 	for i, r := range readers {
-		t.Logf("reader %d: %d downloads, began anew %d times", i, r.done, r.again)
+		t.Logf("reader %d: %d downloads, started over %d times", i, r.done, r.again)
 		if r.done < 3 {
 			t.Errorf("reader %d got to an end %d times in 120 rounds", i, r.done)
 		}
@@ -171,9 +171,9 @@ func TestReaderWithoutEnd(t *testing.T) {
 		const segment, small = 1000, 3000 // small: the other files
 		infos := d.Checkpoints()
 		limit := 2*infos[len(infos)-1].Size + readBytes + 3*segment + small
-		t.Logf("with %d bytes for readers: %d bytes at most, began anew %d times", readBytes, largest, reader.again)
+		t.Logf("with %d bytes for readers: %d bytes at most, started over %d times", readBytes, largest, reader.again)
 		if largest > limit || reader.again < 3 {
-			t.Errorf("with %d bytes for readers the directory grew to %d bytes, limit %d; the reader began anew %d times", readBytes, largest, limit, reader.again)
+			t.Errorf("with %d bytes for readers the directory grew to %d bytes, limit %d; the reader started over %d times", readBytes, largest, limit, reader.again)
 		}
 		if want := min(2, 1+int(readBytes)); kept != want {
 			t.Errorf("with %d bytes for readers %d checkpoints were kept, want %d", readBytes, kept, want)

@@ -101,7 +101,7 @@ func TestVoteWithoutASpare(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := d.WriteElectionState(ballot(6), 1, nil); !errors.Is(err, storage.ErrDiskFull) {
-		t.Fatalf("a vote without room: %v", err)
+		t.Fatalf("a vote without space: %v", err)
 	}
 	d.Abandon()
 	d = open(t, fsys, opts)
@@ -109,7 +109,7 @@ func TestVoteWithoutASpare(t *testing.T) {
 		t.Errorf("%+v, want the vote of epoch 5", d.ElectionState())
 	}
 	if err := d.WriteElectionState(ballot(6), 1, nil); !errors.Is(err, storage.ErrDiskFull) {
-		t.Errorf("a vote without room after a restart: %v", err)
+		t.Errorf("a vote without space after a restart: %v", err)
 	}
 	greedy = false
 	disk.SetCapacity(0)
@@ -267,6 +267,6 @@ func TestGroupOfTwoEpochsIsTriedAgain(t *testing.T) {
 	}
 	fsys.SetCapacity(0)
 	if err := d.Log.Append(0, group...); err != nil || d.Log.End() != 3 || d.Log.LastEpoch() != 3 {
-		t.Fatalf("with room again: %v, log end %d, last epoch %d", err, d.Log.End(), d.Log.LastEpoch())
+		t.Fatalf("with space again: %v, log end %d, last epoch %d", err, d.Log.End(), d.Log.LastEpoch())
 	}
 }

@@ -15,7 +15,7 @@ import (
 
 // Suffixes of directories next to the log directory <topic>-0.
 const (
-	quarantineSuffix  = ".damaged-" // followed by a number: corrupt files, kept for a person to examine
+	quarantineSuffix  = ".damaged-" // followed by a number: corrupt files, kept for a user to examine
 	replacementSuffix = ".new"      // the next log directory, while Quarantine runs
 )
 
@@ -137,7 +137,7 @@ func (d *Dir) quarantineFiles(files []Damaged) error {
 	unmade := makeDirs(d.fs, d.path, kept)
 	for _, f := range files {
 		if isNoSpace(unmade) {
-			err = d.fs.Remove(f.File) // the member needs the space more than a person needs the file
+			err = d.fs.Remove(f.File) // the member needs the space more than a user needs the file
 		} else if err = unmade; err == nil {
 			err = d.fs.Rename(f.File, path.Join(kept, path.Base(f.File)))
 		}

@@ -131,7 +131,7 @@ func TestOpenShortensASegmentThatFillsTheDisk(t *testing.T) {
 			same(d, "opened")
 			free, err := d.Free()
 			if err != nil || free.Below || free.Free < before+d.Recovery().Freed/2 {
-				t.Errorf("%+v, %v: want room, there were %d before", free, err, before)
+				t.Errorf("%+v, %v: want space, there were %d before", free, err, before)
 			}
 			if d.Log.Start() != start || d.LogState().Start != start || len(d.Checkpoints()) != 1 || d.Recovery().Freed < 20_000 {
 				t.Errorf("the log starts at %d, with %d checkpoints; freed %d", d.Log.Start(), len(d.Checkpoints()), d.Recovery().Freed)

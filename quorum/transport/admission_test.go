@@ -104,13 +104,13 @@ func TestNewConnectionAtABound(t *testing.T) {
 		{"one that waits for its answer does not", Limits{Connections: 2}, []client{
 			{"10.0.0.1", 0, false}, {"10.0.0.1", time.Second, true},
 		}, "10.0.0.1", ""},
-		{"whoever has most pays", Limits{Connections: 3}, []client{
+		{"the address with most connections loses one", Limits{Connections: 3}, []client{
 			{"10.0.0.1", time.Hour, false}, {"10.0.0.2", time.Minute, true}, {"10.0.0.2", time.Second, false},
 		}, "10.0.0.3", ""},
-		{"whoever has most uses them all: another's goes", Limits{Connections: 3}, []client{
+		{"all connections of the busiest address are active, so another's is evicted", Limits{Connections: 3}, []client{
 			{"10.0.0.1", 0, false}, {"10.0.0.1", 0, false}, {"10.0.0.2", time.Minute, true},
 		}, "10.0.0.3", ""},
-		{"whoever has most drives out nobody else", Limits{Connections: 3}, []client{
+		{"the busiest address evicts no other", Limits{Connections: 3}, []client{
 			{"10.0.0.1", 0, false}, {"10.0.0.1", 0, false}, {"10.0.0.2", time.Minute, false},
 		}, "10.0.0.1", "max.connections: 3 are open, and none can be evicted"},
 		{"of one address: its own", Limits{Connections: 9, PerIP: 2}, []client{

@@ -261,7 +261,7 @@ func freeAddress(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-// TestPR26RefusedIsToldAndRetried also stands for a peer that comes up later: each request dials anew.
+// TestPR26RefusedIsToldAndRetried also stands for a peer that comes up later: each request dials again.
 func TestPR26RefusedIsToldAndRetried(t *testing.T) {
 	address := freeAddress(t)
 	to := destination(t, 1, address)

@@ -165,7 +165,7 @@ func TestMemberOutsideThePoolSendsItsReadersAway(t *testing.T) {
 		t.Errorf("departed (-want +got):\n%s", diff)
 	}
 	if b.Expire(w.now.Add(departedFor + time.Second)); len(b.Departed()) > 0 {
-		t.Errorf("%v are remembered for ever", b.Departed())
+		t.Errorf("%v are remembered forever", b.Departed())
 	}
 }
 
