@@ -146,7 +146,7 @@ func (s propagation) all() bool { return s.enough() && len(s.late) == 0 }
 
 // propagationOf compares the desired member Secrets, in the order of f.Members, with what the members
 // report.
-func propagationOf(f Facts, secrets []Write, patience time.Duration) propagation {
+func propagationOf(f Facts, secrets []Write, timeout time.Duration) propagation {
 	var s propagation
 	votes := 0
 	for i, m := range f.Members {
@@ -159,7 +159,7 @@ func propagationOf(f Facts, secrets []Write, patience time.Duration) propagation
 			if slices.Contains(f.Voters, m.NodeID) {
 				votes++
 			}
-		case f.Now.Sub(f.Secrets[w.Name].Written).Abs() < patience:
+		case f.Now.Sub(f.Secrets[w.Name].Written).Abs() < timeout:
 			s.awaited, s.behind = append(s.awaited, m.NodeID), s.behind || m.Responds || !f.Confirmed
 		case m.Responds, m.Follows && f.goal() == identity.StepTLS: // when returning to Plain, an old image follows the leader but cannot respond over TLS
 			s.late, s.behind = append(s.late, m.NodeID), s.behind || m.Responds || !f.Confirmed

@@ -80,15 +80,15 @@ func (d *disk) change() {
 	}
 }
 
-// fill limits the free space to room bytes, until drain is called.
-func (d *disk) fill(room int64) {
+// fill limits the free space to the given bytes, until drain is called.
+func (d *disk) fill(space int64) {
 	const plenty = 1 << 40
 	d.mem.SetCapacity(plenty)
 	free, err := d.mem.FreeSpace("/")
 	if err != nil {
 		panic(err)
 	}
-	d.mem.SetCapacity(plenty - free + max(room, 1)) // 0 would be no limit
+	d.mem.SetCapacity(plenty - free + max(space, 1)) // 0 would be no limit
 	d.full = true
 }
 

@@ -66,7 +66,7 @@ type member struct {
 	flushing bool          // an fsync is running, or its result is not reported yet
 	waits    func()        // continues the process after a blocking fsync; nil if it is not blocked
 	stepped  time.Duration // the time of its last step
-	beside   bool          // the last event was the end of a background job, which the core does not see
+	afterJob bool          // the last event was the end of a background job, which the core does not see
 	stopping bool          // it was asked to stop
 	ended    bool          // the replica has stopped; the process only waits for that fsync
 	seen     seen

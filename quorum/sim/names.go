@@ -22,14 +22,14 @@ type names struct {
 
 type detour struct {
 	name  string
-	from  int // the dialing host that it affects, or everybody
+	from  int // the dialing host that it affects, or allHosts
 	since time.Duration
 	until time.Duration
 	to    site
 	used  time.Duration // when a request last arrived through it; a connection can outlast the detour
 }
 
-const everybody = -1
+const allHosts = -1
 
 // site is the destination to which an address resolves.
 type site struct {
@@ -64,7 +64,7 @@ func (p site) String() string {
 // find resolves a name on the given host.
 func (n *names) find(from int, name string) site {
 	for i := len(n.detours) - 1; i >= 0; i-- {
-		if d := &n.detours[i]; d.name == name && d.until > n.w.now && (d.from == from || d.from == everybody) {
+		if d := &n.detours[i]; d.name == name && d.until > n.w.now && (d.from == from || d.from == allHosts) {
 			return d.to
 		}
 	}
@@ -89,7 +89,7 @@ func (n *names) home(from int, name string) site {
 
 // detour makes a name resolve to another site.
 func (n *names) detour(d dice, name string, long time.Duration, to site) {
-	from := everybody
+	from := allHosts
 	if d.chance(0.5) {
 		from = d.IntN(len(n.w.members))
 	}
@@ -194,7 +194,7 @@ func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
 	return slices.ContainsFunc(n.detours, func(d detour) bool {
 		asked := m.peers[leader] != nil && m.peers[leader].address.Host == d.name
-		return d.to.kind == guarded && (asked || d.to.m.id == leader) && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == everybody)
+		return d.to.kind == guarded && (asked || d.to.m.id == leader) && d.since <= since && max(d.until, d.used) > n.w.now-n.w.plan.requestTimeout && (d.from == m.host || d.from == allHosts)
 	})
 }
 

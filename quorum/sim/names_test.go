@@ -64,7 +64,7 @@ func testTheWayThatWorksIsKept(t *testing.T, r release) {
 		w.untilIs(w.now+10*time.Second, w.followed)
 	}
 	for _, m := range w.members { // the names in the voter set drop packets too
-		w.names.detours = append(w.names.detours, detour{name: m.name, from: everybody, until: 24 * time.Hour, to: site{m: m, kind: silent}})
+		w.names.detours = append(w.names.detours, detour{name: m.name, from: allHosts, until: 24 * time.Hour, to: site{m: m, kind: silent}})
 		w.net.gone(m)
 	}
 	w.until(w.now + 10*time.Second)

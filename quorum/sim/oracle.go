@@ -236,7 +236,7 @@ func (o *oracle) checkMember(m *member) {
 	o.checkVoters(m, &st)
 	o.checkHighWatermark(m, before)
 	o.checkLogStart(m, &st, before.role)
-	if s.role == raft.Leader && !m.beside {
+	if s.role == raft.Leader && !m.afterJob {
 		o.checkLeadership(m)
 	}
 }
@@ -614,15 +614,15 @@ func (o *oracle) checkUnanswered(m *member) {
 		if !ok {
 			continue // client requests have no such limit
 		}
-		var patience time.Duration
+		var timeout time.Duration
 		switch r := r.(type) {
 		case raft.FetchRequest:
-			patience = r.MaxWait
+			timeout = r.MaxWait
 		case raft.UpdateRaftVoterRequest, raft.AddRaftVoterRequest, raft.RemoveRaftVoterRequest:
-			patience = o.w.plan.requestTimeout
+			timeout = o.w.plan.requestTimeout
 		default: // the response is immediate
 		}
-		if waited := o.w.now - max(x.served, m.pausedUntil); waited > 100*time.Millisecond+patience*5/4 { // allow for the slowest clock
+		if waited := o.w.now - max(x.served, m.pausedUntil); waited > 100*time.Millisecond+timeout*5/4 { // allow for the slowest clock
 			o.w.violate("EveryRequestAnswered", "node %d has not answered request %d after %v: %s", m.id, id, waited, about{r})
 			return
 		}

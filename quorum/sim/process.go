@@ -14,7 +14,7 @@ func (m *member) step(e replica.Event, format string, args ...any) {
 		return
 	}
 	before := m.disk.syncs
-	_, m.beside = e.(replica.Done)
+	_, m.afterJob = e.(replica.Done)
 	out := m.replica.Step(m.clock.read(m.w.now), e)
 	m.finish(m.disk.syncs-before, out, format, args...)
 }

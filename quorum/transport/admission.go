@@ -43,29 +43,29 @@ func (s *Server) admit(conn net.Conn) {
 		_ = conn.Close()
 		return
 	}
-	why, room := "", true
+	why, admitted := "", true
 	var silent *Conn
 	switch {
 	case s.Limits.PerIP > 0 && ip.IsValid() && s.perIP[ip] >= s.Limits.PerIP:
 		why = fmt.Sprintf("max.connections.per.ip: %d are open from %s", s.perIP[ip], ip)
 		silent = s.longest(ip, (*Conn).idleSince)
-		room = silent != nil
+		admitted = silent != nil
 	case s.Limits.Connections > 0 && len(s.conns) >= s.Limits.Connections:
 		why = fmt.Sprintf("max.connections: %d are open", len(s.conns))
 		silent = s.evictionCandidate(ip)
-		room = silent != nil
+		admitted = silent != nil
 	}
 	if silent != nil {
 		s.forget(silent)
 	}
-	if room {
+	if admitted {
 		s.add(conn, ip)
 	}
 	s.mu.Unlock()
 	if silent != nil {
 		silent.close(errEvicted)
 	}
-	if !room {
+	if !admitted {
 		_ = conn.Close()
 		s.Unauthenticated.Ended(conn)
 	}

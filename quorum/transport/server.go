@@ -303,9 +303,9 @@ func (s *Server) read(ctx context.Context, c *Conn) error {
 		}
 	}
 	c.socket.setNonblocking()
-	for stranger := true; ; {
-		if stranger && (c.TLS == nil || c.Authenticated) {
-			stranger = false
+	for unauthenticated := true; ; {
+		if unauthenticated && (c.TLS == nil || c.Authenticated) {
+			unauthenticated = false
 			s.Unauthenticated.Authenticated(c.net)
 		}
 		if !s.setReadDeadline(c, wait) {

@@ -15,9 +15,9 @@ import (
 )
 
 const (
-	timeToLive = 5               // seconds, as in CoreDNS
-	maxPacket  = 512             // largest UDP response in bytes; a client retries a truncated one over TCP
-	patience   = 5 * time.Second // closes an idle TCP connection
+	timeToLive  = 5               // seconds, as in CoreDNS
+	maxPacket   = 512             // largest UDP response in bytes; a client retries a truncated one over TCP
+	idleTimeout = 5 * time.Second // closes an idle TCP connection
 )
 
 // dnsServer answers address queries for the cluster's zone, over UDP and TCP.
@@ -82,7 +82,7 @@ func (d *dnsServer) serveConnection(ctx context.Context, c net.Conn) {
 	defer c.Close()
 	for {
 		var length uint16
-		_ = c.SetDeadline(time.Now().Add(patience))
+		_ = c.SetDeadline(time.Now().Add(idleTimeout))
 		if err := binary.Read(c, binary.BigEndian, &length); err != nil {
 			return
 		}
