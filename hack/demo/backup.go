@@ -1,39 +1,38 @@
 package main
 
 import (
+	"bytes"
 	"context"
 	"fmt"
+	"os"
 	"os/exec"
 	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	corev1 "k8s.io/api/core/v1"
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
-	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// The backup's PVC stands in for a bucket: its volume is retained when the namespace is deleted, and bound again by name.
+// The manifests take the namespace and the backup's location. The credentials are those of hack/localkube/s3.
 const (
-	backupNamespace = `
+	backedUpQuorum = `
 {apiVersion: v1, kind: Namespace, metadata: {name: %[1]s, labels: {pod-security.kubernetes.io/enforce: restricted}}}
 ---
 apiVersion: v1
-kind: PersistentVolumeClaim
-metadata: {name: backups, namespace: %[1]s}
-spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}, volumeName: %[2]q}
-`
-	backedUpQuorum = `
+kind: Secret
+metadata: {name: s3, namespace: %[1]s}
+stringData: {AWS_ACCESS_KEY_ID: localkube, AWS_SECRET_ACCESS_KEY: only-for-tests}
+---
 apiVersion: kraft-operator.io/v1alpha1
 kind: MetadataQuorum
-metadata: {name: orders, namespace: %s}
+metadata: {name: orders, namespace: %[1]s}
 spec:
   security: {mode: TLS}
   rollout: {minReadySeconds: 1}
-  backup: {url: "file:///orders", claimName: backups}
+  backup: %[2]s
   restore: {ifEmpty: StartEmpty}
 `
 	clonedQuorum = `
@@ -43,7 +42,7 @@ metadata: {name: clone, namespace: %s}
 spec:
   voters: {replicas: 1}
   rollout: {minReadySeconds: 1}
-  restore: {from: {url: "file:///orders", claimName: backups}, toTime: %q}
+  restore: {from: %s, toTime: %q}
 `
 )
 
@@ -53,46 +52,51 @@ func (d *demo) backUpAndRestore(ctx context.Context) (string, error) {
 	b := &demo{options: d.options, kube: d.kube, out: d.out, started: d.started, load: &load{pause: d.pause}, name: "orders"}
 	b.namespace += "-backup"
 	defer b.close()
-	volume, err := b.loseEverything(ctx)
+	location, err := b.emptyLocation(ctx)
+	if err != nil {
+		return "", err
+	}
+	err = b.loseEverything(ctx, location)
 	var restored, cloned string
 	if err == nil {
-		restored, err = b.restoreFrom(ctx, volume)
+		restored, err = b.restoreFrom(ctx, location)
 	}
 	if err == nil {
-		cloned, err = b.cloneBeforeBadWrite(ctx)
+		cloned, err = b.cloneBeforeBadWrite(ctx, location)
 	}
 	if err != nil {
 		b.diagnose(context.WithoutCancel(ctx))
 		return "", err
 	}
-	if err := b.kubectl(ctx, "patch", "pv", volume, "-p", `{"spec":{"persistentVolumeReclaimPolicy":"Delete"}}`); err != nil {
-		return "", err
-	}
 	return restored + "; " + cloned, b.deleteNamespace(ctx)
 }
 
-// loseEverything starts a quorum with a backup, and deletes its namespace under load. It returns the backup's volume.
-func (d *demo) loseEverything(ctx context.Context) (volume string, err error) {
+// emptyLocation starts an S3 server, and returns a location in it that no earlier run has used.
+func (d *demo) emptyLocation(ctx context.Context) (string, error) {
+	d.printf("   $ hack/localkube/s3")
+	command := exec.CommandContext(ctx, "hack/localkube/s3")
+	command.Stderr = os.Stderr
+	endpoint, err := command.Output()
+	if err != nil {
+		return "", fmt.Errorf("hack/localkube/s3: %w", err)
+	}
+	return fmt.Sprintf(`{url: "s3://backups/orders-%d", endpoint: %q, secretName: s3}`, time.Now().Unix(), bytes.TrimSpace(endpoint)), nil
+}
+
+// loseEverything starts a quorum with a backup, and deletes its namespace under load.
+func (d *demo) loseEverything(ctx context.Context, location string) error {
 	if err := d.deleteNamespace(ctx); err != nil {
-		return "", err
+		return err
 	}
-	if _, err := d.applyBackedUp(ctx, ""); err != nil {
-		return "", err
-	}
-	var claim corev1.PersistentVolumeClaim
-	if err := d.kube.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: "backups"}, &claim); err != nil {
-		return "", err
-	}
-	volume = claim.Spec.VolumeName
-	if err := d.kubectl(ctx, "patch", "pv", volume, "-p", `{"spec":{"persistentVolumeReclaimPolicy":"Retain"}}`); err != nil {
-		return "", err
+	if _, err := d.applyBackedUp(ctx, location); err != nil {
+		return err
 	}
 	connection, err := d.login(ctx)
 	if err != nil {
-		return "", err
+		return err
 	}
 	if err := d.load.start(context.WithoutCancel(ctx), connection); err != nil {
-		return "", err
+		return err
 	}
 	defer func() {
 		close(d.load.stop)
@@ -100,16 +104,13 @@ func (d *demo) loseEverything(ctx context.Context) (volume string, err error) {
 		d.load.group.Wait()
 	}()
 	if err := d.appending(ctx); err != nil {
-		return "", err
+		return err
 	}
-	return volume, d.deleteNamespace(ctx)
+	return d.deleteNamespace(ctx)
 }
 
-func (d *demo) restoreFrom(ctx context.Context, volume string) (string, error) {
-	if err := d.kubectl(ctx, "patch", "pv", volume, "--type=json", "-p", `[{"op":"remove","path":"/spec/claimRef/uid"}]`); err != nil {
-		return "", err
-	}
-	mq, err := d.applyBackedUp(ctx, volume)
+func (d *demo) restoreFrom(ctx context.Context, location string) (string, error) {
+	mq, err := d.applyBackedUp(ctx, location)
 	if err != nil {
 		return "", err
 	}
@@ -133,7 +134,7 @@ func (d *demo) restoreFrom(ctx context.Context, volume string) (string, error) {
 	return "restored " + v.String(), err
 }
 
-func (d *demo) cloneBeforeBadWrite(ctx context.Context) (string, error) {
+func (d *demo) cloneBeforeBadWrite(ctx context.Context, location string) (string, error) {
 	before := time.Now().Add(3 * time.Second).Truncate(time.Second)
 	time.Sleep(time.Until(before))
 	if err := d.put(ctx, "flag", "bad"); err != nil {
@@ -141,7 +142,7 @@ func (d *demo) cloneBeforeBadWrite(ctx context.Context) (string, error) {
 	}
 	time.Sleep(6 * time.Second) // until the backup has it
 	began := time.Now()
-	if err := d.apply(ctx, fmt.Sprintf(clonedQuorum, d.namespace, before.UTC().Format(time.RFC3339))); err != nil {
+	if err := d.apply(ctx, fmt.Sprintf(clonedQuorum, d.namespace, location, before.UTC().Format(time.RFC3339))); err != nil {
 		return "", err
 	}
 	d.name = "clone"
@@ -160,8 +161,8 @@ func (d *demo) cloneBeforeBadWrite(ctx context.Context) (string, error) {
 }
 
 // applyBackedUp applies the manifest, and waits until the quorum is ready and backed up.
-func (d *demo) applyBackedUp(ctx context.Context, volume string) (mq *v1alpha1.MetadataQuorum, err error) {
-	if err := d.apply(ctx, fmt.Sprintf(backupNamespace, d.namespace, volume)+"---"+fmt.Sprintf(backedUpQuorum, d.namespace)); err != nil {
+func (d *demo) applyBackedUp(ctx context.Context, location string) (mq *v1alpha1.MetadataQuorum, err error) {
+	if err := d.apply(ctx, fmt.Sprintf(backedUpQuorum, d.namespace, location)); err != nil {
 		return nil, err
 	}
 	err = d.wait(ctx, 5*time.Minute, func(ctx context.Context) (missing string, err error) {

@@ -291,9 +291,8 @@ func (d *demo) dialer(ctx context.Context) (dialFunc, error) {
 		}
 		server = service.Spec.ClusterIP
 	}
-	// A machine without power refuses nothing, and franz-go sets no limit for a dialer of ours. It waits for this one up to ten
-	// times before it turns to a new leader.
-	plain := net.Dialer{Timeout: 250 * time.Millisecond}
+	// The manual's DialTimeout, which franz-go does not apply to a custom dialer.
+	plain := net.Dialer{Timeout: 500 * time.Millisecond}
 	resolver := &net.Resolver{PreferGo: true, Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 		return plain.DialContext(ctx, network, net.JoinHostPort(server, "53"))
 	}}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -135,7 +134,6 @@ func (d *demo) deleteAll(ctx context.Context) (string, error) {
 }
 
 // nodeFailure takes the leader's node away, kubelet, pods and all; the others go on.
-// Only hack/localkube has nodes whose plug can be pulled from here.
 func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	pod, epoch, err := d.leader(ctx)
 	if err != nil {
@@ -143,9 +141,6 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	}
 	file := filepath.Join("/var/lib/localkube", pod.Spec.NodeName+".pid")
 	text, err := os.ReadFile(file)
-	if errors.Is(err, fs.ErrNotExist) {
-		return "skipped: only hack/localkube has nodes that can be failed", nil
-	}
 	if err != nil {
 		return "", err
 	}

@@ -27,6 +27,7 @@ const (
 // and keeps the offset of everything that was acknowledged.
 type load struct {
 	pause  time.Duration
+	eager  bool // retry sooner than the manual recommends, because a handoff is shorter than its delay
 	client *kgo.Client
 	stop   chan struct{}
 	group  sync.WaitGroup
@@ -43,22 +44,29 @@ type load struct {
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
 
-// kafkaClient is a franz-go client with its defaults (idempotent, snappy, all
-// retries) but for two things: the way there, and waiting little before a retry, as
-// an election here is over in milliseconds and Kafka's in seconds.
+// kafkaClient is an idempotent franz-go client with the settings that docs/clients.md recommends. The dialer has its own timeout.
 func kafkaClient(way []kgo.Opt, more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(slices.Concat(way, []kgo.Opt{
-		kgo.RetryBackoffFn(func(int) time.Duration { return 10 * time.Millisecond }),
-		kgo.MetadataMinAge(10 * time.Millisecond),
-		kgo.UnknownTopicRetries(-1),
-	}, more)...)
+		kgo.RequestTimeoutOverhead(time.Second),
+		kgo.ProduceRequestTimeout(time.Second),
+		kgo.FetchMaxWait(time.Second),
+		kgo.AlwaysRetryEOF(),
+	}, retryAfter(100*time.Millisecond), more)...)
+}
+
+func retryAfter(delay time.Duration) []kgo.Opt {
+	return []kgo.Opt{kgo.MetadataMinAge(delay), kgo.RetryBackoffFn(func(int) time.Duration { return delay })}
 }
 
 // start starts the writers. ctx must outlive them: finish lets a record that is on
 // its way end, as only then is its fate known.
 func (l *load) start(ctx context.Context, way []kgo.Opt) error {
+	options := []kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0)}
+	if l.eager {
+		options = append(options, retryAfter(10*time.Millisecond)...)
+	}
 	var err error
-	if l.client, err = kafkaClient(way, kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0)); err != nil {
+	if l.client, err = kafkaClient(way, options...); err != nil {
 		return err
 	}
 	l.stop = make(chan struct{})

@@ -87,6 +87,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer d.close()
+	d.load.eager = !*faultStory
 
 	for i, s := range steps {
 		d.printf("== step %d/%d: %s", i+1, len(steps), s.name)
