@@ -183,7 +183,11 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		if err := r.delete(ctx, podOf(mq, a.Pod), a.UID); err != nil {
 			return err
 		}
-		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, eventMemberRestarting, actionRoll, "Pod %s was deleted", a.Pod)
+		reason, action := eventMemberRestarting, actionRoll
+		if plan.ScaledDown(s.obs, a.NodeID) {
+			reason, action = eventMemberRemoved, actionScale
+		}
+		r.event(mq, podOf(mq, a.Pod), corev1.EventTypeNormal, reason, action, "Pod %s was deleted", a.Pod)
 		return nil
 	case plan.AddVoter:
 		return r.changeVoters(ctx, s, a.Leader, status.VotersRequest{

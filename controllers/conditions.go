@@ -81,10 +81,13 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	default:
 		flag(v1alpha1.ConditionReconciling, unready != "", v1alpha1.ReasonMembersNotReady, unready)
 	}
+	// These steps run without a leader, and say more than that it is missing.
+	building := reason == v1alpha1.ReasonRecovering ||
+		!formed && (reason == v1alpha1.ReasonBootstrapping || reason == v1alpha1.ReasonRestoring)
 	switch {
 	case available == metav1.ConditionUnknown && formed && !stalled:
 		set(v1alpha1.ConditionReady, metav1.ConditionUnknown, why.Reason, why.Message)
-	case available != metav1.ConditionTrue && !o.Want.Paused && !o.Want.Hibernated && !stalled && reason != v1alpha1.ReasonRecovering:
+	case available != metav1.ConditionTrue && !o.Want.Paused && !o.Want.Hibernated && !stalled && !building:
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse, why.Reason, why.Message)
 	case !done:
 		set(v1alpha1.ConditionReady, metav1.ConditionFalse, reason, message)

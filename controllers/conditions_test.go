@@ -213,6 +213,16 @@ func TestTroubleInConditions(t *testing.T) {
 	}
 }
 
+func TestReadyNamesTheStepThatCreatesAQuorum(t *testing.T) {
+	s := trouble(func(s *scope, a []*status.Member) { s.obs.Pods, a[0], a[1], a[2] = nil, nil, nil, nil })
+	for _, reason := range []string{v1alpha1.ReasonBootstrapping, v1alpha1.ReasonRestoring} {
+		got := meta.FindStatusCondition(statusOf(s, plan.Step{Reason: reason, Message: "progress"}, nil).Conditions, v1alpha1.ConditionReady)
+		if got.Status != metav1.ConditionFalse || got.Reason != reason || got.Message != "progress" {
+			t.Errorf("Ready is %s, %s: %s; want False, %s: progress", got.Status, got.Reason, got.Message, reason)
+		}
+	}
+}
+
 // A lost majority is reported once, with one event for the outage and one for the required action.
 func TestMajorityLostIsAnEvent(t *testing.T) {
 	well := trouble(func(*scope, []*status.Member) {})

@@ -30,6 +30,7 @@ const (
 	eventVoterRemoved          = "VoterRemoved"
 	eventVoterReplaced         = "VoterReplaced"
 	eventMemberRestarting      = "MemberRestarting"
+	eventMemberRemoved         = "MemberRemoved"
 	eventDiskCorrupt           = "DiskCorrupt"
 	eventClaimFormatted        = "ClaimFormatted"
 	eventRestoredClaimAccepted = "RestoredClaimAccepted"

@@ -62,6 +62,9 @@ var _ = Describe("Observers", func() {
 			}
 		}
 		Expect(parked).To(HaveLen(2))
+		Eventually(func() []string { return eventsOf(ctx, mq, "MemberRemoved") }).WithContext(ctx).
+			Should(ContainElements("Pod q-1001 was deleted", "Pod q-1002 was deleted"))
+		Expect(eventsOf(ctx, mq, "MemberRestarting")).To(BeEmpty())
 
 		By("scaling up again, which reuses the parked PVCs")
 		scale(ctx, mq, 2)

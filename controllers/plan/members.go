@@ -157,6 +157,12 @@ func (o Observation) pod(id int32) *Pod {
 	return nil
 }
 
+// ScaledDown reports whether a member's Pod is left over from a scale-down, so that no other Pod will replace it.
+func ScaledDown(o Observation, id int32) bool {
+	p := o.pod(id)
+	return p != nil && slices.ContainsFunc(o.Claims, func(c Claim) bool { return c.Name == p.Claim && c.ParkedAs == ParkedScaled })
+}
+
 func (o Observation) formatting(claim string) bool {
 	return slices.ContainsFunc(o.FormatPods, func(p FormatPod) bool { return p.Claim == claim })
 }

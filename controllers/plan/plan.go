@@ -81,7 +81,7 @@ func Next(o Observation) Step {
 
 // upToDate is the step when no rule applies.
 func upToDate(o Observation) Step {
-	message := fmt.Sprintf("%d voters and %d observers run what the spec asks for", len(voterSet(o)), len(observerSlots(o)))
+	message := "all members match the spec"
 	if hint := MigrationHint(o); hint != "" {
 		message += ", but " + hint
 	}
