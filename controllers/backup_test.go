@@ -12,6 +12,8 @@ import (
 	"sigs.k8s.io/yaml"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 
 	. "github.com/onsi/ginkgo/v2"
@@ -78,6 +80,12 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Expect(c.Update(ctx, key)).To(Succeed())
 		expectBackedUp(ctx, mq, status.BackupCurrent)
 		expectSteadyState(ctx, op, mq)
+
+		By("explaining no step to a caller that does not know the operator's image")
+		plugin := &controllers.MetadataQuorumReconciler{Client: c, APIReader: c, Admin: controllers.NewAdmin(nil), DefaultImage: "other"}
+		_, step, err := plugin.Explain(ctx, refreshed(ctx, mq))
+		Expect(err).NotTo(HaveOccurred())
+		Expect(step.Actions).NotTo(ContainElement(BeAssignableToTypeOf(plan.DeleteBackupPod{})))
 
 		appendOne(ctx, mq, "good")
 		before := metav1.NewTime(time.Now().Add(3 * time.Second).Truncate(time.Second))

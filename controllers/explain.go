@@ -15,5 +15,9 @@ func (r *MetadataQuorumReconciler) Explain(ctx context.Context, mq *v1alpha1.Met
 	if err != nil {
 		return plan.Observation{}, plan.Step{}, fmt.Errorf("observe: %w", err)
 	}
+	// The backup's Pod depends on the operator's image and flags, which the caller does not know.
+	if backup := &s.obs.Backup; backup.Pod != nil {
+		backup.Hash = backup.Pod.Hash
+	}
 	return s.obs, plan.Next(s.obs), nil
 }

@@ -69,7 +69,7 @@ type explanation struct {
 func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*explanation, error) {
 	r := &controllers.MetadataQuorumReconciler{
 		Client: c.Client, APIReader: c.Client, Admin: remoteMembers{quorum.Client{Dial: c.dial, Timeout: 10 * time.Second}},
-		DefaultImage: mq.Status.Image, // the operator's default image is the only input that is not stored in the cluster
+		DefaultImage: mq.Status.Image, // the operator's default image is not stored in the cluster
 	}
 	seen, step, err := r.Explain(ctx, mq)
 	if err := errors.Join(err, c.forwardingDenied()); err != nil {
