@@ -33,16 +33,25 @@ var (
 // producer is franz-go's idempotent producer.
 type producer struct{ kafka *kgo.Client }
 
-func newProducer(addresses []string) (client, error) {
-	kafka, err := kgo.NewClient(
+// quickTimeouts are those that the manual recommends, so that the client leaves a silent leader.
+var quickTimeouts = []kgo.Opt{
+	kgo.DialTimeout(500 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(time.Second), kgo.AlwaysRetryEOF(),
+}
+
+func newProducer(addresses []string, w workload) (client, error) {
+	options := []kgo.Opt{
 		kgo.SeedBrokers(addresses...),
 		kgo.DefaultProduceTopic(topic),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.RetryBackoffFn(func(int) time.Duration { return retryBackoff }),
-		kgo.MetadataMinAge(10*time.Millisecond),
-	)
+		kgo.MetadataMinAge(10 * time.Millisecond),
+	}
+	if w.faults {
+		options = append(options, quickTimeouts...)
+	}
+	kafka, err := kgo.NewClient(options...)
 	return producer{kafka}, err
 }
 

@@ -67,11 +67,11 @@ func (q quorum) state(ctx context.Context, m *member) (state, error) {
 	return state{Leads: s.Role == "Leader" && s.EpochCommitted, Committed: min(s.HighWatermark, s.FlushedOffset)}, err
 }
 
-func (q quorum) connect(c *cluster, leader *member, _ workload) (client, error) {
+func (q quorum) connect(c *cluster, leader *member, w workload) (client, error) {
 	if q.bare {
 		return &bareClient{protocol: &kafkaProtocol{}, addresses: c.clientAddresses(leader)}, nil
 	}
-	return newProducer(c.clientAddresses(leader))
+	return newProducer(c.clientAddresses(leader), w)
 }
 
 func (quorum) handOver(ctx context.Context, leader, _ *member) error {
