@@ -10,8 +10,8 @@ import (
 )
 
 // WriteLacks durably records a committed position that the log has not reached. The zero position
-// removes the file. The removal is not synced: if the file reappears, it names a position that the log
-// has reached.
+// removes the file, also durably: the position that Quarantine wrote is in a future epoch, and would
+// keep the member from voting if it reappeared.
 func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 	if err := d.Log.failure(); err != nil {
 		return err
@@ -19,10 +19,10 @@ func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 	if p.Offset > 0 {
 		return d.Log.fail(vfs.WriteFileAtomic(d.fs, d.file(LacksFile), EncodeCommitted(p)))
 	}
-	if err := d.fs.Remove(d.file(LacksFile)); !errors.Is(err, fs.ErrNotExist) {
+	if err := d.fs.Remove(d.file(LacksFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d.Log.fail(err)
 	}
-	return nil
+	return d.Log.fail(d.syncLogDir())
 }
 
 // readLacks reads the file lacks. It returns the zero position if there is none.

@@ -361,3 +361,16 @@ func TestQuarantineSurvivesAPowerFailureAtEveryCall(t *testing.T) {
 		}
 	}
 }
+
+func TestARemovedLacksFileStaysRemovedAfterAPowerFailure(t *testing.T) {
+	fsys := formatted(t)
+	d := open(t, fsys, strict)
+	for _, p := range []raft.OffsetAndEpoch{at(9, 5), {}} {
+		if err := d.WriteLacks(p); err != nil {
+			t.Fatal(err)
+		}
+		if got := open(t, fsys.CrashClone(rand.New(rand.NewPCG(1, 1)), 0), strict).LogState().Lacks; got != p {
+			t.Errorf("after a power failure the log lacks %v, want %v", got, p)
+		}
+	}
+}
