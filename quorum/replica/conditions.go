@@ -21,29 +21,6 @@ func (r *Replica) admit(e Produce) bool {
 	if err == nil {
 		return true
 	}
-	// A rejection is a read, and needs the same proof of leadership. A deposed leader would otherwise reject the retry of a
-	// batch that its successor has committed.
-	r.rejections[e.ID] = err.Error()
-	r.feed(raft.Barrier{ID: e.ID})
+	r.rejectIfStillLeader(e.ID, record.ConditionFailed, err.Error())
 	return false
-}
-
-// finishRejection responds to a batch whose condition failed, once its barrier has ended. It reports whether the barrier was
-// for such a batch.
-func (r *Replica) finishRejection(id raft.RequestID, b raft.BarrierResult) bool {
-	reason, ok := r.rejections[id]
-	if !ok {
-		return false
-	}
-	delete(r.rejections, id)
-	if b.Error == raft.NoError {
-		r.rejectProduce(id, record.ConditionFailed, reason)
-	} else {
-		r.rejectProduce(id, raft.NotLeaderOrFollower, "") // every producer retries this code
-	}
-	return true
-}
-
-func (r *Replica) rejectProduce(id raft.RequestID, code raft.ErrorCode, message string) {
-	r.answer(id, ProduceResult{Header: r.header(code), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: message})
 }

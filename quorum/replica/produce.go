@@ -76,10 +76,14 @@ func (r *Replica) produce(e Produce) {
 	d := r.producers.Check(r.now, e.Batch.producer)
 	switch d.Verdict {
 	case state.Refuse:
-		if !r.leads { // only the leader's log is complete enough to judge a sequence number
-			d.Error, d.Message = raft.NotLeaderOrFollower, ""
+		switch {
+		case !r.leads: // only the leader's log is complete enough to judge a sequence number
+			r.rejectProduce(e.ID, raft.NotLeaderOrFollower, "")
+		case d.Error == raft.NotEnoughReplicas: // the client retries
+			r.rejectProduce(e.ID, d.Error, d.Message)
+		default:
+			r.rejectIfStillLeader(e.ID, d.Error, d.Message)
 		}
-		r.rejectProduce(e.ID, d.Error, d.Message)
 	case state.DuplicateInFlight:
 		original := r.proposals[d.Original]
 		original.waiting = append(original.waiting, w)

@@ -67,7 +67,7 @@ type Replica struct {
 	throttle    readThrottle
 	barriers    map[raft.RequestID]struct{}
 	writes      *state.RecentWrites
-	rejections  map[raft.RequestID]string // why a condition failed, while the response waits for a barrier
+	rejections  map[raft.RequestID]rejection
 
 	groupBatches uint64 // number of group record batches that this process has written
 
@@ -103,7 +103,7 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		proposals:   map[raft.RequestID]*proposal{},
 		barriers:    map[raft.RequestID]struct{}{},
 		writes:      state.NewRecentWrites(cfg.KeyBuckets),
-		rejections:  map[raft.RequestID]string{},
+		rejections:  map[raft.RequestID]rejection{},
 	}
 	options.OnBatch = r.follow
 	if cfg.Snapshots.RetentionBytes > 0 { // retention deletes only whole segments, and never the active one

@@ -27,8 +27,9 @@ type client struct {
 	idempotent bool
 	producer   int64 // -1: none yet
 	sequence   int32
-	asking     bool // a request for a producer id is in flight
-	next       int  // number of the next append
+	lastValue  string // the first value of its latest batch
+	asking     bool   // a request for a producer id is in flight
+	next       int    // number of the next append
 	window     []*appendOp
 	round      int  // counts the times that the window was sent; only successes of older rounds are used
 	resending  bool // the window is about to be sent again
@@ -46,7 +47,7 @@ type clientCall struct {
 	what      string
 	operation any           // *appendOp or *readOp, if it serves one
 	offset    int64         // of a read
-	sent      time.Duration // of an update
+	sent      time.Duration // of an append
 	event     func(raft.RequestID) replica.Event
 }
 
@@ -57,6 +58,7 @@ type appendOp struct {
 	keys     []string
 	values   []string
 	sequence int32
+	previous string // the first value of the producer's previous batch
 	raw      []byte // the batch as the client encoded it
 	called   time.Duration
 	floor    int64   // the highest offset that any client had seen when the append began; its own must be higher
@@ -156,6 +158,7 @@ func (c *client) beginAppend() {
 	}
 	if c.idempotent {
 		op.sequence = c.sequence
+		op.previous, c.lastValue = c.lastValue, op.values[0]
 		b.Producer(c.producer, 0, c.sequence)
 		c.sequence += int32(len(op.keys))
 	}
@@ -183,7 +186,7 @@ func (c *client) sendAppend(op *appendOp) {
 	}
 	timeout := oneOf(c.dice, 0, 500*time.Millisecond, 1500*time.Millisecond)
 	call := clientCall{
-		what: fmt.Sprintf("%v, sequence %d+%d", op, op.sequence, len(op.keys)), operation: op,
+		what: fmt.Sprintf("%v, sequence %d+%d", op, op.sequence, len(op.keys)), operation: op, sent: c.w.now,
 		event: func(id raft.RequestID) replica.Event { return replica.Produce{ID: id, Batch: batch, Timeout: timeout} },
 	}
 	round := c.round
@@ -325,5 +328,15 @@ func records(raw []byte) iter.Seq2[int, keyValue] {
 				return
 			}
 		}
+	}
+}
+
+// checkSequenceGap checks a member's response that a batch is out of order. Clients treat that as data loss, so it must not
+// be said of a batch whose predecessor was committed before it was sent.
+func (o *oracle) checkSequenceGap(m *member, call clientCall, op *appendOp) {
+	_, duplicate := o.values[op.values[0]] // it may be older than the batches that a leader remembers
+	if p, committed := o.values[op.previous]; committed && p.at < call.sent && !duplicate {
+		o.w.violate("RejectedForCause", "node %d rejects %s as out of order, although its predecessor is committed at offset %d",
+			m.id, call.what, p.offset)
 	}
 }

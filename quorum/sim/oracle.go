@@ -656,6 +656,8 @@ func (o *oracle) checkResponse(m *member, x *exchange, result any) {
 			o.checkAck(m, op, r.BaseOffset)
 		case record.ConditionFailed:
 			o.checkRejection(m, x.payload.(clientCall), op)
+		case raft.OutOfOrderSequence:
+			o.checkSequenceGap(m, x.payload.(clientCall), op)
 		case raft.RequestTimedOut:
 			o.w.saw(appendTimedOut)
 		case raft.KafkaStorageError:

@@ -1,0 +1,36 @@
+package replica
+
+import "github.com/kraft-operator/kraft-operator/quorum/raft"
+
+// rejection is the response to a client's batch, while it waits for a barrier.
+type rejection struct {
+	code    raft.ErrorCode
+	message string
+}
+
+// rejectIfStillLeader rejects a batch with an error that depends on the log and that clients treat as final.
+// Such a rejection is a read, and needs the same proof of leadership: a deposed leader lacks its successor's
+// records, so it would see a failed condition or a gap in the sequence numbers where there is none.
+func (r *Replica) rejectIfStillLeader(id raft.RequestID, code raft.ErrorCode, message string) {
+	r.rejections[id] = rejection{code, message}
+	r.feed(raft.Barrier{ID: id})
+}
+
+// finishRejection responds to a rejected batch once its barrier has ended. It reports whether the barrier was
+// for such a batch.
+func (r *Replica) finishRejection(id raft.RequestID, b raft.BarrierResult) bool {
+	j, ok := r.rejections[id]
+	if !ok {
+		return false
+	}
+	delete(r.rejections, id)
+	if b.Error != raft.NoError {
+		j = rejection{code: raft.NotLeaderOrFollower} // every producer retries this code
+	}
+	r.rejectProduce(id, j.code, j.message)
+	return true
+}
+
+func (r *Replica) rejectProduce(id raft.RequestID, code raft.ErrorCode, message string) {
+	r.answer(id, ProduceResult{Header: r.header(code), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: message})
+}
