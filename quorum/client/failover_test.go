@@ -114,4 +114,25 @@ func followSilentLeader(t *testing.T, q *memquorum.Quorum, delay time.Duration) 
 	}
 }
 
+func TestReadersLeaveASilentObserverWithinThreeSeconds(t *testing.T) {
+	o := memquorum.Options{Voters: 1, Observers: 1, Properties: []string{"client.read.replicas=observers"}}
+	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
+		writer := openTable(t, q, q.Net.Dial, "")
+		time.Sleep(5 * time.Second) // until the leader redirects readers
+		reader := openTable(t, q, q.Net.Dial, "")
+		write(t, writer, "before=1")
+		time.Sleep(10 * time.Millisecond) // the reader has just begun a long poll
+		isolate(q, q.Members[1])
+		silenced := time.Now()
+		write(t, writer, "after=1")
+		q.Await("the reader to get the record", func() bool {
+			_, found := reader.Get("after")
+			return found
+		})
+		if took := time.Since(silenced); took < time.Second || took > 3*time.Second {
+			t.Errorf("the record took %s, want the reader to wait for the observer for 1 to 3 s", took)
+		}
+	})
+}
+
 func second[T any](_ T, err error) error { return err }

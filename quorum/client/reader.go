@@ -234,7 +234,11 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 	req, resp := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.Rack = int32(wait.Milliseconds()), 1, fetchMaxBytes, r.session.client.Rack
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.session.client.topic(), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
-	err := k.requestBetween(req, fetchVersionNoRedirect, version, wait, resp)
+	extra := wait
+	if r.replica != "" {
+		extra -= k.timeout / 2 // no election ends the wait for a silent observer, and the leader can serve instead
+	}
+	err := k.requestBetween(req, fetchVersionNoRedirect, version, extra, resp)
 	if err == nil {
 		err = checkFor(readingRoles, resp.ErrorCode, nil)
 	}
