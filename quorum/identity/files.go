@@ -34,6 +34,13 @@ const (
 	CertificateFile = "tls.crt"
 )
 
+// With these timeouts a client leaves a silent leader about when the voters elect the next one. See docs/clients.md.
+// Each key must suit producers and consumers alike, and librdkafka refuses keys that are newer than itself.
+const (
+	javaTimeouts       = "request.timeout.ms=2000\nsocket.connection.setup.timeout.ms=1000\n"
+	librdkafkaTimeouts = "socket.timeout.ms=1500\n"
+)
+
 // UserFiles is the input for a user's files.
 type UserFiles struct {
 	Name, Password string   // in printable ASCII
@@ -52,9 +59,10 @@ func (u UserFiles) Render() map[string][]byte {
 	trust := "ssl.truststore.type=PEM\n" + property("ssl.truststore.certificates", u.Authorities)
 	login := fmt.Appendf(nil, "org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;", u.Name, u.Password)
 	files := map[string][]byte{
-		AuthorityFile:  u.Authorities,
-		ClientFile:     []byte(common + trust + property("sasl.jaas.config", login)),
-		LibrdkafkaFile: fmt.Appendf(nil, "%ssasl.username=%s\nsasl.password=%s\nssl.ca.location=%s\n", common, u.Name, u.Password, path.Join(u.Dir, AuthorityFile)),
+		AuthorityFile: u.Authorities,
+		ClientFile:    []byte(common + javaTimeouts + trust + property("sasl.jaas.config", login)),
+		LibrdkafkaFile: fmt.Appendf(nil, "%ssasl.username=%s\nsasl.password=%s\nssl.ca.location=%s\n",
+			common+librdkafkaTimeouts, u.Name, u.Password, path.Join(u.Dir, AuthorityFile)),
 	}
 	files["username"], files[PasswordFile] = []byte(u.Name), []byte(u.Password)
 	if len(u.Bootstrap) > 0 {

@@ -1,0 +1,27 @@
+package identity
+
+import (
+	"strings"
+	"testing"
+)
+
+func TestUserFilesCarryTimeouts(t *testing.T) {
+	files := UserFiles{Name: "app", Password: "secret", Bootstrap: []string{"orders:9092"}, Dir: "/etc/orders"}.Render()
+	for _, line := range []string{"request.timeout.ms=2000", "socket.connection.setup.timeout.ms=1000"} {
+		if got := string(files[ClientFile]); !strings.Contains(got, "\n"+line+"\n") {
+			t.Errorf("%s lacks the line %s:\n%s", ClientFile, line, got)
+		}
+	}
+	// Every version of librdkafka with SCRAM must know each key, and neither a producer nor a consumer may warn of one.
+	want := `sasl.mechanism=SCRAM-SHA-512
+security.protocol=SASL_SSL
+bootstrap.servers=orders:9092
+socket.timeout.ms=1500
+sasl.username=app
+sasl.password=secret
+ssl.ca.location=/etc/orders/ca.crt
+`
+	if got := string(files[LibrdkafkaFile]); got != want {
+		t.Errorf("%s is\n%s\nwant\n%s", LibrdkafkaFile, got, want)
+	}
+}
