@@ -244,6 +244,11 @@ flux: ## Apply and wait for quorums with Flux's own library
 interop: ## Test with real Apache Kafka and kcat; tests whose programs are missing are skipped
 	@hack/interop/run
 
+CLIENTS ?= .
+.PHONY: interop-silence
+interop-silence: ## Measure how long each client pauses when a member goes silent (needs unshare, ip and nft; three minutes)
+	@hack/interop/run -exec 'unshare --map-root-user --net' -run '^TestSilence' -silence='$(CLIENTS)'
+
 .PHONY: envtest-assets
 envtest-assets: ## Print the directory for KUBEBUILDER_ASSETS, and install etcd, kube-apiserver and kubectl if they are missing
 	@hack/localkube/programs

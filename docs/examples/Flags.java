@@ -85,6 +85,8 @@ public class Flags implements AutoCloseable {
             try (var file = new FileReader(System.getenv("USER_DIR") + "/client.properties")) { settings.load(file); }
         }
         settings.put("bootstrap.servers", System.getenv("BOOTSTRAP"));
+        settings.put("request.timeout.ms", "2000"); // to leave a silent leader quickly: see ../clients.md
+        settings.put("socket.connection.setup.timeout.ms", "1000");
         try (var flags = new Flags(settings)) {
             for (int i = args.length > 0 ? Integer.parseInt(args[0]) : 1; i > 0; i--) flags.increment("counter");
             flags.sync();

@@ -11,15 +11,19 @@ const { readFileSync } = require("node:fs");
 const { Kafka, Partitioners, logLevel } = require("kafkajs");
 
 const topic = "__cluster_metadata";
+// For the client, the producer and the consumer, so that they leave a silent leader quickly: see ../clients.md.
+const timeouts = { requestTimeout: 1500, retry: { retries: 10, maxRetryTime: 300 }, metadataMaxAge: 1000, maxWaitTimeInMs: 500 };
 
 class Flags extends EventEmitter {
   values = new Map();
   position = 0; // the map reflects all records before it
 
   async start(kafka) {
-    this.producer = kafka.producer({ idempotent: true, maxInFlightRequests: 1, createPartitioner: Partitioners.DefaultPartitioner });
+    this.producer = kafka.producer({
+      ...timeouts, idempotent: true, maxInFlightRequests: 1, createPartitioner: Partitioners.DefaultPartitioner,
+    });
     // kafkajs reads only in a group. Each process needs every record, so it has its own group, and commits nothing.
-    this.consumer = kafka.consumer({ groupId: `flags-${randomUUID()}`, maxWaitTimeInMs: 500 });
+    this.consumer = kafka.consumer({ ...timeouts, groupId: `flags-${randomUUID()}` });
     this.consumer.on(this.consumer.events.CRASH, ({ payload }) => payload.restart || this.emit("error", payload.error));
     await Promise.all([this.producer.connect(), this.consumer.connect()]);
     await this.consumer.subscribe({ topic, fromBeginning: true });
@@ -66,7 +70,7 @@ async function main() {
     sasl: { mechanism: "scram-sha-512", username: secret("username"), password: secret("password") },
   };
   const flags = new Flags();
-  await flags.start(new Kafka({ brokers: process.env.BOOTSTRAP.split(","), logLevel: logLevel.NOTHING, ...login }));
+  await flags.start(new Kafka({ brokers: process.env.BOOTSTRAP.split(","), logLevel: logLevel.NOTHING, ...timeouts, ...login }));
   for (let i = Number(process.argv[2] ?? 1); i > 0; i--) await flags.increment("counter");
   await flags.sync();
   for (const key of [...flags.values.keys()].sort()) console.log(`${key}=${flags.values.get(key)}`);

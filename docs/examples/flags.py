@@ -64,7 +64,8 @@ class Flags:
 
 
 def main() -> None:
-    settings: dict[str, str] = {}
+    # Short timeouts leave a silent leader quickly: see ../clients.md.
+    settings = {"socket.timeout.ms": "1500", "socket.connection.setup.timeout.ms": "1000"}
     if user := os.environ.get("USER_DIR"):
         for line in Path(user, "librdkafka.properties").read_text().splitlines():
             if "=" in line and not line.startswith("#"):

@@ -15,6 +15,8 @@ import (
 // clients are programs that use one client library each, as the library does by default. They take the servers, the topic and a
 // scenario. Most scenarios append, and print what became of their messages: each outcome once. The scenario "member GROUP" prints
 // "record OFFSET" for each record, commits it, and after SIGTERM prints "closed MS". dev.login makes them log in.
+// Two scenarios never end: "write" appends every 200 ms and prints each outcome, and "read" prints "record OFFSET" for new records.
+// CLIENT_SETTINGS holds NAME=VALUE pairs that replace the library's defaults.
 func clients(t *testing.T) map[string]program {
 	t.Helper()
 	all := map[string]program{"sarama": {goClients, "sarama"}, "franz-go": {goClients, "franz-go"}}

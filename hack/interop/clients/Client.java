@@ -11,7 +11,9 @@ import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
+import org.apache.kafka.common.TopicPartition;
 import org.apache.kafka.common.errors.RebalanceInProgressException;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /** Plays a scenario with Kafka's own client: Client classic|consumer SERVERS TOPIC SCENARIO [GROUP]. See clients_test.go. */
 public class Client {
@@ -46,12 +48,25 @@ public class Client {
             p.put("sasl.jaas.config", "org.apache.kafka.common.security.scram.ScramLoginModule required username='%s' password='%s';"
                 .formatted(System.getenv("LOGIN_USER"), System.getenv("LOGIN_PASSWORD")));
         }
-        if (args[3].equals("member")) {
+        for (String setting : System.getenv().getOrDefault("CLIENT_SETTINGS", "").split(" ")) {
+            if (!setting.isEmpty()) p.put(setting.split("=")[0], setting.split("=")[1]);
+        }
+        if (args[3].equals("read")) {
+            read(p);
+        } else if (args[3].equals("member")) {
             p.put("group.protocol", args[0]);
             p.put("group.id", args[4]);
             member(p);
         } else {
             produce(p, args[3]);
+        }
+    }
+
+    static void read(Properties p) {
+        var consumer = new KafkaConsumer<>(p, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        consumer.assign(List.of(new TopicPartition(topic, 0)));
+        while (true) {
+            for (var r : consumer.poll(Duration.ofSeconds(1))) System.out.println("record " + r.offset());
         }
     }
 
@@ -110,6 +125,12 @@ public class Client {
             case "large":
                 send(1, 9 << 20);
                 break;
+            case "write":
+                while (true) {
+                    send(1, 1);
+                    System.out.println(outcomes.pollFirst());
+                    Thread.sleep(200);
+                }
             default:
                 throw new IllegalArgumentException(scenario);
         }

@@ -8,8 +8,13 @@ const login = username && {
   ssl: { ca: readFileSync(LOGIN_CA), minVersion: LOGIN_TLS, maxVersion: LOGIN_TLS },
   sasl: { mechanism: 'scram-sha-512', username, password }
 }
-const kafka = new Kafka({ clientId: 'interop', brokers: servers.split(','), logLevel: logLevel.ERROR, ...login })
-const producer = kafka.producer({ idempotent: scenario !== 'busy' })
+const settings = {} // each of kafkajs's constructors takes the keys that it knows
+for (const [, name, value] of (process.env.CLIENT_SETTINGS ?? '').matchAll(/(\S+)=(\d+)/g)) {
+  if (name.startsWith('retry.')) settings.retry = { ...settings.retry, [name.slice('retry.'.length)]: Number(value) }
+  else settings[name] = Number(value)
+}
+const kafka = new Kafka({ clientId: 'interop', brokers: servers.split(','), logLevel: logLevel.ERROR, ...login, ...settings })
+const producer = kafka.producer({ idempotent: scenario !== 'busy', ...settings })
 const pause = ms => new Promise(resolve => setTimeout(resolve, ms))
 
 async function send(value) {
@@ -23,6 +28,10 @@ async function send(value) {
 
 async function produce() {
   await producer.connect()
+  while (scenario === 'write') {
+    console.log(await send('v'))
+    await pause(200)
+  }
   let outcomes = []
   if (scenario === 'idle') {
     outcomes.push(await send('one'))
@@ -40,7 +49,7 @@ async function produce() {
 }
 
 async function member() {
-  const consumer = kafka.consumer({ groupId })
+  const consumer = kafka.consumer({ groupId, ...settings })
   process.on('SIGTERM', async () => {
     const began = Date.now()
     await consumer.disconnect()
@@ -58,5 +67,13 @@ async function member() {
   })
 }
 
+async function read() {
+  const consumer = kafka.consumer({ groupId: `reader-${process.pid}`, ...settings })
+  await consumer.connect()
+  await consumer.subscribe({ topic })
+  await consumer.run({ autoCommit: false, eachMessage: async ({ message }) => console.log('record', message.offset) })
+}
+
 if (scenario === 'member') member()
+else if (scenario === 'read') read()
 else produce()

@@ -16,6 +16,9 @@ stop = threading.Event()
 
 rdkafka = {"bootstrap.servers": servers}  # settings of librdkafka
 pure = {"bootstrap_servers": servers.split(",")}  # of the two others
+for setting in os.getenv("CLIENT_SETTINGS", "").split():
+    name, number = setting.split("=")
+    rdkafka[name] = pure[name] = int(number)
 if user := os.getenv("LOGIN_USER"):
     password, authority = os.environ["LOGIN_PASSWORD"], os.environ["LOGIN_CA"]
     context = ssl.create_default_context(cafile=authority)
@@ -86,6 +89,9 @@ def scenarios(send):
         said(send([b"v"]))
     elif scenario == "large":
         said(send([bytes(9 << 20)]))
+    while scenario == "write":
+        say(*send([b"v"]))
+        time.sleep(0.2)
 
 
 async def aiokafka():
@@ -111,6 +117,34 @@ async def aiokafka():
         said([await one(b"v")])
     elif scenario == "large":
         said([await one(bytes(9 << 20))])
+    while scenario == "write":
+        say(await one(b"v"))
+        await asyncio.sleep(0.2)
+
+
+def librdkafka_reader() -> None:
+    from confluent_kafka import OFFSET_END, Consumer, TopicPartition
+
+    c = Consumer({**rdkafka, "group.id": "unused", "enable.auto.commit": False})
+    c.assign([TopicPartition(topic, 0, OFFSET_END)])
+    while True:
+        if (m := c.poll(1)) is not None and not m.error():
+            say("record", m.offset())
+
+
+def kafka_python_reader() -> None:
+    from kafka import KafkaConsumer
+
+    for m in KafkaConsumer(topic, **pure):
+        say("record", m.offset)
+
+
+async def aiokafka_reader() -> None:
+    from aiokafka import AIOKafkaConsumer
+
+    async with AIOKafkaConsumer(topic, **pure) as c:
+        async for m in c:
+            say("record", m.offset)
 
 
 def librdkafka_member():
@@ -157,7 +191,9 @@ async def aiokafka_member():
 if scenario == "member":
     signal.signal(signal.SIGTERM, lambda *_: stop.set())
 if client == "aiokafka":
-    asyncio.run(aiokafka_member() if scenario == "member" else aiokafka())
+    asyncio.run({"member": aiokafka_member, "read": aiokafka_reader}.get(scenario, aiokafka)())
+elif scenario == "read":
+    {"librdkafka": librdkafka_reader, "kafka-python": kafka_python_reader}[client]()
 elif scenario == "member":
     close = {"librdkafka": librdkafka_member, "kafka-python": kafka_python_member}[client]()
     began = time.time()

@@ -5,22 +5,51 @@ import (
 	"fmt"
 	"log"
 	"os"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 )
 
 func franz(options ...kgo.Opt) *kgo.Client {
+	for name, value := range settings() {
+		options = append(options, franzOption(name, must(time.ParseDuration(value))))
+	}
 	if user != "" {
 		options = append(options, kgo.DialTLSConfig(encryption()), kgo.SASL(scram.Auth{User: user, Pass: password}.AsSha512Mechanism()))
 	}
 	return must(kgo.NewClient(append(options, kgo.SeedBrokers(servers...), kgo.WithLogger(kgo.BasicLogger(os.Stderr, kgo.LogLevelWarn, nil)))...))
 }
 
+func franzOption(name string, d time.Duration) kgo.Opt {
+	switch name {
+	case "DialTimeout":
+		return kgo.DialTimeout(d)
+	case "RequestTimeoutOverhead":
+		return kgo.RequestTimeoutOverhead(d)
+	case "ProduceRequestTimeout":
+		return kgo.ProduceRequestTimeout(d)
+	case "FetchMaxWait":
+		return kgo.FetchMaxWait(d)
+	case "MetadataMinAge":
+		return kgo.MetadataMinAge(d)
+	case "RetryBackoffFn":
+		return kgo.RetryBackoffFn(func(int) time.Duration { return d })
+	}
+	panic("unknown setting " + name)
+}
+
 func franzProducer() func([]byte) error {
 	client := franz(kgo.ProducerBatchMaxBytes(30 << 20))
 	return func(value []byte) error {
 		return client.ProduceSync(context.Background(), &kgo.Record{Topic: topic, Key: []byte("k"), Value: value}).FirstErr()
+	}
+}
+
+func franzReader() {
+	client := franz(kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtEnd()))
+	for {
+		client.PollFetches(context.Background()).EachRecord(func(r *kgo.Record) { fmt.Println("record", r.Offset) })
 	}
 }
 

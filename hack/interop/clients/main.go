@@ -23,9 +23,13 @@ var (
 )
 
 func main() {
-	producer, member := franzProducer, franzMember
+	producer, reader, member := franzProducer, franzReader, franzMember
 	if os.Args[1] == "sarama" {
-		producer, member = saramaProducer, saramaMember
+		producer, reader, member = saramaProducer, saramaReader, saramaMember
+	}
+	if scenario == "read" {
+		reader()
+		return
 	}
 	if scenario != "member" {
 		produce(producer())
@@ -67,9 +71,26 @@ func produce(appendOne func(value []byte) error) {
 		all.Wait()
 	case "large":
 		send(9 << 20)
+	case "write":
+		for {
+			send(1)
+			fmt.Println(outcomes[0])
+			outcomes = nil
+			time.Sleep(200 * time.Millisecond)
+		}
 	}
 	slices.Sort(outcomes)
 	fmt.Println(strings.Join(slices.Compact(outcomes), " "))
+}
+
+// settings returns the NAME=VALUE pairs in CLIENT_SETTINGS.
+func settings() map[string]string {
+	all := map[string]string{}
+	for setting := range strings.FieldsSeq(os.Getenv("CLIENT_SETTINGS")) {
+		name, value, _ := strings.Cut(setting, "=")
+		all[name] = value
+	}
+	return all
 }
 
 func encryption() *tls.Config {

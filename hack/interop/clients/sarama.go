@@ -12,6 +12,13 @@ import (
 
 func saramaConfig() *sarama.Config {
 	c := sarama.NewConfig()
+	durations := map[string]*time.Duration{
+		"Net.DialTimeout": &c.Net.DialTimeout, "Net.ReadTimeout": &c.Net.ReadTimeout,
+		"Consumer.Retry.Backoff": &c.Consumer.Retry.Backoff,
+	}
+	for name, value := range settings() {
+		*durations[name] = must(time.ParseDuration(value))
+	}
 	if user != "" {
 		c.Net.TLS.Enable, c.Net.TLS.Config = true, encryption()
 		c.Net.SASL.Enable, c.Net.SASL.Mechanism = true, sarama.SASLTypeSCRAMSHA512
@@ -40,6 +47,13 @@ func saramaProducer() func([]byte) error {
 	return func(value []byte) error {
 		_, _, err := producer.SendMessage(&sarama.ProducerMessage{Topic: topic, Key: sarama.StringEncoder("k"), Value: sarama.ByteEncoder(value)})
 		return err
+	}
+}
+
+func saramaReader() {
+	consumer := must(sarama.NewConsumer(servers, saramaConfig()))
+	for m := range must(consumer.ConsumePartition(topic, 0, sarama.OffsetNewest)).Messages() {
+		fmt.Println("record", m.Offset)
 	}
 }
 
