@@ -167,11 +167,11 @@ func (tr *trial) startOwnClients(t *testing.T, servers []string) {
 		return err
 	}
 	command, bootstrap := subject{client: "quorum append, watch"}, "--bootstrap-server="+strings.Join(servers, ",")
-	table := tr.add(t, subject{client: "client.Table"})
+	tableCtx, table := tr.add(t, subject{client: "client.Table"})
 	if tr.scenario == "write" {
-		repeat(table.ctx, table, put)
-		appends := tr.add(t, command)
-		repeat(appends.ctx, appends, func() error {
+		repeat(tableCtx, table, put)
+		ctx, appends := tr.add(t, command)
+		repeat(ctx, appends, func() error {
 			if _, stderr, err := quorum().run(t, "append", "k", "v", bootstrap); err != nil {
 				return fmt.Errorf("%w: %s", err, stderr)
 			}
@@ -182,7 +182,7 @@ func (tr *trial) startOwnClients(t *testing.T, servers []string) {
 	repeat(t.Context(), io.Discard, put)
 	reader := open()
 	running.Go(func() {
-		for _, err := range reader.Watch(table.ctx) {
+		for _, err := range reader.Watch(tableCtx) {
 			if err == nil {
 				fmt.Fprintln(table, "record")
 			}
@@ -191,18 +191,18 @@ func (tr *trial) startOwnClients(t *testing.T, servers []string) {
 	tr.run(t, command, quorum(), "watch", bootstrap)
 }
 
-func (tr *trial) add(t *testing.T, s subject) *progress {
-	p := &progress{}
-	p.ctx, p.stop = context.WithCancel(t.Context())
-	tr.progress[s] = p
-	return p
+// add registers a client, which must run until the context ends.
+func (tr *trial) add(t *testing.T, s subject) (context.Context, *progress) {
+	ctx, stop := context.WithCancel(t.Context())
+	tr.progress[s] = &progress{stop: stop, stopped: ctx.Done()}
+	return ctx, tr.progress[s]
 }
 
 // run runs a program until it has resumed, and times its output.
 func (tr *trial) run(t *testing.T, s subject, p program, args ...string) {
 	t.Helper()
-	out := tr.add(t, s)
-	cmd := exec.CommandContext(out.ctx, p[0], slices.Concat(p[1:], args)...)
+	ctx, out := tr.add(t, s)
+	cmd := exec.CommandContext(ctx, p[0], slices.Concat(p[1:], args)...)
 	var stderr strings.Builder
 	cmd.Stdout, cmd.Stderr = out, &stderr
 	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -238,7 +238,7 @@ func (tr *trial) silence(t *testing.T) {
 func (tr *trial) wait(limit time.Duration) {
 	for _, p := range tr.progress {
 		select {
-		case <-p.ctx.Done():
+		case <-p.stopped:
 		case <-time.After(time.Until(tr.silenced.Add(limit))):
 		}
 	}
@@ -246,8 +246,8 @@ func (tr *trial) wait(limit time.Duration) {
 
 // progress times the lines of one client.
 type progress struct {
-	ctx  context.Context // of the client; it ends when the client has resumed
-	stop context.CancelFunc
+	stop    context.CancelFunc // stops the client, once it has resumed
+	stopped <-chan struct{}
 
 	mu        sync.Mutex
 	measuring bool
@@ -268,7 +268,8 @@ func (p *progress) Write(text []byte) (int, error) {
 	for line := range strings.Lines(string(text)) {
 		line = strings.TrimSpace(line)
 		switch {
-		case p.ctx.Err() != nil, strings.HasPrefix(line, `{"level"`): // kafkajs logs to standard output
+		case p.measuring && p.successes == enough: // it is being stopped
+		case strings.HasPrefix(line, `{"level"`): // kafkajs logs to standard output
 		case success.MatchString(line):
 			pause := time.Since(p.last)
 			p.last, p.longest = time.Now(), max(p.longest, pause)
