@@ -33,9 +33,10 @@ var (
 // producer is franz-go's idempotent producer.
 type producer struct{ kafka *kgo.Client }
 
-// quickTimeouts are those that the manual recommends, so that the client leaves a silent leader.
+// quickTimeouts are those that the manual recommends, so that the client leaves a silent leader. It dials that leader
+// twice for each batch in flight, so the dial timeout is the one for a busy producer.
 var quickTimeouts = []kgo.Opt{
-	kgo.DialTimeout(500 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(time.Second), kgo.AlwaysRetryEOF(),
+	kgo.DialTimeout(100 * time.Millisecond), kgo.RequestTimeoutOverhead(time.Second), kgo.ProduceRequestTimeout(time.Second), kgo.AlwaysRetryEOF(),
 }
 
 func newProducer(addresses []string, w workload) (client, error) {
