@@ -262,11 +262,14 @@ func (r *Replica) clean() {
 	if c == nil {
 		return
 	}
+	if r.reserve.Below || r.tight() {
+		c.Hurry()
+	}
 	r.countSnapshots()
 	if r.log.Start() > 0 {
 		r.feed(raft.Cleaned{Earliest: r.dir.Checkpoints()[0].ID})
 	}
-	r.out.Jobs = append(r.out.Jobs, &Job{Name: "clean", run: c.Run, done: func(err error) {
+	r.out.Jobs = append(r.out.Jobs, &Job{Name: "clean", run: c.Run, cancel: c.Hurry, done: func(err error) {
 		if err != nil {
 			r.fail(fatalOf("clean the log", err))
 		}

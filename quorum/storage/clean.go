@@ -2,6 +2,7 @@ package storage
 
 import (
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -22,7 +23,11 @@ type CleanOptions struct {
 type Cleaning struct {
 	d           *Dir
 	checkpoints []*checkpoint
+	hurried     atomic.Bool
 }
+
+// Hurry makes Run free the space at once, even if that delays appends. Any goroutine may call it.
+func (c *Cleaning) Hurry() { c.hurried.Store(true) }
 
 // keepRead is how long a checkpoint is kept after a peer last read from it, so that a slow follower
 // can finish.
@@ -143,7 +148,25 @@ func (c *Cleaning) Run() error {
 			return l.fail(&vfs.SyncError{Path: l.dir, Err: err})
 		}
 	}
-	return l.fail(l.removeObsolete())
+	held := l.holdObsolete()
+	err := l.fail(l.removeObsolete())
+	for _, f := range held {
+		if l.failure() == nil && err == nil && f.users.Load() == 1 { // the deletion is durable, and no read is in progress
+			vfs.Shrink(f.File, c.hurried.Load)
+		}
+		f.release()
+	}
+	return err
+}
+
+// holdObsolete keeps the files of unlisted segments open, so that deleting them does not free their space yet.
+func (l *Log) holdObsolete() (files []*shared) {
+	l.mu.RLock()
+	defer l.mu.RUnlock()
+	for _, s := range l.obsolete {
+		files = append(files, s.file.hold())
+	}
+	return files
 }
 
 // removeObsolete deletes the files of unlisted segments.
