@@ -202,7 +202,7 @@ func (s *server) serveRead(r *request, read replica.Read) error {
 					return nil
 				}
 				if err == nil {
-					r.replyRecords(resp, wire.Extra{}, found)
+					s.replyPaced(r, resp, found)
 				}
 				return err
 			})

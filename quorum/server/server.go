@@ -73,6 +73,7 @@ type server struct {
 	serverCertificate atomic.Pointer[serverCertificate]             // nil without identity.ServerFile
 
 	lastRead        readCache
+	catchUps        catchUpPace
 	readers         *readers.Balancer
 	drainingReaders atomic.Bool // the member is about to stop, and wants no more readers
 

@@ -1,0 +1,55 @@
+package server
+
+import (
+	"sync"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// Consumers that catch up can use all of a voter's CPU, and then delay its commits. So while records are being
+// committed, a voter sends them at most catchUpRate together, after a burst that is enough to load a typical table.
+const (
+	catchUpSize     = 512 << 10 // a smaller response means that its consumer is near the end of the log
+	catchUpRate     = 200 << 20 // bytes per second
+	catchUpBurst    = 32 << 20
+	catchUpMaxDelay = 250 * time.Millisecond // well below the clients' timeouts
+	busyFor         = 100 * time.Millisecond // after a commit
+)
+
+// catchUpPace limits the rate of large responses to consumers.
+type catchUpPace struct {
+	mu        sync.Mutex
+	committed int64        // the highest end of the topic seen
+	busyUntil raft.Instant // there is no limit after it
+	paidUntil raft.Instant // when the bytes counted so far would be sent at catchUpRate
+}
+
+// delay counts a response, and returns how long it must wait.
+func (p *catchUpPace) delay(now raft.Instant, committed int64, size int) time.Duration {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if committed > p.committed {
+		p.committed, p.busyUntil = committed, now.Add(busyFor)
+	}
+	if size < catchUpSize || now >= p.busyUntil {
+		return 0
+	}
+	const burst = time.Second * catchUpBurst / catchUpRate
+	p.paidUntil = min(max(p.paidUntil, now).Add(time.Second*time.Duration(size)/catchUpRate), now.Add(burst+catchUpMaxDelay))
+	return max(0, time.Duration(p.paidUntil-now)-burst)
+}
+
+// replyPaced responds to a consumer, with a delay if it is catching up at a busy voter. Only a file section is
+// delayed, because it holds no memory meanwhile.
+func (s *server) replyPaced(r *request, resp *wire.ClientFetchResponse, found storage.Records) {
+	if v := s.view.Load(); found.Section != nil && v.IsVoter {
+		if d := s.catchUps.delay(s.now(), v.TopicEnd, found.Size()); d > 0 {
+			time.AfterFunc(d, func() { r.replyRecords(resp, wire.Extra{}, found) })
+			return
+		}
+	}
+	r.replyRecords(resp, wire.Extra{}, found)
+}

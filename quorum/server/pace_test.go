@@ -1,0 +1,35 @@
+package server
+
+import (
+	"testing"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+func TestCatchUpIsPacedOnlyWhileRecordsAreCommitted(t *testing.T) {
+	// read returns how long one consumer needs for 1,000 responses, if only the pace delays it.
+	read := func(size int, commitsPerResponse int64) time.Duration {
+		var p catchUpPace
+		now, committed := raft.Instant(0), int64(1)
+		for range 1000 {
+			now, committed = now.Add(p.delay(now, committed, size)), committed+commitsPerResponse
+		}
+		return time.Duration(now)
+	}
+	if got, want := read(1<<20, 1), time.Second*(1000<<20-catchUpBurst)/catchUpRate; got != want {
+		t.Errorf("beside appends it takes %v, want %v", got, want)
+	}
+	if got := read(1<<20, 0); got > 2*busyFor {
+		t.Errorf("without appends it takes %v", got)
+	}
+	if got := read(catchUpSize-1, 1); got != 0 {
+		t.Errorf("near the end of the log it takes %v", got)
+	}
+	var p catchUpPace
+	for n := range int64(5000) {
+		if d := p.delay(0, n+1, 1<<20); d > catchUpMaxDelay {
+			t.Fatalf("consumer %d waits for %v", n, d)
+		}
+	}
+}
