@@ -17,15 +17,14 @@ type readThrottle struct {
 }
 
 const (
-	throttleMinReaders = 10 // fewer consumers are never throttled
-	readersPerLinger   = 20 // the pause is one FetchLinger for every so many consumers
-	lingersMax         = 10
+	readersPerLinger = 20 // the pause is one FetchLinger for every so many consumers; fewer are never throttled
+	lingersMax       = 10
 )
 
 // answered starts a pause if enough consumers got a response. A member that can never vote does not
 // throttle, because no commit waits for it.
 func (c *readThrottle) answered(readers int, end int64, now raft.Instant, cfg *raft.Config) {
-	if readers >= throttleMinReaders && now >= c.until && !cfg.ObserverOnly {
+	if readers >= readersPerLinger && now >= c.until && !cfg.ObserverOnly {
 		c.end, c.until = end, now.Add(min(cfg.FetchLinger*time.Duration(readers)/readersPerLinger, lingersMax*cfg.FetchLinger))
 	}
 }

@@ -32,8 +32,8 @@ func TestManyReadersAreAnsweredTogether(t *testing.T) {
 		readers      int
 		linger, want time.Duration
 	}{
-		{9, crowdLinger, 0},
-		{10, crowdLinger, 5 * time.Millisecond},
+		{19, crowdLinger, 0},
+		{20, crowdLinger, 10 * time.Millisecond},
 		{100, crowdLinger, 50 * time.Millisecond},
 		{900, crowdLinger, 100 * time.Millisecond},
 		{100, 0, 0},
