@@ -190,9 +190,11 @@ func (l *load) during(wait func()) (figures, error) {
 	}
 	allBefore, leaderBefore, selfBefore := look()
 	observersBefore := usageOf(pids[voters:]...)
+	diskBefore := writtenToDisk(l.cluster.dir)
 	began, earlier := now(), len(l.acknowledged())
 	wait()
 	took, acked := now()-began, l.acknowledged()[earlier:]
+	disk := writtenToDisk(l.cluster.dir) - diskBefore
 	all, leader, self := look()
 	observers := usageOf(pids[voters:]...)
 	if len(acked) == 0 {
@@ -203,12 +205,14 @@ func (l *load) during(wait func()) (figures, error) {
 		latencies[i] = milliseconds(s.to - s.from)
 	}
 	values := float64(len(acked) * l.batch)
+	stored := values * float64(l.valueBytes*len(pids))
 	f := figures{
 		rate:      values / took.Seconds(),
 		p50:       quantile(latencies, 0.5),
 		p99:       quantile(latencies, 0.99),
 		p999:      quantile(latencies, 0.999),
-		written:   float64(all.written-allBefore.written) / (values * float64(l.valueBytes*len(pids))),
+		written:   float64(disk) / stored,
+		dirtied:   float64(all.dirtied-allBefore.dirtied) / stored,
 		cpu:       float64((all.cpu - allBefore.cpu).Microseconds()) / values,
 		leaderCPU: float64((leader.cpu - leaderBefore.cpu).Microseconds()) / values,
 		clientCPU: float64((self.cpu - selfBefore.cpu).Microseconds()) / values,

@@ -19,7 +19,8 @@ var (
 	p50            = unit{"p50-ms", "commit p50, ms"}
 	p99            = unit{"p99-ms", "commit p99, ms"}
 	p999           = unit{"p99.9-ms", "commit p99.9, ms"}
-	written        = unit{"written/byte", "bytes written a byte and member"}
+	written        = unit{"written/byte", "bytes written to disk a byte and member"}
+	dirtied        = unit{"dirtied/byte", "bytes of page cache dirtied a byte and member"}
 	cpu            = unit{"cpu-us/value", "CPU a value, µs"}
 	leaderCPU      = unit{"leader-us/value", "leader's CPU a value, µs"}
 	clientCPU      = unit{"client-us/value", "clients' CPU a value, µs"}

@@ -47,7 +47,7 @@ func peerScenarios() []scenario {
 	unnoticed := []row{show(gap, atMost(1, cell{unit: quietGap})), show(quietGap)}
 	return []scenario{
 		writers("writers=1", "1 writer", usual(1, 1),
-			show(p50, atMost(0.95, hashi).of(bareKind)), show(p99, atMost(1, hashi)), show(p999), show(written, atMost(6, cell{})),
+			show(p50, atMost(0.95, hashi).of(bareKind)), show(p99, atMost(1, hashi)), show(p999), show(written, atMost(1, hashi)), show(dirtied),
 			show(cpu, atMost(1, hashi)), show(switches), show(calls)),
 		writers("writers=16", "16 writers", usual(16, 1), show(rate, atLeast(1.1, hashi)), show(cpu), show(switches), show(calls)),
 		writers("writers=256", "256 writers", usual(256, 1),

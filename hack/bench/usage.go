@@ -15,7 +15,7 @@ type usage struct {
 	switches    int64 // how often a thread was given a processor
 	calls       int64 // of the families of read and write; fsync, futex and epoll are not among them
 	residentKiB int64
-	written     int64 // bytes of the page cache that it made dirty
+	dirtied     int64 // bytes of the page cache; a page counts whole, however large it is
 }
 
 // usageOf reads /proc. What a kernel does not count is 0.
@@ -29,12 +29,12 @@ func usageOf(pids ...int) (u usage) {
 			u.cpu += time.Duration(ran)
 			u.switches += switches
 		}
-		var reads, writes, resident, written int64
+		var reads, writes, resident, dirtied int64
 		scan(dir+"io", "syscr:", &reads)
 		scan(dir+"io", "syscw:", &writes)
 		scan(dir+"status", "VmRSS:", &resident)
-		scan(dir+"io", "\nwrite_bytes:", &written)
-		u.written += written
+		scan(dir+"io", "\nwrite_bytes:", &dirtied)
+		u.dirtied += dirtied
 		u.calls += reads + writes
 		u.residentKiB += resident
 	}
@@ -45,6 +45,18 @@ func scan(file, after string, numbers ...any) {
 	text, _ := os.ReadFile(file)
 	_, rest, _ := strings.Cut(string(text), after)
 	_, _ = fmt.Sscan(rest, numbers...)
+}
+
+// writtenToDisk is the number of bytes that all processes have written to the device that holds dir, or 0 if that is unknown.
+func writtenToDisk(dir string) int64 {
+	var st syscall.Stat_t
+	if syscall.Stat(dir, &st) != nil {
+		return 0
+	}
+	var skip, sectors int64
+	major, minor := st.Dev>>8&0xfff, st.Dev&0xff|st.Dev>>12&0xfff00
+	scan(fmt.Sprintf("/sys/dev/block/%d:%d/stat", major, minor), "", &skip, &skip, &skip, &skip, &skip, &skip, &sectors)
+	return sectors * 512
 }
 
 func inMemory(dir string) bool {
