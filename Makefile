@@ -120,7 +120,7 @@ test-unit: ## Run all tests but the operator's envtest suite and the real-time t
 PROCS ?= 3
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=3 processes; FOCUS=regexp selects specs
-	$(WITH_ENVTEST) go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
+	$(WITH_ENVTEST) GOGC=400 go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
 
 .PHONY: test-realtime
 test-realtime: ## Run the few tests that measure real time, one package at a time

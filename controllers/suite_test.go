@@ -59,6 +59,7 @@ var _ = SynchronizedBeforeSuite(func() []byte {
 		CRDDirectoryPaths:     []string{filepath.Join("..", "config", "crd", "bases")},
 		ErrorIfCRDPathMissing: true,
 	}
+	server.ControlPlane.GetAPIServer().Configure().Set("enable-priority-and-fairness", "false") // it only costs CPU here
 	admin, err := server.Start()
 	Expect(err).NotTo(HaveOccurred())
 	DeferCleanup(server.Stop)
