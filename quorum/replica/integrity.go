@@ -98,7 +98,7 @@ func (r *Replica) keepIntegrity() {
 		if err := r.dir.RecordEnd(); err != nil {
 			r.out.Fatal.Message += fmt.Sprintf("; could not record the end of the log: %v", err)
 		}
-		r.out.Fatal.Message += "; restart the member, and it copies the log from the other voters"
+		r.out.Fatal.Message += "; if the quorum has other voters, restart this member to copy the log from them"
 	}
 	if r.out.Fatal != nil || r.out.Stopped {
 		return

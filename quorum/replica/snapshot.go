@@ -41,7 +41,6 @@ func (o Snapshots) fit(volume int64) Snapshots {
 
 const (
 	cleanEvery           = time.Minute
-	checkEvery           = time.Minute     // minimum interval between checks of a served snapshot
 	snapshotRetry        = time.Minute     // delay after a snapshot failed for lack of space or of new records
 	snapshotPause        = 5 * time.Second // minimum of that delay, even if space was freed
 	snapshotsPerDownload = 4               // how many newer snapshots may be created during one download
@@ -424,14 +423,14 @@ func (r *Replica) answerSnapshot(id raft.RequestID, f raft.FetchSnapshotResponse
 	default:
 		r.answer(id, result)
 		if f.Position == 0 {
-			r.checkServed(f.Snapshot)
+			r.checkServed(f.Snapshot, result.Size)
 		}
 	}
 }
 
 // checkServed validates a snapshot that a peer has begun to download. The peer would reject a corrupt one
-// and request it again until the scrub finds it.
-func (r *Replica) checkServed(id raft.OffsetAndEpoch) {
+// and request it again until the scrub finds it. On average these checks read no faster than the scrub.
+func (r *Replica) checkServed(id raft.OffsetAndEpoch, size int64) {
 	s := &r.snapshots
 	if s.served || r.now < s.checkNext {
 		return
@@ -440,7 +439,7 @@ func (r *Replica) checkServed(id raft.OffsetAndEpoch) {
 	if err != nil {
 		return // cleaned away meanwhile
 	}
-	s.served, s.checkNext = true, r.now.Add(checkEvery)
+	s.served, s.checkNext = true, r.now.Add(scrubPause*time.Duration(1+size/scrubStep))
 	r.out.Jobs = append(r.out.Jobs, &Job{Name: "check", run: check.Run, cancel: check.Cancel, done: func(err error) {
 		s.served = false
 		if err != nil && !errors.Is(err, storage.ErrCanceled) {
