@@ -330,6 +330,8 @@ func TestWhatTheOperatorCannotSeeIsUnknown(t *testing.T) {
 
 func TestAQuorumThatWasUnreachableFirstIsReportedLostOnce(t *testing.T) {
 	var before v1alpha1.MetadataQuorumStatus
+	recorder := events.NewFakeRecorder(10)
+	r := &MetadataQuorumReconciler{Recorder: recorder}
 	for i, step := range []struct {
 		change func(s *scope, responses []*status.Member)
 		event  string
@@ -338,14 +340,17 @@ func TestAQuorumThatWasUnreachableFirstIsReportedLostOnce(t *testing.T) {
 		{func(_ *scope, a []*status.Member) { clear(a) }, "Warning QuorumUnreachable"},
 		{func(s *scope, a []*status.Member) { crash(s, a, 1, "") }, "Warning QuorumLost"},
 		{func(s *scope, a []*status.Member) { crash(s, a, 1, "") }, ""},
+		{func(_ *scope, a []*status.Member) { clear(a) }, ""},
+		{func(s *scope, a []*status.Member) { crash(s, a, 1, "") }, ""},
 		{func(*scope, []*status.Member) {}, "Normal QuorumRestored"},
+		{func(s *scope, a []*status.Member) { crash(s, a, 1, "") }, "Warning QuorumLost"},
 	} {
 		s := trouble(step.change)
 		s.mq.Status = before
 		next := statusOf(s, plan.Next(s.obs), nil)
 		got := ""
-		for _, event := range announced(s, before, next) {
-			if words := strings.Fields(event); strings.HasPrefix(words[1], "Quorum") {
+		for r.announce(s, &before, &next); len(recorder.Events) > 0; {
+			if words := strings.Fields(<-recorder.Events); strings.HasPrefix(words[1], "Quorum") {
 				got += words[0] + " " + words[1]
 			}
 		}

@@ -10,6 +10,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 	"k8s.io/apimachinery/pkg/runtime"
+	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
@@ -106,6 +107,14 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	}
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable)
 	formed := meta.IsStatusConditionTrue(old.Conditions, v1alpha1.ConditionBootstrapped)
+	// The condition can alternate between False and Unknown during one outage, or while a quorum wakes from hibernation.
+	key := client.ObjectKeyFromObject(mq)
+	_, down := r.down.Load(key)
+	if down = down || meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable); down && !up(next) {
+		r.down.Store(key, nil)
+	} else {
+		r.down.Delete(key)
+	}
 	switch {
 	case !formed && is.Status == metav1.ConditionTrue:
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumFormed, actionObserve, "the quorum of cluster %s is formed: %s", next.ClusterID, is.Message)
@@ -115,7 +124,7 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 		r.event(mq, nil, corev1.EventTypeNormal, eventQuorumRestored, actionObserve, "%s", is.Message)
 	case up(old) && !up(next) && is.Status == metav1.ConditionUnknown:
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumUnreachable, actionObserve, "%s", is.Message)
-	case is.Status == metav1.ConditionFalse && !meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable):
+	case is.Status == metav1.ConditionFalse && !down:
 		r.event(mq, nil, corev1.EventTypeWarning, eventQuorumLost, actionObserve, "%s: %s", is.Reason, is.Message)
 	}
 }

@@ -58,6 +58,7 @@ type MetadataQuorumReconciler struct {
 	// Caches. The maps are keyed by quorum, unless noted.
 	acted         sync.Map // time of the last action
 	corruptions   sync.Map // corruption that an event has already reported, by corruptionKey
+	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
 	routeVersions sync.Map // servedVersion, by route kind
 	zones         nodeZones
 	secrets       sync.Map // Secrets as last read
@@ -171,6 +172,7 @@ func (r *MetadataQuorumReconciler) forget(key client.ObjectKey) {
 	forgetMetrics(key.Namespace, key.Name)
 	r.poller.forget(key)
 	r.acted.Delete(key)
+	r.down.Delete(key)
 	r.secrets.Delete(key)
 	r.warnings.Delete(key)
 }
