@@ -21,7 +21,8 @@ func TestEachRecentCorruptionGetsOneEvent(t *testing.T) {
 		{time.Minute, ""},
 		{time.Second, "Warning DiskCorrupt q-2 found corrupt data on its disk: bad CRC"},
 	} {
-		r.announceCorruption(trouble(func(_ *scope, responses []*status.Member) {
+		r.announceCorruption(trouble(func(s *scope, responses []*status.Member) {
+			s.answers = responses
 			responses[2].Disk.Corruption = &status.Corruption{At: passTime.Add(-step.age), Message: "bad CRC"}
 		}))
 		got := ""

@@ -180,7 +180,7 @@ func TestPlugin(t *testing.T) {
 	}
 	for args, want := range map[string]string{
 		"status absent": "which has orders",
-		"handoff":       "which quorum?",
+		"handoff":       "no quorum is named",
 	} {
 		if out, err := quorum(strings.Fields(args)...); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("kubectl quorum %s: %v, want %q\n%s", args, err, want, out)

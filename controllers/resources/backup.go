@@ -149,7 +149,7 @@ func mountLocation(pod *corev1.Pod, l *v1alpha1.BackupLocation) []string {
 	}
 	mountSecret := func(volume, dir, secret string) {
 		source := &corev1.SecretVolumeSource{SecretName: secret}
-		if pod.Spec.SecurityContext.FSGroup != nil { // as in MountSecret
+		if pod.Spec.SecurityContext.FSGroup != nil { // without fsGroup the files belong to root, and must stay readable by all
 			source.DefaultMode = new(int32(0o440))
 		}
 		mount(corev1.VolumeMount{Name: volume, MountPath: dir, ReadOnly: true}, corev1.VolumeSource{Secret: source})

@@ -119,7 +119,7 @@ func memberLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	return podLabels(mq, nodeID, componentMember)
 }
 
-// claimLabels omits the instance label: see protect.go.
+// claimLabels omits the instance label, so that Argo CD does not prune the PVC (see protect.go).
 func claimLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	l := podLabels(mq, nodeID, "")
 	delete(l, componentLabel)

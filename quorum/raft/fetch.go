@@ -23,7 +23,7 @@ type fetchState struct {
 	stalled     bool    // observer only: the next batch would exceed the limit of unsynced bytes
 	hurried     Instant // observer only: it is catching up until then, so flushes are not delayed
 	probe       bool    // the next Fetch asks for the leader's newest snapshot
-	probing     bool    // the Fetch in flight asks for it
+	probing     bool    // the Fetch in flight asks for the leader's newest snapshot
 }
 
 // sendFetch sends the next Fetch as soon as possible. A Fetch offset is an acknowledgement, so the log

@@ -92,7 +92,7 @@ func (l *leaderState) track(n *Node) {
 	for i, p := range old {
 		if v := l.voterIndex(p.key); v >= 0 {
 			if i >= voters {
-				p.end, p.maxAcked = Unknown, Unknown // what it acknowledged as an observer may not be on its disk (observer.only)
+				p.end, p.maxAcked = Unknown, Unknown // an observer may acknowledge records before it syncs them, so forget its progress
 			}
 			l.voters[v] = p
 		} else if p.lastFetch != Instant(Unknown) {

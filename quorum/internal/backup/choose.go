@@ -179,7 +179,8 @@ func (ch *chooser) atTime(ctx context.Context, t time.Time) ([]Point, error) {
 	return nil, fmt.Errorf("the backup does not cover %s; nearest covered: %s", FormatTime(t), strings.Join(nearest, " and "))
 }
 
-// marksAround returns the chain's last mark at or before t, and the time of its first mark after t. Either may be zero.
+// marksAround returns the chain's last mark at or before t, and the time of its first mark after t.
+// Either may be zero. A mark records the high watermark at a point in time.
 func (ch *chooser) marksAround(ctx context.Context, c *Chain, t time.Time) (p Point, next time.Time, err error) {
 	if t.Before(c.From) {
 		return Point{}, c.From, nil
