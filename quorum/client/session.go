@@ -243,9 +243,10 @@ func (s *session) onLeader(ctx context.Context, f func(*conn, topology) error) e
 		k, err := s.acquire(ctx, t.leader)
 		if err == nil {
 			err = k.during(ctx, func() error { return f(k, t) })
-			if s.release(k); k.broken { // the other connections to that member are probably broken too
+			if k.broken { // the other connections to that member are probably broken too
 				s.closeIdle(func(c *conn) bool { return c.address == k.address })
 			}
+			s.release(k) // another goroutine may use it from here on
 		}
 		if err != nil && !permanent(err) {
 			s.monitor.failover.forget(t)
