@@ -4,6 +4,7 @@ import (
 	"fmt"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
 // Only a new snapshot frees space, and it must fit next to the previous one. If the live data grew beyond
@@ -17,8 +18,10 @@ func (r *Replica) DataLimit() int64 {
 	if o := &r.cfg.Snapshots; o.Opaque || o.Bytes == 0 {
 		return 0
 	}
-	// Two snapshots, and an eighth for a segment that is covered but still active.
-	return max(r.volume-r.dir.BallastSize(), 0) / 16 * 7
+	// The volume must hold the data twice, and a segment that is mostly covered but cannot be deleted yet. The
+	// slack is for the batch group that crosses the limit, twice, and for the space that a snapshot leaves free.
+	usable, slack := r.volume-r.dir.BallastSize(), min(r.volume/8, 3*storage.MaxGroup)
+	return max(0, min(usable/16*7, (usable-r.dir.SegmentSize()-slack)/2))
 }
 
 // measureVolume notices, within spaceEvery, when the volume has grown.

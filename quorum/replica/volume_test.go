@@ -254,3 +254,19 @@ func TestTombstonesFreeAFullVolume(t *testing.T) {
 		t.Errorf("after deleting 10 of %d keys: %+v", keys, got)
 	}
 }
+
+// At the limit, a volume must hold two snapshots, the batch that crossed the limit, and a whole covered segment.
+func TestTheDataLimitLeavesSpaceForTheNextSnapshot(t *testing.T) {
+	const batch, leftFree = 1 << 20, 1 << 20
+	for _, volume := range []int64{32 << 20, 64 << 20, 256 << 20, 1 << 30, 10 << 30} {
+		d := newDriver(t, 1)
+		d.defaults(volume)
+		limit, dir := d.r.DataLimit(), d.r.Dir()
+		if need := 2*(limit+batch) + dir.SegmentSize() + dir.BallastSize() + leftFree; need > volume {
+			t.Errorf("a volume of %d bytes has a limit of %d, at which it needs %d", volume, limit, need)
+		}
+		if volume >= 1<<30 && limit != (volume-dir.BallastSize())/16*7 {
+			t.Errorf("a volume of %d bytes has a limit of %d, expected the documented 7/16", volume, limit)
+		}
+	}
+}

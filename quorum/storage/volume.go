@@ -46,6 +46,9 @@ func (d *Dir) CurrentVolumeSize() int64 {
 // Reserve is Options.Reserve, limited by the size of the volume.
 func (d *Dir) Reserve() int64 { return d.o.Reserve }
 
+// SegmentSize is Options.SegmentBytes, limited by the size of the volume.
+func (d *Dir) SegmentSize() int64 { return d.o.SegmentBytes }
+
 // BallastSize is Options.Ballast, limited by the size of the volume.
 func (d *Dir) BallastSize() int64 { return d.o.Ballast }
 
