@@ -225,7 +225,7 @@ e2e-rot: ## Flip 200 bits in the files of real processes under load; each member
 
 .PHONY: e2e-quick
 e2e-quick: ## Run a three-minute subset of e2e, with processes only
-	go test -tags=e2e -count=1 -timeout=10m -v ./quorum/e2e -runs=7 -chaos=10s -idempotence=10s -histories=8 -kcats=2 -kills=4 -group-kills=5 -starve=8s
+	go test -tags=e2e -count=1 -timeout=10m -v ./quorum/e2e -runs=7 -chaos=10s -idempotence=10s -histories=8 -kcats=2 -kills=4 -group-kills=5 -starve=8s -shared-machine
 
 FOR ?= 1h
 .PHONY: churn

@@ -3,6 +3,7 @@
 package e2e
 
 import (
+	"flag"
 	"testing"
 	"time"
 )
@@ -15,12 +16,19 @@ const (
 	calmGap = 15 * time.Millisecond
 )
 
+// On a shared machine, milliseconds measure its other users. The simulation holds the same limits in virtual
+// time (TestHandoffStatistics, TestFailoversTakeTheirExpectedTime).
+var shared = flag.Bool("shared-machine", false, "require only that no leader change waits for a timeout, instead of the goals for write gaps")
+
 // judge prints both distributions and compares the median with the goal.
 func judge(t *testing.T, what string, calm, gaps []time.Duration, goal time.Duration) {
 	t.Helper()
 	quiet := distribution(t, "as long before it, without a fault", calm)
 	median := distribution(t, what, gaps)
 	switch {
+	case median > time.Second:
+		t.Errorf("%s: median gap %v, so the leader change waited for a timeout", what, median)
+	case *shared:
 	case quiet > calmGap:
 		t.Logf("the machine is busy: without a fault clients waited %v already, so the goal of %v is not judged", quiet, goal)
 	case median > goal:
