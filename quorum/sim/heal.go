@@ -120,7 +120,8 @@ func (w *world) heal() {
 		}
 		return
 	}
-	if w.plan.every[changeVoters] > 0 && !w.checkVoterChangeWorks(healed) {
+	// With a flipped bit that is not found yet, a removal could leave two voters of which one is corrupt.
+	if w.plan.every[changeVoters] > 0 && w.rot == nil && !w.checkVoterChangeWorks(healed) {
 		return
 	}
 	if w.until(max(late, w.now)); !w.untilIs(w.now+convergeWithin, func() bool { return w.converged(healed) }) {
