@@ -6,7 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"sync" //nolint:depguard // decoders are expensive to create and are pooled; nothing else is shared
+	"sync" //nolint:depguard // decoders and encoders are expensive to create and are pooled; nothing else is shared
 
 	"github.com/klauspost/compress/gzip"
 	"github.com/klauspost/compress/s2"
@@ -51,6 +51,7 @@ const xerialHeader = 16
 
 var (
 	gzipReaders = sync.Pool{New: func() any { return new(gzip.Reader) }}
+	gzipWriters = sync.Pool{New: func() any { return gzip.NewWriter(nil) }}
 	lz4Readers  = sync.Pool{New: func() any { return lz4.NewReader(nil) }}
 	zstdReader  = sync.OnceValue(func() *zstd.Decoder {
 		// Without a stream the decoder starts no goroutine. DecodeAll is safe for concurrent use.
@@ -173,7 +174,9 @@ func encode(c Codec, src []byte) ([]byte, error) {
 	case None:
 		return src, nil
 	case Gzip:
-		w := gzip.NewWriter(&buf)
+		w := gzipWriters.Get().(*gzip.Writer)
+		defer gzipWriters.Put(w)
+		w.Reset(&buf)
 		if _, err := w.Write(src); err != nil {
 			return nil, err
 		}
