@@ -123,6 +123,9 @@ func (c *crash) clone(n *node) *node {
 
 func (c *crash) content(n *node) []byte {
 	size := int64(len(n.data))
+	if size == n.syncedSize && len(n.undo) == 0 {
+		return slices.Clone(n.data)
+	}
 	if size != n.syncedSize && !c.survives() {
 		size = n.syncedSize
 		if c.survives() { // the size was partly updated
@@ -212,9 +215,12 @@ func (n *node) remember(from, to int64) {
 }
 
 func (m *Mem) find(name string) (*node, error) {
+	if strings.Contains(name, "..") { // the loop handles the rest of what Clean does, which is slow
+		name = path.Clean("/" + name)
+	}
 	n := m.root
-	for part := range strings.SplitSeq(strings.Trim(path.Clean("/"+name), "/"), "/") {
-		if part == "" {
+	for part := range strings.SplitSeq(name, "/") {
+		if part == "" || part == "." {
 			continue
 		}
 		if !n.dir {
@@ -489,6 +495,10 @@ func (m *Mem) resize(n *node, size int64) {
 	if size < int64(len(n.data)) {
 		n.remember(size, int64(len(n.data)))
 		n.data = n.data[:size]
+		return
+	}
+	if size > int64(cap(n.data)) { // append grows a large slice by only a quarter, and so copies a log many times
+		n.data = append(make([]byte, 0, max(size, 2*int64(cap(n.data)))), n.data...)[:size]
 		return
 	}
 	n.data = append(n.data, make([]byte, size-int64(len(n.data)))...)
