@@ -61,6 +61,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 			return Next(o)
 		}
 	}
+	// The search for a rare bug starts at the history that found it last, to save time.
+	first := map[string]uint64{"no wait for a vote that is on its way": 523}
 	for _, bug := range []struct {
 		name, failure string
 		plan          func(Observation) Step
@@ -85,7 +87,8 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		{"every running member counts as caught up", "majority rule", blind(lagging(0, 0, 1, 2, 3, 4, 5, 6))},
 	} {
 		t.Run(bug.name, func(t *testing.T) {
-			for seed := range uint64(5000) {
+			for i := range uint64(5000) {
+				seed := (first[bug.name] + i) % 5000
 				if _, failure := play(seed, bug.plan); strings.Contains(failure, bug.failure) {
 					if _, without := play(seed, Next); without != "" {
 						t.Fatalf("history %d fails without the bug, too: %s", seed, without)

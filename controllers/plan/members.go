@@ -81,21 +81,21 @@ func membersOf(o Observation, ids []int32) []member {
 	slices.Sort(ids)
 	ms := make([]member, 0, len(ids))
 	for _, id := range slices.Compact(ids) {
-		m := member{id: id, pod: o.pod(id)}
+		m := member{id: id, pod: podOf(o.Pods, id)}
 		if i := slices.IndexFunc(o.Identity.Voters, func(v InitialVoter) bool { return v.NodeID == id }); i >= 0 {
 			m.initial = &o.Identity.Voters[i]
 		}
-		m.claim = voterClaim(o, m)
+		m.claim = voterClaim(o.Claims, m)
 		ms = append(ms, m)
 	}
 	return ms
 }
 
 // voterClaim returns the member's initial PVC if that still exists, and otherwise its replacement.
-func voterClaim(o Observation, m member) *Claim {
+func voterClaim(claims []Claim, m member) *Claim {
 	var found *Claim
-	for i := range o.Claims {
-		c := &o.Claims[i]
+	for i := range claims {
+		c := &claims[i]
 		if c.NodeID != m.id || c.Parked {
 			continue
 		}
@@ -148,10 +148,13 @@ func (m member) missing(o Observation) bool {
 	return m.pod == nil && m.claim != nil && !m.claim.Deleting && !m.claim.changing() && !o.formatting(m.claim.Name) && m.mayRun(o)
 }
 
-func (o Observation) pod(id int32) *Pod {
-	for i := range o.Pods {
-		if o.Pods[i].NodeID == id {
-			return &o.Pods[i]
+func (o Observation) pod(id int32) *Pod { return podOf(o.Pods, id) }
+
+// podOf is for hot loops, where each call of pod would copy the whole Observation.
+func podOf(pods []Pod, id int32) *Pod {
+	for i := range pods {
+		if pods[i].NodeID == id {
+			return &pods[i]
 		}
 	}
 	return nil

@@ -104,7 +104,7 @@ func Judge(o Observation) Verdict {
 	}
 	v.NodeID = v.Kept.NodeID
 	for id := int32(0); v.NodeID >= v1alpha1.FirstObserverID; id++ { // an observer takes the first unused voter ID
-		if c := voterClaim(o, member{id: id}); o.pod(id).idle() && (c == nil || c.Deleting || o.unmountable(c, o.pod(id))) {
+		if c := voterClaim(o.Claims, member{id: id}); o.pod(id).idle() && (c == nil || c.Deleting || o.unmountable(c, o.pod(id))) {
 			v.NodeID = id
 		}
 	}
