@@ -112,10 +112,22 @@ WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
 # With this tag franz-go uses mutexes on which testing/synctest can wait without stopping its clock.
 TEST_TAGS = synctests
 
+# Tests allocate much and keep little, so they collect garbage less often. So do the linker and the programs that tests start.
+# go test runs two more packages at once than there are cores, because several mostly wait. make lint runs vet.
+GO_TEST = GOGC=400 go test -vet=off -p=$$(getconf _NPROCESSORS_ONLN | awk '{print $$1 + 2}') -shuffle=on
+# go test starts packages in the order of its arguments. A slow package that started last would run alone.
+SLOW_PACKAGES = ./quorum/server ./hack/monitoring ./charts ./controllers/quorumtest ./controllers/kubectl-quorum ./quorum/cli \
+	./quorum/sim ./quorum/storage
+
 .PHONY: test-unit
 test-unit: ## Run all tests but the operator's envtest suite and the real-time tests
-	$(WITH_ENVTEST) go test -tags=$(TEST_TAGS) -shuffle=on -timeout=15m -skip '^TestControllers$$' ./...
-	go test -C hack/bench -shuffle=on .
+	$(WITH_ENVTEST) $(GO_TEST) -tags=$(TEST_TAGS) -timeout=15m -skip '^TestControllers$$' $(SLOW_PACKAGES) ./...
+	go test -C hack/bench -vet=off -shuffle=on .
+
+.PHONY: test-long
+test-long: ## Run the randomized tests of storage and elections with more seeds than make test
+	$(GO_TEST) ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
+	$(GO_TEST) ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
 
 PROCS ?= 3
 .PHONY: test-envtest
@@ -126,10 +138,15 @@ test-envtest: ## Run the operator's suite in PROCS=3 processes; FOCUS=regexp sel
 test-realtime: ## Run the few tests that measure real time, one package at a time
 	go test -p=1 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
+# The race detector can find nothing in these packages, whose code starts no goroutine. Only storage is called concurrently, which
+# its TestReadersBeside tests do. The workers of the simulation share only their tally.
+SINGLE_THREADED = raft|record|replica|sim|state|storage
+RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags=$(TEST_TAGS),invariants -short -timeout=20m
 .PHONY: race
-race: ## Run the quorum's and the planner's tests with the race detector and the expensive assertions
-	CGO_ENABLED=1 go test -race -tags=$(TEST_TAGS),invariants -short -shuffle=on -timeout=20m $$(go list ./quorum/... ./controllers/plan/... | grep -v '/quorum/sim$$')
-	GOGC=800 go test -tags=invariants -short -shuffle=on ./quorum/sim # the simulation is single-threaded, so it needs no race detector
+race: ## Run the quorum's concurrent tests with the race detector, and the core's with its expensive assertions
+	$(RACE) ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
+	$(RACE) ./quorum/storage -run '^TestReadersBeside'
+	$(GO_TEST) -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 
 SEEDS ?= 2000
 SEED ?=

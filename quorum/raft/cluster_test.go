@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -16,6 +17,8 @@ var (
 	clusterSeed  = flag.Uint64("cluster.seed", 0, "run TestCluster with this seed only, and print its trace")
 	clusterSeeds = flag.Uint64("cluster.seeds", 50, "how many seeds TestCluster runs")
 	clusterFirst = flag.Uint64("cluster.first", 1, "the first of them")
+
+	electionSeeds = flag.Int("election.seeds", 1000, "how many seeds TestElectionsEnd runs")
 )
 
 // TestCluster runs whole quorums on lossy, slow, reordering networks, with crashes that lose unflushed
@@ -405,10 +408,11 @@ func (w *world) drop(from, to NodeID) bool {
 
 func (w *world) send(m *member, s Send) {
 	from := m.cfg.Self.ID
-	var to NodeID
-	if _, err := fmt.Sscanf(s.To.Host, "n%d", &to); err != nil {
+	id, err := strconv.Atoi(strings.TrimPrefix(s.To.Host, "n"))
+	if err != nil {
 		panic(err)
 	}
+	to := NodeID(id)
 	l := link{from, to}
 	if _, busy := w.outstanding[l]; busy || w.conns[l] == 0 {
 		w.nextConn++ // rule 6: a new connection

@@ -355,9 +355,9 @@ func TestVoteRequestsAreRepeated(t *testing.T) {
 //
 // Covers PR-08 of the conformance index.
 func TestElectionsEnd(t *testing.T) {
-	seeds := 10_000
+	seeds := *electionSeeds
 	if testing.Short() {
-		seeds = 50
+		seeds = min(seeds, 50)
 	}
 	var epochs []int
 	draws := 0

@@ -447,7 +447,10 @@ func TestDiskFullEverywhere(t *testing.T) {
 // ST-14 (etcd 7617, 7312): one disk is slow, or all are. Followers send keep-alives while they flush,
 // and a leader hands off if only its own disk is slow.
 func TestSlowFsync(t *testing.T) {
-	const minutes = 5
+	minutes := 1
+	if *flagLong {
+		minutes = 5
+	}
 	slow := map[string]func(w *world) []*member{
 		"leader":   func(w *world) []*member { return []*member{w.leader()} },
 		"follower": func(w *world) []*member { return []*member{w.follower()} },
@@ -458,7 +461,7 @@ func TestSlowFsync(t *testing.T) {
 		fsync   time.Duration
 		epochs  raft.Epoch // the maximum increase of the epoch
 		leaves  bool       // leadership moves to another voter
-		appends int        // the minimum number of acknowledged appends
+		appends int        // the minimum number of acknowledged appends in five minutes
 	}{
 		{"leader", 100 * time.Millisecond, 0, false, 2000},
 		{"leader", time.Second, 0, false, 250},
@@ -487,9 +490,9 @@ func TestSlowFsync(t *testing.T) {
 				}
 				now, acked := w.leader(), w.counts.acked-before
 				t.Logf("%d epochs more, %d appends acknowledged", now.seen.epoch-epoch, acked)
-				if now.seen.epoch > epoch+c.epochs || c.leaves == (now == leader) || acked < c.appends {
+				if now.seen.epoch > epoch+c.epochs || c.leaves == (now == leader) || acked < c.appends*minutes/5 {
 					t.Errorf("node %d led epoch %d, node %d leads epoch %d, %d appends acknowledged: want %d epochs more at most, another leader %v, %d appends at least: %s",
-						leader.id, epoch, now.id, now.seen.epoch, acked, c.epochs, c.leaves, c.appends, w.situation())
+						leader.id, epoch, now.id, now.seen.epoch, acked, c.epochs, c.leaves, c.appends*minutes/5, w.situation())
 				}
 			})
 		}
@@ -498,10 +501,14 @@ func TestSlowFsync(t *testing.T) {
 
 // ST-14: an election also completes on slow disks, where a voter waits for two fsyncs for each vote.
 func TestElectionOnSlowDisks(t *testing.T) {
+	seeds := uint64(2)
+	if *flagLong {
+		seeds = 8
+	}
 	for _, fsync := range []time.Duration{100 * time.Millisecond, time.Second, 2500 * time.Millisecond, 5 * time.Second} {
 		for _, voters := range []int{3, 5} {
 			longest := time.Duration(0)
-			for seed := range uint64(8) {
+			for seed := range seeds {
 				p := quiet(1440+seed, voters)
 				p.operations, p.think = 1<<30, 200*time.Millisecond
 				w := settled(t, p)

@@ -60,10 +60,7 @@ func TestSimulation(t *testing.T) {
 		runAll(t, func(i int) (plan, bool) { return draw(first + uint64(i)), time.Now().Before(end) && !t.Failed() })
 		return
 	}
-	n := cmp.Or(*flagSeeds, 100)
-	if testing.Short() {
-		n = min(n, 30)
-	}
+	n := cmp.Or(*flagSeeds, 30)
 	t.Logf("%d seeds from %d", n, first)
 	runAll(t, drawn(first, n))
 }
@@ -102,7 +99,7 @@ func TestSeedsThatFailed(t *testing.T) {
 }
 
 // TestEverythingHappens checks that the seeds reach every fault and every coverage point. It also uses
-// seeds beyond the first hundred.
+// seeds beyond those of TestSimulation.
 func TestEverythingHappens(t *testing.T) {
 	needs(t, flagLong, "make sim")
 	seed := uint64(20_000)

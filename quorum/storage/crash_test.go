@@ -18,7 +18,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-var seeds = flag.Uint64("seeds", 25, "how many random lives TestPowerCutAtEveryCall runs")
+// seedsDefault is enough to cut the power in every kind of operation. make test-long runs more.
+const seedsDefault = 5
+
+var seeds = flag.Uint64("seeds", seedsDefault, "how many random histories TestPowerCutAtEveryCall runs")
 
 // model is what a directory has promised so far. The disk after a crash is checked against it.
 type model struct {
@@ -188,7 +191,7 @@ func TestPowerCutAtEveryCall(t *testing.T) {
 		sum = tally{sum.points + total[op].points, sum.schedules + total[op].schedules}
 	}
 	t.Logf("seeds %d, points/schedules: %s; together %d/%d", n, strings.Join(line, ", "), sum.points, sum.schedules)
-	if n < 25 {
+	if n < seedsDefault {
 		return // some operations are rare
 	}
 	for _, op := range []string{"append", "roll", "flush", "truncate", "vote", "compact", "download", "install", "clean", "format", "rest"} {

@@ -123,7 +123,7 @@ func tail(t *testing.T) (fsys *vfs.Mem, segment string, from, size int64) {
 // Open keeps the log up to its last complete batch, for any kind of torn tail and for a cut at each
 // byte of the last batch.
 func TestTornTail(t *testing.T) {
-	_, _, from, size := tail(t)
+	whole, segment, from, size := tail(t)
 	rng := rand.New(rand.NewPCG(3, 3))
 	noise := make([]byte, 5000)
 	for i := range noise {
@@ -151,7 +151,7 @@ func TestTornTail(t *testing.T) {
 		cases = append(cases, damage{fmt.Sprintf("cut at %d of [%d, %d)", cut, from, size), cut, size, nil, 9})
 	}
 	for _, tt := range cases {
-		fsys, segment, from, _ := tail(t)
+		fsys := clone(whole)
 		f, err := fsys.OpenReadWrite(segment)
 		if err != nil {
 			t.Fatal(err)

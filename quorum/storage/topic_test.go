@@ -19,7 +19,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-var histories = flag.Uint64("histories", 1000, "how many random lives TestCompactedTopicEqualsTheModel runs")
+var histories = flag.Uint64("histories", 150, "how many random histories TestCompactedTopicEqualsTheModel runs")
 
 // entry is a record as a client sees it.
 type entry struct {

@@ -485,9 +485,9 @@ func TestVerifyKnowsWhatIsNoDirectoryOfAMember(t *testing.T) {
 // Whatever a power failure at any call leaves is not reported as damage. The next start truncates a
 // torn tail as Verify has predicted.
 func TestVerifyFindsNoDamageAfterACrash(t *testing.T) {
-	n := *seeds
+	n := max(*seeds, 25)
 	if testing.Short() {
-		n = min(n, 4)
+		n = 4
 	}
 	cuts, torn := 0, 0
 	for seed := range n {
