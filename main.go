@@ -62,7 +62,7 @@ func run() error {
 	}
 	if o.quorumImage == "" {
 		if o.quorumImage, err = ownImage(ctx, mgr.GetAPIReader(), o.pod); err != nil {
-			return fmt.Errorf("--quorum-image is not set, and the operator's own image is not known: %w", err)
+			return fmt.Errorf("--quorum-image is not set, and the operator's own image is unknown: %w", err)
 		}
 	}
 	r := &controllers.MetadataQuorumReconciler{

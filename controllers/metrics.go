@@ -33,7 +33,7 @@ var (
 		Name: "kraft_operator_quorum_contributing_voters", Help: "Voters that are caught up in the leader's epoch.",
 	}, quorumLabels)
 	writeGapGauge = prometheus.NewGaugeVec(prometheus.GaugeOpts{
-		Name: "kraft_operator_quorum_last_handoff_write_gap_seconds", Help: "How long no append was answered during the last transfer of leadership.",
+		Name: "kraft_operator_quorum_last_handoff_write_gap_seconds", Help: "How long no append was acknowledged during the last leadership handoff.",
 	}, quorumLabels)
 	expiryGauge = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "kraft_operator_quorum_certificate_expiry_timestamp_seconds", Help: "When a certificate expires, in Unix time.",

@@ -66,7 +66,7 @@ func (s *scope) rendered(kind plan.Kind, name string) client.Object {
 			return o
 		}
 	}
-	panic(fmt.Sprintf("%s %s is no shared object of %s", kind, name, s.mq.Name))
+	panic(fmt.Sprintf("%s %s is not a shared object of %s", kind, name, s.mq.Name))
 }
 
 func (s *scope) revision(name string) *appsv1.ControllerRevision {

@@ -110,7 +110,7 @@ func (p *pod) backOff(ctx context.Context, ended *corev1.ContainerStateTerminate
 		c := &s.ContainerStatuses[0]
 		c.LastTerminationState = corev1.ContainerState{Terminated: ended}
 		c.State = corev1.ContainerState{Waiting: &corev1.ContainerStateWaiting{
-			Reason: "CrashLoopBackOff", Message: "the container ended and is restarted after a delay",
+			Reason: "CrashLoopBackOff", Message: "the container exited and is restarted after a delay",
 		}}
 	})
 	for delay := min(restartDelay<<min(restarts, 8), restartDelayMax); ; delay = restartDelay {

@@ -225,7 +225,7 @@ func TestThePageShowsTheQuorum(t *testing.T) {
 	page.click("#voters details:first-child summary")
 
 	// Add and remove voters. The member is an observer again before the screenshots are taken.
-	for _, change := range []struct{ command, want string }{{"add", "became a voter"}, {"remove", "is no voter any more"}} {
+	for _, change := range []struct{ command, want string }{{"add", "became a voter"}, {"remove", "is no longer a voter"}} {
 		run("", "voter", change.command, "--node-id", "1000", "--bootstrap-controller", quorum.Controller[0])
 		page.until(fmt.Sprintf(`document.querySelector("#events").textContent.includes("node 1000 %s")`, change.want))
 	}

@@ -91,7 +91,7 @@ func (f appendFlags) check(args []string) error {
 	case f.input != "text" && f.input != "json" && f.input != "keys":
 		return fmt.Errorf("--input %q: expected text, json or keys", f.input)
 	case f.tombstone && f.valueFile != "":
-		return errors.New("--delete and --value-file exclude each other: a deletion has no value")
+		return errors.New("--delete and --value-file exclude each other: a tombstone has no value")
 	case alone && len(args) != 1:
 		return fmt.Errorf("%s: --delete and --value-file need one, KEY", plural(len(args), "argument"))
 	case !alone && len(args) == 1:
@@ -203,7 +203,7 @@ func (r *remote) openLog(ctx context.Context, from int64) (*client.Log, error) {
 		if e, ok := errors.AsType[*client.Error](err); ok && e.Code == wire.SaslAuthenticationFailed {
 			return nil, errors.New("the login was refused: SASL_AUTHENTICATION_FAILED: check the user and password in --command-config")
 		}
-		return nil, fmt.Errorf("no member answers: %w", err)
+		return nil, fmt.Errorf("no member responds: %w", err)
 	}
 	return log, nil
 }

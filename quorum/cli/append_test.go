@@ -23,8 +23,8 @@ func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 		c := newContainer(t, func(values map[string]string) { values["log.reserve.bytes"] = "1000000" })
 		c.fs = full{c.fs}
 		c.runFor(func(*kgo.Client) {
-			says := "quorum: no member answers: "
-			for strings.HasPrefix(says, "quorum: no member answers: ") { // it is about to start
+			says := "quorum: no member responds: "
+			for strings.HasPrefix(says, "quorum: no member responds: ") { // it is about to start
 				env := c.env("append", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
 				if code := Run(t.Context(), env); code != 1 {
 					t.Fatalf("append to a full disk: code %d", code)
@@ -32,7 +32,7 @@ func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 				says = env.Stderr.(*bytes.Buffer).String()
 			}
 			want := fmt.Sprintf("quorum: append: nothing was acknowledged within 2s: %s answers KAFKA_STORAGE_ERROR: "+
-				"its disk is full but for log.reserve.bytes=1000000, or has refused a write; other files fill its volume: free some space or expand the volume "+
+				"its free disk space is below log.reserve.bytes=1000000, or its disk refused a write; other files fill its volume: free some space or expand the volume "+
 				"(0 records were appended; the outcome of 1 more is unknown)\n", c.clients)
 			if says != want {
 				t.Errorf("\n got %swant %s", says, want)

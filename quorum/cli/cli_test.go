@@ -64,14 +64,14 @@ func TestBadInput(t *testing.T) {
 		{[]string{"describe", "status", "--timeout", "0s", "--bootstrap-controller", closed}, "quorum: --timeout 0s: it must be above 0, e.g. 10s"},
 		{[]string{"append", "k"}, "quorum: 1 argument: KEY needs a VALUE, --value-file FILE or --delete; without arguments, records are read from standard input"},
 		{[]string{"append", "k", "v"}, "quorum: --bootstrap-server is missing: give HOST:PORT,… or set QUORUM_BOOTSTRAP_SERVER"},
-		{[]string{"append", "k", "v", "--bootstrap", closed}, "quorum: no member answers: …"},
+		{[]string{"append", "k", "v", "--bootstrap", closed}, "quorum: no member responds: …"},
 		{[]string{"append", "k", "v", "w"}, "quorum: 3 arguments: expected KEY and VALUE; a text with spaces needs quotes"},
 		{[]string{"append", "k", "v", "--delete"}, "quorum: 2 arguments: --delete and --value-file need one, KEY"},
 		{[]string{"append", "k", "-x"}, "quorum: unknown shorthand flag: 'x' in -x (see quorum append --help; put values that start with a dash at the end, after --)"},
 		{[]string{"append", "--input", "csv"}, `quorum: --input "csv": expected text, json or keys`},
 		{[]string{"read", "--from", "yesterday", "--bootstrap", closed}, `quorum: --from "yesterday": expected earliest, latest or an offset of at least 0`},
 		{[]string{"read", "--from", "-5", "--bootstrap", closed}, `quorum: --from "-5": expected earliest, latest or an offset of at least 0`},
-		{[]string{"read", "--bootstrap", closed}, "quorum: no member answers: …"},
+		{[]string{"read", "--bootstrap", closed}, "quorum: no member responds: …"},
 		{[]string{"read", "--nope"}, "quorum: unknown flag: --nope (see quorum read --help)"},
 		{[]string{"handoff", "--to", "-1", "--bootstrap-controller", closed}, "quorum: --to -1: expected a node id of at least 0"},
 		{[]string{"handoff", "--bootstrap-controller", closed}, "quorum: no leader was found: …"},
@@ -100,7 +100,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"dump", "/etc"}, "quorum: dump /etc: it contains no file of a member: expected <20 digits>.log, …"},
 		{[]string{"verify", "a", "b"}, "quorum: 2 arguments: expected one, DIR"},
 		{[]string{"verify", "/none"}, "quorum: verify /none: file does not exist"},
-		{[]string{"verify", "/etc"}, "quorum: verify /etc: NOT_FORMATTED: /etc has no meta.properties: it is no member's directory"},
+		{[]string{"verify", "/etc"}, "quorum: verify /etc: NOT_FORMATTED: /etc has no meta.properties: it is not a member's directory"},
 		{[]string{"certificate"}, "quorum: 0 arguments: expected one, DIR"},
 		{[]string{"certificate", "/new"}, "quorum: /new has no CA yet: give the --cluster-id that quorum format got"},
 		{[]string{"certificate", "/new", "--node-id", "0"}, "quorum: --host is missing: give the member's host names or addresses"},
@@ -471,8 +471,8 @@ func TestQuorumEndToEnd(t *testing.T) {
 			says string
 			args []string
 		}{
-			{"quorum: no member answers: the connection was closed: use the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
-			{"quorum: no member answers: the time is up: use the CLIENT address of a member\n", []string{"read", "--timeout", "300ms", "--bootstrap", q.health}},
+			{"quorum: no member responds: the connection was closed: use the CLIENT address of a member\n", []string{"append", "k", "v", "--bootstrap", q.controllers}},
+			{"quorum: no member responds: the time is up: use the CLIENT address of a member\n", []string{"read", "--timeout", "300ms", "--bootstrap", q.health}},
 			{": is a CLIENT listener: use the CONTROLLER address of a member\n", []string{"describe", "status", "--bootstrap-controller", q.clients}},
 		} {
 			env, _, stderr := world(t, test.args...)

@@ -87,7 +87,7 @@ func showLostDisks(w io.Writer, q *client.Quorum) error {
 			}
 			doubt := ""
 			if v.LastFetchTimestamp < 0 { // the response does not say how long ago the leader was elected
-				doubt = "Just after an election it may only be late: check again in a few seconds.\n"
+				doubt = "This may be temporary after an election: check again in a few seconds.\n"
 			}
 			_, err := fmt.Fprintf(w, `
 Node %d votes with directory %s and runs with directory %s: its disk was lost, or is not mounted.

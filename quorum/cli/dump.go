@@ -289,7 +289,7 @@ func (d *dumper) file(full, name string, size int64) error {
 	case inspect.KindBallast:
 		what += ", space that is released when the disk is full: its content is unused"
 	case inspect.KindUnknown:
-		what += ", not of a member: not read"
+		what += ", not a member's file: not read"
 	case inspect.KindKafka:
 		what += ", an index or list that Kafka derives from the log: not read"
 	case inspect.KindProducers:
@@ -357,7 +357,7 @@ func (d *dumper) part(p inspect.Part) error {
 	}
 	if d.inUse && errors.Is(p.Err, batches.ErrShort) {
 		if d.json == nil {
-			fmt.Fprintf(d.out, "%12d %9d  the member may be writing it just now\n", p.Position, p.Bytes)
+			fmt.Fprintf(d.out, "%12d %9d  the member may still be writing it\n", p.Position, p.Bytes)
 		}
 		return nil
 	}

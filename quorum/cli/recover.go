@@ -149,7 +149,7 @@ func (e *Env) judge(dirs []string) (*verdict, error) {
 			return nil, err
 		}
 		if i := slices.IndexFunc(all, func(o survivor) bool { return o.ClusterID != s.ClusterID || o.log.Name != s.log.Name }); i >= 0 {
-			return nil, fmt.Errorf("%s is of cluster %s (%s), and %s of cluster %s (%s): expected directories of one quorum",
+			return nil, fmt.Errorf("%s belongs to cluster %s (%s), and %s to cluster %s (%s): expected directories of one quorum",
 				all[i].Directory, all[i].ClusterID, all[i].log.Name, dir, s.ClusterID, s.log.Name)
 		}
 		if i := slices.IndexFunc(all, func(o survivor) bool { return o.DirectoryID == s.DirectoryID }); i >= 0 {
@@ -160,7 +160,7 @@ func (e *Env) judge(dirs []string) (*verdict, error) {
 	whole := slices.DeleteFunc(slices.Clone(all), func(s survivor) bool { return s.damage != nil })
 	if len(whole) == 0 {
 		f := all[0].damage
-		return nil, fmt.Errorf("%s is damaged: %s: %s. Nothing was changed. What can still be read of it, quorum dump --records shows; if there is a backup or another member's directory, recover from that",
+		return nil, fmt.Errorf("%s is damaged: %s: %s. Nothing was changed. quorum dump --records shows what is still readable; if there is a backup or another member's directory, recover from that",
 			all[0].Directory, f.Place(), f.What)
 	}
 	v.Kept = slices.MaxFunc(whole, func(a, b survivor) int { return a.last().Compare(b.last()) })
@@ -277,16 +277,16 @@ func (v *verdict) print(e *Env, o output, dirs []string, node raft.NodeID) error
 	}
 	line("kept", "the log of node %d in %s: all records before offset %d, epoch %d%s", k.NodeID, k.Directory, k.End, k.Epoch, newest)
 	if v.Committed != nil {
-		line("committed", "all before offset %d, as far as is known here", v.Committed.Offset)
+		line("committed", "all before offset %d, as far as these directories show", v.Committed.Offset)
 	}
 	line("no disk", "voters %s", cmp.Or(strings.Join(v.Lost, ", "), "that this log does not name"))
 	for _, d := range v.Damaged {
 		line("damaged", "%s", d)
 	}
 	if v.AtLeast > 0 {
-		line("lost", "for certain the records of at least %d offsets, which were committed; maybe more", v.AtLeast)
+		line("lost", "the committed records of at least %d offsets, and possibly more", v.AtLeast)
 	} else {
-		line("lost", "maybe the newest records: those that the voters without a disk had acknowledged and this log has not")
+		line("lost", "possibly the newest records, if only the lost voters had them")
 	}
 	if k.InUse {
 		line("in use", "a process runs on %s: stop it before you accept", k.Directory)

@@ -157,7 +157,7 @@ func TestRecoverRefusals(t *testing.T) {
 		{"are the same directory or a copy of it", []string{all[0], copied}},
 		{"a process runs on this directory: stop it first", []string{leader, "--accept", accepted}},
 		{"recover from that", []string{damaged}},
-		{"it is no member's directory", []string{dir}},
+		{"it is not a member's directory", []string{dir}},
 		{"no such file or directory", []string{dir + "/none"}},
 	} {
 		code, stdout, stderr := onDisk(t, append([]string{"recover"}, test.args...)...)

@@ -160,7 +160,7 @@ func (c *responseDropper) Read(p []byte) (int, error) {
 func TestStatusTellsOfALostDisk(t *testing.T) {
 	const (
 		lost   = "Node 2 votes with directory B and runs with directory C: its disk was lost, or is not mounted.\n"
-		doubt  = "Just after an election it may only be late: check again in a few seconds.\n"
+		doubt  = "This may be temporary after an election: check again in a few seconds.\n"
 		wayOut = `To let it vote with its current directory:
   quorum voter remove --node-id 2 --directory-id B
   quorum voter add --node-id 2

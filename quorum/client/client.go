@@ -193,7 +193,7 @@ func (k *conn) requestBetween(req kmsg.Request, lowest, highest int16, wait time
 		return err
 	}
 	if got, _ := wire.ReadCorrelation(frame); got != k.next {
-		return fmt.Errorf("answers request %d instead of %d", got, k.next)
+		return fmt.Errorf("responded to request %d instead of %d", got, k.next)
 	}
 	k.broken = false
 	body := frame[4:]
@@ -204,7 +204,7 @@ func (k *conn) requestBetween(req kmsg.Request, lowest, highest int16, wait time
 		err = resp.ReadFrom(body)
 	}
 	if err != nil {
-		return fmt.Errorf("answer to %s: %w", kmsg.NameForKey(req.Key()), err)
+		return fmt.Errorf("response to %s: %w", kmsg.NameForKey(req.Key()), err)
 	}
 	return nil
 }

@@ -218,7 +218,7 @@ func (c *Client) describeQuorum(k *conn) (*Quorum, error) {
 		return nil, err
 	}
 	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, fmt.Errorf("answers for %d topics instead of %s", len(resp.Topics), c.topic())
+		return nil, fmt.Errorf("responded with %d topics instead of %s", len(resp.Topics), c.topic())
 	}
 	p := resp.Topics[0].Partitions[0]
 	if err := check(p.ErrorCode, p.ErrorMessage); err != nil {

@@ -181,7 +181,7 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 		return fmt.Errorf("%s answers %s", url, resp.Status)
 	}
 	if err := json.Unmarshal(answer, out); err != nil {
-		return fmt.Errorf("answer of %s: %w", url, err)
+		return fmt.Errorf("response from %s: %w", url, err)
 	}
 	return nil
 }

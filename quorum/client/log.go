@@ -135,7 +135,7 @@ func (l *Log) Ping(ctx context.Context) error {
 // SilenceError is the cause of a context that WithSilence has canceled.
 type SilenceError struct{ Limit time.Duration }
 
-func (e *SilenceError) Error() string { return fmt.Sprintf("nothing came for %s", e.Limit) }
+func (e *SilenceError) Error() string { return fmt.Sprintf("no response for %s", e.Limit) }
 
 // WithSilence returns a context with an idle timeout, for appends and reads that may run as long as
 // they make progress. It is canceled, with a *SilenceError as its cause, when requests have been

@@ -148,7 +148,7 @@ func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 		return nil, nil, err
 	}
 	if w.voter.ClusterID != "" && w.voter.ClusterID != v.ClusterID {
-		return nil, nil, fmt.Errorf("node %d is of cluster %s: these are members of cluster %s", w.voter.NodeID, w.voter.ClusterID, v.ClusterID)
+		return nil, nil, fmt.Errorf("node %d belongs to cluster %s, but these are members of cluster %s", w.voter.NodeID, w.voter.ClusterID, v.ClusterID)
 	}
 	if len(v.Voters) > 0 && v.Voters[0].DirectoryID == (raft.UUID{}).String() {
 		return nil, nil, fmt.Errorf("the quorum has static voters (kraft.version 0): raise its version first: kafka-features --bootstrap-controller %s upgrade --feature kraft.version=1", v.leader)
@@ -250,7 +250,7 @@ func (w *change) failed(ctx context.Context, why error) error {
 	if w.uncertain || w.appended.Quorum != nil {
 		return fmt.Errorf("%s: %s: %w; %w: see quorum describe status", w.name, end, why, ErrUnsettled)
 	}
-	return fmt.Errorf("%s: %s: %w; the voters are as they were", w.name, end, why)
+	return fmt.Errorf("%s: %s: %w; the voters are unchanged", w.name, end, why)
 }
 
 // addition returns the request that adds the voter.

@@ -206,7 +206,7 @@ func TestChangeVotersTimesOut(t *testing.T) {
 	}{
 		{"refused", func(*fakeLeader, raft.Request) (raft.ErrorCode, string, bool) {
 			return raft.RequestTimedOut, "node 3 is 5 records behind", false
-		}, "add voter 3: time is up: node 0 answers REQUEST_TIMED_OUT: node 3 is 5 records behind; the voters are as they were", false},
+		}, "add voter 3: time is up: node 0 answers REQUEST_TIMED_OUT: node 3 is 5 records behind; the voters are unchanged", false},
 		{"connection lost", func(*fakeLeader, raft.Request) (raft.ErrorCode, string, bool) {
 			return 0, "", true
 		}, "the connection was closed; it is unknown whether the change was made: see quorum describe status", true},
@@ -220,7 +220,7 @@ func TestChangeVotersTimesOut(t *testing.T) {
 		{"another leads", func(l *fakeLeader, _ raft.Request) (raft.ErrorCode, string, bool) {
 			l.state.Epoch++
 			return raft.NotLeaderOrFollower, "node 0 lost the lead", false
-		}, "node 0 answers NOT_LEADER_OR_FOLLOWER: node 0 lost the lead; the voters are as they were", false},
+		}, "node 0 answers NOT_LEADER_OR_FOLLOWER: node 0 lost the lead; the voters are unchanged", false},
 		{"another leads, for how long?", func(l *fakeLeader, _ raft.Request) (raft.ErrorCode, string, bool) {
 			l.state.Epoch++
 			l.state.HighWatermark = raft.Unknown
@@ -273,15 +273,15 @@ func TestAddVoterThatIsNotKnownYet(t *testing.T) {
 		edit func(*fakeLeader)
 		says string
 	}{
-		{"nobody", 7, nil, "add voter 7: time is up: node 7 does not fetch from node 0, the leader: start it as an observer; the voters are as they were"},
-		{"gone", 3, func(l *fakeLeader) { l.state.Observers[0] = silent(3, dirA) }, "add voter 3: time is up: node 3 does not fetch from node 0, the leader: start it as an observer; the voters are as they were"},
+		{"nobody", 7, nil, "add voter 7: time is up: node 7 does not fetch from node 0, the leader: start it as an observer; the voters are unchanged"},
+		{"gone", 3, func(l *fakeLeader) { l.state.Observers[0] = silent(3, dirA) }, "add voter 3: time is up: node 3 does not fetch from node 0, the leader: start it as an observer; the voters are unchanged"},
 		{
 			"two directories", 3, func(l *fakeLeader) { l.state.Observers = append(l.state.Observers, fresh(3, dirB)) },
-			"add voter 3: time is up: node 3 was just seen with directories " + dirA.String() + " and " + dirB.String() + ": give --directory-id, or stop one of them; the voters are as they were",
+			"add voter 3: time is up: node 3 was just seen with directories " + dirA.String() + " and " + dirB.String() + ": give --directory-id, or stop one of them; the voters are unchanged",
 		},
 		{
 			"nobody knows where", 4, func(l *fakeLeader) { l.state.Observers[0] = fresh(4, dirA) },
-			"add voter 4: time is up: the address of node 4 is not known: give --endpoint CONTROLLER://HOST:PORT; the voters are as they were",
+			"add voter 4: time is up: the address of node 4 is not known: give --endpoint CONTROLLER://HOST:PORT; the voters are unchanged",
 		},
 	} {
 		t.Run(test.name, func(t *testing.T) {
@@ -338,7 +338,7 @@ func TestChangeVotersRefused(t *testing.T) {
 			"another directory, as told", 3, nil, add(Voter{NodeID: 2, DirectoryID: dirB}),
 			"add voter 2: the voters have node 2 with another directory, " + dirA.String() + ": remove the old entry first: quorum voter remove --node-id 2 --directory-id " + dirA.String(),
 		},
-		{"another cluster", 3, nil, add(Voter{NodeID: 3, ClusterID: "other"}), "add voter 3: node 3 is of cluster other: these are members of cluster c"},
+		{"another cluster", 3, nil, add(Voter{NodeID: 3, ClusterID: "other"}), "add voter 3: node 3 belongs to cluster other, but these are members of cluster c"},
 		{"no directory", 3, func(l *fakeLeader) { l.state.Observers[0] = fresh(3, raft.UUID{}) }, add(Voter{NodeID: 3}), "add voter 3: node 3 has no directory id: format it for kraft.version 1"},
 		{
 			"observer.only", 3, func(l *fakeLeader) { l.on = refuse(raft.InvalidRequest, "") }, add(Voter{NodeID: 3}),

@@ -54,7 +54,7 @@ func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) 
 	}
 	if g == nil && r.Epoch == JoinEpoch {
 		if g = c.group(r.Group); g == nil {
-			refuse(GroupMaxSizeReached, "There are %d groups, or their offsets take %d bytes: more are not kept.", len(c.groups), c.size)
+			refuse(GroupMaxSizeReached, "A limit has been reached: there are %d groups, and their offsets take %d bytes.", len(c.groups), c.size)
 			return
 		}
 	}
@@ -84,7 +84,7 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 		switch {
 		case s == nil || s == m:
 		case r.Epoch != JoinEpoch:
-			return nil, FencedInstanceID, fmt.Sprintf("Instance %s is member %s by now.", r.Instance, s.id)
+			return nil, FencedInstanceID, fmt.Sprintf("Instance %s now belongs to member %s.", r.Instance, s.id)
 		case !s.away:
 			return nil, UnreleasedInstanceID, fmt.Sprintf("Instance %s is in use by member %s, which has not left.", r.Instance, s.id)
 		default:
@@ -102,7 +102,7 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 	case r.Epoch != JoinEpoch:
 		return nil, UnknownMemberID, fmt.Sprintf("Member %s is not a member of group %s.", r.Member, r.Group)
 	case len(g.members) >= maxMembers:
-		return nil, GroupMaxSizeReached, fmt.Sprintf("Group %s has %d members: more are not taken.", r.Group, maxMembers)
+		return nil, GroupMaxSizeReached, fmt.Sprintf("Group %s has reached the limit of %d members.", r.Group, maxMembers)
 	}
 	m = &member{id: r.Member, instance: r.Instance, session: consumerSession}
 	if m.id == "" {

@@ -18,7 +18,7 @@ type logHistory struct {
 func newLogHistory(l LogState) (logHistory, error) {
 	h := logHistory{start: l.Start, end: l.End, epochs: slices.Clone(l.Epochs), latest: l.Snapshot, earliest: l.Earliest}
 	if l.Start < 0 || l.End < l.Start {
-		return h, fmt.Errorf("log: start %d and end %d are no range", l.Start, l.End)
+		return h, fmt.Errorf("log: start %d and end %d are not a valid range", l.Start, l.End)
 	}
 	if h.latest == nil && h.start > 0 {
 		return h, fmt.Errorf("log: starts at %d but there is no snapshot", l.Start)

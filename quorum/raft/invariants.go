@@ -48,7 +48,7 @@ func (n *Node) check(b before) {
 	case n.full && (n.role == Prospective || n.role == Candidate):
 		fail("campaigned on a full disk")
 	case n.removed() && !n.handoff.active():
-		fail("leads on, although the set of offset %d without it is committed", n.voters.offset())
+		fail("still leads, although the voter set at offset %d, which removes it, is committed", n.voters.offset())
 	case n.flushed > n.log.end:
 		fail("more flushed than written")
 	case n.highWatermark > n.log.end || n.committed > n.log.end:
@@ -96,6 +96,6 @@ func (n *Node) check(b before) {
 		}
 	}
 	if l := n.leader; l != nil && !sameSlice(l.set, n.voters.current()) {
-		fail("progress is kept of an old voter set")
+		fail("the replication progress belongs to an old voter set")
 	}
 }

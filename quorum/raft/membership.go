@@ -78,7 +78,7 @@ func (n *Node) alive(p *progress) {
 }
 
 func refuseRunningVoter(c *change) refusal {
-	return refuse(RequestTimedOut, "node %s is a voter and runs: a process on another disk cannot take its place", c.voter.Key)
+	return refuse(RequestTimedOut, "node %s is a running voter: a process on another disk cannot replace it", c.voter.Key)
 }
 
 // sentByReplacement reports whether a request comes from a non-voter with this node id. That is either
@@ -206,7 +206,7 @@ func (n *Node) refuseVoter(c *change) refusal {
 	case c.kind == ChangeAdd && known:
 		return refuse(DuplicateVoter, "node %d is a voter with directory id %s: remove that one before its id is used again", key.ID, current.Key.DirectoryID)
 	case c.kind != ChangeAdd && !known:
-		return refuse(VoterNotFound, "node %d is no voter", key.ID)
+		return refuse(VoterNotFound, "node %d is not a voter", key.ID)
 	case c.kind != ChangeAdd && current.Key != key && !current.Key.DirectoryID.IsZero():
 		return refuse(VoterNotFound, "node %d is a voter with directory id %s, not %s", key.ID, current.Key.DirectoryID, key.DirectoryID)
 	case c.kind == ChangeRemove && len(set) == 1:
@@ -299,7 +299,7 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	case r == nil:
 		n.endChange(refuse(RequestTimedOut, "node %d cannot be reached at %s:%d", key.ID, e.Host, e.Port))
 	case who != nil && who.Key != key:
-		n.endChange(refuse(RequestTimedOut, "at %s:%d is node %s, not %s", e.Host, e.Port, who.Key, key))
+		n.endChange(refuse(RequestTimedOut, "the listener at %s:%d is node %s, not %s", e.Host, e.Port, who.Key, key))
 	case who == nil && n.leader.identified(key):
 		n.endChange(refuse(RequestTimedOut, "the listener at %s:%d does not identify itself as node %s", e.Host, e.Port, key))
 	case r.Error != NoError:

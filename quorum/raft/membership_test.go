@@ -143,7 +143,7 @@ func TestVoterChangeRefusals(t *testing.T) {
 		"remove: while one is updated":  {after(corrected), removal(3), RequestTimedOut, "an update of voter 2@"},
 		"remove: in a handoff":          {after(func(*member) Event { return Handoff{ID: 99, Target: NoReplica} }), removal(2), RequestTimedOut, "handed off to node 2"},
 		"remove: last voter":            {sole, removal(1), VoterNotFound, "node 1 is the last voter"},
-		"remove: no voter":              {leader, removal(4), VoterNotFound, "node 4 is no voter"},
+		"remove: no voter":              {leader, removal(4), VoterNotFound, "node 4 is not a voter"},
 		"remove: another disk":          {leader, RemoveRaftVoterRequest{Voter: ReplicaKey{2, UUID{9}}}, VoterNotFound, "with directory id EAAAAAAAAAAAAAAAAAAAAg, not CQAAAAAAAAAAAAAAAAAAAA"},
 		"remove: the set is unsettled":  {after(uncommitted), removal(2), RequestTimedOut, "the voter set at offset 3 is not committed yet"},
 		"add: the connection is in use": {after(busy), addition(4), RequestTimedOut, "node 4 has another request in flight"},

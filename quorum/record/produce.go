@@ -62,7 +62,7 @@ func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 	}
 	switch {
 	case b.IsControl():
-		return Batch{}, reject(raft.InvalidRecord, "control batches are the quorum's own")
+		return Batch{}, reject(raft.InvalidRecord, "clients may not append control batches")
 	case b.IsTransactional():
 		return Batch{}, reject(raft.InvalidRecord, "transactions are not supported")
 	case b.Attributes&^attrCodec != 0:
@@ -93,7 +93,7 @@ func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 		n++
 	}
 	if withoutKey != nil {
-		return Batch{}, &Rejection{Code: raft.InvalidRecord, Records: withoutKey, Reason: "no key, which topic.mode=keyed demands"}
+		return Batch{}, &Rejection{Code: raft.InvalidRecord, Records: withoutKey, Reason: "no key, which topic.mode=keyed requires"}
 	}
 	return b, nil
 }
@@ -101,7 +101,7 @@ func CheckProduce(p []byte, mode Mode, visit ...func(Record)) (Batch, error) {
 // produced parses the single batch in p. Old formats and oversized batches get their own errors.
 func produced(p []byte) (Batch, error) {
 	if len(p) < HeaderSize {
-		return Batch{}, reject(raft.CorruptMessage, "%d bytes are no record batch", len(p))
+		return Batch{}, reject(raft.CorruptMessage, "%d bytes are not a record batch", len(p))
 	}
 	if p[16] < Magic {
 		return Batch{}, reject(raft.InvalidRecord, "message format %d, expected %d", p[16], Magic)
@@ -116,7 +116,7 @@ func produced(p []byte) (Batch, error) {
 	case err != nil:
 		return Batch{}, reject(raft.CorruptMessage, "%v", err)
 	case b.Size != len(p):
-		return Batch{}, reject(raft.InvalidRecord, "%d bytes after the batch: one batch a request", len(p)-b.Size)
+		return Batch{}, reject(raft.InvalidRecord, "%d bytes after the batch: only one batch per request is allowed", len(p)-b.Size)
 	}
 	return b, nil
 }

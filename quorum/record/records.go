@@ -89,7 +89,7 @@ func parseRecord(p []byte, h Header) (Record, int, error) {
 	count := c.varint()
 	switch {
 	case c.bad:
-		return Record{}, 0, corrupt("cut off or with a bad length inside")
+		return Record{}, 0, corrupt("truncated, or contains an invalid length")
 	case delta < 0 || delta > int64(h.LastOffsetDelta):
 		return Record{}, 0, corrupt("offset delta %d, the batch ends at %d", delta, h.LastOffsetDelta)
 	case count < 0 || count > int64(len(c.p)/2):

@@ -97,7 +97,7 @@ func (a *access) refresh(c *transport.Conn) error {
 	case s.user != "":
 		// A new salt means that the password was revoked. A planned rotation keeps the salt, and with it the connections.
 		if account, ok := a.Users[s.user]; ok && !bytes.Equal(s.salt, account.Keys.Salt) {
-			return fmt.Errorf("%w: the password of user %s has changed: log in again", errAccess, s.user)
+			return fmt.Errorf("%w: the password of user %s has changed: authenticate again", errAccess, s.user)
 		}
 		s.principal, s.files = a.user(s.user), a
 		return nil

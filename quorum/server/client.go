@@ -117,7 +117,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 func (l *Loop) refusal(code raft.ErrorCode) string {
 	switch code {
 	case raft.KafkaStorageError:
-		return fmt.Sprintf("its disk is full but for log.reserve.bytes=%d, or has refused a write; %s", l.dir.Reserve(), l.diskAdvice())
+		return fmt.Sprintf("its free disk space is below log.reserve.bytes=%d, or its disk refused a write; %s", l.dir.Reserve(), l.diskAdvice())
 	case raft.NotEnoughReplicas:
 		return "too many appends wait for a majority of the voters"
 	default:

@@ -49,7 +49,7 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 	}
 	if err == nil && decoded.From != nil && decoded.From.ClusterID == codec.ClusterID {
 		if s.isForeign(decoded.From, conn.Remote.String()) {
-			return fmt.Errorf("node %s is of another quorum with this cluster id", decoded.From.Key)
+			return fmt.Errorf("node %s belongs to another quorum with this cluster id", decoded.From.Key)
 		}
 		conn.From.Store(&raft.Peer{Key: decoded.From.Key, Address: addressOf(conn.Remote, decoded.From.Port)})
 	}

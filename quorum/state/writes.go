@@ -88,7 +88,7 @@ func (w *RecentWrites) Check(conditions []record.Condition, logEnd int64) error 
 			return fmt.Errorf("condition failed for key %.100q: offset %d is from before the last election; read up to offset %d and retry",
 				c.Key, c.Since, w.floor)
 		case w.end[b] > c.Since || w.held[b] > 0:
-			return fmt.Errorf("condition failed: key %.100q may have changed since offset %d; read on and retry", c.Key, c.Since)
+			return fmt.Errorf("condition failed: key %.100q may have changed since offset %d; read the newer records and retry", c.Key, c.Since)
 		}
 	}
 	return nil

@@ -195,7 +195,7 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 	i.footer, i.endSum = last.Type == record.TypeSnapshotFooter, i.sum
 	switch {
 	case last.Summed && last.Sum != i.sum:
-		return bad("CRC of all before it is %08x, the SnapshotFooter says %08x", i.sum, last.Sum)
+		return bad("CRC of the preceding batches is %08x, the SnapshotFooter says %08x", i.sum, last.Sum)
 	case first:
 	case !i.footer:
 		return bad("%s between its batches", controls[0].Type)

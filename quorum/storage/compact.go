@@ -70,7 +70,7 @@ func (d *Dir) BeginCompaction(o CompactOptions) (*Compaction, error) {
 		return nil, ErrNothingNew
 	}
 	if !d.compacting.CompareAndSwap(false, true) {
-		panic("a compaction began beside another")
+		panic("a compaction began while another was running")
 	}
 	return c, nil
 }

@@ -130,7 +130,7 @@ func (d *Dir) refuseOtherTopic(logDir string) error {
 				return err
 			}
 			if there {
-				return fault(TopicNameMismatch, "%s holds the log of topic %s, configured is topic.name=%s", d.path, topic, d.o.Topic)
+				return fault(TopicNameMismatch, "%s holds the log of topic %s, but the configuration has topic.name=%s", d.path, topic, d.o.Topic)
 			}
 		}
 	}
@@ -329,7 +329,7 @@ func (d *Dir) readState(names []string) (firstRun bool, err error) {
 	raw, err := vfs.ReadFile(d.fs, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		if i := slices.IndexFunc(names, ProvesRun); i >= 0 {
-			return false, fault(StateFileCorrupt, "%s is missing beside %s: this member may have voted in an epoch that nothing here remembers; it can only come back with a new directory", name, names[i])
+			return false, fault(StateFileCorrupt, "%s is missing, although %s exists: this member may have voted in an epoch that no remaining file records; it can only rejoin with a new directory", name, names[i])
 		}
 		return true, nil
 	}
@@ -358,7 +358,7 @@ func (d *Dir) checkPartition() error {
 		return repairable(fault(StateFileCorrupt, "%s: %v", name, err))
 	}
 	if id != d.o.TopicID {
-		return fault(TopicIDMismatch, "%s says topic id %s, configured is topic.id=%s", name, id, d.o.TopicID)
+		return fault(TopicIDMismatch, "%s says topic id %s, but the configuration has topic.id=%s", name, id, d.o.TopicID)
 	}
 	return nil
 }

@@ -51,7 +51,7 @@ func (p *partial) write(data []byte) error {
 	}
 	if _, err := p.file.WriteAt(data, p.size); err != nil {
 		if undo := p.file.Truncate(p.size); undo != nil {
-			return l.fail(fault(DiskIOError, "write %s at %d: %v; cutting it back: %v", p.name, p.size, err, undo))
+			return l.fail(fault(DiskIOError, "write %s at %d: %v; truncate it again:  %v", p.name, p.size, err, undo))
 		}
 		return l.fail(fmt.Errorf("write %s at %d: %w", p.name, p.size, err))
 	}
@@ -171,7 +171,7 @@ func (w *Download) Verify(onBatch func(record.Batch)) ([]raft.ControlAt, error) 
 		if !damaged(err) && !errors.Is(err, record.ErrUnknown) {
 			err = w.p.d.Log.fail(err)
 		}
-		return nil, fmt.Errorf("checkpoint %s as it came: %w", checkpointName(w.p.id), err)
+		return nil, fmt.Errorf("downloaded checkpoint %s: %w", checkpointName(w.p.id), err)
 	}
 	if err := w.p.file.Sync(); err != nil {
 		return nil, w.p.d.Log.fail(&vfs.SyncError{Path: w.p.name, Err: err})

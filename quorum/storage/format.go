@@ -36,7 +36,7 @@ func Format(fsys vfs.FS, dir string, o FormatOptions) error {
 		return ioFault(err)
 	}
 	if i := slices.IndexFunc(names, ProvesRun); i >= 0 {
-		return fault(StateFileCorrupt, "%s holds %s but %s has no %s: it is not formatted over a log", logDir, names[i], dir, MetaFile)
+		return fault(StateFileCorrupt, "%s holds %s but %s has no %s: refusing to format a directory that holds a log", logDir, names[i], dir, MetaFile)
 	}
 	if o.DirectoryID.IsZero() {
 		if o.DirectoryID, err = NewDirectoryID(o.Random); err != nil {
@@ -70,7 +70,7 @@ func (o FormatOptions) resolved() (FormatOptions, error) {
 	}
 	if len(o.InitialVoters) > 0 {
 		if o.KRaftVersion == 0 {
-			return o, errors.New("initial controllers need kraft.version 1; static voters belong into controller.quorum.voters")
+			return o, errors.New("initial controllers need kraft.version 1; static voters belong in controller.quorum.voters")
 		}
 		self, ok := o.InitialVoters.ByID(o.NodeID)
 		if !ok {
@@ -165,11 +165,11 @@ func ReadMeta(fsys vfs.FS, dir string) (Meta, error) {
 func checkIDs(dir string, m Meta, clusterID string, nodeID raft.NodeID, directoryID raft.UUID) error {
 	switch {
 	case clusterID != "" && m.ClusterID != clusterID:
-		return fault(ClusterIDMismatch, "%s belongs to cluster %s, configured is %s", dir, m.ClusterID, clusterID)
+		return fault(ClusterIDMismatch, "%s belongs to cluster %s, but the configuration has %s", dir, m.ClusterID, clusterID)
 	case nodeID >= 0 && m.NodeID != nodeID:
-		return fault(NodeIDMismatch, "%s belongs to node %d, configured is node.id=%d", dir, m.NodeID, nodeID)
+		return fault(NodeIDMismatch, "%s belongs to node %d, but the configuration has node.id=%d", dir, m.NodeID, nodeID)
 	case !directoryID.IsZero() && m.DirectoryID != directoryID:
-		return fault(DirectoryMismatch, "%s has directory id %s, wanted is %s", dir, m.DirectoryID, directoryID)
+		return fault(DirectoryMismatch, "%s has directory id %s, expected %s", dir, m.DirectoryID, directoryID)
 	}
 	return nil
 }

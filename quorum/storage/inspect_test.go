@@ -24,13 +24,13 @@ func TestInspectGoesOnBehindDamage(t *testing.T) {
 	}{
 		{"whole", slices.Clone[[]byte], "0-1; 2-4; 5-5"},
 		{"a record", func(b []byte) []byte { b[at+80] ^= 1; return b }, "0-1; CRC is; 5-5"},
-		{"the length", func(b []byte) []byte { b[at+10] ^= 1; return b }, "0-1; whole batches go on; 5-5"},
+		{"the length", func(b []byte) []byte { b[at+10] ^= 1; return b }, "0-1; valid batches continue; 5-5"},
 		{"the magic", func(b []byte) []byte { b[at+16] ^= 1; return b }, "0-1; magic 3; 5-5"},
 		{"the base offset", func(b []byte) []byte { b[at+7] ^= 8; return b }, "0-1; 10-12 base offset 10 expected 2; 5-5"},
 		{"an epoch that falls", func(b []byte) []byte { b[at+15] = 0; return b }, "0-1; 2-4 epoch 0 after epoch 1 at position 0; 5-5"},
 		{"zeros behind", func(b []byte) []byte { return append(b, make([]byte, 5000)...) }, "0-1; 2-4; 5-5; 5000 zero bytes"},
 		{"cut off", func(b []byte) []byte { return b[:len(b)-1] }, "0-1; 2-4; batch is not whole"},
-		{"garbage between", func(b []byte) []byte { return slices.Insert(b, at, []byte("garbage")...) }, "0-1; whole batches go on; 2-4; 5-5"},
+		{"garbage between", func(b []byte) []byte { return slices.Insert(b, at, []byte("garbage")...) }, "0-1; valid batches continue; 2-4; 5-5"},
 		{"a batch is gone", func(b []byte) []byte { return slices.Delete(b, at, at+len(two)) }, "0-1; 5-5 base offset 5 expected 2"},
 		{"empty", func(b []byte) []byte { return nil }, ""},
 	} {

@@ -255,7 +255,7 @@ func (l *Log) continues(data []byte, end int64, epoch raft.Epoch) ([]record.Head
 func (l *Log) cutBack(s *segment, cause error) error {
 	l.prealloc.end = 0
 	if err := s.file.Truncate(s.size); err != nil {
-		return l.fail(fault(DiskIOError, "write %s at %d: %v; cutting it back: %v", s.name, s.size, cause, err))
+		return l.fail(fault(DiskIOError, "write %s at %d: %v; truncate it again:  %v", s.name, s.size, cause, err))
 	}
 	return l.fail(cause)
 }
@@ -377,7 +377,7 @@ func (l *Log) Truncate(offset int64) error {
 	l.mu.Unlock()
 	if offset < committed {
 		// The core knows only this process's high watermark. The mark also covers earlier processes.
-		return l.fail(fault(TruncationBelowHW, "asked to cut the log to offset %d, but %d is committed; %s holds what a majority has lost", offset, committed, l.dir))
+		return l.fail(fault(TruncationBelowHW, "asked to truncate the log to offset %d, but %d is committed; %s holds what a majority has lost", offset, committed, l.dir))
 	}
 	keep := len(l.segments) - 1
 	for l.segments[keep].base > offset {
@@ -429,7 +429,7 @@ func (l *Log) cut(s *segment, gone []*segment) error {
 		return err
 	}
 	if err := s.file.Truncate(s.size); err != nil {
-		return fault(DiskIOError, "cut %s to %d: %v", s.name, s.size, err)
+		return fault(DiskIOError, "truncate %s to %d: %v", s.name, s.size, err)
 	}
 	if err := s.file.Sync(); err != nil {
 		return &vfs.SyncError{Path: s.name, Err: err}
@@ -457,7 +457,7 @@ func boundary(v view, offset int64) (int64, error) {
 		return v.size, nil
 	}
 	if len(v.index) == 0 {
-		return 0, fault(InconsistentState, "asked to cut %s, which is empty, to offset %d", v.name, offset)
+		return 0, fault(InconsistentState, "asked to truncate %s, which is empty, to offset %d", v.name, offset)
 	}
 	c, err := v.chunk(nil, v.entry(offset), 0, v.next)
 	if err != nil {
@@ -465,7 +465,7 @@ func boundary(v view, offset int64) (int64, error) {
 	}
 	b, err := c.next(offset, v.next)
 	if err == nil && b.BaseOffset != offset {
-		err = fault(InconsistentState, "asked to cut %s to offset %d, which is inside the batch %d-%d", v.name, offset, b.BaseOffset, b.LastOffset())
+		err = fault(InconsistentState, "asked to truncate %s to offset %d, which is inside the batch %d-%d", v.name, offset, b.BaseOffset, b.LastOffset())
 	}
 	return c.position + int64(c.at-b.Size), err
 }

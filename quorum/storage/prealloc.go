@@ -70,7 +70,7 @@ func (l *Log) Trim() error {
 		return nil
 	}
 	if err := s.file.Truncate(s.size); err != nil {
-		return l.fail(fault(DiskIOError, "cut %s to %d: %v", s.name, s.size, err))
+		return l.fail(fault(DiskIOError, "truncate %s to %d: %v", s.name, s.size, err))
 	}
 	return nil
 }

@@ -125,7 +125,7 @@ func (r *recoverer) scan() (*damage, error) {
 			continue
 		}
 		if s.base != r.next {
-			return &damage{segment: i, reason: fmt.Errorf("the segment begins at offset %d, the one before ends at %d", s.base, r.next)}, nil
+			return &damage{segment: i, reason: fmt.Errorf("the segment begins at offset %d, the previous one ends at %d", s.base, r.next)}, nil
 		}
 		sc := Scanner{file: s.file, size: size}
 		for {

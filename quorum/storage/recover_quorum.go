@@ -31,7 +31,7 @@ type Recovered struct {
 const EpochStep = 1_000_000
 
 // ErrLogMoved means that the log does not end at QuorumRecovery.Last.
-var ErrLogMoved = errors.New("the log does not end where it did")
+var ErrLogMoved = errors.New("the end of the log has changed")
 
 // RecoverQuorum makes the directory's member the only voter of its quorum, after a majority of the
 // voters' disks is lost. It leaves the directory as if the member had elected itself in a much higher

@@ -187,7 +187,7 @@ func DecodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
 		}
 		entry := raft.OffsetAndEpoch{Offset: o, Epoch: raft.Epoch(e)}
 		if n := len(entries); n > 0 && (entries[n-1].Epoch >= entry.Epoch || entries[n-1].Offset > entry.Offset) {
-			return nil, fmt.Errorf("line %d: %q does not rise", i+3, line)
+			return nil, fmt.Errorf("line %d: %q is not greater than the previous entry", i+3, line)
 		}
 		entries = append(entries, entry)
 	}
@@ -252,7 +252,7 @@ func DecodeMeta(b []byte) (Meta, error) {
 	m := Meta{NodeID: raft.None}
 	if first, rest, _ := bytes.Cut(b, []byte("\n")); bytes.HasPrefix(first, []byte(TextSum)) {
 		if want := TextSum + checksum(rest); string(first) != want {
-			return m, fmt.Errorf("it begins with %q, expected %q; without that line nothing is compared", first, want)
+			return m, fmt.Errorf("it begins with %q, expected %q; delete that line to skip the check", first, want)
 		}
 	}
 	seen := map[string]string{}

@@ -237,7 +237,7 @@ func TestMetaPropertiesMayBeEdited(t *testing.T) {
 		t.Fatalf("no cluster id in %q", text)
 	}
 	writeFile(t, fsys, name, sum+"\n"+edited)
-	if _, err := storage.ReadMeta(fsys, dataDir); err == nil || !strings.HasSuffix(err.Error(), "without that line nothing is compared") {
+	if _, err := storage.ReadMeta(fsys, dataDir); err == nil || !strings.HasSuffix(err.Error(), "delete that line to skip the check") {
 		t.Errorf("edited: %v", err)
 	}
 	if verify(t, fsys).Whole() {
@@ -330,9 +330,9 @@ func TestVerifyNamesWhatIsWrong(t *testing.T) {
 		want      string
 	}{
 		{"nothing", "ours", func(*testing.T, *vfs.Mem) {}, ""},
-		{"no identity", "ours", remove(dataDir + "/meta.properties"), "damage: meta.properties: is missing beside a log"},
+		{"no identity", "ours", remove(dataDir + "/meta.properties"), "damage: meta.properties: is missing, although a log exists"},
 		{"no log directory", "formatted-static", rename(logDir, dataDir+"/elsewhere"), "damage: __cluster_metadata-0: is missing"},
-		{"ST-06", "ours", remove(logDir + "/quorum-state"), "damage: __cluster_metadata-0/quorum-state: is missing beside a log"},
+		{"ST-06", "ours", remove(logDir + "/quorum-state"), "damage: __cluster_metadata-0/quorum-state: is missing, although a log exists"},
 		{"ST-05", "ours", edit(logDir+"/quorum-state", func(s string) string { return s[:100] }), "damage: __cluster_metadata-0/quorum-state, position 0: not JSON"},
 		{"ST-05, the last blanks are gone", "ours", edit(logDir+"/quorum-state", cut), "damage: __cluster_metadata-0/quorum-state, position 502: the end"},
 		{"quorum-state without blanks", "ours", edit(logDir+"/quorum-state", func(s string) string { return strings.TrimRight(s, " ") }), ""},
@@ -350,8 +350,8 @@ func TestVerifyNamesWhatIsWrong(t *testing.T) {
 			edit(last(t, fsys), func(s string) string { return s + string(batch(41, 4, 3)[:100]) })(t, fsys)
 		}, "note: __cluster_metadata-0/00000000000000000035.log, position 266, offset 41: torn tail of 100 bytes"},
 		{"the last batch is gone", "ours", func(t *testing.T, fsys *vfs.Mem) { edit(last(t, fsys), func(string) string { return "" })(t, fsys) }, "all before offset 41 was committed and synced, but the log ends at 35"},
-		{"no file committed", "ours", remove(logDir + "/committed"), "note: __cluster_metadata-0/committed: is not there"},
-		{"a segment is gone", "ours", remove(second), "the segment begins at offset 35, the one before ends at 16"},
+		{"no file committed", "ours", remove(logDir + "/committed"), "note: __cluster_metadata-0/committed: is missing"},
+		{"a segment is gone", "ours", remove(second), "the segment begins at offset 35, the previous one ends at 16"},
 		{"segments swapped", "ours", func(t *testing.T, fsys *vfs.Mem) {
 			a, b := readFile(t, fsys, segment), readFile(t, fsys, second)
 			overwrite(t, fsys, segment, b)
@@ -363,11 +363,11 @@ func TestVerifyNamesWhatIsWrong(t *testing.T) {
 		}, "damage: __cluster_metadata-0/partition.metadata: topic id ABEiM0RVZneImaq7zN3u_w, expected AAAAAAAAAAAAAAAAAAAAAQ"},
 		{"leftovers", "ours", func(t *testing.T, fsys *vfs.Mem) { overwrite(t, fsys, logDir+"/committed.tmp", "x") }, "note: __cluster_metadata-0/committed.tmp: left by an interrupted write"},
 		{"lost+found", "ours", func(t *testing.T, fsys *vfs.Mem) { _ = fsys.MkdirAll(dataDir + "/lost+found") }, ""},
-		{"ST-07, no checkpoint", "observer-after-snapshot", remove(logDir+"/00000000000000000709-0000000005.checkpoint", logDir+"/00000000000000000734-0000000005.checkpoint"), "damage: __cluster_metadata-0/00000000000000000709.log: the log starts at offset 709, and no whole checkpoint"},
+		{"ST-07, no checkpoint", "observer-after-snapshot", remove(logDir+"/00000000000000000709-0000000005.checkpoint", logDir+"/00000000000000000734-0000000005.checkpoint"), "damage: __cluster_metadata-0/00000000000000000709.log: the log starts at offset 709, and no intact checkpoint"},
 		{"ST-07, too old", "observer-after-snapshot", func(t *testing.T, fsys *vfs.Mem) {
 			remove(logDir+"/00000000000000000734-0000000005.checkpoint")(t, fsys)
 			rename(logDir+"/00000000000000000709-0000000005.checkpoint", logDir+"/00000000000000000700-0000000005.checkpoint")(t, fsys)
-		}, "the log starts at offset 709, but the newest whole checkpoint ends at 700"},
+		}, "the log starts at offset 709, but the newest intact checkpoint ends at 700"},
 		{"a checkpoint of another epoch", "dynamic-leader", rename(logDir+"/00000000000000000734-0000000005.checkpoint", logDir+"/00000000000000000734-0000000004.checkpoint"), "epoch 5 in a checkpoint of epoch 4"},
 		{"a checkpoint inside a batch", "dynamic-leader", rename(logDir+"/00000000000000000443-0000000005.checkpoint", logDir+"/00000000000000000005-0000000001.checkpoint"), "in a checkpoint of epoch 1"},
 		{"another checkpoint's content", "dynamic-leader", func(t *testing.T, fsys *vfs.Mem) {
@@ -475,7 +475,7 @@ func TestVerifyBesideABusyMember(t *testing.T) {
 func TestVerifyKnowsWhatIsNoDirectoryOfAMember(t *testing.T) {
 	fsys := ours(t)
 	_ = fsys.MkdirAll("/empty")
-	for dir, want := range map[string]string{"/empty": "is no member's directory", logDir: "the member's is the one above", "/none": "not exist"} {
+	for dir, want := range map[string]string{"/empty": "is not a member's directory", logDir: "use its parent", "/none": "not exist"} {
 		if _, err := inspect.Verify(fsys, dir, nil); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s: %v, want %s", dir, err, want)
 		}

@@ -141,7 +141,7 @@ func (l *Log) copyEnd(old view, base, from int64) (*segment, error) {
 			return s, nil
 		case err != nil:
 			s.file.release()
-			return nil, fault(DiskIOError, "%s holds something else than was just written to it, at position %d: %v", s.name, sc.position, err)
+			return nil, fault(DiskIOError, "%s differs from what was just written to it, at position %d: %v", s.name, sc.position, err)
 		}
 		s.grow(b.Header)
 	}

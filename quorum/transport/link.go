@@ -115,7 +115,7 @@ func checkIdentity(clusterID string, to raft.ReplicaKey, at *wire.Introduction) 
 	switch {
 	case at == nil: // the peer sent no introduction
 	case clusterID != "" && at.ClusterID != clusterID:
-		return fmt.Errorf("%w: it is of cluster %s", ErrMisdirected, at.ClusterID)
+		return fmt.Errorf("%w: it belongs to cluster %s", ErrMisdirected, at.ClusterID)
 	case to.ID >= 0 && at.Key.ID != to.ID, !to.DirectoryID.IsZero() && at.Key.DirectoryID != to.DirectoryID:
 		return fmt.Errorf("%w: it is node %s", ErrMisdirected, at.Key)
 	}
@@ -134,7 +134,7 @@ func (p *Peers) checkCluster(ctx context.Context, l *link) error {
 	defer context.AfterFunc(ctx, l.abandon)()
 	answer, err := l.ask(p.Codec, raft.VoteRequest{ClusterID: &p.Codec.ClusterID, Voter: raft.NoReplica, Replica: raft.NoReplica})
 	if (raft.Outcome{Response: answer}).Stranger() {
-		err = fmt.Errorf("%w: it is of another cluster, or refuses this member", ErrMisdirected)
+		err = fmt.Errorf("%w: it belongs to another cluster, or refuses this member", ErrMisdirected)
 	}
 	if err != nil {
 		l.abandon()

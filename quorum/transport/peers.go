@@ -469,7 +469,7 @@ func (c *conn) responses() error {
 		c.mu.Lock()
 		if len(c.inFlight) == 0 || c.inFlight[0].header.Correlation != correlation {
 			c.mu.Unlock()
-			return fmt.Errorf("a response came to no request (correlation id %d)", correlation)
+			return fmt.Errorf("received a response without a request (correlation id %d)", correlation)
 		}
 		p := c.inFlight[0]
 		c.mu.Unlock()

@@ -39,7 +39,7 @@ func topicError(byID bool) raft.ErrorCode {
 // oversized frame.
 func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 	if r.Version < produceMin {
-		return fmt.Errorf("%v is not served: versions from %d on are", r.Header, produceMin)
+		return fmt.Errorf("%v is not served: use version %d or later", r.Header, produceMin)
 	}
 	flexible, byID := r.Version >= 9, r.Version >= 13
 	in := reader{src: body}
@@ -62,7 +62,7 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 			records, size := in.records(flexible, missing)
 			in.tags(flexible)
 			if partitions++; in.bad || partitions > maxPartitions {
-				return fmt.Errorf("%w: %v: a partition does not fit, or more than %d are named", ErrMalformed, r.Header, maxPartitions)
+				return fmt.Errorf("%w: %v: a partition is truncated, or more than %d are named", ErrMalformed, r.Header, maxPartitions)
 			}
 			ours := index == 0 && (byID && t.id == c.TopicID || !byID && t.name == c.Topic)
 			if ours {
@@ -73,13 +73,13 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 		}
 		in.tags(flexible)
 		if in.bad || len(echo) == maxPartitions {
-			return fmt.Errorf("%w: %v: a topic does not fit, or more than %d are named", ErrMalformed, r.Header, maxPartitions)
+			return fmt.Errorf("%w: %v: a topic is truncated, or more than %d are named", ErrMalformed, r.Header, maxPartitions)
 		}
 		echo = append(echo, t)
 	}
 	in.tags(flexible)
 	if in.bad || len(in.src) > 0 {
-		return fmt.Errorf("%w: %v: its end is not where it should be", ErrMalformed, r.Header)
+		return fmt.Errorf("%w: %v: its length does not match its content", ErrMalformed, r.Header)
 	}
 	if found > 1 {
 		return fmt.Errorf("%w: %v: partition 0 of topic %s appears twice", ErrMalformed, r.Header, c.Topic)

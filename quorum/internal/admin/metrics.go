@@ -86,7 +86,7 @@ func (s *Handlers) serveMetrics(w http.ResponseWriter, _ *http.Request) {
 	w.Header().Set("Content-Type", "text/plain; version=0.0.4; charset=utf-8")
 	e := &exposition{w: w}
 	ready, _ := s.Ready()
-	e.gauge("quorum_ready", "1 if /readyz says so.", flag(ready))
+	e.gauge("quorum_ready", "1 if /readyz reports that the member is ready.", flag(ready))
 	e.gauge("quorum_build_info", "Always 1; the version is a label.", 1, "version", version.Number)
 	e.gauge("quorum_uptime_seconds", "Age of the process.", time.Since(s.Started).Seconds())
 	e.gauge("go_goroutines", "Goroutines that exist.", float64(runtime.NumGoroutine()))
@@ -108,20 +108,20 @@ func (m *Metrics) exposeKafka(e *exposition, v *published.View) {
 	e.gauge(p+"current_vote", "Id of the voted candidate, -1 if none.", float64(vote), "directory_id", directory.String())
 	e.gauge(p+"current_epoch", "Epoch.", float64(v.Election.Epoch))
 	e.gauge(p+"high_watermark", "Offset below which everything is committed, -1 if not known.", float64(v.Status.HighWatermark))
-	e.gauge(p+"log_end_offset", "Offset after the last record of the own log.", float64(v.LogEnd.Offset))
-	e.gauge(p+"log_end_epoch", "Epoch of the last record of the own log.", float64(v.LogEnd.Epoch))
+	e.gauge(p+"log_end_offset", "Offset after the last record of this member's log.", float64(v.LogEnd.Offset))
+	e.gauge(p+"log_end_epoch", "Epoch of the last record of this member's log.", float64(v.LogEnd.Epoch))
 	e.gauge(p+"number_unknown_voter_connections", "Always 0, as in Kafka.", 0)
-	e.gauge(p+"number_of_voters", "Size of the newest voter set in the own log.", float64(len(v.Voters)))
+	e.gauge(p+"number_of_voters", "Size of the newest voter set in this member's log.", float64(len(v.Voters)))
 	if v.Role == raft.Leader {
-		e.gauge(p+"number_of_observers", "Observers that fetched lately; on the leader only.", float64(observers(v)))
+		e.gauge(p+"number_of_observers", "Observers that fetched recently; on the leader only.", float64(observers(v)))
 		e.gauge(p+"uncommitted_voter_change", "1 while a voter set is appended but not committed; on the leader only.", flag(v.VotersOffset >= v.Status.HighWatermark))
 	}
 	e.gauge(p+"commit_latency_avg", "Milliseconds from an append's arrival to its response, mean of 30 to 60 s.", m.CommitLatency.avg())
 	e.gauge(p+"commit_latency_max", "Milliseconds from an append's arrival to its response, maximum of 30 to 60 s.", m.CommitLatency.max())
 	e.gauge(p+"election_latency_avg", "Milliseconds of elections, mean of 30 to 60 s.", m.election.avg())
 	e.gauge(p+"election_latency_max", "Milliseconds of elections, maximum of 30 to 60 s.", m.election.max())
-	e.gauge(p+"fetch_records_rate", "Records a second appended as a follower.", m.fetched.rate())
-	e.gauge(p+"append_records_rate", "Records a second appended as leader.", m.appended.rate())
+	e.gauge(p+"fetch_records_rate", "Records per second appended as a follower.", m.fetched.rate())
+	e.gauge(p+"append_records_rate", "Records per second appended as leader.", m.appended.rate())
 	e.gauge(p+"poll_idle_ratio_avg", "Share of the last 30 to 60 s that the loop waited for something to do.", m.Idle.share())
 }
 
@@ -168,13 +168,13 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 		return time.Duration(s.Now() - p.LastFetch).Seconds(), p.LastFetch >= 0
 	})
 	e.gauge("quorum_leader_contact_seconds", "Age of the leader's last successful Fetch response; 0 on the leader, -1 for never.", seconds(s.contactAge(v)))
-	e.gauge("quorum_kraft_version", "kraft.version of the newest record in the own log.", float64(v.KRaftVersion))
+	e.gauge("quorum_kraft_version", "kraft.version of the newest record in this member's log.", float64(v.KRaftVersion))
 	e.gauge("quorum_ignored_static_voters", "1 if controller.quorum.voters is set and the log has a voter set.", flag(len(s.Config.StaticVoters) > 0 && v.KRaftVersion > 0))
 	if v.Role == raft.Leader {
 		e.gauge("quorum_voter_change_pending", "1 while a change of the voter set is being carried out; on the leader only.", flag(v.VoterChange != nil))
 	}
-	e.gauge("quorum_flushed_offset", "Offset below which the own log is on disk.", float64(v.FlushedEnd))
-	e.gauge("quorum_log_start_offset", "First offset of the own log.", float64(v.LogStart))
+	e.gauge("quorum_flushed_offset", "Offset below which this member's log is on disk.", float64(v.FlushedEnd))
+	e.gauge("quorum_log_start_offset", "First offset of this member's log.", float64(v.LogStart))
 	e.gauge("quorum_client_high_watermark", "End of the topic as clients see it here: after the last record below the high watermark.", float64(v.TopicEnd))
 	e.gauge("quorum_parked_fetches", "Fetches of replicas that wait for records.", float64(v.ParkedFetches))
 	e.gauge("quorum_parked_reads", "Fetches of clients that wait for records.", float64(v.Counts.Reads))
@@ -189,7 +189,7 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 		e.counter("quorum_evicted_groups_total", "Idle groups deleted in this epoch to admit new ones; on the leader only.", uint64(v.Groups.Evicted))
 	}
 	e.gauge("quorum_notes_bytes", "Size of the consumer group records: members and committed offsets.", float64(v.Groups.Bytes))
-	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has repeated them.", flag(v.Groups.Complete))
+	e.gauge("quorum_notes_complete", "1 if no committed offset can be missing here. 0 after a snapshot of a release that kept none, until the leader has appended them again.", flag(v.Groups.Complete))
 	e.gauge("quorum_loop_queue", "Events that wait for the loop.", float64(s.Queued()))
 	d := s.Disk()
 	e.gauge("quorum_disk_free_bytes", "Free space of the log's file system, -1 if not known.", float64(d.FreeBytes))
@@ -206,7 +206,7 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	}
 	m.exposeSnapshots(e, v)
 
-	e.counter("quorum_elections_total", "Elections that this member stood for, by cause.", v.Elections.Timer, "cause", "timer")
+	e.counter("quorum_elections_total", "Elections that this member started, by cause.", v.Elections.Timer, "cause", "timer")
 	e.counter("quorum_elections_total", "", v.Elections.Resign, "cause", "resign")
 	e.counter("quorum_elections_total", "", v.Elections.FastFailover, "cause", "fast-failover")
 	e.counter("quorum_handoffs_total", "Handoffs that this member made as the old leader.", m.handoffs.Load())
@@ -223,8 +223,8 @@ func (s *Handlers) exposeOwn(e *exposition, v *published.View) {
 	e.counter("quorum_refused_observers_total", "Fetches of observers beyond quorum.max.observers.", m.RefusedObservers.Load())
 	e.counter("quorum_refused_callers_total", "Callers that failed authentication or authorization.", m.RefusedCallers.Load())
 	e.counter("quorum_replica_key_conflicts_total", "Fetches from a second process with the same replica key; on the leader only.", m.KeyConflicts.Load())
-	e.counter("quorum_disks_gone_back_total", "Voters that came back with less than they had acknowledged. Their leader counts them, and a former leader counts itself.", m.Rollbacks.Load())
-	m.Requests.expose(e, "quorum_requests_total", "Requests that came in, by listener and kind.", "listener")
+	e.counter("quorum_disks_gone_back_total", "Voters that restarted without records they had acknowledged. Their leader counts them, and a former leader counts itself.", m.Rollbacks.Load())
+	m.Requests.expose(e, "quorum_requests_total", "Requests received, by listener and kind.", "listener")
 	m.ClientErrors.expose(e, "quorum_client_errors_total", "Requests of clients that were answered with an error, by error and kind.", "error")
 	e.histogram("quorum_fsync_seconds", "One fsync of the log.", &m.Fsync)
 	e.histogram("quorum_append_seconds", "A client's append, from its arrival to its response.", &m.Append)

@@ -157,7 +157,7 @@ func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 			problem = fmt.Errorf("it %w", err)
 		}
 		if problem != nil && !p.expired(c) { // an expired one may be half deleted
-			finding = fmt.Errorf("the older chain %s cannot be restored: %w; repair it, or delete its folder", c.path(), problem)
+			finding = fmt.Errorf("the older chain %s cannot be restored: %w; repair it, or delete its directory", c.path(), problem)
 		}
 	}
 	points, err := catalog.Choose(ctx, Request{}, keys)

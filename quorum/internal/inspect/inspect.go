@@ -229,7 +229,7 @@ func parseState(b []byte) (any, error) {
 	var voters raft.VoterSet // in the order of the file
 	for _, v := range more.Voters {
 		if v.VoterID == nil || *v.VoterID < 0 || slices.Contains(s.Voters, *v.VoterID) {
-			return s, errors.New("currentVoters: expected different ids from 0")
+			return s, errors.New("currentVoters: expected distinct, non-negative ids")
 		}
 		s.Voters = append(s.Voters, *v.VoterID)
 		voters = append(voters, raft.Voter{Key: raft.ReplicaKey{ID: *v.VoterID}})
@@ -252,7 +252,7 @@ type unexpectedByteError struct {
 }
 
 func (e *unexpectedByteError) Error() string {
-	return fmt.Sprintf("%s, expected %s: no member writes this", e.got, e.want)
+	return fmt.Sprintf("%s, expected %s: a member never writes this", e.got, e.want)
 }
 
 // exact compares a file with its canonical encoding.
@@ -469,7 +469,7 @@ func (w *walker) holds(at int64, b record.Batch) error {
 			return fmt.Errorf("offset %d: %s after %s", c.Offset, c.Type, cmp.Or(s.last, s.head))
 		case c.Summed && c.Sum != s.sum && !s.torn:
 			s.last = c.Type
-			return fmt.Errorf("CRC of all before it is %08x, the SnapshotFooter says %08x: some batch has another offset or epoch than it had", s.sum, c.Sum)
+			return fmt.Errorf("CRC of the preceding batches is %08x, the SnapshotFooter says %08x: the offset or epoch of a batch has changed", s.sum, c.Sum)
 		}
 		s.last = c.Type
 	}
@@ -557,7 +557,7 @@ func (w *walker) explain(at, to int64, err error) error {
 	case zeros:
 		return fmt.Errorf("%w: %d zero bytes", record.ErrCorrupt, to-at)
 	case to < w.size:
-		return fmt.Errorf("%w; whole batches go on at position %d", err, to)
+		return fmt.Errorf("%w; valid batches continue at position %d", err, to)
 	}
 	return err
 }

@@ -108,15 +108,15 @@ func Verify(fsys vfs.FS, dir string, progress func(done, total int64)) (*Report,
 // Remedies. Every member has a copy of the data, so the next start repairs most damage.
 const (
 	doReplace     = "restart the member: if a majority of the other voters is healthy, it sets its log aside and copies it from the leader"
-	doKeepState   = "never edit or delete it: this member may have voted, and must not vote again; format a new one, as after a lost disk"
-	doMeta        = "compare with the configuration and with the annotations or notes made at format"
-	doEpochs      = "nothing is lost: the next start writes it again from the log"
+	doKeepState   = "never edit or delete it: this member may have voted, and must not vote again; format a new directory, as after a lost disk"
+	doMeta        = "compare it with the configuration, and with the ids that quorum format printed or the PVC's annotations"
+	doEpochs      = "nothing is lost: the next start rebuilds it from the log"
 	doPartition   = "nothing is lost: delete it, and the next start writes it again"
 	doLacks       = "delete it, and start the member while the quorum has a leader"
 	doCommitted   = "if nothing else is damaged: delete it, and it is written again"
 	doCheckpoint  = "restart the member: it sets the file aside, and copies the log from the leader if no other file replaces it"
-	doProducers   = "nothing is lost: it is not read here, and Kafka makes it again"
-	doUncommitted = "no file `committed` tells what was synced, so this may be a write that a crash cut short; if not, " + doReplace
+	doProducers   = "nothing is lost: members do not read it, and Kafka recreates it"
+	doUncommitted = "there is no file `committed` to show what was synced, so this may be a write that a crash interrupted; if not, " + doReplace
 )
 
 type verifier struct {
@@ -158,11 +158,11 @@ func (v *verifier) run() error {
 			v.report.Meta = *m
 		}
 	case slices.ContainsFunc(names, storage.ProvesRun):
-		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is the directory of a log; the member's is the one above", v.dir, storage.MetaFile)}
+		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is a log directory; use its parent, the member's directory", v.dir, storage.MetaFile)}
 	case !ran:
-		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is no member's directory", v.dir, storage.MetaFile)}
+		return &storage.Fault{Token: storage.NotFormatted, Message: fmt.Sprintf("%s has no %s: it is not a member's directory", v.dir, storage.MetaFile)}
 	default:
-		v.find(Damage, storage.MetaFile, -1, -1, doMeta, "is missing beside a log")
+		v.find(Damage, storage.MetaFile, -1, -1, doMeta, "is missing, although a log exists")
 	}
 	if len(logs) == 0 {
 		v.find(Damage, storage.DefaultTopic+"-0", -1, -1, doKeepState, "is missing: there is no log directory")

@@ -220,13 +220,13 @@ func (l *logVerifier) readSegments() error {
 			l.Start, l.End, l.next = base, base, base
 		}
 		if i > 0 && l.copied(names[i-1], name, base) {
-			l.find(Note, l.file(name), -1, base, "", "holds what the segment before it ends with: a crash left both, and the next start removes this one")
+			l.find(Note, l.file(name), -1, base, "", "duplicates the end of the previous segment: a crash left both, and the next start removes this one")
 			behind -= l.sizes[name]
 			names[i] = names[i-1]
 			continue
 		}
 		if l.next >= 0 && base != l.next {
-			if err := l.broken(name, Part{Err: storage.OutOfPlace("the segment begins at offset %d, the one before ends at %d", base, l.next)}, behind); err != nil {
+			if err := l.broken(name, Part{Err: storage.OutOfPlace("the segment begins at offset %d, the previous one ends at %d", base, l.next)}, behind); err != nil {
 				return nil //nolint:nilerr // the torn tail is where the log ends
 			}
 		}
@@ -234,7 +234,7 @@ func (l *logVerifier) readSegments() error {
 		err := l.read(name, doReplace, func(p Part) error {
 			if errors.Is(p.Err, errZerosBetween) {
 				l.sizes[name], behind = p.Position, behind-p.Bytes
-				l.find(Note, l.file(name), p.Position, l.next, "", "%d zero bytes, and the next segment goes on without a gap: the next start cuts them off", p.Bytes)
+				l.find(Note, l.file(name), p.Position, l.next, "", "%d zero bytes, and the next segment continues without a gap: the next start truncates them", p.Bytes)
 				return nil
 			}
 			if b, ok := p.Value.(record.Batch); ok && p.Err == nil && !l.damaged {
@@ -273,17 +273,17 @@ func (l *logVerifier) broken(name string, p Part, behind int64) error {
 	offset := l.next
 	torn := !l.damaged && behind <= storage.MaxGroup && l.torn(name, p)
 	if torn && l.Committed != nil && l.next >= l.Committed.Offset {
-		why := "a crash left it, and the next start cuts it off"
+		why := "a crash left it, and the next start truncates it"
 		if l.report.InUse {
-			why = "the member may be writing it just now"
+			why = "the member may still be writing it"
 		}
 		l.cut = true
 		l.Bytes += p.Position
 		if errors.Is(p.Err, ErrZerosAhead) && p.Bytes >= behind {
-			l.find(Note, l.file(name), p.Position, offset, "", "%d zero bytes: a busy member writes them ahead of its appends; after a crash they are a torn tail, which the next start cuts off", p.Bytes)
+			l.find(Note, l.file(name), p.Position, offset, "", "%d zero bytes: a busy member preallocates them; after a crash they are a torn tail, which the next start truncates", p.Bytes)
 			return errTorn
 		}
-		l.find(Note, l.file(name), p.Position, offset, "", "torn tail of %d bytes, behind all that is known to be committed: %v; %s", behind, p.Err, why)
+		l.find(Note, l.file(name), p.Position, offset, "", "torn tail of %d bytes, after the last record known to be committed: %v; %s", behind, p.Err, why)
 		return errTorn
 	}
 	do := doReplace
@@ -363,7 +363,7 @@ func (l *logVerifier) take(name string, p Part) error {
 func (l *logVerifier) readState() error {
 	if !l.has(storage.StateFile) {
 		if l.ran() {
-			l.damage(storage.StateFile, doKeepState, "is missing beside a log: this member may have voted in an epoch that nothing here remembers")
+			l.damage(storage.StateFile, doKeepState, "is missing, although a log exists: this member may have voted in an epoch that no remaining file records")
 		}
 		return nil
 	}
@@ -418,7 +418,7 @@ func (l *logVerifier) checkSegments() {
 func (l *logVerifier) checkCommitted() {
 	if l.Committed == nil {
 		if l.Segments > 0 && !l.has(storage.CommittedFile) && l.Batches > 0 {
-			l.find(Note, l.file(storage.CommittedFile), -1, -1, "", "is not there: damage at the end of the log cannot be told from a torn write")
+			l.find(Note, l.file(storage.CommittedFile), -1, -1, "", "is missing: damage at the end of the log cannot be distinguished from a torn write")
 		}
 		return
 	}
@@ -439,12 +439,12 @@ func (l *logVerifier) checkStart() {
 	switch {
 	case l.Start == 0 || ok && c.id.Offset >= l.Start:
 		if l.replaced() {
-			l.find(Note, l.file(c.file), -1, c.id.Offset, "", "is ahead of the log, which ends at offset %d: a crash right after it came, or after the log up to it was removed, leaves it so; the next start begins the log there", l.End)
+			l.find(Note, l.file(c.file), -1, c.id.Offset, "", "is ahead of the log, which ends at offset %d: this is normal after a crash that follows a download or the removal of old segments; the next start begins the log at the checkpoint", l.End)
 		}
 	case ok:
-		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, but the newest whole checkpoint ends at %d: what is between is lost", l.Start, c.id.Offset)
+		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, but the newest intact checkpoint ends at %d: the records in between are lost", l.Start, c.id.Offset)
 	default:
-		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, and no whole checkpoint holds what is before", l.Start)
+		l.damage(storage.SegmentName(l.Start), doReplace, "the log starts at offset %d, and no intact checkpoint holds the earlier records", l.Start)
 	}
 }
 
@@ -464,7 +464,7 @@ func (l *logVerifier) checkEpochs() {
 		switch {
 		case ok && f.Offset == e.Offset:
 		case ok && i == 0 && f.Offset < l.Start:
-			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, before the log does (%d): a crash right after old segments were removed leaves it so", f.Epoch, f.Offset, l.Start)
+			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, before the log does (%d): this is normal after a crash that follows the removal of old segments", f.Epoch, f.Offset, l.Start)
 		case ok:
 			l.damage(storage.EpochFile, doEpochs, "epoch %d begins at offset %d, in %s at position %d it begins at %d", f.Epoch, f.Offset, e.file, e.position, e.Offset)
 		case e.Offset < settled:
@@ -481,7 +481,7 @@ func (l *logVerifier) checkEpochs() {
 		case f.Offset >= l.End && f.Epoch > l.lastEpoch():
 			// The epoch's leader wrote nothing, or its records were truncated.
 		case l.Committed != nil && f.Offset >= settled:
-			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, but the log has no such epoch: a crash right after a truncation leaves it so", f.Epoch, f.Offset)
+			l.find(Warning, l.file(storage.EpochFile), -1, f.Offset, doEpochs, "epoch %d begins at offset %d, but the log has no such epoch: this is normal after a crash that follows a truncation", f.Epoch, f.Offset)
 		default:
 			e, _ := l.epochBefore(f.Offset + 1)
 			l.damage(storage.EpochFile, doEpochs, "epoch %d begins at offset %d, where the log has epoch %d", f.Epoch, f.Offset, e)
@@ -533,7 +533,7 @@ func (l *logVerifier) checkState() {
 		l.damage(storage.StateFile, doKeepState, "voters %v in epoch %d, whose LeaderChange in the log names %v", s.Voters, s.Epoch, lc.Voters)
 	}
 	if s.Version == 0 && s.Voted.ID != raft.None && !slices.Contains(s.Voters, s.Voted.ID) {
-		l.damage(storage.StateFile, doKeepState, "a vote for node %d, which is none of the voters %v", s.Voted.ID, s.Voters)
+		l.damage(storage.StateFile, doKeepState, "a vote for node %d, which is not among the voters %v", s.Voted.ID, s.Voters)
 	}
 	if s.Version == 1 && s.Voted.DirectoryID.IsZero() != (s.Voted.ID == raft.None) {
 		l.find(Warning, l.file(storage.StateFile), -1, -1, doKeepState, "a vote for node %d with directory id %s, expected both or neither", s.Voted.ID, s.Voted.DirectoryID)

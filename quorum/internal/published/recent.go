@@ -36,13 +36,13 @@ func RecentEvents(before, v *View, at time.Time) []status.Event {
 		}
 	}
 	if b := v.WentBack; b != nil && b != before.WentBack {
-		had := fmt.Sprintf("acknowledged all up to %d", b.Acknowledged)
+		had := fmt.Sprintf("acknowledged records up to offset %d", b.Acknowledged)
 		if b.Acknowledged == raft.Unknown {
 			had = "written more as the leader"
 		}
 		add(status.Event{
 			Kind: status.DiskWentBack, Epoch: epoch, NodeID: int32(b.Voter.ID),
-			Message: fmt.Sprintf("node %d came back with its log up to offset %d, and had %s", b.Voter.ID, b.End, had),
+			Message: fmt.Sprintf("node %d restarted with a log that ends at offset %d, although it had %s", b.Voter.ID, b.End, had),
 		})
 	}
 	for _, voter := range v.Voters {
@@ -52,7 +52,7 @@ func RecentEvents(before, v *View, at time.Time) []status.Event {
 	}
 	for _, voter := range before.Voters {
 		if len(v.Voters) > 0 && !v.Voters.Contains(voter.Key) {
-			add(status.Event{Kind: status.VoterRemoved, Epoch: epoch, NodeID: int32(voter.Key.ID), Message: fmt.Sprintf("node %d is no voter any more", voter.Key.ID)})
+			add(status.Event{Kind: status.VoterRemoved, Epoch: epoch, NodeID: int32(voter.Key.ID), Message: fmt.Sprintf("node %d is no longer a voter", voter.Key.ID)})
 		}
 	}
 	return events

@@ -55,7 +55,7 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 		},
 		{
 			"a removed voter", look(4, 0, four, raft.HandoffStatus{}), look(4, 0, three, raft.HandoffStatus{}),
-			[]status.Event{{At: at, Kind: status.VoterRemoved, Epoch: 4, NodeID: 3, Message: "node 3 is no voter any more"}},
+			[]status.Event{{At: at, Kind: status.VoterRemoved, Epoch: 4, NodeID: 3, Message: "node 3 is no longer a voter"}},
 		},
 		{
 			"a disk that went back", look(4, 0, three, raft.HandoffStatus{}),
@@ -64,7 +64,7 @@ func TestRecentTellsWhatChanged(t *testing.T) {
 				v.WentBack = &raft.WentBack{Voter: raft.ReplicaKey{ID: 2}, Acknowledged: 90, End: 40}
 				return v
 			}(),
-			[]status.Event{{At: at, Kind: status.DiskWentBack, Epoch: 4, NodeID: 2, Message: "node 2 came back with its log up to offset 40, and had acknowledged all up to 90"}},
+			[]status.Event{{At: at, Kind: status.DiskWentBack, Epoch: 4, NodeID: 2, Message: "node 2 restarted with a log that ends at offset 40, although it had acknowledged records up to offset 90"}},
 		},
 		{"a handoff", look(5, 1, three, raft.HandoffStatus{Phase: status.Resigned}), look(5, 1, three, moved), []status.Event{transferred}},
 		{

@@ -123,7 +123,7 @@ func (v *View) Ready() (bool, string) {
 		return false, "its log was corrupt and is set aside; it does not vote until the other voters have elected a leader. " +
 			"If they are too few for that, keep all disks and run quorum recover on an intact voter"
 	case v.Lacks.Offset > 0 && v.Stalled():
-		return false, fmt.Sprintf("hears no leader, and lacks committed records up to offset %d: it votes only for a member that has them. "+
+		return false, fmt.Sprintf("cannot reach a leader, and lacks committed records up to offset %d: it votes only for a member that has them. "+
 			"If no disk has them any more, delete the file lacks in its log directory and restart it", v.Lacks.Offset)
 	case v.Leader == raft.None || v.Role != raft.Follower:
 		return false, "no leader is known"
