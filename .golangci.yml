@@ -1,8 +1,8 @@
-# How lint sees this repository. No rule counts lines or asks for comments: they measure, they do not see.
+# Linter configuration. No rule limits the length of functions or requires comments: review decides that.
 version: "2"
 run:
   timeout: 20m
-  build-tags: [e2e, interop, realtime] # tests that the machine decides on are looked at all the same
+  build-tags: [e2e, interop, realtime] # also lint the tests that do not run by default
 linters:
   default: none
   enable:
@@ -10,7 +10,7 @@ linters:
     - containedctx     # no context in structs
     - contextcheck     # do not drop the caller's context
     - copyloopvar
-    - depguard         # the arrows between our packages
+    - depguard         # the import rules between our packages
     - durationcheck
     - errcheck
     - errname          # ErrX / XError
@@ -49,7 +49,7 @@ linters:
     - wastedassign
   settings:
     depguard:
-      rules: # the arrows of ARCHITECTURE.md, "Import rules"
+      rules: # see ARCHITECTURE.md, "Import rules"
         pure-quorum: # the core takes values and returns values
           files: ["**/quorum/raft/*.go", "**/addrbook/*.go", "**/fencing/*.go", "**/quorum/record/*.go", "**/quorum/group/*.go", "!$test"]
           deny:
@@ -62,7 +62,7 @@ linters:
           files: ["**/quorum/raft/*.go", "!$test"]
           list-mode: lax
           allow: ["github.com/kraft-operator/kraft-operator/quorum/raft/internal"]
-          deny: [{pkg: "github.com/kraft-operator/kraft-operator", desc: "raft is the standard library and itself"}]
+          deny: [{pkg: "github.com/kraft-operator/kraft-operator", desc: "raft imports only the standard library and its own internal packages"}]
         wire:
           files: ["**/quorum/wire/*.go", "!$test"]
           deny:
@@ -70,79 +70,79 @@ linters:
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "wire translates; it decides nothing"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "transport uses wire, not the other way round"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "server uses wire, not the other way round"}
-        identity: # names, keys and rules are values: others have the files, connections and clocks
+        identity: # it is pure: its callers own the files, connections and clocks
           files: ["**/quorum/identity/*.go", "!$test"]
           deny:
             - {pkg: "net$", desc: "identity does no I/O"}
             - {pkg: "os", desc: "identity does no I/O"}
             - {pkg: "sync", desc: "identity holds no state"}
-            - {pkg: "log", desc: "who holds keys logs nothing"}
+            - {pkg: "log", desc: "code that handles keys must not log"}
             - {pkg: "context", desc: "nothing in identity blocks"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "identity knows names and requests"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "identity knows names and requests"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "transport carries it, not the other way round"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "identity deals only with names and requests"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "identity deals only with names and requests"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "transport uses identity, not the other way round"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "server uses identity, not the other way round"}
         storage:
           files: ["**/quorum/storage/**/*.go", "**/quorum/storage/*.go", "!$test"]
           deny:
-            - {pkg: "net", desc: "storage knows files only"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/wire", desc: "storage knows files only"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "storage knows files only"}
+            - {pkg: "net", desc: "storage deals only with files"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/wire", desc: "storage deals only with files"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "storage deals only with files"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "server uses storage, not the other way round"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "replica uses storage, not the other way round"}
         replica: # what the simulation runs
           files: ["**/quorum/replica/*.go", "**/quorum/state/*.go", "!$test"]
           deny:
-            - {pkg: "net", desc: "messages come in and go out as values: the simulation is the network"}
+            - {pkg: "net", desc: "messages come in and go out as values: the simulation replaces the network"}
             - {pkg: "sync", desc: "a replica has one owner and no goroutines"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/wire", desc: "a replica speaks raft's types"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/wire", desc: "a replica uses raft's types, not the wire format"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "messages come in and go out as values"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "server uses replica, not the other way round"}
         transport:
           files: ["**/quorum/transport/*.go", "!$test"]
           deny:
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "transport moves frames"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "transport moves frames"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "transport only moves frames"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "transport only moves frames"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "server uses transport, not the other way round"}
         client:
           files: ["**/quorum/client/*.go", "!$test"]
           deny:
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "a client sees a quorum from outside"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "a client sees a quorum from outside"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "a client sees a quorum from outside"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "a client uses only a quorum's network interfaces"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "a client uses only a quorum's network interfaces"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "a client uses only a quorum's network interfaces"}
         simulation:
           files: ["**/quorum/sim/*.go"]
           deny:
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "the simulation drives replicas, without goroutines"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "the simulation is the network"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "the simulation replaces the network"}
         quorum-side:
           files: ["**/quorum/**/*.go", "**/quorum/*.go"]
           deny:
             - {pkg: "k8s.io", desc: "the quorum binary knows nothing of Kubernetes"}
             - {pkg: "sigs.k8s.io", desc: "the quorum binary knows nothing of Kubernetes"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/api", desc: "arrows point from controllers to quorum"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/controllers", desc: "arrows point from controllers to quorum"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/api", desc: "controllers import quorum, not the other way round"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/controllers", desc: "controllers import quorum, not the other way round"}
         api:
           files: ["**/api/**/*.go", "!$test"]
           deny:
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum", desc: "the API is a leaf: others import it"}
             - {pkg: "github.com/kraft-operator/kraft-operator/controllers", desc: "the API is a leaf: others import it"}
-            - {pkg: "k8s.io/client-go", desc: "who imports the types wants no client with them"}
+            - {pkg: "k8s.io/client-go", desc: "importing the API types must not pull in a client"}
         operator-side:
           files: ["**/controllers/*.go", "**/controllers/plan/*.go", "**/controllers/access/*.go", "**/controllers/resources/*.go", "!$test"]
           deny:
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/raft", desc: "speak to a quorum through quorum/client"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "speak to a quorum through quorum/client"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "speak to a quorum through quorum/client"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "speak to a quorum through quorum/client"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/raft", desc: "access a quorum through quorum/client"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "access a quorum through quorum/client"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "access a quorum through quorum/client"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "access a quorum through quorum/client"}
         pure-operator:
           files: ["**/controllers/plan/*.go", "**/controllers/access/*.go", "**/controllers/resources/*.go", "!$test"]
           deny:
-            - {pkg: "sigs.k8s.io/controller-runtime", desc: "plan and resources read and write nothing"}
-            - {pkg: "k8s.io/client-go", desc: "plan and resources read and write nothing"}
-            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/client", desc: "plan and resources read and write nothing"}
-            - {pkg: "net", desc: "plan and resources read and write nothing"}
-            - {pkg: "os", desc: "plan and resources read and write nothing"}
+            - {pkg: "sigs.k8s.io/controller-runtime", desc: "plan and resources do no I/O"}
+            - {pkg: "k8s.io/client-go", desc: "plan and resources do no I/O"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/client", desc: "plan and resources do no I/O"}
+            - {pkg: "net", desc: "plan and resources do no I/O"}
+            - {pkg: "os", desc: "plan and resources do no I/O"}
     errcheck:
       exclude-functions:
         - (*strings.Builder).WriteString
@@ -156,7 +156,7 @@ linters:
     ginkgolinter:
       forbid-focus-container: true
     gosec:
-      # integer widths are checked by tests; seeded randomness is wanted; errcheck says what G104 says; G602 does not see bounds
+      # integer widths are checked by tests; seeded randomness is intended; G104 duplicates errcheck; G602 misses bounds checks
       excludes: [G104, G115, G404, G602]
     importas:
       no-unaliased: true
@@ -168,13 +168,13 @@ linters:
     nolintlint:
       require-explanation: true
       require-specific: true
-    perfsprint: # readability first: only errors without a verb are worth a line
+    perfsprint: # for readability, report only fmt.Errorf without a format verb
       integer-format: false
       string-format: false
       concat-loop: false
       bool-format: false
     revive:
-      rules: # what go vet and staticcheck do not say; no rule about missing comments
+      rules: # checks that go vet and staticcheck lack; no rule about missing comments
         - name: context-as-argument
         - name: dot-imports
           arguments: [{allowed-packages: ["github.com/onsi/ginkgo/v2", "github.com/onsi/gomega"]}]
@@ -188,17 +188,17 @@ linters:
         - name: var-naming
           arguments: [[API], []] # Kafka's word is ApiVersions
     staticcheck:
-      checks: [all, "-ST*", "-QF*"] # other ways to write the same are not findings
+      checks: [all, "-ST*", "-QF*"] # without the checks of style
   exclusions:
     generated: strict
     presets: [std-error-handling, common-false-positives]
     rules:
       - {path: '_test\.go', linters: [gosec, unparam, noctx, contextcheck]}
-      # a server's context is that of its whole life, and its loop has no caller's to pass on
+      # a server's context lasts as long as the server, and its loop has no caller's context to pass on
       - {path: '(^|/)(quorum/server|controllers/podrunner)/', linters: [containedctx, contextcheck]}
-      - {path: '_test\.go', text: 'comparing with', linters: [errorlint]} # decoded error codes, and io.EOF as it came
+      - {path: '_test\.go', text: 'comparing with', linters: [errorlint]} # decoded error codes, and an unwrapped io.EOF
       - {path: 'quorum/(server/fatal|raft/ready)\.go', linters: [errname]} # Fatal reads better, and raft's is released
-      # where the real clock enters: everything else takes the instant as an argument
+      # these may read the real clock; everything else takes the instant as an argument
       - {path: '(^|/)(quorum/(server|internal/(admin|memnet|memquorum)|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack)/', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)(main|controllers/(observe|metadataquorum_controller))\.go$', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)quorum/internal/(backup|testweed)/', text: 'time\.', linters: [forbidigo]}

@@ -1,6 +1,6 @@
 apiVersion: v2
 name: kraft-operator
-description: Runs replicated metadata logs (KRaft quorums) that nobody notices being upgraded
+description: Runs replicated metadata logs (KRaft quorums) and upgrades them without downtime
 type: application
 version: 0.3.0
 appVersion: 0.3.0

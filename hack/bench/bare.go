@@ -12,12 +12,12 @@ import (
 	"sync"
 )
 
-// protocol is what differs between the bare clients of the systems. In all of them a message follows its length, and an answer
-// begins with the id of its request.
+// protocol is the part of a bare client that depends on the system. Every message is length-prefixed,
+// and a response begins with the id of its request.
 type protocol interface {
 	// request writes a message and its length into the empty buffer.
 	request(buffer []byte, id uint32, b batch) []byte
-	// outcome reads what follows the id.
+	// outcome decodes the part of a response after the id.
 	outcome(answer []byte) error
 }
 
@@ -41,7 +41,7 @@ type link struct {
 }
 
 func (c *bareClient) put(ctx context.Context, b batch) error {
-	answer := make(chan error, 1) // the receiver never waits for a writer
+	answer := make(chan error, 1) // buffered, so that the receiver never blocks
 	l, err := c.send(ctx, b, answer)
 	if err == nil {
 		select {
@@ -101,7 +101,7 @@ func (c *bareClient) close() {
 	c.receiving.Wait()
 }
 
-// readFrame reads a message that follows its length, into the buffer if that is large enough.
+// readFrame reads a length-prefixed message, into the buffer if that is large enough.
 func readFrame(in *bufio.Reader, buffer []byte) ([]byte, error) {
 	const frameMax = 64 << 20
 	head, err := in.Peek(4)
@@ -112,14 +112,14 @@ func readFrame(in *bufio.Reader, buffer []byte) ([]byte, error) {
 	if size < 4 || size > frameMax {
 		return nil, fmt.Errorf("a message of %d bytes: want 4 to %d", size, frameMax)
 	}
-	_, _ = in.Discard(4) // they are there
+	_, _ = in.Discard(4) // cannot fail: the bytes are buffered
 	buffer = slices.Grow(buffer[:0], size)[:size]
 	_, err = io.ReadFull(in, buffer)
 	return buffer, err
 }
 
-// plainProtocol is for the systems that have none. After the id, a request has the values, and an answer has the text of an
-// error or nothing.
+// plainProtocol is for systems without a client protocol. After the id, a request has the values, and
+// a response has an error text or nothing.
 type plainProtocol struct{}
 
 func (plainProtocol) request(buffer []byte, id uint32, b batch) []byte {

@@ -37,22 +37,22 @@ type joinable interface {
 	snapshot(ctx context.Context, c *cluster, leader *member) error
 }
 
-// state is what a member says of itself.
+// state is the status that a member reports.
 type state struct {
 	Leads     bool
-	Committed int64 // and on its own disk
+	Committed int64 // committed, and on the member's own disk
 }
 
 // cluster is the processes of one turn. The first members are the voters.
 type cluster struct {
 	system     system
 	options    *options
-	properties []string    // what the scenario wants of our members
+	properties []string    // the scenario's extra properties for our members
 	fail       func(error) // ends the turn, from any goroutine
 	members    []*member
 
 	dir      string
-	claim    net.Listener // on the first port of its block
+	claim    net.Listener // reserves the block of ports by listening on its first one
 	lastPort int
 }
 
@@ -70,7 +70,8 @@ type process struct {
 	ended    chan struct{}
 }
 
-// A cluster takes one block of ports below those that the kernel chooses from, so they stay free while a member is down.
+// A cluster reserves one block of ports below the ephemeral range, so they stay free while a member is
+// down.
 const firstPort, endPort, blockPorts = 14000, 17000, 500
 
 func newCluster(ctx context.Context, s system, o *options, fail func(error)) (*cluster, error) {
@@ -150,7 +151,8 @@ func (c *cluster) newMember(ctx context.Context) (*member, error) {
 	return m, os.Mkdir(m.Dir, 0o700)
 }
 
-// start runs the member in this process's environment. The turn fails if it ends unasked.
+// start runs the member in this process's environment. The turn fails if the member exits
+// unexpectedly.
 func (c *cluster) start(ctx context.Context, m *member) error {
 	args, err := c.system.command(ctx, c, m)
 	if err != nil {
@@ -171,20 +173,20 @@ func (c *cluster) start(ctx context.Context, m *member) error {
 	m.process = p
 	go func() {
 		defer close(p.ended)
-		_ = cmd.Wait() // ProcessState tells
+		_ = cmd.Wait() // ProcessState has the result
 		if !p.stopping.Load() {
 			text, _ := os.ReadFile(log.Name())
-			c.fail(fmt.Errorf("member %d ended with %s: %s", m.ID, cmd.ProcessState, text[max(0, len(text)-1000):]))
+			c.fail(fmt.Errorf("member %d exited with %s: %s", m.ID, cmd.ProcessState, text[max(0, len(text)-1000):]))
 		}
 	}()
 	return nil
 }
 
-// stop returns once the process has ended.
+// stop returns once the process has exited.
 func (m *member) stop(by syscall.Signal) {
 	if p := m.process; p != nil {
 		p.stopping.Store(true)
-		_ = p.Signal(by) // it may have ended before
+		_ = p.Signal(by) // it may have exited already
 		<-p.ended
 	}
 }
@@ -221,7 +223,7 @@ func (c *cluster) catchUp(ctx context.Context, members ...*member) error {
 // after is the voter that comes n places after m.
 func (c *cluster) after(m *member, n int) *member { return c.members[(m.ID+n)%voters] }
 
-// clientAddresses are those of the voters, the leader's first.
+// clientAddresses returns the voters' client addresses, the leader's first.
 func (c *cluster) clientAddresses(leader *member) []string {
 	return []string{leader.Client, c.after(leader, 1).Client, c.after(leader, 2).Client}
 }
@@ -261,7 +263,7 @@ func await(ctx context.Context, what string, done func() bool) error {
 	return nil
 }
 
-// pause reports whether the time passed before the context ended.
+// pause sleeps, and returns false if the context ended first.
 func pause(ctx context.Context, d time.Duration) bool {
 	select {
 	case <-time.After(d):

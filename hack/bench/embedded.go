@@ -36,7 +36,7 @@ func (a assignment) command() ([]string, error) {
 	return []string{self, memberCommand, string(text)}, err
 }
 
-// runMember ends with the process, and so do the goroutines that it starts.
+// runMember runs until the process exits, and so do the goroutines that it starts.
 func runMember(ctx context.Context, argument string) error {
 	var a assignment
 	if err := json.Unmarshal([]byte(argument), &a); err != nil {
@@ -48,7 +48,7 @@ func runMember(ctx context.Context, argument string) error {
 	return runHashicorp(ctx, a)
 }
 
-// embedded is how such members are asked.
+// embedded is the client side of the members that memberCommand runs.
 type embedded struct{}
 
 func (embedded) state(ctx context.Context, m *member) (s state, err error) {
@@ -60,7 +60,7 @@ func (embedded) connect(c *cluster, leader *member, _ workload) (client, error) 
 	return &bareClient{protocol: plainProtocol{}, addresses: c.clientAddresses(leader)}, nil
 }
 
-// ask sends a request by HTTP, and decodes the answer if one is wanted.
+// ask sends an HTTP request, and decodes the response if the caller wants it.
 func ask(ctx context.Context, method, target, body string, answer any) error {
 	request, err := http.NewRequestWithContext(ctx, method, "http://"+target, strings.NewReader(body))
 	if err != nil {
@@ -90,10 +90,10 @@ func serveAdmin(self *member, routes *http.ServeMux, current func() state) error
 // proposer begins an append, and calls done once that is committed or has failed.
 type proposer func(data []byte, done func(error))
 
-// inFlightMax is more appends than any scenario has under way.
+// inFlightMax exceeds the number of appends that any scenario has in flight.
 const inFlightMax = 1024
 
-// serveClients answers plainProtocol.
+// serveClients serves plainProtocol.
 func serveClients(l net.Listener, propose proposer) error {
 	for {
 		conn, err := l.Accept()
@@ -125,7 +125,7 @@ func readRequests(conn net.Conn, propose proposer, answers chan<- []byte) {
 	close(answers)
 }
 
-// writeAnswers sends all that are ready with one write.
+// writeAnswers sends all responses that are ready with one write.
 func writeAnswers(conn net.Conn, answers <-chan []byte) {
 	defer conn.Close()
 	for out := range answers {

@@ -61,11 +61,12 @@ func (e etcd) handOver(ctx context.Context, leader, successor *member) error {
 }
 
 func (etcd) connect(c *cluster, leader *member, w workload) (client, error) {
-	endpoints := []string{leader.Client} // a follower would have to pass each put on
+	endpoints := []string{leader.Client} // a follower would have to forward each put
 	if w.faults {
 		endpoints = c.clientAddresses(leader)
 	}
-	// With gRPC's own backoff of a second, the client would still shun the first member of a rolling restart when the last stops.
+	// With gRPC's default backoff of a second, the client would still avoid the first member of a rolling
+	// restart when the last one stops.
 	eager := grpc.WithConnectParams(grpc.ConnectParams{
 		Backoff: backoff.Config{BaseDelay: retryBackoff, Multiplier: 2, MaxDelay: faultAttemptMax}, MinConnectTimeout: 20 * time.Second,
 	})

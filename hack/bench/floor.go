@@ -15,7 +15,8 @@ import (
 	"syscall"
 )
 
-// floor does only what every durable log of three must do: send, check, write, sync, and count to two. Member 0 leads.
+// floor does only what every durable log with three members must do: send, check, write, sync, and
+// wait for two copies. Member 0 leads.
 type floor struct{ embedded }
 
 func (floor) command(_ context.Context, c *cluster, m *member) ([]string, error) {
@@ -65,7 +66,7 @@ type proposal struct {
 	done func(error)
 }
 
-// floorLeader counts in blocks. A block is the proposals that came during the sync before it.
+// floorLeader replicates blocks. A block holds the proposals that arrived during the previous sync.
 type floorLeader struct {
 	proposals chan proposal
 

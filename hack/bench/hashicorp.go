@@ -104,7 +104,8 @@ func openHashicorp(a assignment, transport raft.Transport) (*raft.Raft, error) {
 	return raft.NewRaft(config, new(byteCount), cached, log, snapshots, transport)
 }
 
-// bootstrapHashicorp names the voters, and has this one stand for election at once: no turn need wait for the first timeout.
+// bootstrapHashicorp configures the voters, and makes this one start an election at once instead of
+// after the first timeout.
 func bootstrapHashicorp(ctx context.Context, a assignment, node *raft.Raft, transport raft.Transport) error {
 	for _, m := range a.Voters[1:] {
 		if err := (hashicorp{}).awaitStart(ctx, m); err != nil {

@@ -16,18 +16,18 @@ const (
 	topic        = "__cluster_metadata"
 	retryBackoff = 5 * time.Millisecond
 
-	// The last versions whose answers have no header but the id.
+	// The last versions whose response header has only the correlation id.
 	produceVersion = 8
 	fetchVersion   = 11
 
-	// Places in a record batch.
+	// Byte positions in a record batch.
 	lengthAt, lengthEnd = 8, 12
 	crcAt, crcEnd       = 17, 21
 )
 
 var (
 	formatter      = kmsg.NewRequestFormatter(kmsg.FormatterClientID("bench"))
-	errNoPartition = errors.New("the answer does not name the one partition")
+	errNoPartition = errors.New("the response is not for exactly one partition")
 )
 
 // producer is franz-go's idempotent producer.

@@ -20,14 +20,14 @@ var programStart = time.Now()
 // now is the monotonic clock of writers and readers.
 func now() time.Duration { return time.Since(programStart) }
 
-// workload is writers that each wait for one append before they begin the next.
+// workload describes the writers. Each waits for one append before it begins the next.
 type workload struct {
 	writers, clients int
 	batch            int // values in an append
 	valueBytes       int
 	keys             int64
 	interval         time.Duration // between the starts of a writer's appends; 0: none
-	total            int64         // values after which the writers end; 0: they go on
+	total            int64         // the writers stop after this many values; 0: no limit
 	faults           bool          // writers pause between appends, give up on slow ones, and go on after errors
 }
 
@@ -48,7 +48,7 @@ type client interface {
 	close()
 }
 
-// batch is the values of one append, one behind the other.
+// batch holds the concatenated values of one append.
 type batch struct {
 	data        []byte
 	valueBytes  int
@@ -71,7 +71,7 @@ func (b batch) records() iter.Seq2[[]byte, []byte] {
 // span runs from the start of an append to its acknowledgement, or to its arrival at a reader.
 type span struct{ from, to time.Duration }
 
-// load is a workload at work.
+// load is a running workload.
 type load struct {
 	workload
 	cluster *cluster
@@ -110,7 +110,7 @@ func startLoad(ctx context.Context, c *cluster, leader *member, w workload) (*lo
 	return l, nil
 }
 
-// fill appends so many values, each with a key of its own.
+// fill appends the given number of values, each with its own key.
 func fill(ctx context.Context, c *cluster, leader *member, values int64, valueKiB int) error {
 	w := usual(32, 64/valueKiB)
 	w.keys, w.total, w.valueBytes = values, values, valueKiB<<10
@@ -131,7 +131,7 @@ func (l *load) write(ctx context.Context, to client) {
 			return
 		}
 		began := now()
-		binary.BigEndian.PutUint64(b.data[len(b.data)-stampBytes:], uint64(began)) // by which a reader knows the append
+		binary.BigEndian.PutUint64(b.data[len(b.data)-stampBytes:], uint64(began)) // lets a reader identify the append
 		switch err := l.attempt(ctx, to, b); {
 		case err == nil:
 			l.mu.Lock()

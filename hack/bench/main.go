@@ -47,18 +47,18 @@ func parseFlags() *options {
 	addTo := func(list *[]string) func(string) error {
 		return func(s string) error { *list = append(*list, s); return nil }
 	}
-	flag.StringVar(&o.scenarios, "scenarios", "peers", "what to measure, with commas between: "+scenarioNames())
-	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "whom to measure, among floor, hashicorp, etcd, ours (with franz-go) and bare (ours with a bare client)")
+	flag.StringVar(&o.scenarios, "scenarios", "peers", "scenarios to measure, separated by commas: "+scenarioNames())
+	flag.StringVar(&o.systems, "systems", "floor,hashicorp,ours,bare", "systems to measure, among floor, hashicorp, etcd, ours (with franz-go) and bare (ours with a bare client)")
 	flag.IntVar(&o.rounds, "rounds", 3, "how often each figure is measured")
 	flag.DurationVar(&o.duration, "duration", 3*time.Second, "how long a load is measured, after a fifth of that to warm up")
-	flag.IntVar(&o.joinMB, "join-mb", 600, "size of what an empty disk joins")
+	flag.IntVar(&o.joinMB, "join-mb", 600, "size of the data that a joining member copies")
 	flag.IntVar(&o.replayMB, "replay-mb", 1000, "size of the log that readers read from its start")
 	flag.IntVar(&o.tableKeys, "table-keys", 100_000, "number of keys that table=load writes and loads")
 	flag.Func("quorum", "`[NAME=]PATH` of a quorum binary; several take turns (default: quorum beside this program)", addTo(&o.quorums))
 	flag.Func("set", "`[NAME:]KEY=VALUE`: one more property of our members, or of those of one binary; may be repeated", addTo(&o.properties))
 	flag.StringVar(&o.etcd, "etcd", beside("bench-etcd"), "etcd's server")
 	flag.IntVar(&o.hashicorpBatch, "hashicorp-batch", 64, "MaxAppendEntries of hashicorp/raft, up to 1024")
-	flag.StringVar(&o.dir, "dir", "/var/tmp", "a folder on the disk that the members shall write to")
+	flag.StringVar(&o.dir, "dir", "/var/tmp", "a directory on the disk that the members write to")
 	flag.StringVar(&o.out, "out", "", "file for the lines that benchstat reads (default: standard output, before the table)")
 	flag.BoolVar(&o.verbose, "v", false, "show the processes and addresses of the voters")
 	flag.Parse()
@@ -96,7 +96,7 @@ func run(o *options) error {
 		}
 		defer lines.Close()
 	}
-	// The clients' garbage shall not show in the members' latency.
+	// Collect garbage rarely, so that the clients do not distort the members' latency.
 	debug.SetGCPercent(800)
 	debug.SetMemoryLimit(2 << 30)
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -121,15 +121,15 @@ func run(o *options) error {
 		fmt.Fprintln(lines, benchmarkLine(t.scenario.name, t.entrant.name, measured))
 		all.add(t.scenario.name, t.entrant.name, measured)
 	}
-	fmt.Fprintf(os.Stdout, "\n%s\nMedians; rounds: %d, %s a load, %d cores, %s. Turns that failed: %d.\n",
+	fmt.Fprintf(os.Stdout, "\n%s\nMedians; rounds: %d, %s per load, %d cores, %s. Runs that failed: %d.\n",
 		all.table(chosen, entrants), o.rounds, o.duration, runtime.NumCPU(), runtime.Version(), len(failures))
 	if inMemory(o.dir) {
-		fmt.Fprintf(os.Stdout, "%s is in memory, so fsync did nothing: give -dir a folder on a disk.\n", o.dir)
+		fmt.Fprintf(os.Stdout, "%s is in memory, so fsync did nothing: give -dir a directory on a disk.\n", o.dir)
 	}
 	return errors.Join(failures...)
 }
 
-// kind is a word of -systems.
+// kind is a value of -systems.
 type kind string
 
 const (
@@ -217,8 +217,8 @@ type turn struct {
 	entrant  entrant
 }
 
-// schedule puts the turns of a scenario side by side, so that a slow minute of the machine hits all systems. Another system
-// begins in each round.
+// schedule runs the turns of a scenario back to back, so that a slow minute of the machine affects all
+// systems. Each round begins with a different system.
 func schedule(rounds int, chosen []scenario, entrants []entrant) []turn {
 	var turns []turn
 	for round := range rounds {

@@ -10,10 +10,10 @@ import (
 	"time"
 )
 
-// measurement is given a cluster that has no members yet.
+// measurement runs on a cluster that has no members yet.
 type measurement func(ctx context.Context, c *cluster) (figures, error)
 
-// earlyElection saves a second in each turn of ours that has no election but the first.
+// earlyElection shortens our first election by a second, in turns that need no other election.
 const earlyElection = "controller.quorum.election.timeout.ms=100"
 
 // stage is a cluster under load.
@@ -21,10 +21,10 @@ type stage struct {
 	workload   workload
 	properties []string
 	observers  int
-	filled     int64 // values that are there before
+	filled     int64 // values that are written before the measurement
 }
 
-// then sets the stage, and has f measure on it.
+// then returns a measurement that sets up the stage and calls f.
 func (s stage) then(f func(context.Context, *load) (figures, error)) measurement {
 	return func(ctx context.Context, c *cluster) (figures, error) {
 		properties := s.properties
@@ -54,7 +54,8 @@ func (s stage) then(f func(context.Context, *load) (figures, error)) measurement
 
 func commits(ctx context.Context, l *load) (figures, error) { return l.measure(ctx) }
 
-// commitsAndStaleness starts its reader after the commits are measured, so that they pay only for the observers.
+// commitsAndStaleness starts its reader after the commits are measured, so that only the observers
+// affect their latency.
 func commitsAndStaleness(ctx context.Context, l *load) (figures, error) {
 	c := l.cluster
 	f, err := l.measure(ctx)
@@ -106,7 +107,7 @@ func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.D
 	return f, nil
 }
 
-// wholeLog keeps our members from making snapshots and from cutting the log.
+// wholeLog keeps our members from creating snapshots and deleting old segments.
 var wholeLog = []string{"metadata.log.max.record.bytes.between.snapshots=1000000000000", "metadata.max.retention.bytes=-1"}
 
 // replay measures commits for as long as ten readers need for the whole log.
@@ -139,7 +140,7 @@ const (
 	fromSnapshot
 )
 
-// join measures from the start of an observer's process until it has all on its disk.
+// join measures the time from the start of an observer's process until it has all records on its disk.
 func join(from source) measurement {
 	return func(ctx context.Context, c *cluster) (figures, error) {
 		values, properties := valuesIn(c.options.joinMB), wholeLog
@@ -150,7 +151,7 @@ func join(from source) measurement {
 		if err != nil {
 			return nil, err
 		}
-		const valueKiB = 4 // one snapshot of ours takes in 229,000 new keys at most
+		const valueKiB = 4 // one of our snapshots can add at most 229,000 new keys
 		if err := fill(ctx, c, leader, values/valueKiB, valueKiB); err != nil {
 			return nil, err
 		}
@@ -171,10 +172,10 @@ func megabytesASecond(values int64, d time.Duration) float64 {
 	return float64(values<<10) / 1e6 / d.Seconds()
 }
 
-// settle is how long appends go on after an event before it counts as over.
+// settle is how long appends must continue after an event before the event counts as over.
 const settle = 250 * time.Millisecond
 
-// gapOf measures the longest time without an acknowledgement, before an event and from then on.
+// gapOf measures the longest time without an acknowledgement, both before and after an event.
 func gapOf(event func(ctx context.Context, c *cluster, leader *member) error, properties ...string) measurement {
 	w := usual(16, 1)
 	w.clients, w.faults = 4, true
@@ -189,7 +190,7 @@ func gapOf(event func(ctx context.Context, c *cluster, leader *member) error, pr
 			return nil, err
 		}
 		over := now()
-		for range 2 { // the second time, a gap is seen to its end that began while things settled
+		for range 2 { // the second round waits for the end of a gap that began while settling
 			if err := await(ctx, "appends to go on", func() bool { all := l.acknowledged(); return all[len(all)-1].from > over }); err != nil {
 				return nil, err
 			}
@@ -224,7 +225,7 @@ func handOver(ctx context.Context, c *cluster, leader *member) error {
 	return await(ctx, "another leader", func() bool { next, _, err := c.leader(ctx); return err == nil && next != leader })
 }
 
-// roll restarts the followers, has the leader hand over, and restarts that.
+// roll restarts the followers, hands off leadership, and restarts the old leader.
 func roll(ctx context.Context, c *cluster, leader *member) error {
 	for i := range voters {
 		m := c.after(leader, 1+i)

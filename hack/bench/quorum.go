@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-// quorum is a binary of this project. It is asked only by its released interfaces, so any release can be measured.
+// quorum is a binary of this project. The benchmark uses only its released interfaces, so any release
+// can be measured.
 type quorum struct {
 	program    string
 	properties []string

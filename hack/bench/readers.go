@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// readers are consumers of our log at work.
+// readers are running consumers of our log.
 type readers struct {
 	running sync.WaitGroup
 	cancel  func()
@@ -24,7 +24,7 @@ type readers struct {
 	arrived [][]span // by reader; to be read after stop
 }
 
-// reading is the life of reader i. It tells how many values have come, and the last of them.
+// reading runs reader i. It reports how many values have arrived, and the last of them.
 type reading func(ctx context.Context, i int, got func(values int, last []byte)) error
 
 func startReaders(ctx context.Context, c *cluster, n int, read reading) *readers {

@@ -66,7 +66,7 @@ type cell struct {
 	unit              unit
 }
 
-// results have one value a round.
+// results hold one value per round.
 type results map[cell][]float64
 
 func (r results) add(scenarioName, entrantName string, f figures) {
@@ -80,7 +80,7 @@ func (r results) add(scenarioName, entrantName string, f figures) {
 type goal struct {
 	sign  string // ≤ or ≥; empty: the ratio is only shown
 	bound float64
-	base  cell // what differs from the figure's own cell; nothing: the bound is absolute
+	base  cell // the fields in which the compared cell differs from the figure's own; zero: the bound is absolute
 	only  kind // empty: it holds with either client
 }
 
@@ -131,7 +131,7 @@ func (r results) table(chosen []scenario, entrants []entrant) string {
 	return markdown(lines)
 }
 
-// text is the median of the rounds and, for ours, how it stands to each goal.
+// text formats the median of the rounds and, for ours, the comparison with each goal.
 func (r results) text(at cell, k kind, goals []goal) string {
 	if len(r[at]) == 0 {
 		return ""
@@ -170,7 +170,7 @@ func (r results) verdict(at cell, k kind, g goal) string {
 	return strings.Join(words, " ")
 }
 
-// markdown aligns the columns that have more than their head.
+// markdown formats an aligned table, without the columns that have only a header.
 func markdown(lines [][]string) string {
 	if len(lines) == 1 {
 		return "Nothing was measured.\n"
@@ -193,7 +193,7 @@ func markdown(lines [][]string) string {
 	return strings.Join(slices.Insert(out, 1, rule), "|\n") + "|\n"
 }
 
-// number has fewer decimals the larger it is, and commas between thousands.
+// number formats a value with thousands separators, and with fewer decimals the larger it is.
 func number(value float64) string {
 	switch {
 	case value < 10:

@@ -11,7 +11,7 @@ import (
 type scenario struct {
 	name    string // FAMILY=CASE
 	title   string
-	kinds   []kind // who takes part
+	kinds   []kind // the systems that take part
 	measure measurement
 	rows    []row
 }
@@ -82,7 +82,7 @@ func growthScenarios() []scenario {
 			scenario{name: "readers=follow", title: "100 readers follow", measure: whole.then(follow)},
 			scenario{name: "readers=replay", title: "10 readers read from the start", measure: replay}),
 		curve("keys", "keys: %d", 1000, func(n int) measurement {
-			w := usual(16, 64) // so much that snapshots are made meanwhile: only they depend on the keys
+			w := usual(16, 64) // enough to trigger snapshots, the only work that depends on the number of keys
 			w.keys = int64(n)
 			return stage{workload: w, filled: w.keys}.then(commits)
 		}),
@@ -107,7 +107,7 @@ func growthScenarios() []scenario {
 	)
 }
 
-// curve measures with 1, 10 and 100 times the usual number of something.
+// curve measures with 1, 10 and 100 times the usual value of a parameter.
 func curve(family, title string, base int, with func(n int) measurement) []scenario {
 	var points []scenario
 	for _, n := range []int{base, 10 * base, 100 * base} {

@@ -33,7 +33,8 @@ func longestGap(acked []span, window span) (longest time.Duration) {
 	return max(longest, window.to-last)
 }
 
-// staleness is how many milliseconds after its writer a reader knew of each append that arrived in the window.
+// staleness returns, for each append that arrived in the window, the milliseconds from its
+// acknowledgement to its arrival at a reader.
 func staleness(acked, arrived []span, window span) []float64 {
 	ackOf := make(map[time.Duration]time.Duration, len(acked))
 	for _, s := range acked {

@@ -12,13 +12,13 @@ import (
 // usage is what the kernel has counted for some processes.
 type usage struct {
 	cpu         time.Duration
-	switches    int64 // how often a thread was given a processor
-	calls       int64 // of the families of read and write; fsync, futex and epoll are not among them
+	switches    int64 // context switches
+	calls       int64 // read and write system calls, without fsync, futex and epoll
 	residentKiB int64
 	dirtied     int64 // bytes of the page cache; a page counts whole, however large it is
 }
 
-// usageOf reads /proc. What a kernel does not count is 0.
+// usageOf reads /proc. Counters that the kernel lacks are 0.
 func usageOf(pids ...int) (u usage) {
 	for _, pid := range pids {
 		dir := fmt.Sprintf("/proc/%d/", pid)

@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// churn is the story of `make churn`: for as long as was asked, what tools and people do to a quorum.
+// churn returns the steps of `make churn`, which applies administrative operations to a quorum for the
+// given time.
 var churn = []step{
 	{"install the operator", (*demo).install},
 	{"apply config/samples: the quorum forms", (*demo).form},
@@ -18,12 +19,13 @@ var churn = []step{
 	{"read everything back", (*demo).readBack},
 }
 
-// chore is one thing that is done to a quorum: lines of a shell, with the variables that doChore sets. Two chores follow each
-// other without a pause, so the second meets an operator that is at work.
+// chore is one administrative operation: a shell script that uses the variables that doChore sets. Two
+// chores run without a pause, so the second starts while the operator is busy.
 type chore struct {
 	name   string
 	script string
-	// It takes a voter without asking the budget. So it comes first of the two: a person can always cost a quorum its majority.
+	// rude chores remove a voter without checking the PDB. They run first in a pair, because as the second
+	// they could cost the quorum its majority.
 	rude bool
 }
 
@@ -34,10 +36,10 @@ var chores = []chore{
 	{name: "cordon a node", script: `k cordon $NODE; sleep 10; k uncordon $NODE`},
 	{name: "delete a voter's pod", script: `k delete pod $VOTER`, rude: true},
 	{name: "delete the leader's pod by force", script: `k delete pod $LEADER --force --grace-period=0`, rude: true},
-	{name: "delete the budgets", script: `k delete pdb -l $QUORUM --wait=false`, rude: true},
+	{name: "delete the PDBs", script: `k delete pdb -l $QUORUM --wait=false`, rude: true},
 	{name: "delete the Services", script: `k delete services -l $QUORUM --wait=false`},
 	{name: "delete the operator's pod", script: `kubectl delete pods --all -n ` + operatorNamespace},
-	{name: "label the resource and its claims", script: `k label mq,pvc --all --overwrite example.com/team=t$COUNT`},
+	{name: "label the resource and its PVCs", script: `k label mq,pvc --all --overwrite example.com/team=t$COUNT`},
 	{name: "patch: restart all members", script: `spec '{"rollout":{"restartedAt":"'$(date -u +%FT%TZ)'"}}'`},
 	{name: "patch: annotate the pod template", script: `spec '{"podTemplate":{"metadata":{"annotations":{"example.com/count":"'$COUNT'"}}}}'`},
 	{name: "patch: pause for a while", script: `spec '{"paused":true}'; sleep 5; spec '{"paused":false}'`},
@@ -48,7 +50,7 @@ var chores = []chore{
 
 const choreFunctions = `k() { kubectl -n $NAMESPACE "$@"; }; spec() { k patch mq $NAME --type=merge -p "{\"spec\":$1}"; }; `
 
-// doChores goes through all chores again and again, each time in another order. The table gets a row for each.
+// doChores runs all chores repeatedly, each time in a different order. The table gets a row for each.
 func (d *demo) doChores(ctx context.Context) (string, error) {
 	d.printf("   the order is that of --seed %d", d.seed)
 	random := rand.New(rand.NewPCG(d.seed, 0))
@@ -80,7 +82,7 @@ func (d *demo) doChores(ctx context.Context) (string, error) {
 			return "", err
 		}
 		gap := d.load.longestGap()
-		d.printf("   whole again; longest gap %d ms", gap.Milliseconds())
+		d.printf("   healthy again; longest gap %d ms", gap.Milliseconds())
 		for _, i := range turn {
 			times[i]++
 			rows[i] = row{chores[i].name, rows[i].took + time.Since(begun), max(rows[i].gap, gap), "-", fmt.Sprintf("%d times", times[i])}

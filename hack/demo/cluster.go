@@ -23,17 +23,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// options is what the command line says.
+// options holds the command-line flags.
 type options struct {
-	operator  string // kustomization folder
-	sample    string // kustomization folder
+	operator  string // kustomization directory
+	sample    string // kustomization directory
 	namespace string // of the quorum; it enforces the restricted level of Pod Security
 	churnFor  time.Duration
 	seed      uint64
 	pause     time.Duration // of each writer
 	newImage  string
 	dns       string
-	command   string // how a person calls kubectl after the demo
+	command   string // the kubectl command to suggest after the demo
 }
 
 // demo is the state of one run.
@@ -42,12 +42,12 @@ type demo struct {
 	kube    client.Client
 	out     io.Writer
 	started time.Time
-	printed time.Time // when the last line was
+	printed time.Time // when the last line was printed
 	load    *load
 	readers readers
 
 	name      string            // of the MetadataQuorum that the sample holds
-	nodes     map[string]string // of the Pods, when the quorum was last whole
+	nodes     map[string]string // of the Pods, when the quorum was last healthy
 	encrypted bool
 	lastState string // what was printed last while waiting
 
@@ -68,7 +68,7 @@ func newDemo(o options, out io.Writer) (*demo, error) {
 	if err != nil {
 		return nil, err
 	}
-	restConfig.QPS = -1 // a few reads a second; no reason to hold any back
+	restConfig.QPS = -1 // no rate limit: the demo sends only a few reads a second
 	kube, err := client.New(restConfig, client.Options{Scheme: scheme})
 	if err != nil {
 		return nil, err
@@ -87,7 +87,7 @@ func (d *demo) printf(format string, args ...any) {
 	fmt.Fprintf(d.out, "%7.1fs  %s\n", time.Since(d.started).Seconds(), fmt.Sprintf(format, args...))
 }
 
-// kubectl does what a person would type, and shows it and what it said.
+// kubectl runs a kubectl command, and prints it with its output.
 func (d *demo) kubectl(ctx context.Context, args ...string) error {
 	_, err := d.kubectlOutput(ctx, args...)
 	return err
@@ -102,7 +102,7 @@ func (d *demo) kubectlOutput(ctx context.Context, args ...string) (string, error
 	return out, nil
 }
 
-// show runs a command, prints what it says, and returns that.
+// show runs a command, and prints and returns its output.
 func (d *demo) show(command *exec.Cmd) (string, error) {
 	out := &lines{tell: func(line string) { d.printf("     %s", line) }}
 	command.Stdout, command.Stderr = out, out // the same writer for both: exec writes to it from one goroutine
@@ -116,7 +116,7 @@ func (d *demo) show(command *exec.Cmd) (string, error) {
 type lines struct {
 	tell  func(line string)
 	all   strings.Builder
-	begun []byte // a line without its end
+	begun []byte // an incomplete line
 }
 
 func (l *lines) Write(p []byte) (int, error) {
@@ -143,17 +143,17 @@ func quote(args []string) string {
 	return strings.Join(quoted, " ")
 }
 
-// quiet is how long nothing is printed before wait says what it waits for.
+// quiet is how long wait stays silent before it prints what it is waiting for.
 const quiet = 5 * time.Second
 
-// wait polls done four times a second until it holds. done says what is still missing;
-// the last such words are the error when the patience ends.
+// wait polls done four times a second until it succeeds. done returns what is still missing, which
+// becomes the error at the timeout.
 func (d *demo) wait(ctx context.Context, patience time.Duration, done func(context.Context) (missing string, err error)) error {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	tick := time.NewTicker(250 * time.Millisecond)
 	defer tick.Stop()
-	missing := "the first answer of the API server"
+	missing := "the first response from the API server"
 	for {
 		now, err := done(ctx)
 		switch {
@@ -162,7 +162,7 @@ func (d *demo) wait(ctx context.Context, patience time.Duration, done func(conte
 		case err == nil:
 			missing = now
 		case ctx.Err() == nil:
-			missing = err.Error() // the API server may have a bad moment
+			missing = err.Error() // the API server may fail temporarily
 		}
 		if time.Since(d.printed) > quiet {
 			d.printf("     waiting for %s", missing)
@@ -175,7 +175,7 @@ func (d *demo) wait(ctx context.Context, patience time.Duration, done func(conte
 	}
 }
 
-// quorum reads the resource, and prints a line whenever it says something new.
+// quorum reads the resource, and prints a line whenever its status has changed.
 func (d *demo) quorum(ctx context.Context) (*v1alpha1.MetadataQuorum, error) {
 	mq := &v1alpha1.MetadataQuorum{}
 	if err := d.kube.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: d.name}, mq); err != nil {
@@ -188,7 +188,8 @@ func (d *demo) quorum(ctx context.Context) (*v1alpha1.MetadataQuorum, error) {
 	return mq, nil
 }
 
-// describe is the state of a quorum in a line: who leads, how many, and what the operator is about.
+// describe summarizes a quorum in one line: its leader, its member counts, and what the operator is
+// doing.
 func describe(mq *v1alpha1.MetadataQuorum) string {
 	var b strings.Builder
 	if l := mq.Status.Leader; l != nil {
@@ -208,8 +209,8 @@ func describe(mq *v1alpha1.MetadataQuorum) string {
 	return b.String()
 }
 
-// settled waits until the operator says Ready of the spec as it is now, with all
-// members updated, and returns what it saw.
+// settled waits until the operator reports Ready for the current spec, with all members updated, and
+// returns the resource.
 func (d *demo) settled(ctx context.Context, patience time.Duration) (*v1alpha1.MetadataQuorum, error) {
 	var mq *v1alpha1.MetadataQuorum
 	err := d.wait(ctx, patience, func(ctx context.Context) (string, error) {
@@ -234,8 +235,8 @@ func (d *demo) settled(ctx context.Context, patience time.Duration) (*v1alpha1.M
 	return mq, err
 }
 
-// whole waits until the quorum has settled, each member and nobody else has a ready Pod, and appends are acknowledged. Status
-// alone may be of before what was just done to a Pod.
+// whole waits until the quorum has settled, exactly its members have ready Pods, and appends are
+// acknowledged. The status alone may predate the last change to a Pod.
 func (d *demo) whole(ctx context.Context) (*v1alpha1.MetadataQuorum, error) {
 	const patience = 10 * time.Minute
 	var mq *v1alpha1.MetadataQuorum
@@ -265,7 +266,7 @@ func (d *demo) whole(ctx context.Context) (*v1alpha1.MetadataQuorum, error) {
 	return mq, d.appending(ctx)
 }
 
-// members returns the quorum's live Pods by name; format Pods and those that are going are left out.
+// members returns the quorum's Pods by name, without format Pods and terminating Pods.
 func (d *demo) members(ctx context.Context) (map[string]*corev1.Pod, error) {
 	var list corev1.PodList
 	if err := d.kube.List(ctx, &list, client.InNamespace(d.namespace), client.MatchingLabels{v1alpha1.LabelQuorum: d.name},
@@ -281,7 +282,8 @@ func (d *demo) members(ctx context.Context) (map[string]*corev1.Pod, error) {
 	return pods, nil
 }
 
-// dialer connects to names as pods see them: the machine's own resolver does not know the cluster's.
+// dialer resolves names with the cluster's DNS, as Pods do. The machine's own resolver does not know
+// them.
 func (d *demo) dialer(ctx context.Context) (dialFunc, error) {
 	server := d.dns
 	if server == "" {
@@ -314,11 +316,11 @@ func (d *demo) dialer(ctx context.Context) (dialFunc, error) {
 	}, nil
 }
 
-// diagnose prints what one would look at first. It never fails: there is a failure to report already.
+// diagnose prints the basic state of the cluster after a failure. It ignores its own errors.
 func (d *demo) diagnose(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	fmt.Fprintln(os.Stderr, "\n---- what the cluster says")
+	fmt.Fprintln(os.Stderr, "\n---- cluster diagnostics")
 	commands := [][]string{
 		{"get", "mq,pods,pvc,pdb,configmaps,controllerrevisions", "-n", d.namespace, "-o", "wide"},
 		{"describe", "mq", "-n", d.namespace},
@@ -332,7 +334,7 @@ func (d *demo) diagnose(ctx context.Context) {
 		fmt.Fprintf(os.Stderr, "\n$ kubectl %s\n", quote(args))
 		c := exec.CommandContext(ctx, "kubectl", args...)
 		c.Stdout, c.Stderr = os.Stderr, os.Stderr
-		_ = c.Run() // its own words are on stderr
+		_ = c.Run() // its errors go to stderr
 	}
-	fmt.Fprintln(os.Stderr, "\n---- end of what the cluster says")
+	fmt.Fprintln(os.Stderr, "\n---- end of cluster diagnostics")
 }

@@ -19,8 +19,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// faults is the story of `make e2e`: what a real cluster does to a quorum, told with
-// the same client and the same judgement as the demo.
+// faults lists the steps of `make e2e`. They inject the faults of a real cluster, and use the same
+// client and checks as the demo.
 var faults = []step{
 	{"install the operator", (*demo).install},
 	{"apply config/samples: the quorum forms", (*demo).form},
@@ -39,8 +39,8 @@ var faults = []step{
 	{"delete a namespace under load, restore it, and clone it", (*demo).backUpAndRestore},
 }
 
-// badImage: one member is lost to an image that cannot be pulled, the roll
-// stops and says so, and a corrected spec needs no other help.
+// badImage rolls out an image that cannot be pulled. One member goes down, the rollout stops and
+// reports it, and correcting the spec is enough to recover.
 func (d *demo) badImage(ctx context.Context) (string, error) {
 	before, err := d.members(ctx)
 	if err != nil {
@@ -93,12 +93,12 @@ func (d *demo) badImage(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if after.Status.Leader.Epoch != good.Status.Leader.Epoch {
-		return "", fmt.Errorf("an image that nobody runs made the epoch %d out of %d", after.Status.Leader.Epoch, good.Status.Leader.Epoch)
+		return "", fmt.Errorf("an image that never ran changed the epoch to %d from %d", after.Status.Leader.Epoch, good.Status.Leader.Epoch)
 	}
 	return "one member touched, then: " + stalled, nil
 }
 
-// deleteAll: nothing but the disks is left, three times.
+// deleteAll deletes all Pods at once, three times.
 func (d *demo) deleteAll(ctx context.Context) (string, error) {
 	var took []string
 	for range 3 {
@@ -133,7 +133,7 @@ func (d *demo) deleteAll(ctx context.Context) (string, error) {
 	return "back after " + strings.Join(took, ", "), nil
 }
 
-// nodeFailure takes the leader's node away, kubelet, pods and all; the others go on.
+// nodeFailure kills the leader's node, with its kubelet and Pods. The other members continue.
 func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	pod, epoch, err := d.leader(ctx)
 	if err != nil {
@@ -162,7 +162,7 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 		return "", err
 	}
 	gap := d.load.longestGap()
-	d.printf("     appends go on after %d ms, without the node", gap.Milliseconds())
+	d.printf("     appends resumed after %d ms, without the node", gap.Milliseconds())
 	reconnect()
 	d.printf("   $ hack/localkube/up")
 	if out, err := exec.CommandContext(ctx, "hack/localkube/up").CombinedOutput(); err != nil {

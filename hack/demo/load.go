@@ -14,9 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// The client: so many writers, each of which waits for its answer before it sends
-// the next record, and pauses a little so that the machine has time for the rest.
-// Together they see a gap of a few milliseconds.
+// The client has several writers. Each waits for its acknowledgement, and then pauses briefly to leave
+// CPU for the cluster. Together they detect a gap of a few milliseconds.
 const (
 	writers     = 8
 	topic       = "__cluster_metadata"
@@ -39,7 +38,7 @@ type load struct {
 	lastAck  time.Time
 	longest  time.Duration // between two acknowledged appends since mark
 	finished bool
-	failed   []error // an append that ended with an error: with endless retries there is none
+	failed   []error // appends that failed; with unlimited retries there should be none
 }
 
 type dialFunc func(ctx context.Context, network, address string) (net.Conn, error)
@@ -58,8 +57,8 @@ func retryAfter(delay time.Duration) []kgo.Opt {
 	return []kgo.Opt{kgo.MetadataMinAge(delay), kgo.RetryBackoffFn(func(int) time.Duration { return delay })}
 }
 
-// start starts the writers. ctx must outlive them: finish lets a record that is on
-// its way end, as only then is its fate known.
+// start starts the writers. ctx must outlive them, because finish waits for the results of the records
+// in flight.
 func (l *load) start(ctx context.Context, way []kgo.Opt) error {
 	options := []kgo.Opt{kgo.DefaultProduceTopic(topic), kgo.ProducerLinger(0)}
 	if l.eager {
@@ -97,7 +96,7 @@ func (l *load) write(ctx context.Context, writer int) {
 		select {
 		case <-l.stop:
 			return
-		case <-time.After(l.pause/2 + rand.N(l.pause+1)): // so that the writers do not keep step
+		case <-time.After(l.pause/2 + rand.N(l.pause+1)): // jitter, so that the writers do not run in lockstep
 		}
 		r := &kgo.Record{Key: key(writer, n), Value: fmt.Appendf(nil, "value %d of writer %d", n, writer)}
 		err := l.client.ProduceSync(ctx, r).FirstErr()
@@ -133,14 +132,15 @@ func (l *load) mark() {
 	l.longest, l.lastAck = 0, time.Now()
 }
 
-// noteGap counts a gap of before the mark.
+// noteGap includes a gap from before the mark in the measurement.
 func (l *load) noteGap(gap time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.longest = max(l.longest, gap)
 }
 
-// giveUp accepts the verdict of a recovery: what has been acknowledged so far, from this offset on, may be gone.
+// giveUp accepts the verdict of a recovery: records acknowledged so far may be lost from this offset
+// on.
 func (l *load) giveUp(from int64) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -154,8 +154,8 @@ func (l *load) giveUp(from int64) {
 	}
 }
 
-// longestGap is the longest time since mark in which nothing was acknowledged, the
-// one that is going on included; 0 before the client started and after it finished.
+// longestGap is the longest time since mark without an acknowledgement, including the current gap. It
+// is 0 before the client has started and after it has finished.
 func (l *load) longestGap() time.Duration {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -178,8 +178,8 @@ func (l *load) close() {
 	}
 }
 
-// finish stops the writers, waits until each record's fate is known, and appends
-// one last record behind which nothing of ours can be.
+// finish stops the writers, waits for the result of every record, and appends a last record that marks
+// the end of this run.
 func (l *load) finish(ctx context.Context) error {
 	close(l.stop)
 	l.mu.Lock()
@@ -193,12 +193,12 @@ func (l *load) finish(ctx context.Context) error {
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		return errors.New("appends are still not answered")
+		return errors.New("appends are still not acknowledged")
 	}
 	return l.client.ProduceSync(ctx, &kgo.Record{Key: []byte(endOfStream), Value: []byte(endOfStream)}).FirstErr()
 }
 
-// verdict is what reading everything back showed.
+// verdict is the result of reading all records back.
 type verdict struct {
 	appended   int // acknowledged
 	lost       int // acknowledged, and not at its offset, or not with its value
@@ -206,7 +206,7 @@ type verdict struct {
 	duplicated int // stored more than once
 	disordered int // a writer's record stored before the one that it followed
 	failed     []error
-	examples   []string // a few of the above, in words
+	examples   []string // descriptions of a few of these
 }
 
 func (v verdict) good() bool {
@@ -261,7 +261,7 @@ func (l *load) check(ctx context.Context, way []kgo.Opt) (verdict, error) {
 	return l.compare(stored, values), nil
 }
 
-// compare judges what is stored, offsets and last value by key, by what was acknowledged.
+// compare checks the stored offsets and last value of each key against what was acknowledged.
 func (l *load) compare(stored map[string][]int64, values map[string]string) verdict {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -16,7 +16,8 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// login makes the way of a client to the quorum: by TLS and as the user app, if the quorum has that user's Secret.
+// login returns the client options for the quorum. They use TLS and the user app if that user's Secret
+// exists.
 func (d *demo) login(ctx context.Context) ([]kgo.Opt, error) {
 	dial, err := d.dialer(ctx)
 	if err != nil {

@@ -1,11 +1,10 @@
-// Command demo shows the main job on a real Kubernetes: a MetadataQuorum is applied,
-// and while a client appends all the time it is scaled, rolled, evicted,
-// robbed of its leader and killed. At the end everything
-// that was acknowledged is read back. `make demo` starts it, in the cluster's
-// network, with KUBECONFIG set; it exits with 0 only if every step held.
+// Command demo shows the operator on a real Kubernetes cluster. It applies a MetadataQuorum and, while
+// a client appends continuously, scales it, updates it, evicts its Pods, and deletes and kills its
+// leader. At the end it reads back every acknowledged record. `make demo` starts it in the cluster's
+// network, with KUBECONFIG set. It exits with 0 only if every step succeeded.
 //
-// Whatever a person would type, it does with kubectl, and prints it. What it waits
-// for and judges by, it reads through the API.
+// It makes changes with kubectl and prints the commands, so that a user can repeat them. It checks the
+// results through the API.
 package main
 
 import (
@@ -31,14 +30,14 @@ func main() {
 	}
 }
 
-// step is one part of the story: what it is called and what it does. It answers
-// with one line that says what was seen.
+// step is one named part of the demo. Its function returns a one-line summary of the result.
 type step struct {
 	name string
 	do   func(*demo, context.Context) (string, error)
 }
 
-// story is that of `make demo`. It has about a minute: a first run compiles for the rest of its five.
+// story lists the steps of `make demo`. They must fit into about a minute, because a first run spends
+// the rest of its five minutes compiling.
 var story = []step{
 	{"install the operator", (*demo).install},
 	{"apply config/samples: the quorum forms", (*demo).formWithReaders},
@@ -55,18 +54,18 @@ var story = []step{
 func run(ctx context.Context, args []string, out io.Writer) error {
 	var o options
 	flags := flag.NewFlagSet("demo", flag.ContinueOnError)
-	flags.StringVar(&o.operator, "operator", "dist/demo", "the kustomization `FOLDER` that installs the operator")
-	flags.StringVar(&o.sample, "sample", "config/samples", "the kustomization `FOLDER` with the MetadataQuorum")
-	flags.StringVar(&o.newImage, "new-image", "", "the `IMAGE` that the quorum is rolled to")
-	faultStory := flags.Bool("faults", false, "tell the story of faults instead")
+	flags.StringVar(&o.operator, "operator", "dist/demo", "the kustomization `DIRECTORY` that installs the operator")
+	flags.StringVar(&o.sample, "sample", "config/samples", "the kustomization `DIRECTORY` with the MetadataQuorum")
+	flags.StringVar(&o.newImage, "new-image", "", "the target `IMAGE` of the rolling update")
+	faultStory := flags.Bool("faults", false, "instead, inject faults")
 	oldRelease := flags.String("upgrade-from", "", "instead, upgrade from the release in this `DIRECTORY`, and go back")
 	oldImage := flags.String("old-image", "", "the `IMAGE` of that release")
-	flags.DurationVar(&o.churnFor, "churn", 0, "instead, do what tools and people do to a quorum for this `TIME`")
+	flags.DurationVar(&o.churnFor, "churn", 0, "instead, apply random administrative operations for this `TIME`")
 	flags.Uint64Var(&o.seed, "seed", 1, "the `NUMBER` that decides the order of --churn")
 	flags.DurationVar(&o.pause, "pause", 15*time.Millisecond, "the `TIME` that each of the client's writers waits after an append")
 	flags.StringVar(&o.namespace, "namespace", "kraft-demo", "the `NAMESPACE` of the quorum; it is deleted first")
 	flags.StringVar(&o.dns, "dns", "", "`ADDRESS` of the cluster's DNS; by default that of the Service kube-system/kube-dns")
-	flags.StringVar(&o.command, "kubectl", "kubectl", "`COMMAND` that is kubectl for a person, in the lines of what to try next")
+	flags.StringVar(&o.command, "kubectl", "kubectl", "the kubectl `COMMAND` to print in the suggestions at the end")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -122,7 +121,7 @@ type row struct {
 	result string
 }
 
-// summary prints the table and the last line; it fails if a count is not what it has to be.
+// summary prints the table and the last line. It fails if a count is wrong.
 func (d *demo) summary(title string) error {
 	d.printf("== all %d steps, %s", len(d.rows), seconds(time.Since(d.started)))
 	w := tabwriter.NewWriter(d.out, 0, 0, 2, ' ', 0)

@@ -23,7 +23,8 @@ spec:
   volumes: [{name: ops, secret: {secretName: %[1]s-user-ops}}]
 `
 
-// startClient starts the Pod in which a person tries an encrypted quorum: no member has a user's password.
+// startClient starts a Pod from which the user can try an encrypted quorum. The members' Pods have no
+// user's password.
 func (d *demo) startClient(ctx context.Context) error {
 	command := exec.CommandContext(ctx, "kubectl", "apply", "-n", d.namespace, "-f", "-") //nolint:gosec // the namespace of our own command line
 	command.Stdin = strings.NewReader(fmt.Sprintf(clientPod, d.name, d.newImage))

@@ -11,8 +11,9 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client"
 )
 
-// probing opens new connections to the bootstrap Service while work runs, and says how many. It fails if one was not
-// accepted. The client that appends would not notice that: it keeps its connections, and tries again.
+// probing opens new connections to the bootstrap Service while work runs, and returns their number. It
+// fails if one was not accepted. The appending client would not notice that, because it keeps its
+// connections and retries.
 func (d *demo) probing(ctx context.Context, work func() error) (int, error) {
 	var service corev1.Service
 	if err := d.kube.Get(ctx, client.ObjectKey{Namespace: d.namespace, Name: d.name + "-bootstrap"}, &service); err != nil {

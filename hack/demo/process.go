@@ -11,10 +11,9 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// processOf finds the process of a Pod's member on this machine: the one whose
-// cgroup carries the Pod's uid and whose program is the quorum binary. The demo
-// runs where the kubelets' processes are to be seen, and kubelet writes the uid
-// into the cgroup's path, with underscores where systemd keeps the cgroups.
+// processOf finds the process of a Pod's member on this machine: it runs the quorum binary, and its
+// cgroup path contains the Pod's UID. With systemd's cgroup driver, the UID has underscores instead of
+// dashes.
 func processOf(pod types.UID) (int, error) {
 	uid := string(pod)
 	folders, err := filepath.Glob("/proc/[0-9]*")
@@ -24,7 +23,7 @@ func processOf(pod types.UID) (int, error) {
 	for _, folder := range folders {
 		cgroup, err := os.ReadFile(filepath.Join(folder, "cgroup"))
 		if err != nil {
-			continue // it has just ended
+			continue // it has just exited
 		}
 		if !bytes.Contains(cgroup, []byte(uid)) && !bytes.Contains(cgroup, []byte(strings.ReplaceAll(uid, "-", "_"))) {
 			continue
@@ -37,5 +36,5 @@ func processOf(pod types.UID) (int, error) {
 			return strconv.Atoi(filepath.Base(folder))
 		}
 	}
-	return 0, fmt.Errorf("no process of pod %s is to be seen on this machine", pod)
+	return 0, fmt.Errorf("no process of pod %s is visible on this machine", pod)
 }

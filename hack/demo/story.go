@@ -25,8 +25,9 @@ const (
 	operatorDeployment = "kraft-operator-controller-manager"
 )
 
-// Patches of the sample. A roll waits after each member, so that a person can interfere; the demo's person does not want to.
-// A member that is told to end first waits until no Service leads to it. On one machine a second is enough for that.
+// Patches of the sample that shorten two delays. A rollout normally waits after each member, so that a
+// user can intervene. A terminating member normally waits until no Service routes to it; on one
+// machine a second is enough.
 const (
 	hurry = `{"spec":{"rollout":{"minReadySeconds":1}}}`
 	haste = `{"spec":{"rollout":{"minReadySeconds":0},` +
@@ -119,7 +120,7 @@ func (d *demo) patch(ctx context.Context, patch string) error {
 	return d.kubectl(ctx, "patch", "mq", d.name, "-n", d.namespace, "--type=merge", "-p", patch)
 }
 
-// look checks the columns that a person sees.
+// look checks the columns of `kubectl get mq`.
 func (d *demo) look(ctx context.Context) (string, error) {
 	mq, err := d.settled(ctx, time.Minute)
 	if err != nil {
@@ -155,7 +156,7 @@ func columns(table string) (titles, values []string) {
 	return strings.Fields(lines[0]), strings.Fields(lines[1])
 }
 
-// scale adds an observer and takes it away again; everybody else must not notice.
+// scale adds an observer and removes it again, and checks that no other member is affected.
 func (d *demo) scale(ctx context.Context) (string, error) {
 	before, err := d.members(ctx)
 	if err != nil {
@@ -198,7 +199,7 @@ func (d *demo) scale(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if mq.Status.Leader.Epoch != epoch {
-		return "", fmt.Errorf("scaling observers made the epoch %d out of %d", mq.Status.Leader.Epoch, epoch)
+		return "", fmt.Errorf("scaling observers changed the epoch to %d from %d", mq.Status.Leader.Epoch, epoch)
 	}
 	return fmt.Sprintf("observers %d → %d → %d; every other pod and the epoch stayed", d.observers, d.observers+1, d.observers), nil
 }
@@ -222,7 +223,7 @@ func (d *demo) rollTo(ctx context.Context, image string) (string, error) {
 	})
 }
 
-// rollRestart also shows that no new connection notices a roll of members that have the default settings.
+// rollRestart also shows that a rolling update with default settings refuses no new connection.
 func (d *demo) rollRestart(ctx context.Context) (string, error) {
 	at := time.Now().UTC().Format(time.RFC3339)
 	var result string
@@ -280,7 +281,7 @@ func (d *demo) roll(ctx context.Context, patch string, updated func(*corev1.Pod)
 	d.rollElections += elections
 	d.longestRollGap = max(d.longestRollGap, gap)
 	if elections != 1 {
-		return "", fmt.Errorf("the roll made %d elections, epoch %d to %d; a handoff makes one", elections, before.Status.Leader.Epoch, after.Status.Leader.Epoch)
+		return "", fmt.Errorf("the rollout caused %d elections, epoch %d to %d; a handoff causes one", elections, before.Status.Leader.Epoch, after.Status.Leader.Epoch)
 	}
 	result := fmt.Sprintf("%d members replaced, one election: epoch %d → %d; longest gap of the client %d ms",
 		len(old), before.Status.Leader.Epoch, after.Status.Leader.Epoch, gap.Milliseconds())
@@ -291,8 +292,8 @@ func (d *demo) roll(ctx context.Context, patch string, updated func(*corev1.Pod)
 	return result + handoff, d.appending(ctx)
 }
 
-// handoffTo checks that the last handoff made this leader, and ends the line of a roll. The old leader only names a successor:
-// another voter may win the election.
+// handoffTo checks that the last handoff led to this leader, and returns the end of the step's
+// summary. The old leader only names a successor: another voter may win the election.
 func handoffTo(leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string, error) {
 	if r == nil || r.LastHandoff == nil {
 		return "", errors.New("status.rollout.lastHandoff is absent after a roll")
@@ -300,7 +301,7 @@ func handoffTo(leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string
 	h, words := r.LastHandoff, ""
 	named := h.To == leader.NodeID
 	if h.ToEpoch != leader.Epoch || named != (h.Outcome == v1alpha1.HandoffSucceeded) {
-		return "", fmt.Errorf("status.rollout.lastHandoff tells of another transfer: %+v", *h)
+		return "", fmt.Errorf("status.rollout.lastHandoff describes another handoff: %+v", *h)
 	}
 	if h.WriteGap != nil {
 		words = fmt.Sprintf(", of the %s %d ms", h.MeasuredBy, h.WriteGap.Milliseconds())
@@ -311,7 +312,7 @@ func handoffTo(leader *v1alpha1.LeaderStatus, r *v1alpha1.RolloutStatus) (string
 	return words, nil
 }
 
-// evict asks for two voters at once, as two drains of nodes would: one may go, the other must stay.
+// evict evicts two voters at once, as two node drains would. Exactly one eviction must be granted.
 func (d *demo) evict(ctx context.Context) (string, error) {
 	if err := d.disruptionAllowed(ctx); err != nil {
 		return "", err
@@ -369,8 +370,8 @@ func answer(err error) string {
 	return err.Error()
 }
 
-// disruptionAllowed waits until the voters' budget has room for exactly one: the
-// disruption controller takes a moment to count Pods that have just become ready.
+// disruptionAllowed waits until the voters' PDB allows exactly one disruption. The disruption
+// controller takes a moment to count Pods that have just become ready.
 func (d *demo) disruptionAllowed(ctx context.Context) error {
 	return d.wait(ctx, time.Minute, func(ctx context.Context) (string, error) {
 		var list policyv1.PodDisruptionBudgetList
@@ -382,19 +383,19 @@ func (d *demo) disruptionAllowed(ctx context.Context) error {
 				if b.Status.DisruptionsAllowed == 1 && b.Status.CurrentHealthy == d.voters {
 					return "", nil
 				}
-				return fmt.Sprintf("budget %s to allow one disruption: it allows %d, with %d healthy", b.Name, b.Status.DisruptionsAllowed, b.Status.CurrentHealthy), nil
+				return fmt.Sprintf("PDB %s to allow one disruption: it allows %d, with %d healthy", b.Name, b.Status.DisruptionsAllowed, b.Status.CurrentHealthy), nil
 			}
 		}
 		return "a PodDisruptionBudget for the voters", nil
 	})
 }
 
-// replaced waits until the operator has made another pod in old's place, and the quorum is whole.
+// replaced waits until the operator has replaced the Pod old, and the quorum is healthy.
 func (d *demo) replaced(ctx context.Context, old *corev1.Pod) error {
 	if err := d.wait(ctx, 2*time.Minute, func(ctx context.Context) (string, error) {
 		now, err := d.members(ctx)
 		if err == nil && (now[old.Name] == nil || now[old.Name].UID == old.UID) {
-			return "another pod in the place of " + old.Name, nil
+			return "a new pod to replace " + old.Name, nil
 		}
 		return "", err
 	}); err != nil {
@@ -437,12 +438,12 @@ func (d *demo) deleteLeader(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if epochNow != epoch+1 {
-		return "", fmt.Errorf("the leader was told to go and made %d elections, epoch %d to %d; it hands over in one", epochNow-epoch, epoch, epochNow)
+		return "", fmt.Errorf("deleting the leader caused %d elections, epoch %d to %d; a handoff causes one", epochNow-epoch, epoch, epochNow)
 	}
 	return fmt.Sprintf("%s handed over to %s, epoch %d → %d; gap %d ms", pod.Name, now.Name, epoch, epochNow, d.load.longestGap().Milliseconds()), nil
 }
 
-// kill ends the leader's process without a word; kubelet starts it again in the same Pod.
+// kill sends SIGKILL to the leader's process. The kubelet restarts it in the same Pod.
 func (d *demo) kill(ctx context.Context) (string, error) {
 	pod, epoch, err := d.leader(ctx)
 	if err != nil {
@@ -473,7 +474,7 @@ func (d *demo) kill(ctx context.Context) (string, error) {
 		return "", err
 	}
 	now, epochNow := pod, epoch
-	if err := d.wait(ctx, time.Minute, func(ctx context.Context) (string, error) { // status may be of before the kill
+	if err := d.wait(ctx, time.Minute, func(ctx context.Context) (string, error) { // the status may predate the kill
 		if now, epochNow, err = d.leader(ctx); err == nil && epochNow <= epoch {
 			return fmt.Sprintf("an epoch above %d", epoch), nil
 		}
@@ -487,7 +488,8 @@ func (d *demo) kill(ctx context.Context) (string, error) {
 	return fmt.Sprintf("%s took over from %s, epoch %d → %d; gap %d ms", now.Name, pod.Name, epoch, epochNow, d.load.longestGap().Milliseconds()), nil
 }
 
-// recreate deletes the resource: the Pods go, the claims stay. Applied again, it is the same cluster.
+// recreate deletes the resource, which deletes the Pods but keeps the PVCs. It then applies the
+// resource again and expects the same cluster.
 func (d *demo) recreate(ctx context.Context) (string, error) {
 	before, err := d.settled(ctx, time.Minute)
 	if err != nil {
@@ -529,7 +531,7 @@ func (d *demo) recreate(ctx context.Context) (string, error) {
 		return "", err
 	}
 	if after.Status.ClusterID != before.Status.ClusterID {
-		return "", fmt.Errorf("the resource became cluster %s, its claims are of cluster %s", after.Status.ClusterID, before.Status.ClusterID)
+		return "", fmt.Errorf("the resource became cluster %s, its PVCs belong to cluster %s", after.Status.ClusterID, before.Status.ClusterID)
 	}
 	if after.Status.Quorum.HighWatermark < before.Status.Quorum.HighWatermark {
 		return "", fmt.Errorf("the high watermark was %d and is %d", before.Status.Quorum.HighWatermark, after.Status.Quorum.HighWatermark)
@@ -540,10 +542,10 @@ func (d *demo) recreate(ctx context.Context) (string, error) {
 	if err := d.appending(ctx); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%d claims stayed, cluster %s is back at epoch %d", len(claims), after.Status.ClusterID, after.Status.Leader.Epoch), nil
+	return fmt.Sprintf("%d PVCs stayed, cluster %s is back at epoch %d", len(claims), after.Status.ClusterID, after.Status.Leader.Epoch), nil
 }
 
-// claims returns the uids of the quorum's claims by name.
+// claims returns the UIDs of the quorum's PVCs by name.
 func (d *demo) claims(ctx context.Context) (map[string]string, error) {
 	var list corev1.PersistentVolumeClaimList
 	if err := d.kube.List(ctx, &list, client.InNamespace(d.namespace), client.MatchingLabels{v1alpha1.LabelQuorum: d.name}); err != nil {
@@ -565,13 +567,13 @@ func (d *demo) sameClaims(ctx context.Context, want map[string]string) error {
 	}
 	for name, uid := range want {
 		if now[name] != uid {
-			return fmt.Errorf("claim %s did not outlive the resource", name)
+			return fmt.Errorf("PVC %s did not outlive the resource", name)
 		}
 	}
 	return nil
 }
 
-// readBack ends the client and compares what it was promised with what is stored.
+// readBack stops the client and compares the acknowledged records with the stored ones.
 func (d *demo) readBack(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()

@@ -13,7 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// scaleVoters is the step to another number of voters. Only a leader that leaves may cost an election.
+// scaleVoters returns a step that changes the number of voters. Only removing the leader may cause an
+// election.
 func scaleVoters(n int) func(*demo, context.Context) (string, error) {
 	return func(d *demo, ctx context.Context) (string, error) {
 		before, err := d.settled(ctx, time.Minute)
@@ -49,7 +50,8 @@ func votersOf(mq *v1alpha1.MetadataQuorum) []v1alpha1.MemberStatus {
 	return slices.DeleteFunc(slices.Clone(mq.Status.Members), func(m v1alpha1.MemberStatus) bool { return m.NodeID >= v1alpha1.FirstObserverID })
 }
 
-// destroyDisks deletes the claims and Pods of n voters, the leader first. It returns the quorum as it was.
+// destroyDisks deletes the PVCs and Pods of n voters, the leader first. It returns the quorum's
+// previous state.
 func (d *demo) destroyDisks(ctx context.Context, n int) (*v1alpha1.MetadataQuorum, error) {
 	mq, err := d.whole(ctx)
 	if err != nil {
@@ -68,7 +70,7 @@ func indexOf(members []v1alpha1.MemberStatus, id int32) int {
 	return slices.IndexFunc(members, func(m v1alpha1.MemberStatus) bool { return m.NodeID == id })
 }
 
-// loseDisk takes the leader's disk away, and then only watches.
+// loseDisk destroys the leader's disk, and waits for the operator to replace it.
 func (d *demo) loseDisk(ctx context.Context) (string, error) {
 	before, err := d.destroyDisks(ctx, 1)
 	if err != nil {
@@ -83,11 +85,11 @@ func (d *demo) loseDisk(ctx context.Context) (string, error) {
 	if i < 0 || after.Status.Members[i].DirectoryID == old.DirectoryID {
 		return "", fmt.Errorf("voter %d is not back on a new disk: %+v", old.NodeID, votersOf(after))
 	}
-	return fmt.Sprintf("voter %d votes again, on claim %s and under a new directory id; %d elections",
+	return fmt.Sprintf("voter %d votes again, on PVC %s and under a new directory id; %d elections",
 		old.NodeID, after.Status.Members[i].Claim, after.Status.Leader.Epoch-before.Status.Leader.Epoch), nil
 }
 
-// loseMajority takes two of three disks away, and does what the operator then tells a person to do.
+// loseMajority destroys two of three disks, and follows the operator's instructions for recovery.
 func (d *demo) loseMajority(ctx context.Context) (string, error) {
 	before, err := d.destroyDisks(ctx, 2)
 	if err != nil {

@@ -35,21 +35,21 @@ func run(args []string) error {
 	var out string
 	flags := flag.NewFlagSet("image", flag.ContinueOnError)
 	flags.SetOutput(io.Discard) // report a bad flag in one line, without the usage text
-	flags.Func("name", "a `NAME:TAG` of the image; several names are several flags", func(name string) error {
+	flags.Func("name", "a `NAME:TAG` of the image; may be repeated", func(name string) error {
 		if !strings.Contains(path.Base(name), ":") {
 			return fmt.Errorf("%q has no tag", name)
 		}
 		i.Names = append(i.Names, name)
 		return nil
 	})
-	architectures := flags.String("arch", runtime.GOARCH, "what the programs were built for, in Go's words, separated by commas")
-	flags.BoolVar(&i.Compress, "compress", false, "compress the layers, as registries like them")
+	architectures := flags.String("arch", runtime.GOARCH, "the programs' architectures, as GOARCH values separated by commas")
+	flags.BoolVar(&i.Compress, "compress", false, "compress the layers, for a registry")
 	flags.StringVar(&i.User, "user", "", "`UID:GID` that the programs run as")
 	flags.Func("entrypoint", "the `PROGRAM` that is started, an absolute path in the image", func(program string) error {
 		i.Entrypoint = []string{program}
 		return nil
 	})
-	flags.Func("label", "a `KEY=VALUE` of the image's configuration; several labels are several flags", func(label string) error {
+	flags.Func("label", "a `KEY=VALUE` of the image's configuration; may be repeated", func(label string) error {
 		key, value, ok := strings.Cut(label, "=")
 		if !ok {
 			return fmt.Errorf("%q is not KEY=VALUE", label)

@@ -121,7 +121,7 @@ func TestProgramsThatDoNotFitAreLeft(t *testing.T) {
 			folder := m.kubernetes("given", "v1.34.3", all...)
 			m.program(folder, "kube-apiserver", "echo hello")
 			return folder
-		}, "kube-apiserver says no version: hello"},
+		}, "kube-apiserver reports no version: hello"},
 		"no folder": {func(m *machine) string { return filepath.Join(m.folder, "absent") }, "it has no kube-apiserver"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -131,7 +131,7 @@ func TestProgramsThatDoNotFitAreLeft(t *testing.T) {
 			m.setting = []string{"KUBEBUILDER_ASSETS=" + given}
 			m.path = m.path + ":" + good
 			folder, said, err := m.programs("cluster")
-			if folder != good || err != nil || !strings.Contains(said, given+" does not fit: "+c.want) || !strings.Contains(said, "Kubernetes v1.33.1 from PATH") {
+			if folder != good || err != nil || !strings.Contains(said, given+" cannot be used: "+c.want) || !strings.Contains(said, "Kubernetes v1.33.1 from PATH") {
 				t.Errorf("took %q, %v, want %q, and it to say %q:\n%s", folder, err, good, c.want, said)
 			}
 		})
@@ -185,7 +185,7 @@ func TestWithoutKubernetesItSaysWhatHelps(t *testing.T) {
 func TestWrongSettings(t *testing.T) {
 	m := newMachine(t)
 	for setting, want := range map[string]string{
-		"KUBERNETES=latest": "KUBERNETES=latest is no version such as 1.34",
+		"KUBERNETES=latest": "KUBERNETES=latest is not a version such as 1.34",
 		"LOCALKUBE_CACHE=" + filepath.Join(m.path, "bash"): "set LOCALKUBE_CACHE to a folder that can be written",
 	} {
 		m.setting = []string{setting}

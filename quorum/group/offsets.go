@@ -51,8 +51,8 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 // refreshEvery is how often an unchanged commit renews the commit time of a group without members.
 const refreshEvery = time.Hour
 
-// mayCommit checks who commits: a member of the current generation, or any client if the group has no
-// members.
+// mayCommit checks that the client may commit: it is a member of the current generation, or the group
+// has no members.
 func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 	switch {
 	case len(g.members) == 0 && r.Generation < 0:

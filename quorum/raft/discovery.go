@@ -163,9 +163,10 @@ func (n *Node) hasBootstrapServers() bool {
 	return ok
 }
 
-// leadersTurn reports whether a follower's next Fetch goes to its leader. While fetches fail, the leader alternates with the
-// bootstrap servers, because nothing announces a new leader to an observer. The servers keep their turn until one of them
-// responds or all have failed. After a timeout at the leader they keep it for as long as an election takes.
+// leadersTurn reports whether a follower's next Fetch goes to its leader. While fetches fail, the
+// follower alternates between the leader and the bootstrap servers, because nothing announces a new
+// leader to an observer. It stays with the servers until one of them responds or all have failed.
+// After a timeout at the leader, it stays with them for as long as an election takes.
 func (n *Node) leadersTurn() bool {
 	f := &n.fetch
 	switch last := n.conn(f.to); {

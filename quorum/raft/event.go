@@ -13,7 +13,7 @@ type ConnID uint64
 // Correlation is the core's identifier for a request that it sent.
 type Correlation uint64
 
-// Event is everything that can happen to a Node. One type per RPC; the driver has decoded and size-checked the bytes.
+// Event is an input to a Node. The driver has already decoded it and checked its size.
 //
 //sumtype:decl
 type Event interface{ event() }

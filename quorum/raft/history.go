@@ -111,8 +111,8 @@ func (h *logHistory) epochBefore(offset int64) Epoch {
 	return 0
 }
 
-// endOf returns the largest epoch not above the given one, and where it ends. An epoch above all others is unknown: then
-// the answer is the log's own end.
+// endOf returns the largest epoch not above the given one, and where it ends. For an epoch above all
+// known ones it returns the end of the log.
 func (h *logHistory) endOf(epoch Epoch) OffsetAndEpoch {
 	n := len(h.epochs)
 	if n == 0 || epoch >= h.epochs[n-1].Epoch {

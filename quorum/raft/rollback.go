@@ -55,7 +55,7 @@ func (l *leaderState) majorityHas(offset int64) bool {
 
 // ownEpochs is what a replica knows about the epochs that it has led.
 type ownEpochs struct {
-	epoch  Epoch // it has led no later epoch
+	epoch  Epoch // the last epoch that the replica has led, or an upper bound for it
 	offset int64 // if the previous process was leader: how far this one has fetched records that the previous one wrote
 	bytes  int   // the size of those records
 	told   bool

@@ -37,7 +37,7 @@ type integrity struct {
 	next  raft.Instant   // of the next step; Never while one runs
 
 	quarantined bool // quarantine directories exist
-	redundant   bool // a leader has a committed log, so they hold nothing that the quorum needs
+	redundant   bool // a leader has a committed log, so the quorum no longer needs the quarantined files
 }
 
 // Integrity returns what the member knows about the health of its files.
@@ -50,7 +50,7 @@ func (r *Replica) openDir(fsys vfs.FS, path string, options storage.Options) (*s
 		corrupt := err
 		var kept string
 		if kept, err = storage.Quarantine(fsys, path, options, r.cfg.Wall().UnixMilli()); err != nil {
-			return nil, fmt.Errorf("%w; while setting the log aside because of %v", err, corrupt) //nolint:errorlint // err decides
+			return nil, fmt.Errorf("%w; while setting the log aside because of %v", err, corrupt) //nolint:errorlint // only err determines the exit reason
 		}
 		r.foundCorruption("%v; moved the log to %s, and copying it from the leader again", corrupt, kept)
 		dir, err = storage.Open(fsys, path, options)
@@ -108,7 +108,7 @@ func (r *Replica) keepIntegrity() {
 		r.startScrubStep()
 	}
 	if i.quarantined && (i.redundant || r.epochCommitted) && (r.reserve.Below || r.tight()) {
-		i.quarantined = false // the member needs the space more than a user needs the files
+		i.quarantined = false // free space is more urgent than keeping the files for inspection
 		r.out.Jobs = append(r.out.Jobs, &Job{Name: "clean", run: r.dir.DeleteQuarantined, done: func(error) {}})
 	}
 }

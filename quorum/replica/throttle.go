@@ -17,7 +17,7 @@ type readThrottle struct {
 }
 
 const (
-	readersPerLinger = 20 // the pause is one FetchLinger for every so many consumers; fewer are never throttled
+	readersPerLinger = 20 // the pause grows by one FetchLinger for each this many consumers; fewer are never throttled
 	lingersMax       = 10
 )
 

@@ -39,7 +39,7 @@ const (
 // accessPollInterval is how often a member checks its access files for changes.
 const accessPollInterval = time.Second
 
-// errAccess is wrapped by the errors that close a connection for lack of rights.
+// errAccess is wrapped by the errors that close a connection because the caller is not authorized.
 var errAccess = errors.New("no access")
 
 // openAccess loads the files at startup. If they are unusable the member must not run, because it would be unprotected.

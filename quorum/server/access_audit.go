@@ -16,7 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// maxAuditBytes limits each text of the caller's in an audit line.
+// maxAuditBytes limits each caller-supplied string in an audit line.
 const maxAuditBytes = 512
 
 // auditRequest logs a Kafka request if it is an administrative action.
@@ -34,7 +34,7 @@ func (s *server) auditRequest(at identity.Listener, c *transport.Conn, r *wire.R
 	default:
 		return
 	}
-	if _, deletes := r.Body.(group.Delete); deletes || at == identity.Controller { // CLIENT only refuses the others
+	if _, deletes := r.Body.(group.Delete); deletes || at == identity.Controller { // CLIENT refuses all other administrative requests
 		s.audit(sessionOf(c).name, c.Remote.String(), wire.KeyName(r.Key), details)
 	}
 }

@@ -24,8 +24,8 @@ func (s *server) accessStatus() *status.Access {
 	}
 }
 
-// plainCallers records the addresses that connected without TLS at the step tls. They are the clients
-// that plain.clients=false would cut off.
+// plainCallers records the addresses that connected without TLS during the migration step "tls". They
+// are the clients that plain.clients=false would cut off.
 type plainCallers struct {
 	mu   sync.Mutex
 	seen map[string]time.Time

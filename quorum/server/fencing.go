@@ -74,7 +74,8 @@ func (p *process) Probe(to raft.Peer, timeout time.Duration) fencing.ProbeResult
 	return fencing.ResultOf(reply.Response.(raft.VoteResponse).TopError, sameKey)
 }
 
-// admits reports whether a peer's request goes on to the core. If not, it has been answered.
+// admits reports whether a peer's request may be passed to the core. If not, admits has responded to
+// it.
 func (l *Loop) admits(r *request, body raft.Request) bool {
 	_, vote := body.(raft.VoteRequest)
 	probe := vote && strings.HasPrefix(r.ClientID, probeIDPrefix)

@@ -9,8 +9,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Consumers that catch up can use all of a voter's CPU, and then delay its commits. So while records are being
-// committed, a voter sends them at most catchUpRate together, after a burst that is enough to load a typical table.
+// Consumers that catch up can use all of a voter's CPU, and then delay its commits. So while records
+// are being committed, a voter limits their total rate to catchUpRate. It allows an initial burst that
+// is enough to load a typical table.
 const (
 	catchUpSize     = 512 << 10 // a smaller response means that its consumer is near the end of the log
 	catchUpRate     = 200 << 20 // bytes per second

@@ -21,7 +21,7 @@ const (
 	failedLoginPause = 100 * time.Millisecond
 )
 
-// noRole is why a request is denied by the table of roles.
+// noRole is the reason for denying a request that the user's role does not allow.
 const noRole = "the user has no role that allows it"
 
 var errLoginTimeout = fmt.Errorf("authentication failed: the login took longer than %v", loginTimeout)

@@ -136,7 +136,8 @@ func (a *admin) ask(to *member, change raft.Request, done func(raft.ErrorCode)) 
 	})
 }
 
-// claimFalseLeader sends a member a request that names a wrong leader for its current epoch.
+// claimFalseLeader sends a member a request that names the wrong leader for the member's current
+// epoch.
 func (a *admin) claimFalseLeader(d dice, to *member) bool {
 	leader := a.w.members[d.IntN(len(a.w.members))].id
 	if !to.up || to.seen.leader == raft.None || to.seen.leader == leader {
@@ -167,8 +168,8 @@ func (m *member) misleads(x *exchange) bool {
 	return x.conn.dialer >= len(m.w.members) && (m.seen.epoch < epoch || m.seen.epoch == epoch && m.seen.leader == raft.None)
 }
 
-// asked is a voter set that was requested from a leader, and that may appear in its log until the
-// given time.
+// asked is a voter set that an administrator has requested. It may appear in the leader's log until
+// the given time.
 type asked struct {
 	set   raft.VoterSet
 	until time.Duration

@@ -31,13 +31,13 @@ type client struct {
 	asking     bool   // a request for a producer id is in flight
 	next       int    // number of the next append
 	window     []*appendOp
-	round      int  // counts the times that the window was sent; only successes of older rounds are used
+	round      int  // counts resends of the window; from an older round, only successful responses are used
 	resending  bool // the window is about to be sent again
 	reading    *readOp
 	closed     bool      // it starts no new operations
 	probe      *appendOp // the append that shows that the healed quorum is live
 
-	// Its read position and the values read so far.
+	// The client's read position, and the values read so far.
 	position int64
 	view     map[string]string
 }
@@ -93,7 +93,7 @@ func newClient(w *world, id int) *client {
 	return c
 }
 
-// nextOperation starts a new operation if possible, and schedules the next turn.
+// nextOperation starts a new operation if possible, and schedules its own next call.
 func (c *client) nextOperation() {
 	if c.closed || c.next >= c.w.plan.operations {
 		return
@@ -331,8 +331,8 @@ func records(raw []byte) iter.Seq2[int, keyValue] {
 	}
 }
 
-// checkSequenceGap checks a member's response that a batch is out of order. Clients treat that as data loss, so it must not
-// be said of a batch whose predecessor was committed before it was sent.
+// checkSequenceGap checks a member's response that a batch is out of order. Clients treat that as data
+// loss, so the response is wrong if the previous batch was committed before this one was sent.
 func (o *oracle) checkSequenceGap(m *member, call clientCall, op *appendOp) {
 	_, duplicate := o.values[op.values[0]] // it may be older than the batches that a leader remembers
 	if p, committed := o.values[op.previous]; committed && p.at < call.sent && !duplicate {

@@ -9,7 +9,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// team is a consumer group, with the history needed to check the coordinator.
+// team is a simulated consumer group, with the history needed to check the coordinator.
 type team struct {
 	w       *world
 	members []*consumer
@@ -36,9 +36,9 @@ type consumer struct {
 	patient    []*caller // for requests that wait for other consumers
 	at         int       // index of the member that it believes to be the coordinator
 	id         string
-	generation int32 // the member epoch in the newer protocol
+	generation int32 // with KIP-848, the member epoch
 	owns       bool
-	returns    bool  // newer protocol: it has yet to report that it released the partition
+	returns    bool  // KIP-848 only: the consumer has yet to report that it released the partition
 	position   int64 // -1: not known yet
 	closed     bool
 	turns      int // incremented on each rejoin, to cancel older callbacks
@@ -198,7 +198,7 @@ func (t *team) owned(c *consumer) {
 	t.told = max(t.told, c.generation)
 }
 
-// joinNewer joins with the newer protocol, in which a member chooses its own id and keeps it when it
+// joinNewer joins with the KIP-848 protocol, in which a member chooses its own id and keeps it when it
 // rejoins.
 func (c *consumer) joinNewer() {
 	if c.id == "" {
@@ -208,8 +208,7 @@ func (c *consumer) joinNewer() {
 	c.beat()
 }
 
-// beat sends a heartbeat of the newer protocol, which carries both subscription changes and
-// assignments.
+// beat sends a KIP-848 heartbeat, which carries both subscription changes and assignments.
 func (c *consumer) beat() {
 	r := group.ConsumerHeartbeat{Group: "team", Member: c.id, Epoch: c.generation}
 	switch {

@@ -27,7 +27,7 @@ const (
 	stoppedGracefully
 	segmentRolled
 	belowReserve      // a member's free space is below its reserve
-	appendWithoutRoom // an append is rejected for that reason
+	appendWithoutRoom // an append is rejected because the disk is below its reserve
 	flushedTooLate    // an fsync was reported after a truncation
 	changeGranted     // a voter was added or removed
 	changeRefused
@@ -44,14 +44,14 @@ const (
 	votedInAgain       // a node that lost its disk is a voter again with its new disk
 	keepAliveSent      // a voter sent a keep-alive Fetch during a flush
 	noRoomForEpoch     // a member has no space to start an epoch
-	votedWithoutRoom   // such a member voted
+	votedWithoutRoom   // a member without space to start an epoch voted
 	voteNotSynced      // an fsync of quorum-state failed
 	upgradeUndone      // a truncation undid a kraft.version upgrade
 	ballastReleased    // a write used the ballast's space
 	nobodyElectable    // a disk was lost during a voter change, and no remaining log can win an election
 	notAuthorized      // a member exited because its leader's name led to a listener that denies access
 	rolledBack         // a voter's disk lost records in a rollback
-	rotFound           // a running member exited over a flipped bit
+	rotFound           // a running member exited because of a flipped bit
 	logQuarantined     // a member replaced its corrupt log with an empty one
 	truncatedBesideJob // the log was truncated while a job was between two reads
 	coveragePoints     = int(truncatedBesideJob) + 1

@@ -37,7 +37,7 @@ type disk struct {
 	cut  int       // number of truncations
 
 	// Faults that are about to happen.
-	crashIn       int    // the process crashes at this many modifying calls from now; 0: never
+	crashIn       int    // the process crashes after this many more modifying calls; 0: never
 	failSync      syncOf // the next fsync of this kind fails
 	failed        syncOf // an fsync has failed, so the process must exit
 	full          bool   // there is little or no free space
@@ -350,7 +350,7 @@ func (f *watchedFile) Truncate(size int64) error {
 	if isSegment(f.name) {
 		if n := len(f.d.log.batches); n > 0 {
 			f.d.log.truncate(f.name, size)
-			f.d.cut += min(1, n-len(f.d.log.batches)) // zeros do not count
+			f.d.cut += min(1, n-len(f.d.log.batches)) // truncating preallocated zeros does not count
 			f.d.cuts += n - len(f.d.log.batches)
 		}
 	}

@@ -15,7 +15,8 @@ import (
 //	OnlyClonesAreFenced  no restart, partition or rollback makes a member take itself for a clone
 //	ClonesAreFenced      a clone never takes part in an election (fencing_test.go starts the clones)
 
-// cloneProbe is the request of a starting voter that looks for its original.
+// cloneProbe is the request by which a starting voter checks whether another process runs with its
+// directory id.
 type cloneProbe struct{}
 
 // hostAddress is a connection's remote address.

@@ -120,7 +120,7 @@ func (w *world) heal() {
 		}
 		return
 	}
-	// With a flipped bit that is not found yet, a removal could leave two voters of which one is corrupt.
+	// Skip this while a flipped bit is undetected: a removal could leave two voters, one of them corrupt.
 	if w.plan.every[changeVoters] > 0 && w.rot == nil && !w.checkVoterChangeWorks(healed) {
 		return
 	}

@@ -68,7 +68,7 @@ type member struct {
 	stepped  time.Duration // the time of its last step
 	afterJob bool          // the last event was the end of a background job, which the core does not see
 	stopping bool          // it was asked to stop
-	ended    bool          // the replica has stopped; the process only waits for that fsync
+	ended    bool          // the replica has stopped; the process only waits for a running fsync
 	seen     seen
 }
 

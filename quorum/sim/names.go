@@ -187,9 +187,10 @@ func (d listenerKind) answer(r raft.Request) any {
 	}
 }
 
-// guarded reports whether a member's requests to its leader have reached a listener that denies access
-// for a whole fetch timeout, by the member's clock. The member cannot tell that from a real rejection.
-// The name may be another member's, if the leader advertises that.
+// guarded reports whether a member's requests to its leader have reached a listener that denies
+// access, for a whole fetch timeout by the member's clock. The member cannot distinguish that from a
+// rejection by the leader. The name that it dialed may be another member's, if the leader advertises
+// that name.
 func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
 	return slices.ContainsFunc(n.detours, func(d detour) bool {

@@ -264,7 +264,7 @@ func (k *caller) dial(done func(refused bool)) {
 		}
 		attempt, k.dialing = false, false
 		if done != nil {
-			defer done(why == raft.Refused) // requests that it sends use this connection, or dial again if there is none
+			defer done(why == raft.Refused) // done's requests use this connection, or dial again if there is none
 		}
 		if c == nil {
 			k.fail(why)

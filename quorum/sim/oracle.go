@@ -91,7 +91,7 @@ func newOracle(w *world) *oracle {
 type seen struct {
 	role          raft.Role
 	voter         bool
-	voters        raft.VoterSet // the voter set that it reported when that was last compared with its log
+	voters        raft.VoterSet // the voter set that the process reported at the last comparison with its log
 	known         int64         // the largest high watermark that it has ever known
 	sets          int
 	versions      int
@@ -260,9 +260,9 @@ func (o *oracle) checkCampaign(m *member, before seen) {
 	}
 }
 
-// mayActAsVoter reports whether a member may act as a voter although its newest voter set lacks it. That
-// requires an earlier set with it, and either that it does not know that the removal is committed, or
-// that it is the outgoing leader.
+// mayActAsVoter reports whether a member may act as a voter although its newest voter set lacks it. An
+// earlier set must contain the member, and the member must either be the outgoing leader or not know
+// that its removal is committed.
 func (o *oracle) mayActAsVoter(m *member) bool {
 	l := &m.disk.log
 	n := len(l.sets)

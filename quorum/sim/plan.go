@@ -121,7 +121,7 @@ func drawAs(seed uint64, generation int) plan {
 			p.every[k] = d.between(700*time.Millisecond, 10*time.Second)
 		}
 	}
-	if d.chance(0.2) { // a storm of faults
+	if d.chance(0.2) { // inject faults much more often
 		for k := range p.every {
 			p.every[k] /= 4
 		}

@@ -26,7 +26,7 @@ type rollback struct {
 	acked  int64 // the offset that the member had acknowledged to the leader
 	voters int64 // the offset of the leader's voter set
 	heard  int   // successful responses to its fetches
-	told   bool  // it has learned which records it lacks, and had the disk space to persist that
+	told   bool  // the member has learned which records it lacks, and had the disk space to persist that
 	since  int   // successful responses since it recovered those records
 }
 

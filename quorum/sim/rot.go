@@ -12,15 +12,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// rot is one member with a flipped bit in a segment or checkpoint, from the flip until its files are intact
-// and it has caught up. Crashes and network faults go on meanwhile, and all invariants must hold. Only the
-// faults that could leave no healthy majority wait.
+// rot tracks a member with a flipped bit in a segment or checkpoint, until its files are intact and it
+// has caught up. Crashes and network faults continue meanwhile, and all invariants must hold. Only
+// faults that could leave no healthy majority are postponed.
 //
 //	NoRecordIsForgotten  a member that restarts without records that it had flushed knows that it lacks some
 type rot struct {
 	w *world
 	m *member
-	// logs are what the member held before each restart. A leader may count an acknowledgement from then.
+	// logs holds the member's log before each restart. A leader may still count an acknowledgement from
+	// before a restart.
 	logs []shadow
 	// readers are the jobs that ran when the member's files were first seen intact. They may still have the
 	// corrupt file open, although it has been deleted.

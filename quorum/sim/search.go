@@ -18,7 +18,7 @@ type search struct {
 	quiet []time.Duration // by member index: avoid that member until then
 
 	dialed time.Duration   // when all members were dialed last
-	absent []time.Duration // by member index: since when it has accepted no connection; 0 if it accepted the last
+	absent []time.Duration // by member index: since when dials to the member have failed; 0 if the last one succeeded
 }
 
 func newSearch(c *client, at int) search {

@@ -221,8 +221,8 @@ func (o *oracle) compactionDiff(b record.Batch, end int64) string {
 	return o.missed(c.base, left, end)
 }
 
-// missed describes a record in left that compaction must not drop, being the newest of its key below
-// end. It returns "" if there is none.
+// missed describes a dropped record in left that compaction had to keep, because it is the newest of
+// its key below end. It returns "" if there is none.
 func (o *oracle) missed(base int64, left map[int]keyValue, end int64) string {
 	for delta, r := range left {
 		if at := base + int64(delta); o.newestBelow(r.key, end) == at {

@@ -18,8 +18,8 @@ import (
 // two, copies one to another, or overwrites one without a condition. It runs on the machine of an ordinary client.
 type updater struct {
 	*client
-	parent     *client // it stops when this one does
-	consistent bool    // its view is a state that the log really had, which is not so in the middle of a snapshot
+	parent     *client // the updater stops when this client does
+	consistent bool    // its view is a state that the log really had; false in the middle of a snapshot
 	pending    *appendOp
 }
 
@@ -173,7 +173,8 @@ func (o *oracle) checkRejection(m *member, call clientCall, op *appendOp) {
 	if p, committed := o.values[op.values[0]]; committed && p.at < call.sent {
 		o.w.violate("RejectedForCause", "node %d rejects %s, which was committed at offset %d before it was sent again", m.id, call.what, p.offset)
 	}
-	// Keys may collide, so any later record is a cause. Without one, the client could never get past the rejection.
+	// Keys may collide, so any later record justifies the rejection. Without a later record, the client's
+	// retries could never succeed.
 	later := func(b *batch) bool { return !b.IsControl() && b.last >= op.update.since }
 	if !slices.ContainsFunc(m.disk.log.batches, later) && !slices.ContainsFunc(o.committed, later) && m.replica.Counts().Proposals == 0 {
 		o.w.violate("RejectedForCause", "node %d rejects %s, but has no record from there on", m.id, call.what)

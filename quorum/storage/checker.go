@@ -14,8 +14,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// This file holds the rules by which both Open and `quorum verify` judge a log that nothing is known
-// about: CheckBatch finds damage that a batch's CRC cannot, and IsTorn decides whether a crash explains it.
+// This file holds the rules by which both Open and `quorum verify` check a log's files: CheckBatch
+// finds damage that a batch's CRC cannot, and IsTorn decides whether a crash explains it.
 
 // ErrOutOfPlace is wrapped by the error for a batch that has a valid CRC but the wrong offset or epoch.
 var ErrOutOfPlace = errors.New("batch is out of place")
@@ -124,7 +124,8 @@ func (t tail) torn(offset int64) bool {
 	return !allZero(rest) && (err != nil || follower.BaseOffset <= offset)
 }
 
-// headLost reports whether the batch's part of its first sector reads as zeros, and should not.
+// headLost reports whether the part of the batch in its first sector reads as zeros where data is
+// expected.
 func (t tail) headLost(offset int64) bool {
 	head := t.data[:min(t.firstSector, len(t.data))]
 	return allZero(head) && !bytes.HasPrefix(binary.BigEndian.AppendUint64(nil, uint64(offset)), head)

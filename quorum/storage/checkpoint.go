@@ -199,7 +199,7 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 	case first:
 	case !i.footer:
 		return bad("%s between its batches", controls[0].Type)
-	case last.Summed && (b.BaseOffset != i.ID.Offset || b.Epoch != i.ID.Epoch): // no CRC covers them; Kafka's footer has no sum
+	case last.Summed && (b.BaseOffset != i.ID.Offset || b.Epoch != i.ID.Epoch): // no CRC covers the footer's offset and epoch; Kafka's footer has no checksum
 		return bad("SnapshotFooter at offset %d of epoch %d", b.BaseOffset, b.Epoch)
 	case b.BaseOffset != i.ID.Offset && b.BaseOffset != max(i.after, i.next):
 		return bad("SnapshotFooter at offset %d", b.BaseOffset)

@@ -32,7 +32,7 @@ const (
 
 // Fault is an error that the process cannot recover from, so it exits. Message is one sentence that
 // names the file, the value found and the value expected.
-type Fault struct { //nolint:errname // the process ends with it: Kafka's word for that is fault
+type Fault struct { //nolint:errname // Kafka calls an error that terminates the process a fault
 	Token   Token
 	Message string
 	Err     error // cause, or nil
@@ -77,8 +77,8 @@ func ioFault(err error) error {
 	return fault(DiskIOError, "%v", err)
 }
 
-// isNoSpace reports whether a write or its fsync found no space. For a file that held no data yet,
-// that is not a fault.
+// isNoSpace reports whether a write or its fsync failed for lack of space. For a file that held no
+// data yet, that is not a fault.
 func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

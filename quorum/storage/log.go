@@ -479,7 +479,7 @@ func (l *Log) close(clean bool) error {
 		}
 		if err == nil {
 			if err = l.writeCommitted(); errors.Is(err, ErrDiskFull) {
-				err = nil // the next start only knows an older committed position
+				err = nil // harmless: the next start just sees an older committed position
 			}
 		}
 	}

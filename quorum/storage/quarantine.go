@@ -86,7 +86,8 @@ func replacementFiles(fsys vfs.FS, logDir string, timestamp int64) ([]smallFile,
 		return nil, fault(StateFileCorrupt, "%s: %v", name, err)
 	}
 
-	// Every log of a later epoch reaches the committed offset. That only makes the position meaningful in messages.
+	// Use the committed offset, so that the position is meaningful in messages. It does not affect votes,
+	// because every log of a later epoch reaches that offset.
 	lacks := raft.OffsetAndEpoch{Offset: 1, Epoch: min(election.Epoch, math.MaxInt32-1) + 1}
 	raw, _ := vfs.ReadFile(fsys, path.Join(logDir, CommittedFile))
 	if committed, err := DecodeCommitted(raw); err == nil {
@@ -96,7 +97,7 @@ func replacementFiles(fsys vfs.FS, logDir string, timestamp int64) ([]smallFile,
 	name = checkpointName(raft.OffsetAndEpoch{})
 	bootstrap := readBootstrap(fsys, path.Join(logDir, name))
 	if bootstrap == nil {
-		bootstrap = bootstrapCheckpoint(timestamp, stateVersion(state), nil) // the voters come with the log
+		bootstrap = bootstrapCheckpoint(timestamp, stateVersion(state), nil) // the member learns the voters from the leader's log
 	}
 	return []smallFile{{StateFile, state}, {LacksFile, EncodeCommitted(lacks)}, {name, bootstrap}, {SegmentName(0), nil}}, nil
 }
@@ -137,7 +138,7 @@ func (d *Dir) quarantineFiles(files []Damaged) error {
 	unmade := makeDirs(d.fs, d.path, kept)
 	for _, f := range files {
 		if isNoSpace(unmade) {
-			err = d.fs.Remove(f.File) // the member needs the space more than a user needs the file
+			err = d.fs.Remove(f.File) // free space is more urgent than keeping the file for inspection
 		} else if err = unmade; err == nil {
 			err = d.fs.Rename(f.File, path.Join(kept, path.Base(f.File)))
 		}

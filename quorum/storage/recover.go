@@ -190,7 +190,7 @@ func (r *recoverer) judgeState() error {
 // acknowledged records.
 func (r *recoverer) zerosBetween(i int, at, size int64) bool {
 	s := r.log.segments
-	goesOn := func(later *segment) bool { return later.base == r.next } // a duplicate may come before it: see copied
+	goesOn := func(later *segment) bool { return later.base == r.next } // a duplicate segment may come before the next one: see copied
 	return slices.ContainsFunc(s[i+1:], goesOn) && size-at <= MaxGroup && OnlyZeros(s[i].file, at, size)
 }
 

@@ -59,7 +59,7 @@ func (s *Scrub) checkpoint(size int64) (int64, error) {
 	if c != nil {
 		defer c.file.release()
 	}
-	if c == nil || s.position == c.Size || s.file != nil && s.file != c.file { // the latter: replaced by a download
+	if c == nil || s.position == c.Size || s.file != nil && s.file != c.file { // a different file means that a download has replaced the checkpoint
 		s.checkpoints, s.file, s.position, s.sum = s.checkpoints[1:], nil, 0, 0
 		return 0, nil
 	}

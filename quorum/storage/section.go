@@ -26,9 +26,9 @@ func (r Records) Size() int {
 }
 
 // Section is a byte range of a segment or checkpoint. The file stays open until Close, even if it is
-// deleted. After a truncation the end of the range may be missing or overwritten. That never affects
-// committed records, and only followers read others, and validate them. Outer returns the file itself,
-// so that the kernel can send from it.
+// deleted. After a truncation the end of the range may be missing or overwritten. That affects only
+// uncommitted records, which only followers read, and they validate what they receive. Outer returns
+// the file itself, so that the kernel can send from it.
 type Section struct {
 	*io.SectionReader
 	file *shared

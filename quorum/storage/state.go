@@ -18,7 +18,7 @@ const (
 	MetaFile      = "meta.properties"
 	LockFile      = ".lock"
 	StateFile     = "quorum-state"
-	SpareFile     = StateFile + ".tmp" // where Kafka, too, writes the next one
+	SpareFile     = StateFile + ".tmp" // Kafka uses the same name for its temporary file
 	BallastFile   = "ballast"
 	EpochFile     = "leader-epoch-checkpoint"
 	PartitionFile = "partition.metadata"
@@ -91,7 +91,7 @@ func PlainQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.Vote
 	}
 	b, err := json.Marshal(v)
 	if err != nil {
-		panic(err) // numbers and strings
+		panic(err) // cannot fail: the value has only numbers and strings
 	}
 	return b
 }

@@ -34,7 +34,7 @@ func (d *Dir) ReadFrom(buf []byte, offset int64, maxBytes int, upTo int64) ([]by
 	}
 }
 
-// FindFrom is Find over the topic: it finds what ReadFrom reads.
+// FindFrom is like ReadFrom, but returns Records as Find does.
 func (d *Dir) FindFrom(offset int64, maxBytes int, upTo int64) (Records, error) {
 	for {
 		v, c, err := d.find(offset)
@@ -83,9 +83,10 @@ func (d *Dir) Covered(offset int64) bool {
 	return len(c.list) > 0 && offset < c.list[len(c.list)-1].ID.Offset
 }
 
-// Walk calls fn for each batch of the topic from the one that holds from on, up to upTo (exclusive): those of the newest
-// checkpoint, empty ones too, then the log's, control batches too. A batch is valid only during the call. The first error
-// of fn ends the walk and is returned. Any goroutine may call it.
+// Walk calls fn for each batch of the topic, from the one that contains from up to upTo (exclusive).
+// It visits the newest checkpoint's batches, including empty ones, and then the log's, including
+// control batches. A batch is valid only during the call. The first error of fn ends the walk and is
+// returned. Any goroutine may call it.
 func (d *Dir) Walk(from, upTo int64, fn func(record.Batch) error) error {
 	step := func(b record.Batch) error {
 		if err := fn(b); err != nil {

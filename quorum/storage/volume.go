@@ -18,7 +18,7 @@ import (
 const (
 	segmentShare = 8       // a segment takes at most this fraction of the volume
 	leastSegment = 1 << 20 // however small the volume is
-	reserveShare = 4       // the same for the reserve; with half of a small volume reserved, a quorum could never start
+	reserveShare = 4       // the same for the reserve; a quorum could never start if half of a small volume were reserved
 )
 
 // fit limits the options by the size of the volume. A volume of 0 means unlimited.

@@ -29,8 +29,8 @@ type Limits struct {
 	PerIP       int           // at the limit, a new connection evicts the longest idle one of its address
 	AcceptRate  int           // new connections per second; more wait in the backlog
 	FirstByte   time.Duration // from accepting to the first byte
-	Frame       time.Duration // for each step bytes of a request
-	Write       time.Duration // for each step bytes of a response
+	Frame       time.Duration // timeout for reading each part of a request; a part has step bytes
+	Write       time.Duration // timeout for writing each part of a response
 	Idle        time.Duration // between two requests
 }
 
@@ -236,7 +236,7 @@ func addressOf(a net.Addr) netip.Addr {
 	return netip.Addr{}
 }
 
-// serve reads on a goroutine of its own and writes on this one.
+// serve starts a goroutine that reads requests, and writes the responses on the calling one.
 func (s *Server) serve(ctx context.Context, c *Conn) {
 	var reading sync.WaitGroup
 	reading.Go(func() {

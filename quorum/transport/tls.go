@@ -45,7 +45,7 @@ func (secure Secure) Accept(conn net.Conn, in *bufio.Reader) (*tls.Conn, error) 
 	return c, err
 }
 
-// begun is a connection of which some bytes have been read.
+// begun is a connection whose first bytes have already been buffered.
 type begun struct {
 	net.Conn
 	in io.Reader

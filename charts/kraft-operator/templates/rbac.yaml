@@ -7,8 +7,8 @@ kind: ServiceAccount
 metadata: {{- include "kraft.metadata" (dict "root" . "name" $account.name "namespace" .Release.Namespace "annotations" .Values.serviceAccount.annotations) | nindent 2 }}
 {{- end }}
 {{- if .Values.rbac.create }}
-{{- /* As generated: what the operator does in namespaces with quorums, and in its own. Where it watches some namespaces
-only, it gets the first in each of these, and nothing in the others. */}}
+{{- /* role.yaml is generated, and has one role for namespaces with quorums and one for the operator's own. With
+watchNamespaces, the operator gets the first role in each of those namespaces, and no permissions in the others. */}}
 {{- range splitList "\n---\n" (.Files.Get "files/role.yaml") }}
 {{- $role := fromYaml . }}
 {{- $places := list (dict "kind" $role.kind "name" (printf "%s-manager" $name) "namespace" $.Release.Namespace) }}

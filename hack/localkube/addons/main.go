@@ -17,7 +17,7 @@ import (
 
 func main() {
 	address := flag.String("dns", ":53", "`ADDRESS` of the DNS server")
-	folder := flag.String("volumes", "", "the `FOLDER` that gets a folder for each volume")
+	folder := flag.String("volumes", "", "the `DIRECTORY` that gets a subdirectory for each volume")
 	flag.Parse()
 	ctrl.SetLogger(logr.FromSlogHandler(slog.NewTextHandler(os.Stderr, nil)))
 	if err := run(*address, *folder); err != nil {

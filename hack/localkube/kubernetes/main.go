@@ -1,6 +1,6 @@
-// Command kubernetes is all programs of Kubernetes, and etcd, in one binary: it acts
-// as the program whose name it is called by; hack/localkube/build makes the links. One
-// binary links once, which is several times quicker than seven, and a third of their size.
+// Command kubernetes combines all Kubernetes programs and etcd in one binary, and runs the one that
+// its file name selects. hack/localkube/build creates the links. One binary links several times faster
+// than seven, and is a third of their size.
 package main
 
 import (

@@ -18,7 +18,7 @@ import (
 
 // Catalog is the content of a location, from one complete listing and the manifests.
 type Catalog struct {
-	Histories []*History // oldest first; only those with a chain that got past its base
+	Histories []*History // oldest first; only those that have a chain with a complete base
 
 	store   store.Store
 	chains  []*Chain // all, including those whose base was never completed

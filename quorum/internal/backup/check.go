@@ -17,7 +17,7 @@ import (
 )
 
 const (
-	recheckInterval = 10 * time.Minute // while there is a finding; also the minimum age of a damaged chain that is replaced
+	recheckInterval = 10 * time.Minute // while a check has found a problem; also the minimum age of a damaged chain that is replaced
 	keptChains      = 3                // the newest chains, which retention never deletes
 	checkQueue      = 4
 )

@@ -162,7 +162,7 @@ func (ch *chooser) atTime(ctx context.Context, t time.Time) ([]Point, error) {
 			after = next
 		}
 	}
-	if failure != nil { // a chain that ended before the time may lack the last mark of the unreadable one
+	if failure != nil { // the unreadable chain may have a later mark than a chain that ended before the time
 		points = slices.DeleteFunc(points, func(p Point) bool { return p.Chain.To.Before(t) })
 	}
 	if len(points) > 0 {
@@ -302,7 +302,8 @@ func (ch *chooser) read(ctx context.Context, c *Chain, i int) (*object, error) {
 	return o, nil
 }
 
-// withLastGoodPoint adds to a chain's damage the last point that is unaffected, given how many of its log objects are good.
+// withLastGoodPoint adds the last restorable point to the error for a damaged chain, given how many of
+// its log objects are usable.
 func (c *Catalog) withLastGoodPoint(chain *Chain, good int, err error) error {
 	if _, ok := errors.AsType[*DamageError](err); !ok {
 		return err

@@ -47,7 +47,7 @@ type mark struct {
 
 type manifest struct {
 	Owner          string     `json:"owner,omitempty"` // on Kubernetes, NAMESPACE/NAME of the resource
-	Origin         string     `json:"origin"`          // the cluster id with which this line of restores began
+	Origin         string     `json:"origin"`          // the cluster id of the original quorum, which restores inherit
 	Topic          string     `json:"topic"`
 	SnapshotOffset int64      `json:"snapshotOffset,omitempty"`
 	SnapshotEpoch  raft.Epoch `json:"snapshotEpoch,omitempty"`

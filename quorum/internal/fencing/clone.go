@@ -7,14 +7,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// A voter that starts cannot tell from its disk whether that is a clone whose original runs elsewhere. If both took part in
-// elections, two majorities could have no process in common. So the voter first probes the address of every voter, including
-// its own, and every bootstrap server. Meanwhile it fetches, but holds its elections.
+// A starting voter cannot tell from its disk whether it is a clone of a member that runs elsewhere,
+// the original. If both took part in elections, two majorities could have no process in common. So the
+// voter first probes the address of every voter, including its own, and every bootstrap server.
+// Meanwhile it fetches, but takes no part in elections.
 
 // roundInterval is the pause between two rounds of probes.
 const roundInterval = 200 * time.Millisecond
 
-// ProbeResult is what one probe shows about an original. The largest result of a round counts.
+// ProbeResult is what one probe shows about the existence of an original. The largest result of a
+// round counts.
 type ProbeResult uint8
 
 // The results of a probe.
@@ -53,7 +55,8 @@ type cloneCheck struct {
 	result    ProbeResult // of the current round so far
 	contact   bool        // another member has been heard from, so the network is up
 
-	// Peers have rejected this process as a duplicate from rejectedSince to rejectedLast. 0: they do not.
+	// Peers have rejected this process as a duplicate from rejectedSince to rejectedLast. Both are 0 if no
+	// peer rejects it.
 	rejectedSince, rejectedLast raft.Instant
 }
 
@@ -114,7 +117,7 @@ func (g *Guard) StartRound(now raft.Instant) []raft.Peer {
 func (g *Guard) OnProbe(now raft.Instant, result ProbeResult) {
 	c := &g.check
 	if result == OriginalFound {
-		// Go silent at once, but finish the round: its probes let the leader report the clone.
+		// Stop sending at once, but finish the round: its probes let the leader report the clone.
 		c.hold = raft.Hold{Elections: true, Requests: true}
 	}
 	c.result = max(c.result, result)

@@ -42,8 +42,9 @@ func LastCommitted(log Log) wire.Fingerprint {
 	return f
 }
 
-// IsForeign reports whether the other end of a new connection has committed a different batch than this member at some
-// offset. A clone of this member is let in, so that it learns that it is one.
+// IsForeign reports whether the other end of a new connection has committed a different batch than
+// this member at some offset. A clone of this member is admitted, so that it can learn that it is a
+// clone.
 func IsForeign(log Log, self, peer *wire.Introduction) bool {
 	return peer.ClusterID == self.ClusterID && peer.Key != self.Key && contradicts(log, false, peer.Fingerprint)
 }

@@ -16,12 +16,14 @@ type VoterReport struct {
 	Table        *wire.MemberTable // set by a leader that has committed a record in its epoch
 }
 
-// IsNewVoter decides whether a static voter with an empty directory is new. Otherwise its volume is missing, and it would vote
-// without the records that it has acknowledged. It is new if all other voters are, or if they started a little earlier and
-// their leader has committed records without ever seeing it. waitsFor explains an open decision; an error means "not new".
+// IsNewVoter decides whether a static voter with an empty directory is new. If it is not, its volume
+// is missing, and it would vote without the records that it has acknowledged. The voter is new if all
+// other voters are new too, or if their leader has committed records without ever seeing it. waitsFor
+// explains why there is no decision yet; an error means "not new".
 //
-// In both cases all voters must respond, however long that takes. After a power failure a majority may lack its volumes,
-// and a silent voter may be the only one that has the records, or that knows of a later leader.
+// In both cases all voters must respond, however long that takes. After a power failure a majority may
+// lack its volumes, and a silent voter may be the only one that has the records, or that knows of a
+// later leader.
 func IsNewVoter(reports []VoterReport, voters raft.VoterSet, self raft.NodeID) (isNew bool, waitsFor string, err error) {
 	newest := VoterReport{Voter: raft.None}
 	silent := slices.DeleteFunc(slices.Clone(voters), func(v raft.Voter) bool { return v.Key.ID == self })

@@ -238,7 +238,7 @@ func parseState(b []byte) (any, error) {
 		return s, exact(b, storage.PlainQuorumState(election, s.Version, voters))
 	}
 	want := storage.EncodeQuorumState(election, s.Version, voters)
-	if !bytes.HasSuffix(b, []byte(" ")) { // as it was written before it had a spare
+	if !bytes.HasSuffix(b, []byte(" ")) { // earlier releases did not pad the file
 		want = bytes.TrimRight(want, " ")
 	}
 	return s, exact(b, want)

@@ -161,7 +161,7 @@ func (l *logVerifier) readCheckpoints() error {
 			if p.Err != nil {
 				whole = false
 				l.find(Damage, l.file(name), p.Position, -1, doCheckpoint, "%v", p.Err)
-				return nil //nolint:nilerr // it is found
+				return nil //nolint:nilerr // the error is already recorded as a finding
 			}
 			controls, err := controlsOf(p)
 			for _, r := range controls {

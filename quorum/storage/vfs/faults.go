@@ -46,7 +46,7 @@ type Call struct {
 }
 
 // ShortWrite as a hook's error lets the first N bytes of a write through and then fails with Err.
-type ShortWrite struct { //nolint:errname // an instruction to the wrapper before it is an error
+type ShortWrite struct { //nolint:errname // it is mainly an instruction to the wrapper
 	N   int
 	Err error
 }

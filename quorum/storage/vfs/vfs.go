@@ -95,7 +95,7 @@ func ReadFile(fsys FS, name string) ([]byte, error) {
 		return nil, err
 	}
 	defer f.Close()
-	data, err := io.ReadAll(io.NewSectionReader(f, 0, maxWhole+1)) // not by Size: devices have none
+	data, err := io.ReadAll(io.NewSectionReader(f, 0, maxWhole+1)) // read to the end, because a device reports no size
 	if err == nil && len(data) > maxWhole {
 		err = &fs.PathError{Op: "read", Path: name, Err: fmt.Errorf("more than %d bytes, expected a small file", maxWhole)}
 	}
