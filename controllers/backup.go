@@ -110,7 +110,8 @@ func exitMessage(pod *corev1.Pod) string {
 	return shortNote(strings.TrimPrefix(strings.TrimSpace(terminationMessage(pod)), token(pod)+": "))
 }
 
-// restoredFrom returns what the members report about a restore. known is false if none of them can tell.
+// restoredFrom returns what the members report about a restore. known is false if no member has that
+// information yet.
 func restoredFrom(responses []*status.Member) (restored *status.Restored, known bool) {
 	for _, m := range responses {
 		// A member reports the restore once it has committed that record.
@@ -192,7 +193,7 @@ func backupStatus(state *status.Backup, last *v1alpha1.BackupStatus) *v1alpha1.B
 	next := &v1alpha1.BackupStatus{
 		History: state.History, Offset: state.Offset, Time: timePointer(state.Time), VerifiedTime: timePointer(state.VerifiedTime),
 	}
-	if !state.OldestTime.IsZero() { // rounded up, so that it can be restored
+	if !state.OldestTime.IsZero() { // round up, so that the reported time can be restored
 		next.OldestTime = timePointer(state.OldestTime.Add(time.Second - 1))
 	}
 	if last != nil && last.History == next.History {
@@ -230,7 +231,8 @@ func backedUp(s *scope) metav1.Condition {
 	return metav1.Condition{Status: metav1.ConditionTrue, Reason: b.state.Reason, Message: b.state.Message}
 }
 
-// knownBackupReason keeps a Pod's response from making the whole status invalid.
+// knownBackupReason replaces an unknown reason from the backup's Pod, which could make the whole
+// status invalid.
 func knownBackupReason(reason string) string {
 	switch reason {
 	case status.BackupStarting, status.BackupNotFollowing, status.BackupStoreFailing, status.BackupCheckFailed,

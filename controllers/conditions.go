@@ -81,7 +81,7 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	default:
 		flag(v1alpha1.ConditionReconciling, unready != "", v1alpha1.ReasonMembersNotReady, unready)
 	}
-	// These steps run without a leader, and say more than that it is missing.
+	// These steps run without a leader, so their reason is more informative than "no leader".
 	building := reason == v1alpha1.ReasonRecovering ||
 		!formed && (reason == v1alpha1.ReasonBootstrapping || reason == v1alpha1.ReasonRestoring)
 	switch {

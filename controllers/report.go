@@ -423,7 +423,7 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 		outdated = outdated || (!p.Terminating && plan.Outdated(o, p))
 	}
 	switch {
-	case outdated && (out.reason == v1alpha1.ReasonInvalidTemplate || o.Revision.Invalid != ""): // no member is restarted for it
+	case outdated && (out.reason == v1alpha1.ReasonInvalidTemplate || o.Revision.Invalid != ""): // no member is restarted for an invalid revision
 	case outdated && (!o.Revision.Stored || !o.Revision.Config): // the dry run of its Pod is still to come
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):
 		next.StartedAt, next.CompletedAt = timePointer(o.Now), nil

@@ -153,7 +153,7 @@ func (s *scope) wantRoute(e resources.ExternalEndpoint) routeState {
 	ours := resources.ReadRoute(want)
 	if other := resources.ConflictingRoute(ours, s.outside.routes); other != nil {
 		uses := fmt.Sprintf("%s %s/%s already uses %s on Gateway %s", want.GetKind(), other.Namespace, other.Name, e.Address(nil, nil), spec.Gateway.Name)
-		if other.Accepted(ours) == nil { // the Gateway may still reject it, so it must not cost us a working route
+		if other.Accepted(ours) == nil { // the Gateway may still reject the other route, so keep ours
 			s.externalPending(s.awaitedSince(s.mq), "%s; waiting for the Gateway to accept or reject it", uses)
 			return s.keepRoute(e)
 		}

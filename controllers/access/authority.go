@@ -242,7 +242,7 @@ func Operator(r *Record, now time.Time) (func(nodeID int32) *tls.Config, error) 
 		return &tls.Config{
 			MinVersion:           tls.VersionTLS13,
 			GetClientCertificate: func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { return &own, nil },
-			InsecureSkipVerify:   true, //nolint:gosec // the name of the node is checked below, which says more than a host's
+			InsecureSkipVerify:   true, //nolint:gosec // the node ID is verified below, which is stricter than the host name
 			VerifyConnection: func(c tls.ConnectionState) error {
 				name, err := trust.Verify(c.PeerCertificates, now)
 				if err == nil && (!name.IsMember() || name.Node != nodeID) {

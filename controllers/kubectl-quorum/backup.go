@@ -16,7 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// showBackup prints how old the backup is and how far back it reaches, and from which one the quorum was restored.
+// showBackup prints the backup's age and how far back it reaches, and the backup that the quorum was
+// restored from.
 func showBackup(w io.Writer, s *v1alpha1.MetadataQuorumStatus, now time.Time) {
 	at := func(t *metav1.Time) string {
 		return fmt.Sprintf("%s (%s ago)", t.UTC().Format(time.RFC3339), duration.HumanDuration(max(now.Sub(t.Time), 0)))

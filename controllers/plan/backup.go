@@ -52,8 +52,8 @@ func (DeleteBackupPod) traits() (impact, string) { return optional, "delete the 
 // BackupPodName is the Pod, and the ServiceAccount, of a quorum's backup.
 func BackupPodName(quorum string) string { return quorum + "-backup" }
 
-// forceDeleteAfter is how long after its grace period a Pod counts as stuck on a lost node. If it still
-// runs there, no harm is done: two backups never write the same object.
+// forceDeleteAfter is how long after its grace period a Pod counts as stuck on a lost node. Replacing
+// a Pod that still runs there is harmless, because two backups never write the same object.
 const forceDeleteAfter = time.Minute
 
 // backupActions keeps the backup's ServiceAccount and Pod as the spec describes them.

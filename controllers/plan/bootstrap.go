@@ -67,7 +67,7 @@ func createIdentity(o Observation) (Step, bool) {
 // checked that they agree.
 func adopt(o Observation, claims []Claim) (Step, bool) {
 	id := Identity{ClusterID: claims[0].ClusterID, Image: claims[0].Image, Voters: slices.Clone(claims[0].Initial)}
-	if Restores(id.Voters) { // it starts with one voter, which must not be taken for its wanted size
+	if Restores(id.Voters) { // a restore starts with one voter, which must not be taken for the wanted number
 		id.Baseline = &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}
 	}
 	if id.Sealed = mayHaveLog(id.Voters, claims); id.Sealed {

@@ -255,7 +255,7 @@ func voterFreesQuota(o Observation) bool {
 	return slices.ContainsFunc(voterSet(o), func(m member) bool {
 		diskGoes := m.claim == nil || m.claim.Deleting
 		if m.pod == nil {
-			return diskGoes && gateLeader(o).Reason == "" // without a leader it gets no new disk
+			return diskGoes && gateLeader(o).Reason == "" // without a leader, the voter gets no new disk
 		}
 		return m.pod.ended() && !m.pod.Terminating && !m.pod.Rejected && !diskGoes
 	})

@@ -35,7 +35,7 @@ type Observation struct {
 	External    External
 	Security    Security
 	Backup      Backup
-	Restored    *Restored // nil if no member can tell
+	Restored    *Restored // nil if no member has that information yet
 	Conflicts   []Conflict
 	Orphans     []Orphan
 	Revision    Revision // the wanted revision, from which every Pod should be created
@@ -107,7 +107,7 @@ type Replacement struct {
 type Baseline struct {
 	Spec int32 // voters.replicas
 	Set  int32 // size of the voter set
-	Size int64 // storage.size in bytes, 0 once it was edited
+	Size int64 // storage.size in bytes; 0 once the user has edited it
 }
 
 // InitialVoter is a member of the first voter set. Its PVC may be formatted with the planned directory

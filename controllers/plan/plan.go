@@ -23,7 +23,7 @@ type Step struct {
 const (
 	pollQuiet  = 10 * time.Second // nothing to do
 	pollBusy   = time.Second      // something is under way
-	pollPaused = 30 * time.Second // only status
+	pollPaused = 30 * time.Second // only the status is updated
 )
 
 // rules are tried in order, and the first that applies decides. doc.go explains the order.

@@ -38,7 +38,8 @@ func (r *Restore) expired(now time.Time) bool {
 // Restores reports whether the initial voters get their data from a backup.
 func Restores(initial []InitialVoter) bool { return len(initial) == 1 && initial[0].Restore }
 
-// RanRestore reports whether this resource's own restore created the data, rather than that it adopted PVCs.
+// RanRestore reports whether the data comes from this resource's own restore, and not from adopted
+// PVCs.
 func RanRestore(o Observation) bool {
 	return o.Identity != nil && Restores(o.Identity.Voters) && o.Identity.ClusterID == deriveUUID(o.Want.UID, "cluster")
 }

@@ -115,7 +115,7 @@ func crashLooping(o Observation, next member) Refusal {
 }
 
 // gateSteady requires that the Pod's container has never restarted, or has run for long enough since.
-// then names the step that waits, for the message.
+// The parameter then names the waiting step, for the message.
 func gateSteady(o Observation, p *Pod, then string) Refusal {
 	const first, most = 20 * time.Second, 5 * time.Minute
 	if p == nil || p.Restarts == 0 {

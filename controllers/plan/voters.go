@@ -127,12 +127,12 @@ func voterToRemove(o Observation, all []member) member {
 		switch {
 		case slices.ContainsFunc(exchanged, func(l member) bool { return l.id == m.id }):
 			leaves = 3
-		case m.claim != nil && m.claim.Deleting: // while it stays, gateRemoveVoter may not let others leave
+		case m.claim != nil && m.claim.Deleting: // while this voter stays, gateRemoveVoter may keep others from leaving
 			leaves = 2
 		case o.Want.Migrate && o.mismatched(m):
 			leaves = 1
 		}
-		if Fault(o, m.id) != "" { // without appends it stays caught up, so it does not count as broken
+		if Fault(o, m.id) != "" { // on an idle log such a voter stays caught up, so broken misses it
 			full = 1
 		}
 		node := crowd(func(m member) string {

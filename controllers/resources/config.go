@@ -66,7 +66,7 @@ func managedSettings(mq *v1alpha1.MetadataQuorum, clusterID, revision string) ma
 	}
 	return with(optional, map[string]string{
 		"node.id":         config.Reference(envNodeID),
-		"cluster.id":      clusterID, // an empty disk starts as an observer's: quorum run never formats a voter
+		"cluster.id":      clusterID, // a member with an empty disk starts as an observer: quorum run never formats a voter
 		"observer.only":   config.Reference(envObserverOnly),
 		"process.roles":   "controller",
 		"broker.rack":     config.Reference(envRack),

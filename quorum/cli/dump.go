@@ -78,7 +78,7 @@ type dumper struct {
 	name    string // of the file, as shown
 	inUse   bool
 	damages int
-	first   string // the first of them
+	first   string // the first damage found
 }
 
 // dumpLine is one line of -o json. The field that is set determines its kind.

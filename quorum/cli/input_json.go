@@ -183,7 +183,8 @@ func (p jsonPair) bytes() (key, value []byte, err error) {
 	return key, value, err
 }
 
-// or returns the exact bytes if there are any. The text must then be their readable form, or else a user's edit of it is lost.
+// or returns the base64 bytes if they are given, and otherwise the text. If both are given they must
+// match, so that a user's edit of the text is not silently lost.
 func (o optional) or(exact []byte, name string) ([]byte, error) {
 	if exact == nil {
 		return o.bytes, nil

@@ -97,9 +97,10 @@ func onlyTombstones(records iter.Seq2[input, error]) iter.Seq2[input, error] {
 	}
 }
 
-// refuseOtherFormats keeps k=v lines, CSV and JSON from being taken for tombstones. From the first line without a tab that looks
-// like one of these, it holds the lines back. A line with a tab shows that the format is right, and releases them. If none comes,
-// and most of the held lines look alike, it refuses them, unless exist reports that those lines really are keys.
+// refuseOtherFormats keeps k=v lines, CSV and JSON from being taken for tombstones. It buffers the
+// input from the first line that has no tab and looks like one of these formats. A later line with a
+// tab shows that the format is right, and releases the buffered lines. Otherwise, if most of them look
+// like that format, it rejects them, unless exist reports that they really are keys.
 func refuseOtherFormats(records iter.Seq2[input, error], exist func(keys []string) bool) iter.Seq2[input, error] {
 	return func(yield func(input, error) bool) {
 		var held []input
@@ -134,7 +135,7 @@ func refuseOtherFormats(records iter.Seq2[input, error], exist func(keys []strin
 				}
 				continue
 			}
-			const overhead = 200 // of a held line
+			const overhead = 200 // bytes of memory per buffered line
 			held, heldBytes = append(held, r), heldBytes+len(r.Key)+overhead
 			if heldBytes > maxLine && !release() {
 				return

@@ -67,7 +67,7 @@ func (e *Env) read(ctx context.Context, r *remote, what client.ReadOptions, o ou
 	encoder := jsonLines(out)
 	ctx, cancel := log.WithSilence(ctx, r.timeout)
 	defer cancel()
-	warned := what.From <= 0 // a reader that starts at the beginning has no keys to forget
+	warned := what.From <= 0 // a reader that starts at the beginning cannot miss a tombstone that matters
 	warn := func() {
 		if !warned && log.Compacted() {
 			warned = true
@@ -91,7 +91,7 @@ func (e *Env) read(ctx context.Context, r *remote, what client.ReadOptions, o ou
 			_, err = out.WriteString(lineOf(rec))
 		}
 		if err == nil && what.Follow {
-			err = out.Flush() // the user is waiting for it
+			err = out.Flush() // the user is waiting for this record
 		}
 		if err != nil {
 			return fmt.Errorf("read: %w", err)

@@ -75,7 +75,7 @@ type input struct {
 
 // inputError is an error at a position in the input.
 type inputError struct {
-	unit   string // line or record
+	unit   string // "line" or "record"
 	number int
 	err    error
 }

@@ -48,7 +48,7 @@ type verified struct {
 	Meta      dumpMeta          `json:"meta"`
 	Logs      []verifiedLog     `json:"logs"`
 	Findings  []inspect.Finding `json:"findings"`
-	Unlisted  int               `json:"unlisted"` // more findings
+	Unlisted  int               `json:"unlisted"` // number of findings that are not listed
 }
 
 type verifiedLog struct {

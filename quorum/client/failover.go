@@ -17,7 +17,7 @@ import (
 const (
 	stallAfter    = 300 * time.Millisecond // without a byte of the response
 	probeInterval = 100 * time.Millisecond
-	avoidFor      = 2 * time.Second // a member that was given up is not dialed again, unless it becomes the leader
+	avoidFor      = 2 * time.Second // how long an abandoned member is not dialed again, unless it becomes the leader
 )
 
 // topology is the content of a Metadata response.
@@ -69,7 +69,7 @@ type stall struct {
 	stopProbes context.CancelFunc
 }
 
-// learn takes over a topology unless it has no leader or is outdated, and reports whether it did.
+// learn adopts a topology unless it has no leader or is outdated, and reports whether it did.
 func (f *failover) learn(t topology) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -106,7 +106,7 @@ func (f *failover) candidates() []string {
 	return all
 }
 
-// avoids reports whether the address was given up a moment ago.
+// avoids reports whether requests to the address were aborted a moment ago.
 func (f *failover) avoids(address string) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()

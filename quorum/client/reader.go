@@ -100,7 +100,7 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 	if until := r.leaderUntil.Load(); until != nil && time.Now().Before(*until) {
 		version = fetchVersionNoRedirect
 	}
-	mayMove := time.Since(r.replicaSince) > stayOnReplica && r.position.offset >= r.wanted.Load() // a load might start over
+	mayMove := time.Since(r.replicaSince) > stayOnReplica && r.position.offset >= r.wanted.Load() // moving to another member could restart a load
 	if !verified || version == fetchVersionNoRedirect || mayMove {
 		r.replica = ""
 	}
@@ -236,7 +236,7 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.session.client.topic(), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	extra := wait
 	if r.replica != "" {
-		extra -= k.timeout / 2 // no election ends the wait for a silent observer, and the leader can serve instead
+		extra -= k.timeout / 2 // a silent observer triggers no election that would end the wait, and the leader can serve instead
 	}
 	err := k.requestBetween(req, fetchVersionNoRedirect, version, extra, resp)
 	if err == nil {

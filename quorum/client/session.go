@@ -155,7 +155,7 @@ func (s *session) leader(ctx context.Context) (topology, error) {
 			}
 			failures = append(failures, cmp.Or(err, errNoLeader))
 			if errors.Is(err, errNoLeader) && started == len(candidates) {
-				return topology{}, err // an election: asking again is faster than waiting for the member that caused it
+				return topology{}, err // an election is running: a retry is faster than waiting for the failed leader
 			}
 		}
 	}

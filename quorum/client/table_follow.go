@@ -11,10 +11,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// A tombstone that compaction has removed shows only as a gap in the offsets, and compaction removes it no earlier than
-// delete.retention.ms after it was written. So a gap is harmless if the table was up to date just before. During a load gaps
-// are normal, and harmless as long as the load is not interrupted for long and stays with one member: members compact at
-// different times, so one may still have a value whose tombstone another has removed.
+// A reader sees a tombstone that compaction has removed only as a gap in the offsets. Compaction
+// removes it no earlier than delete.retention.ms after it was written, so a gap is harmless if the
+// table was up to date just before. During a load, gaps are normal. They are harmless if the load has
+// no long interruption and stays with one member. Members compact at different times, so one may still
+// have a value whose tombstone another has removed.
 const (
 	gapHarmlessFor     = 2 * fetchWait
 	gapHarmlessLoading = 30 * time.Second

@@ -48,7 +48,7 @@ func (s *session) write(ctx context.Context, w *batchWrite) (mark, error) {
 		if !k.versions.Conditions && slices.ContainsFunc(w.records, Record.conditional) {
 			return ErrNoConditions
 		}
-		// In another log the conditions' offset may be valid by chance.
+		// In another log, the conditions could hold by chance.
 		if b := w.basis; b != nil && (b.cluster != k.cluster || b.epoch != k.epoch) {
 			if err := s.verify(k, *b, -1); err != nil {
 				return err

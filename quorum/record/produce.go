@@ -27,7 +27,7 @@ const (
 
 // Rejection explains why a client's batch is not appended: the error code for the Produce response,
 // the indexes of the invalid records (none if the whole batch is invalid), and a message.
-type Rejection struct { //nolint:errname // it reads as what it is
+type Rejection struct { //nolint:errname // Rejection reads better than RejectionError
 	Code    raft.ErrorCode
 	Records []int
 	Reason  string

@@ -21,7 +21,7 @@ type (
 		Error  raft.ErrorCode // applies to every requested resource
 		Topic  []Setting
 		Member []Setting
-		ID     raft.NodeID // of the member
+		ID     raft.NodeID // the member's node id
 	}
 	// Setting is one key of a configuration.
 	Setting struct {
