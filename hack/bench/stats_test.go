@@ -28,7 +28,7 @@ func TestAGapCountsIfItReachesIntoTheWindow(t *testing.T) {
 	acked := []span{{to: 10}, {to: 100}, {to: 102}, {to: 107}, {to: 108}, {to: 200}}
 	for window, want := range map[span]time.Duration{
 		{100, 110}: 5,
-		{99, 110}:  90, // it began before
+		{99, 110}:  90, // the gap began before the window
 		{100, 150}: 42, // it is still open
 		{120, 150}: 42,
 	} {

@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// stored returns a log in which writer 0 and 1 have two records each, and what the
-// load would remember of them.
+// stored returns a log in which writers 0 and 1 have two records each, and the load that has written
+// them.
 func stored() (*load, map[string][]int64, map[string]string) {
 	l := &load{appended: 4}
 	l.acked[0], l.acked[1] = []int64{3, 5}, []int64{4, 6}

@@ -13,15 +13,15 @@ import (
 	"time"
 )
 
-// equal waits until all members have the same bytes up to the high watermark, finds in them all that was acknowledged,
-// and prints the figures of the run.
+// equal waits until all members have the same bytes up to the high watermark, checks that those
+// contain every acknowledged record, and prints the figures of the run.
 func (c *cluster) equal(v view, least int) {
 	c.t.Helper()
 	var log []byte
 	eventually(c.t, time.Minute, func() string {
 		log = nil
 		for _, m := range c.members {
-			// The member that was started last may have a tail of its own, and catches up.
+			// The member that was started last may still have to truncate an uncommitted tail and catch up.
 			other, end := c.log(m, v.highWatermark)
 			if end != v.highWatermark {
 				return fmt.Sprintf("the log of member %d (%s) to reach offset %d; now %d", m.id, m.kind, v.highWatermark, end)
@@ -70,7 +70,8 @@ func (c *cluster) equal(v view, least int) {
 		len(c.members), len(c.members), v.epoch, len(c.acknowledged), len(c.tails), strings.Join(c.gaps, ", "))
 }
 
-// log returns the batches of a member's log that end below the high watermark, and where they end. It may be at work.
+// log returns the batches of a member's log that end below the high watermark, and where they end. The
+// member may be running.
 func (c *cluster) log(m *member, highWatermark int64) (all []byte, end int64) {
 	segments, _ := filepath.Glob(filepath.Join(m.dir, c.topic.name+"-0", "*.log"))
 	slices.Sort(segments)
@@ -79,7 +80,7 @@ func (c *cluster) log(m *member, highWatermark int64) (all []byte, end int64) {
 		if err != nil {
 			return all, end
 		}
-		const header = 61 // of a record batch, version 2; the length counts from behind its own field
+		const header = 61 // of a version 2 record batch; the length field counts the bytes after itself
 		for len(b) >= header {
 			size := 12 + int(binary.BigEndian.Uint32(b[8:]))
 			base := int64(binary.BigEndian.Uint64(b))

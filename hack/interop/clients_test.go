@@ -12,11 +12,12 @@ import (
 	"time"
 )
 
-// clients are programs that use one client library each, as the library does by default. They take the servers, the topic and a
-// scenario. Most scenarios append, and print what became of their messages: each outcome once. The scenario "member GROUP" prints
-// "record OFFSET" for each record, commits it, and after SIGTERM prints "closed MS". dev.login makes them log in.
-// Two scenarios never end: "write" appends every 200 ms and prints each outcome, and "read" prints "record OFFSET" for new records.
-// CLIENT_SETTINGS holds NAME=VALUE pairs that replace the library's defaults.
+// clients are programs that each use one client library with its defaults. They take the servers, the
+// topic and a scenario. Most scenarios append, and print each distinct outcome once. The scenario
+// "member GROUP" prints "record OFFSET" for each record, commits it, and after SIGTERM prints "closed
+// MS". dev.login makes them authenticate. Two scenarios never end: "write" appends every 200 ms and
+// prints each outcome, and "read" prints "record OFFSET" for new records. CLIENT_SETTINGS holds
+// NAME=VALUE pairs that replace the library's defaults.
 func clients(t *testing.T) map[string]program {
 	t.Helper()
 	all := map[string]program{"sarama": {goClients, "sarama"}, "franz-go": {goClients, "franz-go"}}
@@ -55,20 +56,20 @@ func voter(t *testing.T, lines ...string) string {
 	return client
 }
 
-// No client loses a message that a broker of Kafka would have taken, and one that none would take is refused at once, in a word that
-// the client knows. Each scenario is one that did harm.
+// No client loses a message that a Kafka broker would have accepted. A message that Kafka would reject
+// is rejected at once, with an error code that the client knows. Each scenario reproduces a past bug.
 func TestClientsLoseNothing(t *testing.T) {
 	inTurn(t, asking)
 	programs := clients(t)
 	const ours = "__cluster_metadata"
 	for name, test := range map[string]struct {
-		scenario string // of the programs
+		scenario string // passed to the client programs
 		lines    []string
 		topic    string
-		want     string // of what each client calls the outcome, in small letters and without marks
+		want     string // pattern for each client's name of the outcome, in lower case and without punctuation
 	}{
-		"idle":        {"idle", []string{"producer.id.expiration.ms=1000"}, ours, "^ok$"},                              // a producer that has been forgotten goes on
-		"busy":        {"busy", []string{"append.max.pending=1"}, ours, "^ok$"},                                        // more appends than may wait
+		"idle":        {"idle", []string{"producer.id.expiration.ms=1000"}, ours, "^ok$"},                              // a producer whose state has expired continues
+		"busy":        {"busy", []string{"append.max.pending=1"}, ours, "^ok$"},                                        // more appends than append.max.pending
 		"large":       {"large", nil, ours, "too ?large|larger than the max"},                                          // a message beyond message.max.bytes
 		"other topic": {"large", nil, "orders", "topic ?(exception|error)|(invalid|unknown) topic|topic or partition"}, // there is one topic
 	} {
@@ -76,7 +77,7 @@ func TestClientsLoseNothing(t *testing.T) {
 			server := voter(t, test.lines...)
 			for client, p := range programs {
 				if test.topic != ours && client == "aiokafka" {
-					continue // it asks for the topic again and again, for 40 seconds
+					continue // it retries the topic lookup for 40 seconds
 				}
 				t.Run(client, func(t *testing.T) {
 					if test.scenario == "idle" {

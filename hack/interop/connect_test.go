@@ -10,9 +10,9 @@ import (
 	"time"
 )
 
-// A standalone worker of Kafka Connect copies a file into the topic, with the settings in docs/kafka-compatibility.md,
-// and the topic into another file.
-// The sink goes on over a handoff, and commits how far it has come. The connectors are those of tools/Lines.java.
+// A standalone Kafka Connect worker, with the settings in docs/kafka-compatibility.md, copies a file
+// into the topic and the topic into another file. The sink continues across a handoff, and commits its
+// offset. The connectors are in tools/Lines.java.
 func TestKafkaConnect(t *testing.T) {
 	inTurn(t, asking)
 	worker := kafka(t, "org.apache.kafka.connect.cli.ConnectStandalone")

@@ -16,8 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 )
 
-// One of ours follows three real controllers, across the loss of their active one, and our command line describes
-// them in the same words as Kafka's.
+// Our member follows three Kafka controllers across the loss of the active one, and `quorum describe`
+// reports the same as Kafka's tool.
 func TestOursObservesRealControllers(t *testing.T) {
 	inTurn(t, electing)
 	for run, dynamic := range map[string]bool{"static": false, "dynamic": true} {
@@ -39,7 +39,7 @@ func TestOursObservesRealControllers(t *testing.T) {
 	}
 }
 
-// describedAlike compares what our command line and Kafka's tool say of the same quorum.
+// describedAlike compares the output of `quorum describe` and of Kafka's tool for the same quorum.
 func (c *cluster) describedAlike() {
 	c.t.Helper()
 	tool := kafka(c.t, "org.apache.kafka.tools.MetadataQuorumCommand")
@@ -56,7 +56,7 @@ func (c *cluster) describedAlike() {
 	c.describe()
 }
 
-// describe has our command line show every member.
+// describe waits until `quorum describe` shows every member.
 func (c *cluster) describe() {
 	c.t.Helper()
 	at := []string{"--topic", c.topic.name, "--bootstrap-controller", c.controllers()}
@@ -95,7 +95,7 @@ func field(t *testing.T, text, name string) any {
 	return list
 }
 
-// followed checks that one of ours knows the quorum as it is.
+// followed checks that our member has an up-to-date view of the quorum.
 func (c *cluster) followed(m *member) {
 	c.t.Helper()
 	eventually(c.t, 20*time.Second, func() string {

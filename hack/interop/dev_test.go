@@ -52,7 +52,8 @@ func appendOne(t *testing.T, client *kgo.Client) int64 {
 	return r.Offset
 }
 
-// handOff lets another voter lead. On a busy machine a leader may give a handoff up, so that appends go on. It is asked again then.
+// handOff moves leadership to another voter. It retries, because on a busy machine the leader may
+// abort a handoff to let appends continue.
 func (d dev) handOff(t *testing.T) {
 	t.Helper()
 	before := d.describe(t).LeaderID
@@ -65,7 +66,7 @@ func (d dev) handOff(t *testing.T) {
 	})
 }
 
-// described is what `quorum describe status -o json` says, as far as the tests need it.
+// described holds the fields of `quorum describe status -o json` that the tests need.
 type described struct {
 	LeaderID      int   `json:"leaderId"`
 	LeaderEpoch   int   `json:"leaderEpoch"`
@@ -138,7 +139,7 @@ func TestKafkaDumpLogReadsOurSegments(t *testing.T) {
 	}
 }
 
-// dumps is what kafka-dump-log says of each file.
+// dumps returns the output of kafka-dump-log for each file.
 func dumps(t *testing.T, files []string) map[string]string {
 	t.Helper()
 	out := kafka(t, "org.apache.kafka.tools.DumpLogSegments").output(t, "--files", strings.Join(files, ","), "--print-data-log")

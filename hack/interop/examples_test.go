@@ -21,8 +21,8 @@ func examples(t *testing.T, page string) map[string]string {
 	return all
 }
 
-// TestExamplesOfTheClientsPage runs each program of docs/clients.md with the files of a user. It also runs them at a plain quorum,
-// without the lines that the page says to leave out.
+// TestExamplesOfTheClientsPage runs each program of docs/clients.md with the files of a user. It also
+// runs them against a plaintext quorum, without the lines that the page says to leave out.
 func TestExamplesOfTheClientsPage(t *testing.T) {
 	inTurn(t, asking)
 	secure, plain := startDev(t, "--tls"), startDev(t)
@@ -32,7 +32,7 @@ func TestExamplesOfTheClientsPage(t *testing.T) {
 	lib, python := os.Getenv("KAFKA_LIB"), os.Getenv("CLIENTS_PYTHON")
 	for _, test := range []struct {
 		language, file string
-		needs          string // empty: it is missing
+		needs          string // empty if the client is not installed
 		run            program
 	}{
 		{"sh", "example.sh", kcat, program{"sh", "-e"}},

@@ -20,7 +20,7 @@ import (
 
 var heardRecord = regexp.MustCompile(`(?m)^record (\d+)$`)
 
-// heard are the offsets of the records that a member has printed.
+// heard returns the offsets of the records that a member has printed.
 func (p *process) heard() (offsets []int64) {
 	for _, m := range heardRecord.FindAllStringSubmatch(p.text(), -1) {
 		offset, _ := strconv.ParseInt(m[1], 10, 64)
@@ -29,8 +29,9 @@ func (p *process) heard() (offsets []int64) {
 	return offsets
 }
 
-// Each client, with nothing set but servers, topic and group: one member reads and the other stands by. When the first closes, the
-// other goes on where it stopped, also over a handoff of the quorum's leader. The test prints a table of it.
+// Each client sets only the servers, the topic and the group. One member reads and the other stands
+// by. When the first closes, the other resumes from its offset, also across a handoff of the quorum's
+// leader. The test prints the results as a table.
 func TestGroupsOfEveryClient(t *testing.T) {
 	inTurn(t, asking)
 	programs := clients(t)
@@ -52,7 +53,7 @@ func TestGroupsOfEveryClient(t *testing.T) {
 	t.Logf("interop: groups\n%s", &table)
 }
 
-// playGroup returns the cells of one client's row; whatever is not as it should be fails the test.
+// playGroup returns the cells of one client's row. Any wrong result fails the test.
 func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string) (row []string) {
 	// expect waits until one member, and no other, has a record, and returns how long that took.
 	expect := func(offset int64, one *process, others ...*process) string {
@@ -93,7 +94,7 @@ func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string)
 		took := strings.TrimPrefix(m.says(t, `(?m)^closed \d+$`), "closed ")
 		most := 5000
 		if group == "kafkajs" {
-			most += 5000 // it sleeps so long for each broker that it fetches nothing from, and closes only after that
+			most += 5000 // it sleeps this long for each idle broker before it closes
 		}
 		if ms, _ := strconv.Atoi(took); ms > most {
 			t.Errorf("%s took %q ms to close", m.name, took)

@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// kafka-metadata-quorum makes a voter of a member of ours, by the files that our quorum format and the member's own
-// configuration are, and takes it and the leader out again.
+// kafka-metadata-quorum adds our member as a voter, using the member's own configuration and the files
+// of quorum format. It then removes that member and the leader.
 func TestKafkaMetadataQuorumChangesTheVotersOfOurs(t *testing.T) {
 	inTurn(t, electing)
 	tool := kafka(t, "org.apache.kafka.tools.MetadataQuorumCommand")
@@ -29,7 +29,7 @@ func TestKafkaMetadataQuorumChangesTheVotersOfOurs(t *testing.T) {
 	tool.fails(t, "DuplicateVoterException", add(newcomer)...)
 	tool.fails(t, "observer.only=true", add(observer)...)
 	c.advance(1000)
-	for range 2 { // the second is a leader that the removal of the first made
+	for range 2 { // the second round removes the leader that was elected after the first
 		leader := c.settled()
 		tool.output(t, "--bootstrap-controller", c.controllers(), "remove-controller",
 			"--controller-id", strconv.Itoa(leader.id), "--controller-directory-id", leader.directory)
@@ -42,7 +42,7 @@ func TestKafkaMetadataQuorumChangesTheVotersOfOurs(t *testing.T) {
 	c.equal(c.advance(1000), 1<<20)
 }
 
-// kafka-features takes a quorum of static voters of ours to kraft.version 1, from where on voters can be added.
+// kafka-features upgrades our static voters to kraft.version 1, after which voters can be added.
 func TestKafkaFeaturesUpgradesStaticVotersOfOurs(t *testing.T) {
 	inTurn(t, electing)
 	features, tool := kafka(t, "org.apache.kafka.tools.FeatureCommand"), kafka(t, "org.apache.kafka.tools.MetadataQuorumCommand")
@@ -58,7 +58,7 @@ func TestKafkaFeaturesUpgradesStaticVotersOfOurs(t *testing.T) {
 	c.dynamic = true
 	for _, m := range c.members[:3] {
 		m.directory = directoryID(t, m.dir)
-		c.restart(m) // what the log says goes before controller.quorum.voters
+		c.restart(m) // the voter set in the log overrides controller.quorum.voters
 		c.followed(m)
 	}
 	features.fails(t, "kraft.version", "--bootstrap-controller", c.controllers(), "downgrade", "--feature", "kraft.version=0")
@@ -68,7 +68,8 @@ func TestKafkaFeaturesUpgradesStaticVotersOfOurs(t *testing.T) {
 	c.equal(c.advance(1000), 500_000)
 }
 
-// A leader of ours takes static voters of Kafka's to kraft.version 1, takes one of them out and in again, and hands on.
+// Our leader upgrades Kafka's static voters to kraft.version 1, removes one of them, adds it again,
+// and hands off.
 func TestOursChangesTheVotersOfAQuorumWithKafkas(t *testing.T) {
 	inTurn(t, electing)
 	features := kafka(t, "org.apache.kafka.tools.FeatureCommand")
@@ -79,7 +80,7 @@ func TestOursChangesTheVotersOfAQuorumWithKafkas(t *testing.T) {
 	c.lead(ours)
 	at := []string{"--topic", c.topic.name, "--bootstrap-controller", our.controller()}
 	eventually(t, time.Minute, func() string {
-		// Kafka's members tell of themselves at their own pace.
+		// Kafka's members take a while to report their directory ids.
 		if _, stderr, err := features.run(t, "--bootstrap-controller", our.controller(), "upgrade", "--feature", "kraft.version=1"); err != nil {
 			return "kraft.version 1: " + stderr
 		}
@@ -98,8 +99,8 @@ func TestOursChangesTheVotersOfAQuorumWithKafkas(t *testing.T) {
 	c.equal(c.advance(1000), 1<<20)
 }
 
-// Our command line makes a voter of a real controller, and takes it and the active one out again, while one of ours
-// observes.
+// `quorum voter` adds a Kafka controller as a voter, and then removes it and the active controller,
+// while our member observes.
 func TestOurVoterCommandsChangeTheVotersOfRealControllers(t *testing.T) {
 	inTurn(t, electing)
 	c := newCluster(t, true, controller, controller, controller)
@@ -122,7 +123,7 @@ func TestOurVoterCommandsChangeTheVotersOfRealControllers(t *testing.T) {
 	c.equal(c.advance(1000), 100_000)
 }
 
-// votersAre waits until the members of ours and a describe see exactly these voters.
+// votersAre waits until our members and `quorum describe` report exactly these voters.
 func (c *cluster) votersAre(want ...int) {
 	c.t.Helper()
 	eventually(c.t, 30*time.Second, func() string {

@@ -16,11 +16,11 @@ import (
 	"time"
 )
 
-// What TestMain builds. A compiler that ran beside the tests would make members late for elections.
+// The programs that TestMain builds. Compiling during the tests would delay the members' elections.
 var (
 	quorumBinary string // the program under test
 	goClients    string // the program in clients
-	classes      string // the directory of our programs in Java
+	classes      string // the directory of our Java classes
 )
 
 func TestMain(m *testing.M) {
@@ -46,14 +46,14 @@ func TestMain(m *testing.M) {
 	}())
 }
 
-// Most tests here wait: for Java, for elections, for clients. So one of each kind runs beside one of the other. More would be late
-// for elections on two processors.
+// Most tests here wait for Java, elections or clients. So one test of each kind runs at a time. More
+// would delay elections on two CPUs.
 var (
 	electing = make(chan struct{}, 1) // quorums with members that run Java
-	asking   = make(chan struct{}, 1) // clients and tools, at a quorum of ours
+	asking   = make(chan struct{}, 1) // clients and tools that use our quorum
 )
 
-// inTurn lets a test run beside one of the other kind.
+// inTurn runs a test in parallel with at most one test of the other kind.
 func inTurn(t *testing.T, kind chan struct{}) {
 	t.Parallel()
 	kind <- struct{}{}
@@ -65,7 +65,8 @@ type program []string
 
 func quorum() program { return program{quorumBinary} }
 
-// kafka is a class of Apache Kafka, or one of ours that uses it. The test is skipped where its jars could not be had.
+// kafka runs a class of Apache Kafka, or our own class that uses it. The test is skipped if Kafka's
+// jars are missing.
 func kafka(t *testing.T, class string) program {
 	t.Helper()
 	lib := os.Getenv("KAFKA_LIB")
@@ -78,7 +79,7 @@ func kafka(t *testing.T, class string) program {
 	}
 }
 
-// output runs the program to its end and returns what it wrote; it has to succeed.
+// output runs the program, expects it to succeed, and returns its output.
 func (p program) output(t *testing.T, args ...string) string {
 	t.Helper()
 	stdout, stderr, err := p.run(t, args...)
@@ -88,7 +89,7 @@ func (p program) output(t *testing.T, args ...string) string {
 	return stdout
 }
 
-// fails runs the program to its end; it has to fail and to say why.
+// fails runs the program, and expects it to fail with a message.
 func (p program) fails(t *testing.T, why string, args ...string) {
 	t.Helper()
 	stdout, stderr, err := p.run(t, args...)
@@ -109,7 +110,7 @@ func (p program) run(t *testing.T, args ...string) (stdout, stderr string, err e
 	return out.String(), bad.String(), err
 }
 
-// process is a program that runs beside the test, in a directory's log file.
+// process is a background program whose output goes to a log file.
 type process struct {
 	name string
 	cmd  *exec.Cmd
@@ -117,7 +118,8 @@ type process struct {
 	done chan struct{}
 }
 
-// start starts the program; the end of the test kills it, and a failed test shows the end of its log.
+// start starts the program. It is killed when the test ends, and a failed test shows the end of its
+// log.
 func (p program) start(t *testing.T, name string, args ...string) *process {
 	t.Helper()
 	log := filepath.Join(t.TempDir(), name+".log")
@@ -148,12 +150,12 @@ func (p program) start(t *testing.T, name string, args ...string) *process {
 	return started
 }
 
-// send sends the signal; done is closed when the process has ended.
+// send sends the signal; done is closed when the process has exited.
 func (p *process) send(s syscall.Signal) {
-	_ = p.cmd.Process.Signal(s) // it may have ended already
+	_ = p.cmd.Process.Signal(s) // it may have exited already
 }
 
-// text is all that it wrote so far.
+// text returns the process's output so far.
 func (p *process) text() string {
 	b, _ := os.ReadFile(p.log)
 	return string(b)
@@ -172,7 +174,7 @@ func (p *process) says(t *testing.T, pattern string) (line string) {
 	return line
 }
 
-// eventually polls until the condition holds; it says what it waits for while it does not.
+// eventually polls until the condition holds. Until then the condition returns what it is waiting for.
 func eventually(t *testing.T, patience time.Duration, missing func() string) {
 	t.Helper()
 	until(t, patience, 50*time.Millisecond, missing)

@@ -56,8 +56,8 @@ type cluster struct {
 	extra   []string // lines for every configuration
 
 	gaps         []string
-	acknowledged []string // what a leader said was committed
-	tails        [][]byte // logs with an end that their leader alone had
+	acknowledged []string // values that a leader has acknowledged
+	tails        [][]byte // logs with an uncommitted tail that only their leader had
 }
 
 // member is one process and its directory. It has an address of its own, so that its ports stay free while it is down.
@@ -153,13 +153,14 @@ func (c *cluster) configure(m *member) {
 	if m.kind == controller {
 		lines = append(lines, "metadata.max.idle.interval.ms=20")
 	} else {
-		lines = append(lines, "topic.name="+c.topic.name, "topic.id="+c.topic.id) // Kafka's raft server passes over them
+		lines = append(lines, "topic.name="+c.topic.name, "topic.id="+c.topic.id) // Kafka's raft server ignores them
 	}
 	lines = append(lines, c.extra...)
 	m.config = writeFile(c.t, fmt.Sprintf("member-%d.properties", m.id), lines...)
 }
 
-// format gives the member's directory its identity. Kafka's raft server makes its own, but for the first voters.
+// format formats the member's directory. Kafka's raft server formats its own, unless it is an initial
+// voter.
 func (c *cluster) format(m *member, how ...string) {
 	c.t.Helper()
 	args := append([]string{"format", "--cluster-id", c.id, "--config", m.config}, how...)
@@ -173,7 +174,7 @@ func (c *cluster) format(m *member, how ...string) {
 	}
 }
 
-// directoryID is what meta.properties says, which is Kafka's file in ours, too.
+// directoryID reads the id from meta.properties, which has Kafka's format in our members too.
 func directoryID(t *testing.T, dir string) string {
 	t.Helper()
 	meta := readFile(t, filepath.Join(dir, "meta.properties"))
@@ -202,7 +203,7 @@ func (c *cluster) start(members ...*member) {
 	}
 }
 
-// restart kills the member, which does not lead, and starts it again.
+// restart kills a member that is not the leader, and starts it again.
 func (c *cluster) restart(m *member) {
 	c.t.Helper()
 	m.process.send(syscall.SIGKILL)
@@ -220,7 +221,7 @@ func (c *cluster) get(id int) *member {
 	return nil
 }
 
-// controllers lists where the running voters can be asked.
+// controllers lists the addresses of the running voters.
 func (c *cluster) controllers() string {
 	var list []string
 	for _, m := range c.members {
@@ -231,7 +232,8 @@ func (c *cluster) controllers() string {
 	return strings.Join(list, ",")
 }
 
-// view is what a leader says of itself. The high watermark is known once the start of its epoch is committed.
+// view is the state that a leader reports. The high watermark is known once the start of its epoch is
+// committed.
 type view struct {
 	leader        int
 	epoch         int32
@@ -239,8 +241,8 @@ type view struct {
 	logStart      int64
 }
 
-// ask fetches as a reader without an id, which any member answers: a leader with its high watermark, others with whom
-// they follow. Only a leader's word is of use.
+// ask sends an anonymous Fetch. The leader responds with its high watermark, and other members with
+// the leader's id. Only the leader's response is used.
 func (c *cluster) ask(m *member) (view, bool) {
 	if m.kafka == nil {
 		var err error
@@ -295,8 +297,8 @@ func (c *cluster) leader(after int32) view {
 	return v
 }
 
-// advance waits until so many more records are committed. Ours and real controllers are handed them, Kafka's raft
-// servers make their own.
+// advance waits until the given number of further records is committed. It appends them to our members
+// and to Kafka controllers; Kafka's raft servers generate their own.
 func (c *cluster) advance(records int) view {
 	c.t.Helper()
 	first := int64(-1)
@@ -321,7 +323,8 @@ func (c *cluster) advance(records int) view {
 	return v
 }
 
-// append hands records to one of ours, in the only form that Kafka's raft server can read: a value, and nothing else.
+// append appends records at our member, in the only form that Kafka's raft server can read: with only
+// a value.
 func (c *cluster) append(m *member, records int, patience time.Duration) {
 	producer, err := kgo.NewClient(kgo.SeedBrokers(m.client()), kgo.DefaultProduceTopic(c.topic.name), kgo.DisableIdempotentWrite(),
 		kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.RecordPartitioner(kgo.ManualPartitioner()))
@@ -344,7 +347,7 @@ func (c *cluster) append(m *member, records int, patience time.Duration) {
 	}
 }
 
-// alterConfigs has an active controller write so many ConfigRecords, in one batch.
+// alterConfigs makes the active controller write the given number of ConfigRecords in one batch.
 func (c *cluster) alterConfigs(m *member, records int) {
 	req := kmsg.NewPtrIncrementalAlterConfigsRequest()
 	for i := range records {
@@ -358,7 +361,7 @@ func (c *cluster) alterConfigs(m *member, records int) {
 	defer cancel()
 	resp, err := m.kafka.SeedBrokers()[0].Request(ctx, req)
 	if err != nil {
-		return // an election; the caller looks whom to ask
+		return // an election is running; the caller looks up the new leader
 	}
 	for _, r := range resp.(*kmsg.IncrementalAlterConfigsResponse).Resources {
 		if r.ErrorCode == 0 {
@@ -367,7 +370,7 @@ func (c *cluster) alterConfigs(m *member, records int) {
 	}
 }
 
-// lose takes the leader down by the signal, and measures how long nobody could commit. It is up again in the end.
+// lose stops the leader with the signal, measures the time without commits, and restarts it.
 func (c *cluster) lose(signal syscall.Signal) view {
 	c.t.Helper()
 	lost := c.leader(-1)
@@ -388,8 +391,8 @@ func (c *cluster) lose(signal syscall.Signal) view {
 	return v
 }
 
-// loseTail has the leader append what no other voter gets, and kills it. It comes back with that tail, and has to cut it
-// off, as have observers.
+// loseTail makes the leader append records that no other voter gets, and kills it. After its restart
+// it must truncate that tail, and so must the observers.
 func (c *cluster) loseTail() {
 	c.t.Helper()
 	c.settled() // an observer that was just started has found the leader
@@ -402,8 +405,8 @@ func (c *cluster) loseTail() {
 			others = append(others, v)
 		}
 	}
-	// What the leader appends first may still reach the others, as the answer to a Fetch that waited. What it appends after that
-	// is its own, and its observers'.
+	// The leader's first append may still reach the other voters in the response to a parked Fetch. Later
+	// appends reach only its observers.
 	for range 2 {
 		_, before := c.log(m, math.MaxInt64)
 		until(c.t, 30*time.Second, 10*time.Millisecond, func() string {
@@ -434,7 +437,8 @@ func (c *cluster) loseTail() {
 	c.start(m)
 }
 
-// lead makes a member of the kind lead: ours hand over to one of Kafka's, Kafka's are stopped until one of ours wins.
+// lead makes a member of the given kind the leader. Our leaders hand off to Kafka's members; Kafka's
+// leaders are stopped until our member wins.
 func (c *cluster) lead(k kind) {
 	c.t.Helper()
 	for range 15 {
@@ -468,7 +472,7 @@ func (c *cluster) settled() *member {
 	return leader
 }
 
-// handOff has one of ours, which leads, hand over to a member of the kind. Another may be faster.
+// handOff makes our leader hand off to a member of the given kind. Another voter may win the election.
 func (c *cluster) handOff(from *member, k kind) {
 	c.t.Helper()
 	to := c.members[slices.IndexFunc(c.members, func(m *member) bool { return m.kind == k })]
@@ -476,7 +480,7 @@ func (c *cluster) handOff(from *member, k kind) {
 	eventually(c.t, 30*time.Second, func() string {
 		stdout, stderr, _ = quorum().run(c.t, "handoff", "--to", strconv.Itoa(to.id), "--topic", c.topic.name,
 			"--bootstrap-controller", from.controller(), "--admin", from.admin(), "--health", from.health(), "-o", "json")
-		// It has just started: it is about to fetch, or tells the leader its listeners.
+		// The target has just started: it has not fetched yet, or is updating its endpoints.
 		if strings.Contains(stderr, "has not fetched") || strings.Contains(stderr, "a voter change is under way") {
 			return stderr
 		}
@@ -489,7 +493,7 @@ func (c *cluster) handOff(from *member, k kind) {
 	c.gaps = append(c.gaps, fmt.Sprintf("hand off %s→%d %dms", from.kind, h.To, h.WriteGap.Std().Milliseconds()))
 }
 
-// status is what one of ours says of itself.
+// status returns /v1/status of one of our members.
 func (m *member) status() (*status.Member, error) {
 	return (&client.Client{Timeout: time.Second}).Status(context.Background(), m.health())
 }
@@ -509,7 +513,7 @@ func parseUUID(s string) (id [16]byte) {
 	return [16]byte(b)
 }
 
-// newAddress is a loopback address that nobody else uses.
+// newAddress returns an unused loopback address.
 func newAddress() string {
 	b := make([]byte, 3)
 	_, _ = rand.Read(b)

@@ -7,11 +7,11 @@ import (
 	"testing"
 )
 
-// What kafka.tools.TestRaftServer takes for granted.
+// The values that kafka.tools.TestRaftServer assumes.
 const performanceClusterID = "AAAAAAAAAAAAAAAAAAAAAA"
 
-// Members of ours and of Kafka's elect and replicate, whoever has the majority. Each side's leaders are killed and
-// stopped, and all end up with the same bytes.
+// Our members and Kafka's elect and replicate together, whichever side has the majority. Each side's
+// leaders are killed and stopped, and all members end up with the same bytes.
 func TestOursAndKafkasReplicateTheSameBytes(t *testing.T) {
 	inTurn(t, electing)
 	for _, run := range []struct {
@@ -46,7 +46,7 @@ func TestOursAndKafkasReplicateTheSameBytes(t *testing.T) {
 	}
 }
 
-// One of ours follows three of Kafka's, across the loss of their leaders.
+// Our member follows three of Kafka's, across the loss of their leaders.
 func TestOursObservesKafkasRaftServers(t *testing.T) {
 	inTurn(t, electing)
 	for run, dynamic := range map[string]bool{"static": false, "formatted by our quorum format": true} {

@@ -19,17 +19,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// A member of ours on an empty disk joins a real controller whose log does not begin at 0 any more: it is given a snapshot,
-// byte for byte, and goes on from its end. It makes none itself of a topic that is not keyed, but learns of the controller's
-// next ones and cleans its log behind them, so that its disk stays bounded while the log goes on.
+// Our member joins, with an empty disk, a Kafka controller whose log no longer begins at 0. It
+// downloads an identical copy of a snapshot, and continues from its end. With an opaque topic it
+// creates no snapshots itself. It downloads the controller's later ones and deletes the log that they
+// cover, so that its disk usage stays bounded.
 func TestOursTakesSnapshotsOfARealController(t *testing.T) {
-	t.Parallel() // with none of them: for most of its three minutes it waits for a controller to look at its log
+	t.Parallel() // without inTurn: for most of its three minutes it waits for the controller's log cleanup
 	const segment, more = 1 << 20, 3 << 20
 	c := newCluster(t, true, controller)
 	c.extra = []string{"metadata.log.max.record.bytes.between.snapshots=200000", "metadata.max.retention.bytes=10000"}
 	c.configure(c.members[0])
 	c.start(c.members...)
-	theirs := map[string][]byte{} // it keeps none for long
+	theirs := map[string][]byte{} // the controller soon deletes its snapshots
 	note := func() { maps.Copy(theirs, checkpoints(t, c.members[0])) }
 	eventually(t, 4*time.Minute, func() string { // it cleans once a minute
 		if note(); len(theirs) < 3 {
@@ -46,7 +47,7 @@ func TestOursTakesSnapshotsOfARealController(t *testing.T) {
 	written := func() int64 { return c.members[0].usage(t, "*.log") } // its first segment stays
 	held := func() int64 { return m.usage(t, "*.log", "*.checkpoint*") }
 	took := []int64{0} // ends of the snapshots
-	var peaks []int64  // of the bytes on its disk, before each
+	var peaks []int64  // disk usage before each snapshot
 	for round := range 3 {
 		began, most := written(), int64(0)
 		for round > 0 && written() < began+more {
@@ -54,7 +55,7 @@ func TestOursTakesSnapshotsOfARealController(t *testing.T) {
 			note()
 			most = max(most, held())
 		}
-		eventually(t, 2*time.Minute, func() string { // it looks once a minute
+		eventually(t, 2*time.Minute, func() string { // the member checks for snapshots once a minute
 			note()
 			most = max(most, held())
 			s, err := m.status()
@@ -70,7 +71,7 @@ func TestOursTakesSnapshotsOfARealController(t *testing.T) {
 			}
 			took = append(took, s.Snapshot.Offset)
 			peaks = append(peaks, most)
-			// What was written since, for which there was no snapshot yet, and what was left after the last.
+			// The limit covers the records written since the last snapshot, and what remained after it.
 			if bound := written() - began + 2*segment; most > bound {
 				t.Errorf("our disk held %d bytes, want at most %d", most, bound)
 			}
@@ -92,8 +93,8 @@ func TestOursTakesSnapshotsOfARealController(t *testing.T) {
 		len(theirs), took[1:], compared, largest, peaks, held(), written())
 }
 
-// overwrite has the real controller write ConfigRecords, so many times 100 for the same 100 resources: its snapshots stay
-// small.
+// overwrite makes the Kafka controller write rounds of 100 ConfigRecords for the same 100 resources,
+// so that its snapshots stay small.
 func (c *cluster) overwrite(times int) {
 	c.t.Helper()
 	m := c.get(c.leader(-1).leader)
@@ -115,7 +116,7 @@ func (c *cluster) overwrite(times int) {
 	}
 }
 
-// usage is the size of a member's log, or with its snapshots.
+// usage returns the size of a member's log, optionally including its snapshots.
 func (m *member) usage(t *testing.T, patterns ...string) (size int64) {
 	t.Helper()
 	for _, pattern := range patterns {
@@ -150,16 +151,16 @@ func checkpoints(t *testing.T, m *member) map[string][]byte {
 	return all
 }
 
-// Kafka's dump-log finds our own checkpoints sound, too.
+// kafka-dump-log accepts our checkpoints, too.
 func TestKafkaDumpLogReadsOurCheckpoints(t *testing.T) {
 	inTurn(t, asking)
 	d := startDev(t)
 	client := d.client(t)
 	value := bytes.Repeat([]byte("x"), 900_000)
-	for n := range 26 { // a snapshot is made of each 20 MiB
+	for n := range 26 { // each 20 MiB triggers a snapshot
 		r := &kgo.Record{Key: fmt.Appendf(nil, "key-%d", n%3), Value: value}
 		if n == 10 {
-			r = &kgo.Record{Key: []byte("gone")} // a deletion
+			r = &kgo.Record{Key: []byte("gone")} // a tombstone
 		}
 		if err := client.ProduceSync(t.Context(), r).FirstErr(); err != nil {
 			t.Fatal(err)

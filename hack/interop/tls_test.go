@@ -19,7 +19,7 @@ func (d dev) userFile(user, name string) string {
 	return filepath.Join(d.dir, "access", "user-"+user, name)
 }
 
-// login is the environment with which the programs of clients log in as a user.
+// login returns the environment with which the client programs authenticate as a user.
 func (d dev) login(t *testing.T, user, version string) program {
 	t.Helper()
 	settings, err := config.ReadProperties([]byte(readFile(t, d.userFile(user, "librdkafka.properties"))))
@@ -35,7 +35,8 @@ func (d dev) login(t *testing.T, user, version string) program {
 	}
 }
 
-// TestRealClients log in by TLS 1.2 and 1.3, append, and read with a group. With a wrong password, role or authority they say so.
+// Real clients authenticate over TLS 1.2 and 1.3, append, and read with a group. They report a wrong
+// password, role or CA.
 func TestRealClients(t *testing.T) {
 	inTurn(t, asking)
 	programs := clients(t)
@@ -90,7 +91,7 @@ func TestKcatTakesTheFileOfAUserAsItIs(t *testing.T) {
 	}
 }
 
-// TestKafkasToolsAdminister with the files of a user as they are: they describe, add a voter and remove it.
+// Kafka's tools describe the quorum, add a voter and remove it, using a user's files unchanged.
 func TestKafkasToolsAdminister(t *testing.T) {
 	inTurn(t, asking)
 	d := startDev(t, "--tls")
@@ -110,7 +111,8 @@ func TestKafkasToolsAdminister(t *testing.T) {
 		{tool(newcomer, "add-controller"), "Added controller 1000"},
 		{tool(certificate, "describe --status"), `CurrentVoters:.*"id": ?1000`},
 	})
-	// The new voter tells its other listeners half a second later, and a removal just then is refused. A new JVM takes longer.
+	// The new voter reports its other listeners half a second later, and a removal at that moment is
+	// refused. Starting a new JVM takes longer than that.
 	runTools(t, []toolCall{
 		{tool(certificate, "remove-controller --controller-id 1000 --controller-directory-id "+directoryID(t, filepath.Join(d.dir, "1000"))), "Removed .*1000"},
 		{tool(certificate, "describe --status"), `CurrentVoters: *\[(\{"id": ?[012],[^}]*\},? ?){3}\]`},

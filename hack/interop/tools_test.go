@@ -10,8 +10,8 @@ import (
 	"time"
 )
 
-// Kafka's own tools say of a quorum what they say of Kafka. What it does not offer they are refused at once, with a sentence that
-// says what to do.
+// Kafka's tools report the same for a quorum as for Kafka. Unsupported requests are refused at once,
+// with a message that says what to do.
 func TestKafkasTools(t *testing.T) {
 	inTurn(t, asking)
 	d := startDev(t)
@@ -53,7 +53,7 @@ func TestKafkasTools(t *testing.T) {
 	runTools(t, calls)
 }
 
-// toolCall is a class below org.apache.kafka.tools with its arguments, and a pattern for its answer.
+// toolCall is a class below org.apache.kafka.tools with its arguments, and a pattern for its output.
 type toolCall struct{ command, says string }
 
 // runTools runs Kafka's tools one after the other in one process.
@@ -78,7 +78,8 @@ func runTools(t *testing.T, tests []toolCall) {
 		if !regexp.MustCompile(test.says).MatchString(answers[i]) {
 			t.Errorf("%s: want %s, got\n%s", test.command, test.says, answers[i])
 		}
-		// The first one pays for what all load. The others would wait for a minute for what they do not get.
+		// The first call includes the time to load classes. The others would wait a minute for a missing
+		// response.
 		if ms, _ := strconv.Atoi(codes[i][2]); i > 0 && ms > 30_000 {
 			t.Errorf("%s took %d ms", test.command, ms)
 		}

@@ -62,7 +62,7 @@ type figures struct {
 	puts, deletions, retries, kills, stops, snapshots, reads, kcats, records atomic.Int64
 }
 
-// history is one quorum and all that was appended to it.
+// history is one quorum and every record that was appended to it.
 type history struct {
 	*quorum
 	seed   uint64
@@ -126,7 +126,7 @@ func newHistory(t *testing.T, seed uint64, sum *figures) *history {
 	return h
 }
 
-// play does things at random until each member has made ten snapshots.
+// play performs random operations until each member has created ten snapshots.
 func (h *history) play() {
 	for step := 0; step < 40 || h.fewestSnapshots() < 10; step++ {
 		switch h.dice.IntN(40) {
@@ -144,7 +144,7 @@ func (h *history) play() {
 			h.t.Fatalf("seed %d: after %d steps %v snapshots", h.seed, step, h.snapshot)
 		}
 	}
-	// The last record tells readers that they have read all.
+	// The last record marks the end for readers.
 	h.append(h.client, &kgo.Record{Key: []byte("end"), Value: []byte("end")})
 	for _, seen := range h.snapshot {
 		h.sum.snapshots.Add(int64(len(seen)))

@@ -245,7 +245,7 @@ func newImage(t *testing.T, q *quorum) *image {
 	return &image{t: t, client: client, dice: rand.New(rand.NewPCG(1, 2))}
 }
 
-// fill writes so many bytes of new keys.
+// fill writes the given number of bytes with new keys.
 func (w *image) fill(size int64) {
 	w.t.Helper()
 	for len(w.newest) < int(size/valueBytes)+1 {

@@ -146,7 +146,7 @@ func (q *quorum) format(p *process, how ...string) {
 	command(q.t, append([]string{"format", "--cluster-id", "E2E-TESTiEaAAAAAAAAAAA", "--config", p.config()}, how...)...)
 }
 
-// command runs the program to its end; it has to succeed.
+// command runs the program, and expects it to succeed.
 func command(t *testing.T, args ...string) {
 	t.Helper()
 	if out, err := exec.Command(binary, args...).CombinedOutput(); err != nil {
@@ -183,7 +183,7 @@ func (p *process) kill() {
 	}
 }
 
-// terminate is SIGTERM; the process must end with exit code 0 in time.
+// terminate sends SIGTERM. The process must exit with code 0 in time.
 func (p *process) terminate() {
 	p.t.Helper()
 	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
@@ -303,7 +303,7 @@ func (q *quorum) awaitFor(patience time.Duration, what string, ok func() bool) {
 	}
 }
 
-// caughtUp reports whether a member has all that the leader has committed.
+// caughtUp reports whether a member has every record that the leader has committed.
 func caughtUp(p, leader *process) bool {
 	s, l := p.status(), leader.status()
 	return s != nil && l != nil && s.Ready && l.Role == "Leader" && s.HighWatermark == l.HighWatermark

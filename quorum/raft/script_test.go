@@ -11,7 +11,7 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// TestScripts runs the stories in testdata/*.txt. After a wanted change run
+// TestScripts runs the scripts in testdata/*.txt. After an intended change run
 // go test ./quorum/raft -run Scripts -rewrite and read the diff. Commands:
 //
 //	quorum voters=N observers=N [static] [pending=N] [fetchbytes=N] [snapshotbytes=N]   a new quorum: voters 1…N, observers 11…, all formatted, none started
@@ -36,9 +36,9 @@ import (
 //	shutdown, barrier, reserve node=N [below | full]
 //	gone node=N peer=N        the node's connection to peer ended and dialling it is refused
 //	forge node=N diverging=OFFSET@EPOCH | hw=N | notleader   answers the node's fetch in flight
-//	vote node=N from=N epoch=N last=OFFSET@EPOCH [pre]       a vote request out of nothing
-//	fetch node=N from=N epoch=N offset=N last=N wait=MS [hw=N] [cluster=C]  a fetch out of nothing
-//	endpoints node=N host=H [wrong]  the node's advertised host changes (at its next start); wrong: nobody listens there
+//	vote node=N from=N epoch=N last=OFFSET@EPOCH [pre]       an injected vote request
+//	fetch node=N from=N epoch=N offset=N last=N wait=MS [hw=N] [cluster=C]  an injected fetch
+//	endpoints node=N host=H [wrong]  the node's advertised host changes (at its next start); wrong: nothing listens there
 //	state                     role, election state, log end, flushed, high watermark of all
 //	handoff-status node=N     the newest handoff as that node saw it
 //	voters node=N             the voter set in force

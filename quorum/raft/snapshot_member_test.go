@@ -131,7 +131,7 @@ func (m *member) snapshotAt(end int64) (SnapshotCreated, bool) {
 	return SnapshotCreated{s.id}, true
 }
 
-// clean keeps the newest snapshots only, and the log behind them.
+// clean keeps only the newest snapshots, and the log after them.
 func (m *member) clean(keep int) (Cleaned, bool) {
 	if len(m.snapshots) == 0 {
 		return Cleaned{}, false
@@ -170,10 +170,10 @@ func (w *world) snapshot(m *member) error {
 //
 //	snapshot node=N [end=N]   the member makes one of what is settled, or up to that offset
 //	clean node=N [keep=N]     … keeps only that many of them (1), and cuts the log at its start
-//	vanish node=N             … its snapshots are gone, though nobody told the core
-//	learn node=N              the node shall find out the leader's newest
+//	vanish node=N             … its snapshots are gone, without the core being told
+//	learn node=N              the node looks up the leader's newest snapshot
 //	unverified node=N         the download turns out to be damaged
-//	fetchsnapshot node=N from=N epoch=N id=OFFSET@EPOCH [position=N] [max=N] [cluster=C]   out of nothing
+//	fetchsnapshot node=N from=N epoch=N id=OFFSET@EPOCH [position=N] [max=N] [cluster=C]   an injected request
 //	chunk node=N [id=…] [position=N] [bytes=N] [size=N] [error=N]      answers the FetchSnapshot in flight
 //	offer node=N id=OFFSET@EPOCH       answers the Fetch in flight
 func (s *script) snapshotCommand(t *testing.T, d *datadriven.TestData) bool {

@@ -16,7 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// driver drives one replica by hand: its clock stands still and its flushes wait until a test lets them go on.
+// driver drives one replica manually: its clock stands still, and its flushes wait until the test
+// releases them.
 type driver struct {
 	t       *testing.T
 	fs      *vfs.Mem
@@ -208,7 +209,7 @@ func (d *driver) read(offset int64, minBytes int, wait time.Duration) raft.Reque
 	return id
 }
 
-// offsets are the first and last offset of what was read; -1, -1 of nothing.
+// offsets returns the first and last offset that were read, or -1, -1 if there were none.
 func offsets(t *testing.T, raw []byte) (first, last int64) {
 	t.Helper()
 	first, last = -1, -1

@@ -45,7 +45,7 @@ func sections(t *testing.T, size int) (content []byte, kinds map[string]*testSec
 	}, file
 }
 
-// pieces is a frame that announces a section behind its first piece.
+// pieces is a frame that announces a section after its first piece.
 func pieces(section int) [][]byte {
 	head := append(binary.BigEndian.AppendUint32(nil, uint32(len("head")+section+len("tail"))), "head"...)
 	return [][]byte{head, []byte("tail")}
