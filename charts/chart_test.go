@@ -84,7 +84,7 @@ func TestValuesReachTheOperator(t *testing.T) {
 		}
 	}
 	if got["PodDisruptionBudget kraft-operator-controller-manager"] == nil {
-		t.Error("two replicas have no budget")
+		t.Error("two replicas have no PDB")
 	}
 }
 

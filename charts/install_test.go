@@ -79,7 +79,7 @@ func TestInstallations(t *testing.T) {
 	run("kubectl apply -k ../config/samples")
 	notes := run("helm install kraft-operator kraft-operator" + values + namespaced)
 	if !strings.Contains(notes, "whoever applied it with kubectl") {
-		t.Errorf("the notes don't say that the definition is somebody else's:\n%s", notes)
+		t.Errorf("the notes don't say that the CRD has another owner:\n%s", notes)
 	}
 	owner("")
 
@@ -98,7 +98,7 @@ func TestInstallations(t *testing.T) {
 		t.Error("the CRD was not upgraded")
 	}
 	if strings.Contains(notes, "was there already") {
-		t.Errorf("the notes say that the release's own definition is somebody else's:\n%s", notes)
+		t.Errorf("the notes say that the release's own CRD has another owner:\n%s", notes)
 	}
 	there("pdb/kraft-operator-controller-manager", true)
 

@@ -219,8 +219,8 @@ func TestSecretsDeleted(t *testing.T) {
 		w.expectLogin("app", former, false)
 	})
 	for name, end := range map[string]func(*world){
-		"the authority's":                   func(w *world) { w.Now, w.clientCA = w.Now.Add(lostKeyGrace), w.user("app")[identity.AuthorityFile] },
-		"the authority's, and nobody waits": (*world).distrust,
+		"the authority's":               func(w *world) { w.Now, w.clientCA = w.Now.Add(lostKeyGrace), w.user("app")[identity.AuthorityFile] },
+		"the CA's, and no member waits": (*world).distrust,
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := secured(t)

@@ -38,7 +38,7 @@ func TestRolloutWithFullDisks(t *testing.T) {
 		"nor while another voter starts again": {
 			o: quiet(upgrade(), full(0, 1, 2), unready(0, 1, 2), pods(func(p *Pod) { p.Running = false }, 0), uncommitted), reason: v1alpha1.ReasonLeaderNotCommitting,
 		},
-		"nor against the word of the majority": {
+		"nor if the majority names another leader": {
 			o: quiet(upgrade(), full(0, 1, 2), unready(0, 1, 2), func(o *Observation) { o.View.ConfirmedBy = 1 }), reason: v1alpha1.ReasonLeaderNotConfirmed,
 		},
 		"the leader waits for one to hand over to": {

@@ -72,9 +72,9 @@ func TestNoMajority(t *testing.T) {
 		"ST-04 two are damaged":                      {quiet(crashed("LOG_CORRUPT", 0, 2), noLeader), "LogCorrupt", "voter 0: LOG_CORRUPT; voter 2: LOG_CORRUPT"},
 		"a fault that is not why: two have no node":  {quiet(crashed("LOG_CORRUPT", 1), waiting("Unschedulable", 0, 2), noView), v1alpha1.ReasonNoMajorityReady, "0 of 3"},
 		"two have no Pod":                            {quiet(noPod(0, 2), noView), v1alpha1.ReasonNoMajorityReady, "1 of 3"},
-		"ST-23 two have no claim":                    {quiet(noPod(0, 2), noClaim(0, 2), noLeader), v1alpha1.ReasonMajorityLost, "1 of 3"},
+		"ST-23 two have no PVC":                      {quiet(noPod(0, 2), noClaim(0, 2), noLeader), v1alpha1.ReasonMajorityLost, "1 of 3"},
 		"ST-23 two have other disks":                 {quiet(emptied(0, 2), noLeader), v1alpha1.ReasonMajorityLost, "1 of 3"},
-		"claims that were never made have no disks":  {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), v1alpha1.ReasonNoMajorityReady, "0 of 3"},
+		"PVCs that were never created have no disks": {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), v1alpha1.ReasonNoMajorityReady, "0 of 3"},
 		"two of five are lost, and three are enough": {o: build(5, 0, noPod(0, 2), noClaim(0, 2))},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -84,7 +84,7 @@ func TestSafeToRestart(t *testing.T) {
 		"whichever of them it is":                      {quiet(waiting("CrashLoopBackOff", 2)), v1alpha1.ReasonMemberNotReady},
 		"a quorum of one may always be restarted":      {build(1, 0), ""},
 		"a voter is on its way out":                    {quiet(terminating(0)), v1alpha1.ReasonMemberTerminating},
-		"an observer that goes is no voter's business": {quiet(terminating(1001)), ""},
+		"a terminating observer does not block voters": {quiet(terminating(1001)), ""},
 	} {
 		if got := SafeToRestart(test.o); got.Reason != test.want {
 			t.Errorf("%s: got %q (%s), want %q", sentence, got.Reason, got.Message, test.want)
@@ -101,7 +101,7 @@ func TestRememberCountsChangesOfOneRoll(t *testing.T) {
 	}
 	o = quiet(upgrade(1000), func(o *Observation) { o.View.Epoch = 8 })
 	if got := Remember(o); got.LeaderChanges != 1 || got.Epoch != 8 || !got.LastLeaderChange.Equal(now) {
-		t.Errorf("a new epoch during a roll gives %+v, want one change", got)
+		t.Errorf("a new epoch during a rollout gives %+v, want one change", got)
 	}
 	o.Memory = Memory{}
 	if got := Remember(o); got.LeaderChanges != 0 || got.Epoch != 8 {
@@ -109,7 +109,7 @@ func TestRememberCountsChangesOfOneRoll(t *testing.T) {
 	}
 	o = quiet(func(o *Observation) { o.Memory.LeaderChanges = 2 })
 	if got := Remember(o); got.LeaderChanges != 0 {
-		t.Errorf("a finished roll leaves %d changes, want 0", got.LeaderChanges)
+		t.Errorf("a finished rollout leaves %d changes, want 0", got.LeaderChanges)
 	}
 	o = quiet(upgrade(1000), func(o *Observation) { o.Memory.LeaderChanges, o.Memory.Revision = 4, "orders-bad" })
 	if got := Remember(o); got.LeaderChanges != 0 || Next(o).Reason == v1alpha1.ReasonLeadershipUnstable {
@@ -144,7 +144,7 @@ func TestDerivedNames(t *testing.T) {
 		}
 	}
 	if a, b := claimName("orders", "u", 0, 0), claimName("orders", "v", 0, 0); a == b {
-		t.Errorf("two resources give one claim name %s", a)
+		t.Errorf("two resources give one PVC name %s", a)
 	}
 }
 
@@ -164,7 +164,7 @@ func TestCrashLoopingMember(t *testing.T) {
 func TestMemberThatCrashesRepeatedly(t *testing.T) {
 	o := build(3, 0, upgrade(2), pods(func(p *Pod) { p.Restarts = 3 }, 2), func(o *Observation) { o.View.Uptime = map[int32]time.Duration{2: time.Minute} })
 	if s := Next(o); !s.Stalled || len(s.Actions) > 0 || !strings.Contains(s.Message, "has exited 3 times; the next member is restarted when it has run for 1m20s") {
-		t.Errorf("got %+v, want a roll that is stalled and says why", s)
+		t.Errorf("got %+v, want a rollout that is stalled and says why", s)
 	}
 }
 
@@ -174,7 +174,7 @@ func TestClocksOfOtherMachines(t *testing.T) {
 		o.View.Uptime = map[int32]time.Duration{2: time.Minute}
 	})
 	if !CaughtUp(o, 2) {
-		t.Error("voter 2 has run for a minute and has everything, and counts for nothing")
+		t.Error("voter 2 has run for a minute and is caught up, but does not contribute")
 	}
 }
 

@@ -47,7 +47,7 @@ func TestQuietTimes(t *testing.T) {
 		"a paused quorum is left alone whatever else is wrong": {
 			o: quiet(upgrade(), noPod(0), ended(1), want(func(w *Want) { w.Paused, w.Observers = true, 9 })), reason: v1alpha1.ReasonPaused,
 		},
-		"what is absent is made and what differs is mended": {
+		"what is absent is created and what differs is mended": {
 			o: quiet(func(o *Observation) {
 				o.Shared = []Shared{{KindBudget, "orders-voters", "u-b", SharedOutdated}, {KindService, "orders-peers", "", SharedAbsent}, {KindServiceAccount, "orders-member", "u", SharedDeleting}}
 			}),
@@ -57,10 +57,10 @@ func TestQuietTimes(t *testing.T) {
 		"a member that isn't well is named": {
 			o: quiet(unready(1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
-		"a view that is too old is no view": {
+		"a stale view is not used": {
 			o: quiet(func(o *Observation) { o.View.At = now.Add(-3 * time.Second) }), reason: v1alpha1.ReasonViewStale,
 		},
-		"claims follow storage.whenDeleted, parked ones too": {
+		"PVCs follow storage.whenDeleted, parked ones too": {
 			o:      quiet(parked(1001), noPod(1001), want(func(w *Want) { w.DeleteWithQuorum, w.Observers = true, 1 })),
 			reason: v1alpha1.ReasonApplying,
 			actions: []Action{
@@ -71,7 +71,7 @@ func TestQuietTimes(t *testing.T) {
 				OwnClaim{"c1001", "u-c1001", true},
 			},
 		},
-		"orphans get their owner back, and claims what keeps others' hands off them": {
+		"orphans get their owner back, and PVCs their protection from pruning": {
 			o: quiet(claims(func(c *Claim) { c.Exposed = true }, 1000), func(o *Observation) {
 				o.Orphans = []Orphan{{KindConfigMap, "orders-identity", "u-identity"}, {KindPod, "orders-1", "u-1"}}
 			}),
@@ -214,10 +214,10 @@ func TestRollout(t *testing.T) {
 			o:      build(5, 0, upgrade(), lagging(time.Minute, 4), func(o *Observation) { o.Pods[4].Revision = newRevision }, noPod(4)),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{4, "c4", newRevision, time.Time{}}},
 		},
-		"a claim that is being deleted keeps its Pod; the others go on, and not by eviction, which the budget refuses": {
+		"a PVC that is being deleted keeps its Pod; the others continue, and not by eviction, which the PDB refuses": {
 			o: quiet(upgrade(1000), deletingClaim(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
 		},
-		"a voter whose next Pod would find no node stays; the others go on": {
+		"a voter whose next Pod would find no node stays; the others continue": {
 			o: quiet(upgrade(1000), cordoned(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-0", "u-0", 0}},
 		},
 		"and the number of voters follows the spec": {
@@ -225,7 +225,7 @@ func TestRollout(t *testing.T) {
 			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 5, Set: 5}}, newClaim(quiet(), 3), newClaim(quiet(), 4)},
 		},
 		"then the node is named": {o: quiet(upgrade(0, 1, 1000, 1001), cordoned(2)), reason: v1alpha1.ReasonNodeCordoned, stalled: true},
-		"a follower that isn't ready goes first: the budget keeps the others": {
+		"a follower that isn't ready goes first: the PDB keeps the others": {
 			o: quiet(upgrade(1000), full(0), unready(0)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-0", "u-0", 0}},
 		},
 		"so does an observer": {
@@ -236,7 +236,7 @@ func TestRollout(t *testing.T) {
 			o: build(1, 0, upgrade()), reason: v1alpha1.ReasonSingleVoterRestart,
 			actions: []Action{CheckPod{0, "c0", newRevision}, DeletePod{"orders-0", "u-0", 0}},
 		},
-		"leadership that moved more than three times in a roll stops it": {
+		"leadership that moved more than three times in a rollout stops it": {
 			o:      quiet(upgrade(1000), func(o *Observation) { o.Memory.LeaderChanges, o.Memory.LastLeaderChange = 4, now.Add(-time.Minute) }),
 			reason: v1alpha1.ReasonLeadershipUnstable, stalled: true,
 		},
@@ -280,7 +280,7 @@ func TestRollout(t *testing.T) {
 
 func TestBrokenMembers(t *testing.T) {
 	run(t, map[string]row{
-		"a bad image stops the roll at the member it hit, and says so": {
+		"a bad image stops the rollout at the member it hit, and says so": {
 			o: quiet(upgrade(1000), waiting("ImagePullBackOff", 1000), created(now.Add(-90*time.Second), 1000)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"not at once: an image registry may answer the second time": {
@@ -325,10 +325,10 @@ func TestBrokenMembers(t *testing.T) {
 		"with two of three pending, the running one waits": {
 			o: quiet(upgrade(0, 2), waiting("Unschedulable", 0, 2), noLeader), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
-		"a Pod that has ended is made again, outdated or not": {
+		"a Pod that has ended is created again, outdated or not": {
 			o: quiet(ended(2)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
-		"missing Pods are made together, without a quorum": {
+		"missing Pods are created together, without a quorum": {
 			o: quiet(noPod(0, 1, 2), noView), reason: v1alpha1.ReasonNoLeader,
 			actions: []Action{CreateMemberPod{0, "c0", newRevision, time.Time{}}, CreateMemberPod{1, "c1", newRevision, time.Time{}}, CreateMemberPod{2, "c2", newRevision, time.Time{}}},
 		},
@@ -345,10 +345,10 @@ func TestBrokenMembers(t *testing.T) {
 			}),
 			reason: v1alpha1.ReasonInvalidTemplate, stalled: true, actions: []Action{CreateMemberPod{2, "c2", oldRevision, time.Time{}}},
 		},
-		"a broken Pod is left if its claim would go with it": {
+		"a broken Pod is left if its PVC would go with it": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0), deletingClaim(0)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
 		},
-		"so is one that has ended: it holds its claim as well": {
+		"so is one that has ended: it holds its PVC as well": {
 			o: quiet(ended(0), deletingClaim(0)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
 		},
 		"a Pod that never ends, on a node that is gone, keeps no broken one from its corrected spec": {
@@ -361,14 +361,14 @@ func TestBrokenMembers(t *testing.T) {
 				pods(func(p *Pod) { p.TerminatingSince = now.Add(-3 * time.Minute) }, 0)),
 			reason: v1alpha1.ReasonTerminatingOnLostNode, stalled: true,
 		},
-		"no Pod is made on a claim that is being deleted": {
+		"no Pod is created on a PVC that is being deleted": {
 			o: quiet(noPod(2), deletingClaim(2)), reason: v1alpha1.ReasonClaimDeleting,
 		},
-		"no Pod is made without its ServiceAccount": {
+		"no Pod is created without its ServiceAccount": {
 			o: quiet(noPod(2), func(o *Observation) { o.Shared[1].State = SharedAbsent }), reason: v1alpha1.ReasonCreatingMembers,
 			actions: []Action{CreateShared{KindServiceAccount, "orders-member"}},
 		},
-		"a voter whose claim is gone gets another one, never the old one's identity": {
+		"a voter whose PVC is gone gets another one, never the old one's identity": {
 			o: quiet(noPod(2), noClaim(2), lagging(time.Minute, 2)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{CreateClaim{claimName("orders", "u-orders", 2, 1), 2, "cluster", "quorum:1", plan3()}},
 		},
@@ -384,13 +384,13 @@ func TestBrokenMembers(t *testing.T) {
 		"ST-23 two of five are no majority": {
 			o: build(5, 0, noPod(0, 2), noClaim(0, 2), noLeader), reason: v1alpha1.ReasonNoLeader,
 		},
-		"ST-04 a member that ended on a fault is named by its word, and nothing is done to its disk": {
+		"ST-04 a member that exited on a fault is reported with its error code, and nothing is done to its disk": {
 			o: quiet(crashed("LOG_CORRUPT", 2)), reason: "LogCorrupt", stalled: true,
 		},
 		"ST-04 so are those that the majority is lost with": {
 			o: quiet(crashed("LOG_CORRUPT", 0, 2), noLeader), reason: "LogCorrupt", stalled: true,
 		},
-		"a word that is none of the quorum's is no reason": {
+		"an unknown error code does not become a reason": {
 			o: quiet(crashed("UP_TO_DATE", 2)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"a corrected spec gets through a fault of the old one": {
@@ -440,30 +440,30 @@ func TestBootstrap(t *testing.T) {
 		return CreateFormatPod{id, c, cmpUID("u-" + c), newRevision, "cluster", quiet().Identity.Voters}
 	}
 	run(t, map[string]row{
-		"first it's written down who the quorum is": {
+		"first the identity record is created": {
 			o: empty(), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{fresh3}},
 		},
 		"a given cluster id is never bootstrapped": {
 			o: empty(want(func(w *Want) { w.ClusterID = "cluster" })), reason: v1alpha1.ReasonClaimsMissing, stalled: true,
 		},
-		"then all claims are made, and nothing formats": {
+		"then all PVCs are created, and nothing formats": {
 			o: bare(unsealed, unformatted(0, 1, 2), noClaim(1, 2)), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{CreateClaim{"c1", 1, "cluster", "quorum:1", plan3()}, CreateClaim{"c2", 2, "cluster", "quorum:1", plan3()}},
 		},
 		"then the record is sealed": {
 			o: bare(unsealed, unformatted(0, 1, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{SealIdentity{"u-identity", quiet().Identity.Voters}},
 		},
-		"a seal that was lost gives no lost claim its identity back": {
+		"a seal that was lost gives no lost PVC its identity back": {
 			o: bare(unsealed, noClaim(1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{SealIdentity{"u-identity", rebuilt("u-c0", "", "u-c2").Voters}},
 		},
-		"then each claim is formatted by a Pod of its own": {
+		"then each PVC is formatted by a Pod of its own": {
 			o: bare(unformatted(0, 1, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{create(0), create(1), create(2)},
 		},
 		"not before the revision is stored": {
 			o:      bare(unformatted(0, 1, 2), func(o *Observation) { o.Revision = Revision{Name: newRevision} }),
 			reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateRevision{newRevision}},
 		},
-		"success is recorded before the member's Pod is made": {
+		"success is recorded before the member's Pod is created": {
 			o: bare(unformatted(0), formatPod(func(p *FormatPod) { p.Phase = "Succeeded" }, 0)), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{
 				CreateMemberPod{1, "c1", newRevision, time.Time{}},
@@ -484,71 +484,71 @@ func TestBootstrap(t *testing.T) {
 			o:      build(3, 0, unformatted(0), noPod(0), formatPod(func(p *FormatPod) { p.Phase, p.Revision, p.Problem = "Pending", oldRevision, "ImagePullBackOff" }, 0)),
 			reason: v1alpha1.ReasonBootstrapping, actions: []Action{DeleteFormatPod{"orders-0-format", "u-format"}},
 		},
-		"a claim that was lost after the seal is never formatted again": {
+		"a PVC that was lost after the seal is never formatted again": {
 			o: build(3, 0, noClaim(0), noPod(0), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{CreateClaim{claimName("orders", "u-orders", 0, 1), 0, "cluster", "quorum:1", plan3()}},
 		},
-		"a claim of the planned name that the operator did not create is not trusted": {
+		"a PVC of the planned name that the operator did not create is not trusted": {
 			o:      bare(unformatted(0, 1, 2), claims(func(c *Claim) { c.UID = "u-other" }, 0)),
 			reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"claims without a record are adopted": {
+		"PVCs without a record are adopted": {
 			o: bare(noIdentity), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt("u-c0", "u-c1", "u-c2")}},
 		},
 		"whatever voters.replicas says": {
 			o: bare(noIdentity, want(func(w *Want) { w.Voters = 5 })), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt("u-c0", "u-c1", "u-c2")}},
 		},
-		"a claim that is missing then was lost": {
+		"a PVC that is missing then was lost": {
 			o: bare(noIdentity, noClaim(1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt("u-c0", "", "u-c2")}},
 		},
 		"ST-24 unless nothing was ever formatted": {
 			o: bare(noIdentity, noClaim(1), unformatted(0, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt()}},
 		},
-		"ST-24 an observer's claim proves that there was a quorum": {
+		"ST-24 an observer's PVC proves that there was a quorum": {
 			o: build(3, 1, noIdentity, noClaim(1), unformatted(0, 2), noPod(0, 1, 2, 1000), noView), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{CreateIdentity{rebuilt("u-c0", "", "u-c2")}},
 		},
-		"ST-24 a claim planned as initial and not on record may still be formatted": {
+		"ST-24 a PVC planned as initial and not on record may still be formatted": {
 			o: build(3, 0, unformatted(0), noPod(0)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{create(0)},
 		},
-		"the claims of another cluster are not": {
+		"the PVCs of another cluster are not": {
 			o: bare(noIdentity, want(func(w *Want) { w.ClusterID = "other" })), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
 		"nor is a record of another cluster": {
 			o: quiet(want(func(w *Want) { w.ClusterID = "other" })), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"claims that disagree with each other need manual action": {
+		"PVCs that disagree with each other need manual action": {
 			o: bare(noIdentity, claims(func(c *Claim) { c.ClusterID = "other" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
 		"a record that can't be read needs manual repair, and is not overwritten": {
 			o:      bare(noIdentity, func(o *Observation) { o.Unreadable = "ConfigMap orders-identity: no" }),
 			reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"a restored claim needs a user's acceptance": {
+		"a restored PVC needs a user's acceptance": {
 			o: bare(noIdentity, claims(func(c *Claim) { c.UID = "u-restored" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"also beside a running quorum": {
+		"also while the quorum runs": {
 			o: quiet(upgrade(), claims(func(c *Claim) { c.UID = "u-restored" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
 		"unless that person vouches for it: first in the seal": {
 			o: quiet(claims(func(c *Claim) { c.UID, c.Accepted = "u-restored", true }, 2)), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{SealIdentity{"u-identity", rebuilt("u-c0", "u-c1", "u-restored").Voters}},
 		},
-		"then on the claims, of which some were not restored": {
+		"then on the PVCs, of which some were not restored": {
 			o:      quiet(claims(func(c *Claim) { c.FormattedFor = "u-before" }, 2), claims(func(c *Claim) { c.Accepted = true }, 2, 1000)),
 			reason: v1alpha1.ReasonBootstrapping, actions: []Action{AcceptClaim{"c2", "u-c2", true}, AcceptClaim{"c1000", "u-c1000", false}},
 		},
 		"a user cannot accept a PVC that was never formatted: another voter may have had that identity": {
 			o: quiet(claims(func(c *Claim) { c.UID, c.Accepted, c.FormattedFor = "u-made", true, "" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"a claim that is being deleted is waited for": {
+		"a PVC that is being deleted is waited for": {
 			o: bare(noIdentity, deletingClaim(2)), reason: v1alpha1.ReasonClaimDeleting,
 		},
 		"objects of a deleted quorum of this name are waited for": {
 			o:      empty(func(o *Observation) { o.Conflicts = []Conflict{{KindConfigMap, "orders-identity", true}} }),
 			reason: v1alpha1.ReasonOldOwner,
 		},
-		"its claims, too, if they go with it": {
+		"its PVCs, too, if they go with it": {
 			o:      empty(func(o *Observation) { o.Conflicts = []Conflict{{KindClaim, "c0", true}} }),
 			reason: v1alpha1.ReasonOldOwner,
 		},
@@ -581,7 +581,7 @@ func TestObservers(t *testing.T) {
 		"scaling up restarts no member": {
 			o: quiet(scale(4)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1002), claim(1003)},
 		},
-		"scaling down parks the claim before the Pod goes": {
+		"scaling down parks the PVC before the Pod goes": {
 			o: quiet(scale(1)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedScaled}},
 		},
 		"then the Pod": {
@@ -590,14 +590,14 @@ func TestObservers(t *testing.T) {
 		"one Pod a pass": {
 			o: quiet(scale(0), parked(1000, 1001)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1000", "u-1000", 1000}},
 		},
-		"and the claim stays": {
+		"and the PVC stays": {
 			o: quiet(scale(1), parked(1001), noPod(1001)), reason: v1alpha1.ReasonUpToDate,
 		},
 		"unless storage.whenScaled says Delete": {
 			o:      quiet(scale(1), parked(1001), noPod(1001), want(func(w *Want) { w.DeleteWhenScaled = true })),
 			reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeleteClaim{"c1001", "u-c1001", 1001}},
 		},
-		"ST-25 a claim that was scaled away is used again, and only such a one": {
+		"ST-25 a PVC that was scaled away is used again, and only such a one": {
 			o: quiet(scale(4), parked(1000, 1001), noPod(1000, 1001), claims(func(c *Claim) { c.ParkedAs = ParkedReplaced }, 1001)), reason: v1alpha1.ReasonScalingObservers,
 			actions: []Action{UnparkClaim{"c1000", "u-c1000", 1000}, claim(1002), claim(1003), claim(1004)},
 		},
@@ -608,11 +608,11 @@ func TestObservers(t *testing.T) {
 		"its Pod stays if it is still there": {
 			o: quiet(parked(1001)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{UnparkClaim{"c1001", "u-c1001", 1001}},
 		},
-		"not if new claims are of another class": {
+		"not if new PVCs are of another class": {
 			o:      quiet(parked(1001), noPod(1001), want(func(w *Want) { w.Class = "fast" })),
 			reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1002)},
 		},
-		"nor if it was made for another cluster": {
+		"nor if it was created for another cluster": {
 			o:      quiet(parked(1001), noPod(1001), claims(func(c *Claim) { c.ClusterID = "other" }, 1001)),
 			reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1002)},
 		},
@@ -624,22 +624,22 @@ func TestObservers(t *testing.T) {
 			o:      quiet(waiting("Unschedulable", 1001), pods(func(p *Pod) { p.Node = "" }, 1001), claims(func(c *Claim) { c.PinnedTo = PinnedNode{Name: "n1", Gone: true} }, 1001)),
 			reason: v1alpha1.ReasonMemberNotReady, stalled: true, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedReplaced}, claim(1002), DeletePod{"orders-1001", "u-1001", 1001}},
 		},
-		"an observer whose claim exists is not made twice": {
+		"an observer whose PVC exists is not created twice": {
 			o: quiet(noPod(1001)), reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
 		},
-		"scaling goes on while a roll waits": {
+		"scaling continues while a rollout waits": {
 			o: quiet(scale(3), upgrade(1000), lagging(time.Minute, 0, 2)), reason: v1alpha1.ReasonQuorumAtStake, actions: []Action{claim(1002)},
 		},
-		"scaling goes on without a quorum": {
+		"scaling continues without a quorum": {
 			o: quiet(scale(1), noView), reason: v1alpha1.ReasonNoLeader, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedScaled}},
 		},
-		"an observer that goes keeps the roll from disrupting in the same pass": {
+		"an observer that goes keeps the rollout from disrupting in the same reconcile": {
 			o: quiet(scale(1), parked(1001), upgrade(1000)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
-		"an observer's claim that is being deleted holds its place": {
+		"an observer's PVC that is being deleted holds its place": {
 			o: quiet(deletingClaim(1001), noPod(1001)), reason: v1alpha1.ReasonClaimDeleting,
 		},
-		"an observer without a claim goes": {
+		"an observer without a PVC goes": {
 			o: quiet(scale(1), noClaim(1001)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"they are scaled when all voters have other disks than the first ones, too": {
@@ -649,7 +649,7 @@ func TestObservers(t *testing.T) {
 			o: build(3, 0, scale(1), laterDisks, unformatted(0, 1, 2)), reason: v1alpha1.ReasonApplying,
 			actions: []Action{RecordFormatted{"d0", "u-c0"}, RecordFormatted{"d1", "u-c1"}, RecordFormatted{"d2", "u-c2"}},
 		},
-		"none is made before a voter's disk is formatted": {
+		"none is created before a voter's disk is formatted": {
 			o: build(3, 0, scale(2), unsealed, unformatted(0, 1, 2), noPod(0, 1, 2), noView), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{SealIdentity{"u-identity", quiet().Identity.Voters}},
 		},

@@ -67,10 +67,10 @@ func TestRecovery(t *testing.T) {
 		"nor while a voter that has its disk is silent: it may know more": {
 			o: mostLost(requested(accepted), func(o *Observation) { o.Survivors = o.Survivors[1:] }), reason: v1alpha1.ReasonMajorityLost, stalled: true,
 		},
-		"the accepted claim is marked": {
+		"the accepted PVC is marked": {
 			o: mostLost(requested(accepted)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", &mark}},
 		},
-		"disks whose machines are gone are lost, too, and set aside, in case they come back": {
+		"disks whose machines are gone are lost, too, and parked, in case they come back": {
 			o: mostLost(requested(accepted), marked(false), nodeGone), reason: v1alpha1.ReasonRecovering,
 			actions: []Action{ParkClaim{"c0", "u-c0", 0, ParkedReplaced}, ParkClaim{"c1", "u-c1", 1, ParkedReplaced}},
 		},
@@ -80,7 +80,7 @@ func TestRecovery(t *testing.T) {
 		"then the member stops": {
 			o: mostLost(requested(accepted), marked(false)), reason: v1alpha1.ReasonRecovering, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
-		"not if its claim is being deleted by now: the log would go with the Pod": {
+		"not if its PVC is being deleted by now: the log would go with the Pod": {
 			o: mostLost(requested(accepted), marked(false), deletingClaim(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},
 		"it isn't made again, but its disk is changed": {
@@ -173,7 +173,7 @@ func TestALostMajorityWarnsOfADiskThatGoesWithItsPod(t *testing.T) {
 		t.Errorf("got %q, want it to say %q", got, warning)
 	}
 	if got := Next(mostLost()).Message; strings.Contains(got, "Do not delete") {
-		t.Errorf("no claim is being deleted, and it says %q", got)
+		t.Errorf("no PVC is being deleted, and it says %q", got)
 	}
 }
 

@@ -17,7 +17,7 @@ func TestRejectedPods(t *testing.T) {
 		}, ids...)
 	}
 	run(t, map[string]row{
-		"one stays, and holds up the roll": {
+		"one stays, and holds up the rollout": {
 			o: build(3, 0, upgrade(2), rejected(time.Second, 2)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"it is reported without a quorum, too": {

@@ -68,10 +68,10 @@ func TestLostDisks(t *testing.T) {
 		"not before the new one has the whole log": {
 			o: quiet(newDisk(2), fresh(2), unready(2)), reason: v1alpha1.ReasonReplacingVoter,
 		},
-		"a roll waits for it, and says so": {
+		"a rollout waits for it, and says so": {
 			o: quiet(newDisk(2), fresh(2), unready(2), upgrade(2, 1000)), reason: v1alpha1.ReasonReplacingVoter,
 		},
-		"the claim is gone: there is a new one, whatever the latch says": {
+		"the PVC is gone: there is a new one, whatever the cooldown says": {
 			o: quiet(noClaim(2), noPod(2), old, replacementRecorded(time.Second, 0)), reason: v1alpha1.ReasonReplacingVoter,
 			actions: []Action{newClaim(quiet(noClaim(2)), 2)},
 		},
@@ -84,7 +84,7 @@ func TestLostDisks(t *testing.T) {
 		"the volume is gone": {
 			o: quiet(noVolume, unplaced, old), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
 		},
-		"then its claim is set aside": {
+		"then its PVC is parked": {
 			o: quiet(noVolume, unplaced, old, replacementRecorded(time.Second, 2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{park},
 		},
 		"not while it runs": {o: quiet(noVolume, old), reason: v1alpha1.ReasonMemberNotCaughtUp},
@@ -103,7 +103,7 @@ func TestLostDisks(t *testing.T) {
 		"an I/O error may pass, so the disk stays": {
 			o: quiet(crashed("DISK_IO_ERROR", 2), ancient), reason: "DiskIOError", stalled: true,
 		},
-		"until a user deletes the claim": {
+		"until a user deletes the PVC": {
 			o: quiet(crashed("LOG_CORRUPT", 2), ancient, deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
 		},
 		"then the Pod goes, and the disk with it": {
@@ -129,7 +129,7 @@ func TestLostDisks(t *testing.T) {
 		"since a newer image gets as far as the voter that lost its disk, and no further": {
 			o: quiet(newDisk(2), changesNoVoters, upgrade(2, 1000, 1001)), reason: v1alpha1.ReasonVoterReplaced, stalled: true,
 		},
-		"of voters too many one whose Pod is made again doesn't leave, but the one whose disk goes": {
+		"of voters too many one whose Pod is created again doesn't leave, but the one whose disk goes": {
 			o: build(5, 0, deletingClaim(2), noPod(4), notFollowing(4), want(func(w *Want) { w.Voters = 3 })), reason: v1alpha1.ReasonQuorumAtStake,
 			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}, CreateMemberPod{4, "c4", newRevision, time.Time{}}},
 		},
@@ -176,10 +176,10 @@ func TestExchange(t *testing.T) {
 		"nor just after another replacement": {
 			o: quiet(deletingClaim(2), replacedEarlier(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
-		"a new member is made": {
+		"a new member is created": {
 			o: quiet(deletingClaim(2), second), reason: v1alpha1.ReasonScalingVoters, actions: []Action{newClaim(quiet(), 3)},
 		},
-		"that its claim holds a disk is written down before that one gets a vote": {
+		"its PVC is marked as formatted before the disk gets a vote": {
 			o: quiet(deletingClaim(2), second, joiner, unformatted(3)), reason: v1alpha1.ReasonScalingVoters,
 			actions: []Action{RecordFormatted{"c3", "u-c3"}, AddVoter{1, 7, -1, 3, dir(3)}},
 		},
@@ -198,11 +198,11 @@ func TestExchange(t *testing.T) {
 				func(o *Observation) { o.View.Voters = append(o.View.Voters[:2:2], o.View.Voters[3]) }),
 			reason: v1alpha1.ReasonTerminatingOnLostNode, stalled: true,
 		},
-		"its claim is set aside": {
+		"its PVC is parked": {
 			o:      quiet(deletingClaim(2), second, four, func(o *Observation) { o.View.Voters = append(o.View.Voters[:2:2], o.View.Voters[3]) }),
 			reason: v1alpha1.ReasonScalingVoters, actions: []Action{ParkClaim{"c2", "u-c2", 2, ParkedReplaced}},
 		},
-		"a member without a vote and with a claim that goes is no joiner": {
+		"a member without a vote and with a PVC that is being deleted is not a joiner": {
 			o: quiet(deletingClaim(2), without), reason: v1alpha1.ReasonScalingVoters,
 			actions: []Action{newClaim(quiet(), 3), ParkClaim{"c2", "u-c2", 2, ParkedReplaced}},
 		},

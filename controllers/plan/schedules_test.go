@@ -225,7 +225,7 @@ func TestNodeReturnsAfterReplacement(t *testing.T) {
 	m.kill(2)
 	m.endsWith(2, 0, 1, 2)
 	if m.claimOf(2) == old || !old.Parked || old.Deleting {
-		t.Errorf("the old disk is not set aside\n%s", m)
+		t.Errorf("the old disk is not parked\n%s", m)
 	}
 }
 
@@ -247,7 +247,7 @@ func TestDrainedVotersClaimDeleted(t *testing.T) {
 	old.Deleting = true
 	m.endsWith(2, 0, 1, 2)
 	if len(m.claims) != 4 {
-		t.Errorf("want one new claim\n%s", m)
+		t.Errorf("want one new PVC\n%s", m)
 	}
 }
 
@@ -262,7 +262,7 @@ func TestFullDiskClassCannotGrow(t *testing.T) {
 	m.refuses = nil
 	m.endsWith(2, 0, 1, 2)
 	if len(m.claims) != 4 {
-		t.Errorf("want one new claim\n%s", m)
+		t.Errorf("want one new PVC\n%s", m)
 	}
 }
 
@@ -370,7 +370,7 @@ func TestMembersKeepOldImage(t *testing.T) {
 	m.untilReason(v1alpha1.ReasonMembersTooOld)
 	for id, p := range m.pods {
 		if !p.Terminating && p.Created.Before(m.want.RestartedAt) || len(m.claims) != 4 {
-			t.Fatalf("member %d was not restarted, or a claim was made\n%s", id, m)
+			t.Fatalf("member %d was not restarted, or a PVC was created\n%s", id, m)
 		}
 	}
 	m.revision = "r2"
@@ -386,7 +386,7 @@ func TestSecondDiskFailsWhileFirstIsParked(t *testing.T) {
 	m.acceptVerdict()
 	m.endsWith(2, 0, 1, 2)
 	if !first.Parked || first.Deleting {
-		t.Errorf("claim %s is not kept\n%s", first.Name, m)
+		t.Errorf("PVC %s is not kept\n%s", first.Name, m)
 	}
 }
 
@@ -432,7 +432,7 @@ func TestKilledAfterChosenPodDeleted(t *testing.T) {
 	m.unattended(600)
 	m.endsWith(2, 0, 1, 2)
 	if m.claimOf(2) != kept || !m.request.Complete {
-		t.Errorf("the quorum was not recovered from claim %s\n%s", kept.Name, m)
+		t.Errorf("the quorum was not recovered from PVC %s\n%s", kept.Name, m)
 	}
 }
 
@@ -458,7 +458,7 @@ func TestBackToReleasedOperator(t *testing.T) {
 	m.endsWith(4, 0, 1, 2)
 	for name, c := range m.claims {
 		if c.Parked != (first[name] == nil) {
-			t.Errorf("claim %s: only the first ones may be in use\n%s", name, m)
+			t.Errorf("PVC %s: only the first ones may be in use\n%s", name, m)
 		}
 	}
 }
@@ -479,7 +479,7 @@ func TestFirstNodeIDComesBack(t *testing.T) {
 		m.endsWith(6, 0, 1, 2)
 		for name, c := range m.claims {
 			if c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !slices.Contains(m.set, entry{c.NodeID, c.dir}) {
-				t.Errorf("claim %s has no vote, and the released operator would use it\n%s", name, m)
+				t.Errorf("PVC %s has no vote, and the released operator would use it\n%s", name, m)
 			}
 		}
 	}

@@ -112,14 +112,14 @@ func TestBudget(t *testing.T) {
 		"none of three, if one of them is on a disk without vote":   {quiet(newDisk(2)), 3},
 		"one of five then":                                          {build(5, 0, newDisk(2)), 4},
 		"none, if there are two such":                               {build(5, 0, newDisk(2, 4)), 5},
-		"none, if a claim goes with its Pod":                        {quiet(deletingClaim(2)), 3},
-		"none, if a claim is gone":                                  {quiet(noClaim(2), noPod(2)), 3},
+		"none, if a PVC goes with its Pod":                          {quiet(deletingClaim(2)), 3},
+		"none, if a PVC is gone":                                    {quiet(noClaim(2), noPod(2)), 3},
 		"a voter that is down is Kubernetes' to count":              {quiet(waiting("CrashLoopBackOff", 2)), 2},
 		"a voter that runs somewhere else has no disk that we know": {quiet(func(o *Observation) { o.View.Voters = append(o.View.Voters, following(7)) }), 4},
 		"of three and one to come":                                  {quiet(joinerWithoutNode(time.Second)), 3},
 		"of three if that one has long found no node":               {quiet(joinerWithoutNode(time.Minute)), 2},
 		"without a leader the voter set is then unknown":            {quiet(joinerWithoutNode(time.Minute), noLeader), 3},
-		"claims that are not made yet are not lost":                 {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), 2},
+		"PVCs that are not created yet are not lost":                {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), 2},
 		"nothing is known yet":                                      {empty(), 0},
 	} {
 		if got := Budget(c.o); got != c.want {
@@ -139,7 +139,7 @@ func TestOnlyAJoinersPodWaitsForThePDB(t *testing.T) {
 		"a voter":                         {quiet(), 2, false},
 		"a voter during an election":      {quiet(noLeader), 2, false},
 		"an observer":                     {quiet(), 1000, false},
-		"anybody while no voter is heard": {quiet(noView), 3, false},
+		"any Pod while no voter responds": {quiet(noView), 3, false},
 	} {
 		var results Results
 		results.Record(ApplyShared{Kind: KindBudget}, Failed)
@@ -159,13 +159,13 @@ func TestDeadNodes(t *testing.T) {
 			quiet(silent(2)), v1alpha1.ReasonNodeNotReady,
 			[]string{"node-2 is unreachable", "make sure that the machine is off", "kubectl taint node node-2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", "kubectl delete node node-2"},
 		},
-		"also when a roll waits for it": {
+		"also when a rollout waits for it": {
 			quiet(silent(2), upgrade(1000)), v1alpha1.ReasonNodeNotReady, []string{"kubectl delete node node-2", "no other voter is restarted"},
 		},
 		"also when two missing voters leave no leader": {
 			quiet(silent(0, 2), noLeader), v1alpha1.ReasonNodeNotReady, []string{"1 of 3 voters run", "kubectl delete node node-0"},
 		},
-		"also when a Pod was told to end and nobody heard it": {
+		"also when a Pod is terminating on an unreachable node": {
 			quiet(terminating(2), pods(func(p *Pod) { p.TerminatingSince, p.Node = now.Add(-3*time.Minute), "n7" }, 2)), v1alpha1.ReasonTerminatingOnLostNode,
 			[]string{"kubectl delete node n7"},
 		},
@@ -181,7 +181,7 @@ func TestDeadNodes(t *testing.T) {
 				}
 			}
 			if strings.Contains(s.Message, "--force") {
-				t.Errorf("a process that nobody sees may still vote: %s", s.Message)
+				t.Errorf("an unreachable process may still vote: %s", s.Message)
 			}
 		})
 	}

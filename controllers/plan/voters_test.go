@@ -27,7 +27,7 @@ func TestVoterWithAFullDiskNeitherStaysNorLeads(t *testing.T) {
 		"and not while another one is behind": {
 			o: quiet(toOne, full(0), unready(0), lagging(time.Minute, 2)), reason: v1alpha1.ReasonQuorumAtStake,
 		},
-		"a roll does not hand over to it": {
+		"a rollout does not hand over to it": {
 			o: quiet(upgrade(0, 2, 1000, 1001), full(0)), reason: v1alpha1.ReasonHandingOff, actions: handoff(1, 2),
 		},
 		"a leader that leaves hands over to the one that stays": {

@@ -15,7 +15,7 @@ func TestPVCThatContradictsTheIdentityIsNotRelabelled(t *testing.T) {
 	} {
 		pvc := Claim(orders("{}"), plan.CreateClaim{Name: "orders-0-a", ClusterID: "ours", Initial: voters}, 1)
 		if ClaimMatches(pvc, id) {
-			t.Error("a claim matches that the record was not sealed with")
+			t.Error("a PVC matches that the record was not sealed with")
 		}
 		pvc.UID, pvc.Annotations[annotation] = "sealed", "other"
 		if got := ClaimMatches(pvc, id); got != want {

@@ -375,11 +375,11 @@ func TestIdentityAndClaimsReadBack(t *testing.T) {
 		plain[i].ClaimUID = ""
 	}
 	if diff := cmp.Diff(plan.Claim{Name: want.Voters[1].Claim, UID: "uid-1", NodeID: 1, ClusterID: want.ClusterID, Image: want.Image, Initial: plain, Owned: true, Mode: "ReadWriteOnce", Asked: 3 << 30}, c); diff != "" {
-		t.Errorf("claim differs (-want +got):\n%s", diff)
+		t.Errorf("PVC differs (-want +got):\n%s", diff)
 	}
 	delete(pvc.Labels, v1alpha1.LabelNodeID)
 	if _, err := ReadClaim(pvc, mq.UID); err == nil {
-		t.Error("a claim without a node id was read")
+		t.Error("a PVC without a node id was read")
 	}
 }
 
@@ -456,7 +456,7 @@ func TestDefaultsAreNoDrift(t *testing.T) {
 	for _, want := range Shared(orders(`{}`), 3) { // fewer observers: minAvailable goes from 1 to 0
 		if pdb, ok := want.(*policyv1.PodDisruptionBudget); ok && pdb.Name == "orders-observers" {
 			if live := Shared(mq, 3)[0]; Current(live, want) {
-				t.Error("a budget that asks for too many is taken for current")
+				t.Error("a PDB that asks for too many is taken for current")
 			}
 		}
 	}

@@ -81,7 +81,7 @@ func TestLongestGapCountsFromTheMarkAndToNow(t *testing.T) {
 		t.Errorf("gap is %s, want the one that is going on", got)
 	}
 	if l.mark(); l.longestGap() >= time.Second {
-		t.Errorf("mark did not begin anew: %s", l.longestGap())
+		t.Errorf("mark did not restart the measurement: %s", l.longestGap())
 	}
 }
 

@@ -14,10 +14,10 @@ func TestProbeTellsOfARefusedConnection(t *testing.T) {
 	}
 	address, nothing := listener.Addr().String(), func() error { return nil }
 	if tried, err := probe(t.Context(), address, nothing); tried == 0 || err != nil {
-		t.Errorf("while somebody listens: %d connections, %v", tried, err)
+		t.Errorf("with a listener: %d connections, %v", tried, err)
 	}
 	_ = listener.Close()
 	if _, err := probe(t.Context(), address, nothing); !errors.Is(err, syscall.ECONNREFUSED) {
-		t.Errorf("while nobody listens: %v, want a refused connection", err)
+		t.Errorf("without a listener: %v, want a refused connection", err)
 	}
 }

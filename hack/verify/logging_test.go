@@ -64,7 +64,7 @@ func TestKeysOfLogsAreDocumented(t *testing.T) {
 	}
 	for key := range documented {
 		if logged[key] == "" {
-			t.Errorf("docs/logging.md has the key %s, which nobody logs", key)
+			t.Errorf("docs/logging.md has the key %s, which is never logged", key)
 		}
 	}
 }

@@ -110,7 +110,7 @@ func TestCertificate(t *testing.T) {
 			t.Errorf("%s has\n%s", member, text)
 		}
 		if read(member+"/ca.crt") != read("ca.crt") || !strings.Contains(read(member+"/member.pem"), "PRIVATE KEY") {
-			t.Errorf("%s lacks a key, or believes somebody else", member)
+			t.Errorf("%s lacks a key, or trusts another CA", member)
 		}
 	}
 	before := read("user-app/client.properties")

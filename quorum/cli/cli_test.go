@@ -458,7 +458,7 @@ func TestQuorumEndToEnd(t *testing.T) {
 		// The command prints the leader's own reason for a refusal.
 		env, _, stderr := world(t, "handoff", "--to", "77", "--bootstrap-controller", q.controllers)
 		if code := Run(t.Context(), env); code == 0 || !strings.HasPrefix(stderr.String(), fmt.Sprintf("quorum: node %d refuses to hand over: ", h.To)) || !strings.Contains(stderr.String(), "77") {
-			t.Errorf("handoff to nobody: code %d, %s", code, stderr)
+			t.Errorf("handoff to an unknown node: code %d, %s", code, stderr)
 		}
 		env, _, stderr = world(t, "append", "--bootstrap", q.clients)
 		env.Stdin = strings.NewReader("x\t1\n\tno key\n")

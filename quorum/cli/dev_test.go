@@ -141,7 +141,7 @@ func TestDevAppendsAndReadsHundredThousandRecords(t *testing.T) {
 	}
 }
 
-func TestDevGoesOnWithItsDirectory(t *testing.T) {
+func TestDevResumesFromItsDirectory(t *testing.T) {
 	dir := t.TempDir()
 	var first devAddresses
 	for i := range 3 {

@@ -219,7 +219,7 @@ func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 		// For two seconds the others have a leader, which announces itself to the recovered member again and again.
 		for beside, deadline := 0, time.Now().Add(time.Minute); beside < 20; time.Sleep(100 * time.Millisecond) {
 			if time.Now().After(deadline) {
-				t.Fatalf("the recovered member led in epochs %v, and %d times beside a leader of the others", epochs, beside)
+				t.Fatalf("the recovered member led in epochs %v, and %d times while another member led", epochs, beside)
 			}
 			q, err := asker.DescribeQuorum(t.Context(), []string{controllers[v.Kept.NodeID]})
 			if err != nil || q.LeaderID != v.Kept.NodeID {

@@ -41,7 +41,7 @@ type kept struct {
 }
 
 // The current release finds every key unchanged, continues the log, and leaves a valid directory.
-func TestReleasedDataOpensWhole(t *testing.T) {
+func TestReleasedDataOpensIntact(t *testing.T) {
 	releases, err := os.ReadDir(released)
 	if err != nil || len(releases) == 0 {
 		t.Fatalf("%d releases, %v", len(releases), err)

@@ -71,7 +71,7 @@ func TestManualChangesTheVoters(t *testing.T) {
 		for line := range strings.Lines(block) {
 			args, ok := strings.CutPrefix(strings.TrimSpace(line), "quorum ")
 			if !ok {
-				t.Fatalf("%q is no command of quorum", line)
+				t.Fatalf("%q is not a command of quorum", line)
 			}
 			printed = append(printed, q.run("", append(strings.Fields(args), "--bootstrap-controller", q.controllers)...))
 		}
@@ -92,11 +92,11 @@ func TestManualChangesTheVoters(t *testing.T) {
 		}
 		env, _, stderr := world(t, "voter", "remove", "--node-id", "9", "--bootstrap-controller", q.controllers)
 		if code := Run(t.Context(), env); code != 1 || stderr.String() != "quorum: remove voter 9: no such voter: expected one of 0, 1, 2, 1000\n" {
-			t.Errorf("remove of nobody: code %d, %s", code, stderr)
+			t.Errorf("removing an unknown node: code %d, %s", code, stderr)
 		}
 		env, _, stderr = world(t, "voter", "add", "--node-id", "9", "--timeout", "300ms", "--bootstrap-controller", q.controllers)
 		if code := Run(t.Context(), env); code != 1 || !strings.Contains(stderr.String(), "waiting: node 9 does not fetch") {
-			t.Errorf("add of nobody: code %d, %s", code, stderr)
+			t.Errorf("adding an unknown node: code %d, %s", code, stderr)
 		}
 	})
 }

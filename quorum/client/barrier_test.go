@@ -24,13 +24,13 @@ func TestTurns(t *testing.T) {
 		turns.end(late)
 		synctest.Wait()
 		if ended[0] || ended[1] {
-			t.Errorf("somebody did not wait for the first append: %v", ended)
+			t.Errorf("a waiter did not wait for the first append: %v", ended)
 		}
 		later := turns.begin()
 		turns.end(early)
 		synctest.Wait()
 		if !ended[0] || !ended[1] {
-			t.Errorf("somebody waits for what came later: %v", ended)
+			t.Errorf("a waiter waits for a later append: %v", ended)
 		}
 		over, cancel := context.WithCancel(t.Context())
 		cancel()

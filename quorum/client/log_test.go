@@ -47,7 +47,7 @@ func TestAppendEndsInTime(t *testing.T) {
 				t.Error("appended")
 			}
 		case <-time.After(10 * time.Second):
-			t.Error("goes on 10 s after its time")
+			t.Error("still running 10 s after its deadline")
 		}
 	})
 }

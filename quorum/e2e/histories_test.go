@@ -408,7 +408,7 @@ func (h *history) compare(p *process, client string, read func() []entry) {
 		h.t.Fatalf("seed %d: member %d, whose snapshot ends at %d, shows %s %v; want %v", h.seed, p.id, snapshot, client, first(got), want)
 	}
 	if len(got) > 0 {
-		h.t.Fatalf("seed %d: member %d, whose snapshot ends at %d, shows %s %v, which nobody wrote there", h.seed, p.id, snapshot, client, got[0])
+		h.t.Fatalf("seed %d: member %d, whose snapshot ends at %d, shows %s %v, which was not written there", h.seed, p.id, snapshot, client, got[0])
 	}
 }
 

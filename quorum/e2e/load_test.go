@@ -159,7 +159,7 @@ func (l *load) end() {
 func numbers(t *testing.T, r *kgo.Record) (w, n int) {
 	t.Helper()
 	if _, err := fmt.Sscanf(string(r.Key), "%d/%d", &w, &n); err != nil {
-		t.Fatalf("a key %q at offset %d that nobody wrote: %v", r.Key, r.Offset, err)
+		t.Fatalf("a key %q at offset %d that no writer wrote: %v", r.Key, r.Offset, err)
 	}
 	return w, n
 }

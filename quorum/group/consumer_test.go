@@ -73,7 +73,7 @@ func TestConsumerPartitionMovesToTheNextMember(t *testing.T) {
 		t.Errorf("the silent one gets %+v", got)
 	}
 	if two.join("topic"); two.has {
-		t.Error("who comes back takes the partition away")
+		t.Error("a returning member takes the partition away")
 	}
 }
 
@@ -102,7 +102,7 @@ func TestConsumerGivesBackBeforeAnotherGets(t *testing.T) {
 				}
 			}
 			if two.stay(); !two.has {
-				t.Error("nobody has the partition")
+				t.Error("no member has the partition")
 			}
 		})
 	}
@@ -172,7 +172,7 @@ func TestConsumerStaticMemberComesBackWithoutAName(t *testing.T) {
 		t.Errorf("two members are told %+v and %+v", first, second)
 	}
 	if !again.has || other.has {
-		t.Errorf("the one who came back has the partition: %v, the other one: %v", again.has, other.has)
+		t.Errorf("the returning member has the partition: %v, the other one: %v", again.has, other.has)
 	}
 }
 
@@ -207,7 +207,7 @@ func TestConsumerEpochs(t *testing.T) {
 	}
 	one.epoch++
 	if got := one.stay(); got.Error != FencedMemberEpoch {
-		t.Errorf("with an epoch that nobody gave it gets %+v", got)
+		t.Errorf("with an epoch that was never assigned, it gets %+v", got)
 	}
 	d := got[Described](b, b.ask(Describe{Groups: []string{"g"}, Consumer: true})).Groups[0]
 	if d.Type != "Consumer" || d.State != "Stable" || len(d.Members) != 1 || !d.Members[0].Has || !d.Members[0].Target {

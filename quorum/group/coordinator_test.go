@@ -371,7 +371,7 @@ func TestStaticMemberComesBack(t *testing.T) {
 
 // The next leader knows the members, the generation and the offset, so heartbeats and commits continue
 // to work.
-func TestNextLeaderGoesOn(t *testing.T) {
+func TestNextLeaderContinues(t *testing.T) {
 	b := newBoard(t)
 	one := b.enter()
 	two := b.enter(one)
@@ -447,7 +447,7 @@ func TestCommitsWithoutMembers(t *testing.T) {
 	}
 	b.enter()
 	if got := got[Committed](b, b.ask(commit)); got.Error != UnknownMemberID {
-		t.Errorf("beside a member it gets %+v", got)
+		t.Errorf("while the group has a member, it gets %+v", got)
 	}
 }
 

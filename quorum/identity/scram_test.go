@@ -46,7 +46,7 @@ func TestWrongLogins(t *testing.T) {
 		"an unknown user":           {strings.Replace(clientFirst, "n=user", "n=nobody", 1), ""},
 		"no message":                {"", ""},
 		"channel binding":           {strings.Replace(clientFirst, "n,", "p=tls-exporter,", 1), ""},
-		"for somebody else":         {strings.Replace(clientFirst, "n,,", "n,a=ops,", 1), ""},
+		"for another user":          {strings.Replace(clientFirst, "n,,", "n,a=ops,", 1), ""},
 		"without a nonce":           {"n,,n=user,r=", ""},
 		"another nonce":             {clientFirst, strings.Replace(clientFinal, "$k0", "$k1", 1)},
 		"another header":            {clientFirst, strings.Replace(clientFinal, "biws", "eSws", 1)},

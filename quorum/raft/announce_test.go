@@ -199,7 +199,7 @@ func TestNewerEpochInAResponseDeposesTheLeader(t *testing.T) {
 
 // C-008, C-097: EndQuorumEpoch is retried after a failure or an error, but not after a successful
 // response.
-func TestResignationIsRepeatedToThoseWhoDidNotAnswer(t *testing.T) {
+func TestResignationIsResentToSilentVoters(t *testing.T) {
 	m, n := nodeOf(t, ElectionState{7, 1, NoReplica}, 7)
 	n.election = Never
 	told := func(out takeover) (ids []NodeID) {

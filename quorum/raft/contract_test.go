@@ -138,7 +138,7 @@ func TestNames(t *testing.T) {
 	}
 	for _, bad := range []string{"", "x", text + "A", text[:21] + "=", "ABEiM0RVZneImaq7zN3u_x"} {
 		if _, err := ParseUUID(bad); err == nil {
-			t.Errorf("%q is no UUID", bad)
+			t.Errorf("%q is not a UUID", bad)
 		}
 	}
 	if got := (ReplicaKey{ID: 3, DirectoryID: u}).String() + " " + (ReplicaKey{ID: 3}).String(); got != "3@"+text+" 3" {
@@ -210,7 +210,7 @@ func TestUnexpectedSnapshotEvents(t *testing.T) {
 	respond(m, FetchResponse{HighWatermark: 3})
 	do(m, SnapshotVerified{Snapshot: OffsetAndEpoch{100, 6}})
 	if n.log.latest != nil || n.log.end != 3 {
-		t.Errorf("a download that nobody began was installed: %+v", n.log)
+		t.Errorf("a download that was never started was installed: %+v", n.log)
 	}
 	for _, at := range []OffsetAndEpoch{{3, 6}, {1, 5}} {
 		do(m, SnapshotCreated{at})

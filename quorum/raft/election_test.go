@@ -79,11 +79,11 @@ func TestSoleVoterStartUp(t *testing.T) {
 		state ElectionState
 		epoch Epoch
 	}{
-		"nothing stored":       {ElectionState{0, None, NoReplica}, 1},
-		"was leader":           {ElectionState{4, 1, NoReplica}, 5},
-		"was follower":         {ElectionState{4, 2, NoReplica}, 5},
-		"was candidate":        {ElectionState{4, None, testKey(1)}, 4},
-		"voted for a stranger": {ElectionState{4, None, testKey(2)}, 5},
+		"nothing stored":            {ElectionState{0, None, NoReplica}, 1},
+		"was leader":                {ElectionState{4, 1, NoReplica}, 5},
+		"was follower":              {ElectionState{4, 2, NoReplica}, 5},
+		"was candidate":             {ElectionState{4, None, testKey(1)}, 4},
+		"voted for an unknown node": {ElectionState{4, None, testKey(2)}, 5},
 	} {
 		t.Run(name, func(t *testing.T) {
 			set := testVoters(1)

@@ -230,7 +230,7 @@ func TestObserverDoesNotWaitForFlush(t *testing.T) {
 	m.take()
 	n.Step(n.now, m.flushed())
 	if m.take(); n.fetch.correlation == 0 {
-		t.Error("does not go on after the flush")
+		t.Error("fetching does not resume after the flush")
 	}
 }
 

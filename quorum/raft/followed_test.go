@@ -36,7 +36,7 @@ func TestWhatRestartsTheFetchTimer(t *testing.T) {
 
 // C-150, C-012: the follower appends and flushes the records, and then fetches from its new end at the
 // leader.
-func TestFetchGoesOn(t *testing.T) {
+func TestFetchingContinues(t *testing.T) {
 	for _, epochs := range [][]Epoch{nil, {5, 6, 6}} {
 		m, n := nodeOf(t, ElectionState{7, 2, NoReplica}, epochs...)
 		end := int64(len(epochs))
@@ -209,7 +209,7 @@ func TestLeaderBehindABlackHole(t *testing.T) {
 			t.Errorf("%s: first data after %v, want %v at most", name, time.Duration(first), time.Duration(limit))
 		}
 		if turns := int(long / (m.cfg.RequestTimeout + time.Second)); data < turns || others > servers {
-			t.Errorf("%s: in %v %d answers with data, and %d requests to who does not lead; want %d at least, and %d at most", name, long, data, others, turns, servers)
+			t.Errorf("%s: in %v %d answers with data, and %d requests to members that do not lead; want %d at least, and %d at most", name, long, data, others, turns, servers)
 		}
 	}
 }

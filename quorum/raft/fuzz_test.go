@@ -65,7 +65,7 @@ func fuzzRun(t *testing.T, script []byte, extremes bool) {
 		out := m.take()
 		persists = out.ready.Persist != nil
 		if slices.ContainsFunc(out.answers, func(a Answer) bool { return a.ID == 0 }) {
-			t.Fatalf("answers what nobody asked, %+v, after %+v", out.answers, ev)
+			t.Fatalf("a response without a request, %+v, after %+v", out.answers, ev)
 		}
 		if out.ready.Fatal != nil {
 			return

@@ -51,7 +51,7 @@ func TestRemovedLeaderGoes(t *testing.T) {
 			t.Errorf("%s, %+v", s.Role, s.Handoff)
 		}
 	})
-	t.Run("nobody has space", func(t *testing.T) {
+	t.Run("no voter has space", func(t *testing.T) {
 		m, out := removed(t, true)
 		if m.node.role != Resigned || len(out.sends) != 2 {
 			t.Fatalf("%s, sends %+v", m.node.role, out.sends)

@@ -19,7 +19,7 @@ func TestGroupsStayWithinTheirBound(t *testing.T) {
 	}
 	for id := RequestID(101); id < 105; id++ {
 		if out := propose(id); len(out.ready.Appends) != 0 {
-			t.Fatal("appended beside an unsynced group")
+			t.Fatal("appended while a group was unsynced")
 		}
 	}
 	for _, want := range []int{2, 2, 0} {

@@ -30,7 +30,7 @@ func TestNotAuthorizedIsFatal(t *testing.T) {
 			}
 		}
 	}
-	t.Errorf("refused by everybody, %d times at bootstrap servers, it goes on forever", strangers)
+	t.Errorf("refused by all peers, %d times at bootstrap servers, but it never exits", strangers)
 }
 
 // The leader's address may sometimes lead to an unrelated server while the leader is unreachable.
@@ -75,7 +75,7 @@ func TestRefusalsFarApartAreNotFatal(t *testing.T) {
 
 // A silent bootstrap server causes long pauses. The member must still detect that it is rejected
 // permanently.
-func TestNotAuthorizedIsFatalBesideASilentServer(t *testing.T) {
+func TestNotAuthorizedIsFatalDespiteASilentServer(t *testing.T) {
 	m, n := followerOf(t)
 	sends := respond(m, FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown}).sends
 	for began := n.now; n.now < began.Add(20*n.cfg.FetchTimeout); {
@@ -94,7 +94,7 @@ func TestNotAuthorizedIsFatalBesideASilentServer(t *testing.T) {
 		}
 		sends = append(sends[min(1, len(sends)):], out.sends...)
 	}
-	t.Error("it goes on forever")
+	t.Error("it never exits")
 }
 
 func refusedAs(r Request) Response {
@@ -168,9 +168,9 @@ func TestUpdateVoterAnswers(t *testing.T) {
 	}
 }
 
-// TestTheNextLeaderBeginsAfresh: a new epoch forgets the previous leader's rejections and
+// TestANewEpochForgetsThePreviousLeadersRejections: a new epoch forgets the previous leader's rejections and
 // contradictions.
-func TestTheNextLeaderBeginsAfresh(t *testing.T) {
+func TestANewEpochForgetsThePreviousLeadersRejections(t *testing.T) {
 	refusal := FetchResponse{Header: topError(ClusterAuthorization), HighWatermark: Unknown}
 	for name, elect := range map[string]func(*member){
 		"hears of the leader at once": func(*member) {},
@@ -194,7 +194,7 @@ func TestTheNextLeaderBeginsAfresh(t *testing.T) {
 		respond(m, FetchResponse{HighWatermark: 3})
 		respond(m, FetchResponse{HighWatermark: 2})
 		if n.Status().Contradiction == "" {
-			t.Fatalf("%s: a lowered high watermark is no contradiction", name)
+			t.Fatalf("%s: a lowered high watermark is not treated as a contradiction", name)
 		}
 		elect(m)
 		ask(t, m, begin(3, 8, testEndpoints(3)))

@@ -314,7 +314,7 @@ func TestNoVoteBelowWhatIsCommitted(t *testing.T) {
 // voter 2 has stopped fetching.
 func TestActiveVoterIsNotReplaced(t *testing.T) {
 	twin := ReplicaKey{2, UUID{9}}
-	for name, from := range map[string]*Peer{"it says who it is": {Key: twin}, "it does not": nil} {
+	for name, from := range map[string]*Peer{"it identifies itself": {Key: twin}, "it does not": nil} {
 		m, n := leaderOf(t)
 		asks := func() {
 			n.Step(n.now, Inbound{ID: 1, Conn: 99, From: from, Request: FetchRequest{ClusterID: testCluster, Replica: twin, Epoch: 1, Offset: n.log.end, LastFetchedEpoch: 1}})

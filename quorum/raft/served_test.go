@@ -40,7 +40,7 @@ func TestFetchRequestErrors(t *testing.T) {
 				t.Errorf("%+v, want error %d with leader and epoch, and no records", got, c.code)
 			}
 			if len(n.leader.observers) != 0 {
-				t.Error("whoever asks so is tracked")
+				t.Error("the sender of such a request is tracked")
 			}
 		})
 	}

@@ -16,7 +16,7 @@ func flushingFollower(t *testing.T) (*member, *Node) {
 	n.Step(n.now.Add(n.cfg.FetchTimeout/4), Deadline{})
 	sends := m.take().sends
 	if len(sends) != 1 {
-		t.Fatalf("sent %+v, want a Fetch beside the flush", sends)
+		t.Fatalf("sent %+v, want a Fetch during the flush", sends)
 	}
 	if f := sends[0].Request.(FetchRequest); sends[0].To.ID != 2 || f.Offset != 3 || f.LastFetchedEpoch != 6 || f.MaxWait != 0 || f.MaxBytes != 1 || f.Replica != testKey(1) {
 		t.Fatalf("%+v to %d: want what is durable, at once, and little", f, sends[0].To.ID)

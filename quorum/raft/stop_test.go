@@ -16,7 +16,7 @@ func TestStopOfALeaderWithoutASuccessor(t *testing.T) {
 		t.Errorf("%s, handoff %+v", n.role, h)
 	}
 	if s := n.Status(); s.Leader != None || s.Election.Leader != 1 {
-		t.Errorf("who resigned shows leader %d", s.Leader)
+		t.Errorf("the resigned leader shows leader %d", s.Leader)
 	}
 	if len(out.sends) != 2 {
 		t.Errorf("sent %+v, want the news to both", out.sends)
@@ -59,7 +59,7 @@ func TestStopDuringAHandoff(t *testing.T) {
 	}
 	m.ends(n.now.Add(150 * time.Millisecond))
 	if n.role != Resigned {
-		t.Errorf("%s after the target did not come: who stops resigns all the same", n.role)
+		t.Errorf("%s after the target did not come: a stopping leader must resign anyway", n.role)
 	}
 }
 

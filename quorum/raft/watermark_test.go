@@ -21,7 +21,7 @@ func TestCommitPoint(t *testing.T) {
 		"up to the epoch start is not committed":   {Unknown, 4, []int64{6, 4, 4}, Unknown},
 		"the first record of the epoch commits it": {Unknown, 4, []int64{6, 5, 4}, 5},
 		"never falls":                              {7, 2, []int64{9, 6, 5}, 7},
-		"a voter set of nobody commits nothing":    {3, 2, nil, 3},
+		"an empty voter set commits nothing":       {3, 2, nil, 3},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := commitPoint(c.current, c.epochStart, slices.Clone(c.ends)); got != c.want {

@@ -82,7 +82,7 @@ func TestTopicEndsAfterTheLastDataRecord(t *testing.T) {
 	check := func(when string) {
 		t.Helper()
 		if end := d.r.HighWatermark(); end <= last {
-			t.Errorf("%s: the log ends at %d, want it to go on behind %d", when, end, last)
+			t.Errorf("%s: the log ends at %d, want it to continue after %d", when, end, last)
 		}
 		if latest, read := d.latest(), d.readAll(); latest != last || read != last {
 			t.Errorf("%s: the topic ends at %d, and a reader comes to %d, want %d", when, latest, read, last)
@@ -90,7 +90,7 @@ func TestTopicEndsAfterTheLastDataRecord(t *testing.T) {
 	}
 	check("with notes behind")
 	if got := answer[ReadResult](d, d.read(d.r.HighWatermark(), 1, 0)); got.Error != raft.NoError || got.HighWatermark != d.r.HighWatermark() {
-		t.Errorf("who comes from a member that knew no notes is answered %+v", got)
+		t.Errorf("a client that comes from a member without group records gets %+v", got)
 	}
 	d.reopen()
 	d.pass(10 * time.Second)

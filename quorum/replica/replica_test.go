@@ -235,7 +235,7 @@ func TestAppendIsAnsweredWhenItIsOnDisk(t *testing.T) {
 		t.Fatal("answered before the flush")
 	}
 	if got := d.r.Status().LogEnd.Offset; got != base+3 {
-		t.Fatalf("log end %d before the flush, want %d: the flush runs beside everything else", got, base+3)
+		t.Fatalf("log end %d before the flush, want %d: the flush runs in the background", got, base+3)
 	}
 	d.release()
 	if got := answer[ProduceResult](d, id); got.Error != raft.NoError || got.BaseOffset != base {
@@ -607,7 +607,7 @@ func TestRecordsRefetchedDuringAFlushAreIgnored(t *testing.T) {
 	d.pass(time.Second)
 	again := d.fetch()
 	if f := again.Request.(raft.FetchRequest); f.Offset != 0 || again.Correlation == first.Correlation {
-		t.Fatalf("beside the flush %+v, want a new Fetch from 0", f)
+		t.Fatalf("during the flush %+v, want a new Fetch from 0", f)
 	}
 	d.respond(again, 6, records, 0)
 	if got := d.r.Status().LogEnd.Offset; got != 2 || len(d.dropped) > 0 {

@@ -7,7 +7,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-func TestZerosAreCutOffAtRestButNotBesideAFlush(t *testing.T) {
+func TestZerosAreTrimmedWhenIdleButNotDuringAFlush(t *testing.T) {
 	d := newDriver(t, 1)
 	d.storage.Preallocate = 4096
 	d.reopen()

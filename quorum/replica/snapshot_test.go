@@ -468,7 +468,7 @@ func TestPiecesOfASnapshotAreServed(t *testing.T) {
 			got := d.r.served(test.id, test.position, test.maxBytes)
 			if left := got.Section; left != nil {
 				if !beside {
-					t.Fatal("left in place for a driver that reads nothing beside")
+					t.Fatal("left in place for a driver without background reads")
 				}
 				data, err := io.ReadAll(left)
 				left.Close()
@@ -507,7 +507,7 @@ func TestCorruptSnapshotIsDetectedWhenServed(t *testing.T) {
 		d.take(o)
 	}
 	if d.now = d.now.Add(time.Minute); d.ran == 0 {
-		t.Fatal("nobody looked at what is served")
+		t.Fatal("the served snapshot was not checked")
 	}
 	ran := d.ran
 	if d.take(ask(100)); d.ran != ran {
@@ -564,7 +564,7 @@ func TestDownloadIsAbandonedDuringVerification(t *testing.T) {
 	for d.piece(7, id, content, 1000) {
 	}
 	if len(d.jobs) != 1 {
-		t.Fatalf("%d jobs: a second download began beside the first", len(d.jobs))
+		t.Fatalf("%d jobs: a second download began during the first", len(d.jobs))
 	}
 	d.release()
 	if all := d.r.Dir().Checkpoints(); len(all) != 0 || d.r.Status().LogEnd.Offset != 0 {
@@ -608,11 +608,11 @@ func TestOpaqueTopicsLearnSnapshotsOfOthers(t *testing.T) {
 	d.respond(d.fetch(), 6, nil, 3)
 	probe := d.fetch()
 	if f := probe.Request.(raft.FetchRequest); f.Offset != 0 || f.Replica.ID != raft.None {
-		t.Fatalf("asks %+v, want for offset 0, as nobody", f)
+		t.Fatalf("asks %+v, want an anonymous Fetch from offset 0", f)
 	}
 	d.respond(probe, 6, join(logged(t, 0, 6)...), 3) // the leader has no snapshot
 	if f := d.fetch().Request.(raft.FetchRequest); f.Offset != 3 || d.r.Status().LogEnd.Offset != 3 {
-		t.Errorf("goes on with %+v", f)
+		t.Errorf("continues with %+v", f)
 	}
 	if all := d.r.Dir().Checkpoints(); len(all) != 0 {
 		t.Errorf("has made %v", all)

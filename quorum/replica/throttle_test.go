@@ -67,7 +67,7 @@ func TestReadsThatAreNotThrottled(t *testing.T) {
 	d.pass(time.Millisecond)
 	for who, id := range map[string]raft.RequestID{"catches up": behind, "allows no wait": impatient, "allows a short wait": hurried} {
 		if _, last := offsets(t, answer[ReadResult](d, id).Records); last != from {
-			t.Errorf("who %s got records up to %d, want %d", who, last, from)
+			t.Errorf("the consumer that %s got records up to %d, want %d", who, last, from)
 		}
 	}
 	if got := answer[ReadResult](d, d.read(from+100, 1, time.Second)); got.Error != raft.OffsetOutOfRange {

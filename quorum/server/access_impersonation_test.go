@@ -89,7 +89,7 @@ func TestAStolenKeyCannotActAsAnotherMember(t *testing.T) {
 		leadersAddress.Store(new(leader.listeners[config.Controller]))
 		follower.dial = astray
 		c.start(follower)
-		c.await("the follower to see who listens there", func() bool { return len(follower.logs.with("TLS handshake with a member failed")) > 0 })
+		c.await("the follower to identify the listener", func() bool { return len(follower.logs.with("TLS handshake with a member failed")) > 0 })
 		if n := impostor.received.Load(); n > 0 {
 			t.Errorf("the impostor received %d bytes", n)
 		}

@@ -228,7 +228,7 @@ func TestGroupsAfterSnapshotsWithoutGroupState(t *testing.T) {
 					want = written.Offset
 				}
 				if got := two.next(t); got != want && (forgetful < 3 || got > next.Offset) {
-					t.Errorf("the group goes on with offset %d, want %d", got, want)
+					t.Errorf("the group resumes at offset %d, want %d", got, want)
 				}
 				if forgetful == 3 {
 					return

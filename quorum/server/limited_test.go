@@ -57,7 +57,7 @@ func TestSilentConnectionsDoNotBlockProbes(t *testing.T) {
 			}
 		}
 		if open != 2 {
-			t.Errorf("%d of 3 connections are left, want 2: one made room", open)
+			t.Errorf("%d of 3 connections are left, want 2: one is evicted", open)
 		}
 	})
 }

@@ -18,7 +18,7 @@ func TestCatchUpIsPacedOnlyWhileRecordsAreCommitted(t *testing.T) {
 		return time.Duration(now)
 	}
 	if got, want := read(1<<20, 1), time.Second*(1000<<20-catchUpBurst)/catchUpRate; got != want {
-		t.Errorf("beside appends it takes %v, want %v", got, want)
+		t.Errorf("during appends it takes %v, want %v", got, want)
 	}
 	if got := read(1<<20, 0); got > 2*busyFor {
 		t.Errorf("without appends it takes %v", got)

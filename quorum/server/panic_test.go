@@ -57,5 +57,5 @@ func panics(t *testing.T, where string) {
 	c.leader()
 	armed.Store(true)
 	_, _ = c.produceRaw(m, build(t, -1, -1, -1, 1), -1)
-	t.Errorf("goes on after a panic at %s", where)
+	t.Errorf("still running after a panic at %s", where)
 }

@@ -212,7 +212,7 @@ func TestReadersCannotLockOutWriters(t *testing.T) {
 		a.write()
 		time.Sleep(10 * time.Second)
 		if s := leader.Status(); a.written.Load() < 40 || *s.Readers != 15 || *s.MaxReaders != 15 {
-			t.Errorf("%d appends in 10 s beside %d of %d readers, want 40 or more beside 15 of 15", a.written.Load(), *s.Readers, *s.MaxReaders)
+			t.Errorf("%d appends in 10 s with %d of %d readers, want 40 or more with 15 of 15", a.written.Load(), *s.Readers, *s.MaxReaders)
 		}
 	})
 }

@@ -81,7 +81,7 @@ func TestLoginDoesNotRevealWhichUsersExist(t *testing.T) {
 			salts[user] = salt
 		}
 		if salts["nobody"] == salts["somebody"] || len(salts["nobody"]) != len(salts["append"]) {
-			t.Errorf("salts tell who is a user: %q", salts)
+			t.Errorf("salts reveal which users exist: %q", salts)
 		}
 	})
 }

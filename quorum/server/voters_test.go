@@ -361,7 +361,7 @@ func TestInvalidVoterChangesAreRefused(t *testing.T) {
 		defer cancel()
 		_, err := c.admin().AddVoter(ctx, c.controllers(), client.Voter{NodeID: 7}, nil)
 		if err == nil || errors.Is(err, client.ErrUnsettled) || !strings.Contains(err.Error(), "node 7 does not fetch from node 0") {
-			t.Errorf("add of nobody: %v", err)
+			t.Errorf("adding an unknown node: %v", err)
 		}
 		if after := end(); after != before {
 			t.Errorf("the log grew from %d to %d", before, after)
@@ -486,7 +486,7 @@ func TestKRaftVersionUpgrade(t *testing.T) {
 		if got := upgrade(leader, 2); got.ErrorCode != int16(raft.InvalidUpdateVersion) {
 			t.Errorf("level 2 is answered %d", got.ErrorCode)
 		}
-		c.await("the voters to have told the leader who they are", func() bool { return upgrade(leader, 1).ErrorCode == 0 })
+		c.await("the voters to have reported their directory ids", func() bool { return upgrade(leader, 1).ErrorCode == 0 })
 		c.await("all to have kraft.version 1", func() bool {
 			for _, m := range c.members {
 				if s := c.status(m); s.KRaftVersion != 1 || voterIDs(s) != "0 1 2" || !s.IsVoter {

@@ -50,7 +50,7 @@ func TestVotersFindEachOtherBehindWrongNames(t *testing.T) {
 // All voters advertise addresses that drop packets, but the bootstrap servers work. Members keep using
 // a working address once they have found it, so appends are as fast as usual.
 func TestWorkingAddressIsKept(t *testing.T) {
-	for name, r := range map[string]release{"members say who they are": ours, "or do not": kip1166} {
+	for name, r := range map[string]release{"members identify themselves": ours, "or do not": kip1166} {
 		t.Run(name, func(t *testing.T) { testTheWayThatWorksIsKept(t, r) })
 	}
 }
@@ -97,7 +97,7 @@ func TestMemberThatIsDeniedAccessExits(t *testing.T) {
 	w.untilIs(w.now+15*time.Second, func() bool { return w.counts.coverage[notAuthorized] > 0 })
 	w.holds(t)
 	if w.counts.coverage[notAuthorized] == 0 {
-		t.Errorf("refused by its leader for 15s, it goes on: %s", m.situation())
+		t.Errorf("refused by its leader for 15s, but still running: %s", m.situation())
 	}
 	w.untilIs(w.now+30*time.Second, func() bool { return m.up && m.seen.leader == l.id && m.disk.log.end == l.disk.log.end })
 	w.holds(t)

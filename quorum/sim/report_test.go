@@ -64,7 +64,7 @@ func TestLateVoterIsFoundAtOnce(t *testing.T) {
 		w.until(late)
 		if !w.untilIs(late+10*time.Second, w.followed) {
 			w.holds(t)
-			t.Fatalf("two of three elect nobody: %s", w.situation())
+			t.Fatalf("two of three elect no leader: %s", w.situation())
 		}
 		at := w.now
 		last.start()
@@ -133,7 +133,7 @@ func TestHandoffsUnderLoad(t *testing.T) {
 		acked := w.counts.acked
 		if !w.untilIs(w.now+5*time.Second, func() bool { return w.counts.acked > acked+5 }) {
 			w.holds(t)
-			t.Fatalf("round %d: appends do not go on: %s", round, w.situation())
+			t.Fatalf("round %d: appends do not resume: %s", round, w.situation())
 		}
 	}
 	w.holds(t)

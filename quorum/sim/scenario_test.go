@@ -32,7 +32,7 @@ func TestLeaderCutOffFromItsMajorityStepsDown(t *testing.T) {
 	w.untilIs(at+5*time.Second, func() bool { l := w.leader(); return l != nil && l != old })
 	w.holds(t)
 	if l := w.leader(); l == nil || l == old || l.seen.epoch <= epoch {
-		t.Errorf("5s later nobody else leads: %s", w.situation())
+		t.Errorf("5s later no other member leads: %s", w.situation())
 	}
 }
 

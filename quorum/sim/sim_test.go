@@ -131,7 +131,7 @@ func TestLogsThatCannotElectALeader(t *testing.T) {
 	var w *world
 	for i := 0; w == nil || w.counts.coverage[nobodyElectable] == 0; i++ {
 		if i == 300 {
-			t.Fatal("no run has left logs that elect nobody")
+			t.Fatal("no run has left logs that prevent any election")
 		}
 		p := drawAs(1866071330813075957, 9)
 		p.delayMin += time.Duration(i) * 10 * time.Microsecond
@@ -141,7 +141,7 @@ func TestLogsThatCannotElectALeader(t *testing.T) {
 		}
 	}
 	if !w.leaderless() {
-		t.Error("somebody can be elected by now")
+		t.Error("a voter can be elected by now")
 	}
 	for _, m := range w.members {
 		if m.id == 3 { // its vote is needed, and its log is longer than the candidate's
@@ -149,7 +149,7 @@ func TestLogsThatCannotElectALeader(t *testing.T) {
 		}
 	}
 	if w.leaderless() {
-		t.Error("nobody has more than the candidate, and nobody can be elected")
+		t.Error("no log is longer than the candidate's, but no voter can be elected")
 	}
 }
 

@@ -200,7 +200,7 @@ func TestObserverBecomesVoterAndBack(t *testing.T) {
 		w.changes(t, func(*member) raft.Request { return removal(spare) })
 		if !w.untilIs(w.now+3*time.Second, func() bool { return !spare.seen.voter && spare.seen.role == raft.Follower }) {
 			w.holds(t)
-			t.Fatalf("round %d: removed, node %d is no observer: %s", i, spare.id, w.situation())
+			t.Fatalf("round %d: removed, node %d is not an observer: %s", i, spare.id, w.situation())
 		}
 		if leader.seen.role != raft.Leader || leader.seen.epoch != epoch {
 			t.Fatalf("round %d has ended epoch %d of node %d: %s", i, epoch, leader.id, w.situation())

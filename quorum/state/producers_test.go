@@ -160,10 +160,10 @@ func TestExpiryGoesByOwnClock(t *testing.T) {
 	p.Append(raft.Instant(30*time.Minute), at(batch(2, 0, 0, 1), 1))
 	now := raft.Instant(time.Hour)
 	if d := p.Check(now, batch(1, 0, 0, 1)); d.Verdict != Accept {
-		t.Errorf("a repetition by who was silent for an hour: got %+v, want Accept: nothing is known of it", d)
+		t.Errorf("a retry by a producer that was silent for an hour: got %+v, want Accept: nothing is known of it", d)
 	}
 	if d := p.Check(now, batch(2, 0, 0, 1)); d.Verdict != Duplicate {
-		t.Errorf("a repetition by who was silent for half an hour: got %+v, want Duplicate", d)
+		t.Errorf("a retry by a producer that was silent for half an hour: got %+v, want Duplicate", d)
 	}
 }
 

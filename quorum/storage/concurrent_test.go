@@ -18,7 +18,7 @@ import (
 
 // Readers below the high watermark always see the same intact batches, while the owner appends, rolls
 // and truncates above it, and another goroutine flushes. Run it with the race detector.
-func TestReadersBesideTheOwner(t *testing.T) {
+func TestReadsConcurrentWithTheOwner(t *testing.T) {
 	dir := t.TempDir()
 	if err := storage.Format(vfs.OS, dir, formatOptions()); err != nil {
 		t.Fatal(err)
@@ -107,7 +107,7 @@ func TestReadersBesideTheOwner(t *testing.T) {
 
 // Clients that read from any offset see every key that they should, in order and without duplicates,
 // while the owner appends and checkpoints are created and deleted. Run it with the race detector.
-func TestReadersBesideCompactionAndCleaning(t *testing.T) {
+func TestReadsDuringCompactionAndCleaning(t *testing.T) {
 	dir := t.TempDir()
 	if err := storage.Format(vfs.OS, dir, formatOptions()); err != nil {
 		t.Fatal(err)

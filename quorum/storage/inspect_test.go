@@ -13,7 +13,7 @@ import (
 )
 
 // Inspect reports every byte, including intact batches after the damage.
-func TestInspectGoesOnBehindDamage(t *testing.T) {
+func TestInspectContinuesAfterDamage(t *testing.T) {
 	const name = logDir + "/00000000000000000000.log"
 	one, two, three := batch(0, 1, 2), batch(2, 1, 3), batch(5, 2, 1)
 	at := len(one)

@@ -178,7 +178,7 @@ func TestZerosStayWithinOneGroup(t *testing.T) {
 	}
 }
 
-func TestInspectBesideZeros(t *testing.T) {
+func TestInspectWithPreallocatedZeros(t *testing.T) {
 	for name, test := range map[string]struct {
 		before, meanwhile func(*vfs.Mem, *storage.Dir)
 		batches           int

@@ -178,7 +178,7 @@ func (h *history) compact() {
 			h.t.Fatal(err)
 		}
 		if _, boundary := h.m.epochs[info.ID.Offset]; !boundary && info.ID.Offset != h.m.next || info.ID.Offset > upTo {
-			h.t.Fatalf("compaction up to %d made %v, which is no batch's end at or below it", upTo, info.ID)
+			h.t.Fatalf("compaction up to %d made %v, which is not the end of a batch at or below it", upTo, info.ID)
 		}
 		h.compactions++
 		h.m.compact(info.ID.Offset, h.now, retention)

@@ -54,7 +54,7 @@ func overwrite(t testing.TB, fsys vfs.FS, name, data string) {
 }
 
 // Verify finds no damage and gives no warning for the directories of real Kafka controllers.
-func TestKafkasDirectoriesAreWhole(t *testing.T) {
+func TestKafkasDirectoriesAreIntact(t *testing.T) {
 	for _, dir := range kafkasDirs {
 		r := verify(t, kafka(t, dir))
 		if !r.Whole() || findings(r, inspect.Warning) != nil {
@@ -436,7 +436,7 @@ func TestVerifyWhereADiskCannotBeRead(t *testing.T) {
 }
 
 // Verify reports that a member is running, and does not take its lock.
-func TestVerifyBesideAMember(t *testing.T) {
+func TestVerifyWhileAMemberRuns(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
 	leads(t, d, 1)
@@ -454,7 +454,7 @@ func TestVerifyBesideAMember(t *testing.T) {
 }
 
 // A busy member overwrites its preallocated zeros between any two reads.
-func TestVerifyBesideABusyMember(t *testing.T) {
+func TestVerifyWhileAMemberAppends(t *testing.T) {
 	fsys := smallDirectory(t, false)
 	const name = logDir + "/00000000000000000009.log"
 	d := open(t, fsys, strict)

@@ -213,7 +213,7 @@ func TestAConnectionCarriesOneRequestAtATime(t *testing.T) {
 }
 
 // PR-28: the name of a bootstrap server may stand for many members; the one that was reached first may never know a leader.
-func TestPR28BootstrapServerIsDialledAnewForEachRequest(t *testing.T) {
+func TestBootstrapServerIsRedialledForEachRequest(t *testing.T) {
 	s := member(func(*wire.Request) any { return raft.VoteResponse{Header: raft.Header{Leader: raft.None}} }, wire.Extra{})
 	to := destination(t, -2, serve(t, s))
 	r := newPeers(t)
@@ -229,7 +229,7 @@ func TestPR28BootstrapServerIsDialledAnewForEachRequest(t *testing.T) {
 }
 
 // PR-28: one address that refuses does not hide the others.
-func TestPR28DialTriesEveryAddressOfAName(t *testing.T) {
+func TestDialTriesEveryAddressOfAName(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

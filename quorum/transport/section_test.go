@@ -60,7 +60,7 @@ func await(t *testing.T, what string, ok func() bool) {
 	}
 }
 
-func TestSectionIsSentBehindTheFirstPiece(t *testing.T) {
+func TestSectionIsSentAfterTheFirstPiece(t *testing.T) {
 	const size = 3 << 20 // more than the sockets hold: it takes several calls
 	content, kinds, _ := sections(t, size)
 	for name, section := range kinds {

@@ -26,11 +26,11 @@ func TestRequestTakesOnlyAStandbyThatFits(t *testing.T) {
 		dials     int32
 		refused   bool
 	}{
-		"it is tried again":     {func(r *replies, _ *Server, to *raft.Destination) { r.standBy(t, *to) }, 1, false},
-		"its address is asked":  {func(_ *replies, _ *Server, to *raft.Destination) { to.Host = "127.0.0.1" }, 1, false},
-		"the member has moved":  {func(_ *replies, _ *Server, to *raft.Destination) { *to = destination(t, 1, serve(t, voter())) }, 2, false},
-		"the rules are renewed": {func(r *replies, _ *Server, _ *raft.Destination) { r.peers.Renew() }, 2, false},
-		"it is no voter now":    {func(r *replies, _ *Server, _ *raft.Destination) { r.peers.StandBy(t.Context(), nil) }, 2, false},
+		"it is tried again":       {func(r *replies, _ *Server, to *raft.Destination) { r.standBy(t, *to) }, 1, false},
+		"its address is asked":    {func(_ *replies, _ *Server, to *raft.Destination) { to.Host = "127.0.0.1" }, 1, false},
+		"the member has moved":    {func(_ *replies, _ *Server, to *raft.Destination) { *to = destination(t, 1, serve(t, voter())) }, 2, false},
+		"the rules are renewed":   {func(r *replies, _ *Server, _ *raft.Destination) { r.peers.Renew() }, 2, false},
+		"it is no longer a voter": {func(r *replies, _ *Server, _ *raft.Destination) { r.peers.StandBy(t.Context(), nil) }, 2, false},
 		"it was silent for long": {func(r *replies, _ *Server, _ *raft.Destination) {
 			r.peers.standbys[1] = standby{link: r.peers.standbys[1].link}
 		}, 2, false},

@@ -97,7 +97,7 @@ func TestRejectedConnectionIsClosedAtItsFirstByte(t *testing.T) {
 	c := dial(t, address)
 	_, _ = c.Write([]byte{0})
 	if n, err := c.Read(make([]byte, 1)); n > 0 || err == nil {
-		t.Error("the plain connection goes on")
+		t.Error("the plaintext connection stays open")
 	}
 	if err := <-why; !errors.Is(err, no) {
 		t.Errorf("closed for %v", err)
@@ -195,7 +195,7 @@ func TestUnauthenticatedClientsAreLimited(t *testing.T) {
 	}
 	_, _ = c.Write(large) // the handler has not marked it as authenticated again
 	if n, err := c.Read(make([]byte, 1)); err == nil {
-		t.Errorf("a stranger's large frame was answered with %d bytes", n)
+		t.Errorf("an unauthenticated client's large frame was answered with %d bytes", n)
 	}
 }
 

@@ -15,7 +15,7 @@ patience = 60
 stop = threading.Event()
 
 rdkafka = {"bootstrap.servers": servers}  # settings of librdkafka
-pure = {"bootstrap_servers": servers.split(",")}  # of the two others
+pure = {"bootstrap_servers": servers.split(",")}  # settings of the two pure-Python clients
 for setting in os.getenv("CLIENT_SETTINGS", "").split():
     name, number = setting.split("=")
     rdkafka[name] = pure[name] = int(number)
@@ -48,7 +48,7 @@ def librdkafka():
         for value in values:
             try:
                 producer.produce(topic, key=b"k", value=value, on_delivery=lambda e, _: outcomes.append(e.name() if e else "ok"))
-            except KafkaException as e:  # it knows already
+            except KafkaException as e:  # rejected before it was sent
                 outcomes.append(e.args[0].name())
         producer.flush(patience)
         return outcomes or ["nothing"]
@@ -64,7 +64,7 @@ def kafka_python():
     def send(values):
         try:
             sent = [producer.send(topic, key=b"k", value=value) for value in values]
-        except Exception as e:  # it knows already
+        except Exception as e:  # rejected before it was sent
             return [type(e).__name__]
         outcomes = []
         for future in sent:

@@ -13,7 +13,7 @@ import org.apache.kafka.connect.data.Schema;
 import org.apache.kafka.connect.sink.*;
 import org.apache.kafka.connect.source.*;
 
-/** Connectors of Kafka Connect that copy lines from and to the setting "file". Only the worker around them speaks with a quorum. */
+/** Connectors of Kafka Connect that copy lines from and to the setting "file". Only the worker around them connects to a quorum. */
 public class Lines {
     public static class Source extends SourceConnector {
         Map<String, String> settings;

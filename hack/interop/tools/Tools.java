@@ -7,7 +7,7 @@ import org.apache.kafka.common.utils.internals.Exit;
 
 /**
  * Runs Kafka's own tools one after the other, since Java takes longer to start than they do to answer. Each argument is
- * a class below org.apache.kafka.tools and its own arguments, by spaces. Each answer ends with a line "exit CODE MILLISECONDS".
+ * a class below org.apache.kafka.tools and its arguments, separated by spaces. Each output ends with a line "exit CODE MILLISECONDS".
  */
 public class Tools {
     static class Ended extends RuntimeException {}

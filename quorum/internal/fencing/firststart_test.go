@@ -27,7 +27,7 @@ func TestWhetherAStaticVoterIsNew(t *testing.T) {
 		"most are new":                {reports: []VoterReport{{Voter: 1}, {Voter: 4}}, why: "no answer from node 2 3" + orFormat},
 		"too few come":                {reports: []VoterReport{{Voter: 1}}, why: "no answer from node 2 3 4" + orFormat},
 		"one is not new":              {reports: []VoterReport{{Voter: 1}, {Voter: 2}, {Voter: 3}, {Voter: 4, Epoch: 7}}, why: "the quorum is at epoch 7, and no leader says that this member is new. If it is, or if its data is lost for good, run `quorum format`"},
-		"a leader goes on without it": {reports: []VoterReport{{Voter: 1, Epoch: 7, Table: table(raft.UUID{})}, {Voter: 2, Epoch: 7}, {Voter: 3, Epoch: 7}, {Voter: 4}}, isNew: true},
+		"a leader commits without it": {reports: []VoterReport{{Voter: 1, Epoch: 7, Table: table(raft.UUID{})}, {Voter: 2, Epoch: 7}, {Voter: 3, Epoch: 7}, {Voter: 4}}, isNew: true},
 		"one may know a later leader": {reports: []VoterReport{{Voter: 1, Epoch: 7, Table: table(raft.UUID{})}, {Voter: 2, Epoch: 7}, {Voter: 3, Epoch: 7}}, why: "no answer from node 4" + orFormat},
 		"a leader remembers it":       {reports: []VoterReport{{Voter: 1, Epoch: 7, Table: table(raft.UUID{1})}}, err: "node 0 has run on another"},
 		"a leader was there before":   {reports: []VoterReport{{Voter: 1, Epoch: 6, Table: table(raft.UUID{})}, {Voter: 2, Epoch: 7}}, why: "the quorum is at epoch 7, and no leader says that this member is new. If it is, or if its data is lost for good, run `quorum format`"},

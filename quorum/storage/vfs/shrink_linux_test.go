@@ -6,7 +6,7 @@ import (
 	"testing"
 )
 
-func TestShrinkTouchesOnlyFilesThatNobodyElseCanRead(t *testing.T) {
+func TestShrinkTouchesOnlyUnsharedFiles(t *testing.T) {
 	const size = 3*shrinkStep + 1
 	for name, c := range map[string]struct {
 		named, linked, open, stopped bool
