@@ -13,7 +13,7 @@ func TestRolloutWithFullDisks(t *testing.T) {
 	uncommitted := func(o *Observation) { o.View.Committed, o.View.HighWatermark = false, -1 }
 	hour := lagging(time.Hour, 0, 2)
 	run(t, map[string]row{
-		"a follower goes, although none is caught up": {
+		"a follower is restarted, although none is caught up": {
 			o: quiet(upgrade(), full(0, 1, 2, 1000, 1001), unready(0, 2, 1000, 1001), hour), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{CheckPod{2, "c2", newRevision}, DeletePod{"orders-2", "u-2", 2}},
 		},
@@ -29,7 +29,7 @@ func TestRolloutWithFullDisks(t *testing.T) {
 			o: quiet(upgrade(2), leader(2), full(0, 1), unready(0, 1, 2), lagging(time.Hour, 0, 1), uncommitted), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{DeletePod{"orders-1", "u-1", 1}},
 		},
-		"not before the first has what the leader has": {
+		"not before the first has caught up": {
 			o: quiet(upgrade(2), full(0, 1), unready(0, 1, 2), hour, uncommitted), reason: v1alpha1.ReasonLeaderNotCommitting,
 		},
 		"nor if the first has freed no space": {
@@ -41,14 +41,14 @@ func TestRolloutWithFullDisks(t *testing.T) {
 		"nor if the majority names another leader": {
 			o: quiet(upgrade(), full(0, 1, 2), unready(0, 1, 2), func(o *Observation) { o.View.ConfirmedBy = 1 }), reason: v1alpha1.ReasonLeaderNotConfirmed,
 		},
-		"the leader waits for one to hand over to": {
+		"the leader waits for a handoff target": {
 			o: quiet(upgrade(0, 2), full(1), uncommitted), reason: v1alpha1.ReasonLeaderNotCommitting,
 		},
 		"with space on a majority the usual order holds": {
 			o: quiet(upgrade(), full(2), unready(2)), reason: v1alpha1.ReasonReplacing,
 			actions: []Action{CheckPod{1000, "c1000", newRevision}, EvictPod{"orders-1000", "u-1000", 1000}},
 		},
-		"without a new revision nothing goes": {
+		"without a new revision no member is restarted": {
 			o: quiet(full(0, 1, 2), unready(0, 2)), reason: v1alpha1.ReasonDiskFull, stalled: true,
 		},
 	})

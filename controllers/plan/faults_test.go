@@ -62,20 +62,20 @@ func TestNoMajority(t *testing.T) {
 		o            Observation
 		reason, text string // a part of the message
 	}{
-		"all is well":                                {o: quiet()},
-		"one is down":                                {o: quiet(crashed("LOG_CORRUPT", 2))},
-		"ST-02 one has no space":                     {o: quiet(full(2), unready(2))},
-		"ST-02 two have no space":                    {quiet(full(0, 2), unready(0, 2)), v1alpha1.ReasonDiskFull, "voter 0: its disk"},
-		"ST-02 the only one has no space":            {build(1, 0, full(0)), v1alpha1.ReasonDiskFull, "0 of 1"},
-		"ST-02 one has no space, another is down":    {quiet(full(2), unready(2), waiting("Unschedulable", 0)), v1alpha1.ReasonDiskFull, "voter 2: its disk"},
-		"ST-02 all have ended for want of it":        {quiet(crashed("DISK_FULL", 0, 1, 2), noView), v1alpha1.ReasonDiskFull, "voter 2: DISK_FULL"},
-		"ST-04 two are damaged":                      {quiet(crashed("LOG_CORRUPT", 0, 2), noLeader), "LogCorrupt", "voter 0: LOG_CORRUPT; voter 2: LOG_CORRUPT"},
-		"a fault that is not why: two have no node":  {quiet(crashed("LOG_CORRUPT", 1), waiting("Unschedulable", 0, 2), noView), v1alpha1.ReasonNoMajorityReady, "0 of 3"},
-		"two have no Pod":                            {quiet(noPod(0, 2), noView), v1alpha1.ReasonNoMajorityReady, "1 of 3"},
-		"ST-23 two have no PVC":                      {quiet(noPod(0, 2), noClaim(0, 2), noLeader), v1alpha1.ReasonMajorityLost, "1 of 3"},
-		"ST-23 two have other disks":                 {quiet(emptied(0, 2), noLeader), v1alpha1.ReasonMajorityLost, "1 of 3"},
-		"PVCs that were never created have no disks": {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), v1alpha1.ReasonNoMajorityReady, "0 of 3"},
-		"two of five are lost, and three are enough": {o: build(5, 0, noPod(0, 2), noClaim(0, 2))},
+		"all is well":                                              {o: quiet()},
+		"one is down":                                              {o: quiet(crashed("LOG_CORRUPT", 2))},
+		"ST-02 one has no space":                                   {o: quiet(full(2), unready(2))},
+		"ST-02 two have no space":                                  {quiet(full(0, 2), unready(0, 2)), v1alpha1.ReasonDiskFull, "voter 0: its disk"},
+		"ST-02 the only one has no space":                          {build(1, 0, full(0)), v1alpha1.ReasonDiskFull, "0 of 1"},
+		"ST-02 one has no space, another is down":                  {quiet(full(2), unready(2), waiting("Unschedulable", 0)), v1alpha1.ReasonDiskFull, "voter 2: its disk"},
+		"ST-02 all have exited for lack of space":                  {quiet(crashed("DISK_FULL", 0, 1, 2), noView), v1alpha1.ReasonDiskFull, "voter 2: DISK_FULL"},
+		"ST-04 two are damaged":                                    {quiet(crashed("LOG_CORRUPT", 0, 2), noLeader), "LogCorrupt", "voter 0: LOG_CORRUPT; voter 2: LOG_CORRUPT"},
+		"an unrelated fault is not reported when two have no node": {quiet(crashed("LOG_CORRUPT", 1), waiting("Unschedulable", 0, 2), noView), v1alpha1.ReasonNoMajorityReady, "0 of 3"},
+		"two have no Pod":                                          {quiet(noPod(0, 2), noView), v1alpha1.ReasonNoMajorityReady, "1 of 3"},
+		"ST-23 two have no PVC":                                    {quiet(noPod(0, 2), noClaim(0, 2), noLeader), v1alpha1.ReasonMajorityLost, "1 of 3"},
+		"ST-23 two have other disks":                               {quiet(emptied(0, 2), noLeader), v1alpha1.ReasonMajorityLost, "1 of 3"},
+		"PVCs that were never created have no disks":               {build(3, 0, unsealed, noPod(0, 1, 2), noClaim(0, 1, 2), noView), v1alpha1.ReasonNoMajorityReady, "0 of 3"},
+		"two of five are lost, and three are enough":               {o: build(5, 0, noPod(0, 2), noClaim(0, 2))},
 	} {
 		t.Run(name, func(t *testing.T) {
 			if got := NoMajority(c.o); got.Reason != c.reason || !strings.Contains(got.Message, c.text) {

@@ -78,12 +78,12 @@ func TestSafeToRestart(t *testing.T) {
 		"a quiet quorum is safe":                       {quiet(), ""},
 		"there is none yet":                            {empty(), v1alpha1.ReasonNotBootstrapped},
 		"there is no leader":                           {quiet(noLeader), v1alpha1.ReasonNoLeader},
-		"the next candidate speaks for all":            {quiet(upgrade(1000, 2), fresh(2)), v1alpha1.ReasonSettling},
+		"the next voter to restart decides the result": {quiet(upgrade(1000, 2), fresh(2)), v1alpha1.ReasonSettling},
 		"one voter down leaves none to spare":          {quiet(lagging(time.Minute, 0), upgrade(1000)), v1alpha1.ReasonQuorumAtStake},
-		"and what it has from it goes first":           {quiet(waiting("CrashLoopBackOff", 0), upgrade(1000)), v1alpha1.ReasonMemberNotReady},
+		"and its error is reported first":              {quiet(waiting("CrashLoopBackOff", 0), upgrade(1000)), v1alpha1.ReasonMemberNotReady},
 		"whichever of them it is":                      {quiet(waiting("CrashLoopBackOff", 2)), v1alpha1.ReasonMemberNotReady},
 		"a quorum of one may always be restarted":      {build(1, 0), ""},
-		"a voter is on its way out":                    {quiet(terminating(0)), v1alpha1.ReasonMemberTerminating},
+		"a voter is terminating":                       {quiet(terminating(0)), v1alpha1.ReasonMemberTerminating},
 		"a terminating observer does not block voters": {quiet(terminating(1001)), ""},
 	} {
 		if got := SafeToRestart(test.o); got.Reason != test.want {

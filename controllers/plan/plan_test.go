@@ -39,22 +39,22 @@ func run(t *testing.T, rows map[string]row) {
 
 func TestQuietTimes(t *testing.T) {
 	run(t, map[string]row{
-		"nothing is left to do":      {o: quiet(), reason: v1alpha1.ReasonUpToDate},
-		"a quorum of one is content": {o: build(1, 0), reason: v1alpha1.ReasonUpToDate},
+		"nothing is left to do":         {o: quiet(), reason: v1alpha1.ReasonUpToDate},
+		"a quorum of one is up to date": {o: build(1, 0), reason: v1alpha1.ReasonUpToDate},
 		"a deleted quorum is left to the garbage collector": {
 			o: quiet(upgrade(), noPod(0), want(func(w *Want) { w.Deleting = true })), reason: v1alpha1.ReasonDeleting,
 		},
 		"a paused quorum is left alone whatever else is wrong": {
 			o: quiet(upgrade(), noPod(0), ended(1), want(func(w *Want) { w.Paused, w.Observers = true, 9 })), reason: v1alpha1.ReasonPaused,
 		},
-		"what is absent is created and what differs is mended": {
+		"missing objects are created, and outdated ones are updated": {
 			o: quiet(func(o *Observation) {
 				o.Shared = []Shared{{KindBudget, "orders-voters", "u-b", SharedOutdated}, {KindService, "orders-peers", "", SharedAbsent}, {KindServiceAccount, "orders-member", "u", SharedDeleting}}
 			}),
 			reason:  v1alpha1.ReasonApplying,
 			actions: []Action{ApplyShared{KindBudget, "orders-voters", "u-b"}, CreateShared{KindService, "orders-peers"}},
 		},
-		"a member that isn't well is named": {
+		"an unhealthy member is named": {
 			o: quiet(unready(1001)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"a stale view is not used": {
@@ -118,7 +118,7 @@ func TestRollout(t *testing.T) {
 		"it waits while the last one shuts down": {
 			o: quiet(upgrade(1000), terminating(2)), reason: v1alpha1.ReasonMemberTerminating,
 		},
-		"it waits while the last one has no Pod, and makes it": {
+		"it waits while the last one has no Pod, and creates that Pod": {
 			o: quiet(upgrade(1000), noPod(2)), reason: v1alpha1.ReasonCreatingMembers,
 			actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}},
 		},
@@ -131,17 +131,17 @@ func TestRollout(t *testing.T) {
 		"an unknown offset counts as not caught up": {
 			o: quiet(upgrade(1000, 2), fresh(2), notFollowing(2)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"what the leader knew of it before its restart counts for nothing": {
+		"its progress from before its restart does not count": {
 			o: quiet(upgrade(1000, 2), fresh(2), pods(func(p *Pod) { p.Started = now }, 2), lagging(time.Second, 2)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"a voter that is behind counts for nothing, however patient its followers are": {
+		"a lagging voter does not count, however long the fetch timeout is": {
 			o:      quiet(upgrade(1000), lagging(20*time.Second, 0), want(func(w *Want) { w.FetchTimeout = time.Minute }), func(o *Observation) { o.Memory.LastLeaderChange = now }),
 			reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
 		"it waits until the last one has settled": {
 			o: quiet(upgrade(1000, 2), fresh(2)), reason: v1alpha1.ReasonSettling,
 		},
-		"the leader hands over once, to the updated voter that holds most": {
+		"the leader hands over once, to the updated voter with the longest log": {
 			o: quiet(upgrade(1000, 0, 2), logEnd(99, 0)), reason: v1alpha1.ReasonHandingOff,
 			actions: []Action{HandOff{Leader: 1, Epoch: 7, Target: 2, TargetDir: dir(2), Candidates: []int32{2, 0}, MaxPause: 250 * time.Millisecond, CatchUpTimeout: 10 * time.Second}},
 		},
@@ -164,14 +164,14 @@ func TestRollout(t *testing.T) {
 			o:      quiet(upgrade(1000, 0, 2), func(o *Observation) { o.Memory.HandoffFailures, o.Memory.LastHandoffEnd = 2, now.Add(-19*time.Second) }),
 			reason: v1alpha1.ReasonHandoffBackoff,
 		},
-		"nor in the pass that sees it fail": {
+		"nor in the reconcile that sees it fail": {
 			o:      quiet(upgrade(1000, 0, 2), func(o *Observation) { o.Handoff = &Handoff{ID: "h1", From: 1, To: 2, FromEpoch: 7, Ended: now} }),
 			reason: v1alpha1.ReasonHandoffBackoff,
 		},
 		"no successor for a handoff": {
 			o: quiet(upgrade(1000, 0, 2), unready(0, 2), fresh(0, 2)), reason: v1alpha1.ReasonMemberNotReady,
 		},
-		"the old leader goes as a follower": {
+		"the old leader is restarted as a follower": {
 			o: quiet(upgrade(1000, 0, 2), leader(2)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-1", "u-1", 1}},
 		},
 		"not before a majority names the new leader": {
@@ -188,7 +188,7 @@ func TestRollout(t *testing.T) {
 			}),
 			reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
-		"an old leader that never follows goes all the same": {
+		"an old leader that never follows is restarted anyway": {
 			o:      quiet(upgrade(1000, 0, 2), leader(2), notFollowing(1)),
 			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-1", "u-1", 1}},
 		},
@@ -201,13 +201,13 @@ func TestRollout(t *testing.T) {
 		"an observer that isn't ready is deleted, because no client reads from it": {
 			o: quiet(upgrade(1000, 0, 1, 2), unready(1001)), reason: v1alpha1.ReasonReplacing, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
-		"no voter goes while another one is behind": {
+		"no voter is restarted while another one is behind": {
 			o: quiet(upgrade(1000), lagging(5*time.Second, 0)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
 		"a voter that is long behind goes first, if the others are a majority without it": {
 			o: quiet(upgrade(1000), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingBroken, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
 		},
-		"of two voters behind none goes": {
+		"if two voters are behind, neither is restarted": {
 			o: quiet(upgrade(1000), lagging(time.Minute, 0, 2)), reason: v1alpha1.ReasonQuorumAtStake,
 		},
 		"five voters keep one to spare": {
@@ -240,11 +240,11 @@ func TestRollout(t *testing.T) {
 			o:      quiet(upgrade(1000), func(o *Observation) { o.Memory.LeaderChanges, o.Memory.LastLeaderChange = 4, now.Add(-time.Minute) }),
 			reason: v1alpha1.ReasonLeadershipUnstable, stalled: true,
 		},
-		"until it has been calm": {
+		"until leadership has been stable": {
 			o:      quiet(upgrade(1000), func(o *Observation) { o.Memory.LeaderChanges, o.Memory.LastLeaderChange = 4, now.Add(-6*time.Minute) }),
 			reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
 		},
-		"a Pod that never ends is named, and never forced": {
+		"a Pod that is stuck terminating is named, and never force-deleted": {
 			o:      quiet(upgrade(1000), terminating(2), pods(func(p *Pod) { p.TerminatingSince = now.Add(-3 * time.Minute) }, 2)),
 			reason: v1alpha1.ReasonTerminatingOnLostNode, stalled: true,
 		},
@@ -257,14 +257,14 @@ func TestRollout(t *testing.T) {
 		"a restart in the future waits": {
 			o: quiet(want(func(w *Want) { w.RestartedAt = now.Add(time.Hour) })), reason: v1alpha1.ReasonUpToDate,
 		},
-		"a member made since then is not restarted again": {
+		"a Pod created since then is not restarted again": {
 			o: quiet(restarted, created(restart, 1000)), reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-2", "u-2", 2}},
 		},
-		"nor one that says so, if clocks differ": {
+		"nor one annotated with the restart, if clocks differ": {
 			o:      quiet(restarted, created(restart.Add(-time.Second), 0, 1, 2, 1000, 1001), pods(func(p *Pod) { p.RestartedAt = restart }, 0, 1, 2, 1000, 1001)),
 			reason: v1alpha1.ReasonUpToDate,
 		},
-		"the restart is written on the Pod that it makes": {
+		"the new Pod is annotated with the restart": {
 			o: quiet(restarted, noPod(1000), created(restart, 0, 1, 2, 1001)), reason: v1alpha1.ReasonCreatingMembers,
 			actions: []Action{CreateMemberPod{1000, "c1000", newRevision, restart}},
 		},
@@ -304,7 +304,7 @@ func TestBrokenMembers(t *testing.T) {
 		"not before: the corrected spec may be as bad as the last": {
 			o: quiet(upgrade(0), waiting("CrashLoopBackOff", 1, 2), waiting("", 0), created(now.Add(-time.Second), 0), noView), reason: v1alpha1.ReasonNoLeader,
 		},
-		"a spec that broke one member breaks no second one that ails": {
+		"a spec that broke one member is not applied to a second, unhealthy one": {
 			o: quiet(upgrade(1000), waiting("ImagePullBackOff", 1000), waiting("CrashLoopBackOff", 0)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"nor one whose node was drained: it comes back as it was": {
@@ -313,13 +313,13 @@ func TestBrokenMembers(t *testing.T) {
 			}),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", oldRevision, time.Time{}}},
 		},
-		"of two that are gone one tries a spec that no member has run": {
+		"of two missing Pods, only one tries a spec that no member has run": {
 			o: quiet(upgrade(), noPod(0, 1000), func(o *Observation) {
 				o.Revisions = []OldRevision{{oldRevision, "u-old", "u-config"}}
 			}),
 			reason: v1alpha1.ReasonCreatingMembers, actions: []Action{CreateMemberPod{0, "c0", newRevision, time.Time{}}, CreateMemberPod{1000, "c1000", oldRevision, time.Time{}}},
 		},
-		"a container that has just ended is left to its restart": {
+		"a container that has just exited is left to the kubelet": {
 			o: quiet(upgrade(1000), pods(func(p *Pod) { p.Running, p.Ready = false, false }, 0)), reason: v1alpha1.ReasonMemberNotCaughtUp,
 		},
 		"with two of three pending, the running one waits": {
@@ -351,7 +351,7 @@ func TestBrokenMembers(t *testing.T) {
 		"so is one that has ended: it holds its PVC as well": {
 			o: quiet(ended(0), deletingClaim(0)), reason: v1alpha1.ReasonClaimDeleting, stalled: true,
 		},
-		"a Pod that never ends, on a node that is gone, keeps no broken one from its corrected spec": {
+		"a Pod stuck terminating on a lost node does not block the corrected spec": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), terminating(0), noView,
 				pods(func(p *Pod) { p.TerminatingSince = now.Add(-3 * time.Minute) }, 0)),
 			reason: v1alpha1.ReasonReplacingBroken, actions: []Action{CheckPod{1, "c1", newRevision}, DeletePod{"orders-1", "u-1", 1}},
@@ -453,7 +453,7 @@ func TestBootstrap(t *testing.T) {
 		"then the record is sealed": {
 			o: bare(unsealed, unformatted(0, 1, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{SealIdentity{"u-identity", quiet().Identity.Voters}},
 		},
-		"a seal that was lost gives no lost PVC its identity back": {
+		"resealing does not give a lost PVC its identity back": {
 			o: bare(unsealed, noClaim(1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{SealIdentity{"u-identity", rebuilt("u-c0", "", "u-c2").Voters}},
 		},
 		"then each PVC is formatted by a Pod of its own": {
@@ -530,7 +530,7 @@ func TestBootstrap(t *testing.T) {
 		"also while the quorum runs": {
 			o: quiet(upgrade(), claims(func(c *Claim) { c.UID = "u-restored" }, 2)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
-		"unless that person vouches for it: first in the seal": {
+		"once a user accepts it, it is recorded first in the seal": {
 			o: quiet(claims(func(c *Claim) { c.UID, c.Accepted = "u-restored", true }, 2)), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{SealIdentity{"u-identity", rebuilt("u-c0", "u-c1", "u-restored").Voters}},
 		},
@@ -552,7 +552,7 @@ func TestBootstrap(t *testing.T) {
 			o:      empty(func(o *Observation) { o.Conflicts = []Conflict{{KindClaim, "c0", true}} }),
 			reason: v1alpha1.ReasonOldOwner,
 		},
-		"an object of another owner stops what touches it, and members, and nothing else": {
+		"an object of another owner blocks only its own writes and disruptive actions": {
 			o: quiet(upgrade(), func(o *Observation) {
 				o.Conflicts = []Conflict{{KindService, "orders-bootstrap", false}}
 				o.Shared[0].State = SharedAbsent
@@ -587,7 +587,7 @@ func TestObservers(t *testing.T) {
 		"then the Pod": {
 			o: quiet(scale(1), parked(1001)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
-		"one Pod a pass": {
+		"one Pod per reconcile": {
 			o: quiet(scale(0), parked(1000, 1001)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1000", "u-1000", 1000}},
 		},
 		"and the PVC stays": {
@@ -601,7 +601,7 @@ func TestObservers(t *testing.T) {
 			o: quiet(scale(4), parked(1000, 1001), noPod(1000, 1001), claims(func(c *Claim) { c.ParkedAs = ParkedReplaced }, 1001)), reason: v1alpha1.ReasonScalingObservers,
 			actions: []Action{UnparkClaim{"c1000", "u-c1000", 1000}, claim(1002), claim(1003), claim(1004)},
 		},
-		"a template of their own rolls observers, and no voter": {
+		"a change of the observers' template restarts no voter": {
 			o:      quiet(upgrade(1000), func(o *Observation) { o.Revision.VotersAlike = []string{oldRevision} }),
 			reason: v1alpha1.ReasonReplacing, actions: []Action{EvictPod{"orders-1001", "u-1001", 1001}},
 		},
@@ -633,19 +633,19 @@ func TestObservers(t *testing.T) {
 		"scaling continues without a quorum": {
 			o: quiet(scale(1), noView), reason: v1alpha1.ReasonNoLeader, actions: []Action{ParkClaim{"c1001", "u-c1001", 1001, ParkedScaled}},
 		},
-		"an observer that goes keeps the rollout from disrupting in the same reconcile": {
+		"removing an observer postpones the rollout's restart to a later reconcile": {
 			o: quiet(scale(1), parked(1001), upgrade(1000)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"an observer's PVC that is being deleted holds its place": {
 			o: quiet(deletingClaim(1001), noPod(1001)), reason: v1alpha1.ReasonClaimDeleting,
 		},
-		"an observer without a PVC goes": {
+		"the Pod of an observer without a PVC is deleted": {
 			o: quiet(scale(1), noClaim(1001)), reason: v1alpha1.ReasonScalingObservers, actions: []Action{DeletePod{"orders-1001", "u-1001", 1001}},
 		},
 		"they are scaled when all voters have other disks than the first ones, too": {
 			o: build(3, 0, scale(1), laterDisks), reason: v1alpha1.ReasonScalingObservers, actions: []Action{claim(1000)},
 		},
-		"which earlier operators did not write down": {
+		"which earlier operators did not record": {
 			o: build(3, 0, scale(1), laterDisks, unformatted(0, 1, 2)), reason: v1alpha1.ReasonApplying,
 			actions: []Action{RecordFormatted{"d0", "u-c0"}, RecordFormatted{"d1", "u-c1"}, RecordFormatted{"d2", "u-c2"}},
 		},

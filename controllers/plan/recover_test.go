@@ -61,7 +61,7 @@ func TestRecovery(t *testing.T) {
 	run(t, map[string]row{
 		"nothing is done without a request":  {o: mostLost(), reason: v1alpha1.ReasonMajorityLost, stalled: true},
 		"nor before a user accepts":          {o: mostLost(requested("")), reason: v1alpha1.ReasonMajorityLost, stalled: true},
-		"nor when the verdict is another":    {o: mostLost(requested("dir-2:7:99")), reason: v1alpha1.ReasonMajorityLost, stalled: true},
+		"nor when the verdict has changed":   {o: mostLost(requested("dir-2:7:99")), reason: v1alpha1.ReasonMajorityLost, stalled: true},
 		"nor for a request that is complete": {o: mostLost(requested(accepted), func(o *Observation) { o.Request.Complete = true }), reason: v1alpha1.ReasonMajorityLost, stalled: true},
 		"nor while a majority has its disks": {o: quiet(noLeader, requested(accepted)), reason: v1alpha1.ReasonNoLeader},
 		"nor while a voter that has its disk is silent: it may know more": {
@@ -74,7 +74,7 @@ func TestRecovery(t *testing.T) {
 			o: mostLost(requested(accepted), marked(false), nodeGone), reason: v1alpha1.ReasonRecovering,
 			actions: []Action{ParkClaim{"c0", "u-c0", 0, ParkedReplaced}, ParkClaim{"c1", "u-c1", 1, ParkedReplaced}},
 		},
-		"and the Pods that wait for them go": {
+		"and the Pods that wait for them are deleted": {
 			o: mostLost(requested(accepted), marked(false), nodeGone, setAside), reason: v1alpha1.ReasonRecovering, actions: []Action{DeletePod{"orders-0", "u-0", 0}},
 		},
 		"then the member stops": {
@@ -83,7 +83,7 @@ func TestRecovery(t *testing.T) {
 		"not if its PVC is being deleted by now: the log would go with the Pod": {
 			o: mostLost(requested(accepted), marked(false), deletingClaim(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},
-		"it isn't made again, but its disk is changed": {
+		"its Pod is not recreated, and its disk is converted": {
 			o: mostLost(requested(accepted), marked(false), noPod(2)), reason: v1alpha1.ReasonRecovering,
 			actions: []Action{CreateRecoverPod{2, "c2", "u-c2", newRevision, accepted, 2}},
 		},
@@ -93,11 +93,11 @@ func TestRecovery(t *testing.T) {
 		"a Pod that does not start is reported": {
 			o: mostLost(requested(accepted), marked(false), noPod(2), recoverPod(corev1.PodPending)), reason: v1alpha1.ReasonRecovering, stalled: true,
 		},
-		"it goes if the person takes the verdict back": {
+		"it is deleted if the user withdraws the acceptance": {
 			o:      mostLost(requested(""), marked(false), noPod(2), recoverPod(corev1.PodPending), func(o *Observation) { o.RecoverPods[0].Problem = "Unschedulable" }),
 			reason: v1alpha1.ReasonRecovering, actions: []Action{DeleteFormatPod{"orders-2-recover", "u-r"}},
 		},
-		"and then the mark does": {
+		"and then the mark is removed": {
 			o: mostLost(requested(""), marked(false), noPod(2)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},
 		"a Pod that runs is left to finish": {
@@ -107,11 +107,11 @@ func TestRecovery(t *testing.T) {
 			o: mostLost(requested(accepted), marked(false), noPod(2), recoverPod(corev1.PodFailed)), reason: v1alpha1.ReasonRecovering, stalled: true,
 			actions: []Action{DeleteFormatPod{"orders-2-recover", "u-r"}},
 		},
-		"unless the person takes it back": {
+		"unless the user withdraws the acceptance": {
 			o: mostLost(marked(false), noPod(2), recoverPod(corev1.PodFailed)), reason: v1alpha1.ReasonRecovering, stalled: true,
 			actions: []Action{DeleteFormatPod{"orders-2-recover", "u-r"}, MarkRecovery{"c2", "u-c2", nil}},
 		},
-		"that it is done is written down": {
+		"its success is recorded": {
 			o: mostLost(marked(false), noPod(2), recoverPod(corev1.PodSucceeded)), reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", &done}},
 		},
 		"then the member starts again": {
@@ -120,7 +120,7 @@ func TestRecovery(t *testing.T) {
 		"the mark stays until the request says that it is complete": {
 			o: mostLost(requested(accepted), marked(true), alone, func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }), reason: v1alpha1.ReasonRecovering,
 		},
-		"and goes after that": {
+		"and is removed after that": {
 			o:      mostLost(marked(true), alone, func(o *Observation) { o.Want.Voters, o.Identity.Baseline = 1, &Baseline{Spec: 1, Set: 1} }),
 			reason: v1alpha1.ReasonRecovering, actions: []Action{MarkRecovery{"c2", "u-c2", nil}},
 		},

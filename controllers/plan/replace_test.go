@@ -59,7 +59,7 @@ func TestLostDisks(t *testing.T) {
 	}
 	park := ParkClaim{"c2", "u-c2", 2, ParkedReplaced}
 	run(t, map[string]row{
-		"on a new disk: it is written down that the old one is replaced": {
+		"on a new disk: the replacement is recorded": {
 			o: quiet(newDisk(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
 		},
 		"then the old disk loses its vote": {
@@ -78,7 +78,7 @@ func TestLostDisks(t *testing.T) {
 		"its Pod, which waits for it, goes first": {
 			o: quiet(noClaim(2), unplaced, old), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{DeletePod{"orders-2", "u-2", 2}},
 		},
-		"not while its leader hears of it: it may run somewhere else": {
+		"not while the leader gets its fetches: it may run somewhere else": {
 			o: quiet(noClaim(2), noPod(2)), reason: v1alpha1.ReasonCreatingMembers,
 		},
 		"the volume is gone": {
@@ -123,13 +123,13 @@ func TestLostDisks(t *testing.T) {
 		"the others are no majority: 1 of 2": {
 			o: quiet(newDisk(2), lagging(time.Minute, 0)), reason: v1alpha1.ReasonVoterLost,
 		},
-		"members of an earlier release have to be told by hand": {
+		"members of an earlier release need a manual replacement": {
 			o: quiet(newDisk(2), changesNoVoters), reason: v1alpha1.ReasonVoterReplaced, stalled: true,
 		},
 		"since a newer image gets as far as the voter that lost its disk, and no further": {
 			o: quiet(newDisk(2), changesNoVoters, upgrade(2, 1000, 1001)), reason: v1alpha1.ReasonVoterReplaced, stalled: true,
 		},
-		"of voters too many one whose Pod is created again doesn't leave, but the one whose disk goes": {
+		"of surplus voters, the one whose PVC is being deleted leaves, not one whose Pod is recreated": {
 			o: build(5, 0, deletingClaim(2), noPod(4), notFollowing(4), want(func(w *Want) { w.Voters = 3 })), reason: v1alpha1.ReasonQuorumAtStake,
 			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}, CreateMemberPod{4, "c4", newRevision, time.Time{}}},
 		},
@@ -137,7 +137,7 @@ func TestLostDisks(t *testing.T) {
 			o:      build(5, 0, deletingClaim(2), fresh(0), notFollowing(0), crashed("LOG_CORRUPT", 4), lagging(time.Hour, 4), want(func(w *Want) { w.Voters = 3 })),
 			reason: v1alpha1.ReasonQuorumAtStake, actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}},
 		},
-		"a voter too many isn't replaced": {
+		"a surplus voter isn't replaced": {
 			o: build(5, 0, newDisk(2), want(func(w *Want) { w.Voters = 3 })), reason: v1alpha1.ReasonScalingVoters,
 			actions: []Action{RecordBaseline{"u-identity", Baseline{Spec: 3, Set: 3}}, voteOutOf(2)},
 		},
@@ -169,7 +169,7 @@ func TestExchange(t *testing.T) {
 		o.pod(2).Leaving = true
 	}
 	run(t, map[string]row{
-		"it is written down": {o: quiet(deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)}},
+		"the replacement is recorded": {o: quiet(deletingClaim(2)), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)}},
 		"not while another voter is away": {
 			o: quiet(deletingClaim(2), lagging(time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
 		},
@@ -183,7 +183,7 @@ func TestExchange(t *testing.T) {
 			o: quiet(deletingClaim(2), second, joiner, unformatted(3)), reason: v1alpha1.ReasonScalingVoters,
 			actions: []Action{RecordFormatted{"c3", "u-c3"}, AddVoter{1, 7, -1, 3, dir(3)}},
 		},
-		"so a copy of it is known for one": {
+		"so a copy of it is recognized": {
 			o: quiet(four, claims(func(c *Claim) { c.UID = "u-restored" }, 3)), reason: v1alpha1.ReasonIdentityConflict, stalled: true,
 		},
 		"it joins first": {

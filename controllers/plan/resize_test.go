@@ -49,21 +49,21 @@ func TestGrowVolumes(t *testing.T) {
 		o    Observation
 		want []Action
 	}{
-		"a larger size grows all":                      {quiet(sized(2 * gi)), grown(0, 1, 2, 1000, 1001)},
-		"the same size does nothing":                   {quiet(sized(gi)), nil},
-		"a smaller size does nothing":                  {quiet(sized(gi / 2)), nil},
-		"what a user has grown stays":                  {quiet(sized(2*gi), resizing(Resize{}, 3*gi, 1)), grown(0, 2, 1000, 1001)},
-		"parked and deleted PVCs are left alone":       {quiet(sized(2*gi), parked(1000), deletingClaim(0)), grown(1, 2, 1001)},
-		"a PVC without a volume can't change":          {quiet(sized(2*gi), claims(func(c *Claim) { c.Volume = 0 }, 0)), grown(1, 2, 1000, 1001)},
-		"no leader is needed":                          {quiet(sized(2*gi), noView), grown(0, 1, 2, 1000, 1001)},
-		"an upgrade of the operator grows nothing":     {quiet(sized(2*gi), found(2*gi)), nil},
-		"nor does it before it is noted":               {quiet(sized(2*gi), withoutBaseline(2*gi)), nil},
-		"an edit counts all the same":                  {quiet(sized(2*gi), withoutBaseline(gi)), grown(0, 1, 2, 1000, 1001)},
-		"so does a resource that no operator has seen": {quiet(sized(2*gi), withoutBaseline(0)), grown(0, 1, 2, 1000, 1001)},
-		"a driver that gave up is not asked again":     {quiet(sized(2*gi), resizing(Resize{GaveUp: true}, 2*gi, 0, 1, 2, 1000, 1001)), nil},
-		"a mistake is taken back where it gave up":     {quiet(sized(2*gi), resizing(Resize{}, 2*gi, 1, 2, 1000, 1001), resizing(Resize{GaveUp: true}, 9*gi, 0)), []Action{ResizeClaim{"c0", "u-c0", 9 * gi, 2 * gi}}},
-		"but only to more than the volume has":         {quiet(sized(gi), resizing(Resize{GaveUp: true}, 9*gi, 0)), nil},
-		"a larger volume is not taken back under it":   {quiet(sized(gi), resizing(Resize{}, 9*gi, 0)), nil},
+		"a larger size grows all":                             {quiet(sized(2 * gi)), grown(0, 1, 2, 1000, 1001)},
+		"the same size does nothing":                          {quiet(sized(gi)), nil},
+		"a smaller size does nothing":                         {quiet(sized(gi / 2)), nil},
+		"what a user has grown stays":                         {quiet(sized(2*gi), resizing(Resize{}, 3*gi, 1)), grown(0, 2, 1000, 1001)},
+		"parked and deleted PVCs are left alone":              {quiet(sized(2*gi), parked(1000), deletingClaim(0)), grown(1, 2, 1001)},
+		"a PVC without a volume can't change":                 {quiet(sized(2*gi), claims(func(c *Claim) { c.Volume = 0 }, 0)), grown(1, 2, 1000, 1001)},
+		"no leader is needed":                                 {quiet(sized(2*gi), noView), grown(0, 1, 2, 1000, 1001)},
+		"an upgrade of the operator grows nothing":            {quiet(sized(2*gi), found(2*gi)), nil},
+		"nor before the baseline is recorded":                 {quiet(sized(2*gi), withoutBaseline(2*gi)), nil},
+		"an edit counts all the same":                         {quiet(sized(2*gi), withoutBaseline(gi)), grown(0, 1, 2, 1000, 1001)},
+		"so does a resource that no operator has seen":        {quiet(sized(2*gi), withoutBaseline(0)), grown(0, 1, 2, 1000, 1001)},
+		"a driver that gave up is not asked again":            {quiet(sized(2*gi), resizing(Resize{GaveUp: true}, 2*gi, 0, 1, 2, 1000, 1001)), nil},
+		"a request that the driver gave up on can be lowered": {quiet(sized(2*gi), resizing(Resize{}, 2*gi, 1, 2, 1000, 1001), resizing(Resize{GaveUp: true}, 9*gi, 0)), []Action{ResizeClaim{"c0", "u-c0", 9 * gi, 2 * gi}}},
+		"but only to more than the volume has":                {quiet(sized(gi), resizing(Resize{GaveUp: true}, 9*gi, 0)), nil},
+		"a request is never lowered below the capacity":       {quiet(sized(gi), resizing(Resize{}, 9*gi, 0)), nil},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			if diff := cmp.Diff(test.want, growVolumes(test.o)); diff != "" {
@@ -81,15 +81,15 @@ func TestVolumesThatGrow(t *testing.T) {
 		reason  string
 		stalled bool
 	}{
-		"nothing grows":                          {Resize{}, gi, v1alpha1.ReasonUpToDate, false},
-		"it was just asked for":                  {Resize{}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
-		"the driver is at it":                    {Resize{Since: since(time.Minute)}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
-		"the driver is at it for long":           {Resize{Since: since(time.Hour)}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
-		"the driver complains, and may continue": {Resize{Since: since(time.Second), Problem: "busy"}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
-		"the driver complains for a while":       {Resize{Since: since(2 * time.Minute), Problem: "busy"}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
-		"the driver gave up":                     {Resize{GaveUp: true, Problem: "too large"}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
-		"the file system waits for a restart":    {Resize{Since: since(time.Hour), AtNode: true}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
-		"the driver gave up, and it's settled":   {Resize{GaveUp: true}, gi, v1alpha1.ReasonUpToDate, false},
+		"nothing grows":                                {Resize{}, gi, v1alpha1.ReasonUpToDate, false},
+		"it was just asked for":                        {Resize{}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
+		"the driver is resizing":                       {Resize{Since: since(time.Minute)}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
+		"the driver has been resizing for a long time": {Resize{Since: since(time.Hour)}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
+		"the driver complains, and may continue":       {Resize{Since: since(time.Second), Problem: "busy"}, 2 * gi, v1alpha1.ReasonResizingStorage, false},
+		"the driver complains for a while":             {Resize{Since: since(2 * time.Minute), Problem: "busy"}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
+		"the driver gave up":                           {Resize{GaveUp: true, Problem: "too large"}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
+		"the file system waits for a restart":          {Resize{Since: since(time.Hour), AtNode: true}, 2 * gi, v1alpha1.ReasonVolumeNotGrown, true},
+		"the driver gave up, and it's settled":         {Resize{GaveUp: true}, gi, v1alpha1.ReasonUpToDate, false},
 	} {
 		t.Run(sentence, func(t *testing.T) {
 			if s := Next(quiet(sized(test.asked), found(test.asked), resizing(test.resize, test.asked, 1))); s.Reason != test.reason || s.Stalled != test.stalled {

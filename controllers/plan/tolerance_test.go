@@ -114,7 +114,7 @@ func TestBudget(t *testing.T) {
 		"none, if there are two such":                               {build(5, 0, newDisk(2, 4)), 5},
 		"none, if a PVC goes with its Pod":                          {quiet(deletingClaim(2)), 3},
 		"none, if a PVC is gone":                                    {quiet(noClaim(2), noPod(2)), 3},
-		"a voter that is down is Kubernetes' to count":              {quiet(waiting("CrashLoopBackOff", 2)), 2},
+		"a voter that is down is counted by Kubernetes":             {quiet(waiting("CrashLoopBackOff", 2)), 2},
 		"a voter that runs somewhere else has no disk that we know": {quiet(func(o *Observation) { o.View.Voters = append(o.View.Voters, following(7)) }), 4},
 		"of three and one to come":                                  {quiet(joinerWithoutNode(time.Second)), 3},
 		"of three if that one has long found no node":               {quiet(joinerWithoutNode(time.Minute)), 2},
@@ -155,7 +155,7 @@ func TestDeadNodes(t *testing.T) {
 		reason string
 		texts  []string
 	}{
-		"a node that is silent is named, with what to type": {
+		"an unreachable node is named, with the commands to run": {
 			quiet(silent(2)), v1alpha1.ReasonNodeNotReady,
 			[]string{"node-2 is unreachable", "make sure that the machine is off", "kubectl taint node node-2 node.kubernetes.io/out-of-service=nodeshutdown:NoExecute", "kubectl delete node node-2"},
 		},
@@ -225,11 +225,11 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 		"but the first has to show that a new revision runs": {
 			o: quiet(upgrade(1000), unready(1000), fresh(1000)), reason: v1alpha1.ReasonMemberNotReady,
 		},
-		"unless there is no quota for it, and the revision is not why": {
+		"unless it lacks quota, and the revision is not the cause": {
 			o: build(3, 1, upgrade(1000), unplaced(1000), alike), reason: v1alpha1.ReasonReplacing,
 			actions: []Action{EvictPod{"orders-2", "u-2", 2}},
 		},
-		"it may be why": {
+		"the revision may be the cause": {
 			o: build(3, 1, upgrade(1000), unplaced(1000)), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"but not for voters, if only observers ask for another place": {
@@ -249,7 +249,7 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 			o:      quiet(upgrade(0, 1, 2, 1000), unplaced(1000), func(o *Observation) { o.View.Voters = o.View.Voters[:1] }, leader(0), settledJoiners(1, 2)),
 			reason: v1alpha1.ReasonScalingVoters, actions: []Action{AddVoter{0, 7, -1, 1, dir(1)}},
 		},
-		"not one that keeps ending": {
+		"not one that keeps exiting": {
 			o: quiet(upgrade(0, 1, 2, 1000), unplaced(1000), func(o *Observation) {
 				o.View.Voters, o.View.Uptime = o.View.Voters[:1], map[int32]time.Duration{2: time.Minute}
 			}, leader(0), settledJoiners(1, 2), pods(func(p *Pod) { p.Restarts = 3 }, 2)),
@@ -263,7 +263,7 @@ func TestObserversDoNotBlockVoters(t *testing.T) {
 			o: quiet(upgrade(), noPod(1001), alike), reason: v1alpha1.ReasonCreatingMembers,
 			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
 		},
-		"nor if something else has kept it from being made": {
+		"nor if something else has prevented its creation": {
 			o: quiet(upgrade(), noPod(1001), alike, votersAlike, refusedPod, func(o *Observation) { o.Memory.OverQuota = nil }), reason: v1alpha1.ReasonCreatingMembers,
 			actions: []Action{CreateMemberPod{1001, "c1001", newRevision, time.Time{}}},
 		},
@@ -327,7 +327,7 @@ func TestFreeQuotaGoesToVoters(t *testing.T) {
 			o: quiet(noPod(2, 1001), overQuota(2, 1001)), reason: v1alpha1.ReasonCreatingMembers,
 			actions: []Action{CreateMemberPod{2, "c2", newRevision, time.Time{}}, tried},
 		},
-		"it keeps no corrected spec from voters that all crash": {
+		"it does not block a corrected spec when all voters crash": {
 			o: quiet(upgrade(), waiting("CrashLoopBackOff", 0, 1, 2), noView, noPod(1001), overQuota(1001)), reason: v1alpha1.ReasonReplacingBroken,
 			actions: []Action{tried, CheckPod{0, "c0", newRevision}, DeletePod{"orders-0", "u-0", 0}},
 		},

@@ -80,9 +80,9 @@ func member(answer func(*wire.Request) any, extra wire.Extra) *Server {
 	}}
 }
 
-// TestB56EveryRequestOverSockets sends each request that members exchange and gets its response back, through real
+// TestEveryRequestOverSockets sends each request that members exchange and gets its response back, through real
 // connections: versions, headers and correlation have to fit, not only bodies.
-func TestB56EveryRequestOverSockets(t *testing.T) {
+func TestEveryRequestOverSockets(t *testing.T) {
 	cluster := "c"
 	endpoints := []raft.Endpoint{{Name: "CONTROLLER", Host: "q-1", Port: 9093}}
 	head := raft.Header{Leader: 1, Epoch: 7, LeaderEndpoints: endpoints}
@@ -261,8 +261,8 @@ func freeAddress(t *testing.T) string {
 	return ln.Addr().String()
 }
 
-// TestPR26RefusedIsToldAndRetried also stands for a peer that comes up later: each request dials again.
-func TestPR26RefusedIsToldAndRetried(t *testing.T) {
+// TestARefusedConnectionIsReportedAndRetried also stands for a peer that comes up later: each request dials again.
+func TestARefusedConnectionIsReportedAndRetried(t *testing.T) {
 	address := freeAddress(t)
 	to := destination(t, 1, address)
 	r := newPeers(t)
@@ -365,7 +365,7 @@ func TestConnectionLost(t *testing.T) {
 }
 
 // A peer that never responds must not block later requests.
-func TestPR25RequestTimeoutEndsTheConnection(t *testing.T) {
+func TestRequestTimeoutClosesTheConnection(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := codec()
 		var silent atomic.Bool

@@ -13,7 +13,7 @@ import (
 
 // B-30: a FetchSnapshot must name the quorum's only partition. Any other partition or topic gets an
 // immediate error.
-func TestB30FetchSnapshotIsForOnePartition(t *testing.T) {
+func TestFetchSnapshotIsForOnePartition(t *testing.T) {
 	partition := kmsg.NewFetchSnapshotRequestTopicPartition()
 	second := kmsg.NewFetchSnapshotRequestTopicPartition()
 	second.Partition = 1
