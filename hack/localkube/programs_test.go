@@ -186,7 +186,7 @@ func TestWrongSettings(t *testing.T) {
 	m := newMachine(t)
 	for setting, want := range map[string]string{
 		"KUBERNETES=latest": "KUBERNETES=latest is not a version such as 1.34",
-		"LOCALKUBE_CACHE=" + filepath.Join(m.path, "bash"): "set LOCALKUBE_CACHE to a folder that can be written",
+		"LOCALKUBE_CACHE=" + filepath.Join(m.path, "bash"): "set LOCALKUBE_CACHE to a writable directory",
 	} {
 		m.setting = []string{setting}
 		if folder, said, err := m.programs("cluster"); err == nil || !strings.Contains(said, want) {
