@@ -78,7 +78,7 @@ func TestInstallations(t *testing.T) {
 		`[{"op":"remove","path":"/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/config"}]`)
 	run("kubectl apply -k ../config/samples")
 	notes := run("helm install kraft-operator kraft-operator" + values + namespaced)
-	if !strings.Contains(notes, "whoever applied it with kubectl") {
+	if !strings.Contains(notes, "an installation with kubectl") {
 		t.Errorf("the notes don't say that the CRD has another owner:\n%s", notes)
 	}
 	owner("")
@@ -97,7 +97,7 @@ func TestInstallations(t *testing.T) {
 	if got := run("kubectl get crd metadataquorums.kraft-operator.io --output jsonpath={..properties.spec.properties.config}"); got == "" {
 		t.Error("the CRD was not upgraded")
 	}
-	if strings.Contains(notes, "was there already") {
+	if strings.Contains(notes, "already exists") {
 		t.Errorf("the notes say that the release's own CRD has another owner:\n%s", notes)
 	}
 	there("pdb/kraft-operator-controller-manager", true)
