@@ -127,7 +127,7 @@ func TestOnlyADifferentBatchMakesAPeerForeign(t *testing.T) {
 		"another committed batch":       {2, wire.Fingerprint{Next: 1}, true},
 		"in a follower's unsure tail":   {2, wire.Fingerprint{Next: 2}, false},
 		"in the leader's own tail":      {1, wire.Fingerprint{Next: 2}, true},
-		"beyond the end of this member's log": {1, wire.Fingerprint{Next: 3}, false},
+		"beyond the end of the own log": {1, wire.Fingerprint{Next: 3}, false},
 	} {
 		from := Caller{Tag: &wire.FetchTag{Fingerprint: c.fingerprint}}
 		if got := newGuard(c.leader).Admit(second, from, raft.FetchRequest{}); (got.Conflict == ForeignCluster) != c.foreign {
