@@ -136,15 +136,17 @@ test-envtest: ## Run the operator's suite in PROCS=3 processes; FOCUS=regexp sel
 
 .PHONY: test-realtime
 test-realtime: ## Run the few tests that measure real time, one package at a time
-	go test -p=1 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
+	go test -vet=off -p=1 -parallel=8 -count=1 -tags=$(TEST_TAGS),realtime -run '^TestRealTime' $$(git grep -l '^func TestRealTime' | sed 's|^|./|; s|/[^/]*$$||' | sort -u)
 
 # The race detector can find nothing in these packages, whose code starts no goroutine. Only storage is called concurrently, which
 # its TestReadersBeside tests do. The workers of the simulation share only their tally.
 SINGLE_THREADED = raft|record|replica|sim|state|storage
+# These tests pass tens of megabytes through one goroutine, which the race detector makes very slow.
+RACE_SKIP = TestInputThatIsRefused|TestDumpAndVerifyStream
 RACE = CGO_ENABLED=1 GORACE=atexit_sleep_ms=0 $(GO_TEST) -race -tags=$(TEST_TAGS),invariants -short -timeout=20m
 .PHONY: race
 race: ## Run the quorum's concurrent tests with the race detector, and the core's with its expensive assertions
-	$(RACE) ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
+	$(RACE) -skip '^($(RACE_SKIP))$$' ./quorum/server $$(go list ./quorum/... | grep -Ev '/quorum/($(SINGLE_THREADED))$$')
 	$(RACE) ./quorum/storage -run '^TestReadersBeside'
 	$(GO_TEST) -tags=invariants -short ./quorum/sim ./quorum/replica ./quorum/raft
 

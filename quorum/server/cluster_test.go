@@ -11,7 +11,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"runtime"
 	"strconv"
 	"strings"
 	"sync"
@@ -46,7 +45,6 @@ type cluster struct {
 	static  bool               // controller.quorum.voters and kraft.version 0
 	topic   string             // topic.name; empty: Kafka's
 	mayErr  bool               // members may log errors without failing the test
-	threads bool               // each member's loop gets its own OS thread
 	dial    transport.DialFunc // how members dial; nil: connect
 	prepare func(*testMember)  // if set, called before a member starts for the first time
 	net     *memnet.Network    // nil with sockets; set it to share the network of another cluster
@@ -254,10 +252,6 @@ func (c *cluster) start(m *testMember) {
 	}
 	go func() {
 		defer close(m.stopped)
-		if c.threads {
-			runtime.LockOSThread()
-			defer runtime.UnlockOSThread()
-		}
 		m.err = Run(ctx, options)
 		cancel()
 	}()

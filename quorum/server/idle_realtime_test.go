@@ -13,6 +13,10 @@ var idleFor = flags.Duration("idle", 3*time.Second, "how long TestRealTimeIdleMe
 
 // PR-20: idle members use almost no CPU, both with a leader and without one.
 func TestRealTimeIdleMembersUseLittleCPU(t *testing.T) {
+	inOwnProcess(t, func() { testIdleMembers(t) })
+}
+
+func testIdleMembers(t *testing.T) {
 	c := newSocketCluster(t, 3, 1)
 	leader := c.leader()
 	idle := func(what string) {

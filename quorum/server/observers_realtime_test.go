@@ -1,4 +1,4 @@
-//go:build realtime
+//go:build unix && realtime
 
 package server
 
@@ -22,15 +22,18 @@ import (
 // leader lists at most the current and the previous directory of each, and is busy less than a fifth
 // of the time.
 func TestRealTimeFlappingObserversLeaveTheLeaderIdle(t *testing.T) {
+	inOwnProcess(t, func() { testFlappingObservers(t) })
+}
+
+func testFlappingObservers(t *testing.T) {
 	const observers, lives = 200, 4
-	// The observers run in this process. On a busy machine the kernel preempts a thread that has run for
-	// long, so the leader's loop gets its own thread, which is not charged for their work.
-	c := &cluster{t: t, sockets: true, threads: true}
+	c := &cluster{t: t, sockets: true}
 	c.form(1, 0, fmt.Sprintf("quorum.max.observers=%d", 3*observers), fmt.Sprintf("max.connections.per.ip=%d", 2*observers))
 	m := c.leader()
 	before := c.status(m)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
+	began, usedBefore := time.Now(), processorTime(t)
 	var flapping sync.WaitGroup
 	for i := range observers {
 		flapping.Go(func() {
@@ -44,6 +47,8 @@ func TestRealTimeFlappingObserversLeaveTheLeaderIdle(t *testing.T) {
 		})
 	}
 	flapping.Wait()
+	// This counts the whole member, and the observers too. The loop's idle ratio would count the time that it waits for a CPU.
+	busy := (processorTime(t) - usedBefore).Seconds() / time.Since(began).Seconds()
 	after := c.status(m)
 	if after.Role != "Leader" || after.Epoch != before.Epoch {
 		t.Errorf("%s of epoch %d, was Leader of %d", after.Role, after.Epoch, before.Epoch)
@@ -51,10 +56,9 @@ func TestRealTimeFlappingObserversLeaveTheLeaderIdle(t *testing.T) {
 	if n := len(after.Observers); n < observers || n > 2*observers {
 		t.Errorf("%d observers are listed, want %d and at most as many that have gone", n, observers)
 	}
-	idle := c.metric(m, "kafka_server_raft_metrics_poll_idle_ratio_avg")
-	t.Logf("%.3f idle", idle)
-	if idle < 0.8 && !raceDetector { // the race detector makes the loop several times slower
-		t.Errorf("the loop is idle for %.3f of the time, want 0.8", idle)
+	t.Logf("%.3f of a CPU", busy)
+	if busy > 0.2 && !raceDetector { // the race detector makes the loop several times slower
+		t.Errorf("the process used %.3f of a CPU, want at most 0.2", busy)
 	}
 }
 
