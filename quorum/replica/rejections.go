@@ -24,8 +24,12 @@ func (r *Replica) finishRejection(id raft.RequestID, b raft.BarrierResult) bool 
 		return false
 	}
 	delete(r.rejections, id)
-	if b.Error != raft.NoError {
-		j = rejection{code: raft.NotLeaderOrFollower} // every producer retries this code
+	switch b.Error {
+	case raft.NoError:
+	case raft.OffsetNotAvailable: // every producer retries this code, and knows that the batch was not appended
+		j = rejection{raft.NotEnoughReplicas, "the leader has not committed the first record of its epoch yet"}
+	default:
+		j = rejection{code: raft.NotLeaderOrFollower}
 	}
 	r.rejectProduce(id, j.code, j.message)
 	return true

@@ -28,9 +28,31 @@ func (d *driver) elect() raft.Epoch {
 	return 0
 }
 
+// commitEpoch lets node 1 acknowledge the whole log.
+func (d *driver) commitEpoch(epoch raft.Epoch) {
+	d.t.Helper()
+	d.step(Core{Event: raft.Inbound{ID: d.id(), Conn: 1, Request: raft.FetchRequest{
+		ClusterID: new("c"), Replica: d.voters[1].Key, Epoch: epoch, Offset: d.r.log.End(), LastFetchedEpoch: epoch, MaxBytes: 1,
+	}}})
+}
+
+// A client takes NOT_LEADER_OR_FOLLOWER to mean that its batch may have been appended.
+func TestANewLeaderSaysThatARejectedBatchWasNotAppended(t *testing.T) {
+	d := newDriver(t, 3)
+	d.elect()
+	d.produce(d.batch(5, 0, 1), 0)
+	end := d.r.log.End()
+	d.wantCode(d.produce(d.batch(5, 7, 1), 0), raft.NotEnoughReplicas)
+	d.wantCode(d.write(-1, "a@99"), raft.NotEnoughReplicas)
+	if got := d.r.log.End(); got != end {
+		t.Errorf("the log ends at %d, expected %d", got, end)
+	}
+}
+
 func TestADeposedLeaderReportsNoGapInTheSequenceNumbers(t *testing.T) {
 	d := newDriver(t, 3)
 	epoch := d.elect()
+	d.commitEpoch(epoch)
 	d.produce(d.batch(5, 0, 1), 0)
 	late := d.produce(d.batch(5, 7, 1), 0) // the producer has sent sequences 1 to 6 to the next leader
 	d.follow(epoch + 1)
