@@ -85,7 +85,7 @@ func (n *Node) onOutcome(o Outcome) {
 	c.abandon()
 	switch {
 	case o.Failure == UnsupportedByPeer && c.id >= 0:
-		n.found(c.id, c.to, false) // the address works
+		n.found(c.id, c, false) // the address works
 	case o.Response == nil:
 		n.missed(c)
 		if o.Failure == Refused {

@@ -63,7 +63,7 @@ func (n *Node) onLocated(l Located) {
 func (n *Node) learnAddress(c *conn, o Outcome) {
 	self := o.From != nil && o.From.Key == n.cfg.Self
 	switch {
-	case c.id >= 0 || c.id == endpointProbe:
+	case !c.isBootstrap():
 	case self:
 		n.addrs.Failed(addrbook.Bootstrap, c.to.addr())
 	default:
@@ -74,20 +74,26 @@ func (n *Node) learnAddress(c *conn, o Outcome) {
 	case h.Error == InvalidVoterKey:
 		n.missed(c) // a process with that node id, but on another disk
 	case o.From != nil && h.TopError != InconsistentClusterID:
-		n.found(o.From.Key.ID, c.to, true)
+		n.found(o.From.Key.ID, c, true)
 	case c.id < 0:
 	case o.Stranger():
 		n.addrs.Failed(c.id.peer(), c.to.addr())
 	default:
-		n.found(c.id, c.to, false)
+		n.found(c.id, c, false)
 	}
 }
 
-// found records a member's response at an address. An election request in flight to another of its addresses will probably
-// time out, so it is sent again. Other requests have their own retry timers.
-func (n *Node) found(id NodeID, e Endpoint, identified bool) {
-	n.addrs.Responded(id.peer(), e.addr(), identified)
-	if c := n.conn(id); !c.to.same(e) {
+// found records a member's response on a connection. If that address is now its best, an election request in flight to
+// another one will probably time out, so it is sent again. Other requests have their own retry timers.
+func (n *Node) found(id NodeID, on *conn, identified bool) {
+	at := on.to.addr()
+	if on.isBootstrap() && len(n.cfg.Bootstrap) == 1 { // the name may stand for all members, as a Service's does
+		n.addrs.Shared(id.peer(), at)
+	} else {
+		n.addrs.Responded(id.peer(), at, identified)
+	}
+	best, _ := n.addrs.Pick(id.peer())
+	if c := n.conn(id); best == at && c.to.addr() != at {
 		switch c.request.(type) {
 		case VoteRequest, BeginQuorumEpochRequest, EndQuorumEpochRequest:
 			c.abandon()
@@ -215,5 +221,7 @@ func (n *Node) probeServer(s Destination) {
 // probing reports whether c is a bootstrap server with an outstanding probe.
 func (c *conn) probing() bool {
 	_, probe := c.request.(ApiVersionsRequest)
-	return probe && c.id < 0 && c.id != endpointProbe
+	return probe && c.isBootstrap()
 }
+
+func (c *conn) isBootstrap() bool { return c.id < 0 && c.id != endpointProbe }

@@ -102,7 +102,7 @@ func TestRefusalAtTheSourceAddressFallsBackToTheAdvertisedOne(t *testing.T) {
 func TestFollowerKeepsAWorkingAddressOfItsLeader(t *testing.T) {
 	m, n := followerOf(t)
 	works, _ := Find(n.endpointsOf(3), n.cfg.Listener)
-	n.found(3, works, false)
+	n.found(3, &conn{id: 3, to: works}, false)
 	said := Endpoint{"CONTROLLER", "mistyped", 9093}
 	ask(t, m, begin(3, 8, []Endpoint{said}))
 	if c := n.conn(3); n.fetch.correlation == 0 || !c.to.same(works) {
@@ -111,5 +111,29 @@ func TestFollowerKeepsAWorkingAddressOfItsLeader(t *testing.T) {
 	do(m, Outcome{Correlation: n.fetch.correlation, Failure: Misdirected})
 	if c := n.conn(3); n.fetch.correlation == 0 || !c.to.same(said) {
 		t.Errorf("then fetches from %+v, want %+v", c.to, said)
+	}
+}
+
+// The only bootstrap server is a name for all members, which has led to the leader once. The follower uses it for that
+// leader only if the leader's own address fails.
+func TestBootstrapNameIsOnlyAFallbackForAMember(t *testing.T) {
+	set := testVoters(1, 2, 3)
+	m := newMember(testConfig(1, set), dynamic(set))
+	m.cfg.Bootstrap = []Destination{{ID: -2, Host: "all", Port: 9093}}
+	if err := m.boot(0); err != nil {
+		t.Fatal(err)
+	}
+	m.take()
+	n := m.node
+	leader := Header{Epoch: 1, Leader: 2, LeaderEndpoints: testEndpoints(2)}
+	own, _ := Find(leader.LeaderEndpoints, n.cfg.Listener)
+	n.reach(2, own) // as after an earlier request to it
+	do(m, Outcome{Correlation: n.conn(-2).correlation, From: &Peer{Key: testKey(2)}, Response: FetchResponse{Header: leader}})
+	if c := n.conn(2); c.correlation == 0 || !c.to.same(own) {
+		t.Fatalf("fetches from %+v, expected the leader's own address", c.to)
+	}
+	do(m, Outcome{Correlation: n.conn(2).correlation, Failure: Misdirected})
+	if c := n.conn(2); c.correlation == 0 || c.to.Host != "all" {
+		t.Errorf("then fetches from %+v, expected the bootstrap name", c.to)
 	}
 }

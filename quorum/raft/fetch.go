@@ -159,7 +159,7 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		return false
 	}
 	if c.id < 0 && h.Error == NoError && n.state.Leader != None {
-		n.found(n.state.Leader, c.to, false) // only the leader responds without an error, so this is one of its addresses
+		n.found(n.state.Leader, c, false) // only the leader responds without an error, so this is one of its addresses
 		c = n.conn(c.id)
 	}
 	switch {

@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 
@@ -70,7 +71,7 @@ func (a *access) checkPlain() error {
 
 // secureMember starts TLS on a connection to another member, except at the step plain, and returns the peer's node id. The peer
 // must be the node that was dialed. It must also have a voter's certificate, since its responses can name a leader and carry records.
-func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID) (net.Conn, raft.NodeID, error) {
+func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error) {
 	a := s.access.Load()
 	if a == nil || a.Step == identity.StepPlain {
 		return conn, raft.None, nil
@@ -88,14 +89,15 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID
 			switch {
 			case err != nil:
 				return err
-			case !name.IsMember(), to >= 0 && raft.NodeID(name.Node) != to:
+			case !name.IsMember(), to.ID >= 0 && raft.NodeID(name.Node) != to.ID:
 				return fmt.Errorf("%w: it has the certificate of %s", transport.ErrMisdirected, name)
 			}
 			return nil
 		},
 	})
 	switch {
-	case err != nil && peer == a.name: // a name that stands for all members, such as a Service's, also leads to this one
+	case err != nil && peer == a.name, errors.Is(err, transport.ErrMisdirected) && peer.IsMember() && s.isOnlyBootstrapServer(to):
+		// A name that stands for all members, such as a Service's, leads to any of them, including this one.
 		return nil, raft.None, err
 	case err != nil:
 		if ctx.Err() == nil && s.memberTLSLog.allow(s.now()) {
@@ -110,4 +112,9 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.NodeID
 		return nil, raft.None, transport.ErrObserver
 	}
 	return secured, raft.NodeID(peer.Node), nil
+}
+
+func (s *server) isOnlyBootstrapServer(to raft.Destination) bool {
+	b := s.cfg.Bootstrap
+	return len(b) == 1 && b[0].Host == to.Host && b[0].Port == to.Port
 }

@@ -5,8 +5,10 @@ import (
 	"crypto/tls"
 	"net"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
@@ -50,6 +52,42 @@ func TestDialingOneselfIsNoWarning(t *testing.T) {
 			if lines := m.logs.with("TLS handshake with a member failed"); len(lines) > 0 {
 				t.Errorf("member %d logged %q", m.id, lines)
 			}
+		}
+	})
+}
+
+// A member tries the bootstrap name for a leader whose own address fails. That name may lead to any other member.
+func TestAnotherMemberAtTheBootstrapNameIsNoWarning(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const name = "all.example:9093"
+		c, k := &cluster{t: t}, newIssuer(t)
+		c.prepare = func(m *testMember) { k.write(m) }
+		c.form(3, 1)
+		leader, observer := c.leader(), c.members[3]
+		c.stop(observer)
+
+		var behindName atomic.Pointer[testMember]
+		connections, disconnect := context.WithCancel(t.Context())
+		behindName.Store(leader)
+		observer.bootstrap = []string{name}
+		observer.dial = func(ctx context.Context, network, address string) (net.Conn, error) {
+			if address != name {
+				return nil, syscall.EHOSTUNREACH
+			}
+			m := behindName.Load()
+			conn, err := c.connect(ctx, network, m.listeners[config.Controller])
+			if err == nil && m == leader {
+				context.AfterFunc(connections, func() { _ = conn.Close() })
+			}
+			return conn, err
+		}
+		c.start(observer)
+		c.leader() // the observer follows it at the bootstrap name
+		behindName.Store(c.members[(leader.id+1)%3])
+		disconnect()
+		time.Sleep(2 * time.Second)
+		if lines := observer.logs.with("TLS handshake with a member failed"); len(lines) > 0 {
+			t.Errorf("the observer logged %q", lines)
 		}
 	})
 }

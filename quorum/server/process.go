@@ -262,7 +262,7 @@ func (p *process) dialMember(to raft.NodeID) transport.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := p.Dial(ctx, network, address)
 		if err == nil {
-			conn, _, err = p.secureMember(ctx, conn, to)
+			conn, _, err = p.secureMember(ctx, conn, raft.Destination{ID: to})
 		}
 		return conn, err
 	}

@@ -20,7 +20,7 @@ var addressBugs = []planted{
 	},
 	{
 		name: "members are asked only where they are said to be", within: 400, finds: []string{"CommitsAfterHealing", "ValuesNotStuck", "ReconfigurationNotStuck"},
-		edits:   []edit{{"raft/discovery.go", "	best, _ := n.addrs.Pick(id.peer())\n", "	best, _ := n.addrs.Pick(id.peer())\n	if BUG {\n		return advertised\n	}\n"}},
+		edits:   []edit{{"raft/discovery.go", "	return Endpoint{Name: advertised.Name,", "	if BUG {\n		return advertised\n	}\n	return Endpoint{Name: advertised.Name,"}},
 		arrange: misnamed,
 	},
 	{

@@ -64,7 +64,7 @@ func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error)
 		if p.Secure == nil {
 			return l, nil
 		}
-		if l.net, l.certified, err = p.Secure(ctx, out, to.ID); err == nil {
+		if l.net, l.certified, err = p.Secure(ctx, out, to); err == nil {
 			return l, nil
 		}
 		at := addressOf(plain.RemoteAddr())

@@ -33,7 +33,7 @@ func bootstrapName(t *testing.T, shake func(host string) error) (hosts []string,
 	}
 	r, handshakes := newPeers(t), new(atomic.Int32)
 	r.peers.Dial = (&Dialer{Lookup: func(context.Context, string) ([]string, error) { return slices.Clone(hosts), nil }}).Dial
-	r.peers.Secure = func(_ context.Context, conn net.Conn, _ raft.NodeID) (net.Conn, raft.NodeID, error) {
+	r.peers.Secure = func(_ context.Context, conn net.Conn, _ raft.Destination) (net.Conn, raft.NodeID, error) {
 		handshakes.Add(1)
 		if err := shake(addressOf(conn.RemoteAddr()).String()); err != nil {
 			_ = conn.Close()

@@ -45,7 +45,7 @@ type Peers struct {
 	// Secure sets up TLS on a new connection and returns the node ID in the peer's certificate, or
 	// raft.None if the connection stays plaintext. A negative to accepts any member at a bootstrap
 	// address. If Secure is nil, all connections are plaintext.
-	Secure func(ctx context.Context, conn net.Conn, to raft.NodeID) (net.Conn, raft.NodeID, error)
+	Secure func(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error)
 	// RequestTimeout limits dialing (including the handshakes) and each request. A timeout closes the
 	// connection.
 	RequestTimeout time.Duration

@@ -129,9 +129,9 @@ func TestPeersAreIdentifiedByCertificate(t *testing.T) {
 	s.Secure = func(bool) (*tls.Config, error) { return server, nil }
 	address := serve(t, s)
 	r := newPeers(t)
-	r.peers.Secure = func(ctx context.Context, conn net.Conn, to raft.NodeID) (net.Conn, raft.NodeID, error) {
+	r.peers.Secure = func(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error) {
 		safe, _, err := Connect(ctx, conn, client)
-		if err == nil && to != 1 {
+		if err == nil && to.ID != 1 {
 			_ = safe.Close()
 			err = ErrMisdirected
 		}

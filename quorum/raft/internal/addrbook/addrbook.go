@@ -5,7 +5,7 @@
 // ranks them all by one rule:
 //
 //  1. addresses without a failure, the most recently seen first;
-//  2. addresses that respond but did not help, in turn;
+//  2. addresses that respond but did not help, or that may lead to other peers too, in turn;
 //  3. addresses that failed, in turn.
 //
 // The bootstrap servers are the addresses of one more peer, Bootstrap. The package is deterministic and has no clock.
@@ -39,7 +39,7 @@ type rank uint8
 
 const (
 	usable rank = iota
-	unhelpful
+	secondary
 	failed
 )
 
@@ -113,10 +113,19 @@ func (b *Book) Responded(p Peer, a Addr, identified bool) {
 	e.failures, e.refused, e.responded, e.identified = 0, false, true, e.identified || identified
 }
 
+// Shared records a response from a peer at a name that may stand for several peers. The peer's own addresses go first.
+func (b *Book) Shared(p Peer, a Addr) {
+	if e := b.find(p, a); e == nil || e.rank != usable {
+		e = b.add(p, a)
+		b.move(e, secondary)
+		e.failures, e.refused = 0, false
+	}
+}
+
 // Unhelpful records that a bootstrap server responded, but with nothing new.
 func (b *Book) Unhelpful(a Addr) {
 	if e := b.find(Bootstrap, a); e != nil {
-		b.move(e, unhelpful)
+		b.move(e, secondary)
 	}
 }
 
