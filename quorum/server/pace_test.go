@@ -1,7 +1,9 @@
 package server
 
 import (
+	"bytes"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -32,4 +34,34 @@ func TestCatchUpIsPacedOnlyWhileRecordsAreCommitted(t *testing.T) {
 			t.Fatalf("consumer %d waits for %v", n, d)
 		}
 	}
+}
+
+func TestPacedReadsArriveLateAndWhole(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		w := newWire(t, c.leader())
+		w.ask(produceOf(batchOf(t, 1, 900_000)))
+		fetch := fetchOf(0, 1<<20)
+		want := w.records(fetch)
+		// read pipelines a few more fetches than the burst allows.
+		const fetches = 45
+		read := func() time.Duration {
+			began := time.Now()
+			for range fetches {
+				w.send(fetch)
+			}
+			for i := range fetches {
+				if !bytes.Contains(w.receive(), want) {
+					t.Fatalf("response %d lacks the records", i)
+				}
+			}
+			return time.Since(began)
+		}
+		busy := read()
+		time.Sleep(busyFor)
+		idle := read()
+		if paced := time.Second * time.Duration(fetches*len(want)-catchUpBurst) / catchUpRate; busy < paced || idle > paced/2 {
+			t.Errorf("the reads took %v after a commit and %v at an idle voter, expected about %v and no delay", busy, idle, paced)
+		}
+	})
 }

@@ -462,3 +462,39 @@ func (c budgetConn) Read(p []byte) (int, error) {
 	}
 	return n, err
 }
+
+// A snapshot is completed while a consumer's read waits for the disk. The response must reach the end of that snapshot, or
+// a consumer that stops at the reported end could miss keys.
+func TestReadThatASnapshotOvertakesIsRepeated(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var slow atomic.Bool
+		resume := make(chan struct{})
+		c := &cluster{t: t, prepare: func(m *testMember) {
+			m.fs = vfs.WithFaults(m.fs, func(call vfs.Call) error {
+				if call.Op == vfs.OpRead && slow.CompareAndSwap(true, false) {
+					<-resume
+				}
+				return nil
+			})
+		}}
+		c.form(1, 0, small...)
+		leader := c.leader()
+		writer, reader := newWire(t, leader), newWire(t, leader)
+		writer.ask(produceOf(batchOf(t, 1, 10)))
+		synctest.Wait()
+
+		slow.Store(true)
+		reader.send(fetchOf(0, 1<<20))
+		c.await("the read to start", func() bool { return !slow.Load() })
+		const size = 600_000 // enough for a snapshot
+		writer.ask(produceOf(batchOf(t, 1, size)))
+		c.await("a snapshot of both batches", func() bool {
+			s := c.status(leader)
+			return s.Snapshot != nil && s.Snapshot.Offset == s.LogEndOffset
+		})
+		close(resume)
+		if got := reader.receive(); len(got) < size {
+			t.Errorf("got a response of %d bytes, expected the key's new value of %d bytes", len(got), size)
+		}
+	})
+}
