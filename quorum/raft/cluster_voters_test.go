@@ -43,7 +43,7 @@ func (w *world) changeVoters() error {
 		return w.step(m, Inbound{ID: id, Request: AddRaftVoterRequest{Voter: o.cfg.Self, Endpoints: o.cfg.Endpoints, AckWhenCommitted: asked.settled}})
 	}
 	v := set[w.rng.IntN(len(set))]
-	if w.rng.IntN(3) == 0 && m.node.isVoter {
+	if w.rng.IntN(3) == 0 && m.node.isVoter() {
 		v, _ = set.ByID(m.cfg.Self.ID)
 	}
 	if rest := set.without(v.Key.ID); w.alive(rest, NoReplica) < rest.Majority() {

@@ -46,8 +46,8 @@ func TestRemovedLeaderDoesNotCount(t *testing.T) {
 	appendAndFlush(m, 50)
 	do(m, Inbound{ID: 60, Request: removal(1)})
 	do(m, m.flushed())
-	if n.isVoter || len(n.leader.set) != 3 || n.flushed != n.log.end {
-		t.Fatalf("voter %v, set %v, flushed %d of %d", n.isVoter, n.leader.set, n.flushed, n.log.end)
+	if n.isVoter() || len(n.leader.set) != 3 || n.flushed != n.log.end {
+		t.Fatalf("voter %v, set %v, flushed %d of %d", n.isVoter(), n.leader.set, n.flushed, n.log.end)
 	}
 	// The leader and one other voter have the whole log, which counts as one of three.
 	fetch(m, 2, 2, n.log.end)

@@ -1,7 +1,5 @@
 package raft
 
-import "slices"
-
 type ballot uint8
 
 const (
@@ -10,30 +8,23 @@ const (
 	rejected
 )
 
-// tally counts the responses of one election round. It has one ballot for each voter at the start of
-// the round.
-type tally struct {
-	voters  VoterSet
-	ballots []ballot
-}
+// tally counts the responses of one election round. It has a ballot for each voter, in the order of the voter set. That set
+// cannot change during a round, because only a leader or follower changes its log.
+type tally []ballot
 
 // newTally starts with this replica's own vote, if it is a voter. A replica that is being removed
 // needs a majority of the others.
 func newTally(voters VoterSet, self ReplicaKey) tally {
-	t := tally{voters: voters, ballots: make([]ballot, len(voters))}
+	t := make(tally, len(voters))
 	if voters.Contains(self) {
-		t.ballots[t.index(self.ID)] = granted
+		t[voters.index(self.ID)] = granted
 	}
 	return t
 }
 
-func (t *tally) index(id NodeID) int {
-	return slices.IndexFunc(t.voters, func(v Voter) bool { return v.Key.ID == id })
-}
-
-func (t *tally) count(b ballot) int {
+func (t tally) count(b ballot) int {
 	c := 0
-	for _, x := range t.ballots {
+	for _, x := range t {
 		if x == b {
 			c++
 		}
@@ -41,16 +32,18 @@ func (t *tally) count(b ballot) int {
 	return c
 }
 
-func (t *tally) won() bool { return t.count(granted) >= t.voters.Majority() }
+func (t tally) majority() int { return len(t)/2 + 1 }
+
+func (t tally) won() bool { return t.count(granted) >= t.majority() }
 
 // lost reports whether too many voters have rejected for a majority to be possible.
-func (t *tally) lost() bool { return len(t.voters)-t.count(rejected) < t.voters.Majority() }
+func (t tally) lost() bool { return len(t)-t.count(rejected) < t.majority() }
 
-func (t *tally) granting() []NodeID {
+func (t tally) granting(voters VoterSet) []NodeID {
 	var ids []NodeID
-	for i, b := range t.ballots {
+	for i, b := range t {
 		if b == granted {
-			ids = append(ids, t.voters[i].Key.ID)
+			ids = append(ids, voters[i].Key.ID)
 		}
 	}
 	return ids
@@ -184,8 +177,8 @@ func (n *Node) sendVotes() {
 		return
 	}
 	epoch := n.state.Epoch
-	for i, v := range n.tally.voters {
-		if n.tally.ballots[i] == undecided {
+	for i, v := range n.voters.current() {
+		if n.tally[i] == undecided {
 			n.sendToVoter(v, VoteRequest{ClusterID: &n.cfg.ClusterID, Voter: v.Key, Replica: n.cfg.Self, Epoch: epoch, Last: n.log.position(), PreVote: pre})
 		}
 	}
@@ -199,18 +192,18 @@ func (n *Node) onVoteResponse(c *conn, r VoteResponse) {
 	if !n.acceptResponse(c, &r.Header) || n.role != Prospective && n.role != Candidate {
 		return
 	}
-	i := n.tally.index(c.id)
+	i := n.voters.current().index(c.id)
 	if i < 0 || r.Error != NoError {
 		n.backOff(c) // an error is not a rejection: retry
 		return
 	}
 	switch {
 	case r.Granted:
-		n.tally.ballots[i] = granted
+		n.tally[i] = granted
 		n.maybeWin()
 	case n.role == Prospective && n.retryPreVote(c):
 	default:
-		n.tally.ballots[i] = rejected
+		n.tally[i] = rejected
 		if n.role == Prospective && n.tally.lost() {
 			n.losePreVote(false)
 		}

@@ -126,7 +126,7 @@ func TestNewRefuses(t *testing.T) {
 	cfg := testConfig(1, set)
 	cfg.Self, cfg.Log.Control = NoReplica, dynamic(set)
 	reader := newMember(cfg, dynamic(set))
-	if err := reader.boot(0); err != nil || reader.node.isVoter {
+	if err := reader.boot(0); err != nil || reader.node.isVoter() {
 		t.Fatalf("a reader without an id: %v", err)
 	}
 	reader.take()

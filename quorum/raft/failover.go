@@ -80,8 +80,8 @@ func (n *Node) yieldTo(r VoteRequest) {
 	if n.role != Prospective || !n.inFailover() {
 		return
 	}
-	n.tally = newTally(n.tally.voters, n.cfg.Self)
-	for _, v := range n.tally.voters {
+	n.tally = newTally(n.voters.current(), n.cfg.Self)
+	for _, v := range n.voters.current() {
 		c := n.conn(v.Key.ID)
 		c.abandon()
 		c.notBefore = n.now.Add(n.cfg.usualElection())
@@ -100,7 +100,7 @@ func (n *Node) resumeFailover() {
 // retrySplitVote shortens the timer of a candidate that is still not elected after the response on c. The voters that have
 // not responded probably include the old leader, so waiting for them would cost a whole election timeout.
 func (n *Node) retrySplitVote(c *conn) {
-	if n.role == Candidate && n.inFailover() && n.tally.count(granted)+n.tally.count(rejected) >= n.tally.voters.Majority() {
+	if n.role == Candidate && n.inFailover() && n.tally.count(granted)+n.tally.count(rejected) >= n.tally.majority() {
 		n.election = min(n.election, n.campaignAt(delayInput{trigger: splitVote, roundTrip: time.Duration(n.now - c.sent)}))
 	}
 }

@@ -49,7 +49,7 @@ func (n *Node) sendFetch() {
 	if n.sendMembership() {
 		return
 	}
-	keepAlive := n.flushed < n.log.end && n.download == nil && (!n.cfg.ObserverOnly || n.isVoter || f.stalled)
+	keepAlive := n.flushed < n.log.end && n.download == nil && (!n.cfg.ObserverOnly || n.isVoter() || f.stalled)
 	switch {
 	case keepAlive && n.role != Follower:
 		return // wait for Flushed

@@ -373,8 +373,8 @@ func TestFounderFollowsNoOtherQuorum(t *testing.T) {
 		n := m.node
 		ask(t, m, begin(2, 40, testEndpoints(2)))
 		respond(m, FetchResponse{HighWatermark: 3, Batches: []Batch{{LastOffset: 2, Epoch: 1, Bytes: 10, Control: []ControlRecord{LeaderChange{Leader: 2}, KRaftVersion{1}, Voters{c.first}}}}})
-		if n.log.end != c.end || (n.contradiction == "") != (c.end > 0) || n.isVoter == (len(c.first) == 1) {
-			t.Errorf("%s: %s with %d records, voter %t, says %q", name, n.role, n.log.end, n.isVoter, n.contradiction)
+		if n.log.end != c.end || (n.contradiction == "") != (c.end > 0) || n.isVoter() == (len(c.first) == 1) {
+			t.Errorf("%s: %s with %d records, voter %t, says %q", name, n.role, n.log.end, n.isVoter(), n.contradiction)
 		}
 	}
 }

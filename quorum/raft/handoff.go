@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -24,8 +25,7 @@ const (
 type handoffState struct {
 	status     HandoffStatus
 	candidates []ReplicaKey
-	began      Instant
-	gapStart   Instant // start of the write gap: the pause or, on the successor, the arrival of EndQuorumEpoch
+	began      Instant // on the successor: when EndQuorumEpoch arrived
 	deadline   Instant // of the current phase
 	maxPause   time.Duration
 	fetched    bool // the target has fetched since the start, so it is alive
@@ -111,7 +111,7 @@ func (l *leaderState) bestTarget(n *Node, candidates []ReplicaKey) (ReplicaKey, 
 func (l *leaderState) whyIneligible(n *Node, i int) string {
 	p := &l.voters[i]
 	switch {
-	case i == l.own:
+	case i == l.voterIndex(n.cfg.Self):
 		return fmt.Sprintf("node %d is already the leader", n.cfg.Self.ID)
 	case p.lastFetch == Instant(Unknown):
 		return fmt.Sprintf("node %d has not fetched in epoch %d", p.key.ID, n.state.Epoch)
@@ -141,13 +141,8 @@ func compareForSuccession(a, b *progress) int {
 }
 
 func (n *Node) beginHandoff(h Handoff, target ReplicaKey) {
-	maxPause, catchUp := h.MaxPause, h.CatchUpTimeout
-	if maxPause <= 0 {
-		maxPause = defaultMaxPause
-	}
-	if catchUp <= 0 {
-		catchUp = defaultCatchUpTimeout
-	}
+	maxPause := cmp.Or(max(h.MaxPause, 0), defaultMaxPause)
+	catchUp := cmp.Or(max(h.CatchUpTimeout, 0), defaultCatchUpTimeout)
 	p := n.leader.voter(target)
 	n.handoff = handoffState{
 		status:     HandoffStatus{ID: h.ID, Phase: HandoffConverging, From: n.cfg.Self.ID, Target: target, To: None, FromEpoch: n.state.Epoch},
@@ -198,7 +193,7 @@ func (n *Node) convergeOrPause() {
 		if t.reached && t.fetched && p.end >= l.groupStart {
 			t.status.Phase = HandoffPausing
 			t.status.Converge = time.Duration(n.now - t.began)
-			t.gapStart, t.deadline = n.now, n.now.Add(t.maxPause)
+			t.deadline = n.now.Add(t.maxPause)
 		}
 	}
 	switch {
@@ -248,7 +243,7 @@ func (n *Node) abortHandoff(why string) {
 	t := &n.handoff
 	t.status.Phase, t.status.Message = HandoffAborted, why
 	n.leader.handoffRetry = n.now.Add(n.cfg.FetchTimeout)
-	if n.role == Leader && (n.stopping || n.removed()) {
+	if n.role == Leader && (n.stopping() || n.removed()) {
 		if target, refusal := n.pickTarget(Handoff{Target: NoReplica}); t.misses > maxTargetProbes && refusal == "" && target != t.status.Target {
 			n.leave()
 			return
@@ -271,8 +266,8 @@ func (t *handoffState) succeed(n *Node, r EndQuorumEpochRequest) {
 		return // repeated
 	}
 	*t = handoffState{
-		status:   HandoffStatus{Phase: HandoffResigned, From: r.Leader, Target: n.cfg.Self, To: None, FromEpoch: r.Epoch},
-		gapStart: n.now,
+		status: HandoffStatus{Phase: HandoffResigned, From: r.Leader, Target: n.cfg.Self, To: None, FromEpoch: r.Epoch},
+		began:  n.now,
 	}
 }
 
@@ -291,7 +286,7 @@ func (n *Node) measureGap() {
 	if !ok || n.highWatermark <= start {
 		return
 	}
-	t.status.WriteGap = time.Duration(n.now - t.gapStart)
+	t.status.WriteGap = time.Duration(n.now-t.began) - t.status.Converge
 	t.status.MeasuredBy = "successor"
 	if t.status.From == n.cfg.Self.ID {
 		t.status.MeasuredBy = "old-leader"

@@ -49,13 +49,13 @@ func (n *Node) sendMembership() bool {
 func (n *Node) membershipRequest() Request {
 	entry, known := n.voters.current().ByID(n.cfg.Self.ID)
 	switch version := n.voters.version(); {
-	case n.isVoter && version == 0:
+	case n.isVoter() && version == 0:
 		// Static voters have no entry to correct, but the leader must know their directory ids before
 		// kraft.version can be raised.
 		if n.follower.updated || n.cfg.Self.DirectoryID.IsZero() {
 			return nil
 		}
-	case n.isVoter:
+	case n.isVoter():
 		if n.follower.updated || sameVoter(entry, n.ownEntry()) {
 			return nil
 		}

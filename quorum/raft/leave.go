@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -94,18 +95,11 @@ func (n *Node) stopCampaign() {
 
 // onShutdown starts a graceful stop. Only a leader has work to do first.
 func (n *Node) onShutdown(s Shutdown) {
-	timeout := s.Timeout
-	if timeout <= 0 {
-		timeout = defaultShutdownTimeout
-	}
-	if n.stopped {
-		return
-	}
-	if n.stopping {
+	timeout := cmp.Or(max(s.Timeout, 0), defaultShutdownTimeout)
+	if n.stopping() {
 		n.shutdown = min(n.shutdown, n.now.Add(timeout))
 		return
 	}
-	n.stopping = true
 	n.shutdown = n.now.Add(timeout)
 	if n.role == Leader {
 		n.leader.endLinger(n)
@@ -114,6 +108,8 @@ func (n *Node) onShutdown(s Shutdown) {
 		t.deadline, t.maxPause = min(t.deadline, n.now.Add(timeout/2)), min(t.maxPause, timeout/2)
 	}
 }
+
+func (n *Node) stopping() bool { return n.shutdown != Never }
 
 // mustLeave reports whether the leader has to step down. A leader that is shutting down first commits
 // its epoch's first record, since it may have been elected after the shutdown began, and finishes any
@@ -126,13 +122,13 @@ func (n *Node) mustLeave() bool {
 		return false
 	}
 	unopened := n.full && n.log.end == n.leader.epochStart
-	return unopened || n.stopping && n.leader.change == nil && n.voters.offset() < n.highWatermark
+	return unopened || n.stopping() && n.leader.change == nil && n.voters.offset() < n.highWatermark
 }
 
 // leave starts a handoff, or resigns at once if no voter is eligible.
 func (n *Node) leave() {
 	limit := n.cfg.FetchTimeout
-	if n.stopping {
+	if n.stopping() {
 		limit = max(time.Duration(n.shutdown-n.now)/2, time.Millisecond)
 	}
 	target, why := n.pickTarget(Handoff{Target: NoReplica})
@@ -148,7 +144,7 @@ func (n *Node) leave() {
 // leader exits when its parked writes are answered and the write gap is measured. Every replica exits
 // at the shutdown deadline.
 func (n *Node) maybeStop() {
-	if !n.stopping || n.stopped {
+	if !n.stopping() || n.stopped {
 		return
 	}
 	expired := n.now >= n.shutdown
@@ -169,7 +165,6 @@ func (n *Node) maybeStop() {
 		n.sendEnd()
 	}
 	n.proposals.failAll(n)
-	n.shutdown = Never
 	n.stopped = true
 	n.ready.Stopped = true
 }

@@ -29,4 +29,4 @@ func (n *Node) tooFarAhead(epoch, step Epoch) bool {
 
 // newcomer reports whether the replica is not a voter and has an empty log. It accepts any epoch in a
 // response, because it has nothing to lose and must be able to join a quorum in any epoch.
-func (n *Node) newcomer() bool { return !n.isVoter && n.log.end == 0 }
+func (n *Node) newcomer() bool { return !n.isVoter() && n.log.end == 0 }

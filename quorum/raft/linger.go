@@ -1,7 +1,5 @@
 package raft
 
-import "slices"
-
 // Commits depend on only one kind of Fetch response: new records for a voter. All other updates may be
 // delayed by Config.FetchLinger, so that one response carries several. A voter then learns the high
 // watermark with the next records, which saves every second Fetch. All observers are served together,
@@ -30,7 +28,7 @@ func (l *leaderState) notify(n *Node, f parkedFetch) {
 func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 	linger := Instant(n.cfg.FetchLinger)
 	switch {
-	case linger == 0, l.change != nil, n.handoff.active(), n.stopping:
+	case linger == 0, l.change != nil, n.handoff.active(), n.stopping():
 		return n.now
 	case f.highWatermark <= max(l.epochStart, n.voters.offset()):
 		return n.now // the previous leader's clients wait for the first commit, and a removed voter for the commit of its removal
@@ -58,12 +56,7 @@ const (
 
 // endLinger sends all delayed updates, because the leader may exit before they are due.
 func (l *leaderState) endLinger(n *Node) {
-	l.parked = slices.DeleteFunc(l.parked, func(f parkedFetch) bool {
-		if f.lingers {
-			l.serve(n, f)
-		}
-		return f.lingers
-	})
+	l.unpark(n, func(f parkedFetch) bool { return f.lingers })
 }
 
 // lingersAFlush is the interval between flushes that no commit waits for, in multiples of FetchLinger.

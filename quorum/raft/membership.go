@@ -14,15 +14,13 @@ import (
 type change struct {
 	id          RequestID
 	kind        ChangeKind
-	voter       Voter    // only the key for a removal; empty for an upgrade
-	voters      VoterSet // for an upgrade: the set that the static voters become
-	early       bool     // respond when the record is appended, not when it commits
-	conditional bool     // requested by ChangeVoters
-	replaces    bool     // a removal requested by a replica that wants to replace the voter
-	offset      int64    // of its record; Unknown before it has one
-	held        bool     // the record waits to be appended
+	voter       Voter // only the key for a removal; empty for an upgrade
+	early       bool  // respond when the record is appended, not when it commits
+	conditional bool  // requested by ChangeVoters
+	replaces    bool  // a removal requested by a replica that wants to replace the voter
+	offset      int64 // of its record; Unknown before it has one
+	held        bool  // the record waits to be appended
 	deadline    Instant
-	limit       Instant // the request's deadline, while the field deadline is used by awaitsSilence
 }
 
 // refusal says why a request cannot be granted; the zero refusal is none.
@@ -47,27 +45,29 @@ func (n *Node) onRemoveVoter(in Inbound, r RemoveRaftVoterRequest) {
 
 // awaitsSilence delays the removal of a voter by a replica with the same node id and another disk,
 // until the voter has been silent for a fetch timeout. If the voter fetches meanwhile, it is alive and
-// its node id was copied. Silence counts from the leader's election at the earliest. It returns true
-// if it has taken over the request.
+// its node id was copied. It returns true if it has taken over the request.
 func (n *Node) awaitsSilence(c *change) bool {
-	p := n.leader.voter(c.voter.Key)
-	last := n.since
-	if p != nil {
-		last = max(last, p.lastFetch, p.heard) // heard also covers snapshot downloads
-	}
 	switch {
 	case !c.replaces:
 		return false
 	case c.voter.Key == n.cfg.Self:
 		n.answerChange(c, refuseRunningVoter(c))
 		return true
-	case n.now >= last.Add(n.cfg.FetchTimeout):
+	case n.now >= n.silentAt(c.voter.Key):
 		return false
 	}
 	n.beginChange(c)
-	c.limit, c.deadline = c.deadline, last.Add(n.cfg.FetchTimeout)
-	n.leader.wakeFetches(n, p)
+	n.leader.wakeFetches(n, n.leader.voter(c.voter.Key))
 	return true
+}
+
+// silentAt returns when a voter will have been silent for a fetch timeout, counted from the leader's election at the earliest.
+func (n *Node) silentAt(key ReplicaKey) Instant {
+	last := n.since
+	if p := n.leader.voter(key); p != nil {
+		last = max(last, p.lastFetch, p.heard) // heard also covers snapshot downloads
+	}
+	return last.Add(n.cfg.FetchTimeout)
 }
 
 // alive rejects a pending replacement of a voter that has just sent a request.
@@ -348,21 +348,15 @@ func (n *Node) beginChange(c *change) {
 	n.leader.change = c
 }
 
-// queueChange puts the change's record ahead of the waiting proposals. It may still have to wait for the
-// running flush.
+// queueChange puts the record for a change of one voter ahead of the waiting proposals. It may still have to
+// wait for the running flush.
 func (n *Node) queueChange(c *change) {
-	set := n.voters.current()
-	var records []ControlRecord
-	switch c.kind {
-	case ChangeAdd, ChangeUpdate:
-		records = []ControlRecord{Voters{set.with(c.voter)}}
-	case ChangeRemove:
-		records = []ControlRecord{Voters{set.without(c.voter.Key.ID)}}
-	case ChangeUpgrade:
-		records = []ControlRecord{KRaftVersion{1}, Voters{c.voters}}
+	set := n.voters.current().without(c.voter.Key.ID)
+	if c.kind != ChangeRemove {
+		set = set.with(c.voter)
 	}
 	c.held = true
-	n.proposals.jump(records)
+	n.proposals.jump([]ControlRecord{Voters{set}})
 }
 
 // changeAppended records that the change is in the log, and responds if the requester does not wait
@@ -399,11 +393,20 @@ func (n *Node) endChange(why refusal) {
 	n.answerChange(c, why)
 }
 
+// changeDue returns when changeTimedOut must run.
+func (n *Node) changeDue() Instant {
+	c := n.leader.change
+	if c.replaces && c.probing() {
+		return n.silentAt(c.voter.Key)
+	}
+	return c.deadline
+}
+
 // changeTimedOut ends the change at its deadline.
 func (n *Node) changeTimedOut() {
 	switch c := n.leader.change; {
 	case c.replaces && c.probing(): // the voter has stayed silent
-		c.deadline = max(c.limit, n.now.Add(n.cfg.RetryBackoff))
+		c.deadline = max(c.deadline, n.now.Add(n.cfg.RetryBackoff))
 		n.queueChange(c)
 	case c.offset != Unknown:
 		n.endChange(refuse(RequestTimedOut, "%s is in the log at offset %d but was not committed within %v: it may still commit, so check the voters", c, c.offset, n.cfg.RequestTimeout))
@@ -462,6 +465,7 @@ func (c *change) String() string {
 func (n *Node) onUpgrade(u UpgradeKRaft) {
 	c := &change{id: u.ID, kind: ChangeUpgrade, voter: Voter{Key: NoReplica}}
 	current := n.voters.version()
+	var set VoterSet
 	why := n.refuseNonLeader()
 	switch {
 	case why.code != NoError:
@@ -476,7 +480,7 @@ func (n *Node) onUpgrade(u UpgradeKRaft) {
 		why = refuse(InvalidUpdateVersion, "kraft.version %d: node %d supports up to %d", u.Version, n.cfg.Self.ID, min(n.cfg.KRaft.Max, 1))
 	default:
 		if why = n.refuseNow(c.kind); why.code == NoError {
-			c.voters, why = n.upgradedVoters(u.Version)
+			set, why = n.upgradedVoters(u.Version)
 		}
 	}
 	if why.code != NoError {
@@ -484,7 +488,8 @@ func (n *Node) onUpgrade(u UpgradeKRaft) {
 		return
 	}
 	n.beginChange(c)
-	n.queueChange(c)
+	c.held = true
+	n.proposals.jump([]ControlRecord{KRaftVersion{1}, Voters{set}})
 }
 
 // upgradedVoters builds the voter set from the entries that the static voters have reported to this

@@ -27,11 +27,10 @@ type Node struct {
 	cfg Config
 	now Instant // of the current Step
 
-	role    Role
-	since   Instant       // when the role began
-	state   ElectionState // what quorum-state holds once the pending Persist is done
-	saved   ElectionState // the value of the last Ready.Persist
-	isVoter bool          // by the newest voter set, committed or not
+	role  Role
+	since Instant       // when the role began
+	state ElectionState // what quorum-state holds once the pending Persist is done
+	saved ElectionState // the value of the last Ready.Persist
 
 	log        logHistory
 	flushed    int64  // the log is durable up to here
@@ -85,7 +84,6 @@ type Node struct {
 	belowReserve bool
 	full         bool    // there is no space even for the first record of an epoch
 	shutdown     Instant // the deadline of a graceful stop; Never if none was requested
-	stopping     bool
 	stopped      bool
 	elections    ElectionCounts
 
@@ -123,8 +121,7 @@ func New(cfg Config, now Instant) (*Node, error) {
 	if s := history.latest; s != nil {
 		n.highWatermark, n.committed = s.Offset, s.Offset
 	}
-	n.isVoter = voters.current().Contains(cfg.Self)
-	n.hold.Elections = cfg.HoldElections && n.isVoter && !n.alone()
+	n.hold.Elections = cfg.HoldElections && n.isVoter() && !n.alone()
 	n.cfg.SnapshotMaxBytes = cmp.Or(cfg.SnapshotMaxBytes, cfg.FetchMaxBytes)
 	n.addBootstrapServers()
 	n.saved.Epoch = -1 // force a Persist of the start-up state
@@ -238,28 +235,30 @@ func (n *Node) wake(at Instant) { n.deadline = min(n.deadline, at) }
 func (n *Node) wakeForTimers() {
 	switch n.role {
 	case Unattached, Prospective, Candidate, Follower, Resigned:
-		if n.mayElect() || n.role == Prospective || n.role == Resigned && !n.stopping && !n.electable() {
+		if n.mayElect() || n.role == Prospective || n.role == Resigned && !n.stopping() && !n.electable() {
 			n.wake(n.election)
 		}
 	case Leader:
 		n.leader.wake(n)
 	}
 	n.wake(n.proposals.parkUntil)
-	n.wake(n.shutdown)
+	if !n.stopped {
+		n.wake(n.shutdown)
+	}
 }
 
 // mayElect reports whether an expired timer may start an election. It may not on an observer, during a Hold or a shutdown, on
 // a full disk, before the log is flushed (see sendVotes), while committed records are missing, or in the last epoch. Timers
 // keep running meanwhile, so the election starts as soon as the obstacle is gone.
 func (n *Node) mayElect() bool {
-	return n.electable() && !n.hold.Elections && !n.stopping && !n.full && n.flushed == n.log.end &&
+	return n.electable() && !n.hold.Elections && !n.stopping() && !n.full && n.flushed == n.log.end &&
 		n.reaches(n.missingCommitted) && n.state.Epoch < maxEpoch
 }
 
 // onDeadline acts on every timer that has expired.
 func (n *Node) onDeadline() {
 	if n.now >= n.proposals.parkUntil {
-		n.giveUpParked()
+		n.proposals.failAll(n)
 	}
 	switch n.role {
 	case Unattached:
@@ -276,7 +275,7 @@ func (n *Node) onDeadline() {
 		}
 	case Resigned:
 		switch {
-		case n.now < n.election || n.stopping:
+		case n.now < n.election || n.stopping():
 		case n.mayElect():
 			n.becomeUnattached(n.state.Epoch+1, None)
 			n.becomeProspective(causeTimer)

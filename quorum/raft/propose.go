@@ -36,7 +36,7 @@ func (n *Node) onPropose(p Propose) {
 	switch {
 	case n.role != Leader && !n.parking():
 		code = NotLeaderOrFollower
-	case n.stopping && n.role == Leader && n.alone():
+	case n.stopping() && n.role == Leader && n.alone():
 		code = NotLeaderOrFollower // it only finishes its pending writes before it exits
 	case n.belowReserve:
 		code = KafkaStorageError
@@ -202,8 +202,6 @@ func (q *proposals) failAll(n *Node) {
 	q.appended = q.appended[:0]
 	q.parkUntil = Never
 }
-
-func (n *Node) giveUpParked() { n.proposals.failAll(n) }
 
 // failTruncated fails the writes that the new leader does not have. They will never be committed.
 func (n *Node) failTruncated(end int64) {

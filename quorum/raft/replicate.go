@@ -58,7 +58,6 @@ type leaderState struct {
 	groupStart int64 // where the newest batch group begins
 	set        VoterSet
 	voters     []progress // in the order of set
-	own        int        // the leader's index in voters; -1 if it is being removed
 	observers  []progress // by key
 
 	checkQuorum Instant // resign at this time, unless a majority fetches first
@@ -100,10 +99,6 @@ func (l *leaderState) track(n *Node) {
 		}
 	}
 	slices.SortFunc(l.observers, func(a, b progress) int { return a.key.Compare(b.key) })
-	l.own = -1
-	if n.isVoter {
-		l.own = l.voterIndex(n.cfg.Self)
-	}
 	l.resetCheckQuorum(n) // the majority has changed, possibly to or from a sole voter
 }
 
@@ -111,9 +106,10 @@ func (l *leaderState) track(n *Node) {
 const usualVoters = 9
 
 // values appends one value for each voter to buf: own for the leader, and of(p) for the others.
-func (l *leaderState) values(buf []int64, own int64, of func(*progress) int64) []int64 {
+func (l *leaderState) values(n *Node, buf []int64, own int64, of func(*progress) int64) []int64 {
+	self := l.voterIndex(n.cfg.Self)
 	for i := range l.voters {
-		if i == l.own {
+		if i == self {
 			buf = append(buf, own)
 		} else {
 			buf = append(buf, of(&l.voters[i]))
@@ -201,7 +197,7 @@ func (l *leaderState) markSeen(n *Node, p *progress) {
 		return
 	}
 	heard := func(p *progress) int64 { return int64(p.heard) }
-	if since := Instant(quorumValue(l.values(make([]int64, 0, usualVoters), int64(n.now), heard))); since != Instant(Unknown) {
+	if since := Instant(quorumValue(l.values(n, make([]int64, 0, usualVoters), int64(n.now), heard))); since != Instant(Unknown) {
 		l.checkQuorum = max(l.checkQuorum, since.Add(l.window(n)))
 	}
 }
@@ -220,7 +216,7 @@ func (l *leaderState) wake(n *Node) {
 		n.wake(l.parked[i].deadline)
 	}
 	if l.change != nil {
-		n.wake(l.change.deadline)
+		n.wake(n.changeDue())
 	}
 	if at := l.diskHandoffAt(n); at != Never && !n.handoff.active() && !n.alone() {
 		n.wake(max(at, l.handoffRetry))
@@ -235,16 +231,8 @@ func (l *leaderState) onDeadline(n *Node) {
 		l.resign(n)
 		return
 	}
-	for i := 0; i < len(l.parked); {
-		if n.now >= l.parked[i].deadline {
-			f := l.parked[i]
-			l.parked = slices.Delete(l.parked, i, i+1)
-			l.serve(n, f)
-			continue
-		}
-		i++
-	}
-	if l.change != nil && n.now >= l.change.deadline {
+	l.unpark(n, func(f parkedFetch) bool { return n.now >= f.deadline })
+	if l.change != nil && n.now >= n.changeDue() {
 		n.changeTimedOut()
 	}
 }
@@ -312,7 +300,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 		if voter {
 			n.alive(p)
 		}
-		l.supersede(n, r.Replica)
+		l.unpark(n, func(old parkedFetch) bool { return old.replica == r.Replica }) // possibly from another connection
 		if voter {
 			l.markSeen(n, p)
 			n.advance()
@@ -342,16 +330,6 @@ func (n *Node) refuseLeaderRPC(epoch Epoch) ErrorCode {
 		return NotLeaderOrFollower
 	}
 	return NoError
-}
-
-// supersede responds to a replica's parked fetch when the replica sends a new one, possibly on another
-// connection.
-func (l *leaderState) supersede(n *Node, k ReplicaKey) {
-	if i := slices.IndexFunc(l.parked, func(f parkedFetch) bool { return f.replica == k }); i >= 0 {
-		f := l.parked[i]
-		l.parked = slices.Delete(l.parked, i, i+1)
-		l.serve(n, f)
-	}
 }
 
 // recordFetch updates a replica's progress from a valid Fetch. The offset may decrease, because disks
@@ -398,7 +376,7 @@ func (l *leaderState) serve(n *Node, f parkedFetch) {
 // advance recomputes the high watermark and completes what waited for it.
 func (n *Node) advance() {
 	l := n.leader
-	ends := l.values(make([]int64, 0, usualVoters), n.flushed, func(p *progress) int64 { return p.end })
+	ends := l.values(n, make([]int64, 0, usualVoters), n.flushed, func(p *progress) int64 { return p.end })
 	to := commitPoint(n.highWatermark, l.epochStart, ends)
 	if to == n.highWatermark {
 		return
@@ -448,15 +426,21 @@ func (n *Node) onBarrier(b Barrier) {
 // wakeFetches completes the parked fetches of all voters, or of only one, so that they fetch again at
 // once.
 func (l *leaderState) wakeFetches(n *Node, only *progress) {
-	for i := 0; i < len(l.parked); {
-		if p := l.voter(l.parked[i].replica); p == nil || only != nil && p != only {
-			i++
-			continue
+	l.unpark(n, func(f parkedFetch) bool {
+		p := l.voter(f.replica)
+		return p != nil && (only == nil || p == only)
+	})
+}
+
+// unpark responds to the parked fetches that match.
+func (l *leaderState) unpark(n *Node, match func(parkedFetch) bool) {
+	l.parked = slices.DeleteFunc(l.parked, func(f parkedFetch) bool {
+		if !match(f) {
+			return false
 		}
-		f := l.parked[i]
-		l.parked = slices.Delete(l.parked, i, i+1)
 		l.serve(n, f)
-	}
+		return true
+	})
 }
 
 func (l *leaderState) newestBarrier() uint64 {
@@ -471,7 +455,7 @@ func (l *leaderState) finishBarriers(n *Node) {
 		return
 	}
 	confirmed := func(p *progress) int64 { return int64(p.confirmed) }
-	reached := uint64(quorumValue(l.values(make([]int64, 0, usualVoters), int64(l.clock), confirmed)))
+	reached := uint64(quorumValue(l.values(n, make([]int64, 0, usualVoters), int64(l.clock), confirmed)))
 	done := 0
 	for done < len(l.barriers) && l.barriers[done].clock <= reached {
 		n.answer(l.barriers[done].id, BarrierResult{Header: n.clientHeader(NoError), HighWatermark: n.highWatermark})
@@ -507,8 +491,9 @@ func (n *Node) describe() DescribeQuorumResponse {
 func (l *leaderState) describe(n *Node) (replicas []ReplicaProgress, voters int) {
 	own := ReplicaProgress{Key: n.cfg.Self, LogEnd: n.log.end, LastFetch: n.now, LastCaughtUp: n.now, BelowReserve: n.belowReserve}
 	replicas = make([]ReplicaProgress, 0, len(l.voters)+len(l.observers)+1)
+	self := l.voterIndex(n.cfg.Self)
 	for i := range l.voters {
-		if i == l.own {
+		if i == self {
 			replicas = append(replicas, own)
 			continue
 		}
@@ -520,7 +505,7 @@ func (l *leaderState) describe(n *Node) (replicas []ReplicaProgress, voters int)
 			replicas = append(replicas, l.observers[i].describe())
 		}
 	}
-	if l.own < 0 {
+	if self < 0 { // it is being removed
 		replicas = append(replicas, own)
 		slices.SortFunc(replicas[voters:], func(a, b ReplicaProgress) int { return a.Key.Compare(b.Key) })
 	}

@@ -53,7 +53,7 @@ func (n *Node) setRole(r Role) {
 	old := n.role
 	n.role, n.since = r, n.now
 	n.forgetConns()
-	n.tally = tally{}
+	n.tally = nil
 	n.fetch = fetchState{}
 	n.dropDownload()
 	if old == Leader && r != Leader {
@@ -211,7 +211,7 @@ func (n *Node) standForElection() {
 // becomeLeader starts the epoch in the log with a control batch. Until that batch commits, the high
 // watermark is Unknown.
 func (n *Node) becomeLeader() {
-	granting := n.tally.granting()
+	granting := n.tally.granting(n.voters.current())
 	n.state = ElectionState{Epoch: n.state.Epoch, Leader: n.cfg.Self.ID, Voted: NoReplica}
 	n.leaderEndpoints = n.cfg.Endpoints
 	n.ownEpochs.epoch = n.state.Epoch

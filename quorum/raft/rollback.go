@@ -95,7 +95,7 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	if n.missingCommitted = committed; highWatermark <= n.log.end && !diverges {
 		n.missingCommitted = OffsetAndEpoch{}
 	}
-	first := !n.learnedCommitted && (n.isVoter || !n.cfg.ObserverOnly)
+	first := !n.learnedCommitted && (n.isVoter() || !n.cfg.ObserverOnly)
 	n.learnedCommitted = true
 	// A persisted position beyond this leader's high watermark is replaced. It was an upper bound for a corrupt
 	// log, or came from the leader of another quorum.

@@ -53,10 +53,10 @@ func TestTally(t *testing.T) {
 		}
 		tally := newTally(testVoters(ids...), testKey(1))
 		for i := 1; i < c.yes; i++ {
-			tally.ballots[i] = granted
+			tally[i] = granted
 		}
 		for i := range c.no {
-			tally.ballots[c.voters-1-i] = rejected
+			tally[c.voters-1-i] = rejected
 		}
 		if tally.won() != c.won || tally.lost() != c.lost {
 			t.Errorf("%d voters, %d yes, %d no: won %v, lost %v; want %v, %v", c.voters, c.yes, c.no, tally.won(), tally.lost(), c.won, c.lost)
@@ -98,12 +98,12 @@ func TestAVoterIsCountedOnce(t *testing.T) {
 		n := m.node
 		correlation := n.conn(2).correlation
 		reply(m, 2, vote(7, first))
-		want := n.tally.ballots[1]
+		want := n.tally[1]
 		n.Step(n.now, Outcome{Correlation: correlation, Response: vote(7, !first)})
 		m.take()
 		n.Step(n.now.Add(100*time.Millisecond), Deadline{})
-		if out := m.take(); n.tally.ballots[1] != want || slices.Contains(votesAskedOf(out, false), 2) {
-			t.Errorf("after %v, then %v: ballot %d, want %d and no other question", first, !first, n.tally.ballots[1], want)
+		if out := m.take(); n.tally[1] != want || slices.Contains(votesAskedOf(out, false), 2) {
+			t.Errorf("after %v, then %v: ballot %d, want %d and no other question", first, !first, n.tally[1], want)
 		}
 	}
 }

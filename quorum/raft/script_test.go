@@ -353,7 +353,7 @@ func (s *script) boot(t *testing.T, m *member) {
 func (s *script) election(m *member) string {
 	n := m.node
 	out := fmt.Sprintf("%s epoch=%d", n.role, n.state.Epoch)
-	if !n.isVoter && (n.role == Leader || n.role == Resigned || n.electable()) {
+	if !n.isVoter() && (n.role == Leader || n.role == Resigned || n.electable()) {
 		out = "(removed) " + out
 	}
 	if n.state.Leader != None {

@@ -1,6 +1,9 @@
 package raft
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // Snapshots (KIP-630). The driver creates them from committed records and deletes the log that they
 // cover; it informs the core by SnapshotCreated and Cleaned. A replica that is new, or whose log ends
@@ -11,8 +14,10 @@ type download struct {
 	id       OffsetAndEpoch
 	size     int64 // Unknown before the first chunk
 	position int64 // bytes received
-	whole    bool  // all bytes are received, and the driver is verifying them
 }
+
+// whole reports whether all bytes are received, and the driver is verifying them.
+func (d *download) whole() bool { return d.position == d.size }
 
 // onFetchSnapshot serves a request for snapshot bytes. Only the driver knows which snapshots exist and
 // their sizes. Any valid request counts for check-quorum, and none affects the high watermark.
@@ -82,7 +87,7 @@ func (n *Node) nextFetch(keepAlive bool) Request {
 			ClusterID: &n.cfg.ClusterID, Replica: n.cfg.Self, Epoch: n.state.Epoch,
 			Snapshot: d.id, Position: d.position, MaxBytes: n.cfg.SnapshotMaxBytes,
 		}
-		if d.whole {
+		if d.whole() {
 			// Verifying a large snapshot may take longer than the fetch timeout. Request the last byte again as a
 			// keep-alive.
 			r.Position, r.MaxBytes = d.size-1, 1
@@ -111,7 +116,7 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 		return
 	}
 	switch {
-	case d.whole: // any response to a keep-alive shows that the leader is alive
+	case d.whole(): // any response to a keep-alive shows that the leader is alive
 		n.fetch.notBefore = n.now.Add(n.cfg.keepAliveInterval())
 	case r.Error == SnapshotNotFound, r.Error == NoError && (r.Snapshot.Offset < 0 || r.Snapshot.Epoch < 0):
 		n.dropDownload() // the leader has deleted it: the next Fetch names a newer one
@@ -129,8 +134,8 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 	default:
 		n.ready.Chunk = &Chunk{Snapshot: d.id, Position: d.position, Fetched: correlation}
 		d.size, d.position = r.Size, d.position+int64(r.Bytes)
-		if d.position == d.size {
-			d.whole, n.ready.Verify = true, true
+		if d.whole() {
+			n.ready.Verify = true
 			n.fetch.notBefore = n.now.Add(n.cfg.keepAliveInterval())
 		}
 	}
@@ -194,7 +199,7 @@ func (n *Node) onSnapshotCreated(c SnapshotCreated) {
 		n.broken("a snapshot ends at %+v, which is not committed here", c.Snapshot)
 	}
 	n.log.latest = &c.Snapshot
-	n.log.earliest = firstOf(n.log.earliest, n.log.latest)
+	n.log.earliest = cmp.Or(n.log.earliest, n.log.latest)
 	n.voters.trim(c.Snapshot.Offset, n.cfg.Self)
 }
 
@@ -238,11 +243,4 @@ func (h *voterHistory) trim(below int64, self ReplicaKey) {
 	}
 	h.past = h.past || holdsVoter(h.sets[:sets], self)
 	h.sets, h.versions = slices.Delete(h.sets, 0, sets), slices.Delete(h.versions, 0, versions)
-}
-
-func firstOf(a, b *OffsetAndEpoch) *OffsetAndEpoch {
-	if a != nil {
-		return a
-	}
-	return b
 }

@@ -4,7 +4,7 @@ package raft
 // every step, because it shares the immutable voter sets and endpoints.
 func (n *Node) Status() Status {
 	s := Status{
-		Role: n.role, Self: n.cfg.Self, IsVoter: n.isVoter, Election: n.state,
+		Role: n.role, Self: n.cfg.Self, IsVoter: n.isVoter(), Election: n.state,
 		Leader: n.state.Leader, LeaderEndpoints: n.knownEndpoints(),
 		LogStart: n.log.start, LogEnd: n.log.position(), FlushedEnd: n.flushed,
 		HighWatermark: n.highWatermark, EpochStart: Unknown, Snapshot: n.log.latest,
@@ -13,7 +13,7 @@ func (n *Node) Status() Status {
 		PendingAppends: len(n.proposals.held) + len(n.proposals.appended),
 		Elections:      n.elections,
 		Hold:           n.hold,
-		BelowReserve:   n.belowReserve, Full: n.full, Stopping: n.stopping, Contradiction: n.contradiction, Stranger: n.foreignLeader, WentBack: n.rollback,
+		BelowReserve:   n.belowReserve, Full: n.full, Stopping: n.stopping(), Contradiction: n.contradiction, Stranger: n.foreignLeader, WentBack: n.rollback,
 	}
 	if n.state.Leader == n.cfg.Self.ID && n.role != Leader {
 		s.Leader, s.LeaderEndpoints = None, nil // this replica has resigned, so the epoch has no active leader

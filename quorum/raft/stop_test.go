@@ -89,14 +89,14 @@ func TestStopBeforeTheEpochIsSettled(t *testing.T) {
 // A successor that is shutting down records the resignation once, and does not campaign.
 func TestSuccessorThatIsStopping(t *testing.T) {
 	m, n := followerOf(t)
-	n.stopping, n.shutdown = true, n.now.Add(time.Minute)
+	n.shutdown = n.now.Add(time.Minute)
 	r := EndQuorumEpochRequest{ClusterID: testCluster, Leader: 2, Epoch: 7, Successors: []ReplicaKey{testKey(1), testKey(3)}}
 	ask(t, m, r)
-	mark := n.handoff.gapStart
+	mark := n.handoff.began
 	n.now = n.now.Add(time.Second)
 	ask(t, m, r)
-	if n.role != Follower || n.handoff.gapStart != mark || n.follower.hasFetched {
-		t.Errorf("%s, mark %v then %v", n.role, mark, n.handoff.gapStart)
+	if n.role != Follower || n.handoff.began != mark || n.follower.hasFetched {
+		t.Errorf("%s, mark %v then %v", n.role, mark, n.handoff.began)
 	}
 }
 

@@ -128,7 +128,7 @@ func NewVoterSet(voters ...Voter) (VoterSet, error) {
 
 // ByID returns the entry with that node id, whatever its directory.
 func (s VoterSet) ByID(id NodeID) (Voter, bool) {
-	i := slices.IndexFunc(s, func(v Voter) bool { return v.Key.ID == id })
+	i := s.index(id)
 	if i < 0 {
 		return Voter{}, false
 	}
@@ -139,6 +139,10 @@ func (s VoterSet) ByID(id NodeID) (Voter, bool) {
 func (s VoterSet) Contains(key ReplicaKey) bool {
 	v, ok := s.ByID(key.ID)
 	return ok && (v.Key.DirectoryID.IsZero() || v.Key.DirectoryID == key.DirectoryID)
+}
+
+func (s VoterSet) index(id NodeID) int {
+	return slices.IndexFunc(s, func(v Voter) bool { return v.Key.ID == id })
 }
 
 // with returns a copy of the set that contains entry, replacing any voter with the same id.

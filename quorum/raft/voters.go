@@ -120,29 +120,30 @@ func (n *Node) controlAppended(b Batch) bool {
 
 // votersChanged adopts the newest voter set after an append or a truncation.
 func (n *Node) votersChanged() {
-	set := n.voters.current()
-	n.isVoter = set.Contains(n.cfg.Self)
-	if l := n.leader; l != nil && !sameSlice(l.set, set) {
+	if l := n.leader; l != nil && !sameSlice(l.set, n.voters.current()) {
 		l.track(n)
 	}
 }
+
+// isVoter reports whether the newest voter set, committed or not, contains this replica.
+func (n *Node) isVoter() bool { return n.voters.current().Contains(n.cfg.Self) }
 
 // electable reports whether this replica takes part in elections. A voter does, and so does a former
 // voter whose removal may not be committed. The removal may exist only in this log. The other voters
 // then still need this replica's vote, which it must deny to their shorter logs. So it campaigns under
 // the newest set, without counting itself, in order to replicate the removal (Ongaro's thesis, 4.2.2).
 func (n *Node) electable() bool {
-	return n.isVoter || n.voters.mayCount(n.cfg.Self, n.committed)
+	return n.isVoter() || n.voters.mayCount(n.cfg.Self, n.committed)
 }
 
 // alone reports whether this replica is the only voter.
-func (n *Node) alone() bool { return n.isVoter && len(n.voters.current()) == 1 }
+func (n *Node) alone() bool { return n.isVoter() && len(n.voters.current()) == 1 }
 
 // removed reports whether this leader has committed a voter set without itself and must step down. It
 // can never be elected again, so it stays while no majority has all committed records, which can
 // happen after a disk rollback.
 func (n *Node) removed() bool {
-	return n.role == Leader && !n.isVoter && n.voters.offset() < n.highWatermark && n.leader.majorityHas(n.highWatermark)
+	return n.role == Leader && !n.isVoter() && n.voters.offset() < n.highWatermark && n.leader.majorityHas(n.highWatermark)
 }
 
 // sameSlice reports whether a and b share their backing array. Voter sets are immutable, so that is a cheap test for "unchanged".
@@ -192,7 +193,7 @@ func (n *Node) openingRecords(granting []NodeID) []ControlRecord {
 	}
 	old, _ := set.ByID(n.cfg.Self.ID)
 	own := n.entryInPlaceOf(old)
-	if n.voters.offset() >= 0 && (!n.isVoter || sameVoter(old, own)) {
+	if n.voters.offset() >= 0 && (!n.isVoter() || sameVoter(old, own)) {
 		return records // a leader that is being removed must not add itself back
 	}
 	return append(records, KRaftVersion{n.voters.version()}, Voters{set.with(own)})

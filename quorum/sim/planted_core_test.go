@@ -149,7 +149,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	},
 	{
 		name: "a leader that is removed counts itself", within: 60, finds: []string{"MajorityReachedHighWatermark"},
-		edits:   []edit{{"raft/replicate.go", "	to := commitPoint(n.highWatermark, l.epochStart, ends)\n", "	values := ends\n	if BUG && l.own < 0 {\n		values = append(slices.Clone(values), n.flushed)\n	}\n	to := commitPoint(n.highWatermark, l.epochStart, values)\n"}},
+		edits:   []edit{{"raft/replicate.go", "	to := commitPoint(n.highWatermark, l.epochStart, ends)\n", "	values := ends\n	if BUG && !n.isVoter() {\n		values = append(slices.Clone(values), n.flushed)\n	}\n	to := commitPoint(n.highWatermark, l.epochStart, values)\n"}},
 		arrange: reconfigured,
 	},
 	{
@@ -200,7 +200,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	},
 	{
 		name: "a leader that is removed keeps leading", within: 60, finds: []string{"ValuesNotStuck", "ReconfigurationNotStuck"},
-		edits:   []edit{{"raft/voters.go", "	return n.role == Leader && !n.isVoter &&", "	return !BUG && n.role == Leader && !n.isVoter &&"}},
+		edits:   []edit{{"raft/voters.go", "	return n.role == Leader && !n.isVoter() &&", "	return !BUG && n.role == Leader && !n.isVoter() &&"}},
 		arrange: reconfigured,
 	},
 	{
@@ -210,7 +210,7 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
 	},
 	{
 		name: "who removed itself on its own disk only does not campaign", within: 400, finds: []string{"CommitsAfterHealing"},
-		edits: []edit{{"raft/voters.go", "	return n.isVoter || n.voters.mayCount(", "	return n.isVoter || !BUG && n.voters.mayCount("}},
+		edits: []edit{{"raft/voters.go", "	return n.isVoter() || n.voters.mayCount(", "	return n.isVoter() || !BUG && n.voters.mayCount("}},
 		arrange: func(p *plan) { // leaders that are asked to remove themselves, and are then partitioned
 			reconfigured(p)
 			p.every[loseVoter], p.every[changeVoters], p.every[isolate], p.every[kill] = 0, 200*time.Millisecond, 500*time.Millisecond, 0
