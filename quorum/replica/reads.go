@@ -139,6 +139,14 @@ func (r *Replica) checkEpoch(believed raft.Epoch) raft.ErrorCode {
 	}
 }
 
+// checkLeader is checkEpoch for a request that only the leader serves.
+func (r *Replica) checkLeader(believed raft.Epoch) raft.ErrorCode {
+	if code := r.checkEpoch(believed); code != raft.NoError || r.leads {
+		return code
+	}
+	return raft.NotLeaderOrFollower
+}
+
 // nextRead is when the next parked read is due.
 func (r *Replica) nextRead() raft.Instant {
 	if len(r.reads) == 0 {
@@ -150,19 +158,12 @@ func (r *Replica) nextRead() raft.Instant {
 // listOffsets is served only by the leader. To return the latest offset, the leader first confirms
 // that it still leads.
 func (r *Replica) listOffsets(e ListOffsets) {
-	if code := r.checkEpoch(e.LeaderEpoch); code != raft.NoError {
+	switch code := r.checkLeader(e.LeaderEpoch); {
+	case code != raft.NoError:
 		r.answer(e.ID, ListOffsetsResult{Header: r.header(code), Offset: raft.Unknown, Timestamp: -1, Epoch: -1})
-		return
-	}
-	if !r.leads {
-		r.answer(e.ID, ListOffsetsResult{Header: r.header(raft.NotLeaderOrFollower), Offset: raft.Unknown, Timestamp: -1, Epoch: -1})
-		return
-	}
-	switch {
 	case e.Timestamp == Earliest:
 		r.answer(e.ID, ListOffsetsResult{Header: r.header(raft.NoError), Offset: r.topicStart(), Timestamp: -1, Epoch: -1})
 	case e.Timestamp == Latest:
-		r.barriers[e.ID] = struct{}{}
 		r.feed(raft.Barrier{ID: e.ID})
 	case !r.epochCommitted:
 		// The high watermark is not known yet.
@@ -181,7 +182,6 @@ func (r *Replica) barrierDone(id raft.RequestID, b raft.BarrierResult) {
 	if r.finishRejection(id, b) {
 		return
 	}
-	delete(r.barriers, id)
 	result := ListOffsetsResult{Header: b.Header, Offset: raft.Unknown, Timestamp: -1, Epoch: -1}
 	if b.Error == raft.NoError {
 		result.Offset = r.TopicEnd()
@@ -192,13 +192,8 @@ func (r *Replica) barrierDone(id raft.RequestID, b raft.BarrierResult) {
 
 // epochEnd returns where an epoch ended, so that a client can detect that its position was truncated.
 func (r *Replica) epochEnd(e EpochEnd) {
-	result := EpochEndResult{Header: r.header(raft.NoError), Epoch: -1, End: raft.Unknown}
-	switch code := r.checkEpoch(e.LeaderEpoch); {
-	case code != raft.NoError:
-		result.Header = r.header(code)
-	case !r.leads:
-		result.Header = r.header(raft.NotLeaderOrFollower)
-	default:
+	result := EpochEndResult{Header: r.header(r.checkLeader(e.LeaderEpoch)), Epoch: -1, End: raft.Unknown}
+	if result.Error == raft.NoError {
 		if p, known := r.log.EndOffsetForEpoch(e.Epoch); known {
 			result.Epoch, result.End = p.Epoch, p.Offset
 		}

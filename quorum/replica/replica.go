@@ -35,6 +35,16 @@ type Config struct {
 // committedEvery is the minimum interval between writes of the file committed.
 const committedEvery = time.Second
 
+// persistPhase tracks a write of quorum-state until the core has its Persisted event. The core measures the write by the time of
+// that event, so it gets it only in the next Step.
+type persistPhase uint8
+
+const (
+	persistReported persistPhase = iota
+	persistWritten               // in this Step, or in the last one if none is running
+	persistDue                   // the core gets Persisted with the next event
+)
+
 // Replica is one member: core, directory and producer state.
 type Replica struct {
 	cfg        Config
@@ -65,7 +75,6 @@ type Replica struct {
 	reads       []parkedRead
 	readsDue    raft.Instant // earliest timeout in reads
 	throttle    readThrottle
-	barriers    map[raft.RequestID]struct{}
 	writes      *state.RecentWrites
 	rejections  map[raft.RequestID]rejection
 
@@ -74,14 +83,13 @@ type Replica struct {
 	snapshots snapshots
 	integrity integrity
 
+	persist       persistPhase
 	committed     int64 // the high watermark that the directory was last given
 	nextCommitted raft.Instant
 
 	reserve        raft.Reserve // whether the disk is low on space or full
 	free           int64        // free bytes at the last measurement; -1: unknown
 	reserveChanged bool         // reserve has changed, and the core gets it with the next event
-	persisted      bool         // quorum-state was written in this Step or the previous one
-	reportPersist  bool         // the core gets Persisted with the next event
 	nextSpace      raft.Instant // when to measure again while below the reserve
 	nextBallast    raft.Instant // earliest time to try recreating the ballast
 	volume         int64        // size of the volume; 0: unknown
@@ -101,7 +109,6 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		groups:      newGroups(),
 		fetched:     map[raft.Correlation][]byte{},
 		proposals:   map[raft.RequestID]*proposal{},
-		barriers:    map[raft.RequestID]struct{}{},
 		writes:      state.NewRecentWrites(cfg.KeyBuckets),
 		rejections:  map[raft.RequestID]rejection{},
 	}
@@ -156,7 +163,7 @@ func (r *Replica) Start(now raft.Instant) Output { return r.Step(now, Tick{}) }
 
 // Deadline is the instant of the next Tick.
 func (r *Replica) Deadline() raft.Instant {
-	if r.persisted || r.reserveChanged {
+	if r.persist == persistWritten || r.reserveChanged {
 		return r.now // the core needs the duration of the write, or the full disk, right away
 	}
 	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.trimDue(), r.integrity.next)
@@ -175,7 +182,9 @@ func (r *Replica) Deadline() raft.Instant {
 // Step handles one event.
 func (r *Replica) Step(now raft.Instant, event Event) Output {
 	r.now, r.out = now, Output{}
-	r.reportPersist, r.persisted = r.persisted, false
+	if r.persist == persistWritten {
+		r.persist = persistDue
+	}
 	switch event.(type) {
 	case Produce, InitProducer, Read, ListOffsets, EpochEnd, Group:
 		if r.leads && now > r.node.Deadline() {
@@ -215,8 +224,8 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 	default:
 		panic(fmt.Sprintf("replica: unknown event %T", event))
 	}
-	if r.reportPersist {
-		r.reportPersist = false
+	if r.persist == persistDue {
+		r.persist = persistReported
 		r.feed(raft.Persisted{})
 	}
 	r.keepGroups()
@@ -234,8 +243,8 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 // feed passes an event to the core and performs the resulting work.
 func (r *Replica) feed(event raft.Event) {
 	events := make([]raft.Event, 0, 3)
-	if r.reportPersist {
-		r.reportPersist = false
+	if r.persist == persistDue {
+		r.persist = persistReported
 		events = append(events, raft.Persisted{})
 	}
 	if r.reserveChanged {
@@ -284,7 +293,7 @@ func (r *Replica) write(rd raft.Ready) error {
 		if err := r.writeWithBallast(func() error { return r.dir.WriteElectionState(*rd.Persist, s.KRaftVersion, s.Voters) }); err != nil {
 			return fmt.Errorf("write quorum-state: %w", err)
 		}
-		r.persisted = true
+		r.persist = persistWritten
 	}
 	if err := r.downloading(rd); err != nil {
 		return err
