@@ -332,9 +332,7 @@ func summaryOf(o plan.Observation, members []plan.Member, q *v1alpha1.QuorumStat
 			updated++
 		}
 	}
-	if voters == 0 {
-		voters = o.Want.Voters
-	}
+	voters = cmp.Or(voters, o.Want.Voters)
 	if q != nil {
 		voters, contributing = q.Size, q.Contributing
 	}

@@ -91,12 +91,6 @@ func poolMembers(quorum, pool string) map[string]string {
 	return map[string]string{v1alpha1.LabelQuorum: quorum, v1alpha1.LabelPool: pool, componentLabel: componentMember}
 }
 
-// ObserverSelector is the selector of the scale subresource, which autoscalers use to find the
-// observers.
-func ObserverSelector(quorum string) string {
-	return metav1.FormatLabelSelector(&metav1.LabelSelector{MatchLabels: poolSelector(quorum, v1alpha1.PoolObservers)})
-}
-
 const (
 	instanceLabel   = "app.kubernetes.io/instance"
 	managedByLabel  = "app.kubernetes.io/managed-by"

@@ -5,6 +5,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -61,12 +62,7 @@ var collapsed = []string{"conditions", "effective"}
 
 // fields writes a row for each field below a schema, parents before children.
 func fields(page *strings.Builder, path string, schema apiextensionsv1.JSONSchemaProps) {
-	names := make([]string, 0, len(schema.Properties))
-	for name := range schema.Properties {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	for _, name := range names {
+	for _, name := range slices.Sorted(maps.Keys(schema.Properties)) {
 		field := schema.Properties[name]
 		kind, inner := typeOf(field)
 		fmt.Fprintf(page, "| `%s%s` | %s | %s |\n", path, name, kind, line(withoutName(name, field.Description)))

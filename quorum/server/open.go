@@ -1,12 +1,8 @@
 package server
 
 import (
-	"crypto/rand"
-	"encoding/binary"
-	"errors"
 	"fmt"
 	"maps"
-	mathrand "math/rand/v2"
 	"net"
 	"slices"
 	"strconv"
@@ -57,8 +53,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 		Ballast:      s.cfg.BallastBytes,
 	}
 	r, err := replica.Open(s.FS, s.cfg.LogDir, so, rc, s.now())
-	var fault *storage.Fault
-	if errors.As(err, &fault) && fault.Token == storage.NotFormatted && s.cfg.ClusterID != "" {
+	if storage.IsToken(err, storage.NotFormatted) && s.cfg.ClusterID != "" {
 		if err := s.format(); err != nil {
 			return nil, fatalOf(s.cfg.LogDir, err)
 		}
@@ -190,12 +185,6 @@ func (s *server) raftConfig() raft.Config {
 
 // kraftVersions are the levels of kraft.version that this binary knows.
 var kraftVersions = raft.VersionRange{Min: 0, Max: 1}
-
-func newRand() *mathrand.Rand {
-	var seed [16]byte
-	rand.Read(seed[:])
-	return mathrand.New(mathrand.NewPCG(binary.LittleEndian.Uint64(seed[:]), binary.LittleEndian.Uint64(seed[8:])))
-}
 
 func (s *server) codec(serves wire.Serves, listener string) *wire.Codec {
 	meta := s.dir.Meta()

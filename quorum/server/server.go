@@ -109,7 +109,7 @@ func newServer(o Options, host Host) *server {
 		o.Wall = time.Now
 	}
 	if o.Rand == nil {
-		o.Rand = newRand()
+		o.Rand = mathrand.New(mathrand.NewPCG(mathrand.Uint64(), mathrand.Uint64()))
 	}
 	s := &server{
 		Options: o,

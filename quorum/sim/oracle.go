@@ -414,7 +414,7 @@ func (o *oracle) checkVoters(m *member, st *raft.Status) {
 		o.w.saw(upgradeUndone)
 	}
 	s.versions = len(m.disk.log.versions)
-	if sameSet(s.voters, st.Voters) && s.votersIn == newest {
+	if sameSlice(s.voters, st.Voters) && s.votersIn == newest {
 		return
 	}
 	s.voters, s.votersIn = st.Voters, newest
@@ -423,7 +423,7 @@ func (o *oracle) checkVoters(m *member, st *raft.Status) {
 	}
 }
 
-func sameSet(a, b raft.VoterSet) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
+func sameSlice(a, b raft.VoterSet) bool { return len(a) == len(b) && (len(a) == 0 || &a[0] == &b[0]) }
 
 // checkHighWatermark compares newly committed batches with what any member committed before.
 func (o *oracle) checkHighWatermark(m *member, before seen) {

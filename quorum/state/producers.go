@@ -1,6 +1,7 @@
 package state
 
 import (
+	"cmp"
 	"container/list"
 	"fmt"
 	"math/rand/v2"
@@ -88,9 +89,7 @@ type undo struct {
 
 // New returns an empty state for a log that begins at logStart.
 func New(options Options, logStart int64) *Producers {
-	if options.MaxUndo == 0 {
-		options.MaxUndo = 1 << 16
-	}
+	options.MaxUndo = cmp.Or(options.MaxUndo, 1<<16)
 	return &Producers{
 		options:   options,
 		byID:      map[int64]*list.Element{},

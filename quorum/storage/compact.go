@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/binary"
 	"errors"
@@ -57,9 +58,7 @@ func (d *Dir) BeginCompaction(o CompactOptions) (*Compaction, error) {
 	if err := d.Log.failure(); err != nil {
 		return nil, err
 	}
-	if o.KeyMemory == 0 {
-		o.KeyMemory = 6 << 20
-	}
+	o.KeyMemory = cmp.Or(o.KeyMemory, 6<<20)
 	o.UpTo = min(o.UpTo, d.Log.FlushedEnd()) // else a crash could leave the log shorter than its checkpoint
 	c := &Compaction{d: d, o: o, base: d.checkpoints.newest(), producers: map[int64]*[keptBatches]int64{}}
 	if c.base != nil {

@@ -2,6 +2,7 @@ package storage
 
 import (
 	"bytes"
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -70,12 +71,8 @@ func Open(fsys vfs.FS, dir string, o Options) (*Dir, error) {
 }
 
 func (o Options) withDefaults() Options {
-	if o.Topic == "" {
-		o.Topic = DefaultTopic
-	}
-	if o.TopicID.IsZero() {
-		o.TopicID = DefaultTopicID
-	}
+	o.Topic = cmp.Or(o.Topic, DefaultTopic)
+	o.TopicID = cmp.Or(o.TopicID, DefaultTopicID)
 	if o.SegmentBytes <= 0 {
 		o.SegmentBytes = 1 << 30
 	}

@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 
@@ -57,15 +58,9 @@ func (s *Handlers) handoffEvent(req status.HandoffRequest) (raft.Handoff, error)
 	h := raft.Handoff{
 		ExpectEpoch:    raft.Epoch(req.ExpectEpoch),
 		Target:         raft.NoReplica,
-		MaxPause:       req.MaxPause.Std(),
-		CatchUpTimeout: req.CatchUpTimeout.Std(),
+		MaxPause:       cmp.Or(req.MaxPause.Std(), s.Config.HandoffMaxPause),
+		CatchUpTimeout: cmp.Or(req.CatchUpTimeout.Std(), s.Config.HandoffCatchUpTimeout),
 		DryRun:         req.DryRun,
-	}
-	if h.MaxPause == 0 {
-		h.MaxPause = s.Config.HandoffMaxPause
-	}
-	if h.CatchUpTimeout == 0 {
-		h.CatchUpTimeout = s.Config.HandoffCatchUpTimeout
 	}
 	if req.Target != nil {
 		key, err := replicaKey(*req.Target)

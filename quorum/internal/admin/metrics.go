@@ -3,6 +3,7 @@ package admin
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"runtime"
 	"slices"
@@ -277,11 +278,7 @@ func (c *RequestCounts) Count(label string, key int16) {
 func (c *RequestCounts) expose(e *exposition, name, help, label string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	kinds := make([]requestKind, 0, len(c.n))
-	for k := range c.n {
-		kinds = append(kinds, k)
-	}
-	slices.SortFunc(kinds, func(a, b requestKind) int {
+	kinds := slices.SortedFunc(maps.Keys(c.n), func(a, b requestKind) int {
 		return cmp.Or(cmp.Compare(a.label, b.label), cmp.Compare(a.key, b.key))
 	})
 	for _, k := range kinds {
