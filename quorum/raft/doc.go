@@ -44,7 +44,8 @@
 //   - No message makes a replica exit, except permanent rejections by its leader. A message that contradicts a known
 //     leader or committed records is ignored.
 //   - No message can exhaust the epochs or the offsets, and neither wraps around (limits.go).
-//   - A request goes to the address where its receiver last responded (internal/addrbook).
+//   - A request goes to the address where its receiver last responded (internal/addrbook). A sole bootstrap server may be a
+//     name for all members, so it is only a fallback.
 //   - A timer whose expiry would do nothing sets no deadline, so the driver never spins.
 //
 // After each step, invariants.go checks what a single replica can check.
