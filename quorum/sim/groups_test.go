@@ -13,7 +13,7 @@ import (
 // one owner of the partition, no consumer resumes before an acknowledged commit, and member ids are
 // unique.
 func TestGroupsUnderFaults(t *testing.T) {
-	seeds := 6
+	seeds := 16
 	if *flagLong {
 		seeds = 40
 	}

@@ -604,3 +604,24 @@ func TestCancelledCompactionLeavesNothing(t *testing.T) {
 	}
 	compactTo(t, d, 36) // and another one may begin
 }
+
+// A download may replace the log between the start of a compaction and its first read.
+func TestCompactionOfAReplacedLogHasNothingToDo(t *testing.T) {
+	leader, follower := open(t, formatted(t), opts), open(t, formatted(t), opts)
+	defer leader.Abandon()
+	defer follower.Abandon()
+	mustAppend(t, leader, batch(0, 1, 3), batch(3, 1, 3))
+	mustFlush(t, leader)
+	mustAppend(t, follower, batch(0, 1, 3))
+	mustFlush(t, follower)
+	overtaken := ok(follower.BeginCompaction(storage.CompactOptions{UpTo: 3}))
+	downloaded := compact(t, leader)
+	copyCheckpoint(t, leader, follower, downloaded, make([]byte, 4096))
+
+	if _, err := overtaken.Run(); !errors.Is(err, storage.ErrNothingNew) {
+		t.Errorf("got %v, want ErrNothingNew", err)
+	}
+	if got := follower.Checkpoints(); len(got) != 1 || got[0].ID != downloaded.ID || follower.Err() != nil {
+		t.Errorf("checkpoints %v, error %v: want only %v", got, follower.Err(), downloaded.ID)
+	}
+}
