@@ -53,7 +53,7 @@ var clientErrors = []struct {
 	when           string
 }{
 	{"Produce", "NOT_LEADER_OR_FOLLOWER", true, "rrrrrrr", "The member is not the leader, or no leader is known."},
-	{"Produce", "NOT_ENOUGH_REPLICAS", true, "rrrrrrr", "More than `append.max.pending` appends are waiting, or an earlier batch of this producer must come first."},
+	{"Produce", "NOT_ENOUGH_REPLICAS", true, "rrrrrrr", "More than `append.max.pending` appends are waiting, an earlier batch of this producer must come first, or the leader was just elected."},
 	{"Produce", "REQUEST_TIMED_OUT", true, "rrrrrrr", "A majority did not confirm the append in time. It may still commit."},
 	{"Produce", "KAFKA_STORAGE_ERROR", true, "rrrrrrr", "The [disk is full](troubleshooting.md#a-disk-is-full)."},
 	{"Produce", "CORRUPT_MESSAGE", false, "rrffrrf", "The batch is corrupt."},
