@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"sync"
 	"time"
 
@@ -56,7 +57,7 @@ type MetadataQuorumReconciler struct {
 	MaxPoll time.Duration
 
 	// Caches. The maps are keyed by quorum, unless noted.
-	acted         sync.Map // time of the last action
+	acted         sync.Map // time of the last action, until the cache shows it
 	corruptions   sync.Map // corruption that an event has already reported, by corruptionKey
 	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
 	routeVersions sync.Map // servedVersion, by route kind
@@ -138,6 +139,8 @@ func (r *MetadataQuorumReconciler) reconcileUncached(ctx context.Context, key cl
 	step := plan.Next(s.obs)
 	if len(step.Actions) > 0 {
 		r.acted.Store(key, r.now())
+	} else if r.cacheHas(ctx, s) {
+		r.acted.Delete(key)
 	}
 	return r.conclude(ctx, s, step, r.act(ctx, s, step))
 }
@@ -184,6 +187,13 @@ const cacheLag = 5 * time.Second
 func (r *MetadataQuorumReconciler) cacheMayBeStale(mq *v1alpha1.MetadataQuorum) bool {
 	at, acted := r.acted.Load(client.ObjectKeyFromObject(mq))
 	return mq.Generation != mq.Status.ObservedGeneration || acted && r.now().Sub(at.(time.Time)) < cacheLag
+}
+
+// cacheHas reports whether the cache has caught up with the Pods and PVCs of an uncached observation.
+func (r *MetadataQuorumReconciler) cacheHas(ctx context.Context, s *scope) bool {
+	cached := &scope{mq: s.mq, cached: true, from: r.Client}
+	return cached.list(ctx, &corev1.PersistentVolumeClaimList{}) == nil && cached.list(ctx, &corev1.PodList{}) == nil &&
+		maps.Equal(cached.listed, s.listed)
 }
 
 // conflictDelay is the delay before a reconcile is retried after a conflict.

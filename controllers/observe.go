@@ -11,7 +11,9 @@ import (
 	appsv1 "k8s.io/api/apps/v1"
 	corev1 "k8s.io/api/core/v1"
 	apierrors "k8s.io/apimachinery/pkg/api/errors"
+	"k8s.io/apimachinery/pkg/api/meta"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/runtime"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
@@ -26,8 +28,9 @@ import (
 type scope struct {
 	mq     *v1alpha1.MetadataQuorum
 	obs    plan.Observation
-	cached bool          // read from the cache, so possibly stale; never acted on
-	from   client.Reader // the cache or the API server
+	cached bool                 // read from the cache, so possibly stale; never acted on
+	from   client.Reader        // the cache or the API server
+	listed map[types.UID]string // resource versions of the Pods and PVCs
 
 	image     string // the image of the wanted revision
 	shared    []resources.Object
@@ -214,6 +217,21 @@ func (s *scope) labelled() []client.ListOption {
 	return []client.ListOption{client.InNamespace(s.mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: s.mq.Name}}
 }
 
+// list lists the quorum's objects of one kind, and records their resource versions.
+func (s *scope) list(ctx context.Context, list client.ObjectList) error {
+	if err := s.from.List(ctx, list, s.labelled()...); err != nil {
+		return err
+	}
+	if s.listed == nil {
+		s.listed = map[types.UID]string{}
+	}
+	return meta.EachListItem(list, func(item runtime.Object) error {
+		obj := item.(client.Object)
+		s.listed[obj.GetUID()] = obj.GetResourceVersion()
+		return nil
+	})
+}
+
 func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scope) error {
 	cm := identityOf(s.mq)
 	err := s.from.Get(ctx, client.ObjectKeyFromObject(cm), cm)
@@ -238,7 +256,7 @@ func (r *MetadataQuorumReconciler) observeIdentity(ctx context.Context, s *scope
 
 func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) error {
 	var list corev1.PersistentVolumeClaimList
-	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
+	if err := s.list(ctx, &list); err != nil {
 		return fmt.Errorf("list PVCs: %w", err)
 	}
 	expected := s.expected(func(m v1alpha1.MemberStatus) string { return m.Claim })
@@ -268,7 +286,7 @@ func (r *MetadataQuorumReconciler) observeClaims(ctx context.Context, s *scope) 
 
 func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) error {
 	var list corev1.PodList
-	if err := s.from.List(ctx, &list, s.labelled()...); err != nil {
+	if err := s.list(ctx, &list); err != nil {
 		return fmt.Errorf("list Pods: %w", err)
 	}
 	pods, err := withUnlabelled(ctx, r.APIReader, s.mq.Namespace, list.Items, s.expectedPods(), controlledBy[*corev1.Pod](s.mq))
