@@ -80,7 +80,7 @@ func appendAfter(ctx context.Context, mq *v1alpha1.MetadataQuorum, there []strin
 			a.mu.Unlock()
 			select {
 			case <-ctx.Done():
-			case <-time.After(2 * time.Millisecond):
+			case <-time.After(10 * time.Millisecond):
 			}
 		}
 	})

@@ -157,11 +157,9 @@ func backedUp(mq *v1alpha1.MetadataQuorum) metav1.Condition {
 	return metav1.Condition{}
 }
 
-func expectBackedUp(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) (live *v1alpha1.MetadataQuorum) {
+func expectBackedUp(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
-	Eventually(func(g Gomega) {
-		live = refreshed(ctx, mq)
-		g.Expect(backedUp(live).Reason).To(Equal(reason), func() string { return describe(ctx, live) })
-	}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
-	return live
+	return awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+		g.Expect(backedUp(live).Reason).To(Equal(reason))
+	})
 }

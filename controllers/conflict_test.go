@@ -98,8 +98,7 @@ var _ = Describe("A paused quorum", func() {
 
 func expectPaused(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
-	Eventually(func(g Gomega) {
-		live := refreshed(ctx, mq)
+	awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 		g.Expect(live.Status.ObservedGeneration).To(Equal(live.Generation))
 		g.Expect(meta.IsStatusConditionTrue(live.Status.Conditions, v1alpha1.ConditionPaused)).To(BeTrue())
 		for _, t := range []string{v1alpha1.ConditionReady, v1alpha1.ConditionReconciling} {
@@ -107,7 +106,7 @@ func expectPaused(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 			g.Expect(cond).NotTo(BeNil(), t)
 			g.Expect(cond.Reason).To(Equal(v1alpha1.ReasonPaused), t)
 		}
-	}).WithContext(ctx).Should(Succeed())
+	})
 }
 
 // versionsWithout returns the resource versions of the objects that a paused operator must not write:

@@ -80,11 +80,10 @@ var _ = Describe("A disrupted quorum", func() {
 		writes := startAppender(ctx, mq)
 		uids := uidsOf(ctx, mq)
 		Expect(runner.KillProcess(memberPod(mq, int(before.Status.Leader.NodeID)))).To(BeTrue())
-		Eventually(func(g Gomega) {
-			live := refreshed(ctx, mq)
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 			g.Expect(live.Status.Leader).NotTo(BeNil())
 			g.Expect(live.Status.Leader.Epoch).To(BeNumerically(">", before.Status.Leader.Epoch))
-		}).WithContext(ctx).Should(Succeed())
+		})
 		expectCurrent(ctx, mq)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "the container restarts in its Pod")
 		writes.expectAllKept(ctx, mq)
@@ -190,11 +189,10 @@ var _ = Describe("A disrupted quorum", func() {
 			return meta.IsStatusConditionTrue(refreshed(ctx, mq).Status.Conditions, v1alpha1.ConditionQuorumAvailable)
 		}).WithContext(ctx).WithTimeout(2 * time.Second).Should(BeFalse())
 		fill(false, 2)
-		Eventually(func(g Gomega) {
-			live := refreshed(ctx, mq)
-			g.Expect(meta.IsStatusConditionTrue(live.Status.Conditions, v1alpha1.ConditionQuorumAvailable)).To(BeTrue(), func() string { return describe(ctx, live) })
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+			g.Expect(meta.IsStatusConditionTrue(live.Status.Conditions, v1alpha1.ConditionQuorumAvailable)).To(BeTrue())
 			g.Expect(live.Status.Members[0].Message).To(ContainSubstring("less free space than its reserve"))
-		}).WithContext(ctx).Should(Succeed())
+		})
 		appendOne(ctx, mq, "two of three have space")
 		fill(false, 0)
 		expectSteadyState(ctx, op, mq)
@@ -274,12 +272,11 @@ var _ = Describe("A disrupted quorum", func() {
 // expectUnavailable waits until no majority can append, for this reason.
 func expectUnavailable(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) {
 	GinkgoHelper()
-	Eventually(func(g Gomega) {
-		live := refreshed(ctx, mq)
+	awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 		available := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionQuorumAvailable)
-		g.Expect(available.Status).To(Equal(metav1.ConditionFalse), func() string { return describe(ctx, live) })
-		g.Expect(available.Reason).To(Equal(reason), func() string { return describe(ctx, live) })
-	}).WithContext(ctx).Should(Succeed())
+		g.Expect(available.Status).To(Equal(metav1.ConditionFalse))
+		g.Expect(available.Reason).To(Equal(reason))
+	})
 }
 
 // holdDown kills members and keeps them from being started again.

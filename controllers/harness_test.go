@@ -199,30 +199,24 @@ func kstatus(mq *v1alpha1.MetadataQuorum) string {
 // expectCurrent waits until the spec is in effect and the quorum is healthy.
 func expectCurrent(ctx context.Context, mq *v1alpha1.MetadataQuorum) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
-	var live *v1alpha1.MetadataQuorum
-	Eventually(func(g Gomega) {
-		live = refreshed(ctx, mq)
-		g.Expect(kstatus(live)).To(Equal("Current"), func() string { return describe(ctx, live) })
-	}).WithContext(ctx).WithTimeout(60 * time.Second).Should(Succeed())
-	return live
+	return awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) { g.Expect(kstatus(live)).To(Equal("Current")) })
 }
 
 // expectStalled waits until the quorum is Stalled with this reason.
 func expectStalled(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) string {
 	GinkgoHelper()
 	var message string
-	Eventually(func(g Gomega) {
-		live := refreshed(ctx, mq)
+	awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 		stalled := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionStalled)
-		g.Expect(stalled).NotTo(BeNil(), func() string { return describe(ctx, live) })
+		g.Expect(stalled).NotTo(BeNil())
 		g.Expect(stalled.Reason).To(Equal(reason), stalled.Message)
 		g.Expect(kstatus(live)).To(Equal("Failed"))
 		message = stalled.Message
-	}).WithContext(ctx).Should(Succeed())
+	})
 	return message
 }
 
-// describe summarizes a quorum's state, for the failure message of a wait.
+// describe summarizes a quorum's state, for the report of a failed spec.
 func describe(ctx context.Context, mq *v1alpha1.MetadataQuorum) string {
 	s := "\n"
 	for _, cond := range mq.Status.Conditions {

@@ -148,7 +148,7 @@ var _ = Describe("A manual change", func() {
 			}
 			before := read()
 			Expect(c.Patch(ctx, obj, client.RawPatch(types.JSONPatchType, []byte("["+patch+"]")))).To(Succeed())
-			Eventually(read).WithContext(ctx).Should(Equal(before), func() string { return describe(ctx, refreshed(ctx, mq)) })
+			Eventually(read).WithContext(ctx).Should(Equal(before))
 		}
 		set := func(path, value string) string {
 			return fmt.Sprintf(`{"op":"add","path":"/spec/%s","value":%s}`, path, value)

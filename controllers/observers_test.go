@@ -26,12 +26,11 @@ func scale(ctx context.Context, mq *v1alpha1.MetadataQuorum, replicas int32) {
 
 func observersReady(ctx context.Context, mq *v1alpha1.MetadataQuorum, want string) {
 	GinkgoHelper()
-	Eventually(func(g Gomega) {
-		live := refreshed(ctx, mq)
+	awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 		g.Expect(live.Status.Summary).NotTo(BeNil())
 		g.Expect(live.Status.Summary.Observers).To(Equal(want))
-		g.Expect(kstatus(live)).To(Equal("Current"), func() string { return describe(ctx, live) })
-	}).WithContext(ctx).Should(Succeed())
+		g.Expect(kstatus(live)).To(Equal("Current"))
+	})
 }
 
 var _ = Describe("Observers", func() {

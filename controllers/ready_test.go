@@ -169,13 +169,11 @@ func patchSpec(ctx context.Context, mq *v1alpha1.MetadataQuorum, text string) er
 }
 
 // expectObserved returns the quorum once its status describes the current spec.
-func expectObserved(ctx context.Context, mq *v1alpha1.MetadataQuorum) (live *v1alpha1.MetadataQuorum) {
+func expectObserved(ctx context.Context, mq *v1alpha1.MetadataQuorum) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
-	Eventually(func(g Gomega) {
-		live = refreshed(ctx, mq)
+	return awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 		g.Expect(live.Status.ObservedGeneration).To(Equal(live.Generation))
-	}).WithContext(ctx).Should(Succeed())
-	return live
+	})
 }
 
 var _ = Describe("Ready", func() {
@@ -214,7 +212,7 @@ var _ = Describe("Ready", func() {
 					To(HaveField("Status", Not(Equal(metav1.ConditionTrue))))
 			case applied:
 				live := expectObserved(ctx, mq)
-				Expect(meta.IsStatusConditionFalse(live.Status.Conditions, v1alpha1.ConditionReady)).To(BeTrue(), describe(ctx, live))
+				Expect(meta.IsStatusConditionFalse(live.Status.Conditions, v1alpha1.ConditionReady)).To(BeTrue())
 				Expect(kstatus(live)).To(Equal("InProgress"))
 			default:
 				expectCurrent(ctx, mq)

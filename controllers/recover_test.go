@@ -106,6 +106,6 @@ func acceptVerdict(ctx context.Context, mq *v1alpha1.MetadataQuorum, request *v1
 			request.Spec.AcceptedVerdict = &v.ID
 			g.Expect(c.Update(ctx, request)).To(Succeed())
 		}
-		g.Expect(meta.IsStatusConditionTrue(request.Status.Conditions, v1alpha1.ConditionComplete)).To(BeTrue(), func() string { return describe(ctx, refreshed(ctx, mq)) })
+		g.Expect(meta.IsStatusConditionTrue(request.Status.Conditions, v1alpha1.ConditionComplete)).To(BeTrue())
 	}).WithContext(ctx).WithTimeout(2 * time.Minute).Should(Succeed())
 }

@@ -99,7 +99,7 @@ func startReleasedOperator(ctx context.Context, ns, commit string) (stop func())
 	if out, err := exec.CommandContext(ctx, "git", "-C", "..", "archive", "--output", archive, commit).CombinedOutput(); err != nil {
 		Skip("the history has no commit " + commit + ": " + string(out))
 	}
-	for _, words := range [][]string{{"tar", "-xf", archive}, {"go", "build", "-o", program, "."}} {
+	for _, words := range [][]string{{"tar", "-xf", archive}, {"go", "build", "-ldflags=-s -w", "-o", program, "."}} {
 		step := exec.CommandContext(ctx, words[0], words[1:]...)
 		step.Dir = dir
 		out, err := step.CombinedOutput()

@@ -30,13 +30,12 @@ func setImage(image string) func(*v1alpha1.MetadataQuorum) {
 // expectRolled waits until every member runs the wanted revision and the quorum is healthy.
 func expectRolled(ctx context.Context, mq *v1alpha1.MetadataQuorum, image string) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
-	Eventually(func(g Gomega) {
-		live := refreshed(ctx, mq)
-		g.Expect(kstatus(live)).To(Equal("Current"), func() string { return describe(ctx, live) })
+	awaitQuorum(ctx, mq, 90*time.Second, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+		g.Expect(kstatus(live)).To(Equal("Current"))
 		for _, pod := range membersOf(ctx, mq) {
 			g.Expect(pod.Spec.Containers[0].Image).To(Equal(image))
 		}
-	}).WithContext(ctx).WithTimeout(90 * time.Second).Should(Succeed())
+	})
 	return refreshed(ctx, mq)
 }
 
@@ -311,10 +310,9 @@ var _ = Describe("A rolling upgrade", func() {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").image(broken).create(ctx)
-		Eventually(func(g Gomega) {
-			live := refreshed(ctx, mq)
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 			g.Expect(describe(ctx, live)).To(ContainSubstring("ImagePullBackOff"))
-		}).WithContext(ctx).Should(Succeed())
+		})
 		change(ctx, mq, setImage(imageA))
 		expectRolled(ctx, mq, imageA)
 		expectSteadyState(ctx, op, mq)
@@ -336,14 +334,13 @@ var _ = Describe("A rolling upgrade", func() {
 			change(ctx, mq, func(q *v1alpha1.MetadataQuorum) {
 				q.Spec.PodTemplate = &runtime.RawExtension{Raw: []byte(template)}
 			})
-			Eventually(func(g Gomega) {
-				live := refreshed(ctx, mq)
+			awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 				g.Expect(live.Status.ObservedGeneration).To(Equal(live.Generation))
 				stalled := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionStalled)
-				g.Expect(stalled).NotTo(BeNil(), func() string { return template + describe(ctx, live) })
+				g.Expect(stalled).NotTo(BeNil(), template)
 				g.Expect(stalled.Reason).To(Equal(v1alpha1.ReasonInvalidTemplate))
 				g.Expect(stalled.ObservedGeneration).To(Equal(live.Generation))
-			}).WithContext(ctx).Should(Succeed())
+			})
 			Expect(uidsOf(ctx, mq)).To(Equal(uids))
 		}
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.PodTemplate = nil })
@@ -386,7 +383,7 @@ var _ = Describe("A rolling upgrade", func() {
 		change(ctx, mq, setImage(imageB))
 		Eventually(func(g Gomega) {
 			recount(g)
-			g.Expect(updated(ctx, mq, imageB)).To(HaveLen(room), func() string { return describe(ctx, refreshed(ctx, mq)) })
+			g.Expect(updated(ctx, mq, imageB)).To(HaveLen(room))
 		}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
 		Expect(membersOf(ctx, mq)).NotTo(HaveKey("q-1001"), "it has taken the quota of another member")
 		change(ctx, mq, func(q *v1alpha1.MetadataQuorum) { q.Spec.Observers.Replicas = new(observers) })

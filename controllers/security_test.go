@@ -237,13 +237,11 @@ func securedReason(mq *v1alpha1.MetadataQuorum) string {
 	return ""
 }
 
-func expectSecured(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) (live *v1alpha1.MetadataQuorum) {
+func expectSecured(ctx context.Context, mq *v1alpha1.MetadataQuorum, reason string) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
-	Eventually(func() string {
-		live = refreshed(ctx, mq)
-		return securedReason(live)
-	}).WithContext(ctx).WithTimeout(2*time.Minute).Should(Equal(reason), func() string { return describe(ctx, live) })
-	return live
+	return awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
+		g.Expect(securedReason(live)).To(Equal(reason))
+	})
 }
 
 func secretOf(ctx context.Context, mq *v1alpha1.MetadataQuorum, suffix string) *corev1.Secret {

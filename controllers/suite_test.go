@@ -2,6 +2,7 @@ package controllers_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"log/slog"
 	"os"
@@ -19,6 +20,7 @@ import (
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	"k8s.io/client-go/rest"
 	"k8s.io/client-go/tools/clientcmd"
+	clientcmdapi "k8s.io/client-go/tools/clientcmd/api"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/envtest"
 	logf "sigs.k8s.io/controller-runtime/pkg/log"
@@ -40,12 +42,15 @@ var (
 	scheme          = runtime.NewScheme()
 )
 
+const defaultTimeout = 30 * time.Second
+
 func TestControllers(t *testing.T) {
 	if os.Getenv("KUBEBUILDER_ASSETS") == "" {
 		t.Skip("KUBEBUILDER_ASSETS is not set: it names the directory with kube-apiserver and etcd (`make test` sets it)")
 	}
-	SetDefaultEventuallyTimeout(30 * time.Second)
-	SetDefaultEventuallyPollingInterval(50 * time.Millisecond)
+	SetDefaultEventuallyTimeout(defaultTimeout)
+	SetDefaultEventuallyPollingInterval(100 * time.Millisecond)
+	SetDefaultConsistentlyPollingInterval(100 * time.Millisecond)
 	EnforceDefaultTimeoutsWhenUsingContexts()
 	RegisterFailHandler(Fail)
 	RunSpecs(t, "controllers", Label("envtest"))
@@ -56,15 +61,29 @@ func TestControllers(t *testing.T) {
 var _ = SynchronizedBeforeSuite(func() []byte {
 	logToGinkgo()
 	server := &envtest.Environment{
-		CRDDirectoryPaths:     []string{filepath.Join("..", "config", "crd", "bases")},
-		ErrorIfCRDPathMissing: true,
+		CRDDirectoryPaths:        []string{filepath.Join("..", "config", "crd", "bases")},
+		ErrorIfCRDPathMissing:    true,
+		ControlPlaneStartTimeout: 3 * time.Minute, // the machine may be busy
 	}
-	server.ControlPlane.GetAPIServer().Configure().Set("enable-priority-and-fairness", "false") // it only costs CPU here
+	// The suite is limited by CPU. Clients use tokens, because the API server verifies a certificate for every
+	// request.
+	token := rand.Text()
+	tokens := filepath.Join(GinkgoT().TempDir(), "tokens.csv")
+	users := fmt.Sprintf("%s,admin,1,system:masters\n%s,%s,2\n", token, operatorToken(token), operatorUser)
+	Expect(os.WriteFile(tokens, []byte(users), 0o600)).To(Succeed())
+	server.ControlPlane.GetAPIServer().Configure().Set("token-auth-file", tokens).Set("enable-priority-and-fairness", "false")
+	DeferCleanup(server.Stop) // also if only a part has started
 	admin, err := server.Start()
 	Expect(err).NotTo(HaveOccurred())
-	DeferCleanup(server.Stop)
 	grantOperator(admin)
-	return server.KubeConfig
+	config, err := clientcmd.Load(server.KubeConfig)
+	Expect(err).NotTo(HaveOccurred())
+	for _, user := range config.AuthInfos {
+		*user = clientcmdapi.AuthInfo{Token: token}
+	}
+	kubeConfig, err := clientcmd.Write(*config)
+	Expect(err).NotTo(HaveOccurred())
+	return kubeConfig
 }, func(kubeConfig []byte) {
 	logToGinkgo()
 	Expect(clientgoscheme.AddToScheme(scheme)).To(Succeed())
@@ -77,13 +96,15 @@ var _ = SynchronizedBeforeSuite(func() []byte {
 	c, err = client.NewWithWatch(cfg, client.Options{Scheme: scheme})
 	Expect(err).NotTo(HaveOccurred())
 	operatorConfig = rest.CopyConfig(cfg)
-	operatorConfig.Impersonate.UserName = operatorUser
+	operatorConfig.BearerToken = operatorToken(cfg.BearerToken)
 	startRunner()
 })
 
 // operatorUser is the identity of the operators under test. It has only the permissions of
 // config/rbac, so that a missing one fails a test.
 const operatorUser = "system:serviceaccount:kraft-operator-system:controller-manager"
+
+func operatorToken(adminToken string) string { return adminToken + "-operator" }
 
 // grantOperator gives the operator the ClusterRole that it is installed with.
 func grantOperator(admin *rest.Config) {
@@ -155,6 +176,12 @@ func newNamespace(ctx context.Context) string {
 	// Runs last: the spec's operators have been stopped, and its members should
 	// not keep the machine busy for the specs after it.
 	DeferCleanup(func(ctx SpecContext) {
+		var quorums v1alpha1.MetadataQuorumList
+		if CurrentSpecReport().Failed() && c.List(ctx, &quorums, client.InNamespace(ns.Name)) == nil {
+			for _, mq := range quorums.Items {
+				AddReportEntry("MetadataQuorum "+mq.Name, describe(ctx, &mq))
+			}
+		}
 		Expect(c.DeleteAllOf(ctx, &corev1.Pod{}, client.InNamespace(ns.Name), client.GracePeriodSeconds(0))).To(Succeed())
 	})
 	return ns.Name

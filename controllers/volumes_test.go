@@ -42,13 +42,12 @@ var _ = Describe("Volumes", func() {
 		expectCurrent(ctx, mq)
 
 		size("2Gi")
-		Eventually(func(g Gomega) {
-			live := refreshed(ctx, mq)
+		awaitQuorum(ctx, mq, defaultTimeout, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 			stalled := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionStalled)
-			g.Expect(stalled).NotTo(BeNil(), func() string { return describe(ctx, live) })
+			g.Expect(stalled).NotTo(BeNil())
 			g.Expect(stalled.Reason).To(Equal(v1alpha1.ReasonVolumeNotGrown))
 			g.Expect(stalled.Message).To(ContainSubstring("the storageclass that provisions the pvc must support resize"))
-		}).WithContext(ctx).Should(Succeed())
+		})
 
 		By("allowing expansion in the StorageClass, under an exhausted quota")
 		all := corev1.ResourceList{corev1.ResourceRequestsStorage: resource.MustParse("1Gi")}

@@ -32,21 +32,17 @@ func scaleVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, n int32) {
 // expectVoters waits until exactly these members are voters, and only observers remain besides them.
 func expectVoters(ctx context.Context, mq *v1alpha1.MetadataQuorum, ids ...int32) *v1alpha1.MetadataQuorum {
 	GinkgoHelper()
-	var live *v1alpha1.MetadataQuorum
-	Eventually(func(g Gomega) {
-		live = refreshed(ctx, mq)
-		say := func() string { return describe(ctx, live) }
+	return awaitQuorum(ctx, mq, 2*time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 		var voters []int32
 		for _, m := range live.Status.Members {
 			if m.Role == v1alpha1.RoleVoter {
 				voters = append(voters, m.NodeID)
 			}
 		}
-		g.Expect(voters).To(Equal(ids), say)
-		g.Expect(kstatus(live)).To(Equal("Current"), say)
-		g.Expect(membersOf(ctx, mq)).To(HaveLen(len(ids)+int(*live.Spec.Observers.Replicas)), say)
-	}).WithContext(ctx).WithTimeout(2 * time.Minute).Should(Succeed())
-	return live
+		g.Expect(voters).To(Equal(ids))
+		g.Expect(kstatus(live)).To(Equal("Current"))
+		g.Expect(membersOf(ctx, mq)).To(HaveLen(len(ids) + int(*live.Spec.Observers.Replicas)))
+	})
 }
 
 var _ = Describe("The voters", func() {
@@ -226,13 +222,12 @@ var _ = Describe("A voter's disk", func() {
 			deleteClaim(ctx, ns, memberStatusOf(live, id).Claim)
 			Expect(c.Delete(ctx, &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: ns, Name: memberPod(mq, int(id)).Name}})).To(Succeed())
 		}
-		Eventually(func(g Gomega) {
-			live := refreshed(ctx, mq)
+		awaitQuorum(ctx, mq, time.Minute, func(g Gomega, live *v1alpha1.MetadataQuorum) {
 			reconciling := meta.FindStatusCondition(live.Status.Conditions, v1alpha1.ConditionReconciling)
 			g.Expect(reconciling).NotTo(BeNil())
-			g.Expect(reconciling.Reason).To(Equal(v1alpha1.ReasonVoterLost), func() string { return describe(ctx, live) })
+			g.Expect(reconciling.Reason).To(Equal(v1alpha1.ReasonVoterLost))
 			g.Expect(live.Status.Summary.Voters).To(Equal("4/5"))
-		}).WithContext(ctx).WithTimeout(time.Minute).Should(Succeed())
+		})
 		time10.forward(10 * time.Minute)
 		expectVoters(ctx, mq, 0, 1, 2, 3, 4)
 		Expect(claimsOf(ctx, mq)).To(HaveLen(5))

@@ -133,6 +133,11 @@ func (p *pod) probe(ctx context.Context, spec corev1.Container, done <-chan int)
 		if now != shown && p.setReady(ctx, now) == nil {
 			shown = now
 		}
+		if shown {
+			tick.Reset(readyProbePeriod)
+		} else {
+			tick.Reset(probePeriod)
+		}
 	}
 }
 

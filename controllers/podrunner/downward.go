@@ -39,7 +39,7 @@ func (p *pod) downwardVolume(ctx context.Context, volume string, source *corev1.
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(mountPeriod):
+			case <-time.After(secretPeriod):
 			}
 			var live corev1.Pod
 			if p.runner.client.Get(ctx, p.key, &live) == nil && live.UID == p.uid {

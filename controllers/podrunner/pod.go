@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	probePeriod     = 40 * time.Millisecond // replaces the probe's own period, which is at least a second
-	mountPeriod     = 50 * time.Millisecond // poll interval for missing PVCs and ConfigMaps
-	restartDelay    = 100 * time.Millisecond
-	restartDelayMax = 2 * time.Second // a real kubelet starts at 10 s and doubles up to 5 min
-	apiTimeout      = 10 * time.Second
+	probePeriod      = 40 * time.Millisecond  // replaces the probe's own period, which is at least a second
+	readyProbePeriod = 200 * time.Millisecond // while the pod is ready
+	mountPeriod      = 50 * time.Millisecond  // poll interval for missing PVCs and ConfigMaps
+	restartDelay     = 100 * time.Millisecond
+	restartDelayMax  = 2 * time.Second // a real kubelet starts at 10 s and doubles up to 5 min
+	apiTimeout       = 10 * time.Second
 )
 
 // pod is a pod on the node, from its start until its process exits.

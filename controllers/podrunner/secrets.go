@@ -20,7 +20,7 @@ func (p *pod) secretVolume(ctx context.Context, volume, name string) (string, er
 	dir, version := p.configDir(volume), ""
 	update := func() (bool, error) {
 		var s corev1.Secret
-		err := p.runner.reader.Get(ctx, client.ObjectKey{Namespace: p.key.Namespace, Name: name}, &s)
+		err := p.runner.client.Get(ctx, client.ObjectKey{Namespace: p.key.Namespace, Name: name}, &s)
 		if err == nil && s.ResourceVersion != version {
 			if err = swapFiles(dir, &s); err == nil {
 				version = s.ResourceVersion
