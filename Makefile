@@ -129,9 +129,9 @@ test-long: ## Run the randomized tests of storage and elections with more seeds 
 	$(GO_TEST) ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(GO_TEST) ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
 
-PROCS ?= 3
+PROCS ?= 5
 .PHONY: test-envtest
-test-envtest: ## Run the operator's suite in PROCS=3 processes; FOCUS=regexp selects specs
+test-envtest: ## Run the operator's suite in PROCS=5 processes; FOCUS=regexp selects specs
 	$(WITH_ENVTEST) GOGC=400 go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
 
 .PHONY: test-realtime

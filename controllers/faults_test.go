@@ -169,7 +169,7 @@ func faultRuns() int {
 	return 1
 }
 
-var _ = Describe("A fault at every API call of a bootstrap and a rolling update", Label("faults"), func() {
+var _ = Describe("A fault at every API call of a bootstrap and a rolling update", Label("faults"), slow, func() {
 	story := func(ctx context.Context, f *faultyAPI) {
 		GinkgoHelper()
 		ns := newNamespace(ctx)

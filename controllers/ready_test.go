@@ -220,7 +220,7 @@ var _ = Describe("Ready", func() {
 			change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) { mq.Spec = base })
 			expectCurrent(ctx, mq)
 		}
-	}, SpecTimeout(5*time.Minute))
+	}, SpecTimeout(5*time.Minute), slow)
 
 	It("waits for a new security mode and for a new user, and stalls without a password", func(ctx SpecContext) {
 		ns := newNamespace(ctx)

@@ -159,7 +159,7 @@ var _ = Describe("The released operator", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "no member restarts")
 		Expect(keysOf(claimsOf(ctx, mq))).To(ConsistOf(claims), "no disk is made, and none is deleted")
 		writes.expectAllKept(ctx, mq)
-	}, SpecTimeout(10*time.Minute))
+	}, SpecTimeout(10*time.Minute), slow)
 })
 
 var _ = Describe("A quorum of a released operator", func() {
@@ -220,5 +220,5 @@ var _ = Describe("A quorum that the operator of 0.2.0 created", func() {
 		startReleasedOperator(ctx, ns, release020)
 		expectUntouched(0)
 		writes.expectAllKept(ctx, mq)
-	}, SpecTimeout(10*time.Minute))
+	}, SpecTimeout(10*time.Minute), slow)
 })

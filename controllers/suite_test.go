@@ -44,6 +44,9 @@ var (
 
 const defaultTimeout = 30 * time.Second
 
+// slow marks specs that start first, so that the other processes do not wait for them at the end.
+const slow = SpecPriority(1)
+
 func TestControllers(t *testing.T) {
 	if os.Getenv("KUBEBUILDER_ASSETS") == "" {
 		t.Skip("KUBEBUILDER_ASSETS is not set: it names the directory with kube-apiserver and etcd (`make test` sets it)")
