@@ -137,11 +137,19 @@ func (c *Cleaning) Run() error {
 	if err := l.failure(); err != nil {
 		return err
 	}
-	held := l.holdObsolete()
 	for _, p := range c.checkpoints {
-		held = append(held, p.file)
+		p.file.release()
+		if err := l.fs.Remove(p.name); err != nil {
+			return l.fail(err)
+		}
 	}
-	err := l.fail(c.remove())
+	if len(c.checkpoints) > 0 {
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return l.fail(&vfs.SyncError{Path: l.dir, Err: err})
+		}
+	}
+	held := l.holdObsolete()
+	err := l.fail(l.removeObsolete())
 	for _, f := range held {
 		if l.failure() == nil && err == nil && f.users.Load() == 1 { // the deletion is durable, and no read is in progress
 			vfs.Shrink(f.File, c.hurried.Load)
@@ -149,22 +157,6 @@ func (c *Cleaning) Run() error {
 		f.release()
 	}
 	return err
-}
-
-// remove deletes the checkpoints, and then the segments.
-func (c *Cleaning) remove() error {
-	l := c.d.Log
-	for _, p := range c.checkpoints {
-		if err := l.fs.Remove(p.name); err != nil {
-			return err
-		}
-	}
-	if len(c.checkpoints) > 0 {
-		if err := l.fs.SyncDir(l.dir); err != nil {
-			return &vfs.SyncError{Path: l.dir, Err: err}
-		}
-	}
-	return l.removeObsolete()
 }
 
 // holdObsolete keeps the files of unlisted segments open, so that deleting them does not free their space yet.

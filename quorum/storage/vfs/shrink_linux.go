@@ -1,7 +1,6 @@
 package vfs
 
 import (
-	"strconv"
 	"time"
 
 	"golang.org/x/sys/unix"
@@ -17,25 +16,16 @@ const (
 
 // Shrink frees the space of a deleted file in small steps, until stop returns true. Closing a large deleted
 // file frees it all at once, and on a file system that discards freed blocks that delays every fsync by tens
-// of milliseconds. Shrink leaves a file alone if it still has a name or is open elsewhere.
+// of milliseconds. Shrink leaves a file alone if it is read-only, still has a name, or is open elsewhere.
 func Shrink(f File, stop func() bool) {
 	control(f, func(fd int) {
 		var st unix.Stat_t
 		if unix.Fstat(fd, &st) != nil || st.Nlink > 0 || st.Size <= shrinkStep || openElsewhere(fd) {
 			return
 		}
-		// A snapshot is read-only, so open the file again.
-		if unix.Fchmod(fd, 0o600) != nil {
-			return
-		}
-		writable, err := unix.Open("/proc/self/fd/"+strconv.Itoa(fd), unix.O_WRONLY|unix.O_CLOEXEC, 0)
-		if err != nil {
-			return
-		}
-		defer unix.Close(writable)
 		for size := (st.Size - 1) / shrinkStep * shrinkStep; size > 0 && !stop(); size -= shrinkStep {
 			began := time.Now()
-			if unix.Ftruncate(writable, size) != nil {
+			if unix.Ftruncate(fd, size) != nil {
 				return
 			}
 			time.Sleep(min(3*time.Since(began), maxShrinkPause))

@@ -9,16 +9,14 @@ import (
 func TestShrinkTouchesOnlyUnsharedFiles(t *testing.T) {
 	const size = 3*shrinkStep + 1
 	for name, c := range map[string]struct {
-		named, linked, open, stopped, readOnly bool
-		want                                   int64
+		named, linked, open, stopped bool
+		want                         int64
 	}{
-		"deleted":                      {want: shrinkStep},
-		"read-only":                    {readOnly: true, want: shrinkStep},
-		"read-only and open elsewhere": {readOnly: true, open: true, want: size},
-		"not deleted":                  {named: true, want: size},
-		"with a hard link":             {linked: true, want: size},
-		"open elsewhere":               {open: true, want: size},
-		"stopped":                      {stopped: true, want: size},
+		"deleted":          {want: shrinkStep},
+		"not deleted":      {named: true, want: size},
+		"with a hard link": {linked: true, want: size},
+		"open elsewhere":   {open: true, want: size},
+		"stopped":          {stopped: true, want: size},
 	} {
 		t.Run(name, func(t *testing.T) {
 			check := func(err error) {
@@ -30,14 +28,8 @@ func TestShrinkTouchesOnlyUnsharedFiles(t *testing.T) {
 			path := filepath.Join(t.TempDir(), "segment")
 			f, err := WithRetry(OS, 0, nil).Create(path)
 			check(err)
-			check(f.Truncate(size))
-			if c.readOnly {
-				check(f.Protect())
-				check(f.Close())
-				f, err = OS.Open(path)
-				check(err)
-			}
 			defer f.Close()
+			check(f.Truncate(size))
 			if c.linked {
 				check(os.Link(path, path+".copy"))
 			}
