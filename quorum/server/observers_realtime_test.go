@@ -47,8 +47,10 @@ func testFlappingObservers(t *testing.T) {
 		})
 	}
 	flapping.Wait()
-	// This counts the whole member, and the observers too. The loop's idle ratio would count the time that it waits for a CPU.
-	busy := (processorTime(t) - usedBefore).Seconds() / time.Since(began).Seconds()
+	// Both figures overstate the loop's CPU use. The process includes the observers, and the idle ratio counts a wait
+	// for a CPU as busy.
+	process := (processorTime(t) - usedBefore).Seconds() / time.Since(began).Seconds()
+	busy := min(process, 1-c.metric(m, "kafka_server_raft_metrics_poll_idle_ratio_avg"))
 	after := c.status(m)
 	if after.Role != "Leader" || after.Epoch != before.Epoch {
 		t.Errorf("%s of epoch %d, was Leader of %d", after.Role, after.Epoch, before.Epoch)
@@ -58,7 +60,7 @@ func testFlappingObservers(t *testing.T) {
 	}
 	t.Logf("%.3f of a CPU", busy)
 	if busy > 0.2 && !raceDetector { // the race detector makes the loop several times slower
-		t.Errorf("the process used %.3f of a CPU, want at most 0.2", busy)
+		t.Errorf("the loop used %.3f of a CPU, want at most 0.2", busy)
 	}
 }
 
