@@ -12,9 +12,9 @@ import "slices"
 type ChangeVoters struct {
 	ID           RequestID
 	Kind         ChangeKind // ChangeAdd or ChangeRemove
-	Voter        Voter      // a removal uses only the key
+	Voter        Voter      // the voter to add or remove; a removal uses only its key
 	ExpectEpoch  Epoch
-	ExpectVoters int64 // Status.VotersOffset
+	ExpectVoters int64 // the Status.VotersOffset that the caller saw
 }
 
 func (ChangeVoters) event() {}

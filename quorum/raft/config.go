@@ -9,31 +9,37 @@ import (
 
 // Config holds everything that a Node needs to start.
 type Config struct {
-	Self         ReplicaKey // ID None: an anonymous reader
-	ClusterID    string
-	RequireID    bool       // refuse a null cluster id in peers' requests (cluster.id.optional=false)
-	Endpoints    []Endpoint // own advertised listeners
-	Listener     string     // name of the controller listener, e.g. CONTROLLER
-	KRaft        VersionRange
-	ObserverOnly bool // never becomes a voter, so its Fetch need not wait for the flush
-	AutoJoin     bool // an observer asks to become a voter, replacing the entry of its lost disk if there is one
-	// HoldElections starts a voter that has other voters as if it had received Hold{Elections: true}.
+	Self      ReplicaKey // this replica; the ID None makes it an anonymous reader
+	ClusterID string
+	RequireID bool       // refuse a null cluster id in peers' requests (cluster.id.optional=false)
+	Endpoints []Endpoint // the listeners that this replica advertises
+	Listener  string     // name of the controller listener, e.g. CONTROLLER
+	KRaft     VersionRange
+	// ObserverOnly means that the replica never becomes a voter, so its Fetch need not wait for a flush.
+	ObserverOnly bool
+	// AutoJoin makes an observer ask to become a voter. If the voter set still has an entry for this node's
+	// lost disk, the observer replaces that entry.
+	AutoJoin bool
+	// HoldElections makes a voter start as if it had received Hold{Elections: true}. It has no effect on a
+	// sole voter.
 	HoldElections bool
 
 	StaticVoters VoterSet      // controller.quorum.voters; used until the log or checkpoint has a voter set
 	Bootstrap    []Destination // controller.quorum.bootstrap.servers, ids -2, -3, …; if empty, the static voters
 
-	ElectionTimeout    time.Duration // each election timer is drawn from [T, 2T)
+	ElectionTimeout    time.Duration // each election timer is random, between this value and twice as much
 	FetchTimeout       time.Duration // how long a follower waits for its leader; timeouts.go derives other timeouts from it
-	ElectionBackoffMax time.Duration // orders the successors that EndQuorumEpoch names
+	ElectionBackoffMax time.Duration // longest wait of a resigned leader's successor before it campaigns
 	RequestTimeout     time.Duration
 	RetryBackoff       time.Duration // delay after a failed request; doubles, up to ten times this value, while a destination keeps failing
 	AppendLinger       time.Duration // how long a proposal may wait to be batched with others; 0: no wait
 	FetchMaxWait       time.Duration
-	FetchLinger        time.Duration // how long the leader batches Fetch responses that no commit waits for; 0: no wait
-	FetchMaxBytes      int
-	SnapshotMaxBytes   int // of one FetchSnapshot; 0: FetchMaxBytes
-	MaxPending         int // limit of waiting proposals; further ones are rejected with NotEnoughReplicas
+	// FetchLinger is how long the leader may delay a Fetch response that no commit depends on, so that one
+	// response carries several updates. 0 means no delay.
+	FetchLinger      time.Duration
+	FetchMaxBytes    int
+	SnapshotMaxBytes int // size limit of one FetchSnapshot response; 0: FetchMaxBytes
+	MaxPending       int // limit of waiting proposals; further ones are rejected with NotEnoughReplicas
 
 	Rand    *rand.Rand
 	State   ElectionState // from quorum-state; Epoch 0, Leader None, Voted NoReplica if the directory is new
@@ -45,12 +51,13 @@ type Config struct {
 type LogState struct {
 	Start    int64
 	End      int64
-	Epochs   []OffsetAndEpoch // epoch → its first offset, ascending (Offset is the start)
-	Snapshot *OffsetAndEpoch  // newest checkpoint other than 0-0
-	Earliest *OffsetAndEpoch  // oldest kept one
+	Epochs   []OffsetAndEpoch // each epoch with its first offset, in ascending order
+	Snapshot *OffsetAndEpoch  // the newest snapshot; the bootstrap checkpoint 0-0 does not count
+	Earliest *OffsetAndEpoch  // the oldest snapshot that is still on disk
 	// Committed is an offset below which all records were committed before this start; 0 if unknown.
 	Committed int64
-	// Lacks is the value of the last Ready.Lacks.
+	// Lacks is a committed position that the log had not reached, as the last Ready.Lacks stored it. It is
+	// zero if there is none.
 	Lacks OffsetAndEpoch
 	// Control holds the control records in effect, oldest first. They come from the log, and from the
 	// bootstrap checkpoint (Offset -1) or the newest snapshot (the last offset that it covers).

@@ -5,17 +5,17 @@ import (
 	"time"
 )
 
-// conn tracks the requests to one destination. At most one is in flight. A role change discards all conns, so that late
-// outcomes match no correlation and are ignored.
+// conn tracks the requests to one destination. At most one request is in flight. A role change
+// discards all conns, so that a late outcome matches no request and is ignored.
 type conn struct {
 	id          NodeID
 	to          Endpoint    // where the last request went
 	sent        Instant     // when it was sent
-	correlation Correlation // of the request in flight; 0: none
-	request     Request     // in flight
-	timeout     Instant     // of the request in flight
+	correlation Correlation // identifies the request in flight; 0 if there is none
+	request     Request     // the request in flight
+	timeout     Instant     // when the request in flight times out
 	notBefore   Instant     // the end of the back-off
-	failures    int         // consecutive
+	failures    int         // number of consecutive failures, which determines the back-off
 }
 
 // abandon forgets the request in flight. Its outcome will be ignored.
@@ -112,12 +112,14 @@ func (n *Node) onOutcome(o Outcome) {
 	case EndQuorumEpochResponse:
 		n.onEndResponse(c, r)
 	case UpdateRaftVoterResponse:
-		if n.role == Follower && c.id == n.state.Leader { // no Fetch could be sent meanwhile, so do not count that time
+		// The follower could not fetch while this request was in flight, so extend its fetch timer by that time.
+		if n.role == Follower && c.id == n.state.Leader {
 			n.election = n.election.Add(time.Duration(n.now - c.sent))
 		}
 		n.onUpdateVoterResponse(c, r)
 	case AddRaftVoterResponse, RemoveRaftVoterResponse:
-		// The log shows the result. If it does not change, the request is retried, whatever the error was.
+		// The follower learns the result from the log. While the voter set stays unchanged, it retries the
+		// request, whatever the error was.
 	case ApiVersionsResponse:
 		n.onApiVersions(c, o.From, &r, NoFailure)
 	default: // the core sends no other requests
@@ -158,15 +160,16 @@ func (n *Node) onFailure(c *conn, request Request, f Failure) {
 		n.onTargetProbed(c, false)
 	case UpdateRaftVoterRequest, AddRaftVoterRequest, RemoveRaftVoterRequest:
 		if f == UnsupportedByPeer {
-			n.follower.updated = true // an older leader does not support these requests
+			n.follower.updated = true // this leader is too old for these requests, so do not send them again
 			c.failures, c.notBefore = 0, 0
 		}
 	default: // the back-off is enough
 	}
 }
 
-// onCommon applies the rules for all responses. It returns true if the specific handler should run:
-// the response is of the current epoch, and has no error that was handled here.
+// onCommon applies the rules that hold for every type of response. It returns true if the caller
+// should go on to handle the response: it is of the current epoch, and has no error that onCommon has
+// handled.
 func (n *Node) onCommon(c *conn, h *Header) bool {
 	switch {
 	case h.TopError == ClusterAuthorization, h.Error == ClusterAuthorization: // UpdateRaftVoter has one code for both levels
@@ -216,16 +219,17 @@ func (n *Node) misinformed(c *conn, h *Header) bool {
 		h.Leader != None && h.Leader != c.id && h.Leader != n.cfg.Self.ID
 }
 
-// refused handles a rejection that a retry would not change. The address may have led to an unrelated
-// server, so the process exits only if the leader rejects every request for a whole fetch timeout, at
-// all of its addresses.
+// refused handles a rejection that a retry would not change. Such a rejection is fatal in principle,
+// but the address may have led to an unrelated server. So the process exits only if the leader rejects
+// every request for a whole fetch timeout, at all of its addresses.
 func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	n.backOff(c)
 	if c.id != n.state.Leader {
 		return
 	}
-	// Two requests to the leader are normally a back-off and one bootstrap request apart. A longer pause
-	// proves nothing, so it does not count.
+	// Two requests to the leader are normally separated by a back-off and one request to a bootstrap
+	// server. After a longer pause, nobody knows whether the leader would have kept rejecting, so the
+	// pause does not count towards the fetch timeout.
 	usual := max(n.cfg.safeFetchPause(), 3*n.cfg.backoffMax())
 	if pause := time.Duration(n.now - n.refusedLast); pause > usual && n.refusedSince != Instant(Unknown) {
 		n.refusedSince = n.refusedSince.Add(pause)

@@ -13,7 +13,7 @@ func (e Endpoint) addr() addrbook.Addr    { return addrbook.Addr{Host: e.Host, P
 func (d Destination) addr() addrbook.Addr { return addrbook.Addr{Host: d.Host, Port: d.Port} }
 func (e Endpoint) same(o Endpoint) bool   { return e.addr() == o.addr() }
 
-// peer is a destination's key in the address book. All bootstrap servers share one.
+// peer returns the key of a destination in the address book. All bootstrap servers share one key.
 func (id NodeID) peer() addrbook.Peer { return max(addrbook.Peer(id), addrbook.Bootstrap) }
 
 // addBootstrapServers fills the address book, in an order that depends on the node id so that replicas spread over the
@@ -47,8 +47,9 @@ func (n *Node) reach(id NodeID, advertised Endpoint) Endpoint {
 	return Endpoint{Name: advertised.Name, Host: best.Host, Port: best.Port}
 }
 
-// onLocated records the addresses from which voters have connected. It also accepts one for an unreachable leader that the
-// local voter set lacks, since that set may be outdated or uncommitted.
+// onLocated records the addresses from which voters have connected. It also records the address of a
+// leader that is unreachable and missing from the local voter set, because that set may be outdated or
+// uncommitted.
 func (n *Node) onLocated(l Located) {
 	for _, p := range l.Members {
 		id := p.Key.ID
@@ -59,7 +60,8 @@ func (n *Node) onLocated(l Located) {
 	}
 }
 
-// learnAddress records which member a response shows to be at the address of c.
+// learnAddress updates the address book after a response on c. The response shows which member is at
+// the address that the request went to.
 func (n *Node) learnAddress(c *conn, o Outcome) {
 	self := o.From != nil && o.From.Key == n.cfg.Self
 	switch {
@@ -72,7 +74,7 @@ func (n *Node) learnAddress(c *conn, o Outcome) {
 	switch h := headerOf(o.Response); {
 	case self:
 	case h.Error == InvalidVoterKey:
-		n.missed(c) // a process with that node id, but on another disk
+		n.missed(c) // the responder has the expected node id, but another directory id
 	case o.From != nil && h.TopError != InconsistentClusterID:
 		n.found(o.From.Key.ID, c, true)
 	case c.id < 0:
@@ -83,11 +85,12 @@ func (n *Node) learnAddress(c *conn, o Outcome) {
 	}
 }
 
-// found records a member's response on a connection. If that address is now its best, an election request in flight to
-// another one will probably time out, so it is sent again. Other requests have their own retry timers.
+// found records that member id has responded at the address of the conn on. If that is now the
+// member's best address, an election request in flight to another of its addresses will probably time
+// out, so found has it sent again. Other requests have their own retry timers.
 func (n *Node) found(id NodeID, on *conn, identified bool) {
 	at := on.to.addr()
-	if on.isBootstrap() && len(n.cfg.Bootstrap) == 1 { // the name may stand for all members, as a Service's does
+	if on.isBootstrap() && len(n.cfg.Bootstrap) == 1 { // a sole server name may lead to any member, like a Service
 		n.addrs.Shared(id.peer(), at)
 	} else {
 		n.addrs.Responded(id.peer(), at, identified)
@@ -103,7 +106,8 @@ func (n *Node) found(id NodeID, on *conn, identified bool) {
 	}
 }
 
-// missed records that the request on c did not reach its destination, nor the bootstrap server with the same address.
+// missed records that the request on c did not reach its destination. If a bootstrap server has the
+// same address, that server is marked as failed too.
 func (n *Node) missed(c *conn) {
 	if c.id == n.state.Leader {
 		n.refusedSince = Instant(Unknown) // the earlier rejections may have come from an unrelated server
@@ -124,13 +128,15 @@ func (n *Node) unhelpful(c *conn) {
 // hasAlternative reports whether the destination of c has another address that has not failed.
 func (n *Node) hasAlternative(c *conn) bool { return n.addrs.HasAlternative(c.id.peer(), c.to.addr()) }
 
-// retriesElsewhere reports whether a failed request to a member is sent to another of its addresses without back-off. That
-// applies to failures that are immediate, once for each address.
+// retriesElsewhere reports whether a failed request to a member is retried at another of its addresses
+// without back-off. That is done only after a refused or misdirected connection, which fails quickly,
+// and only once for each address.
 func (n *Node) retriesElsewhere(c *conn, f Failure) bool {
 	return c.id >= 0 && (f == Refused || f == Misdirected) && n.hasAlternative(c)
 }
 
-// fetchTarget returns where the next Fetch goes: to the leader on its turn, else to the best bootstrap server that is idle.
+// fetchTarget returns where the next Fetch goes: to the leader if leadersTurn says so, and otherwise
+// to the best idle bootstrap server. It returns false if no Fetch can be sent now.
 func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 	if e, ok := Find(n.leaderEndpoints, n.cfg.Listener); ok && n.role == Follower && n.leadersTurn() {
 		c := n.conn(n.state.Leader)
@@ -138,8 +144,9 @@ func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 			return c, n.reach(c.id, e), true
 		}
 		if c.correlation != 0 || n.fetch.misses == 0 {
-			// Wait for the request in flight, or for the short back-off of a leader that served the last Fetch. A bootstrap
-			// server that is down would hold this Fetch until the fetch timer expires.
+			// Wait for the request in flight, or for the short back-off of a leader that served the last Fetch.
+			// Trying a bootstrap server instead is risky: if it is down, the Fetch hangs until the fetch timer
+			// expires.
 			return nil, Endpoint{}, false
 		}
 	}
@@ -157,8 +164,9 @@ func (n *Node) fetchTarget() (*conn, Endpoint, bool) {
 	return n.conn(s.ID), Endpoint{Name: n.cfg.Listener, Host: s.Host, Port: s.Port}, true
 }
 
-// skipsOwnAddr reports whether s is this replica's own address and gets no Fetch. As the only bootstrap server it does get
-// one, since the name may stand for all members.
+// skipsOwnAddr reports whether bootstrap server s gets no Fetch because it has this replica's own
+// address. If s is the only bootstrap server, it is not skipped, because its name may lead to other
+// members too.
 func (n *Node) skipsOwnAddr(s Destination) bool {
 	return s.addr() == n.ownAddr() && n.addrs.Failing(addrbook.Bootstrap, s.addr()) && (len(n.cfg.Bootstrap) > 1 || n.alone())
 }
@@ -171,8 +179,9 @@ func (n *Node) hasBootstrapServers() bool {
 
 // leadersTurn reports whether a follower's next Fetch goes to its leader. While fetches fail, the
 // follower alternates between the leader and the bootstrap servers, because nothing announces a new
-// leader to an observer. It stays with the servers until one of them responds or all have failed.
-// After a timeout at the leader, it stays with them for as long as an election takes.
+// leader to an observer. It returns to the leader once a bootstrap server has responded or all have
+// failed. If a Fetch to the leader has timed out, the follower keeps asking responsive bootstrap
+// servers for one election timeout.
 func (n *Node) leadersTurn() bool {
 	f := &n.fetch
 	switch last := n.conn(f.to); {
@@ -201,7 +210,8 @@ func (n *Node) probeBootstrap() {
 	}
 }
 
-// probeFailed checks now and then whether failed bootstrap servers are back, while the others know no leader.
+// probeFailed checks from time to time whether the bootstrap servers that failed are back. It does so
+// only after several fetches in a row have found no leader.
 func (n *Node) probeFailed() {
 	if n.cfg.backoff(n.fetch.misses+1) < n.cfg.backoffMax() {
 		return // an ordinary election is over before the back-off reaches its limit

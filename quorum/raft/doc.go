@@ -2,6 +2,8 @@
 //
 // # Contract of the driver
 //
+// This package is called the core. The code that uses it and does the I/O is called the driver.
+//
 // One goroutine owns a Node. For each event it calls Step(now, event) and Ready, does the work in the order of Ready's
 // fields, and calls Advance. When the instant returned by Node.Deadline has come, it calls Step with Deadline.
 //

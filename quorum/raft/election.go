@@ -145,8 +145,9 @@ func (n *Node) grants(r VoteRequest) bool {
 		case Leader:
 			return false
 		case Follower:
-			// Grant once the leader has been silent for a fetch timeout. A replica that does not know yet that it
-			// is a voter never campaigns, and must not keep a dead leader in place.
+			// Grant the pre-vote unless the leader has served a Fetch within the fetch timeout. The timer is
+			// checked here because a replica that does not know yet that it is a voter never campaigns. It would
+			// stay a follower, and keep a dead leader in place.
 			return (!n.follower.hasFetched || n.now >= n.election) && upToDate
 		case Unattached, Prospective, Candidate, Resigned:
 			return upToDate
@@ -156,8 +157,8 @@ func (n *Node) grants(r VoteRequest) bool {
 	case n.role != Unattached && n.role != Prospective:
 		return false
 	case voted.ID != None:
-		// Unlike Kafka, compare the logs again: a candidate that has lost power since may ask with a shorter
-		// one.
+		// This is a repeated request. Unlike Kafka, compare the logs again: the candidate may have lost power
+		// since its first request, and now have a shorter log.
 		return voted.ID == r.Replica.ID && (voted.DirectoryID.IsZero() || voted.DirectoryID == r.Replica.DirectoryID) && upToDate
 	case n.state.Leader != None, n.mayHaveVoted():
 		return false
@@ -168,12 +169,13 @@ func (n *Node) grants(r VoteRequest) bool {
 // sendVotes sends Vote to every voter that has not responded yet, until the round is decided.
 func (n *Node) sendVotes() {
 	if n.hold.Elections || n.role == Candidate && n.tally.lost() {
-		return // wait for the release, or for the election timer
+		return // wait until the Hold is lifted, or until the election timer expires
 	}
 	pre := n.role == Prospective
 	if !pre && n.flushed < n.log.end {
-		// Wait for Flushed. A candidacy survives a restart. If the log's tail did not, the candidate could win
-		// with votes that were granted to the longer log, and committed records would be lost.
+		// Wait until the log is flushed. After a crash the replica would resume as a candidate, but without
+		// its unflushed records. It could then win with votes that were granted to its longer log, and
+		// committed records would be lost.
 		return
 	}
 	epoch := n.state.Epoch
@@ -186,7 +188,7 @@ func (n *Node) sendVotes() {
 
 func (n *Node) onVoteResponse(c *conn, r VoteResponse) {
 	if r.TopError == UnsupportedVersion && n.role == Prospective {
-		n.becomeCandidate() // that peer does not support pre-vote (KIP-996), so skip it
+		n.becomeCandidate() // that peer does not support pre-votes (KIP-996), so ask for real votes
 		return
 	}
 	if !n.acceptResponse(c, &r.Header) || n.role != Prospective && n.role != Candidate {

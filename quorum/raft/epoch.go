@@ -9,11 +9,11 @@ import (
 type resignedState struct {
 	successors []ReplicaKey
 	told       []NodeID // voters that have responded
-	again      Instant  // when to name the next successor first, if no new epoch has started by then
+	again      Instant  // when to move the next successor to the front, unless a new epoch has started
 }
 
-// successorTimeout is how long a resigned leader waits for its successor's election before it names
-// the next one first.
+// successorTimeout is how long a resigned leader waits for its first successor to start an election.
+// It then sends EndQuorumEpoch again, with the next successor at the front of the list.
 const successorTimeout = 150 * time.Millisecond
 
 func newResignedState(n *Node, successors []ReplicaKey) resignedState {
@@ -54,7 +54,7 @@ func (n *Node) onBegin(r BeginQuorumEpochRequest) Header {
 		n.leaderHeard()
 	}
 	if !n.isMe(r.Voter) {
-		return n.header(InvalidVoterKey) // the leader is adopted all the same
+		return n.header(InvalidVoterKey) // the request was meant for another replica, but its leader is adopted
 	}
 	return n.header(NoError)
 }

@@ -7,10 +7,10 @@ import "time"
 type RequestID uint64
 
 // ConnID identifies one inbound connection. Responses on a connection arrive in order, and a sender
-// never has two Fetches outstanding on it (doc.go, rule 6). Barrier relies on both.
+// never has two Fetches outstanding on it (doc.go, rule 6). The handling of Barrier relies on both.
 type ConnID uint64
 
-// Correlation is the core's identifier for a request that it sent.
+// Correlation identifies a request that the Node has sent. The driver repeats it in the Outcome.
 type Correlation uint64
 
 // Event is an input to a Node. The driver has already decoded it and checked its size.
@@ -53,8 +53,8 @@ func (o Outcome) Stranger() bool {
 // Failure says why no response came.
 type Failure uint8
 
-// The failures that a driver can report. The core detects timeouts itself (RequestTimeout), and uses
-// only the high watermark of a late response.
+// The failures that a driver can report. A timeout is not among them: the Node detects it itself,
+// after Config.RequestTimeout. From a response that arrives later, it uses only the high watermark.
 const (
 	NoFailure         Failure = iota
 	Disconnected              // the connection was closed or reset, or could not be established: BROKER_NOT_AVAILABLE
@@ -81,13 +81,13 @@ type Deadline struct{}
 // high watermark, or at once with an error. The batch is stored as sent: one proposal, one batch.
 type Propose struct {
 	ID      RequestID
-	Records int32 // the number of offsets that it occupies
+	Records int32 // number of records in the batch; each takes one offset
 	Bytes   int
 }
 
 // Await waits until records that are already in the log are committed. It lets an idempotent
-// producer's retry wait for the original batch. Its answer is a ProposeResult with BaseOffset, under
-// the same rules as the original's.
+// producer's retry wait for the original batch. Its answer is a ProposeResult with BaseOffset, sent
+// under the same conditions as the answer to the original Propose.
 type Await struct {
 	ID         RequestID
 	BaseOffset int64
@@ -106,17 +106,18 @@ type Flushed struct {
 // event, so that the core can measure the delay.
 type Persisted struct{}
 
-// Barrier asks for proof of leadership that is newer than the barrier itself (linearizable ListOffsets(latest)).
-// Its answer is BarrierResult.
+// Barrier asks the leader to confirm with a majority that it still leads after this event has arrived.
+// That makes a read of the latest offset (ListOffsets) linearizable. Its answer is a BarrierResult.
 type Barrier struct{ ID RequestID }
 
-// Handoff asks the leader to hand leadership over with a pause (POST /v1/handoff). Its answer, HandoffAccepted or a
-// refusal, comes at once; the progress is in Node.Status.
+// Handoff asks the leader to pass leadership to another voter, pausing writes briefly (POST
+// /v1/handoff). Its answer is a HandoffAccepted, which comes at once and may hold a refusal.
+// Node.Status shows the progress.
 type Handoff struct {
 	ID             RequestID
-	ExpectEpoch    Epoch        // compare-and-set; 0: any
-	Target         ReplicaKey   // None: the best candidate. A zero directory id matches any
-	Candidates     []ReplicaKey // preferred order after Target
+	ExpectEpoch    Epoch        // the request is refused in any other epoch; 0: any epoch
+	Target         ReplicaKey   // NoReplica: the leader chooses; a zero directory id matches any
+	Candidates     []ReplicaKey // the preferred successors after Target, best first
 	MaxPause       time.Duration
 	CatchUpTimeout time.Duration
 	DryRun         bool
@@ -143,7 +144,7 @@ type LearnSnapshot struct{}
 type SnapshotVerified struct {
 	Snapshot OffsetAndEpoch
 	Failed   bool
-	Control  []ControlAt // KRaftVersion and Voters in it, at the last offset that it covers
+	Control  []ControlAt // the snapshot's KRaftVersion and Voters records, at the last offset that it covers
 }
 
 // Reserve reports the disk's free space.
@@ -166,7 +167,7 @@ type Hold struct {
 // (KIP-853). Its answer is an UpgradeResult, sent when the change is committed or rejected.
 type UpgradeKRaft struct {
 	ID          RequestID
-	ExpectEpoch Epoch // compare-and-set; 0: any
+	ExpectEpoch Epoch // the request is refused in any other epoch; 0: any epoch
 	Version     int16
 }
 
@@ -191,8 +192,8 @@ func (Cleaned) event()          {}
 func (LearnSnapshot) event()    {}
 func (SnapshotVerified) event() {}
 
-// Request is an RPC between replicas, in the core's own form. Package wire maps it to and from Kafka's messages,
-// which include checking that topic and partition are the quorum's own.
+// Request is an RPC between replicas, in this package's own form. Package wire converts it to and from
+// Kafka's messages, and checks that their topic and partition are those of the quorum.
 //
 //sumtype:decl
 type Request interface{ request() }
@@ -226,14 +227,14 @@ type (
 	// FetchRequest pulls records and acknowledges all records before Offset.
 	FetchRequest struct {
 		ClusterID        *string
-		Replica          ReplicaKey // None: a reader that is never tracked
+		Replica          ReplicaKey // the sender; the ID None marks a reader that the leader does not track
 		Epoch            Epoch
 		Offset           int64
 		LastFetchedEpoch Epoch
-		HighWatermark    int64 // the sender's; Unknown, or NoHighWatermark below version 18
+		HighWatermark    int64 // as the sender knows it; may be Unknown; NoHighWatermark below version 18
 		MaxWait          time.Duration
 		MaxBytes         int
-		BelowReserve     bool // our tag 4096: the sender's disk is below its reserve
+		BelowReserve     bool // the sender is low on disk space (tagged field 4096, our extension)
 	}
 	// FetchSnapshotRequest asks for bytes of a snapshot (KIP-630).
 	FetchSnapshotRequest struct {
@@ -263,11 +264,11 @@ type (
 		ClusterID *string
 		Voter     ReplicaKey
 	}
-	// ApiVersionsRequest probes an endpoint, for example before it enters the voter set. The core only
-	// sends it.
+	// ApiVersionsRequest probes an endpoint, for example before it enters the voter set. A Node sends this
+	// request, but does not serve it.
 	ApiVersionsRequest struct{}
-	// DescribeQuorumRequest asks the leader for every replica's progress (KIP-836). The core only receives
-	// it.
+	// DescribeQuorumRequest asks the leader for every replica's progress (KIP-836). A Node serves this
+	// request, but never sends it.
 	DescribeQuorumRequest struct{}
 )
 
@@ -293,7 +294,7 @@ type Header struct {
 	Error           ErrorCode // partition-level error
 	Epoch           Epoch
 	Leader          NodeID
-	LeaderEndpoints []Endpoint // all known listeners of Leader; wire picks the one the request came in on
+	LeaderEndpoints []Endpoint // all known listeners of Leader; package wire sends the one that the request used
 }
 
 // Response answers a Request of the matching type.
@@ -319,11 +320,11 @@ type (
 		Diverging     *OffsetAndEpoch // Kafka's DivergingEpoch: Offset is the end offset
 		Snapshot      *OffsetAndEpoch
 
-		// leader side: what to read
-		Offset, End int64 // End <= Offset: no records
+		// On the leader, these fields tell the driver which records to read.
+		Offset, End int64 // the range of offsets; empty if End <= Offset
 		MaxBytes    int
 
-		// follower side: what was received
+		// On the follower, Batches describes the batches that were received.
 		Batches []Batch
 	}
 	// FetchSnapshotResponse describes snapshot bytes without containing them. On the leader, the driver
@@ -351,7 +352,7 @@ type (
 		KRaft *VersionRange // nil: the peer does not offer kraft.version
 	}
 	DescribeQuorumResponse struct {
-		Error         ErrorCode // partition level
+		Error         ErrorCode // the partition-level error
 		Leader        NodeID
 		Epoch         Epoch
 		HighWatermark int64
@@ -361,13 +362,14 @@ type (
 	}
 )
 
-// ReplicaProgress is what the leader knows of one replica. Instants are Unknown (-1) if it never happened.
+// ReplicaProgress is what the leader knows about one replica. LastFetch and LastCaughtUp are Unknown
+// (-1) if the replica has never fetched or caught up.
 type ReplicaProgress struct {
 	Key          ReplicaKey
 	LogEnd       int64
 	LastFetch    Instant
 	LastCaughtUp Instant
-	BelowReserve bool // its disk is below its reserve (our Fetch tag)
+	BelowReserve bool // the replica has reported in its Fetch that it is low on disk space
 }
 
 // headerOf is the header of a response; the zero Header if it has none.

@@ -2,15 +2,18 @@ package raft
 
 import "time"
 
-// A failover is the first election timeout after a follower has given up on its leader, for whatever reason. The other
-// followers give up at about the same time, but in no fixed order, and their logs may differ. So during a failover no
-// rejection is final, and the best candidate goes first (ADR 23):
+// A failover is the period of one election timeout that begins when a follower gives up on its leader,
+// for whatever reason. The other followers give up at about the same time, but in no fixed order, and
+// their logs may differ. So during a failover no rejection is final, and the best candidate goes first
+// (ADR 23):
 //
 //   - A rejected pre-vote is retried, because that voter is about to give up on the leader too.
-//   - A prospective that grants a pre-vote to a better candidate pauses its own round, so that they do not split the vote.
+//   - A prospective that grants a pre-vote to a better candidate pauses its own round, so that they do
+//     not split the vote.
 //   - A candidate that a majority has answered without electing it starts a new round soon.
 //
-// Afterwards the ordinary randomized timers apply, so a voter that alone cannot reach the leader soon becomes quiet.
+// Afterwards the ordinary randomized timers apply. So if only one voter cannot reach the leader, that
+// voter soon stops its rapid retries.
 
 // electionCause is why a campaign began. It selects the counter in ElectionCounts.
 type electionCause uint8
@@ -21,7 +24,8 @@ const (
 	causeFailover
 )
 
-// campaign lasts from giving up on a leader until a leader responds or another candidate starts a new epoch.
+// campaign is the state of a replica's attempt to get elected. The attempt begins when the replica
+// gives up on its leader, and ends when a leader responds or another candidate starts a new epoch.
 type campaign struct {
 	cause       electionCause
 	failoverEnd Instant
@@ -35,7 +39,8 @@ func (n *Node) startFailover() {
 	n.becomeProspective(n.campaign.cause)
 }
 
-// suspectLeader makes a follower grant pre-votes from now on, and campaign no later than at.
+// suspectLeader makes a follower grant pre-votes from now on, and start its campaign by the given
+// instant.
 func (n *Node) suspectLeader(cause electionCause, at Instant) {
 	n.follower.hasFetched, n.campaign.cause = false, cause
 	n.election = min(n.election, at)
@@ -68,14 +73,15 @@ func (n *Node) retryPreVote(c *conn) bool {
 	return true
 }
 
-// yieldTo is called after granting a pre-vote. If the sender has a longer log, or an equal log and a lower id, this replica
-// discards the pre-votes that it has and gives the sender time to win. The order is strict, so two voters never both yield.
+// yieldTo is called after granting a pre-vote. If the sender has a longer log, or an equal log and a
+// lower id, this replica discards the pre-votes that it has collected and gives the sender time to
+// win. Of any two voters exactly one is better by this rule, so they never both yield.
 func (n *Node) yieldTo(r VoteRequest) {
 	if order := r.Last.Compare(n.log.position()); order == 0 && r.Replica.ID > n.cfg.Self.ID {
 		return
 	}
 	if n.role == Follower && n.mayElect() && n.now >= n.election {
-		n.startFailover() // the request arrived just before the Deadline
+		n.startFailover() // the fetch timer has expired, but its Deadline event has not arrived yet
 	}
 	if n.role != Prospective || !n.inFailover() {
 		return
@@ -88,8 +94,9 @@ func (n *Node) yieldTo(r VoteRequest) {
 	}
 }
 
-// resumeFailover is called after rejecting a pre-vote. If this replica gave up on the leader long before the sender did, its
-// own failover is over. It has the longer log, so it starts again.
+// resumeFailover is called after rejecting a pre-vote. If this replica gave up on the leader long
+// before the sender did, its own failover has already ended. But the rejection means that this replica
+// has the longer log, so it starts a new failover.
 func (n *Node) resumeFailover() {
 	gaveUp := n.campaign.failoverEnd != 0 && (n.role == Prospective || n.role == Follower && !n.follower.hasFetched)
 	if gaveUp && !n.inFailover() && n.mayElect() {

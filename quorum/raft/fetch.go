@@ -9,19 +9,19 @@ type followerState struct {
 	// gone clears it.
 	hasFetched bool
 	update     Instant // when the next request about the voter set may be sent
-	updated    bool    // this leader knows the replica's endpoints and directory id
+	updated    bool    // the leader needs no UpdateRaftVoter from this replica, or supports none
 }
 
 // fetchState paces fetching from the leader and the bootstrap servers. At most one Fetch is in flight in total. Every change
 // of role or epoch resets it.
 type fetchState struct {
 	to          NodeID
-	correlation Correlation // in flight; 0: none
+	correlation Correlation // identifies the Fetch in flight; 0 if there is none
 	misses      int         // consecutive fetches that failed or were rejected
 	notBefore   Instant
-	searchUntil Instant // a Fetch to the leader has timed out: use the bootstrap servers until then
-	stalled     bool    // observer only: the next batch would exceed the limit of unsynced bytes
-	hurried     Instant // observer only: it is catching up until then, so flushes are not delayed
+	searchUntil Instant // after a Fetch to the leader times out, bootstrap servers are preferred until then
+	stalled     bool    // an observer must flush before it may append the next batch (see maxGroup)
+	hurried     Instant // until then an observer counts as catching up, and does not delay its flushes
 	probe       bool    // the next Fetch asks for the leader's newest snapshot
 	probing     bool    // the Fetch in flight asks for the leader's newest snapshot
 }
@@ -29,8 +29,9 @@ type fetchState struct {
 // sendFetch sends the next Fetch as soon as possible. A Fetch offset is an acknowledgement, so the log
 // must be durable up to it, unless this replica can never be a voter.
 //
-// A flush may take longer than the leader and the follower wait for each other. So during a flush the
-// follower periodically sends a keep-alive Fetch from its durable end, which acknowledges nothing new.
+// A flush may take longer than the fetch timeout or the leader's check-quorum timeout. So during a
+// flush the follower periodically sends a keep-alive Fetch from the end of its flushed records, which
+// acknowledges nothing new.
 func (n *Node) sendFetch() {
 	f := &n.fetch
 	if f.correlation != 0 {
@@ -72,7 +73,7 @@ func (n *Node) sendFetch() {
 	f.correlation = c.correlation
 }
 
-// fetchTimedOut starts a search at the bootstrap servers.
+// fetchTimedOut starts asking the bootstrap servers for the leader after the Fetch on c has timed out.
 func (n *Node) fetchTimedOut(c *conn) {
 	if c.id == n.state.Leader {
 		n.fetch.searchUntil = n.now.Add(n.cfg.ElectionTimeout)
@@ -80,8 +81,9 @@ func (n *Node) fetchTimedOut(c *conn) {
 	n.probeBootstrap()
 }
 
-// fetchMissed backs off after a Fetch that failed or was rejected. After the leader's first failure a
-// bootstrap server is tried at once; each further miss waits longer.
+// fetchMissed counts a Fetch that failed or was rejected. If wait is set, it delays the next Fetch,
+// for longer after each miss. After the first failure at the leader, wait is false, so that a
+// bootstrap server is tried at once.
 func (n *Node) fetchMissed(wait bool) {
 	f := &n.fetch
 	if f.misses++; wait {
@@ -89,10 +91,11 @@ func (n *Node) fetchMissed(wait bool) {
 	}
 }
 
-// leaderHeard returns a follower to its leader after a BeginQuorumEpoch, which shows that the leader
-// is alive and misses its fetches. A Fetch in flight to a bootstrap server is abandoned: that server
-// may be down, and the leader could lose its majority before the request times out. The follower stays
-// with the bootstrap servers if all of the leader's addresses keep failing.
+// leaderHeard makes a follower fetch from its leader again after a BeginQuorumEpoch. That request
+// shows that the leader is alive and receives no fetches from this follower. A Fetch in flight to a
+// bootstrap server is abandoned: that server may be down, and the leader could lose its majority
+// before the request times out. The follower stays with the bootstrap servers if all of the leader's
+// addresses keep failing.
 func (n *Node) leaderHeard() {
 	f := &n.fetch
 	if n.hasBootstrapServers() && n.addrs.Lost(n.state.Leader.peer()) {
@@ -185,12 +188,14 @@ func (n *Node) leaderAnswered() {
 	n.refusedSince, n.contradiction = Instant(Unknown), ""
 }
 
-// onFetchResponse handles the response to a Fetch from offset from.
+// onFetchResponse handles the response to a Fetch. The parameter from is the offset that was
+// requested.
 func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r FetchResponse) {
 	keepAlive := from < n.log.end
 	followed := n.role == Follower
 	if !n.fetchAnswered(c, correlation, &r.Header) {
-		// The response that revealed the leader may be the only one that this process gets from it.
+		// If this response has revealed the leader, record its high watermark now, because this process may
+		// never get another response from that leader.
 		found := !followed && n.role == Follower && r.TopError == NoError && r.Error == NoError
 		if found && r.HighWatermark > n.log.end {
 			n.learnCommitted(r.HighWatermark, r.Diverging != nil)
@@ -208,11 +213,13 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r F
 		n.onSnapshotFound(r.Snapshot)
 	case r.Snapshot != nil:
 		if keepAlive && n.log.holds(*r.Snapshot) {
-			n.fetch.misses = 0 // the leader's log now starts between the durable end and the end of this log
+			// The leader has deleted the records at the keep-alive's offset, but this log already reaches the
+			// snapshot's end. No download is needed.
+			n.fetch.misses = 0
 			break
 		}
 		if !n.acceptSnapshot(*r.Snapshot) {
-			n.fetchMissed(true) // the snapshot is implausible: let the fetch timer run
+			n.fetchMissed(true) // the snapshot is implausible, so the fetch timer is not restarted
 			return
 		}
 		n.fetch.misses = 0
@@ -225,8 +232,9 @@ func (n *Node) onFetchResponse(c *conn, correlation Correlation, from int64, r F
 			n.fetch.misses = 0
 		}
 	case keepAlive:
-		// The follower already has these records. The response confirms only that the logs match up to the
-		// requested offset. Later records may be from another leader, even if they have been flushed since.
+		// The follower already has the records that a keep-alive returns. The response confirms only that the
+		// logs match up to the requested offset, so the high watermark must not pass that offset. Later local
+		// records may be from another leader, even if they have been flushed since.
 		n.fetch.misses = 0
 		if r.HighWatermark >= 0 {
 			n.follow(min(r.HighWatermark, max(from, n.highWatermark)))
@@ -270,14 +278,17 @@ func (n *Node) foreignLog(batches []Batch) bool {
 	return false
 }
 
-// appendFetched appends the leading batches that continue the log. It stops at the first that does
-// not: the leader may have been overwriting those bytes, or a newer leader may have written them.
+// appendFetched appends the fetched batches, and stops at the first one that does not continue the
+// log. Such a batch can arrive if the sender's log was being overwritten while it was read, or if a
+// newer leader wrote the batch.
 func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 	if len(batches) == 0 {
 		return
 	}
 	if n.belowReserve {
-		n.fetch.notBefore = n.now.Add(n.cfg.safeFetchPause()) // keep the leader informed, but store nothing
+		// The disk is nearly full, so drop the batches. Keep fetching slowly, so that the leader still hears from
+		// this replica.
+		n.fetch.notBefore = n.now.Add(n.cfg.safeFetchPause())
 		return
 	}
 	a := Append{Fetched: correlation, Base: n.log.end}

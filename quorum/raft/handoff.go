@@ -25,12 +25,12 @@ const (
 type handoffState struct {
 	status     HandoffStatus
 	candidates []ReplicaKey
-	began      Instant // on the successor: when EndQuorumEpoch arrived
-	deadline   Instant // of the current phase
+	began      Instant // when the handoff began, or on the successor when EndQuorumEpoch arrived
+	deadline   Instant // when the current phase times out
 	maxPause   time.Duration
 	fetched    bool // the target has fetched since the start, so it is alive
 	reached    bool // the target has responded to a probe, so it will receive the resignation
-	misses     int  // failed probes
+	misses     int  // number of failed probes of the target
 }
 
 func (t *handoffState) active() bool {
@@ -178,7 +178,7 @@ func (n *Node) convergeOrPause() {
 		n.abortHandoff(fmt.Sprintf("node %d is not a voter any more", t.status.Target.ID))
 		return
 	}
-	if p.belowReserve { // reported since the handoff began; if all disks are full, staying is better
+	if p.belowReserve { // the target's disk has filled up since the handoff began
 		n.abortHandoff(fmt.Sprintf("the disk of node %d is below its reserve", p.key.ID))
 		return
 	}
@@ -213,9 +213,9 @@ func (n *Node) convergeOrPause() {
 	}
 }
 
-// maxTargetProbes is how many probes of the target may fail before the handoff is aborted. With
-// back-off that takes a third of a second if connections are refused, and the handoff's whole timeout
-// if packets are dropped.
+// maxTargetProbes is how many probes of the target may fail before the handoff is aborted. If the
+// target refuses connections, the probes and their back-off take about a third of a second. If packets
+// are dropped, the handoff times out first.
 const maxTargetProbes = 4
 
 // probeTarget checks that the leader can reach the target before resigning. The target's fetches prove
@@ -263,7 +263,7 @@ func (t *handoffState) lostLeadership(n *Node) {
 // succeed records that a resigning leader has named this replica as its first successor.
 func (t *handoffState) succeed(n *Node, r EndQuorumEpochRequest) {
 	if t.status.Phase == HandoffResigned && t.status.FromEpoch == r.Epoch {
-		return // repeated
+		return // a repeated EndQuorumEpoch
 	}
 	*t = handoffState{
 		status: HandoffStatus{Phase: HandoffResigned, From: r.Leader, Target: n.cfg.Self, To: None, FromEpoch: r.Epoch},
@@ -271,14 +271,17 @@ func (t *handoffState) succeed(n *Node, r EndQuorumEpochRequest) {
 	}
 }
 
-// measureGap ends the write gap when the high watermark has passed the start of the next leader's epoch.
+// measureGap records how long a handoff has interrupted writes, and whether the target was elected.
+// The interruption ends when the first record of the next leader's epoch commits.
 func (n *Node) measureGap() {
 	t := &n.handoff
 	if n.state.Epoch <= t.status.FromEpoch || n.role != Leader && n.role != Follower {
 		return
 	}
 	if t.status.From != n.cfg.Self.ID && t.status.Target.ID != n.state.Leader {
-		*t = handoffState{} // only the old leader knows whether this was a handoff or a lost majority
+		// This replica was named as the successor, but another one was elected. Record no failed handoff: only the
+		// old leader knows whether it resigned for a handoff or because it had lost its majority.
+		*t = handoffState{}
 		return
 	}
 	t.status.To, t.status.ToEpoch = n.state.Leader, n.state.Epoch

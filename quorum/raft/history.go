@@ -9,10 +9,10 @@ import (
 // two logs diverge.
 type logHistory struct {
 	start, end int64
-	// epochs holds, ascending, each epoch with its first offset. The last one may start at end: a leader's epoch exists
-	// before its first record does.
+	// epochs holds each epoch with its first offset, in ascending order. The last epoch may still be
+	// empty, because a leader starts its epoch before it writes the first record.
 	epochs           []OffsetAndEpoch
-	latest, earliest *OffsetAndEpoch // newest and oldest snapshot other than 0-0
+	latest, earliest *OffsetAndEpoch // the newest and the oldest snapshot, not counting the bootstrap checkpoint
 }
 
 func newLogHistory(l LogState) (logHistory, error) {
@@ -27,7 +27,8 @@ func newLogHistory(l LogState) (logHistory, error) {
 		h.earliest = h.latest
 	}
 	if h.start > 0 {
-		// The segments may begin earlier, but only a snapshot records the epoch before its end offset.
+		// The segments may begin earlier, but the log must start where a snapshot ends: only a snapshot tells
+		// the epoch of the record before the start.
 		h.start = max(h.start, h.earliest.Offset)
 	}
 	if h.latest != nil && h.latest.Offset > h.end {
@@ -57,8 +58,8 @@ func (h *logHistory) position() OffsetAndEpoch {
 	return OffsetAndEpoch{Offset: h.end, Epoch: h.lastEpoch()}
 }
 
-// assign records that epoch begins at start. It drops entries with a later epoch or offset, which a
-// truncation can leave behind.
+// assign records that an epoch begins at the given offset. It drops entries with a later epoch or
+// offset, which a truncation can leave behind.
 func (h *logHistory) assign(epoch Epoch, start int64) {
 	if n := len(h.epochs); n > 0 && h.epochs[n-1].Epoch == epoch && h.epochs[n-1].Offset <= start {
 		return
@@ -69,7 +70,8 @@ func (h *logHistory) assign(epoch Epoch, start int64) {
 	h.epochs = append(h.epochs, OffsetAndEpoch{Offset: start, Epoch: epoch})
 }
 
-// truncate cuts the log to end. It also drops the epoch of a leader that never wrote: its start is at the end.
+// truncate cuts the log at the given offset. It also drops an epoch that starts exactly there, such as
+// that of a leader that never wrote a record.
 func (h *logHistory) truncate(end int64) {
 	h.end = min(h.end, end)
 	for n := len(h.epochs); n > 0 && h.epochs[n-1].Offset >= end; n-- {
@@ -100,7 +102,8 @@ func (h *logHistory) at(offset int64) (Epoch, bool) {
 	return 0, false
 }
 
-// epochBefore returns the epoch of the record before an offset of the log, or of its end.
+// epochBefore returns the epoch of the record at offset-1. The offset must be within the log or at its
+// end.
 func (h *logHistory) epochBefore(offset int64) Epoch {
 	if epoch, ok := h.at(offset - 1); ok {
 		return epoch
@@ -128,17 +131,20 @@ func (h *logHistory) endOf(epoch Epoch) OffsetAndEpoch {
 	}
 }
 
-// validate checks a follower's position. Both results are nil if the follower's log is a prefix of
-// this one.
+// validate compares a follower's position with this log. It returns the point at which the logs
+// diverge, or the snapshot that the follower must download. Both are nil if the follower's log is a
+// prefix of this one.
 func (h *logHistory) validate(offset int64, epoch Epoch) (diverging, snapshot *OffsetAndEpoch) {
 	switch {
-	case offset == 0 && h.latest != nil: // LearnSnapshot relies on this, and an empty replica catches up faster from a snapshot
+	// An empty replica catches up faster from a snapshot. LearnSnapshot also relies on this case to find the
+	// newest snapshot.
+	case offset == 0 && h.latest != nil:
 		return nil, h.latest
 	case h.start == 0 && offset == 0:
 		return nil, nil
 	}
-	// A log that starts at 0 can check every position. Kafka would send a snapshot even then to a follower
-	// that missed the snapshot's epoch.
+	// Only a log that no longer starts at 0 needs to send a snapshot; a complete log can be compared with
+	// any position. Kafka sends one even then, if the follower's last epoch is older than the snapshot's.
 	if s := h.earliest; h.start > 0 && (offset < h.start || offset == h.start && epoch != s.Epoch || epoch < s.Epoch) {
 		return nil, h.latest
 	}

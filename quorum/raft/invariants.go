@@ -2,7 +2,7 @@ package raft
 
 import "fmt"
 
-// before is the state at the start of a step, for comparison with its end.
+// before holds the state at the start of a step. Node.check compares it with the state at the end.
 type before struct {
 	state         ElectionState
 	role          Role

@@ -67,7 +67,8 @@ func (n *Node) membershipRequest() Request {
 		// The voter set has this node id with the directory id of a lost disk. Remove that entry first.
 		return RemoveRaftVoterRequest{ClusterID: &n.cfg.ClusterID, Voter: entry.Key}
 	default:
-		// Ask for the response at append time, because this replica's next Fetch may be needed for the commit.
+		// AckWhenCommitted stays false: this replica does not fetch while it waits for the response, and the
+		// commit may need its next Fetch.
 		return AddRaftVoterRequest{ClusterID: &n.cfg.ClusterID, Voter: n.cfg.Self, Endpoints: n.cfg.Endpoints}
 	}
 	return UpdateRaftVoterRequest{ClusterID: &n.cfg.ClusterID, Epoch: n.state.Epoch, Voter: n.ownEntry()}
@@ -82,8 +83,8 @@ func (n *Node) leaderMoved() bool {
 	return voter && ok && !said.same(known) && n.voters.version() > 0
 }
 
-// endpointProbe is the destination id of the connection that only checks which member is at an
-// address.
+// endpointProbe is the destination id of a separate connection, on which a follower checks that its
+// leader responds at a newly advertised address.
 const endpointProbe NodeID = -1 << 30
 
 // confirmEndpoint returns a request that updates the leader's entry, once the leader has responded at
@@ -114,7 +115,8 @@ func moved(endpoints []Endpoint, to Endpoint) []Endpoint {
 
 func (n *Node) onUpdateVoterResponse(c *conn, r UpdateRaftVoterResponse) {
 	if r.Error == NoError {
-		r.Error, r.TopError = r.TopError, NoError // this RPC has one error code for both levels
+		// UpdateRaftVoter has only one error code, which may have arrived in either field. Keep it in Error.
+		r.Error, r.TopError = r.TopError, NoError
 	}
 	if r.Error == InvalidRequest {
 		return // the leader rejects these endpoints, which is not fatal
@@ -124,8 +126,8 @@ func (n *Node) onUpdateVoterResponse(c *conn, r UpdateRaftVoterResponse) {
 	}
 	switch r.Error {
 	case NoError:
-		// The record arrives with a later Fetch. If the leader fails before that, the request is sent to the
-		// next leader.
+		// The updated voter set arrives with a later Fetch. If the leader fails before that, this replica
+		// sends the request again to the next leader.
 		n.follower.updated = true
 		n.follower.hasFetched = true
 		n.election = n.fetchTimeout()

@@ -44,14 +44,20 @@ func (n *Node) onReserve(r Reserve) {
 	})
 }
 
-// diskHandoffAt returns when the leader should hand off because of its disk, or Never. A disk is slow
-// if a flush has run for a fetch timeout while a majority of the other voters stored the same records
-// in a third of that time. Without such a majority no voter would do better; and when all disks are
-// slow, one is rarely three times as slow as the rest.
+// diskHandoffAt returns when the leader should hand off because its disk is nearly full or slow, or
+// Never.
+//
+// The disk counts as slow if the other voters have already committed all records that the leader is
+// still flushing. Otherwise no other voter is known to be faster. The handoff is then due once the
+// flush has lasted both
+//   - a fetch timeout, and
+//   - slowFactor times as long as the other voters needed. This avoids handoffs when all disks are
+//     slow.
 func (l *leaderState) diskHandoffAt(n *Node) Instant {
 	switch {
-	case n.highWatermark == Unknown || n.voters.offset() >= n.highWatermark: // a handoff cannot start before the epoch and the voter set are committed
-	case l.change != nil && !n.full: // finish the voter change: its record fits into the reserve
+	// A handoff cannot start before the epoch's first record and the voter set are committed.
+	case n.highWatermark == Unknown || n.voters.offset() >= n.highWatermark:
+	case l.change != nil && !n.full: // finish the voter change first: the disk still has room for its record
 	case n.belowReserve:
 		return n.now
 	case n.flushing && n.flushed < n.log.end && n.highWatermark == n.log.end:
@@ -77,12 +83,12 @@ func (n *Node) leaveForDisk() {
 	n.beginHandoff(Handoff{CatchUpTimeout: n.cfg.FetchTimeout}, target)
 }
 
-// slowFactor is how many times slower than the other voters' a leader's flush must be to cause a
-// handoff.
+// slowFactor is how many times longer than the other voters a leader must take to store the same
+// records before it hands off.
 const slowFactor = 3
 
 // stopCampaign abandons a campaign on a full disk, since the winner must write a record to start its
-// epoch. The vote stays recorded.
+// epoch. A candidate's vote for itself stays recorded.
 func (n *Node) stopCampaign() {
 	switch n.role {
 	case Prospective:
@@ -140,9 +146,9 @@ func (n *Node) leave() {
 	n.becomeResigned(n.leader.successors(n, nil))
 }
 
-// maybeStop lets the process exit. An observer, a follower or a sole voter exits at once. A former
-// leader exits when its parked writes are answered and the write gap is measured. Every replica exits
-// at the shutdown deadline.
+// maybeStop decides whether a replica that is shutting down may exit. An observer, a follower or a
+// sole voter exits at once. A former leader first answers its pending writes, and measures how long
+// its handoff has interrupted writes. Every replica exits at the shutdown deadline.
 func (n *Node) maybeStop() {
 	if !n.stopping() || n.stopped {
 		return
@@ -153,7 +159,7 @@ func (n *Node) maybeStop() {
 		case n.role == Leader && !n.alone():
 			return
 		case n.electable() && !n.alone() && n.role != Follower:
-			return // there is no leader yet, and this vote may be needed
+			return // there is no leader yet, and the election may need this replica's vote
 		case len(n.proposals.held) > 0 || len(n.proposals.appended) > 0:
 			return
 		case n.handoff.status.Phase == HandoffResigned && n.handoff.status.From == n.cfg.Self.ID && n.role == Follower:

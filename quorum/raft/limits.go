@@ -2,23 +2,25 @@ package raft
 
 import "math"
 
-// Epochs never decrease and each election uses one, so a single message with the last epoch would stop
-// the quorum permanently. A replica therefore accepts any epoch in the lower half of the range, which
-// is more than any quorum needs, but only limited steps in the upper half.
+// Epochs never decrease and each election needs a new one, so a single message with the largest epoch
+// would stop the quorum permanently. A replica therefore accepts any epoch up to freeEpochs, which is
+// more than any quorum needs. Above that, one message may raise its epoch only by a limited step.
 const (
 	freeEpochs Epoch = 1 << 30
 	maxEpoch   Epoch = math.MaxInt32 // no replica campaigns in it
 
-	// requestLeap is the largest step for a request, which any peer can send. A replica that is further
-	// behind learns the epoch from the responses to its own requests.
+	// requestLeap is the largest step by which a request may raise the epoch. It is small because any peer
+	// can send a request. A replica that is further behind learns the epoch from the responses to its own
+	// requests.
 	requestLeap Epoch = 100
-	// answerLeap is the largest step for a response, since an address may lead to another quorum. It
-	// allows for many recoveries, each of which skips a million epochs.
+	// answerLeap is the largest step by which a response may raise the epoch. Responses need a limit too,
+	// since an address may lead to another quorum. The limit allows for many quorum recoveries, each of
+	// which skips a million epochs.
 	answerLeap Epoch = 1 << 26
 )
 
-// maxOffset is the largest log end accepted from a leader. Appends can never exhaust the remaining
-// offsets.
+// maxOffset is the largest log end accepted from a leader. It leaves so many offsets free that appends
+// can never overflow an int64.
 const maxOffset int64 = 1 << 62
 
 // tooFarAhead reports whether an epoch is implausibly far ahead.

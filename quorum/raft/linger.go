@@ -8,13 +8,14 @@ package raft
 // serveParked notifies every parked fetch of new records or a higher high watermark.
 func (l *leaderState) serveParked(n *Node) {
 	parked := l.parked
-	l.parked = parked[:0] // notify parks each fetch at most once, so it only overwrites those already visited
+	l.parked = parked[:0] // filter in place: notify parks each fetch again at most once
 	for _, f := range parked {
 		l.notify(n, f)
 	}
 }
 
-// notify responds to a fetch that has an update, or parks it for as long as the update can wait.
+// notify is called for a fetch that can get new records or a higher high watermark. It responds at
+// once, or parks the fetch until notifyAt.
 func (l *leaderState) notify(n *Node, f parkedFetch) {
 	f.lingers, f.deadline = true, min(f.deadline, l.notifyAt(n, &f))
 	if n.now >= f.deadline {
@@ -24,14 +25,16 @@ func (l *leaderState) notify(n *Node, f parkedFetch) {
 	l.parked = append(l.parked, f)
 }
 
-// notifyAt returns when a fetch must receive its update.
+// notifyAt returns the latest time at which a fetch must receive the new records or high watermark.
 func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 	linger := Instant(n.cfg.FetchLinger)
 	switch {
 	case linger == 0, l.change != nil, n.handoff.active(), n.stopping():
 		return n.now
 	case f.highWatermark <= max(l.epochStart, n.voters.offset()):
-		return n.now // the previous leader's clients wait for the first commit, and a removed voter for the commit of its removal
+		// The sender does not know yet that the epoch's first record or the newest voter set is committed. The
+		// previous leader's clients wait for the former, and a removed voter waits for the latter.
+		return n.now
 	}
 	if p := l.voter(f.replica); p != nil {
 		if f.offset < n.log.end {
@@ -41,29 +44,31 @@ func (l *leaderState) notifyAt(n *Node, f *parkedFetch) Instant {
 	}
 	i, known := l.observer(f.replica)
 	if !known || f.offset != l.observers[i].servedEnd {
-		return n.now // it is catching up
+		return n.now // the observer is still catching up
 	}
 	interval := linger * Instant(min(1+(len(l.observers)-1)/observersALinger, lingersMax))
 	return (l.observers[i].served/interval + 1) * interval
 }
 
-// The interval grows with the number of observers, which keeps the number of responses per second
-// constant.
+// The interval between responses to an observer grows by one FetchLinger for every observersALinger
+// observers, up to lingersMax times FetchLinger. That bounds the leader's responses per second.
 const (
 	observersALinger = 20
 	lingersMax       = 10
 )
 
-// endLinger sends all delayed updates, because the leader may exit before they are due.
+// endLinger sends all Fetch responses that FetchLinger has delayed, because a leader that is shutting
+// down may exit before they are due.
 func (l *leaderState) endLinger(n *Node) {
 	l.unpark(n, func(f parkedFetch) bool { return f.lingers })
 }
 
-// lingersAFlush is the interval between flushes that no commit waits for, in multiples of FetchLinger.
+// lingersAFlush is the interval between the flushes of an observer-only replica, in multiples of
+// FetchLinger.
 const lingersAFlush = 20
 
-// flushLingers reports whether the next flush can be delayed. No commit depends on the disk of a
-// replica that can never vote, and voters may share that disk.
+// flushLingers reports whether the next flush can be delayed. A replica that can never vote flushes
+// rarely: no commit depends on its flushes, and they would slow down voters that share its disk.
 func (n *Node) flushLingers() bool {
 	due := n.flushBegan.Add(lingersAFlush * n.cfg.FetchLinger)
 	if !n.cfg.ObserverOnly || n.electable() || n.role != Follower || len(n.proposals.appended) > 0 ||

@@ -8,17 +8,17 @@ import (
 
 // This file has the leader's side of voter set changes (KIP-853). Each change adds, removes or updates
 // one voter, so that any majority of the old set overlaps any majority of the new one. Only one change
-// runs at a time, because two such steps together may not overlap.
+// runs at a time, because after two changes the old and new majorities might not overlap.
 
 // change is the voter set change in progress.
 type change struct {
 	id          RequestID
 	kind        ChangeKind
-	voter       Voter // only the key for a removal; empty for an upgrade
+	voter       Voter // the affected voter; only its key for a removal, and empty for an upgrade
 	early       bool  // respond when the record is appended, not when it commits
 	conditional bool  // requested by ChangeVoters
-	replaces    bool  // a removal requested by a replica that wants to replace the voter
-	offset      int64 // of its record; Unknown before it has one
+	replaces    bool  // a removal, requested by a replica with the voter's node id and another disk
+	offset      int64 // offset of the change's record; Unknown until it is appended
 	held        bool  // the record waits to be appended
 	deadline    Instant
 }
@@ -43,9 +43,10 @@ func (n *Node) onRemoveVoter(in Inbound, r RemoveRaftVoterRequest) {
 	n.onChange(r.ClusterID, c)
 }
 
-// awaitsSilence delays the removal of a voter by a replica with the same node id and another disk,
-// until the voter has been silent for a fetch timeout. If the voter fetches meanwhile, it is alive and
-// its node id was copied. It returns true if it has taken over the request.
+// awaitsSilence handles a request to remove a voter that comes from a replica with the same node id
+// and another disk. It delays the removal until the voter has been silent for a fetch timeout. If the
+// voter fetches meanwhile, it is alive, and the requester merely runs with a copy of its node id. The
+// result is true if the request was delayed or rejected here.
 func (n *Node) awaitsSilence(c *change) bool {
 	switch {
 	case !c.replaces:
@@ -65,12 +66,13 @@ func (n *Node) awaitsSilence(c *change) bool {
 func (n *Node) silentAt(key ReplicaKey) Instant {
 	last := n.since
 	if p := n.leader.voter(key); p != nil {
-		last = max(last, p.lastFetch, p.heard) // heard also covers snapshot downloads
+		last = max(last, p.lastFetch, p.heard) // p.heard also counts FetchSnapshot requests
 	}
 	return last.Add(n.cfg.FetchTimeout)
 }
 
-// alive rejects a pending replacement of a voter that has just sent a request.
+// alive is called when a voter has sent a request. If another replica waits to replace that voter (see
+// awaitsSilence), the replacement is rejected.
 func (n *Node) alive(p *progress) {
 	if c := n.leader.change; c != nil && c.replaces && c.probing() && c.voter.Key == p.key {
 		n.endChange(refuseRunningVoter(c))
@@ -111,7 +113,7 @@ func (n *Node) onChange(cluster *string, c *change) {
 	case why.code != NoError:
 	case c.kind == ChangeRemove && n.awaitsSilence(c):
 		return
-	case c.kind == ChangeRemove: // there is nothing to probe
+	case c.kind == ChangeRemove: // a removal has no endpoint to probe
 		n.beginChange(c)
 		n.queueChange(c)
 		return
@@ -145,8 +147,8 @@ func (n *Node) onEndpointConfirmed(c *change) {
 	n.queueChange(c)
 }
 
-// updated counts a voter's UpdateRaftVoter for check-quorum, as Kafka does. An update that is appended
-// restarts the window anyway.
+// updated counts a voter's UpdateRaftVoter as a sign of life for check-quorum, as Kafka does. It is
+// not needed for an update that changes the voter set, since that restarts the check-quorum timer.
 func (n *Node) updated(c *change) {
 	if p := n.leader.voter(c.voter.Key); p != nil {
 		n.leader.markSeen(n, p)
@@ -311,7 +313,7 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	case c.kind == ChangeUpdate && *r.KRaft != c.voter.KRaft:
 		n.endChange(refuse(InvalidRequest, "node %d says kraft.version %v, the listener at %s:%d says %v", key.ID, c.voter.KRaft, e.Host, e.Port, *r.KRaft))
 	case version == 0:
-		n.leader.known = n.leader.known.with(c.voter) // static voters: kept for an upgrade
+		n.leader.known = n.leader.known.with(c.voter) // static voters have no record in the log; keep the entry for an upgrade
 		n.updated(c)
 		n.endChange(refusal{})
 	default:
@@ -360,7 +362,8 @@ func (n *Node) queueChange(c *change) {
 }
 
 // changeAppended records that the change is in the log, and responds if the requester does not wait
-// for the commit. A voter's next Fetch may be needed to commit its own update.
+// for the commit. A voter that updates its own entry must not wait: it does not fetch meanwhile, and
+// the commit may need its Fetch.
 func (n *Node) changeAppended() {
 	c := n.leader.change
 	if c == nil || !c.held {
@@ -388,7 +391,7 @@ func (n *Node) endChange(why refusal) {
 		n.proposals.withdraw()
 	}
 	if c.offset != Unknown && c.early {
-		return // answered before
+		return // changeAppended has already responded
 	}
 	n.answerChange(c, why)
 }
@@ -440,7 +443,7 @@ func (n *Node) answerChange(c *change, why refusal) {
 	case ChangeRemove:
 		n.answer(c.id, RemoveRaftVoterResponse{Error: why.code, Message: why.message})
 	case ChangeUpdate:
-		n.answer(c.id, UpdateRaftVoterResponse{n.header(why.code)}) // it has no field for a message
+		n.answer(c.id, UpdateRaftVoterResponse{n.header(why.code)}) // this response has no field for a message
 	case ChangeUpgrade:
 		n.answer(c.id, UpgradeResult{Error: why.code, Message: why.message})
 	}

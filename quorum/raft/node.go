@@ -9,7 +9,8 @@ import (
 )
 
 const (
-	// maxGroup limits the unsynced bytes in the log to one batch group. It is also Kafka's largest batch.
+	// maxGroup is the size limit of a batch group: the batches that are appended together and made durable
+	// by one flush. At most one group is unsynced at a time. The value is also Kafka's largest batch size.
 	maxGroup = 8 << 20
 	// maxHeld limits the bytes of proposals waiting to be appended, including those whose clients have
 	// timed out.
@@ -25,20 +26,20 @@ const (
 // Node is one replica. It is not safe for concurrent use: one goroutine owns it.
 type Node struct {
 	cfg Config
-	now Instant // of the current Step
+	now Instant // the time of the current Step
 
 	role  Role
 	since Instant       // when the role began
 	state ElectionState // what quorum-state holds once the pending Persist is done
-	saved ElectionState // the value of the last Ready.Persist
+	saved ElectionState // the state that the driver was last asked to write, in Ready.Persist
 
 	log        logHistory
 	flushed    int64  // the log is durable up to here
-	generation uint64 // number of truncations
+	generation uint64 // counts truncations, so that a flush that began before one is recognized
 	flushing   bool
 	flushBegan Instant
 	unsynced   int // bytes appended since the last flush ended
-	inFlush    int // the part of unsynced that the running flush covers
+	inFlush    int // how many of the unsynced bytes the running flush covers
 
 	persistBegan Instant
 	persistTook  time.Duration // duration of the last Persist; 0 if it was negligible
@@ -50,7 +51,7 @@ type Node struct {
 	// replica neither votes for a shorter log nor campaigns with one. This matters after a disk rollback,
 	// when the voters that lack committed records could be a majority.
 	missingCommitted OffsetAndEpoch
-	savedMissing     OffsetAndEpoch // the value of the last Ready.Lacks
+	savedMissing     OffsetAndEpoch // the value of missingCommitted that the driver was last asked to store
 	learnedCommitted bool           // this process has received a high watermark from a leader
 	ownEpochs        ownEpochs
 
@@ -58,21 +59,23 @@ type Node struct {
 	// only the leader's id is known.
 	leaderEndpoints []Endpoint
 	distrustUntil   Instant   // this epoch's leader is not followed before this instant
-	contradiction   string    // how that leader contradicts locally committed records
-	foreignLeader   string    // the last leadership claim that was rejected
-	rollback        *WentBack // the last voter whose disk was rolled back: a follower of this replica, or this replica
-	refusedSince    Instant   // the leader has rejected every request since then, not counting long pauses; Unknown if it has not
-	refusedLast     Instant   // the time of the last rejection
+	contradiction   string    // how the distrusted leader contradicts locally committed records
+	foreignLeader   string    // describes the last claim of leadership that was rejected as impossible
+	rollback        *WentBack // the last disk rollback detected, of a follower or of this replica
+	// refusedSince is when the leader began to reject every request of this replica, or Unknown. It is moved
+	// forward by long pauses between requests. See Node.refused.
+	refusedSince Instant
+	refusedLast  Instant // when the leader last rejected a request
 	// election is when the replica campaigns next. On a follower it is the fetch timer; a leader does not use it.
 	election Instant
 
-	follower  followerState // Follower
-	fetch     fetchState    // Follower, Unattached, Prospective; Resigned once removed
-	download  *download     // Follower; nil: none
-	tally     tally         // Prospective, Candidate
+	follower  followerState // used only as Follower
+	fetch     fetchState    // used in every role but Leader
+	download  *download     // a follower's snapshot download; nil if there is none
+	tally     tally         // the votes collected as Prospective or Candidate
 	hold      Hold
 	campaign  campaign
-	leader    *leaderState // Leader, else nil
+	leader    *leaderState // nil in every role but Leader
 	resigned  resignedState
 	proposals proposals
 	handoff   handoffState
@@ -89,7 +92,7 @@ type Node struct {
 
 	deadline Instant
 	ready    Ready
-	taken    bool // Ready was handed out and not yet advanced
+	taken    bool // the driver has called Ready, but not yet Advance
 	dead     bool // a Fatal was handed out: the node ignores all further events
 }
 
@@ -373,7 +376,8 @@ func (n *Node) fatal(reason FatalReason, format string, args ...any) {
 func (n *Node) onFlushed(f Flushed) {
 	if n.flushing {
 		n.flushing = false
-		n.persistTook = min(n.persistTook, 2*time.Duration(n.now-n.flushBegan)) // a Persist is two fsyncs, and the disk may be faster now
+		// A Persist takes two fsyncs. If this flush shows that the disk has become faster, lower the estimate.
+		n.persistTook = min(n.persistTook, 2*time.Duration(n.now-n.flushBegan))
 		n.unsynced, n.inFlush = n.unsynced-n.inFlush, 0
 	}
 	if f.Generation != n.generation {
@@ -396,7 +400,7 @@ const longestPersist = 10 * time.Second
 // onPersisted restarts the timers after a slow write of quorum-state, during which the node could
 // neither send nor receive. It also assumes that the other voters' disks are as slow, and lengthens
 // the election and check-quorum timeouts. Otherwise every candidate would time out before a vote could
-// reach it. A fast write ends the extension.
+// reach it. After a fast write, the timeouts return to normal.
 func (n *Node) onPersisted() {
 	before := n.persistTook
 	n.persistTook = min(time.Duration(n.now-n.persistBegan), longestPersist)
@@ -431,7 +435,8 @@ func (n *Node) startFlush() {
 	}
 }
 
-// append records batches that the Ready will write. Their epochs are already assigned.
+// append adds batches to the Ready for the driver to write, and advances the log's end. The caller has
+// already recorded their epochs in n.log.
 func (n *Node) append(a Append, bytes int) {
 	n.log.end = a.Last + 1
 	n.unsynced += bytes
@@ -449,7 +454,7 @@ func (n *Node) truncate(end int64) {
 		return
 	}
 	if before := n.log.position(); end >= before.Offset {
-		n.log.truncate(end) // may only drop an epoch without records, which the driver must drop too
+		n.log.truncate(end) // removes no record, but may drop an empty epoch, which the driver must drop too
 		if n.log.position() == before {
 			return
 		}

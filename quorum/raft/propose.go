@@ -25,19 +25,20 @@ type proposals struct {
 	held        []proposal
 	heldBytes   int
 	lingerUntil Instant
-	appended    []pendingAppend // by last offset
+	appended    []pendingAppend // the batches that wait for their commit, sorted by last offset
 	parkUntil   Instant         // when a former leader gives up its pending writes; Never otherwise
 }
 
-// onPropose queues a client's batch for releaseHeld, or rejects it. A replica that has just lost leadership still queues
-// batches (see parking), and redirects them when it knows its successor.
+// onPropose queues a client's batch until releaseHeld appends it, or rejects the batch. A replica that
+// has just lost leadership still queues batches (see Node.parking), and redirects their clients when
+// it knows its successor.
 func (n *Node) onPropose(p Propose) {
 	code := NoError
 	switch {
 	case n.role != Leader && !n.parking():
 		code = NotLeaderOrFollower
 	case n.stopping() && n.role == Leader && n.alone():
-		code = NotLeaderOrFollower // it only finishes its pending writes before it exits
+		code = NotLeaderOrFollower // a sole voter that is shutting down accepts no new writes
 	case n.belowReserve:
 		code = KafkaStorageError
 	case p.Records < 1 || p.Bytes < 0:
@@ -109,9 +110,9 @@ func (q *proposals) withdraw() {
 	q.held = slices.DeleteFunc(q.held, func(p proposal) bool { return p.control != nil })
 }
 
-// releaseHeld appends the next batch group. At most one group may be unsynced, so it waits for the
-// previous flush. Parked fetches are served at once, so replication runs in parallel with the new
-// flush.
+// releaseHeld appends the waiting proposals, up to maxGroup bytes. It waits for the previous flush, so
+// that no more than that is ever unsynced. Parked fetches are served at once, so replication runs in
+// parallel with the new flush.
 func (n *Node) releaseHeld() {
 	q := &n.proposals
 	if n.role != Leader || len(q.held) == 0 || n.full || n.flushing || n.flushed < n.log.end || n.handoff.pausing() {
@@ -176,7 +177,8 @@ func (n *Node) finishProposals() {
 	}
 }
 
-// park keeps the pending writes until the next leader decides their fate.
+// park is called when leadership ends. It keeps the clients' pending writes for up to parkTime,
+// because the next leader may still commit them.
 func (q *proposals) park(n *Node) {
 	q.withdraw()
 	q.parkUntil = n.now.Add(parkTime)

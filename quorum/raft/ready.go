@@ -7,25 +7,28 @@ import "time"
 // message that depends on an unfinished flush until it receives Flushed, so a driver only has to keep
 // this order.
 type Ready struct {
-	Persist    *ElectionState  // must be durable before anything below happens
+	Persist    *ElectionState  // write this to quorum-state, durably, before any other work
 	Discard    bool            // abandon the snapshot download, in whatever state
-	Chunk      *Chunk          // add to the download
+	Chunk      *Chunk          // add these bytes to the snapshot download
 	Verify     bool            // verify and fsync the download in the background, then report SnapshotVerified
 	Install    *Install        // install the verified download
 	Truncate   *Truncate       // cut the log
 	EpochStart *OffsetAndEpoch // record in the log's epoch index that a new leader's epoch begins here
 	Appends    []Append        // in order
-	Lacks      *OffsetAndEpoch // a committed position beyond the log's end, or zero: store it durably for LogState.Lacks
-	Flush      bool            // fsync the log in the background, then report Flushed; at most one flush is outstanding
-	Answers    []Answer
-	Sends      []Send
+	// Lacks is a committed position that the log has not reached, or zero once the log has. The driver stores
+	// it durably, and passes it back in LogState.Lacks after a restart.
+	Lacks   *OffsetAndEpoch
+	Flush   bool // fsync the log in the background, then report Flushed; at most one flush is outstanding
+	Answers []Answer
+	Sends   []Send
 
 	HighWatermark int64 // the newest high watermark, or Unknown; notify readers if it grew
 	Stopped       bool  // after Shutdown: the process may exit
 	Fatal         *Fatal
 }
 
-// Truncate cuts the log to Offset. Generation grows by one with each; Flushed repeats it.
+// Truncate cuts the log at Offset. Generation counts the truncations; the driver reports the newest
+// one in Flushed.
 type Truncate struct {
 	Offset     int64
 	Generation uint64
@@ -47,11 +50,12 @@ type Install struct {
 	Generation uint64
 }
 
-// Append is one batch group to write at the log's end. Exactly one of its forms is set.
+// Append describes batches to write at the log's end. Exactly one of Proposal, Fetched and Control is
+// set.
 type Append struct {
-	Proposal RequestID       // a client's batch, stamped with Base and Epoch
-	Fetched  Correlation     // the first Count batches of that fetch response
-	Count    int             // of fetched batches
+	Proposal RequestID       // a client's batch, in which the driver sets Base and Epoch
+	Fetched  Correlation     // the Fetch response whose first Count batches are written
+	Count    int             // number of batches to take from that response
 	Control  []ControlRecord // a control batch that the driver encodes
 	Base     int64
 	Last     int64
@@ -104,24 +108,26 @@ type Destination struct {
 	Port uint16
 }
 
-// FatalReason is the error token of a fault that a retry cannot fix.
+// FatalReason is the machine-readable name of a fault that a retry cannot fix.
 type FatalReason string
 
 // The core's own fatal reasons.
 const (
-	TruncationBelowHW FatalReason = "TRUNCATION_BELOW_HW" // used by package storage; the core stops following a leader that asks for such a truncation
+	// TruncationBelowHW is used only by package storage. A Node does not exit, but stops following a leader
+	// that asks it to truncate committed records.
+	TruncationBelowHW FatalReason = "TRUNCATION_BELOW_HW"
 	InconsistentState FatalReason = "INCONSISTENT_STATE"
 	NotAuthorized     FatalReason = "NOT_AUTHORIZED"
 )
 
-// Fatal asks the driver to exit with this token and message. No other work in the same Ready may be
+// Fatal asks the driver to exit with this reason and message. No other work in the same Ready may be
 // done.
 type Fatal struct {
 	Reason  FatalReason
 	Message string
 }
 
-// Error makes a Fatal the error of New.
+// Error implements error, so that New can return a Fatal.
 func (f *Fatal) Error() string { return f.Message }
 
 // Role is a replica's state (KIP-595, KIP-996).
@@ -154,14 +160,14 @@ type Status struct {
 	LogEnd          OffsetAndEpoch
 	FlushedEnd      int64
 	HighWatermark   int64
-	EpochStart      int64 // leader: offset of its first record, else Unknown
+	EpochStart      int64 // on a leader, the offset of its epoch's first record; else Unknown
 	Voters          VoterSet
 	VotersOffset    int64 // offset of the record Voters came from; -1: bootstrap checkpoint or static
 	KRaftVersion    int16
 	VoterChange     *VoterChange      // leader: the change in progress; nil if none
 	Progress        []ReplicaProgress // leader only; voters, then observers
 	Handoff         HandoffStatus
-	Snapshot        *OffsetAndEpoch // newest one, other than the bootstrap checkpoint
+	Snapshot        *OffsetAndEpoch // the newest snapshot, not counting the bootstrap checkpoint
 	Download        *DownloadStatus // follower: the snapshot download in progress; nil if none
 	BelowReserve    bool            // the disk is below its reserve: appends are refused
 	Full            bool            // the disk has no space to start an epoch, so the replica does not campaign
@@ -192,14 +198,16 @@ const (
 	ChangeAdd     ChangeKind = "Add"
 	ChangeRemove  ChangeKind = "Remove"
 	ChangeUpdate  ChangeKind = "Update"  // a voter's endpoints or kraft.version range
-	ChangeUpgrade ChangeKind = "Upgrade" // of kraft.version, and with it the whole set
+	ChangeUpgrade ChangeKind = "Upgrade" // raises kraft.version, and rewrites the whole voter set
 )
 
 // VoterChange is a change of the voter set that the leader is carrying out.
 type VoterChange struct {
-	Kind   ChangeKind
-	Voter  ReplicaKey // NoReplica for an upgrade
-	Offset int64      // of its record; Unknown while the voter is being probed or the record waits to be appended
+	Kind  ChangeKind
+	Voter ReplicaKey // NoReplica for an upgrade
+	// Offset is the offset of the change's record. It is Unknown while the voter is being probed or the record
+	// waits to be appended.
+	Offset int64
 }
 
 // DownloadStatus is the progress of a snapshot download.
@@ -230,15 +238,17 @@ const (
 
 // HandoffStatus is the newest handoff this replica took part in, as old leader or as successor.
 type HandoffStatus struct {
-	ID         RequestID // of the Handoff event; 0 for one begun by Shutdown
-	Phase      HandoffPhase
-	From       NodeID
-	Target     ReplicaKey
-	To         NodeID // the new leader; None if unknown
-	FromEpoch  Epoch
-	ToEpoch    Epoch
-	Message    string        // why it was aborted
-	Converge   time.Duration // from the request to the pause
-	WriteGap   time.Duration // see MeasuredBy; 0 until measured
-	MeasuredBy string        // "old-leader": pause to the first high watermark beyond the new epoch's start; "successor": EndQuorumEpoch to that
+	ID        RequestID // the ID of the Handoff event; 0 if the leader began the handoff itself
+	Phase     HandoffPhase
+	From      NodeID
+	Target    ReplicaKey
+	To        NodeID // the new leader; None if unknown
+	FromEpoch Epoch
+	ToEpoch   Epoch
+	Message   string        // why it was aborted
+	Converge  time.Duration // how long the target took to catch up before writes were paused
+	WriteGap  time.Duration // how long writes were interrupted; 0 until measured
+	// MeasuredBy says who measured WriteGap. "old-leader" counts from the pause of writes, and "successor"
+	// from the arrival of EndQuorumEpoch. Both stop when the new epoch's first record commits.
+	MeasuredBy string
 }

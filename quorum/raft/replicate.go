@@ -10,21 +10,22 @@ type progress struct {
 	key              ReplicaKey
 	end              int64 // its fetch offset: all earlier records are on its disk; Unknown if it has not fetched
 	lastFetch        Instant
-	leaderEnd        int64   // the leader's log end when the replica first fetched from that offset
-	asked            Instant // the time of that Fetch
+	leaderEnd        int64   // the leader's log end when the replica first fetched from its current offset
+	asked            Instant // when leaderEnd was recorded
 	lastCaughtUp     Instant
-	heard            Instant // its last request as a voter; Unknown if there was none
+	heard            Instant // when the voter last sent a request; Unknown if it has sent none
 	belowReserve     bool
-	identified       bool           // it identifies itself on its connections
+	identified       bool           // the replica states its key in the handshake of its connections
 	lastConn         ConnID         // the connection of its last Fetch
-	maxAcked         int64          // the largest end that a voter has acknowledged
-	suspects         []suspectFetch // its recent fetches from below maxAcked
-	unreachableUntil Instant        // it did not respond as a handoff target, so others are preferred until then
+	maxAcked         int64          // the highest offset that the voter has acknowledged
+	suspects         []suspectFetch // its recent fetches from below maxAcked, which may indicate a disk rollback
+	unreachableUntil Instant        // after failed probes, it is not chosen as a handoff target until then
 	served           Instant        // when its last Fetch was served
 	servedEnd        int64          // the leader's log end at that time
 
-	// For barriers: the connection of the last response, the barrier clock when it was sent, and the clock
-	// value that a later Fetch on the same connection confirmed.
+	// These fields confirm barriers (see onBarrier). conn is the connection of the last Fetch response,
+	// and answered is the value of leaderState.clock when that response was sent. The next Fetch on the
+	// same connection copies answered to confirmed.
 	conn      ConnID
 	answered  uint64
 	confirmed uint64
@@ -44,7 +45,7 @@ type parkedFetch struct {
 	deadline Instant
 
 	highWatermark int64 // as known to the sender
-	lingers       bool  // there is an update for it, which is delayed until the deadline
+	lingers       bool  // a response is available, but FetchLinger delays it until the deadline
 }
 
 type waitingBarrier struct {
@@ -55,21 +56,23 @@ type waitingBarrier struct {
 // leaderState is the state that only a leader has.
 type leaderState struct {
 	epochStart int64 // offset of the first record of its epoch
-	groupStart int64 // where the newest batch group begins
+	groupStart int64 // first offset of the batches that were appended last
 	set        VoterSet
-	voters     []progress // in the order of set
-	observers  []progress // by key
+	voters     []progress // the voters' progress, in the order of the field set
+	observers  []progress // the observers' progress, sorted by key
 
 	checkQuorum Instant // resign at this time, unless a majority fetches first
-	begin       Instant // next round of BeginQuorumEpoch
+	begin       Instant // when to send the next round of BeginQuorumEpoch
 
 	parked   []parkedFetch
-	barriers []waitingBarrier // by clock
-	clock    uint64           // counts barriers
+	barriers []waitingBarrier // the barriers that are not confirmed yet, oldest first
+	clock    uint64           // counts the barriers, and so gives each its number
 	change   *change
 	known    VoterSet // at kraft.version 0: the entries that the voters have reported for themselves
 
-	overtaken    Instant // when the high watermark last rose; used only while the leader's own flush lags behind it
+	// overtaken is when the high watermark last rose. While the leader's own flush is still running, it tells
+	// diskHandoffAt how fast the other voters were.
+	overtaken    Instant
 	handoffRetry Instant // on a full or slow disk: when to try a handoff again
 }
 
@@ -91,7 +94,9 @@ func (l *leaderState) track(n *Node) {
 	for i, p := range old {
 		if v := l.voterIndex(p.key); v >= 0 {
 			if i >= voters {
-				p.end, p.maxAcked = Unknown, Unknown // an observer may acknowledge records before it syncs them, so forget its progress
+				// An observer has become a voter. It may have acknowledged records before it synced them, so forget its
+				// progress.
+				p.end, p.maxAcked = Unknown, Unknown
 			}
 			l.voters[v] = p
 		} else if p.lastFetch != Instant(Unknown) {
@@ -102,10 +107,12 @@ func (l *leaderState) track(n *Node) {
 	l.resetCheckQuorum(n) // the majority has changed, possibly to or from a sole voter
 }
 
-// usualVoters is the capacity of the stack buffers for values.
+// usualVoters is the capacity of the buffers that callers pass to leaderState.values. With up to that
+// many voters, the buffers stay on the stack.
 const usualVoters = 9
 
-// values appends one value for each voter to buf: own for the leader, and of(p) for the others.
+// values appends one value for each voter to buf. The leader's value is the argument own, and the
+// function of computes the others.
 func (l *leaderState) values(n *Node, buf []int64, own int64, of func(*progress) int64) []int64 {
 	self := l.voterIndex(n.cfg.Self)
 	for i := range l.voters {
@@ -188,9 +195,9 @@ func (l *leaderState) window(n *Node) time.Duration {
 	return w
 }
 
-// markSeen records a voter's request for check-quorum. The window starts at the last time that a
-// majority, including the leader, had been seen. Unlike in Kafka, a request never counts for two
-// windows, which would keep a partitioned leader in place for longer.
+// markSeen records a voter's request for check-quorum. The check-quorum window starts at the latest
+// time since which a majority, including the leader, has been heard from. Unlike in Kafka, a request
+// never counts for two windows, which would keep a partitioned leader in place for longer.
 func (l *leaderState) markSeen(n *Node, p *progress) {
 	p.heard = n.now
 	if l.checkQuorum == Never {
@@ -237,7 +244,8 @@ func (l *leaderState) onDeadline(n *Node) {
 	}
 }
 
-// successors orders the other voters for EndQuorumEpoch: those in first, then the rest by log length.
+// successors orders the other voters for EndQuorumEpoch. The voters in the argument first lead the
+// list, and the rest follow in the order of compareForSuccession.
 func (l *leaderState) successors(n *Node, first []ReplicaKey) []ReplicaKey {
 	rest := make([]*progress, 0, len(l.voters))
 	for i := range l.voters {
@@ -300,7 +308,9 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 		if voter {
 			n.alive(p)
 		}
-		l.unpark(n, func(old parkedFetch) bool { return old.replica == r.Replica }) // possibly from another connection
+		// A replica has at most one parked fetch, so complete its previous one, which may be on another
+		// connection.
+		l.unpark(n, func(old parkedFetch) bool { return old.replica == r.Replica })
 		if voter {
 			l.markSeen(n, p)
 			n.advance()
@@ -341,7 +351,9 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 	case p.lastFetch != Instant(Unknown) && r.Offset >= p.leaderEnd:
 		p.lastCaughtUp = max(p.lastCaughtUp, p.asked)
 	}
-	if r.Offset != p.end { // a keep-alive repeats the offset, and must not move the point that the replica has to reach
+	// The replica counts as caught up when it reaches leaderEnd. A keep-alive Fetch repeats the previous
+	// offset, and must not move that goal.
+	if r.Offset != p.end {
 		p.leaderEnd, p.asked = n.log.end, n.now
 	}
 	p.key = r.Replica
@@ -505,7 +517,7 @@ func (l *leaderState) describe(n *Node) (replicas []ReplicaProgress, voters int)
 			replicas = append(replicas, l.observers[i].describe())
 		}
 	}
-	if self < 0 { // it is being removed
+	if self < 0 { // the leader is being removed from the voters, so list it as an observer
 		replicas = append(replicas, own)
 		slices.SortFunc(replicas[voters:], func(a, b ReplicaProgress) int { return a.Key.Compare(b.Key) })
 	}

@@ -77,14 +77,14 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 		if n.electable() {
 			return n.onNamedLeader(epoch)
 		}
-		leader, endpoints = None, nil // the message refers to an earlier replica with this id, whose disk is gone
+		leader, endpoints = None, nil // the message means an earlier replica with this node id, whose disk is gone
 	}
 	switch {
 	case epoch > n.state.Epoch && leaderless && !n.electable():
-		// An observer ignores an epoch without a leader. If it followed a candidate that is cut off from the
-		// other voters into that epoch, the real leader would reject its fetches (UNKNOWN_LEADER_EPOCH), and
-		// an observer cannot move the quorum to a new epoch. A replica that does not know yet that it is a
-		// voter enters the epoch when it is asked for its vote.
+		// An observer ignores an epoch without a leader. The epoch may belong to a candidate that is cut off
+		// from the other voters. If the observer entered it, the real leader would reject the observer's
+		// fetches (UNKNOWN_LEADER_EPOCH), and an observer cannot move the quorum to a new epoch. A replica
+		// that does not know yet that it is a voter enters the epoch when it is asked for its vote.
 	case epoch > n.state.Epoch && leader != None && len(endpoints) > 0:
 		n.becomeFollower(epoch, leader, endpoints)
 	case epoch > n.state.Epoch:
@@ -114,9 +114,10 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 }
 
 // onNamedLeader handles a peer that names this replica as the leader of an epoch that it does not
-// lead. If that is the current epoch, the peer is wrong. If it is a later one, this disk may have been
-// rolled back, so the replica resigns as after any restart. It reports no rollback yet, because the
-// peer may mean another disk with the same node id; detectOwnRollback finds out from the log.
+// lead. If that is the current epoch, the peer is wrong. If it is a later one, this replica may have
+// led it before its disk was rolled back, so it resigns like any restarted leader. It reports no
+// rollback yet, because the peer may mean another disk with the same node id; detectOwnRollback finds
+// out from the log.
 func (n *Node) onNamedLeader(epoch Epoch) bool {
 	if epoch == n.state.Epoch {
 		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, but this node %d is not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)
@@ -144,7 +145,8 @@ func (n *Node) enter(s ElectionState) {
 	n.distrustUntil, n.contradiction, n.refusedSince = 0, "", Instant(Unknown)
 }
 
-// becomeUnattached adopts an epoch without a reachable leader. In the same epoch, leader and vote stay.
+// becomeUnattached moves to an epoch in which no reachable leader is known. If that is the current
+// epoch, its recorded leader and vote are kept.
 func (n *Node) becomeUnattached(epoch Epoch, leader NodeID) {
 	if epoch > n.state.Epoch {
 		n.enter(ElectionState{Epoch: epoch, Leader: leader, Voted: NoReplica})
@@ -198,9 +200,10 @@ func (n *Node) becomeCandidate() {
 	n.maybeWin()
 }
 
-// standForElection requests votes in the current epoch. On a slow or nearly full disk the election
-// timer can be long, so after the usual duration of an election the candidate also searches for a
-// leader. A leader whose voter set lacks this replica never announces itself to it.
+// standForElection requests votes in the current epoch. If the election takes longer than usual, the
+// candidate also starts fetching to search for a leader. A leader whose voter set lacks this replica
+// never announces itself to it, and on a slow or nearly full disk the election timer may not expire
+// for a long time.
 func (n *Node) standForElection() {
 	n.setRole(Candidate)
 	n.tally = newTally(n.voters.current(), n.cfg.Self)
@@ -272,7 +275,8 @@ func (n *Node) losePreVote(timedOut bool) {
 	n.election = n.randomElectionTimeout()
 }
 
-// onLeaderKnown redirects proposals that were never appended to the new leader.
+// onLeaderKnown redirects the clients of waiting proposals to the leader, if this replica now follows
+// one. Proposals that are already in the log keep waiting.
 func (n *Node) onLeaderKnown() {
 	if n.role == Follower {
 		n.proposals.redirect(n)

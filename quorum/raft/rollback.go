@@ -3,10 +3,10 @@ package raft
 import "slices"
 
 // A voter's disk may be rolled back to an older state, or lose flushed records. The voters that lack
-// committed records can then be a majority. The leader detects and reports the rollback. The voter
-// learns which committed records it lacks, and votes only for logs that have them. No other member can
-// detect a rollback of the leader's disk, so that member reports it itself when it fetches records
-// that it must have written.
+// committed records can then be a majority. The leader detects and reports a follower's rollback. The
+// follower learns which committed records it lacks, and votes only for logs that have them. No other
+// member can detect a rollback of the leader's own disk. The former leader reports it itself, when it
+// fetches records that it must once have written.
 
 // suspectFetch is a Fetch from an offset below what its voter had acknowledged.
 type suspectFetch struct {
@@ -30,7 +30,7 @@ func (n *Node) checkRollback(p *progress, offset int64, conn ConnID) bool {
 	}
 	p.end = min(p.end, offset)
 	if conn == p.lastConn {
-		return false // this is the connection, and so the process, that acknowledged the higher offset
+		return false // the same process acknowledged the higher offset, so its disk was not rolled back
 	}
 	i := slices.IndexFunc(p.suspects, func(d suspectFetch) bool { return d.conn == conn && offset < d.maxAcked })
 	if i < 0 {
@@ -53,11 +53,13 @@ func (l *leaderState) majorityHas(offset int64) bool {
 	return have >= l.set.Majority()
 }
 
-// ownEpochs is what a replica knows about the epochs that it has led.
+// ownEpochs is what a replica knows about the epochs that it has led. detectOwnRollback uses it.
 type ownEpochs struct {
-	epoch  Epoch // the last epoch that the replica has led, or an upper bound for it
-	offset int64 // if the previous process was leader: how far this one has fetched records that the previous one wrote
-	bytes  int   // the size of those records
+	epoch Epoch // the last epoch that the replica has led, or an upper bound for it
+	// If this replica was the leader before its restart, offset is the end of the records of that epoch that
+	// it has had to fetch back from others, and bytes is their total size.
+	offset int64
+	bytes  int
 	told   bool
 }
 
@@ -67,8 +69,9 @@ func (n *Node) detectOwnRollback(b Batch) {
 	if was.Leader != None && was.Leader == n.cfg.Self.ID && b.Epoch == was.Epoch && b.BaseOffset >= m.offset {
 		m.offset, m.bytes = b.LastOffset+1, m.bytes+b.Bytes
 	}
-	// A leader replicates a batch group before flushing it, so a power failure can lose one group. Losing
-	// more than two proves a rollback.
+	// A leader replicates up to maxGroup bytes before it flushes them, so a power failure can lose that
+	// much. Having lost more than twice as much proves a rollback. So does a record of this replica's
+	// election in an epoch that it does not remember leading.
 	if !m.told && (m.bytes > 2*maxGroup || b.Epoch > m.epoch && n.opensOwnEpoch(b)) {
 		m.told, n.rollback = true, &WentBack{Voter: n.cfg.Self, Acknowledged: Unknown, End: n.cfg.Log.End}
 	}
@@ -86,7 +89,9 @@ func (n *Node) opensOwnEpoch(b Batch) bool {
 	return ok && change.Leader == self.ID && slices.Contains(change.Granting, self.ID) && entry.Key == self && !self.DirectoryID.IsZero()
 }
 
-// learnCommitted records the leader's high watermark. The record before it is of the leader's epoch.
+// learnCommitted records the leader's high watermark as a committed position, and whether this log
+// lacks it. The position has the leader's epoch, because the record before a high watermark always
+// does.
 //
 // A disk can only be rolled back while no process runs on it. So the first high watermark that a
 // process receives covers everything that the disk may have lost, and only that one is persisted.
@@ -97,8 +102,9 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	}
 	first := !n.learnedCommitted && (n.isVoter() || !n.cfg.ObserverOnly)
 	n.learnedCommitted = true
-	// A persisted position beyond this leader's high watermark is replaced. It was an upper bound for a corrupt
-	// log, or came from the leader of another quorum.
+	// Also replace a persisted position that is beyond this leader's high watermark. Such a position was
+	// only an upper bound, stored when a corrupt log was discarded, or it came from the leader of another
+	// quorum.
 	if first && !n.reaches(n.missingCommitted) || committed.Compare(n.savedMissing) < 0 {
 		if n.savedMissing = n.missingCommitted; n.flushed < n.log.end {
 			n.savedMissing = committed // a power failure can still lose the records; clearMissing waits for the flush
@@ -107,8 +113,8 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	}
 }
 
-// onLateFetch handles the response to a Fetch that has timed out. It may be the only response that
-// this process gets from its leader.
+// onLateFetch takes the high watermark from the response to a Fetch that has timed out. It may be the
+// only response that this process gets from its leader.
 func (n *Node) onLateFetch(r FetchResponse) {
 	ours := r.TopError == NoError && r.Error == NoError && r.Epoch == n.state.Epoch && r.Leader == n.state.Leader
 	if !ours || n.learnedCommitted || r.HighWatermark <= n.log.end || n.role != Follower && n.role != Prospective {
@@ -119,14 +125,16 @@ func (n *Node) onLateFetch(r FetchResponse) {
 	}
 }
 
-// clearMissing removes the persisted position once the missing records are on disk.
+// clearMissing tells the driver to clear the stored Ready.Lacks position, once the log has reached
+// that position and is flushed.
 func (n *Node) clearMissing() {
 	if n.savedMissing.Offset > 0 && n.flushed == n.log.end && n.reaches(n.savedMissing) {
 		n.savedMissing, n.ready.Lacks = OffsetAndEpoch{}, &OffsetAndEpoch{}
 	}
 }
 
-// reaches reports whether the log ends at or after p, in the order that votes use.
+// reaches reports whether the log is at least as up to date as position p, comparing first the epoch
+// and then the offset.
 func (n *Node) reaches(p OffsetAndEpoch) bool { return n.log.position().Compare(p) >= 0 }
 
 // mayHaveVoted reports whether the replica is still in the epoch that it read from disk. A rollback

@@ -12,7 +12,7 @@ import (
 // download is a snapshot being fetched from the leader. Any role change cancels it.
 type download struct {
 	id       OffsetAndEpoch
-	size     int64 // Unknown before the first chunk
+	size     int64 // the snapshot's size in bytes; Unknown before the first chunk
 	position int64 // bytes received
 }
 
@@ -50,10 +50,12 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 // acceptSnapshot starts downloading the snapshot that the leader offers instead of records. It returns
 // false if the offer is implausible.
 //
-// A snapshot must not replace committed records. So one that ends at or below any high watermark known
-// on this disk is rejected: a real leader has those records. Unlike in Kafka, the snapshot need not be
-// ahead of the log in vote order, because a deposed leader's tail may have a higher epoch but fewer
-// records than what was committed instead. A log that contains the snapshot's end needs no snapshot.
+// A snapshot must not replace committed records. So it is rejected if it ends at or below any high
+// watermark known on this disk. It is also rejected if the log already contains the snapshot's end.
+//
+// Unlike in Kafka, the snapshot need not be more up to date than the log by the rule for votes. A
+// deposed leader's uncommitted records may have a higher epoch than the longer run of records that was
+// committed instead.
 func (n *Node) acceptSnapshot(id OffsetAndEpoch) bool {
 	possible := id.Offset > 0 && id.Offset <= maxOffset && id.Epoch >= 0 && id.Epoch <= n.state.Epoch
 	if !possible || id.Offset <= n.everCommitted() || n.log.holds(id) {
@@ -119,9 +121,9 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 	case d.whole(): // any response to a keep-alive shows that the leader is alive
 		n.fetch.notBefore = n.now.Add(n.cfg.keepAliveInterval())
 	case r.Error == SnapshotNotFound, r.Error == NoError && (r.Snapshot.Offset < 0 || r.Snapshot.Epoch < 0):
-		n.dropDownload() // the leader has deleted it: the next Fetch names a newer one
+		n.dropDownload() // the leader has deleted the snapshot; the next Fetch response names a newer one
 	case r.Error == PositionOutOfRange, r.Error == NoError && d.size != Unknown && r.Size != d.size && r.Snapshot == d.id:
-		n.dropDownload() // not the same file as before
+		n.dropDownload() // the leader's snapshot file has changed since the download began
 		n.fetchMissed(true)
 		return
 	case r.Error != NoError:
@@ -129,7 +131,7 @@ func (n *Node) onFetchSnapshotResponse(c *conn, correlation Correlation, r Fetch
 		n.fetchMissed(true)
 		return
 	case r.Snapshot != d.id || r.Position != d.position || r.Bytes < 1 || int64(r.Bytes) > r.Size-r.Position:
-		n.fetchMissed(true) // not what was asked for
+		n.fetchMissed(true) // the response does not match the request
 		return
 	default:
 		n.ready.Chunk = &Chunk{Snapshot: d.id, Position: d.position, Fetched: correlation}
@@ -231,8 +233,8 @@ func (h *logHistory) holds(p OffsetAndEpoch) bool {
 	return ok && epoch == p.Epoch
 }
 
-// trim drops the voter sets and versions that no truncation can restore: all but the last below a
-// committed offset.
+// trim drops the voter sets and kraft.version records that no truncation can bring back into effect.
+// The argument below is a committed offset: of the records before it, only the newest is still needed.
 func (h *voterHistory) trim(below int64, self ReplicaKey) {
 	sets, versions := 0, 0
 	for sets+1 < len(h.sets) && h.sets[sets+1].offset < below {

@@ -30,7 +30,8 @@ func (c *Config) usualElection() time.Duration { return 5 * c.RetryBackoff }
 // longestElection is the upper bound of an ordinary election timer (2 s).
 func (c *Config) longestElection() time.Duration { return 2 * c.ElectionTimeout }
 
-// backoffMax caps the back-off of a failing destination. It keeps a voter without any peer below 50 steps a second (200 ms).
+// backoffMax caps the back-off of a failing destination (200 ms). At this value, a voter that reaches
+// none of its peers handles fewer than 50 events a second.
 func (c *Config) backoffMax() time.Duration { return 10 * c.RetryBackoff }
 
 // backoff is the pause after that many consecutive failures.
@@ -38,8 +39,9 @@ func (c *Config) backoff(failures int) time.Duration {
 	return min(c.RetryBackoff<<min(failures-1, 8), c.backoffMax())
 }
 
-// preVoteRetry is the pause before a rejected pre-vote is sent again in a failover of that age. It starts short, because
-// all followers see a process exit almost at once (2 to 20 ms).
+// preVoteRetry is the pause before a rejected pre-vote is sent again (2 to 20 ms). It grows with age,
+// the time since the failover began. It starts short, because all followers notice the exit of the
+// leader's process at almost the same time.
 func (c *Config) preVoteRetry(age time.Duration) time.Duration {
 	return min(max(age/4, c.RetryBackoff/10), c.RetryBackoff)
 }
@@ -61,8 +63,8 @@ type delayInput struct {
 	lowDisk bool          // free space is below the reserve, and there are other voters
 	persist time.Duration // how long the last write of quorum-state took, if it was slow
 
-	place, successors int           // leaderResigned: the voter's index in the list of successors (or -1), and its length
-	roundTrip         time.Duration // splitVote: of the last response
+	place, successors int           // for leaderResigned: the voter's index among the successors (or -1), and their number
+	roundTrip         time.Duration // for splitVote: how long the last Vote request took
 }
 
 // electionDelay returns how long a voter waits before it campaigns. A voter that is low on disk space lets the others go
@@ -105,7 +107,8 @@ func successorDelay(longest time.Duration, place, count int) time.Duration {
 	return time.Duration(longest.Milliseconds()>>(count-1)<<(place-1)) * time.Millisecond
 }
 
-// campaignAt completes in with the node's state, and returns when the delay ends.
+// campaignAt returns when this replica should start its next campaign. It adds the state of the local
+// disk to the given input.
 func (n *Node) campaignAt(in delayInput) Instant {
 	in.lowDisk, in.persist = n.belowReserve && !n.alone(), n.persistTook
 	return n.now.Add(n.cfg.electionDelay(in, n.cfg.Rand))
@@ -117,7 +120,8 @@ func (n *Node) fetchTimeout() Instant { return n.campaignAt(delayInput{trigger: 
 // randomElectionTimeout draws the election timer of a voter without an active leader.
 func (n *Node) randomElectionTimeout() Instant { return n.campaignAt(delayInput{trigger: noLeader}) }
 
-// shortenElectionTimer ends an extension of the running timer, after the disk has recovered.
+// shortenElectionTimer is called when a slow or nearly full disk has recovered. The running timer was
+// lengthened because of that disk, and is cut back to the normal duration.
 func (n *Node) shortenElectionTimer() {
 	switch {
 	case !n.electable() || n.role == Leader:

@@ -179,7 +179,8 @@ type (
 		Voters   []NodeID
 		Granting []NodeID
 	}
-	// KRaftVersion sets the level of membership rules (control type 5, KIP-853).
+	// KRaftVersion sets kraft.version. Level 1 allows adding and removing voters (control type 5,
+	// KIP-853).
 	KRaftVersion struct{ Version int16 }
 	// Voters replaces the voter set (control type 6, KIP-853).
 	Voters struct{ Set VoterSet }
@@ -189,7 +190,8 @@ func (LeaderChange) control() {}
 func (KRaftVersion) control() {}
 func (Voters) control()       {}
 
-// Batch is what the core knows of a record batch: positions, never payload.
+// Batch describes a record batch by its offsets, epoch and size. A Node never sees the payload of
+// client records.
 type Batch struct {
 	BaseOffset int64
 	LastOffset int64

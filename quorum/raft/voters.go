@@ -11,7 +11,7 @@ type voterHistory struct {
 	static   VoterSet
 	sets     []votersAt
 	versions []versionAt
-	past     bool // a set that has been trimmed contained this replica
+	past     bool // this replica was in a voter set that has been trimmed from the history
 }
 
 type votersAt struct {
@@ -129,9 +129,10 @@ func (n *Node) votersChanged() {
 func (n *Node) isVoter() bool { return n.voters.current().Contains(n.cfg.Self) }
 
 // electable reports whether this replica takes part in elections. A voter does, and so does a former
-// voter whose removal may not be committed. The removal may exist only in this log. The other voters
-// then still need this replica's vote, which it must deny to their shorter logs. So it campaigns under
-// the newest set, without counting itself, in order to replicate the removal (Ongaro's thesis, 4.2.2).
+// voter whose removal may not be committed. If the removal exists only in this replica's log, the
+// other voters still need its vote, but cannot get it because their logs are shorter. So the replica
+// must campaign itself, in order to replicate the removal. It uses the newest voter set and does not
+// count its own vote (Ongaro's thesis, 4.2.2).
 func (n *Node) electable() bool {
 	return n.isVoter() || n.voters.mayCount(n.cfg.Self, n.committed)
 }
@@ -139,9 +140,9 @@ func (n *Node) electable() bool {
 // alone reports whether this replica is the only voter.
 func (n *Node) alone() bool { return n.isVoter() && len(n.voters.current()) == 1 }
 
-// removed reports whether this leader has committed a voter set without itself and must step down. It
-// can never be elected again, so it stays while no majority has all committed records, which can
-// happen after a disk rollback.
+// removed reports whether this leader has committed a voter set without itself and must step down.
+// After a disk rollback, a majority of the voters may lack committed records. The leader then stays
+// until they have caught up, because it can never be elected again to supply those records.
 func (n *Node) removed() bool {
 	return n.role == Leader && !n.isVoter() && n.voters.offset() < n.highWatermark && n.leader.majorityHas(n.highWatermark)
 }
@@ -169,8 +170,9 @@ func (n *Node) ownEntry() Voter {
 	return Voter{Key: n.cfg.Self, Endpoints: n.cfg.Endpoints, KRaft: n.cfg.KRaft}
 }
 
-// entryInPlaceOf returns the leader's own entry with the controller address of old. That address
-// changes only after a follower has reached the leader at the new one (see confirmEndpoint).
+// entryInPlaceOf returns the leader's own entry for the voter set, but keeps the controller address of
+// its previous entry, old. That address changes only after a follower has reached the leader at the
+// new one (see confirmEndpoint).
 func (n *Node) entryInPlaceOf(old Voter) Voter {
 	own := n.ownEntry()
 	if known, ok := Find(old.Endpoints, n.cfg.Listener); ok {

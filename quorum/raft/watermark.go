@@ -13,8 +13,9 @@ func quorumValue(voters []int64) int64 {
 	return voters[len(voters)-1-len(voters)/2]
 }
 
-// commitPoint is the high watermark rule: what a majority holds on disk is committed once it includes the first record of
-// the leader's own epoch. Older records commit only through it (the Raft paper's figure 8). It never falls.
+// commitPoint returns the new high watermark, which is never below the current one. Records are
+// committed when a majority has them on disk together with the first record of the leader's own epoch.
+// Records of older epochs never commit without that record (see figure 8 of the Raft paper).
 func commitPoint(current, epochStart int64, flushed []int64) int64 {
 	if reached := quorumValue(flushed); reached > epochStart && reached > current {
 		return reached

@@ -23,7 +23,7 @@ import (
 // Peer is a node id, or Bootstrap.
 type Peer int32
 
-// Bootstrap stands for whichever member can name the leader.
+// Bootstrap is the pseudo-peer whose addresses are the bootstrap servers.
 const Bootstrap Peer = -2
 
 // Addr is a host and port.
@@ -47,11 +47,11 @@ type entry struct {
 	peer  Peer
 	addr  Addr
 	rank  rank
-	stamp uint64 // orders the entries of one rank: when it was last seen, or last demoted
+	stamp uint64 // Book.clock when the entry was last seen or demoted; orders the entries of one rank
 
-	failures   int  // consecutive
+	failures   int  // number of consecutive failures
 	refused    bool // the last failure was a refused connection
-	responded  bool // at some time
+	responded  bool // the peer has responded at this address at some time
 	identified bool // a response from this address has carried the peer's identity
 }
 
@@ -91,10 +91,11 @@ func (b *Book) Announced(p Peer, a Addr) {
 	works := b.any(p, func(e entry) bool { return e.responded && e.rank == usable })
 	switch e := b.find(p, a); {
 	case works && e == nil:
-		b.add(p, a).stamp = 0 // no reason to leave an address that works
+		b.add(p, a).stamp = 0 // rank the new address behind the one that works
 	case !works && e != nil && e.refused:
-		// The refusal may predate the leader's restart. Until this address is tried again, a refusal at another one must not
-		// be taken for the leader's exit.
+		// The address may have refused connections only because the leader was restarting, so make it usable
+		// again. Until it has been tried, a refusal at another address must not be taken as a sign that the
+		// leader has exited.
 		e.rank, e.responded, e.refused = usable, false, false
 	}
 }
@@ -113,7 +114,8 @@ func (b *Book) Responded(p Peer, a Addr, identified bool) {
 	e.failures, e.refused, e.responded, e.identified = 0, false, true, e.identified || identified
 }
 
-// Shared records a response from a peer at a name that may stand for several peers. The peer's own addresses go first.
+// Shared records a response from a peer at an address that may lead to several peers, such as the name
+// of a Service. That address ranks below the peer's own usable ones.
 func (b *Book) Shared(p Peer, a Addr) {
 	if e := b.find(p, a); e == nil || e.rank != usable {
 		e = b.add(p, a)
@@ -156,7 +158,8 @@ func (b *Book) EverResponded(p Peer, a Addr) bool {
 	return e != nil && e.responded
 }
 
-// Confirmed reports whether a peer responds at an address. A peer that identifies itself must have done so there.
+// Confirmed reports whether a peer is known to respond at an address. If the peer has stated its
+// identity at any address, it must have stated it at this one too.
 func (b *Book) Confirmed(p Peer, a Addr) bool {
 	e := b.find(p, a)
 	return e != nil && e.responded && e.rank == usable && (e.identified || !b.any(p, func(e entry) bool { return e.identified }))
@@ -173,7 +176,7 @@ func (b *Book) Lost(p Peer) bool {
 	return known && !b.any(p, func(e entry) bool { return e.failures < 2 })
 }
 
-// Describe lists a peer's addresses for a message.
+// Describe lists a peer's addresses for an error message.
 func (b *Book) Describe(p Peer) string {
 	var all []string
 	for _, e := range b.entries {
