@@ -5,10 +5,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// admit checks the conditions of a batch that is not a duplicate. If it returns false, it takes care of the response.
+// admit checks the conditions of a conditional write that is not a duplicate. If it returns false, it
+// has rejected the batch, and the caller must not respond.
 //
-// The core may hold an admitted batch through an election. The check stays valid then: the core drops held batches as soon as
-// this member follows another leader, so it appends them only to the log that they were checked against.
+// The raft core may keep an admitted batch queued through an election. The check stays valid then: the
+// core drops queued batches as soon as this member follows another leader, so it appends them only to
+// the log that they were checked against.
 func (r *Replica) admit(e Produce) bool {
 	if len(e.Batch.conditions) == 0 {
 		return true

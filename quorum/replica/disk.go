@@ -64,7 +64,8 @@ func (r *Replica) receive(e Fetched) {
 		if batches[0].BaseOffset >= r.log.End() {
 			err = r.continues(batches[0])
 		}
-		if err != nil || batches[0].BaseOffset < r.log.End() { // a duplicate of batches that are being flushed
+		// If the batches start before the log's end, they repeat records that are still being flushed.
+		if err != nil || batches[0].BaseOffset < r.log.End() {
 			batches, size = nil, 0
 		}
 	}
@@ -85,11 +86,12 @@ func (r *Replica) receive(e Fetched) {
 
 // batchStart returns the base offset of the batch that contains offset, or offset itself if the log
 // does not contain it. The log can only be truncated between batches. This quorum's leader never asks
-// for anything else, but another quorum's leader might.
+// for a truncation inside a batch, but another quorum's leader might.
 func (r *Replica) batchStart(offset int64) int64 {
 	start, found := offset, errors.New("found")
 	if offset > r.log.Start() && offset < r.log.End() {
-		_ = r.log.Walk(offset, r.log.End(), func(b record.Batch) error { // Truncate reports an unreadable log
+		// A read error can be ignored here: the truncation that follows reports it.
+		_ = r.log.Walk(offset, r.log.End(), func(b record.Batch) error {
 			start = min(b.BaseOffset, offset)
 			return found
 		})
@@ -136,7 +138,8 @@ func (r *Replica) checkSpace() {
 	if before == r.measureSpace() {
 		return
 	}
-	r.reserveChanged, r.snapshots.clean = true, r.now // checkpoints that were kept for downloads may have to go now
+	// Apply retention now: snapshots that were kept only for peers' downloads may have to be deleted.
+	r.reserveChanged, r.snapshots.clean = true, r.now
 	if err := r.rollIfLowOnSpace(); err != nil {
 		r.fail(fatalOf("roll the segment", err))
 	}
@@ -147,8 +150,9 @@ func (r *Replica) checkSpace() {
 	}
 }
 
-// measureSpace updates the free space. If the file system cannot report it, a failing write will
-// reveal a full disk.
+// measureSpace measures the free space, and returns whether the disk is below its reserve or full. It
+// also recreates the ballast file if that was deleted. If the file system cannot report its free
+// space, a missing ballast file is the only sign of a full disk.
 func (r *Replica) measureSpace() raft.Reserve {
 	had := r.dir.HasBallast()
 	if !had && r.now >= r.nextBallast {
@@ -184,8 +188,9 @@ func (r *Replica) rollIfLowOnSpace() error {
 }
 
 // writeWithBallast performs a write that must succeed. If the disk is full, it deletes the ballast
-// file and retries; the core learns of the full disk with the next event. It cancels a running
-// snapshot, which would otherwise use up the freed space.
+// file, which exists only to hold space for this case, and retries. It also cancels the creation of a
+// snapshot, which would otherwise use up the freed space. The raft core learns of the full disk with
+// the next event.
 func (r *Replica) writeWithBallast(write func() error) error {
 	err := write()
 	if !errors.Is(err, storage.ErrDiskFull) {
@@ -199,7 +204,7 @@ func (r *Replica) writeWithBallast(write func() error) error {
 		return cmp.Or(unreleased, err)
 	}
 	r.nextBallast, r.reserveChanged = r.now.Add(spaceEvery), true
-	r.reserve = raft.Reserve{Below: true, Full: true} // until the next measurement
+	r.reserve = raft.Reserve{Below: true, Full: true} // assume a full disk until the next measurement
 	return write()
 }
 
@@ -214,11 +219,12 @@ func (r *Replica) keepCommitted() {
 	}
 	r.nextCommitted = r.now.Add(committedEvery)
 	r.out.WriteCommitted = r.dir.MarkCommitted(r.now, r.highWatermark)
-	r.committed = min(r.highWatermark, r.log.FlushedEnd()) // the directory records no more than this
+	r.committed = min(r.highWatermark, r.log.FlushedEnd()) // the directory records only what is flushed
 }
 
-// trimDue is when to trim preallocated zeros. It is never during a flush: truncating a file waits for
-// its fsync, and a member on a slow disk must keep responding.
+// trimDue returns when to trim the preallocated zeros from the active segment. During a flush it
+// returns Never: truncating the file would wait for the fsync, and a member on a slow disk must keep
+// responding.
 func (r *Replica) trimDue() raft.Instant {
 	if r.flush != nil {
 		return raft.Never

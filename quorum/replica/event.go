@@ -16,16 +16,16 @@ type (
 	// Tick reports that Deadline has passed. It is harmless at any other time.
 	Tick struct{}
 
-	// Core is an event of the raft core that carries no record bytes: Inbound, Outcome (except of a
-	// successful Fetch or FetchSnapshot), ConnectionLost, Handoff, ChangeVoters, UpgradeKRaft, Shutdown,
-	// Reserve.
+	// Core wraps an event for raft.Node that carries no record bytes: Inbound, ConnectionLost, Handoff,
+	// ChangeVoters, UpgradeKRaft, Shutdown, Reserve, or any Outcome other than a successful Fetch or
+	// FetchSnapshot.
 	Core struct{ Event raft.Event }
 
 	// Fetched is the response to this replica's Fetch. Records are the bytes as received.
 	Fetched struct {
 		Correlation raft.Correlation
 		From        *raft.Peer         // the responding peer, as in raft.Outcome
-		Response    raft.FetchResponse // without Batches
+		Response    raft.FetchResponse // its Batches are empty; the Replica fills them in from Records
 		Records     []byte
 	}
 
@@ -35,7 +35,7 @@ type (
 	Produce struct {
 		ID      raft.RequestID
 		Batch   ClientBatch
-		Timeout time.Duration // 0: none
+		Timeout time.Duration // 0: no timeout
 	}
 
 	// InitProducer asks the leader for a producer id. The response is an InitProducerResult.
@@ -56,14 +56,14 @@ type (
 	// Latest the leader first confirms that it still leads.
 	ListOffsets struct {
 		ID          raft.RequestID
-		LeaderEpoch raft.Epoch // negative: not given
+		LeaderEpoch raft.Epoch // the client's current leader epoch; negative: not given
 		Timestamp   int64      // milliseconds, or Latest, Earliest, MaxTimestamp
 	}
 
 	// EpochEnd asks where an epoch ends (OffsetForLeaderEpoch). The response is an EpochEndResult.
 	EpochEnd struct {
 		ID          raft.RequestID
-		LeaderEpoch raft.Epoch // negative: not given
+		LeaderEpoch raft.Epoch // the client's current leader epoch; negative: not given
 		Epoch       raft.Epoch
 	}
 
@@ -73,8 +73,9 @@ type (
 		Request group.Request
 	}
 
-	// RewriteGroups makes the leader write all group records again, for members whose snapshots have no
-	// group state. If the leader's own state is incomplete, this declares that there are no other records.
+	// RewriteGroups makes the leader append all consumer group records to the log again, so that members
+	// whose snapshots have no group state learn them. If the leader's own group state is incomplete, the
+	// records that it has become the complete state.
 	RewriteGroups struct{}
 
 	// Flushed reports the result of a Flush.

@@ -45,8 +45,8 @@ func newest(records []record.GroupRecord) []record.GroupRecord {
 // batch.
 const maxGroupBytes = record.MaxSize / 2
 
-// groupBytesAfter is an upper bound for the size of all group records once these are committed, or 0
-// if none of them grows.
+// groupBytesAfter returns an upper bound for the total size of the group state once the given records
+// are committed. It returns 0 if none of them makes the state larger.
 func (r *Replica) groupBytesAfter(records []record.GroupRecord) int {
 	more := 0
 	for _, n := range records {
@@ -61,5 +61,6 @@ func (r *Replica) groupBytesAfter(records []record.GroupRecord) int {
 	return r.groupState.Bytes() + more
 }
 
-// groupBatchID marks the request ids of group record batches. The driver's own ids count up from 1.
+// groupBatchID is the bit that is set in the request ids of group record batches. It keeps them apart
+// from the driver's ids, which count up from 1.
 const groupBatchID raft.RequestID = 1 << 63

@@ -21,14 +21,14 @@ import (
 // starts from the committed state.
 type groups struct {
 	coordinator *group.Coordinator // nil if this member is not the coordinator
-	epoch       raft.Epoch         // in which the coordinator was created
+	epoch       raft.Epoch         // the epoch in which the coordinator was created
 	open        map[raft.RequestID]group.Request
-	fetches     map[raft.RequestID]group.Fetch // waiting for confirmation that this member still leads
+	fetches     map[raft.RequestID]group.Fetch // offset fetches that wait for confirmation that this member still leads
 
 	gathered []record.GroupRecord // records for the next batch
 	settled  []group.Answer       // responses that wait for the next batch
-	writing  bool                 // a batch is in flight
-	inFlight []record.GroupRecord // the new records in that batch
+	writing  bool                 // a batch of group records is proposed and has no result yet
+	inFlight []record.GroupRecord // the coordinator's records in that batch
 	written  []group.Answer       // responses that wait for that batch
 	outcome  *raft.ErrorCode
 	rewrite  bool // include all group records in the next batch
@@ -113,7 +113,8 @@ func (r *Replica) keepGroups() {
 		}
 		records := g.gathered
 		if g.rewrite {
-			// No batch is in flight and this epoch is committed, so the known records are the newest.
+			// Write the whole group state again. The committed records are the newest, because no batch is in
+			// flight and the leader has committed a record of its epoch.
 			records = slices.Concat([]record.GroupRecord{{Key: []byte(state.ResetKey), Value: []byte{}}}, r.groupState.All(), records)
 			g.rewrite = false
 		}
@@ -123,7 +124,8 @@ func (r *Replica) keepGroups() {
 	}
 }
 
-// canWriteGroups reports whether groups are enabled and this member leads an epoch that has committed.
+// canWriteGroups reports whether consumer groups are enabled, and this member is a leader that has
+// committed the first record of its epoch.
 func (r *Replica) canWriteGroups() bool {
 	return r.leads && r.epochCommitted && r.cfg.Groups.Retention > 0
 }
@@ -141,11 +143,11 @@ func (r *Replica) Groups() GroupStatus {
 type GroupStatus struct {
 	Coordinates bool // this member is the coordinator; otherwise Groups is 0
 	Groups      int
-	Usage       float64 // used share of the limits on groups
+	Usage       float64 // the fraction of the limits on groups that is in use
 	Evicted     int     // groups that this coordinator has deleted to admit new ones
-	Complete    bool    // no committed offset can be missing here
+	Complete    bool    // this member is known to have every group record
 	Bytes       int
-	Restored    []byte // the record that a restore wrote, or nil; never modified
+	Restored    []byte // the record that a restore from backup wrote, or nil; must not be modified
 }
 
 // keepCoordinator ensures that a coordinator exists exactly while this member leads and has the
@@ -196,7 +198,7 @@ func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	}
 	switch {
 	case g.coordinator == nil:
-	case code == raft.NotLeaderOrFollower: // the records may be in the log all the same
+	case code == raft.NotLeaderOrFollower: // the records may still be committed, so they cannot be reverted
 		r.dropCoordinator()
 	default:
 		records = slices.Concat(records, g.gathered) // later records may depend on the failed ones
@@ -206,8 +208,9 @@ func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	}
 }
 
-// ofOneGroup reports whether all records belong to one group. Otherwise it is unknown which group is
-// too large, and a client that retries will soon get a batch of its own.
+// ofOneGroup reports whether all records belong to one group. If a batch of several groups is too
+// large, it is unknown which group is at fault. Their clients then retry, and each soon gets a batch
+// of its own.
 func ofOneGroup(records []record.GroupRecord) bool {
 	return !slices.ContainsFunc(records, func(n record.GroupRecord) bool { return group.Of(n) != group.Of(records[0]) })
 }

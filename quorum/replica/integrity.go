@@ -12,9 +12,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// A member handles corruption in three steps. Any read, including the background scrub, can find it. The
-// process then exits, which also ends its leadership. The next process quarantines the log and copies it
-// from the leader again, and does not help to elect a leader that might lack what it had acknowledged.
+// A member handles corruption in three steps. First a read finds it, for example the scrub, which
+// rereads all files in the background. Then the process exits, which also ends its leadership. Finally
+// the next process moves the log to a quarantine directory and copies it from the leader again.
+// Meanwhile it votes for no candidate that might lack records that this member had acknowledged.
 
 // A scrub reads scrubStep bytes every scrubPause, which is 4 MiB/s.
 const (
@@ -34,16 +35,17 @@ type Integrity struct {
 type integrity struct {
 	Integrity
 	scrub *storage.Scrub // the pass in progress, or nil
-	next  raft.Instant   // of the next step; Never while one runs
+	next  raft.Instant   // when the scrub's next step is due; Never while a step runs
 
-	quarantined bool // quarantine directories exist
-	redundant   bool // a leader has a committed log, so the quorum no longer needs the quarantined files
+	quarantined bool // a corrupt log is still kept in a quarantine directory
+	redundant   bool // a leader has reported committed records, so the quarantined log is not needed
 }
 
 // Integrity returns what the member knows about the health of its files.
 func (r *Replica) Integrity() Integrity { return r.integrity.Integrity }
 
-// openDir opens the directory. If its log is corrupt and other voters have a copy, it starts an empty one.
+// openDir opens the data directory. If the log is corrupt and other voters have a copy, openDir
+// quarantines the log and starts an empty one.
 func (r *Replica) openDir(fsys vfs.FS, path string, options storage.Options) (*storage.Dir, error) {
 	dir, err := storage.Open(fsys, path, options)
 	if storage.Repairable(err) && r.hasOtherVoters(fsys, path) {
@@ -61,7 +63,7 @@ func (r *Replica) openDir(fsys vfs.FS, path string, options storage.Options) (*s
 	for _, d := range dir.Recovery().Damaged {
 		r.foundCorruption("%s: %s; set it aside, because other files hold the same records", d.File, d.Reason)
 	}
-	kept, _ := dir.Quarantined() // if they cannot be listed, they cannot be deleted either
+	kept, _ := dir.Quarantined() // quarantine directories that cannot be listed cannot be deleted either
 	r.integrity.quarantined, r.integrity.Scrubbed = len(kept) > 0, r.cfg.Wall()
 	r.scheduleScrub()
 	return dir, nil
@@ -83,7 +85,7 @@ func (r *Replica) hasOtherVoters(fsys vfs.FS, path string) bool {
 			voters = append(voters, v.Key)
 		}
 	}
-	return len(voters) == 0 || // a member that joined, and has lost the record that named the voters
+	return len(voters) == 0 || // no voters known: a joined member has lost the record that named them
 		slices.ContainsFunc(voters, func(v raft.ReplicaKey) bool { return v.ID != report.Meta.NodeID })
 }
 
@@ -93,7 +95,7 @@ func (r *Replica) foundCorruption(format string, args ...any) {
 
 // keepIntegrity runs at the end of each Step.
 func (r *Replica) keepIntegrity() {
-	if err := r.dir.Err(); storage.IsToken(err, storage.LogCorrupt) { // possibly found on another goroutine
+	if err := r.dir.Err(); storage.IsToken(err, storage.LogCorrupt) { // a read on another goroutine may have found it
 		r.fail(fatalOf("read the log", err))
 		if err := r.dir.RecordEnd(); err != nil {
 			r.out.Fatal.Message += fmt.Sprintf("; could not record the end of the log: %v", err)
@@ -145,7 +147,8 @@ func (r *Replica) startScrubStep() {
 	r.out.Jobs = append(r.out.Jobs, job)
 }
 
-// finishScrub checks the small files. Only the directory's owner can, because it also writes them.
+// finishScrub ends a pass of the scrub by checking the small files, such as quorum-state. That cannot
+// run in a background job, because Step writes those files.
 func (r *Replica) finishScrub() {
 	rewritten, err := r.dir.ScrubSmallFiles()
 	for _, d := range rewritten {
@@ -154,7 +157,7 @@ func (r *Replica) finishScrub() {
 	switch {
 	case err == nil:
 		r.integrity.Scrubbed = r.cfg.Wall()
-	case !errors.Is(err, storage.ErrDiskFull): // the next pass tries again
+	case !errors.Is(err, storage.ErrDiskFull): // after a full disk, the next pass tries again
 		r.fail(fatalOf("scrub the small files", err))
 	}
 	r.scheduleScrub()

@@ -5,13 +5,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// Output is what the driver must do after a Step. Everything that must be durable first already is.
+// Output is what the driver must do after a Step. Step has already made durable whatever these
+// messages depend on.
 type Output struct {
 	Answers []Answer
 	Sends   []raft.Send
 	Flush   *Flush // run it concurrently, then report Flushed
 	Jobs    []*Job // run each concurrently, then report Done
-	// WriteCommitted asks the driver to call Dir().WriteCommitted concurrently.
+	// WriteCommitted asks the driver to call Dir().WriteCommitted concurrently, which stores the high
+	// watermark on disk.
 	WriteCommitted bool
 	Dropped        []error // fetched batches that failed validation, to be logged and counted
 	Stopped        bool    // after Shutdown: nothing is left to do
@@ -31,15 +33,19 @@ type (
 	// FetchResult is the response to a peer's Fetch.
 	FetchResult struct {
 		raft.FetchResponse
-		Records []byte           // never nil: Kafka's older followers break on null
-		Section *storage.Section // with Config.AsyncReads, for large responses: send it instead of Records, then close it
+		Records []byte // never nil: Kafka's older followers break on null
+		// Section is a range of a file that holds the records. It is set only with Config.AsyncReads, for large
+		// responses. The driver sends it instead of Records, and then closes it.
+		Section *storage.Section
 	}
 
 	// SnapshotResult is the response to a peer's FetchSnapshot.
 	SnapshotResult struct {
 		raft.FetchSnapshotResponse
-		Data    []byte
-		Section *storage.Section // with Config.AsyncReads: send it instead of Data, then close it
+		Data []byte
+		// Section is a range of the snapshot file. It is set only with Config.AsyncReads. The driver sends it
+		// instead of Data, and then closes it.
+		Section *storage.Section
 	}
 
 	// ProduceResult is the response to Produce. It is sent once the batch, or the original of a duplicate,
@@ -64,7 +70,7 @@ type (
 		HighWatermark int64
 		LogStart      int64
 		Records       []byte // never nil
-		Range         *Range // with Config.AsyncReads: the records to read, if there are any
+		Range         *Range // with Config.AsyncReads: the read that the driver must perform; nil if no records
 	}
 
 	// ListOffsetsResult is the response to ListOffsets. Offset is Unknown if no record is at or after the
@@ -73,7 +79,7 @@ type (
 		raft.Header
 		Search    *Search // with Config.AsyncReads: the search by time that the driver must run
 		Offset    int64
-		Timestamp int64      // of the record found by time; else -1
+		Timestamp int64      // the timestamp of the record that a search by time found; else -1
 		Epoch     raft.Epoch // leader epoch of Offset; -1 if not known
 	}
 

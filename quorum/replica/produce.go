@@ -15,9 +15,9 @@ type ClientBatch struct {
 	bytes     []byte // the Replica owns it after Produce, and writes base offset and epoch into it
 	records   int32
 	producer  state.Batch
-	hasValues bool // not only tombstones
+	hasValues bool // at least one record is not a tombstone
 
-	keys       []state.KeyHash // of each record
+	keys       []state.KeyHash // the hash of each record's key, for checking conditional writes
 	conditions []record.Condition
 }
 
@@ -29,7 +29,9 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, erro
 		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d", len(raw), maxBytes)}
 	}
 	var c ClientBatch
-	if h, err := record.ParseHeader(raw); err == nil { // the count is not verified yet, so the size limits it too
+	// Preallocate the key hashes. The header's record count is not verified yet, so cap it by the batch's
+	// size.
+	if h, err := record.ParseHeader(raw); err == nil {
 		c.keys = make([]state.KeyHash, 0, min(max(int(h.Count), 0), len(raw)/8))
 	}
 	conditional := false
@@ -50,14 +52,15 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, erro
 
 // proposal is a client's batch that has no response yet, or a duplicate that waits for its original.
 type proposal struct {
-	bytes      []byte               // nil once they are in the log
-	keys       []state.KeyHash      // nil once they are in the log
-	producerID int64                // NoProducer if the producer state does not need the result
+	bytes      []byte               // the encoded batch; nil once it is in the log
+	keys       []state.KeyHash      // the hashes of its keys; nil once it is in the log
+	producerID int64                // whose state to update with the result; NoProducer if none
 	waiting    []waiting            // the first request and its retries; empty once they have timed out
 	done       func(raft.ErrorCode) // set only for group records, which have no waiting request
 }
 
-// waiting is a request that times out at until.
+// waiting is a Produce request that waits for the result of a proposal, with the time at which it
+// times out.
 type waiting struct {
 	id    raft.RequestID
 	until raft.Instant
@@ -79,7 +82,7 @@ func (r *Replica) produce(e Produce) {
 		switch {
 		case !r.leads: // only the leader's log is complete enough to judge a sequence number
 			r.rejectProduce(e.ID, raft.NotLeaderOrFollower, "")
-		case d.Error == raft.NotEnoughReplicas: // the client retries
+		case d.Error == raft.NotEnoughReplicas: // clients retry this error, so leadership need not be confirmed
 			r.rejectProduce(e.ID, d.Error, d.Message)
 		default:
 			r.rejectIfStillLeader(e.ID, d.Error, d.Message)

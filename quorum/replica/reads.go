@@ -73,7 +73,7 @@ func (r *Replica) tryRead(e Read, last bool) bool {
 	result := ReadResult{HighWatermark: max(end, min(e.Offset, r.highWatermark)), LogStart: r.topicStart(), Records: []byte{}}
 	if result.Error = r.checkRead(e); result.Error != raft.NoError {
 		if result.Error == raft.OffsetNotAvailable && !r.leads && !last {
-			return false // the client comes from a member that is slightly ahead
+			return false // keep waiting: the client has read from a member that is slightly ahead
 		}
 		result.Header = r.header(result.Error)
 		r.answer(e.ID, result)
@@ -173,7 +173,8 @@ func (r *Replica) listOffsets(e ListOffsets) {
 	}
 }
 
-// barrierDone completes ListOffsets(Latest).
+// barrierDone completes the request that waited for a confirmation of leadership: a group's offset
+// fetch, a rejected batch, or ListOffsets(Latest).
 func (r *Replica) barrierDone(id raft.RequestID, b raft.BarrierResult) {
 	if fetch, ok := r.groups.fetches[id]; ok {
 		r.fetchGroup(id, fetch, b)
@@ -228,16 +229,17 @@ type Range struct {
 	maxBytes    int
 
 	dir       *storage.Dir
-	committed int64 // when the Range was created
+	committed int64 // the end of the committed log when the Range was created
 }
 
-// ErrOutdated means that a snapshot was completed between the creation of a Range and its read. The
-// snapshot lacks records that were overwritten after the end that the response reports, so a client that
-// read up to that end would miss their keys. The driver passes the Read to the replica again.
+// ErrOutdated means that a new snapshot was completed between the creation of a Range and its read.
+// The snapshot may have dropped a record in favor of a newer one with the same key, beyond the end
+// that the response reports. A client that read up to that end would then miss the key. After this
+// error, the driver passes the Read to the replica again.
 var ErrOutdated = errors.New("a newer snapshot has replaced the records")
 
-// rangeOf reads the topic as clients see it: the newest snapshot and the log after it. In opaque mode
-// it reads only the log.
+// rangeOf prepares a read of the topic as clients see it: the newest snapshot and the log after it. In
+// opaque mode the topic is only the log.
 func (r *Replica) rangeOf(e Read) *Range {
 	g := &Range{
 		read: r.dir.ReadFrom, find: r.dir.FindFrom, offset: e.Offset, end: r.TopicEnd(), maxBytes: e.MaxBytes,

@@ -2,15 +2,17 @@ package replica
 
 import "github.com/kraft-operator/kraft-operator/quorum/raft"
 
-// rejection is the response to a client's batch, while it waits for a barrier.
+// rejection is the error for a client's batch. It is kept until a raft.Barrier has confirmed that this
+// member still leads.
 type rejection struct {
 	code    raft.ErrorCode
 	message string
 }
 
-// rejectIfStillLeader rejects a batch with an error that depends on the log and that clients treat as final.
-// Such a rejection is a read, and needs the same proof of leadership: a deposed leader lacks its successor's
-// records, so it would see a failed condition or a gap in the sequence numbers where there is none.
+// rejectIfStillLeader rejects a batch with an error that depends on the log and that clients treat as
+// final. Such a rejection reveals the log's state, so like a linearizable read it waits for a
+// confirmation of leadership. A deposed leader lacks its successor's records, and would see a failed
+// condition or a gap in the sequence numbers where there is none.
 func (r *Replica) rejectIfStillLeader(id raft.RequestID, code raft.ErrorCode, message string) {
 	r.rejections[id] = rejection{code, message}
 	r.feed(raft.Barrier{ID: id})
@@ -26,7 +28,8 @@ func (r *Replica) finishRejection(id raft.RequestID, b raft.BarrierResult) bool 
 	delete(r.rejections, id)
 	switch b.Error {
 	case raft.NoError:
-	case raft.OffsetNotAvailable: // every producer retries this code, and knows that the batch was not appended
+	// Respond with NOT_ENOUGH_REPLICAS: every producer retries it, and knows that the batch was not appended.
+	case raft.OffsetNotAvailable:
 		j = rejection{raft.NotEnoughReplicas, "the leader has not committed the first record of its epoch yet"}
 	default:
 		j = rejection{code: raft.NotLeaderOrFollower}

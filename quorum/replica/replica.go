@@ -16,40 +16,46 @@ import (
 
 // Config configures a Replica.
 type Config struct {
-	Raft           raft.Config // State and Log are taken from the directory
-	Producers      state.Options
-	Snapshots      Snapshots
-	KeyBuckets     int           // size of state.RecentWrites; 0: the default
-	ScrubInterval  time.Duration // pause between two passes of the scrub; 0 disables it
-	MaxParkedReads int           // further reads get an immediate response
-	// Groups configures consumer groups; its epoch is set later. A Retention of 0 disables them.
+	Raft      raft.Config // Open fills in the ids, State, Log and Reserve from the directory
+	Producers state.Options
+	Snapshots Snapshots
+	// KeyBuckets is the number of hash buckets in which the leader tracks recently written keys, to check
+	// conditional writes. Fewer buckets cause more needless rejections. 0 selects the default.
+	KeyBuckets int
+	// ScrubInterval is the pause between two background checks of all files for corruption. 0 disables them.
+	ScrubInterval  time.Duration
+	MaxParkedReads int // how many client reads may wait for records; further ones are answered at once
+	// Groups configures consumer groups. The Replica sets its Epoch. A Retention of 0 disables consumer
+	// groups.
 	Groups group.Options
-	// AsyncReads returns clients' reads to the driver as Range and Search instead of performing them in
-	// Step, and returns large responses as a Section of their file.
+	// AsyncReads keeps disk reads out of Step. The driver gets a Range or Search to run for a client's
+	// read, and a storage.Section of a file to send for a peer's large response.
 	AsyncReads bool
 	// Wall is the wall clock. It provides timestamps and never drives a timer. A simulation passes its
 	// own.
 	Wall func() time.Time
 }
 
-// committedEvery is the minimum interval between writes of the file committed.
+// committedEvery is the minimum interval between writes of the file "committed", which stores the high
+// watermark.
 const committedEvery = time.Second
 
-// persistPhase tracks a write of quorum-state until the core has its Persisted event. The core measures the write by the time of
-// that event, so it gets it only in the next Step.
+// persistPhase tracks a write of quorum-state until raft.Node has received raft.Persisted for it. The
+// Node takes the write's duration from the time of that event. Time does not advance within a Step, so
+// the event is sent in the next Step.
 type persistPhase uint8
 
 const (
 	persistReported persistPhase = iota
-	persistWritten               // in this Step, or in the last one if none is running
-	persistDue                   // the core gets Persisted with the next event
+	persistWritten               // quorum-state was written in the most recent Step
+	persistDue                   // a later Step has begun, and must send raft.Persisted
 )
 
 // Replica is one member: core, directory and producer state.
 type Replica struct {
 	cfg        Config
 	dir        *storage.Dir
-	log        *storage.Log // of dir
+	log        *storage.Log // shorthand for dir.Log
 	node       *raft.Node
 	producers  *state.Producers
 	groupState *state.Groups
@@ -58,22 +64,23 @@ type Replica struct {
 	now raft.Instant // time of the current Step
 	out Output       // output of the current Step
 
-	// Cached from the core, so that a read or append does not need a whole Status.
-	leads          bool // is Leader, and may append
+	// These fields are cached from raft.Node, so that a read or append does not need a whole Status.
+	leads          bool // this member is the leader, and may append
 	leader         raft.NodeID
 	epoch          raft.Epoch
-	epochCommitted bool // leads, and the epoch's first record is below the high watermark
+	epochCommitted bool // this member leads, and has committed the first record of its epoch
 
-	highWatermark int64 // as clients see it: never decreases while the process runs
+	highWatermark int64 // the end of the committed log; never decreases while the process runs
 	generation    uint64
-	flush         *Flush // outstanding
+	flush         *Flush // the running flush, or nil
 
-	fetched   map[raft.Correlation][]byte // validated bytes of the response that the core is handling
+	fetched   map[raft.Correlation][]byte // validated bytes of the fetch response that node is handling
 	proposals map[raft.RequestID]*proposal
-	// nextTimeout is at or before the earliest timeout of a proposal.
+	// nextTimeout is when to look for Produce requests that have timed out. It may be too early, but never
+	// too late.
 	nextTimeout raft.Instant
 	reads       []parkedRead
-	readsDue    raft.Instant // earliest timeout in reads
+	readsDue    raft.Instant // the earliest timeout among the parked reads
 	throttle    readThrottle
 	writes      *state.RecentWrites
 	rejections  map[raft.RequestID]rejection
@@ -84,16 +91,16 @@ type Replica struct {
 	integrity integrity
 
 	persist       persistPhase
-	committed     int64 // the high watermark that the directory was last given
+	committed     int64 // the high watermark that was last passed to dir.MarkCommitted
 	nextCommitted raft.Instant
 
 	reserve        raft.Reserve // whether the disk is low on space or full
 	free           int64        // free bytes at the last measurement; -1: unknown
-	reserveChanged bool         // reserve has changed, and the core gets it with the next event
-	nextSpace      raft.Instant // when to measure again while below the reserve
+	reserveChanged bool         // the field reserve has changed, and node must be told with the next event
+	nextSpace      raft.Instant // when to measure the free space again while it is below the reserve
 	nextBallast    raft.Instant // earliest time to try recreating the ballast
 	volume         int64        // size of the volume; 0: unknown
-	nextVolume     raft.Instant // earliest time to measure it again
+	nextVolume     raft.Instant // earliest time to measure the volume's size again
 }
 
 // Open opens the directory and starts a replica on it. It reads the whole log to rebuild the producer
@@ -113,7 +120,9 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 		rejections:  map[raft.RequestID]rejection{},
 	}
 	options.OnBatch = r.follow
-	if cfg.Snapshots.RetentionBytes > 0 { // retention deletes only whole segments, and never the active one
+	// Retention deletes only whole segments, and never the active one. So limit the segment size by
+	// RetentionBytes.
+	if cfg.Snapshots.RetentionBytes > 0 {
 		most := max(cfg.Snapshots.RetentionBytes, storage.MaxGroup)
 		options.SegmentBytes = min(cmp.Or(options.SegmentBytes, most), most)
 	}
@@ -142,7 +151,7 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 	r.cfg.Raft.State = dir.ElectionState()
 	r.cfg.Raft.Log = dir.LogState()
 	r.cfg.Raft.Log.Committed = r.highWatermark
-	r.nextBallast = now.Add(spaceEvery) // the directory has just tried
+	r.nextBallast = now.Add(spaceEvery) // opening the directory has just tried to create the ballast file
 	r.cfg.Raft.Reserve = r.measureSpace()
 	if err := r.rollIfLowOnSpace(); err != nil {
 		dir.Abandon()
@@ -164,14 +173,14 @@ func (r *Replica) Start(now raft.Instant) Output { return r.Step(now, Tick{}) }
 // Deadline is the instant of the next Tick.
 func (r *Replica) Deadline() raft.Instant {
 	if r.persist == persistWritten || r.reserveChanged {
-		return r.now // the core needs the duration of the write, or the full disk, right away
+		return r.now // raft.Node must get its Persisted or Reserve event right away
 	}
 	next := min(r.node.Deadline(), r.nextRead(), r.nextTimeout, r.snapshotDeadline(), r.trimDue(), r.integrity.next)
 	if r.highWatermark > r.committed {
 		next = min(next, r.nextCommitted)
 	}
 	if r.reserve.Below {
-		next = min(next, r.nextSpace) // nothing else may happen that would notice the space
+		next = min(next, r.nextSpace) // an idle member has no other event at which to notice free space
 	}
 	if c := r.groups.coordinator; c != nil {
 		next = min(next, c.Deadline())
@@ -188,9 +197,11 @@ func (r *Replica) Step(now raft.Instant, event Event) Output {
 	switch event.(type) {
 	case Produce, InitProducer, Read, ListOffsets, EpochEnd, Group:
 		if r.leads && now > r.node.Deadline() {
-			r.feed(raft.Deadline{}) // the process may have been paused past its deadline, and must not serve clients as the leader then
+			// The process may have been paused past a deadline. Run the timers first, so that a leader whose
+			// check-quorum has expired resigns before it serves a client.
+			r.feed(raft.Deadline{})
 		}
-	default: // the core checks its deadline itself
+	default: // for other events, raft.Node checks the check-quorum timer itself
 	}
 	switch e := event.(type) {
 	case Tick:
@@ -314,7 +325,8 @@ func (r *Replica) write(rd raft.Ready) error {
 		}
 	}
 	if rd.Lacks != nil {
-		// A full disk is not fatal here: the core remembers the position while the process runs.
+		// Store the committed position that this log has not reached. A full disk is not fatal here: raft.Node
+		// remembers the position while the process runs.
 		if err := r.dir.WriteLacks(*rd.Lacks); err != nil && !errors.Is(err, storage.ErrDiskFull) {
 			return fmt.Errorf("write the file lacks: %w", err)
 		}
@@ -322,7 +334,8 @@ func (r *Replica) write(rd raft.Ready) error {
 	return nil
 }
 
-// append writes batches at the end of the log, in one system call if they fit into one group.
+// append writes batches at the end of the log, in one system call if they fit into storage.MaxGroup
+// bytes.
 func (r *Replica) append(appends []raft.Append) error {
 	raws := make([][]byte, len(appends))
 	for i, a := range appends {
@@ -402,8 +415,9 @@ func producerBatch(h record.Header) state.Batch {
 	}
 }
 
-// truncate truncates the log and the state derived from it. The core refuses to truncate committed
-// records, and the log also refuses those that were committed before a restart.
+// truncate truncates the log and the state derived from it. Committed records are protected twice:
+// raft.Node never asks to truncate them, and the log refuses to truncate those that were committed
+// before a restart.
 func (r *Replica) truncate(t raft.Truncate) error {
 	r.generation = t.Generation
 	if err := r.log.Truncate(t.Offset); err != nil {
@@ -532,7 +546,7 @@ type Counts struct {
 func (r *Replica) Close() error {
 	r.discard()
 	_, err := r.log.Flush()
-	if storage.IsToken(err, storage.LogCorrupt) { // found by a job during the shutdown
+	if storage.IsToken(err, storage.LogCorrupt) { // a background job has found corruption during the shutdown
 		err = errors.Join(err, r.dir.RecordEnd())
 	}
 	r.dir.MarkCommitted(r.now, r.highWatermark)

@@ -14,20 +14,26 @@ import (
 // Snapshots configures when snapshots are created and how long they are kept. Ages use this member's
 // own clock.
 type Snapshots struct {
-	// Opaque disables creating snapshots, because records cannot be compacted by key. The member downloads
-	// the leader's snapshots instead, so that it can delete the log that they cover.
+	// Opaque means that records cannot be compacted by key, so this member creates no snapshots. It
+	// downloads the leader's snapshots instead, so that it can delete the log that they cover.
 	Opaque bool
 
 	// Bytes is how much log since the last snapshot triggers the next one; 0 disables this trigger. The
 	// threshold is at least half the size of the last snapshot, so that rewriting a large snapshot does
 	// not use all of the disk's bandwidth.
-	Bytes    int64
-	Interval time.Duration // time since the last snapshot, if there are new records; 0 disables this trigger
+	Bytes int64
+	// Interval is how long after the last snapshot the next one is created, if there are new records. 0
+	// disables this trigger.
+	Interval time.Duration
 
-	DeleteRetention time.Duration // of a tombstone, from the first snapshot that holds it
+	// DeleteRetention is how long a tombstone is kept, counted from the first snapshot that holds it.
+	DeleteRetention time.Duration
 
-	RetentionBytes int64         // of log and snapshots together; 0: no limit. The newest snapshot always stays
-	Retention      time.Duration // of a snapshot; 0: no limit
+	// RetentionBytes limits the total size of the log and the snapshots, but the newest snapshot is always
+	// kept. 0 means no limit.
+	RetentionBytes int64
+	// Retention is the age at which a snapshot other than the newest is deleted. 0 means no limit.
+	Retention time.Duration
 }
 
 // fit limits the options by the size of the volume, so that a small volume always has space for the
@@ -42,30 +48,34 @@ func (o Snapshots) fit(volume int64) Snapshots {
 const (
 	cleanEvery           = time.Minute
 	snapshotRetry        = time.Minute     // delay after a snapshot failed for lack of space or of new records
-	snapshotPause        = 5 * time.Second // minimum of that delay, even if space was freed
-	snapshotsPerDownload = 4               // how many newer snapshots may be created during one download
+	snapshotPause        = 5 * time.Second // the shortest that this delay becomes when space is freed
+	snapshotsPerDownload = 4               // how many newer snapshots a peer's download may fall behind; see clean
 )
 
 // snapshots is the state of snapshot creation, cleaning and download.
 type snapshots struct {
-	newest      storage.CheckpointInfo // ID.Offset 0: there is none
-	count       int
-	at          raft.Instant  // when this process first saw the newest snapshot
-	age         time.Duration // its age at that time
-	since       int64         // bytes of log after it, possibly overestimated
-	notBefore   raft.Instant  // earliest time of the next attempt
-	retryAtFree int64         // after a full disk: retry early once this many bytes are free; 0: do not
-	clean       raft.Instant  // when to apply retention next
+	newest    storage.CheckpointInfo // the newest snapshot; its ID.Offset is 0 if there is none
+	count     int
+	at        raft.Instant  // when this process first saw the newest snapshot
+	age       time.Duration // the newest snapshot's age when this process first saw it
+	since     int64         // bytes of log after the newest snapshot, possibly overestimated
+	notBefore raft.Instant  // earliest time of the next attempt to create a snapshot
+	// retryAtFree is set when creating a snapshot has failed on a full disk, and is 0 otherwise. Once this
+	// many bytes are free, the next attempt is made early.
+	retryAtFree int64
+	clean       raft.Instant // when to apply retention next
 
-	making *Job // the running compaction
+	making *Job // the job that is creating a snapshot, or nil
 
-	served    bool         // a served snapshot is being checked
-	checkNext raft.Instant // earliest time of the next such check
+	// served is true while a job checks a local snapshot for corruption because a peer has begun to download
+	// it. See checkServed.
+	served    bool
+	checkNext raft.Instant // earliest time at which checkServed may start another check
 
 	download            *storage.Download
-	checking            *Job // the running verification of a download, possibly an abandoned one
-	abandoned           bool // the download was abandoned during its verification
-	chunkFailed         bool // the chunk of this Ready could not be stored
+	checking            *Job // the job that is verifying a downloaded snapshot, or nil
+	abandoned           bool // the download that this job verifies is no longer wanted
+	chunkFailed         bool // the snapshot chunk in the current raft.Ready could not be stored
 	downloadedProducers *state.Producers
 }
 
@@ -147,8 +157,8 @@ func (r *Replica) tight() bool {
 	return r.free >= 0 && r.free < size+size/4+r.dir.Reserve()
 }
 
-// cleanDue is when to apply retention. It is never while nothing can be deleted, or while a compaction
-// reads the files.
+// cleanDue returns when to apply retention. It returns Never while nothing can be deleted, or while a
+// compaction reads the files.
 func (r *Replica) cleanDue() raft.Instant {
 	s := &r.snapshots
 	if s.making != nil || s.count < 2 && r.log.Start() >= s.newest.ID.Offset {
@@ -187,7 +197,9 @@ func (r *Replica) makeSnapshot() {
 		r.snapshots.making = nil
 		if err != nil {
 			if r.snapshotFailed("create a snapshot", err); r.snapshots.newest.ID != before {
-				r.snapshots.notBefore = r.now // the leader's snapshot was installed first, and the next one covers newer records
+				// A snapshot from the leader was installed meanwhile. The next local one covers newer records, so it need
+				// not wait.
+				r.snapshots.notBefore = r.now
 			}
 			return
 		}
@@ -219,8 +231,8 @@ func (r *Replica) snapshotFailed(doing string, err error) {
 	r.fail(fatalOf(doing, err))
 }
 
-// spaceGrew moves the next attempt forward if the last one failed on a full disk and clearly more
-// space is free now.
+// spaceGrew brings the next attempt to create a snapshot forward, if the last one failed on a full
+// disk and clearly more space is free now.
 func (r *Replica) spaceGrew(free int64, aboveReserve bool) {
 	s := &r.snapshots
 	if s.retryAtFree == 0 || free < s.retryAtFree && !aboveReserve {
@@ -236,21 +248,27 @@ func (r *Replica) snapshotsChanged() {
 	r.snapshots.clean = r.now
 }
 
-// clean deletes what is beyond retention. Below the reserve, only the newest snapshot stays.
+// clean deletes the snapshots and segments that are beyond retention. If the disk is below its
+// reserve, only the newest snapshot stays.
 //
-// One older snapshot stays beyond retention while a peer downloads it, as long as the log kept for it
-// is no larger than the snapshot plus the log of four more snapshots. The first part covers what is
-// appended during a download that is faster than the appends. The second lets a small snapshot reach a
-// member that is temporarily slower. An even slower member must restart with the newest snapshot;
-// otherwise it would block cleaning forever.
+// While a peer downloads an older snapshot, that snapshot and the log after it stay beyond retention.
+// The size of that log is limited to the sum of
+//   - the newest snapshot's size, which is enough for any download that is faster than the appends,
+//     and
+//   - the log that triggers snapshotsPerDownload more snapshots, so that a small snapshot also reaches
+//     a peer that is temporarily slower.
+//
+// An even slower peer must start again with the newest snapshot; otherwise it would block cleaning
+// forever.
 func (r *Replica) clean() {
 	s, o := &r.snapshots, &r.cfg.Snapshots
 	options := storage.CleanOptions{
 		Now: r.now, HighWatermark: r.node.Settled(), MaxBytes: o.RetentionBytes, MaxAge: o.Retention,
 		ReadBytes: s.newest.Size + snapshotsPerDownload*o.growth(s.newest.Size),
 	}
-	// A download keeps whole segments, and the log grows until the next cleaning. So keep nothing for
-	// downloads when the free space is near the reserve.
+	// Keeping files for a peer's download can exceed its limit: only whole segments are deleted, and the
+	// log grows until the next cleaning. So keep nothing for downloads when the free space is near the
+	// reserve.
 	if next := s.newest.Size + o.growth(s.newest.Size); r.free >= 0 && r.free < r.dir.Reserve()+2*next {
 		options.ReadBytes = 0
 	}
@@ -374,7 +392,7 @@ func (r *Replica) verify(id raft.OffsetAndEpoch) {
 func (r *Replica) install(i *raft.Install) error {
 	s := &r.snapshots
 	if m := s.making; m != nil {
-		m.Cancel() // the log that it reads is about to be deleted, or its result would be redundant
+		m.Cancel() // the compaction's input is about to be deleted, or its result would be redundant
 	}
 	w, groups := s.download, s.download.Groups()
 	s.download = nil
@@ -428,8 +446,10 @@ func (r *Replica) answerSnapshot(id raft.RequestID, f raft.FetchSnapshotResponse
 	}
 }
 
-// checkServed validates a snapshot that a peer has begun to download. The peer would reject a corrupt one
-// and request it again until the scrub finds it. On average these checks read no faster than the scrub.
+// checkServed starts a job that checks a local snapshot for corruption, when a peer has begun to
+// download it. Without that, the peer would reject a corrupt snapshot and request it again and again,
+// until the scrub found the corruption. The checks are spaced so that on average they read no faster
+// than the scrub.
 func (r *Replica) checkServed(id raft.OffsetAndEpoch, size int64) {
 	s := &r.snapshots
 	if s.served || r.now < s.checkNext {
@@ -437,7 +457,7 @@ func (r *Replica) checkServed(id raft.OffsetAndEpoch, size int64) {
 	}
 	check, err := r.dir.BeginCheck(id)
 	if err != nil {
-		return // cleaned away meanwhile
+		return // retention has deleted the snapshot meanwhile
 	}
 	s.served, s.checkNext = true, r.now.Add(scrubPause*time.Duration(1+size/scrubStep))
 	r.out.Jobs = append(r.out.Jobs, &Job{Name: "check", run: check.Run, cancel: check.Cancel, done: func(err error) {
@@ -458,9 +478,9 @@ func (r *Replica) Snapshots() SnapshotStatus {
 type SnapshotStatus struct {
 	Newest storage.CheckpointInfo // ID.Offset is 0 if there is none
 	Count  int
-	At     raft.Instant // when this process created, downloaded or found it
+	At     raft.Instant // when this process created, downloaded or found the newest snapshot
 	// Age is the snapshot's age at At. It is 0 if this process created it. Otherwise it is estimated from
 	// the timestamp of the last record that the snapshot covers.
 	Age      time.Duration
-	LogBytes int64 // approximate size of the log after it
+	LogBytes int64 // approximate size of the log after the newest snapshot
 }

@@ -13,11 +13,13 @@ import (
 type readThrottle struct {
 	end   int64        // end of the topic at the last round of responses
 	until raft.Instant // caught-up consumers get no newer records before this time
-	waits bool         // some of them have records waiting
+	waits bool         // at least one consumer is being held back although it has new records
 }
 
 const (
-	readersPerLinger = 20 // the pause grows by one FetchLinger for each this many consumers; fewer are never throttled
+	// The pause lasts one FetchLinger for every readersPerLinger consumers, and at most lingersMax times
+	// FetchLinger. Fewer than readersPerLinger consumers are never throttled.
+	readersPerLinger = 20
 	lingersMax       = 10
 )
 

@@ -17,7 +17,7 @@ type Groups struct {
 	recordEnd int64
 	complete  bool
 
-	// Batches that are not committed yet, in log order.
+	// The fields below hold the batches that are not committed yet, in log order.
 	dataEnds []int64 // end offsets of data batches
 	batches  []groupBatch
 }

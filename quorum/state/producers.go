@@ -43,18 +43,21 @@ type Options struct {
 // NewID returns a random id for a new producer. If two producers shared an id, a batch of one could be
 // mistaken for a retry of the other, and be acknowledged without being written. Ids must therefore
 // differ even between quorums, or between a quorum and its copy, because an address can lead a client
-// from one to the other. Earlier releases used sequential ids below 2^62.
+// from one to the other. Bit 62 is always set, to stay clear of the sequential ids that older releases
+// hand out.
 func NewID(r *rand.Rand) int64 { return 1<<62 | r.Int64N(1<<62) }
 
 // Producers is one replica's state of idempotent producers.
 type Producers struct {
-	options     Options
-	byID        map[int64]*list.Element // of producer
-	byAge       *list.List              // oldest append first
-	pending     map[int64][]proposal    // proposed, not yet appended, in order
-	refused     refusals
-	strictUntil raft.Instant // until then, an unknown producer must retry a batch that is not its first
-	undo        []undo       // one for each appended batch at or above exactFrom
+	options Options
+	byID    map[int64]*list.Element // each producer's element in byAge
+	byAge   *list.List              // all *producer values, the least recently active first
+	pending map[int64][]proposal    // each producer's batches that are proposed and have no result yet, in order
+	refused refusals
+	// Until strictUntil, a batch of an unknown producer is rejected once unless it starts at sequence 0. See
+	// BecameLeader.
+	strictUntil raft.Instant
+	undo        []undo // how to revert each appended batch at or above exactFrom
 	// exactFrom is the lowest offset Truncate can restore to.
 	exactFrom int64
 }
@@ -63,7 +66,7 @@ type Producers struct {
 type producer struct {
 	id         int64
 	epoch      int16
-	recent     []sequences // at most remembered, oldest first
+	recent     []sequences // its last appended batches, oldest first; the constant remembered limits them
 	lastAppend raft.Instant
 }
 
@@ -115,11 +118,12 @@ func (p *Producers) Len() int { return p.byAge.Len() }
 // Decision says what the leader does with a client's batch.
 type Decision struct {
 	Verdict Verdict
-	Error   raft.ErrorCode // Refuse: the code for the client
-	Message string         // Refuse: one sentence with the numbers
-	// Duplicate: the offsets of the original, which may not be committed yet.
+	Error   raft.ErrorCode // for Refuse: the error code for the client
+	Message string         // for Refuse: the reason, for people
+	// For Duplicate, BaseOffset and LastOffset are the offsets of the original batch, which may not be
+	// committed yet.
 	BaseOffset, LastOffset int64
-	// DuplicateInFlight: the request that proposed the original.
+	// For DuplicateInFlight, Original is the request that proposed the original batch.
 	Original raft.RequestID
 }
 
@@ -136,8 +140,11 @@ const (
 
 // Check decides what the leader does with a batch. It follows the rules of Kafka's broker: an unknown
 // producer may begin with any sequence number, because its state may have expired. There are two
-// additions. A new leader rejects such a batch once (see BecameLeader), and batches that follow a
-// recently rejected batch are rejected too. Both use NOT_ENOUGH_REPLICAS, which every client retries.
+// additions, both of which reject with NOT_ENOUGH_REPLICAS, which every client retries:
+//   - A new leader rejects an unknown producer's batch once, unless it starts at sequence 0 (see
+//     BecameLeader).
+//   - A batch is rejected if an earlier batch of its producer was recently rejected and has not been
+//     retried yet.
 func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 	if b.ProducerID < 0 {
 		return Decision{Verdict: Accept}
@@ -180,16 +187,18 @@ func (p *Producers) Check(now raft.Instant, b Batch) Decision {
 	}
 }
 
-// strictPeriod is longer than a client's request timeout.
+// strictPeriod is how long a new leader applies the rule that BecameLeader describes. It is longer
+// than a client's request timeout.
 const strictPeriod = time.Minute
 
 // BecameLeader tells p that this replica has become the leader. A new producer's first batches may
-// still be in flight to the old leader while its later batches arrive here. Accepting those would make
-// the first ones out of order forever. So for a while the leader rejects them once, and the client
-// retries all its batches in order.
+// still be in flight to the old leader while its later batches arrive here. If the later ones were
+// accepted, the first ones would be out of order forever. So for strictPeriod the leader rejects such
+// a later batch once, and the client retries all its batches in order.
 func (p *Producers) BecameLeader(now raft.Instant) { p.strictUntil = now.Add(strictPeriod) }
 
-// tail is the newest batch of a producer, in flight or appended.
+// tail returns the producer epoch and last sequence number of a producer's newest batch, in flight or
+// appended. ok is false if there is none.
 func (p *Producers) tail(known *producer, inFlight []proposal) (epoch int16, last int32, ok bool) {
 	if n := len(inFlight); n > 0 {
 		return inFlight[n-1].batch.ProducerEpoch, inFlight[n-1].batch.lastSequence(), true
@@ -258,7 +267,7 @@ func (p *Producers) Append(now raft.Instant, b Batch) {
 	if len(recent) == remembered {
 		recent = recent[1:]
 	}
-	// A fresh slice: undo keeps the old one.
+	// Copy the slice, because the undo entry still refers to the old one.
 	s.recent = append(slices.Clip(slices.Clone(recent)), sequences{b.BaseSequence, b.lastSequence(), b.BaseOffset, b.LastOffset})
 	s.epoch, s.lastAppend = b.ProducerEpoch, now
 	p.pushUndo(u)
@@ -285,7 +294,7 @@ func (p *Producers) Committed(highWatermark int64) {
 	}
 	p.undo = p.undo[n:]
 	if len(p.undo) == 0 {
-		p.undo = nil // let the array go
+		p.undo = nil // let the garbage collector free the array
 	}
 	p.exactFrom = max(p.exactFrom, highWatermark)
 }

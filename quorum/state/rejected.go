@@ -7,14 +7,19 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// When the leader rejects a batch, later batches of the same producer may already be in flight. The
-// client stops sending when it gets the error, and starts again from the rejected batch. It may also
-// drop that batch, so the leader cannot reject the later ones forever. Elapsed time alone does not
-// prove that they have all arrived, because the leader or the network may have been paused.
+// When the leader rejects a batch, later batches of the same producer may already be in flight, and
+// the leader rejects those too. The client stops sending when it gets the error, and starts again from
+// the rejected batch. But the client may also drop that batch, so the leader cannot reject the later
+// ones forever. It counts them as well as waiting: elapsed time alone does not prove that they have
+// all arrived, because the leader or the network may have been paused.
 const (
-	holdMin          = 5 * time.Second // later batches are rejected for at least this long,
-	maxInFlightAfter = 4               // and until this many have arrived,
-	holdMax          = 5 * time.Minute // but never for longer than this
+	// holdMin is the shortest time for which the later batches are rejected.
+	holdMin = 5 * time.Second
+	// maxInFlightAfter is how many later batches a client can have in flight. Rejecting continues beyond
+	// holdMin until that many have arrived.
+	maxInFlightAfter = 4
+	// holdMax is the longest time for which the later batches are rejected.
+	holdMax = 5 * time.Minute
 )
 
 // refusals tracks the batches that were recently rejected with a retriable error.
@@ -24,7 +29,7 @@ const (
 // message. For a known producer the leader sees the gap in the sequence numbers. An unknown producer
 // may begin with any sequence number, so the leader must remember which batch is missing.
 type refusals struct {
-	first map[int64]refusal // the lowest sequence of each producer
+	first map[int64]refusal // each producer's rejected batch with the lowest sequence number
 	sweep raft.Instant      // when to delete expired entries next
 }
 
@@ -39,8 +44,8 @@ func (f refusal) expired(now raft.Instant) bool {
 	return now >= f.at.Add(holdMax) || now >= f.at.Add(holdMin) && f.heldOff >= maxInFlightAfter
 }
 
-// add remembers a rejected batch, unless an earlier batch of its producer is already missing. It
-// tracks no more than most producers.
+// add remembers a rejected batch, unless an earlier batch of its producer is already missing. The
+// argument most limits the number of producers that are tracked.
 func (r *refusals) add(now raft.Instant, b Batch, most int) {
 	if now >= r.sweep {
 		r.sweep = now.Add(time.Second)
@@ -60,8 +65,9 @@ func (r *refusals) add(now raft.Instant, b Batch, most int) {
 	r.first[b.ProducerID] = refusal{epoch: b.ProducerEpoch, sequence: b.BaseSequence, at: now}
 }
 
-// once remembers a batch, and reports whether this is its first rejection since the given time. It
-// returns false if the table is full, because the retry could not be recognised.
+// once remembers a batch as rejected, and reports whether this is its first rejection since the given
+// time. It returns false if too many producers are tracked already, because the batch's retry could
+// not be recognised.
 func (r *refusals) once(since, now raft.Instant, b Batch, most int) bool {
 	noted := func() bool {
 		f, known := r.first[b.ProducerID]

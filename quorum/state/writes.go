@@ -16,19 +16,21 @@ var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 // HashKey hashes a record's key. It has no random seed, so that a simulation is repeatable.
 func HashKey(key []byte) KeyHash { return KeyHash(crc32.Checksum(key, castagnoli)) }
 
-// defaultBuckets take 3 MiB.
+// defaultBuckets is the default number of buckets in RecentWrites. At 12 bytes each, they take 3 MiB.
 const defaultBuckets = 1 << 18
 
-// RecentWrites is what a leader needs to check conditional writes: which keys were written since its election, and where.
+// RecentWrites is what a leader needs to check conditional writes: which keys were written since its
+// election, and at which offsets.
 //
-// Keys share a fixed number of buckets, so its size does not depend on the data. A collision, or a condition that reaches
-// back before the election, rejects a write that was valid; the client then reads on and retries. An invalid write is never
-// accepted.
+// Keys are hashed into a fixed number of buckets, so the memory use does not depend on the data. A
+// valid write may therefore be rejected: after a hash collision, or if its condition refers to an
+// offset from before the election. The client then reads the newer records and retries. An invalid
+// write is never accepted.
 type RecentWrites struct {
 	buckets int
 	floor   int64   // offset after the last data record at the election; earlier writes are not known
 	end     []int64 // by bucket: offset after the last record appended since the election, committed or not
-	held    []int32 // by bucket: proposed records that have no offset yet
+	held    []int32 // by bucket: number of proposed records that have no offset yet
 }
 
 // NewRecentWrites returns an empty RecentWrites. Its memory is allocated on first use. buckets 0 selects the default.
@@ -44,9 +46,10 @@ func (w *RecentWrites) allocate() {
 
 func (w *RecentWrites) bucket(h KeyHash) uint32 { return uint32(h) % uint32(w.buckets) }
 
-// BecameLeader starts a leadership with a log whose last data record ends at dataEnd. It forgets the offsets of an earlier
-// leadership: they may have been truncated, and on an idle log no client could ever read past them. Held records stay,
-// because the core can hold a proposal through an election.
+// BecameLeader starts a leadership with a log whose last data record ends at dataEnd. It forgets the
+// offsets from an earlier leadership. Those may have been truncated, and if the log then stayed idle,
+// no client could read far enough to satisfy a condition. The counts of proposed records stay, because
+// raft.Node can keep a proposal queued through an election.
 func (w *RecentWrites) BecameLeader(dataEnd int64) {
 	clear(w.end)
 	w.allocate()

@@ -8,24 +8,24 @@ import (
 )
 
 // A starting voter cannot tell from its disk whether it is a clone of a member that runs elsewhere,
-// the original. If both took part in elections, two majorities could have no process in common. So the
-// voter first probes the address of every voter, including its own, and every bootstrap server.
-// Meanwhile it fetches, but takes no part in elections.
+// called the original. If both took part in elections, their votes would count as one voter's, and two
+// majorities could have no process in common. So the voter first probes the address of every voter,
+// including its own, and every bootstrap server. Meanwhile it fetches, but takes no part in elections.
 
 // roundInterval is the pause between two rounds of probes.
 const roundInterval = 200 * time.Millisecond
 
-// ProbeResult is what one probe shows about the existence of an original. The largest result of a
-// round counts.
+// ProbeResult is what one probe shows about whether this process is a clone of another one, the
+// original. The result of a round of probes is the largest of their values.
 type ProbeResult uint8
 
 // The results of a probe.
 const (
 	NoResponse    ProbeResult = iota
-	NoOriginal                // the member knows no other process with this directory id
-	Undecided                 // the member has to contact its leader first
-	OriginalKnown             // the member has recently heard from such a process
-	OriginalFound             // that process has responded itself
+	NoOriginal                // the peer knows no other process with this directory id
+	Undecided                 // the peer cannot tell until it has contacted its leader
+	OriginalKnown             // the peer has recently heard from another process with this directory id
+	OriginalFound             // the peer is itself a process with this directory id
 )
 
 // ResultOf interprets the error code that AnswerProbe returned at a peer. sameKey says that the peer has this replica's key.
@@ -46,13 +46,13 @@ func ResultOf(code raft.ErrorCode, sameKey bool) ProbeResult {
 // cloneCheck is the state of a voter's search for its original.
 type cloneCheck struct {
 	targets []raft.Peer
-	hold    raft.Hold // what the core should hold back
-	told    raft.Hold // what the core was last told
+	hold    raft.Hold // the restrictions that raft.Node should be under
+	told    raft.Hold // the restrictions that Guard.Hold last returned
 	isClone bool
 
 	nextRound raft.Instant
-	pending   int         // probes of the current round without a result
-	result    ProbeResult // of the current round so far
+	pending   int         // number of probes in the current round that have no result yet
+	result    ProbeResult // the largest result in the current round so far
 	contact   bool        // another member has been heard from, so the network is up
 
 	// Peers have rejected this process as a duplicate from rejectedSince to rejectedLast. Both are 0 if no
@@ -79,7 +79,8 @@ func newCloneCheck(st raft.Status, cfg raft.Config) cloneCheck {
 	return c
 }
 
-// Hold returns what the core must hold back, and whether that has changed since the last call.
+// Hold returns the restrictions that the driver must pass to raft.Node, and whether they have changed
+// since the last call.
 func (g *Guard) Hold() (hold raft.Hold, changed bool) {
 	c := &g.check
 	changed, c.told = c.hold != c.told, c.hold
@@ -108,7 +109,8 @@ func (g *Guard) StartRound(now raft.Instant) []raft.Peer {
 	c := &g.check
 	c.pending, c.result, c.nextRound = len(c.targets), NoResponse, raft.Never
 	if c.contact {
-		c.result = NoOriginal // silence counts only in a round that starts while the network is up
+		// The network is known to be up, so a round without any response means that there is no original.
+		c.result = NoOriginal
 	}
 	return c.targets
 }
@@ -117,7 +119,7 @@ func (g *Guard) StartRound(now raft.Instant) []raft.Peer {
 func (g *Guard) OnProbe(now raft.Instant, result ProbeResult) {
 	c := &g.check
 	if result == OriginalFound {
-		// Stop sending at once, but finish the round: its probes let the leader report the clone.
+		// Stop all raft requests at once, but finish the round: its probes let the leader report the clone.
 		c.hold = raft.Hold{Elections: true, Requests: true}
 	}
 	c.result = max(c.result, result)
@@ -128,7 +130,7 @@ func (g *Guard) OnProbe(now raft.Instant, result ProbeResult) {
 	switch c.result {
 	case OriginalFound:
 		c.isClone = true
-	case OriginalKnown: // possibly the previous process on this disk, which its peers soon forget
+	case OriginalKnown: // peers may mean this disk's previous process, which they soon forget
 		if leads, _ := g.member.Leads(); !leads {
 			c.onDuplicateError(now, g.fetchTimeout)
 		}
@@ -152,14 +154,16 @@ func (g *Guard) AnswerProbe(now raft.Instant, c Caller) Verdict {
 	return Verdict{}
 }
 
-// onContact records that the network is up, and brings the next round forward the first time.
+// onContact records that another member was heard from, so the network is up. The first contact makes
+// the next round of probes due at once.
 func (c *cloneCheck) onContact(now raft.Instant) {
 	if !c.contact {
 		c.contact, c.nextRound = true, now
 	}
 }
 
-// onServed ends the check, because the leader accepts this process as the member.
+// onServed is called when the leader has served a Fetch. That ends the clone check, because the leader
+// accepts this process as the member.
 func (c *cloneCheck) onServed() {
 	c.rejectedLast = 0
 	c.release()
@@ -167,9 +171,10 @@ func (c *cloneCheck) onServed() {
 
 func (c *cloneCheck) release() { c.hold.Elections = c.hold.Requests }
 
-// onDuplicateError records that a peer knows another process with this directory id. If peers keep saying so for longer than
-// they remember a process that has exited, both are running and this one is the newer. It has to exit, because it could vote
-// in an epoch in which the other has voted.
+// onDuplicateError records that a peer knows another process with this directory id. Peers forget a
+// process soon after it has exited. So if they keep reporting one for two fetch timeouts, both
+// processes are running and this one is the newer. It has to exit, because it could vote in an epoch
+// in which the other has voted.
 func (c *cloneCheck) onDuplicateError(now raft.Instant, fetchTimeout time.Duration) {
 	if c.rejectedLast == 0 || now > c.rejectedLast.Add(fetchTimeout) {
 		c.rejectedSince = now

@@ -8,13 +8,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Cluster ids get copied, and an address may lead to the wrong quorum. Offsets and epochs look alike in all quorums, so a
-// follower would append another quorum's log to its own. Each Fetch therefore carries the fingerprint of a committed batch.
+// Cluster ids get copied, and an address may lead to the wrong quorum. Offsets and epochs look alike
+// in all quorums, so a follower would append another quorum's log to its own. Each Fetch therefore
+// carries a fingerprint: the end offset and checksum of a committed batch.
 //
-// Static voters would also vote for the other quorum's candidates. So both ends of a new connection send a fingerprint too.
-// The end that has committed more compares them, and closes the connection before any request is sent.
+// Static voters would also vote for the other quorum's candidates. So both ends of a new connection
+// send a fingerprint too. The end that has committed more compares the other's with its own log. If
+// they differ, it closes the connection before any request is sent.
 
-// fingerprintInterval is how often a member picks a newer batch. An old one works until the leader has deleted it.
+// fingerprintInterval is how often a member takes its fingerprint from a newer batch. An old
+// fingerprint works until the leader has deleted that batch.
 const fingerprintInterval = 10 * time.Second
 
 // Log is the local log.
@@ -67,7 +70,7 @@ func fingerprintAt(log Log, next int64) (f wire.Fingerprint, known bool) {
 	}
 	raw, err := log.Read(nil, next-1, 1, next)
 	if err != nil {
-		return f, false // the log reports its own faults
+		return f, false // the log reports read errors to its owner by itself
 	}
 	for b, err := range record.All(raw) {
 		if err == nil {

@@ -12,8 +12,8 @@ import (
 type VoterReport struct {
 	Voter        raft.NodeID
 	KRaftVersion int16             // from 1 on, voters have directory ids
-	Epoch        raft.Epoch        // 0: that voter is new too
-	Table        *wire.MemberTable // set by a leader that has committed a record in its epoch
+	Epoch        raft.Epoch        // that voter's epoch; 0 means that it is new too
+	Table        *wire.MemberTable // the members seen so far; set only by a leader that has committed in its epoch
 }
 
 // IsNewVoter decides whether a static voter with an empty directory is new. If it is not, its volume
@@ -21,9 +21,9 @@ type VoterReport struct {
 // other voters are new too, or if their leader has committed records without ever seeing it. waitsFor
 // explains why there is no decision yet; an error means "not new".
 //
-// In both cases all voters must respond, however long that takes. After a power failure a majority may
-// lack its volumes, and a silent voter may be the only one that has the records, or that knows of a
-// later leader.
+// Either conclusion needs a response from all voters, however long that takes. After a power failure a
+// majority may lack its volumes, and a silent voter may be the only one that has the records, or that
+// knows of a later leader.
 func IsNewVoter(reports []VoterReport, voters raft.VoterSet, self raft.NodeID) (isNew bool, waitsFor string, err error) {
 	newest := VoterReport{Voter: raft.None}
 	silent := slices.DeleteFunc(slices.Clone(voters), func(v raft.Voter) bool { return v.Key.ID == self })
@@ -36,7 +36,9 @@ func IsNewVoter(reports []VoterReport, voters raft.VoterSet, self raft.NodeID) (
 	static := func(r VoterReport) bool { return r.Epoch > 0 && r.KRaftVersion == 0 }
 	switch {
 	case newest.KRaftVersion > 0 && !slices.ContainsFunc(reports, static):
-		// With directory ids a new disk is harmless. The reports must agree, because one may come from another quorum.
+		// From kraft.version 1 on, voters have directory ids, so an empty disk is not mistaken for the old
+		// voter. No running voter may report version 0, because the newest report could come from another
+		// quorum.
 		return true, "", nil
 	case newest.Table != nil && newest.KRaftVersion == 0:
 		for _, m := range newest.Table.Members {

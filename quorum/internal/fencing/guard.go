@@ -35,10 +35,10 @@ type leaderInfo struct {
 	peer      raft.Peer // the sender of the last BeginQuorumEpoch
 	peerEpoch raft.Epoch
 
-	serving     raft.ReplicaKey // the leader, if it has served the last Fetch
-	servedAt    raft.Instant    // the last successful response
+	serving     raft.ReplicaKey // the leader's key if it served the last Fetch, else NoReplica
+	servedAt    raft.Instant    // when the leader last served a Fetch or FetchSnapshot
 	servedEpoch raft.Epoch
-	triedEpoch  raft.Epoch // the last epoch in which a request to the leader has had an outcome
+	triedEpoch  raft.Epoch // the last epoch in which a request to the leader succeeded or failed
 }
 
 // New returns the Guard of a member that has just started with cfg.
@@ -57,7 +57,7 @@ type Caller struct {
 	Conn   raft.ConnID
 	From   *raft.Peer     // nil if it does not identify itself
 	Remote fmt.Stringer   // the connection's remote address, for reports
-	Tag    *wire.FetchTag // nil except in our own members' Fetch requests
+	Tag    *wire.FetchTag // our extension of Fetch; nil for other requests and for Kafka's members
 }
 
 // Kind is a kind of conflict.
@@ -66,7 +66,7 @@ type Kind uint8
 // The conflicts that a Guard reports.
 const (
 	NoConflict     Kind = iota
-	Alternating         // two processes fetch in turn under one node id; neither can be rejected
+	Alternating         // two processes fetch in turn under one node id; the leader only reports it
 	SecondProcess       // the leader rejects the newer of two processes with one node id
 	CloneOfLeader       // a follower rejects a second process with its leader's directory id
 	ForeignCluster      // the caller has committed a different batch at some offset
@@ -95,13 +95,14 @@ func (g *Guard) Admit(now raft.Instant, c Caller, request raft.Request) Verdict 
 		v = g.checkCloneOfLeader(now, c, epoch)
 	}
 	if v.Code == raft.NoError && c.Tag != nil && !g.sessions.verified(c.Conn) && contradicts(g.log, leads, c.Tag.Fingerprint) {
-		// A foreign member must not even learn the leader, which it would persist for its own epoch.
+		// A member of another quorum must not even learn who leads here: it would persist that node as the
+		// leader of its own epoch.
 		return Verdict{Code: raft.InconsistentClusterID, Conflict: ForeignCluster}
 	}
 	switch r := request.(type) {
 	case raft.FetchRequest:
 		if !leads {
-			v.Code = raft.NoError // a follower only redirects it, and the leader will reject it
+			v.Code = raft.NoError // a follower only redirects the Fetch; rejecting it is left to the leader
 		}
 	case raft.VoteRequest:
 		g.check.onContact(now)

@@ -7,13 +7,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// sessions records, on the leader, which replica fetches on each connection. It distinguishes a replica that has reconnected
-// from two processes with the same node id.
+// sessions records, on the leader, which replica fetches on each connection. It distinguishes a
+// replica that has reconnected from two processes with the same node id.
 //
-// An older connection that is still open proves nothing, because its other end may have crashed. But a replica has one Fetch
-// in flight and never returns to a connection that it has given up, so at most one more request arrives there. A Kafka
-// replica does return to a bootstrap server's connection, but only after its leader has timed out. So if two connections
-// each resume twice after the other, and quickly, they belong to two processes.
+// An older connection that is still open proves nothing, because its other end may have crashed. But a
+// replica has one Fetch in flight and never returns to a connection that it has given up, so at most
+// one more request arrives there. A Kafka replica does return to a bootstrap server's connection, but
+// only after its leader has timed out. So two connections belong to two processes if fetches switch
+// back to each of them twice, each time within a fetch timeout.
 type sessions struct {
 	timeout time.Duration // the fetch timeout
 	byConn  map[raft.ConnID]*session
@@ -23,13 +24,14 @@ type sessions struct {
 type session struct {
 	key       raft.ReplicaKey
 	remote    fmt.Stringer
-	address   raft.Endpoint // where it listens; the host is empty if it does not identify itself
+	address   raft.Endpoint // where the replica listens; the host is empty if it does not identify itself
 	started   raft.Instant  // when its process started, by the leader's clock
 	lastFetch raft.Instant
-	verified  bool // its fingerprint matches the leader's log
-	resumed   int  // how often in a row it has fetched again soon after another session
+	verified  bool // the replica's fingerprint has been checked against the leader's log
+	resumed   int  // how often in a row its node id's fetches have quickly switched back to this session
 
-	// What was last reported, so that each conflict is logged once.
+	// The session and the address that were last reported as conflicting with this session. They are kept
+	// so that each conflict is logged once.
 	rival    *session
 	rejected raft.Endpoint
 }
@@ -56,9 +58,11 @@ func (g *Guard) OnFetch(now raft.Instant, c Caller, key raft.ReplicaKey) Verdict
 // OnClose forgets a connection.
 func (g *Guard) OnClose(conn raft.ConnID) { g.sessions.closed(conn) }
 
-// checkDuplicate rejects, on the leader, the newer of two processes with one node id, which may be the leader's own. Otherwise
-// the two would be counted as one replica, and one would get the other's address. Only a process with the same directory id
-// gets DUPLICATE_VOTER, which makes it exit. Any other may be a healthy member of another quorum.
+// checkDuplicate runs on the leader, and rejects the newer of two processes with one node id, which
+// may be the leader's own. Otherwise the two would be counted as one replica, and one would get the
+// other's address. Only a process with the same directory id gets DUPLICATE_VOTER, which makes it
+// exit. One with another directory id gets INCONSISTENT_CLUSTER_ID, because it may be a healthy member
+// of another quorum.
 func (g *Guard) checkDuplicate(now raft.Instant, c Caller) Verdict {
 	if c.From == nil {
 		return Verdict{}
@@ -79,9 +83,9 @@ func (g *Guard) checkDuplicate(now raft.Instant, c Caller) Verdict {
 	return v
 }
 
-// checkCloneOfLeader rejects a second process with the leader's directory id while the leader is active. The clone would
-// announce the leader's resignation and then vote. The old leader could go on committing with one voter, and a new leader
-// with another.
+// checkCloneOfLeader rejects a second process with the leader's directory id while the leader is
+// active. Like any restarted leader, the clone would announce its resignation and then vote. It could
+// help one voter to become a new leader, while the real leader went on committing with another voter.
 func (g *Guard) checkCloneOfLeader(now raft.Instant, c Caller, epoch raft.Epoch) Verdict {
 	leader := g.leader.peer
 	if c.From == nil || c.From.Key != leader.Key || g.leader.peerEpoch != epoch || leader.Key.ID != g.member.Leader() {
