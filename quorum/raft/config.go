@@ -27,13 +27,16 @@ type Config struct {
 	StaticVoters VoterSet      // controller.quorum.voters; used until the log or checkpoint has a voter set
 	Bootstrap    []Destination // controller.quorum.bootstrap.servers, ids -2, -3, …; if empty, the static voters
 
-	ElectionTimeout    time.Duration // each election timer is random, between this value and twice as much
-	FetchTimeout       time.Duration // how long a follower waits for its leader; timeouts.go derives other timeouts from it
+	ElectionTimeout time.Duration // each election timer is random, between this value and twice as much
+	// FetchTimeout is how long a follower waits for its leader. timeouts.go derives other timeouts from it.
+	FetchTimeout       time.Duration
 	ElectionBackoffMax time.Duration // longest wait of a resigned leader's successor before it campaigns
 	RequestTimeout     time.Duration
-	RetryBackoff       time.Duration // delay after a failed request; doubles, up to ten times this value, while a destination keeps failing
-	AppendLinger       time.Duration // how long a proposal may wait to be batched with others; 0: no wait
-	FetchMaxWait       time.Duration
+	// RetryBackoff is the delay after a failed request. It doubles while a destination keeps failing, up to
+	// ten times this value.
+	RetryBackoff time.Duration
+	AppendLinger time.Duration // how long a proposal may wait to be batched with others; 0: no wait
+	FetchMaxWait time.Duration
 	// FetchLinger is how long the leader may delay a Fetch response that no commit depends on, so that one
 	// response carries several updates. 0 means no delay.
 	FetchLinger      time.Duration

@@ -172,7 +172,8 @@ func (n *Node) onFailure(c *conn, request Request, f Failure) {
 // handled.
 func (n *Node) onCommon(c *conn, h *Header) bool {
 	switch {
-	case h.TopError == ClusterAuthorization, h.Error == ClusterAuthorization: // UpdateRaftVoter has one code for both levels
+	// Check both fields, because UpdateRaftVoter has only one error code, which may arrive in either.
+	case h.TopError == ClusterAuthorization, h.Error == ClusterAuthorization:
 		n.refused(c, NotAuthorized, "CLUSTER_AUTHORIZATION_FAILED: let node %d read and write the cluster's metadata")
 		return false
 	case h.TopError != NoError:

@@ -60,7 +60,7 @@ const (
 	Disconnected              // the connection was closed or reset, or could not be established: BROKER_NOT_AVAILABLE
 	Refused                   // the connection was refused: the process has exited, which starts a fast failover
 	UnsupportedByPeer         // the peer supports no protocol version that can carry the request
-	Misdirected               // the address belongs to a different member, or to no member; the driver closes the connection
+	Misdirected               // another member, or none, is at the address; the driver closes the connection
 )
 
 // ConnectionLost reports that a connection to a peer was closed, and whether the attempt to reconnect

@@ -159,7 +159,8 @@ func (n *Node) updated(c *change) {
 func (n *Node) upToDate(v Voter) bool {
 	if n.voters.version() == 0 {
 		known, ok := n.leader.known.ByID(v.Key.ID)
-		return v.Key.DirectoryID.IsZero() || ok && sameVoter(known, v) // a voter without a directory id cannot be upgraded anyway
+		// A voter without a directory id has nothing worth recording, because it cannot be upgraded.
+		return v.Key.DirectoryID.IsZero() || ok && sameVoter(known, v)
 	}
 	current, _ := n.voters.current().ByID(v.Key.ID)
 	return sameVoter(current, v)
@@ -278,7 +279,8 @@ func (n *Node) probe(c *change) refusal {
 	}
 	n.beginChange(c)
 	if c.kind == ChangeUpdate {
-		c.deadline = min(c.deadline, n.now.Add(n.cfg.safeFetchPause())) // the voter sends no Fetch until it has the response
+		// Keep the probe short, because the voter sends no Fetch until it has the response.
+		c.deadline = min(c.deadline, n.now.Add(n.cfg.safeFetchPause()))
 	}
 	n.transmit(to, e, ApiVersionsRequest{})
 	return refusal{}
@@ -313,7 +315,8 @@ func (n *Node) onApiVersions(from *conn, who *Peer, r *ApiVersionsResponse, f Fa
 	case c.kind == ChangeUpdate && *r.KRaft != c.voter.KRaft:
 		n.endChange(refuse(InvalidRequest, "node %d says kraft.version %v, the listener at %s:%d says %v", key.ID, c.voter.KRaft, e.Host, e.Port, *r.KRaft))
 	case version == 0:
-		n.leader.known = n.leader.known.with(c.voter) // static voters have no record in the log; keep the entry for an upgrade
+		// Static voters have no record in the log. Keep the entry in memory, for an upgrade of kraft.version.
+		n.leader.known = n.leader.known.with(c.voter)
 		n.updated(c)
 		n.endChange(refusal{})
 	default:

@@ -172,14 +172,22 @@ type Status struct {
 	BelowReserve    bool            // the disk is below its reserve: appends are refused
 	Full            bool            // the disk has no space to start an epoch, so the replica does not campaign
 	Stopping        bool            // Shutdown was requested
-	Contradiction   string          // how this epoch's leader contradicts locally committed records; that leader is not followed
-	Stranger        string          // the last impossible leadership claim: by a member of another quorum, or by a process with a duplicate id
-	WentBack        *WentBack       // the last voter whose disk was rolled back: a follower of this leader, or this replica; nil if none
-	Lacks           OffsetAndEpoch  // a committed position beyond the log's end, or zero; the replica votes only for logs that reach it
-	Hold            Hold            // the restrictions in effect
-	ParkedFetches   int
-	PendingAppends  int
-	Elections       ElectionCounts
+	// Contradiction says how this epoch's leader contradicts locally committed records. Such a leader is not
+	// followed.
+	Contradiction string
+	// Stranger describes the last impossible claim of leadership. It came from a member of another quorum, or
+	// from a process with a duplicate id.
+	Stranger string
+	// WentBack is the last voter whose disk was rolled back: a follower of this leader, or this replica. It is
+	// nil if there is none.
+	WentBack *WentBack
+	// Lacks is a committed position that the log has not reached, or zero. The replica votes only for logs
+	// that reach it.
+	Lacks          OffsetAndEpoch
+	Hold           Hold // the restrictions in effect
+	ParkedFetches  int
+	PendingAppends int
+	Elections      ElectionCounts
 }
 
 // WentBack describes a voter whose disk was rolled back to an older state, or lost flushed records.

@@ -291,7 +291,8 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	if p := l.voter(r.Replica); p != nil && diverging == nil && (snapshot == nil || r.Offset < p.maxAcked) && n.checkRollback(p, r.Offset, in.Conn) {
 		empty := FetchResponse{Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start}
 		if snapshot != nil {
-			empty.HighWatermark = Unknown // the logs could not be compared, so the follower must not treat any record as committed
+			// The logs could not be compared, so the follower must not treat any record as committed.
+			empty.HighWatermark = Unknown
 		}
 		n.answer(id, empty)
 		return

@@ -63,7 +63,9 @@ type delayInput struct {
 	lowDisk bool          // free space is below the reserve, and there are other voters
 	persist time.Duration // how long the last write of quorum-state took, if it was slow
 
-	place, successors int           // for leaderResigned: the voter's index among the successors (or -1), and their number
+	// For leaderResigned, place is the voter's index in the list of successors, or -1, and successors is the
+	// length of that list.
+	place, successors int
 	roundTrip         time.Duration // for splitVote: how long the last Vote request took
 }
 

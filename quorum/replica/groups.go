@@ -23,7 +23,7 @@ type groups struct {
 	coordinator *group.Coordinator // nil if this member is not the coordinator
 	epoch       raft.Epoch         // the epoch in which the coordinator was created
 	open        map[raft.RequestID]group.Request
-	fetches     map[raft.RequestID]group.Fetch // offset fetches that wait for confirmation that this member still leads
+	fetches     map[raft.RequestID]group.Fetch // offset fetches that wait for a confirmation of leadership
 
 	gathered []record.GroupRecord // records for the next batch
 	settled  []group.Answer       // responses that wait for the next batch
@@ -147,7 +147,7 @@ type GroupStatus struct {
 	Evicted     int     // groups that this coordinator has deleted to admit new ones
 	Complete    bool    // this member is known to have every group record
 	Bytes       int
-	Restored    []byte // the record that a restore from backup wrote, or nil; must not be modified
+	Restored    []byte // the record that a restore from backup wrote, or nil; never modified
 }
 
 // keepCoordinator ensures that a coordinator exists exactly while this member leads and has the
