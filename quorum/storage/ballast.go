@@ -8,23 +8,24 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Once the core has decided to append, the write must succeed or the process exits. The core decides
-// by the reported free space, which can be wrong: statfs may not show a quota, or another process may
-// use the space first. So the directory keeps a file that only reserves space, the ballast. When a
-// write fails with a full disk, the ballast is deleted and the write is retried. The member accepts no
-// new appends until it has recreated the ballast (see Free).
+// Once the Raft core has decided to append, the write must succeed or the process exits. The core
+// relies on the reported free space, which can be wrong: statfs may not show a quota, or another
+// process may use the space first. So the directory keeps a file that only reserves space, the
+// ballast. When a write fails with a full disk, the member deletes the ballast and retries the write.
+// It accepts no new appends until it has recreated the ballast (see Dir.Free).
 //
 // The ballast's content is meaningless. If another process takes the freed space first, the member
 // exits as it would without a ballast.
 
-// DefaultBallast covers the largest group of batches plus the file system's metadata for it.
+// DefaultBallast is the default size of the ballast file: enough for the largest single write to the
+// log, plus the file system's metadata for that write.
 const DefaultBallast = MaxGroup + fullBytes
 
 // HasBallast reports whether the ballast exists or is disabled.
 func (d *Dir) HasBallast() bool { return d.ballast }
 
-// findBallast creates or removes the ballast at startup. An existing one that is large enough is left
-// alone.
+// findBallast runs at startup. It creates the ballast file, or removes it if the ballast is disabled.
+// An existing file that is large enough is left alone.
 func (d *Dir) findBallast(names []string) error {
 	there := slices.Contains(names, BallastFile)
 	if d.o.Ballast <= 0 {
@@ -105,8 +106,8 @@ func (d *Dir) ReleaseBallast() (bool, error) {
 	return true, nil
 }
 
-// removeBallast also syncs the directory, because some file systems do not reuse the space before
-// that.
+// removeBallast deletes the ballast file and syncs the directory, because some file systems do not
+// reuse the freed space before that sync.
 func (d *Dir) removeBallast() error {
 	if err := d.fs.Remove(d.file(BallastFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err

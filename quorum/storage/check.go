@@ -7,8 +7,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// Check validates a checkpoint that a peer has begun to download. The member sends those bytes unchecked.
-// The peer does check them, but can only ask for the same corrupt file again.
+// Check validates a local checkpoint that a peer has begun to download. This member sends the file
+// without validating it. The peer would detect corruption, but could only ask for the same corrupt
+// file again, so the sender has to find the corruption too.
 type Check struct {
 	d        *Dir
 	of       checkpoint

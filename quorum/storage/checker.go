@@ -42,7 +42,8 @@ func CheckBatch(b record.Batch, offset int64, epoch raft.Epoch) error {
 				return OutOfPlace("epoch %d, but its LeaderChange says %d", b.Epoch, c.Epoch)
 			}
 			if change, ok := c.Record.(raft.LeaderChange); ok && (len(change.Granting) > 0 || len(c.GroupRecords) == 0) {
-				opens = true // the record opens the epoch, and does not just carry group records
+				// This LeaderChange starts an epoch. Others exist only to carry consumer group records.
+				opens = true
 			}
 		}
 	}
@@ -63,13 +64,13 @@ func checkOrder(b record.Batch, offset int64, epoch raft.Epoch) error {
 	return nil
 }
 
-// IsTorn reports whether an interrupted write explains the invalid batch at a position of a segment.
-// offset is the base offset that the batch should have. The caller has established that the batch is not
-// known to be committed, and that at most MaxGroup bytes follow it.
+// IsTorn reports whether an interrupted write (a torn write) explains the invalid batch at a position
+// of a segment. offset is the base offset that the batch should have. The caller has established that
+// the batch is not known to be committed, and that at most MaxGroup bytes follow it.
 //
 // A torn write was never acknowledged, so it can be truncated. It ends early, has sectors that read as
-// zeros, or runs into unrelated bytes. A batch that was written completely and changed afterwards may have
-// been acknowledged, and dropping it silently could lose a committed record.
+// zeros, or runs into unrelated bytes. In contrast, a batch that was written completely and corrupted
+// afterwards may have been acknowledged, and dropping it silently could lose a committed record.
 func IsTorn(file io.ReaderAt, position, size, offset int64) (bool, error) {
 	t := tail{data: make([]byte, size-position), firstSector: sectorSize - int(position%sectorSize)}
 	n, err := file.ReadAt(t.data, position)
@@ -83,18 +84,19 @@ func IsTorn(file io.ReaderAt, position, size, offset int64) (bool, error) {
 const (
 	sectorSize = 512 // the smallest unit that a disk writes atomically
 
-	// Positions in a batch's header.
+	// Byte positions in a batch's header: of the length, the epoch, the CRC, and the first byte that the
+	// CRC covers.
 	lengthAt, epochAt, crcAt, crcFrom = 8, 12, 17, 21
 
-	// maxBitSearch is the largest batch in which a single flipped bit is searched. In a larger one the
-	// search would too often match a torn write by chance.
+	// maxBitSearch is the size of the largest batch that flippedBit searches for a single flipped bit. In
+	// a larger batch, a torn write would too often look like a flipped bit by chance.
 	maxBitSearch = 64 << 10
 )
 
 // tail is the rest of a segment, from its first invalid batch on.
 type tail struct {
 	data        []byte
-	firstSector int // bytes of data up to the first sector boundary
+	firstSector int // how many bytes of data lie before the first sector boundary
 }
 
 func (t tail) torn(offset int64) bool {
@@ -102,7 +104,7 @@ func (t tail) torn(offset int64) bool {
 		return true
 	}
 	if t.bodyIntact() {
-		return false // only the header's unprotected fields are wrong
+		return false // the CRC matches, so only header fields that it does not cover are wrong
 	}
 	length := binary.BigEndian.Uint32(t.data[lengthAt:])
 	size := epochAt + int(min(length, record.MaxSize))
@@ -116,7 +118,8 @@ func (t tail) torn(offset int64) bool {
 	if at, ok := flippedBit(t.data[:size]); ok {
 		return t.sectorLost(at, at+1)
 	}
-	if t.sectorLost(0, size) || allZero(t.data[size-2:]) { // a batch normally ends in one zero byte
+	// An intact batch normally ends in exactly one zero byte, so two suggest that its end was not written.
+	if t.sectorLost(0, size) || allZero(t.data[size-2:]) {
 		return true
 	}
 	rest := t.data[size:]
@@ -144,7 +147,7 @@ func (t tail) sectorLost(from, to int) bool {
 // bodyIntact reports whether the CRC matches, with the length as stored or with one bit of it flipped.
 func (t tail) bodyIntact() bool {
 	length, crc := binary.BigEndian.Uint32(t.data[lengthAt:]), binary.BigEndian.Uint32(t.data[crcAt:])
-	for bit := range 33 { // the last shift flips nothing
+	for bit := range 33 { // shifting by 32 flips no bit, which tries the length as stored
 		end := epochAt + int64(length^uint32(1)<<bit)
 		if end >= record.HeaderSize && end <= int64(len(t.data)) && crc32.Checksum(t.data[crcFrom:end], castagnoli) == crc {
 			return true
@@ -153,7 +156,8 @@ func (t tail) bodyIntact() bool {
 	return false
 }
 
-// nextBatch returns the position of the first valid batch after offset, or -1.
+// nextBatch returns the position in data of the first valid batch with a base offset above offset, or
+// -1.
 func (t tail) nextBatch(offset int64) int {
 	for at := 1; at+record.HeaderSize <= len(t.data); at++ {
 		if t.data[at+crcAt-1] != record.Magic {
@@ -166,8 +170,9 @@ func (t tail) nextBatch(offset int64) int {
 	return -1
 }
 
-// flippedBit returns the position of the byte in which one flipped bit explains a batch's CRC mismatch.
-// A CRC is linear, so the difference between the two sums depends only on the position of the error.
+// flippedBit reports whether a single flipped bit explains a batch's CRC mismatch, and in which byte.
+// A CRC is linear, so the XOR of the stored and the computed CRC depends only on which bit was
+// flipped.
 func flippedBit(batch []byte) (at int, ok bool) {
 	difference := crc32.Checksum(batch[crcFrom:], castagnoli) ^ binary.BigEndian.Uint32(batch[crcAt:])
 	if bits.OnesCount32(difference) == 1 {
@@ -177,7 +182,7 @@ func flippedBit(batch []byte) (at int, ok bool) {
 		return 0, false
 	}
 	for bit := range 8 {
-		effect := castagnoli[1<<bit] // of flipping this bit in the last byte
+		effect := castagnoli[1<<bit] // how the CRC changes if this bit of the last byte is flipped
 		for at := len(batch) - 1; at >= crcFrom; at-- {
 			if effect == difference {
 				return at, true

@@ -16,8 +16,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// checkpointName is <end offset>-<epoch>.checkpoint; the end offset is exclusive (KIP-630). 0-0 is the bootstrap
-// checkpoint: local to the directory, never replicated (KIP-853).
+// checkpointName returns the file name <end offset>-<epoch>.checkpoint. The end offset is exclusive
+// (KIP-630). Offset 0 and epoch 0 name the bootstrap checkpoint, which is never replicated (KIP-853).
 func checkpointName(id raft.OffsetAndEpoch) string {
 	return fmt.Sprintf("%020d-%010d.checkpoint", id.Offset, id.Epoch)
 }
@@ -59,8 +59,8 @@ type CheckpointInfo struct {
 	Size      int64 // bytes of the file
 	Records   int64 // data records, including tombstones
 	Timestamp int64 // of the last log record that it covers, in milliseconds since 1970
-	// Groups is its consumer group state. It is nil if there is none, or if this is not the newest
-	// checkpoint.
+	// Groups is the consumer group state in the checkpoint. It is nil if there is none, or if this is not
+	// the newest checkpoint.
 	Groups *record.GroupSnapshot
 }
 
@@ -69,28 +69,30 @@ var (
 	ErrNoCheckpoint = errors.New("no such checkpoint")              // never existed, or was deleted
 	ErrPosition     = errors.New("position is not in the file")     // below 0, or at or beyond its size
 	ErrNothingNew   = errors.New("the newest checkpoint covers it") // nothing to compact
-	ErrCanceled     = errors.New("compaction was canceled")         // by Cancel
+	ErrCanceled     = errors.New("compaction was canceled")         // Cancel was called
 )
 
-// checkpoint is a finished checkpoint. Only the newest is read as part of the topic. For older ones,
-// only what FetchSnapshot needs is known.
+// checkpoint is a finished checkpoint file. Clients read only the newest one. Older ones only serve
+// FetchSnapshot requests, so they need no index.
 type checkpoint struct {
 	CheckpointInfo
-	view                              // its data batches; indexed only if it was the newest
-	maxTimestamp int64                // of its data batches
-	sum          uint32               // CRC-32C of the whole file; during an inspection, of all bytes before the next batch
-	controls     []raft.ControlRecord // KRaftVersion and Voters
+	// view locates the data batches. It has an index only if this checkpoint is or was the newest.
+	view
+	maxTimestamp int64 // the largest timestamp in the data batches
+	// sum is the CRC-32C of the whole file. During validation, it covers only the batches seen so far.
+	sum      uint32
+	controls []raft.ControlRecord // the KRaftVersion and Voters records in the file
 
-	// guarded by checkpoints.mu
-	asked bool         // a FetchSnapshot has read it since the last BeginClean
-	aged  bool         // BeginClean has seen it
-	seen  raft.Instant // when BeginClean first saw it
-	until raft.Instant // it is kept until then for a download
+	// The fields below decide when the checkpoint is deleted. They are guarded by checkpoints.mu.
+	asked bool         // a FetchSnapshot has read the file since the last BeginClean
+	aged  bool         // the fields seen and until are set
+	seen  raft.Instant // when BeginClean first saw the checkpoint; its age counts from then
+	until raft.Instant // until this time, the checkpoint is kept for a peer that downloads it
 }
 
-// placed returns the control records, positioned at the last offset that the checkpoint covers, so
-// that truncating the log back to the checkpoint keeps them. For the bootstrap checkpoint that offset
-// is -1.
+// placed returns the checkpoint's control records, each assigned to the last offset that the
+// checkpoint covers. That way they survive a truncation of the log back to the checkpoint's end. For
+// the bootstrap checkpoint the offset is -1.
 func (c *checkpoint) placed() []raft.ControlAt {
 	var placed []raft.ControlAt
 	for _, r := range c.controls {
@@ -113,7 +115,7 @@ const maxIndex = 4096
 type inspection struct {
 	checkpoint
 	batches int
-	after   int64      // offset after the first batch
+	after   int64      // the offset after the header batch
 	epoch   raft.Epoch // of the last data batch
 	footer  bool
 	onBatch func(record.Batch) // called for each data batch; may be nil
@@ -143,7 +145,8 @@ func (i *inspection) add(b record.Batch) error {
 		return bad("batch at offset %d follows offset %d", b.BaseOffset, i.next-1)
 	case b.Epoch < i.epoch || b.Epoch > i.ID.Epoch:
 		return bad("batch at offset %d has epoch %d, the one before %d", b.BaseOffset, b.Epoch, i.epoch)
-	case b.NextOffset() > i.ID.Offset && i.ID != raft.OffsetAndEpoch{}: // the bootstrap checkpoint may hold data, too
+	// The bootstrap checkpoint is exempt: its end offset is 0, but it may hold data.
+	case b.NextOffset() > i.ID.Offset && i.ID != raft.OffsetAndEpoch{}:
 		return bad("batch at offset %d ends at %d", b.BaseOffset, b.LastOffset())
 	}
 	if n := len(i.index); n == 0 || position-i.index[n-1].position >= i.step {
@@ -199,7 +202,9 @@ func (i *inspection) control(b record.Batch, bad func(string, ...any) error) err
 	case first:
 	case !i.footer:
 		return bad("%s between its batches", controls[0].Type)
-	case last.Summed && (b.BaseOffset != i.ID.Offset || b.Epoch != i.ID.Epoch): // no CRC covers the footer's offset and epoch; Kafka's footer has no checksum
+	// No CRC covers the footer's own offset and epoch, so compare them with the file name. This applies
+	// only to our footers, which have a checksum.
+	case last.Summed && (b.BaseOffset != i.ID.Offset || b.Epoch != i.ID.Epoch):
 		return bad("SnapshotFooter at offset %d of epoch %d", b.BaseOffset, b.Epoch)
 	case b.BaseOffset != i.ID.Offset && b.BaseOffset != max(i.after, i.next):
 		return bad("SnapshotFooter at offset %d", b.BaseOffset)
@@ -215,7 +220,8 @@ func (i *inspection) end() error {
 	return nil
 }
 
-// all reads a whole file. Invalid content is reported with the errors of package record.
+// all validates and indexes every batch of a file. Invalid content is reported with the errors of
+// package record.
 func (i *inspection) all(f vfs.File) error {
 	size, err := f.Size()
 	if err != nil {
@@ -245,7 +251,7 @@ func damaged(err error) bool {
 // checkpoints lists the checkpoints of an open directory.
 type checkpoints struct {
 	mu   sync.Mutex
-	list []*checkpoint // ascending; the last is the newest. Not the bootstrap checkpoint
+	list []*checkpoint // oldest first; does not include the bootstrap checkpoint
 }
 
 // newest returns the newest checkpoint, or nil. The caller must release its file.
@@ -291,7 +297,7 @@ func (c *checkpoints) add(fresh *checkpoint) bool {
 		switch order := fresh.ID.Compare(newest.ID); {
 		case order < 0:
 			return false
-		case order == 0: // replaces one with the same id
+		case order == 0: // the new checkpoint replaces the one with the same id
 			newest.file.release()
 			c.list = c.list[:n-1]
 		}
@@ -396,7 +402,8 @@ func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *check
 	return base, bad, nil
 }
 
-// below removes and returns the checkpoints that end before offset, except the newest.
+// below removes from the list, and returns, the checkpoints that end before offset. The newest always
+// stays.
 func (c *checkpoints) below(offset int64) (gone []*checkpoint) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -418,7 +425,8 @@ func (c *checkpoints) close() {
 	c.list = nil
 }
 
-// listCheckpoints finds checkpoints by name, ascending; bootstrap says whether 0-0 is among the names.
+// listCheckpoints returns the ids of the checkpoints among the file names, in ascending order. The
+// bootstrap checkpoint is reported separately.
 func listCheckpoints(names []string) (ids []raft.OffsetAndEpoch, bootstrap bool) {
 	for _, name := range names {
 		switch id, ok := ParseCheckpointName(name); {

@@ -21,21 +21,24 @@ import (
 type chunk struct {
 	name     string
 	data     []byte
-	position int64 // of data in the file
-	end      int   // the index entry after data; len(index) at the end of the view
-	at       int   // of the next batch in data
+	position int64 // the file position at which data begins
+	end      int   // number of the first index entry after data; len(index) at the end of the view
+	at       int   // the position in data of the next batch
 
-	verified bool                  // all of data matched the checkpoint's running CRC
-	offset   int64                 // where the previous batch ended
-	epochs   []raft.OffsetAndEpoch // of a segment, beginning with that of the next batch
+	verified bool  // data is from a checkpoint and matched its running CRC, so batches need no check
+	offset   int64 // the offset after the previous batch
+	// epochs holds the first offset of each epoch, beginning with the epoch of the next batch. It is empty
+	// for a checkpoint.
+	epochs []raft.OffsetAndEpoch
 }
 
-// entry returns the index entry from which to search for offset.
+// entry returns the number of the index entry from which to search for offset.
 func (v view) entry(offset int64) int {
 	return max(0, sort.Search(len(v.index), func(i int) bool { return v.index[i].offset > offset })-1)
 }
 
-// boundaryAt returns index entry i. The one after the last stands for the end of the view.
+// boundaryAt returns index entry i. For i == len(v.index), it returns an entry for the end of the
+// view.
 func (v view) boundaryAt(i int) indexEntry {
 	if i == len(v.index) {
 		return indexEntry{offset: v.next, position: v.size, sum: v.endSum}
@@ -43,8 +46,9 @@ func (v view) boundaryAt(i int) indexEntry {
 	return v.index[i]
 }
 
-// chunk reads from index entry first up to a later one: about size bytes, but no entry that begins at
-// or after upTo. It uses buf if that is large enough.
+// chunk reads about size bytes, starting at the index entry with the number first and ending at a
+// later entry. It stops early at an entry whose offset is upTo or higher. It uses buf if that is large
+// enough.
 func (v view) chunk(buf []byte, first int, size, upTo int64) (chunk, error) {
 	from := v.index[first]
 	end := first + 1 + sort.Search(len(v.index)-first-1, func(i int) bool {
@@ -66,8 +70,9 @@ func (v view) chunk(buf []byte, first int, size, upTo int64) (chunk, error) {
 	}, nil
 }
 
-// next returns the next batch that ends after offset from. It returns io.EOF at the end of the chunk, and
-// once the batches have reached upTo: later ones may be truncated at any time, so it does not look at them.
+// next returns the next batch that ends after the offset from. It returns io.EOF at the end of the
+// chunk, and also on reaching the offset upTo, because batches beyond upTo may be truncated at any
+// time.
 func (c *chunk) next(from, upTo int64) (record.Batch, error) {
 	for c.at < len(c.data) && c.offset < upTo {
 		b, err := c.parse(from)
@@ -82,8 +87,9 @@ func (c *chunk) next(from, upTo int64) (record.Batch, error) {
 	return record.Batch{}, io.EOF
 }
 
-// parse checks the batch at c.at. It skips the CRC of a batch that ends at or before from: if the length
-// or last offset of that batch is wrong, the next one does not continue it.
+// parse validates the batch at c.at. It does not check the CRC of a batch that the caller skips, one
+// that ends at or before the offset from. That is safe: if the skipped batch has a wrong length or
+// last offset, the check of the next batch fails.
 func (c *chunk) parse(from int64) (b record.Batch, err error) {
 	rest := c.data[c.at:]
 	headerOnly := c.verified

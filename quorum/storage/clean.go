@@ -12,14 +12,21 @@ import (
 // CleanOptions are the retention limits. The newest checkpoint is always kept, and so is the log after
 // the oldest kept checkpoint.
 type CleanOptions struct {
-	Now           raft.Instant  // same clock as for appends
-	HighWatermark int64         // the log's start is never raised above it
-	MaxBytes      int64         // metadata.max.retention.bytes: of log and checkpoints together; 0: no limit
-	MaxAge        time.Duration // metadata.max.retention.ms: of a checkpoint since this process first saw it; 0: no limit
-	ReadBytes     int64         // log bytes, in whole segments, that may be kept for a checkpoint that is being downloaded
+	Now           raft.Instant // the current time, on the clock that is passed to Log.Append
+	HighWatermark int64        // the log is never deleted beyond this offset
+	// MaxBytes limits the size of the log and the checkpoints together (metadata.max.retention.bytes). 0
+	// means no limit.
+	MaxBytes int64
+	// MaxAge limits the age of a checkpoint, counted from when this process first saw it
+	// (metadata.max.retention.ms). 0 means no limit.
+	MaxAge time.Duration
+	// ReadBytes limits how much extra log, counted in whole segments, is kept so that a peer that
+	// downloads an older checkpoint can continue after it.
+	ReadBytes int64
 }
 
-// Cleaning holds the files that BeginClean has unlisted and Run deletes.
+// Cleaning holds the files that BeginClean has removed from the in-memory lists, until Run deletes
+// them.
 type Cleaning struct {
 	d           *Dir
 	checkpoints []*checkpoint
@@ -33,13 +40,14 @@ func (c *Cleaning) Hurry() { c.hurried.Store(true) }
 // can finish.
 const keepRead = 30 * time.Second
 
-// BeginClean unlists the checkpoints and segments that are beyond retention, oldest first. Reads in
-// progress can finish. A checkpoint that a FetchSnapshot has read since the last call is kept for
-// another 30 seconds, with the log after it up to ReadBytes. If several were read, only the oldest is
-// kept. The owner calls BeginClean; it does no I/O. It returns nil if there is nothing to clean.
+// BeginClean removes the checkpoints and segments that are beyond retention from the in-memory lists,
+// oldest first. Reads in progress can finish. It does no I/O, and returns nil if there is nothing to
+// clean. Only the goroutine that owns the Dir may call it.
 //
-// Keeping the oldest lets the first download finish. If the newest were kept, two slow downloads could
-// evict each other forever: the evicted one restarts with the newest checkpoint, which then evicts the
+// A checkpoint that a FetchSnapshot has read since the last call is kept for another 30 seconds, along
+// with the log after it, unless that log exceeds ReadBytes. If several were read, only the oldest is
+// kept, so that the first download can finish. If the newest were kept, two slow downloads could evict
+// each other forever: the evicted one restarts with the newest checkpoint, which then evicts the
 // other.
 func (d *Dir) BeginClean(o CleanOptions) *Cleaning {
 	gone, floor := d.checkpoints.expire(o, d.Log)
@@ -49,8 +57,8 @@ func (d *Dir) BeginClean(o CleanOptions) *Cleaning {
 	return &Cleaning{d: d, checkpoints: gone}
 }
 
-// expire unlists the checkpoints that are beyond retention, and returns the offset from which the log
-// must be kept.
+// expire removes the checkpoints that are beyond retention from the list. It returns them, and the
+// offset from which the log must be kept.
 func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor int64) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,7 +81,8 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 	due := func(p *checkpoint) bool {
 		return o.MaxBytes > 0 && bytes+l.sizeFrom(floor) > o.MaxBytes || o.MaxAge > 0 && time.Duration(o.Now-p.seen) > o.MaxAge
 	}
-	// Retention deletes the log before a checkpoint together with all older checkpoints.
+	// While the oldest checkpoint is over a limit, drop the log before it. If that is not enough, drop the
+	// checkpoint too, and repeat with the next one.
 	kept := slices.Clone(c.list)
 	for kept[0].ID.Offset <= o.HighWatermark && due(kept[0]) {
 		floor = kept[0].ID.Offset
@@ -82,8 +91,8 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 		}
 		gone, bytes, kept = append(gone, kept[0]), bytes-kept[0].Size, kept[1:]
 	}
-	// A checkpoint that is being downloaded does not protect newer ones. They would pile up during a
-	// download that takes days.
+	// While an old checkpoint is kept for a download, the ones between it and the newest still expire.
+	// Otherwise they would pile up during a download that takes days.
 	if read(kept[0]) {
 		kept = slices.DeleteFunc(kept, func(p *checkpoint) bool {
 			old := p != kept[0] && p != newest && due(p)
@@ -97,8 +106,8 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 	return gone, floor
 }
 
-// raiseStart unlists the segments that end at or below offset, and reports whether there were any. The
-// last segment always stays.
+// raiseStart moves the segments that end at or below offset to l.obsolete, and reports whether there
+// were any. The last segment always stays.
 func (l *Log) raiseStart(offset int64) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -113,11 +122,11 @@ func (l *Log) raiseStart(offset int64) bool {
 	return true
 }
 
-// takeOut unlists the first n segments. The caller holds mu.
+// takeOut moves the first n segments to l.obsolete, to be deleted later. The caller holds mu.
 func (l *Log) takeOut(n int) {
 	l.obsolete = append(l.obsolete, l.segments[:n]...)
 	l.segments = slices.Clone(l.segments[n:])
-	// Keep only the last epoch that begins at or before the new start.
+	// Of the epochs that begin at or before the new start of the log, keep only the last.
 	start := l.segments[0].base
 	first := 0
 	for first < len(l.epochs)-1 && l.epochs[first+1].Offset <= start {
@@ -169,7 +178,7 @@ func (l *Log) holdObsolete() (files []*shared) {
 	return files
 }
 
-// removeObsolete deletes the files of unlisted segments.
+// removeObsolete deletes the files of the segments in l.obsolete, oldest first.
 func (l *Log) removeObsolete() error {
 	l.cleanMu.Lock()
 	defer l.cleanMu.Unlock()

@@ -19,17 +19,18 @@ const committedEvery = time.Second
 type committed struct {
 	writing sync.Mutex // one writer of the file at a time; taken before Log.mu
 
-	raw []byte // content of the file, or nil; guarded by writing
+	raw []byte // the file's content, or nil; guarded by the mutex writing
 
-	// guarded by Log.mu
+	// The fields below are guarded by Log.mu.
 	mark    int64 // latest high watermark, capped at the flushed end
 	wrote   int64 // the offset in the file
 	wroteAt raft.Instant
 	timed   bool // wroteAt is set
 }
 
-// MarkCommitted records the high watermark, capped at the flushed end. It returns true if the file
-// committed is due; the caller then calls WriteCommitted, at any time and on any goroutine.
+// MarkCommitted records the high watermark, capped at the flushed end of the log. It returns true if
+// it is time to update the file "committed". The caller then calls WriteCommitted, at any time and on
+// any goroutine.
 func (d *Dir) MarkCommitted(now raft.Instant, highWatermark int64) (due bool) {
 	l := d.Log
 	l.mu.Lock()
@@ -51,11 +52,11 @@ func (l *Log) Committed() int64 {
 	return l.committed.mark
 }
 
-// WriteCommitted writes the file committed if its offset has advanced, and leader-epoch-checkpoint if
-// the epochs have changed. It may run concurrently with everything else.
+// WriteCommitted writes the file "committed" if its offset has advanced, and leader-epoch-checkpoint
+// if the epochs have changed. It may run concurrently with everything else.
 func (d *Dir) WriteCommitted() error { return d.Log.writeCommitted() }
 
-// persistCommitted writes the file committed with at least the given offset.
+// persistCommitted writes the file "committed" with at least the given offset.
 func (l *Log) persistCommitted(offset int64) error {
 	l.mu.Lock()
 	l.committed.mark = max(l.committed.mark, offset)

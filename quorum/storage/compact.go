@@ -17,12 +17,16 @@ import (
 
 // CompactOptions configure a compaction.
 type CompactOptions struct {
-	UpTo            int64                 // the high watermark: later batches are not included
-	Now             int64                 // milliseconds since 1970, for setting and checking delete horizons
-	DeleteRetention time.Duration         // how long a tombstone stays after the first checkpoint that holds it (delete.retention.ms)
-	LiveProducer    func(id int64) bool   // called by Run; false lets it drop the producer's empty batches. nil: all are live
-	Groups          *record.GroupSnapshot // consumer group state as of UpTo or later; nil if unknown
-	KeyMemory       int                   // memory limit, in bytes, for the keys in the new part of the log; 0: 6 MiB
+	UpTo            int64         // the high watermark: later batches are not included
+	Now             int64         // milliseconds since 1970, for setting and checking delete horizons
+	DeleteRetention time.Duration // how long a tombstone stays after the first checkpoint that holds it (delete.retention.ms)
+	// LiveProducer reports whether a producer is still known. If not, Run may drop the producer's empty
+	// batches. If LiveProducer is nil, all producers count as live.
+	LiveProducer func(id int64) bool
+	Groups       *record.GroupSnapshot // consumer group state as of UpTo or later; nil if unknown
+	// KeyMemory limits the bytes of memory for the keys in the log after the newest checkpoint. 0 means 6
+	// MiB.
+	KeyMemory int
 }
 
 // Compaction creates a checkpoint from the newest checkpoint (its base) and the log after it. Like
@@ -32,11 +36,11 @@ type CompactOptions struct {
 type Compaction struct {
 	d        *Dir
 	o        CompactOptions
-	base     *checkpoint // nil for the first checkpoint
+	base     *checkpoint // the checkpoint to build on; nil if there is none yet
 	from     int64       // offset where the base ends
 	canceled atomic.Bool
 
-	// Results of survey.
+	// The fields below are set by the first pass, the method survey.
 	id           raft.OffsetAndEpoch
 	timestamp    int64
 	kraftVersion *raft.KRaftVersion
@@ -46,14 +50,14 @@ type Compaction struct {
 	producers    map[int64]*[keptBatches]int64 // base offsets of each producer's last batches, ascending
 }
 
-// keptBatches is how many batches of a live producer are kept, without records if necessary. It equals
-// the number that package state remembers, so a member that starts from a checkpoint detects the same
-// duplicates as the others.
+// keptBatches is how many of a live producer's last batches a checkpoint keeps, even if no record is
+// left in them. Package state remembers the same number of batches to detect duplicates, so a member
+// that starts from a checkpoint detects the same duplicates as the others.
 const keptBatches = 5
 
 // BeginCompaction prepares a compaction with the newest checkpoint as its base. It returns
-// ErrNothingNew if there is no batch to add. The owner calls it, and must call Run unless it fails.
-// Only one compaction may exist at a time.
+// ErrNothingNew if there is no batch to add. Only the goroutine that owns the Dir may call it. If it
+// succeeds, Run must be called. Only one compaction may exist at a time.
 func (d *Dir) BeginCompaction(o CompactOptions) (*Compaction, error) {
 	if err := d.Log.failure(); err != nil {
 		return nil, err
@@ -103,11 +107,12 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	if err := c.write(w); err != nil {
 		return CheckpointInfo{}, err
 	}
-	if c.d.Covered(c.from) { // a download was faster
+	if c.d.Covered(c.from) { // a newer checkpoint was downloaded in the meantime
 		return CheckpointInfo{}, ErrNothingNew
 	}
 	// Record the committed position before the checkpoint appears. Otherwise Open could mistake damage
-	// below the checkpoint's end for a torn tail, and the log for one that the checkpoint replaces.
+	// below the checkpoint's end for a torn tail. The log would then seem to end before the checkpoint,
+	// and Open would discard it, as it does after an interrupted Install.
 	if err := c.d.Log.persistCommitted(c.id.Offset); err != nil {
 		return CheckpointInfo{}, err
 	}
@@ -117,7 +122,7 @@ func (c *Compaction) Run() (CheckpointInfo, error) {
 	return w.seen.CheckpointInfo, nil
 }
 
-// each calls fn for the batches of the base, then for the batches of the log between two offsets.
+// each calls fn for the batches of the base checkpoint, then for those of the log between two offsets.
 func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 	step := func(b record.Batch) error {
 		if c.canceled.Load() {
@@ -137,11 +142,12 @@ func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 	return err
 }
 
-// errFull ends a survey.
+// errFull stops the first pass (the method survey) when the table of keys is full.
 var errFull = errors.New("no memory for more keys")
 
-// survey is the first pass. It finds the newest offset of each key in the log, how much of the log
-// fits into memory, the voters and kraft.version at that point, and each producer's last batches.
+// survey is the first of a compaction's two passes. It finds the newest offset of each key in the log,
+// and stops early if no more keys fit into memory. It also finds each producer's last batches, and the
+// voters and kraft.version at the point where it stops.
 func (c *Compaction) survey() error {
 	if c.base != nil {
 		for _, r := range c.base.controls {
@@ -172,7 +178,8 @@ func (c *Compaction) survey() error {
 	return err
 }
 
-// learn adds the keys of one log batch: all of them, or none.
+// learn adds the keys of one log batch to c.keys. If they do not all fit, it adds none and returns
+// errFull.
 func (c *Compaction) learn(b record.Batch) error {
 	if b.IsControl() {
 		records, err := record.DecodeControl(b)
@@ -212,7 +219,7 @@ func (c *Compaction) inForce(r raft.ControlRecord) {
 		c.kraftVersion = &r
 	case raft.Voters:
 		c.voters = &r
-	case raft.LeaderChange: // every leader writes its own
+	case raft.LeaderChange: // not needed in a checkpoint, because every leader writes its own
 	}
 }
 
@@ -248,7 +255,7 @@ func (c *Compaction) write(w *compactWriter) error {
 	horizon := c.o.Now + c.o.DeleteRetention.Milliseconds()
 	err := c.each(c.firstKept(), c.id.Offset, func(b record.Batch) error {
 		if b.IsControl() {
-			return nil // the header has the current voters and kraft.version
+			return nil // the checkpoint's header already has the current voters and kraft.version
 		}
 		expired := b.HasDeleteHorizon() && b.BaseTimestamp <= c.o.Now
 		out, h, err := record.Compact(scratch[:0], b, horizon, func(r record.Record) bool {
@@ -282,8 +289,9 @@ func (c *Compaction) write(w *compactWriter) error {
 	return w.seen.end()
 }
 
-// firstKept returns a log offset before which no record survives. If the same keys are overwritten
-// repeatedly, the second pass can skip most of the log.
+// firstKept returns the log offset at which the second pass can start, because compaction keeps
+// nothing of the log before it. If the same keys are overwritten repeatedly, that skips most of the
+// log.
 func (c *Compaction) firstKept() int64 {
 	if c.keyless {
 		return c.from
@@ -304,7 +312,7 @@ func (c *Compaction) firstKept() int64 {
 	return first
 }
 
-// isLast reports whether a batch is among the last of a live producer.
+// isLast reports whether a batch is one of the last keptBatches batches of a live producer.
 func (c *Compaction) isLast(h record.Header) bool {
 	last := c.producers[h.ProducerID]
 	return h.ProducerID >= 0 && last != nil && h.BaseOffset >= last[0]
@@ -319,7 +327,7 @@ type compactWriter struct {
 }
 
 const (
-	// writeBuffer is the size of that buffer.
+	// writeBuffer is the size of a compactWriter's buffer.
 	writeBuffer = 256 << 10
 	// syncEvery is how many bytes are written between fsyncs. One large fsync at the end would delay the
 	// log's fsyncs.
@@ -372,13 +380,13 @@ func (w *compactWriter) write(p []byte) error {
 // offsets is a fixed-size hash table from keys to offsets. It identifies a key by 128 bits of its
 // SHA-256, so collisions are infeasible, even deliberate ones.
 type offsets struct {
-	slots []slot // a power of two
+	slots []slot // the length is a power of two
 	used  int
 }
 
 type slot struct {
 	high, low uint64
-	next      int64 // offset + 1; 0: free
+	next      int64 // the key's offset plus 1, so that 0 marks a free slot
 }
 
 const slotBytes = 24
@@ -393,11 +401,11 @@ func newOffsets(keys int64, memory int) offsets {
 	return offsets{slots: make([]slot, n)}
 }
 
-// fits reports whether that many more keys fit. An eighth of the slots stays free to keep probes
-// short.
+// fits reports whether the table has room for the given number of additional keys. An eighth of the
+// slots stays free to keep probe sequences short.
 func (o *offsets) fits(keys int) bool { return o.used+keys <= len(o.slots)-len(o.slots)/8 }
 
-// grow resizes an empty table.
+// grow replaces the table, which must be empty, with one that has room for the given number of keys.
 func (o *offsets) grow(keys int) {
 	*o = offsets{slots: make([]slot, 1<<bits.Len(uint(keys+keys/4+16)))}
 }

@@ -36,12 +36,14 @@ type Dir struct {
 	ballast  bool   // the ballast exists or is disabled
 	refused  bool   // creating the ballast failed although statfs showed enough space
 	volume   int64
-	fixed    map[string][]byte // content of the files that never change, by path
+	// fixed holds the content of the small files that never change, by path, so that ScrubSmallFiles can
+	// restore them.
+	fixed    map[string][]byte
 	logState raft.LogState
 	recovery Recovery
 }
 
-// lockPoll is how often a locked directory is tried again, up to Options.LockGrace.
+// lockPoll is the interval at which Open retries the directory's lock, for up to Options.LockGrace.
 const lockPoll = 50 * time.Millisecond
 
 // Open checks the directory's identity, locks it, reads the whole log, repairs what a crash may have
@@ -134,9 +136,12 @@ func (d *Dir) refuseOtherTopic(logDir string) error {
 	return nil
 }
 
-// refuseEmptied fails if the log directory has lost all its files. Format writes the bootstrap checkpoint
-// before meta.properties, so this is not a first start. Kafka's format creates no log directory for static
-// voters; such a directory has a file bootstrap.checkpoint, or a meta.properties without a checksum.
+// refuseEmptied fails if the log directory has lost all its files. That cannot be a first start,
+// because Format writes the bootstrap checkpoint there before it writes meta.properties.
+//
+// Directories that Kafka formatted are exempt, because Kafka creates no log directory for static
+// voters. They are recognised by a file bootstrap.checkpoint, or by a meta.properties without a
+// checksum.
 func (d *Dir) refuseEmptied(logDir string) error {
 	names, err := d.fs.List(logDir)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -191,7 +196,7 @@ func (d *Dir) load() error {
 		return err
 	}
 	if firstRun {
-		// Write it before the first segment: a log without quorum-state means that the vote was lost.
+		// Write quorum-state before the first segment, because Open treats a log without it as a lost vote.
 		if err := d.WriteElectionState(d.state, latestVersion(controls), latestVoters(controls)); err != nil {
 			return err
 		}
@@ -238,8 +243,8 @@ func (d *Dir) load() error {
 	})
 }
 
-// dropCheckpoints quarantines the corrupt checkpoints, now that the log is known not to need them, and
-// those that end before the log starts.
+// dropCheckpoints moves the corrupt checkpoints to a quarantine directory, now that the log is known
+// not to need them. It also deletes the checkpoints that end before the log starts.
 func (d *Dir) dropCheckpoints(bad []Damaged) error {
 	d.recovery.Damaged = bad
 	if err := d.quarantineFiles(bad); err != nil {
@@ -265,9 +270,9 @@ func (d *Dir) dropCheckpoints(bad []Damaged) error {
 	return nil
 }
 
-// sweep deletes the leftovers of interrupted writes, syncs both directories, and lists the log
-// directory. Without the sync, a file that a killed process renamed into place could be visible now
-// and lost after a power failure.
+// sweep deletes the leftovers of interrupted writes from the data directory and the log directory,
+// syncs both, and returns the names in the log directory. Without the sync, a file that a killed
+// process renamed into place could be visible now and lost after a power failure.
 func (d *Dir) sweep(logDir string) ([]string, error) {
 	var kept []string
 	for _, dir := range []string{d.path, logDir} {
@@ -308,7 +313,7 @@ func IsLeftover(name string) bool {
 	return false
 }
 
-// assignDirectoryID adds a directory id to a meta.properties that predates them, as Kafka does.
+// assignDirectoryID adds a directory id to an old meta.properties that has none, as Kafka does.
 func (d *Dir) assignDirectoryID() error {
 	id, err := NewDirectoryID(d.o.Random)
 	if err != nil {
@@ -397,9 +402,9 @@ func (d *Dir) WriteElectionState(s raft.ElectionState, kraftVersion int16, voter
 }
 
 // Free returns the free space, and whether it is below the reserve that appends leave for quorum-state
-// and the other small files. A directory without its ballast is always below the reserve. It counts as
-// full if creating the ballast failed although the file system reported plenty of space, as happens
-// with a quota.
+// and the other small files. While the ballast file is missing, the directory always counts as below
+// the reserve. If creating that file failed although the file system reported plenty of space, as
+// happens with a quota, the directory also counts as full.
 func (d *Dir) Free() (Space, error) {
 	free, err := d.fs.FreeSpace(d.path)
 	if err != nil {
@@ -413,11 +418,11 @@ func (d *Dir) Free() (Space, error) {
 	return Space{Free: free, Below: full || free < reserve || !d.ballast, Full: full}, nil
 }
 
-// fullBytes is enough for a few control records, each of which may need a block of the largest common
-// size.
+// fullBytes is the free space at which a disk counts as full. It is enough for a few control records,
+// each of which may need a whole file system block of the largest common size.
 const fullBytes = 64 << 10
 
-// Close flushes the log, writes the file committed and releases the lock.
+// Close flushes the log, writes the file "committed" and releases the lock.
 func (d *Dir) Close() error {
 	err := d.Log.close(true)
 	d.checkpoints.close()

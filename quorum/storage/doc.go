@@ -1,5 +1,5 @@
 // Package storage is a member's data directory: its identity, its vote and its log. All formats are Kafka's,
-// so Kafka's tools can read our files and we can read Kafka's. Only the files committed and lacks are our own.
+// so Kafka's tools can read our files and we can read Kafka's. Only "committed" and "lacks" are our own.
 //
 //	<dir>/meta.properties                         cluster, node and directory id; its presence means "formatted"
 //	<dir>/.lock                                   held while a process has the directory open
@@ -42,7 +42,7 @@
 // voters and the consumer group state), data batches, and a SnapshotFooter. The data is what Kafka's log cleaner
 // would leave: the newest record of each key, in its batch and at its offset. BeginCompaction creates one,
 // BeginDownload, Verify and Install take one from another member, and BeginClean applies retention. Each has a
-// short step for the owner and a long step for any goroutine.
+// short step for the goroutine that owns the Dir, and a long step that any goroutine may run.
 //
 // These invariants hold after every call, and after a crash once Open has returned:
 //

@@ -15,13 +15,14 @@ import (
 type partial struct {
 	d    *Dir
 	id   raft.OffsetAndEpoch
-	name string   // of the partial file
+	name string   // the temporary path of the file
 	file vfs.File // nil once it is closed
 	size int64
-	done bool // it was renamed into place or removed
+	done bool // the file was renamed into place or removed
 }
 
-// newPartial creates the file. Open removes any that a crash leaves: see IsLeftover.
+// newPartial creates the temporary file for a checkpoint. Open removes any that a crash leaves: see
+// IsLeftover.
 func (d *Dir) newPartial(id raft.OffsetAndEpoch, suffix string) (*partial, error) {
 	if err := d.Log.failure(); err != nil {
 		return nil, err
@@ -34,7 +35,8 @@ func (d *Dir) newPartial(id raft.OffsetAndEpoch, suffix string) (*partial, error
 	return &partial{d: d, id: id, name: name, file: f}, nil
 }
 
-// write appends all of data or nothing. It leaves enough free space for a vote.
+// write appends all of data or nothing. It fails rather than use the free space that is needed to
+// store a vote.
 func (p *partial) write(data []byte) error {
 	l := p.d.Log
 	if err := l.failure(); err != nil {
@@ -59,10 +61,12 @@ func (p *partial) write(data []byte) error {
 	return nil
 }
 
-// spare is the part of the reserve that a checkpoint must leave free.
+// spare returns how many bytes must stay free while a checkpoint is written. They are part of the
+// reserve.
 func (d *Dir) spare() int64 { return min(1<<20, d.o.Reserve/2) }
 
-// finish makes the file durable under its final name and lists it. If that fails, the file is removed.
+// finish makes the file durable under its final name, and adds it to the directory's list of
+// checkpoints. If that fails, the file is removed.
 func (p *partial) finish(c *checkpoint) error {
 	if err := p.publish(c); err != nil {
 		p.discard()
@@ -122,8 +126,8 @@ func (p *partial) discard() {
 // Download is a checkpoint that arrives in chunks. Its owner ends it with Install or Discard.
 type Download struct {
 	p       *partial
-	checked *checkpoint // set by Verify
-	handed  int64       // bytes for which writeback has started
+	checked *checkpoint // the validated checkpoint; nil until Verify succeeds
+	handed  int64       // how many bytes the kernel has been asked to start writing to the disk
 }
 
 // BeginDownload creates an empty partial file. Open removes one that a crash leaves.
@@ -146,7 +150,8 @@ func (w *Download) Append(data []byte) error {
 	if err := w.p.write(data); err != nil {
 		return err
 	}
-	// Write back only complete pieces: a page under writeback can block the next write to it.
+	// Start writing to the disk early, but only whole multiples of writeBackEvery. A partly filled page
+	// that is under writeback could block the next append to that page.
 	if upTo := w.p.size - w.p.size%writeBackEvery; upTo > w.handed {
 		vfs.WriteBack(w.p.file, w.handed, upTo-w.handed)
 		w.handed = upTo
@@ -154,7 +159,8 @@ func (w *Download) Append(data []byte) error {
 	return nil
 }
 
-// writeBackEvery is how many bytes of a download are written back together while more arrive.
+// writeBackEvery is how many bytes of a download accumulate before the kernel is asked to write them
+// to the disk.
 const writeBackEvery = 2 << 20
 
 // Verify validates and syncs the whole file. It returns the KRaftVersion and Voters records,
@@ -186,11 +192,12 @@ func (w *Download) Groups() *record.GroupSnapshot { return w.checked.Groups }
 // Discard removes the partial file. After Install it does nothing.
 func (w *Download) Discard() { w.p.discard() }
 
-// Install durably adds a verified download to the checkpoints. If it replaces the log, the log becomes
-// empty and starts at the checkpoint's offset, the epochs are cleared, that offset counts as
-// committed, and older checkpoints are deleted. After a crash in between, Open finds a log that does
-// not match the checkpoint and finishes the job. The owner calls Install; it waits for a running
-// Flush.
+// Install durably adds a verified download to the checkpoints. If replaces is true, it also replaces
+// the log with an empty one that starts at the checkpoint's offset. That offset then counts as
+// committed, and the epochs and older checkpoints are deleted. After a crash between the two steps,
+// Open finds a log that does not match the checkpoint and finishes the replacement.
+//
+// Only the goroutine that owns the Dir may call Install. It waits for a running Flush.
 func (d *Dir) Install(w *Download, replaces bool) error {
 	if w.checked == nil {
 		panic("a checkpoint was installed unverified")
@@ -206,7 +213,7 @@ func (d *Dir) Install(w *Download, replaces bool) error {
 	return (&Cleaning{d: d, checkpoints: gone}).Run()
 }
 
-// startAt replaces the log by an empty one.
+// startAt replaces the log with an empty one that starts at offset.
 func (l *Log) startAt(offset int64) error {
 	if err := l.failure(); err != nil {
 		return err
@@ -218,7 +225,9 @@ func (l *Log) startAt(offset int64) error {
 	fresh := &segment{base: offset, next: offset, name: path.Join(l.dir, SegmentName(offset)), maxTimestamp: -1}
 	l.mu.Lock()
 	gone := slices.Concat(l.obsolete, l.segments)
-	l.obsolete, l.segments = nil, []*segment{fresh} // switch readers over before deleting files; an old segment may have the same name
+	// Switch readers to the new segment before deleting the old files. Its own file is created last,
+	// because an old segment may have the same name.
+	l.obsolete, l.segments = nil, []*segment{fresh}
 	l.epochs, l.epochsStale = nil, true
 	l.flushed, l.unsynced, l.dirty, l.newFile = offset, 0, offset, false
 	l.generation++
@@ -237,6 +246,8 @@ func (l *Log) startAt(offset int64) error {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	fresh.file = made.file
-	l.committed.mark = max(l.committed.mark, offset) // only now: earlier, a torn tail of the old log would look like corruption
+	// Raise the committed offset only now that the old log is gone. Otherwise, after a crash, a torn tail
+	// of the old log would lie below that offset and look like corruption.
+	l.committed.mark = max(l.committed.mark, offset)
 	return nil
 }

@@ -34,7 +34,8 @@ func (l *Log) assignEpoch(p raft.OffsetAndEpoch) {
 	l.epochs, l.epochsStale = assign(slices.Clone(l.epochs), p), true
 }
 
-// assign appends an entry, after removing all trailing entries that do not precede it.
+// assign appends the entry p, after removing the entries whose epoch or offset is not lower than that
+// of p. It changes nothing if the last entry has the same epoch and begins no later.
 func assign(epochs []raft.OffsetAndEpoch, p raft.OffsetAndEpoch) []raft.OffsetAndEpoch {
 	if n := len(epochs); n > 0 && epochs[n-1].Epoch == p.Epoch && epochs[n-1].Offset <= p.Offset {
 		return epochs
@@ -45,8 +46,8 @@ func assign(epochs []raft.OffsetAndEpoch, p raft.OffsetAndEpoch) []raft.OffsetAn
 	return append(epochs, p)
 }
 
-// writeEpochs writes leader-epoch-checkpoint if it is out of date. The caller holds committed.writing,
-// or is Open.
+// writeEpochs writes leader-epoch-checkpoint if it is out of date. Except during Open, the caller must
+// hold the mutex committed.writing.
 func (l *Log) writeEpochs() error {
 	l.mu.Lock()
 	stale, data := l.epochsStale, EncodeEpochs(l.epochs)

@@ -20,10 +20,12 @@ const (
 	DirectoryMismatch Token = "DIRECTORY_ID_MISMATCH"
 	TopicIDMismatch   Token = "TOPIC_ID_MISMATCH"
 	TopicNameMismatch Token = "TOPIC_NAME_MISMATCH"
-	StateFileCorrupt  Token = "STATE_FILE_CORRUPT"  // quorum-state, meta.properties, committed: damaged, or missing where it must not be
+	// StateFileCorrupt means that a small file, such as quorum-state, meta.properties or "committed", is
+	// damaged, or is missing although it must exist.
+	StateFileCorrupt  Token = "STATE_FILE_CORRUPT"
 	LogCorrupt        Token = "LOG_CORRUPT"         // damage that is not a torn tail
 	SnapshotMissing   Token = "SNAPSHOT_MISSING"    // the log starts above 0 and no checkpoint covers the earlier offsets
-	UnknownRecord     Token = "UNKNOWN_RECORD"      // a control record of a newer kind
+	UnknownRecord     Token = "UNKNOWN_RECORD"      // a control record that this release does not know
 	DiskIOError       Token = "DISK_IO_ERROR"       // fsync failed, or a write that could not be undone
 	TruncationBelowHW Token = "TRUNCATION_BELOW_HW" // a leader's log lacks what was committed here
 	InconsistentState Token = "INCONSISTENT_STATE"  // a truncation that no correct leader would request
@@ -37,7 +39,7 @@ type Fault struct { //nolint:errname // Kafka calls an error that terminates the
 	Message string
 	Err     error // cause, or nil
 
-	repairable bool // see Repairable
+	repairable bool // set if Quarantine can clear the fault: see Repairable
 }
 
 func (f *Fault) Error() string { return string(f.Token) + ": " + f.Message }
@@ -77,8 +79,8 @@ func ioFault(err error) error {
 	return fault(DiskIOError, "%v", err)
 }
 
-// isNoSpace reports whether a write or its fsync failed for lack of space. For a file that held no
-// data yet, that is not a fault.
+// isNoSpace reports whether a write or its fsync failed for lack of space. Callers use it to tolerate
+// that failure for a file that holds no data yet.
 func isNoSpace(err error) bool {
 	return errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT)
 }

@@ -98,8 +98,8 @@ func (o FormatOptions) topicDir() string {
 	return o.Topic + "-0"
 }
 
-// makeDirs creates both directories durably. It syncs the parent of dir only if dir is new, because
-// the parent of a mount point may not be readable.
+// makeDirs durably creates dir and its subdirectory logDir. It syncs the parent of dir only if dir is
+// new, because the parent of a mount point may not be readable.
 func makeDirs(fsys vfs.FS, dir, logDir string) error {
 	there, err := vfs.Exists(fsys, dir)
 	if err != nil {

@@ -9,9 +9,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// WriteLacks durably records a committed position that the log has not reached. The zero position
-// removes the file, also durably: the position that Quarantine wrote is in a future epoch, and would
-// keep the member from voting if it reappeared.
+// WriteLacks durably records, in the file "lacks", a committed position that the log has not reached
+// yet.
+//
+// The zero position removes the file. The removal is durable too, because the file may hold a position
+// in a future epoch (see Quarantine). If it reappeared after a crash, it would keep the member from
+// voting.
 func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 	if err := d.Log.failure(); err != nil {
 		return err
@@ -25,7 +28,7 @@ func (d *Dir) WriteLacks(p raft.OffsetAndEpoch) error {
 	return d.Log.fail(d.syncLogDir())
 }
 
-// readLacks reads the file lacks. It returns the zero position if there is none.
+// readLacks reads the file "lacks". It returns the zero position if the file is not among names.
 func (d *Dir) readLacks(names []string) (p raft.OffsetAndEpoch, err error) {
 	if !slices.Contains(names, LacksFile) {
 		return p, nil
@@ -40,9 +43,10 @@ func (d *Dir) readLacks(names []string) (p raft.OffsetAndEpoch, err error) {
 	return p, nil
 }
 
-// RecordEnd writes the durable end of the log to the file lacks. The owner calls it before it exits over
-// corruption. Damage near the end of the log can look like a torn write to the next process, which then
-// knows from this file that records are missing, and does not vote as if it had never had them.
+// RecordEnd writes the durable end of the log to the file "lacks". The member calls it before it exits
+// because of corruption. The next process may mistake damage near the end of the log for a torn write,
+// and truncate it. The file tells that process that records are missing, so that it does not vote as
+// if it had never had them.
 func (d *Dir) RecordEnd() error {
 	l := d.Log
 	l.mu.RLock()

@@ -20,9 +20,11 @@ type Log struct {
 	dir string // <dir>/<topic>-0
 	o   Options
 
-	buf      []byte          // owner only: gathers the batches of one write
-	headers  []record.Header // owner only: their headers
-	prealloc prealloc        // owner only
+	// The next three fields are used only by the goroutine that owns the Dir. buf gathers the batches of
+	// one write, and headers holds their headers.
+	buf      []byte
+	headers  []record.Header
+	prealloc prealloc
 
 	// cleanMu serialises the deletion of segments from the start of the log. It is taken before flushMu.
 	cleanMu sync.Mutex
@@ -31,17 +33,17 @@ type Log struct {
 	// mu.
 	flushMu sync.Mutex
 
-	// mu guards the fields below, and the marked fields of each segment. It is never held during I/O.
+	// mu guards the fields below, and the fields of segment that say so. It is never held during I/O.
 	mu         sync.RWMutex
 	segments   []*segment // at least one, ascending, each beginning where the one before ends
 	obsolete   []*segment // segments before the log's start whose files are not deleted yet, oldest first
 	epochs     []raft.OffsetAndEpoch
-	flushed    int64 // all before this offset is on disk
-	unsynced   int64 // bytes appended after it
-	dirty      int64 // base of the first segment that may hold unsynced bytes
+	flushed    int64 // everything before this offset is on disk
+	unsynced   int64 // bytes that were appended but not synced yet
+	dirty      int64 // base offset of the first segment that may hold unsynced bytes
 	newFile    bool  // the directory entry of a new segment is not synced yet
-	generation int   // counts truncations
-	failed     error // the first fatal fault: nothing works after it
+	generation int   // counts truncations, so that a reader can detect one during its read
+	failed     error // the first fatal fault; every later operation returns it
 	// epochsStale means that leader-epoch-checkpoint differs from epochs.
 	epochsStale bool
 
@@ -69,7 +71,8 @@ func (l *Log) FlushedEnd() int64 {
 	return l.flushed
 }
 
-// LastEpoch is the epoch of the last record, or the one assigned after it; 0 if there is none.
+// LastEpoch is the epoch of the last record, or a later one that AssignEpoch has recorded; 0 if there
+// is none.
 func (l *Log) LastEpoch() raft.Epoch {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -110,7 +113,8 @@ func (l *Log) sizeFrom(offset int64) int64 {
 	return n
 }
 
-// sizeWithin is the length of the segments that lie between two offsets.
+// sizeWithin is the total size of the segments that lie entirely between two offsets, without the last
+// segment.
 func (l *Log) sizeWithin(from, to int64) (n int64) {
 	l.mu.RLock()
 	defer l.mu.RUnlock()
@@ -157,8 +161,9 @@ func (l *Log) failure() error {
 // the log. It syncs only if more than MaxGroup bytes would otherwise be unsynced. It assigns new
 // epochs (see AssignEpoch). now is used to roll segments by age.
 //
-// On ErrDiskFull the last group is undone, End shows how much was appended, and the log stays usable.
-// Append panics if the batches do not continue the log.
+// The batches are written in groups of up to MaxGroup bytes. On ErrDiskFull, the group that failed is
+// undone, End shows how much was appended, and the log stays usable. Append panics if the batches do
+// not continue the log.
 func (l *Log) Append(now raft.Instant, batches ...[]byte) error {
 	if err := l.failure(); err != nil {
 		return err
@@ -182,7 +187,7 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 	full := l.unsynced > 0 && l.unsynced+int64(size) > MaxGroup
 	end, epoch := l.active().next, l.lastEpoch()
 	l.mu.RUnlock()
-	// Free a buffer that a burst has grown.
+	// Release the buffer if an earlier, larger write has grown it beyond keepBuffer.
 	if cap(l.buf) > keepBuffer && size < keepBuffer {
 		l.buf = nil
 	}
@@ -215,7 +220,9 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 	}
 	l.mu.Lock()
 	for _, h := range headers {
-		if h.Epoch > epoch { // only after the write, because a group that found no space may be retried
+		// Record a new epoch only after the write has succeeded, because a write that found no space may be
+		// retried.
+		if h.Epoch > epoch {
 			epoch = h.Epoch
 			l.assignEpoch(raft.OffsetAndEpoch{Offset: h.BaseOffset, Epoch: epoch})
 		}
@@ -227,7 +234,8 @@ func (l *Log) appendGroup(now raft.Instant, size int, batches [][]byte) error {
 	return l.preallocate(now, int64(size), unsynced)
 }
 
-// continues checks that data is whole batches that continue the log and returns their headers.
+// continues checks that data consists of whole batches that continue a log with the given end offset
+// and epoch. It returns their headers.
 func (l *Log) continues(data []byte, end int64, epoch raft.Epoch) ([]record.Header, error) {
 	headers, size := l.headers[:0], 0
 	for h, err := range record.Headers(data) {
@@ -272,7 +280,7 @@ func (l *Log) rollIfDue(now raft.Instant, size int64) error {
 
 // roll begins a new segment.
 func (l *Log) roll() error {
-	// A full disk is no reason to fail, because the file is written again within a second.
+	// Ignore a full disk here, because the file "committed" is written again within a second.
 	if err := l.writeCommitted(); err != nil && !errors.Is(err, ErrDiskFull) {
 		return err
 	}
@@ -304,9 +312,9 @@ func (l *Log) create(base int64) (*segment, error) {
 	return &segment{base: base, next: base, name: name, file: share(f), maxTimestamp: -1}, nil
 }
 
-// Flush makes durable everything that was appended before it began, and returns the end offset of
-// that. It may run concurrently with reads and appends; concurrent flushes are serialised. After an
-// error the state of the disk is unknown, and every later call fails.
+// Flush makes durable everything that was appended before the call, and returns the offset up to which
+// the log is now durable. It may run concurrently with reads and appends; concurrent flushes are
+// serialised. After an error the state of the disk is unknown, and every later call fails.
 func (l *Log) Flush() (end int64, err error) {
 	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
@@ -328,7 +336,7 @@ func (l *Log) flush() (end int64, err error) {
 	var dirty []*segment
 	for _, s := range l.segments {
 		if s.base >= l.dirty {
-			defer s.file.hold().release() // cleaning may unlist the segment meanwhile
+			defer s.file.hold().release() // keep the file open, because retention may delete the segment meanwhile
 			dirty = append(dirty, s)
 		}
 	}
@@ -376,7 +384,8 @@ func (l *Log) Truncate(offset int64) error {
 	}
 	l.mu.Unlock()
 	if offset < committed {
-		// The core knows only this process's high watermark. The mark also covers earlier processes.
+		// The Raft core checks this too, but knows only the high watermark that this process has seen.
+		// committed.mark also covers what earlier processes have seen.
 		return l.fail(fault(TruncationBelowHW, "asked to truncate the log to offset %d, but %d is committed; %s holds what a majority has lost", offset, committed, l.dir))
 	}
 	keep := len(l.segments) - 1
@@ -422,8 +431,9 @@ func (l *Log) Truncate(offset int64) error {
 	return nil
 }
 
-// cut deletes the segments in gone, last first, and truncates s. Each step is synced before the next,
-// so after a crash the log is a prefix of what it was, with no gap and no stale bytes after new ones.
+// cut deletes the segments in the list gone, last first, and truncates the file of s to s.size. Each
+// step is synced before the next, so after a crash the log is a prefix of what it was, with no gap and
+// no stale bytes after new ones.
 func (l *Log) cut(s *segment, gone []*segment) error {
 	if err := l.remove(gone); err != nil {
 		return err

@@ -19,8 +19,8 @@ var DefaultTopicID = raft.UUID{15: 1}
 
 // Options say what Open expects of a directory and how the log is stored.
 type Options struct {
-	ClusterID string      // must be the directory's; "": any
-	NodeID    raft.NodeID // must be the directory's; None: any
+	ClusterID string      // the expected cluster id; "" accepts any
+	NodeID    raft.NodeID // the expected node id; raft.None accepts any
 
 	Topic   string    // topic.name; "": DefaultTopic
 	TopicID raft.UUID // topic.id; zero: DefaultTopicID
@@ -32,15 +32,20 @@ type Options struct {
 	LockGrace time.Duration       // how long to wait for .lock before DIR_LOCKED
 	Sleep     func(time.Duration) // nil: time.Sleep
 
-	Reserve int64     // bytes that appends should leave free, a quarter of the volume at most: see Dir.Free
-	Ballast int64     // size of the ballast; it needs a little more than MaxGroup to cover any append; 0: none. See ballast.go
-	Random  io.Reader // source of a missing directory id; nil: crypto/rand
+	// Reserve is how many bytes appends should leave free (see Dir.Free). It is capped at a quarter of the
+	// volume.
+	Reserve int64
+	// Ballast is the size of a file that reserves space for appends on a full disk (see ballast.go). To
+	// cover any append, it must be a little more than MaxGroup. 0 means no such file.
+	Ballast int64
+	Random  io.Reader // generates a directory id if meta.properties has none; nil: crypto/rand
 
 	// OnBatch, if set, is called for every batch in order before Open returns: the newest checkpoint's
 	// data batches, including empty ones, then the log after it. A batch is valid only during the call.
 	OnBatch func(record.Batch)
 
-	// anyEpochs is set by this package's tests, whose logs have epochs that no election produced.
+	// anyEpochs turns off the checks that the log's epochs came from elections. Only this package's tests
+	// set it, because they write logs with arbitrary epochs.
 	anyEpochs bool
 }
 
@@ -48,7 +53,7 @@ type Options struct {
 type FormatOptions struct {
 	ClusterID   string
 	NodeID      raft.NodeID
-	DirectoryID raft.UUID // zero: that of the node's entry in InitialVoters, else random
+	DirectoryID raft.UUID // if zero, the node's id in InitialVoters, or else a random one
 
 	// InitialVoters go into the bootstrap checkpoint (--standalone, --initial-controllers); empty for
 	// --no-initial-controllers and for static voters. The node itself must be among them if there are any.
@@ -80,12 +85,16 @@ type Recovery struct {
 		Position int64
 		Offset   int64 // new end of the log
 		Reason   string
-		Zeros    bool // only preallocated zeros, as a busy member leaves them
+		Zeros    bool // only preallocated zeros were truncated, no partial batch
 	}
-	Padded  []string  // segments before the last from which zeros were cut
-	Removed []string  // leftovers of interrupted writes, and checkpoints that end before the log begins
-	Damaged []Damaged // corrupt checkpoints that another checkpoint and the log replace; they are kept in a quarantine directory
-	Freed   int64     // bytes of log covered by a checkpoint that were deleted because the disk was below its reserve
+	Padded  []string // segments, other than the last, from which trailing zeros were truncated
+	Removed []string // leftovers of interrupted writes, and checkpoints that end before the log begins
+	// Damaged lists corrupt checkpoints that were moved to a quarantine directory. Another checkpoint and
+	// the log hold the same data.
+	Damaged []Damaged
+	// Freed is how many bytes of log were deleted because free space was below the reserve. A checkpoint
+	// covers them.
+	Freed int64
 	// EpochsRebuilt is set if leader-epoch-checkpoint disagreed with the log.
 	EpochsRebuilt bool
 }
@@ -96,8 +105,8 @@ type Damaged struct{ File, Reason string }
 // Space is what is free on the volume.
 type Space struct {
 	Free  int64 // bytes
-	Below bool  // less than Options.Reserve, or the ballast is missing
-	Full  bool  // probably not even enough for the record that opens an epoch
+	Below bool  // free space is below Options.Reserve, or the ballast file is missing
+	Full  bool  // there is probably no space even for a new leader's first record
 }
 
 // Position is the result of a search by time.

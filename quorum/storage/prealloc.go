@@ -13,8 +13,9 @@ import (
 // appends overwrite them.
 //
 // Only the last segment has zeros, and only while it is busy, so tools that read an idle log find
-// none. After a crash the zeros are an ordinary torn tail, also for earlier releases. To keep that
-// true, zeros and unsynced batches together never exceed MaxGroup.
+// none. After a crash, the zeros are truncated like any torn write, even by releases that do not
+// preallocate. A torn write is at most MaxGroup bytes long, so zeros and unsynced batches together
+// never exceed MaxGroup.
 
 // prealloc tracks the zeros in the last segment. Only the log's owner uses it.
 type prealloc struct {
@@ -27,15 +28,17 @@ type prealloc struct {
 // idleAfter is the time without an append after which the log counts as idle.
 const idleAfter = 200 * time.Millisecond
 
-// zeros is written in pieces of this size. A larger write would get larger pages in the page cache,
-// and every later fsync would process a whole such page.
+// zeros is the buffer from which zeros are preallocated. It is small, because a larger write would get
+// larger pages in the page cache, and every later fsync would process a whole such page.
 var zeros [16 << 10]byte
 
-// preallocate is called after an append of size bytes.
+// preallocate is called after an append of size bytes. During a run of small appends, it writes more
+// zeros after the end of the log when the previous ones are used up.
 func (l *Log) preallocate(now raft.Instant, size, unsynced int64) error {
 	a, s, step := &l.prealloc, l.active(), l.o.Preallocate
 	if a.run += size; size > step/8 || now >= a.last.Add(idleAfter) {
-		a.run = 0 // zeros for large appends would cost more than they save
+		// A large append or a pause ends the run. Zeros for large appends would cost more than they save.
+		a.run = 0
 	}
 	a.last = now
 	if a.run <= step/8 || s.size < a.end || unsynced+step > MaxGroup {
@@ -54,7 +57,8 @@ func (l *Log) preallocate(now raft.Instant, size, unsynced int64) error {
 	return nil
 }
 
-// TrimDue is when the owner should call Trim.
+// TrimDue returns the time at which Trim should be called, or raft.Never if there are no zeros to
+// remove.
 func (l *Log) TrimDue() raft.Instant {
 	if l.prealloc.end <= l.active().size {
 		return raft.Never
@@ -75,14 +79,16 @@ func (l *Log) Trim() error {
 	return nil
 }
 
-// seal ensures that a crash cannot bring zeros back to the last segment, including zeros that an
-// earlier process trimmed. Earlier releases and Kafka would treat zeros in the middle of the log as
-// corruption.
+// seal removes the preallocated zeros from the last segment and syncs it, so that a crash cannot bring
+// them back. That includes zeros that an earlier process trimmed. Once another segment follows,
+// earlier releases and Kafka would treat such zeros as corruption.
 func (l *Log) seal() error {
 	if l.prealloc.end == 0 && (l.o.Preallocate == 0 || l.prealloc.none) {
 		return nil
 	}
-	l.flushMu.Lock() // the kernel reports a lost page to one sync only
+	// Exclude Flush. The kernel reports a failed write to only one fsync, so a concurrent one could
+	// wrongly succeed.
+	l.flushMu.Lock()
 	defer l.flushMu.Unlock()
 	if err := l.failure(); err != nil {
 		return err
@@ -97,9 +103,10 @@ func (l *Log) seal() error {
 	return nil
 }
 
-// cutAgain is called before a roll. The previous process may have exited because the fsync after its
-// truncation failed, and a second fsync proves nothing. So if this process has not changed the
-// segment's size, it adds one zero for seal to trim. That needs no disk space.
+// cutAgain makes sure that seal really truncates the last segment before a new one starts. The
+// previous process may have trimmed its zeros and then exited because the fsync failed. Repeating only
+// the fsync would not make that truncation durable. So if this process has not appended to the
+// segment, cutAgain extends it by one zero byte for seal to trim. That needs no disk space.
 func (l *Log) cutAgain() error {
 	s := l.active()
 	if s.aged {

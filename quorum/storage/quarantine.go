@@ -19,13 +19,14 @@ const (
 	replacementSuffix = ".new"      // the next log directory, while Quarantine runs
 )
 
-// Quarantine renames a corrupt log directory and puts an empty one in its place, so that the member can copy
-// the log from the leader again. It returns the new name of the old directory. Call it when Open has failed
-// with a Repairable error. timestamp is in milliseconds since 1970.
+// Quarantine renames a corrupt log directory and puts an empty one in its place, so that the member
+// can copy the log from the leader again. It returns the new name of the old directory. Call it when
+// Open has failed with a Repairable error. timestamp is in milliseconds since 1970.
 //
-// The member keeps its identity and its vote. It may have acknowledged any record up to the epoch in
-// quorum-state, so the file lacks is set to the next epoch: the member votes only for a log that reaches it,
-// until a leader reports what is really committed.
+// The member keeps its identity and its vote. It may have acknowledged records of any epoch up to the
+// one in quorum-state, and it no longer has them. So Quarantine writes the following epoch to the file
+// "lacks". Until a leader reports what is really committed, the member then votes only for candidates
+// whose log reaches that epoch.
 //
 // After a crash, Open finds either the old directory or the complete new one.
 func Quarantine(fsys vfs.FS, dir string, o Options, timestamp int64) (kept string, err error) {
@@ -86,8 +87,8 @@ func replacementFiles(fsys vfs.FS, logDir string, timestamp int64) ([]smallFile,
 		return nil, fault(StateFileCorrupt, "%s: %v", name, err)
 	}
 
-	// Use the committed offset, so that the position is meaningful in messages. It does not affect votes,
-	// because every log of a later epoch reaches that offset.
+	// Only the epoch of this position affects votes, because every log with a later epoch also reaches the
+	// committed offset. That offset is included to make the position meaningful in messages.
 	lacks := raft.OffsetAndEpoch{Offset: 1, Epoch: min(election.Epoch, math.MaxInt32-1) + 1}
 	raw, _ := vfs.ReadFile(fsys, path.Join(logDir, CommittedFile))
 	if committed, err := DecodeCommitted(raw); err == nil {

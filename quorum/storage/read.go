@@ -30,10 +30,12 @@ func (l *Log) find(offset int64) (v view, end int64, err error) {
 	return v, end, nil
 }
 
-// errStale means that a read failed because its segment was truncated meanwhile. A new view will work.
+// errStale means that a read failed because its segment was truncated meanwhile. The caller should
+// retry.
 var errStale = errors.New("the log was truncated during the read")
 
-// readFailed classifies an error of reading a view. A fault stops the directory, whichever goroutine found it.
+// readFailed handles an error from reading v. It returns errStale if the log was truncated meanwhile.
+// Otherwise it records a Fault, so that all later calls on the directory fail, on any goroutine.
 func (l *Log) readFailed(v view, err error) error {
 	if err == nil {
 		return nil
@@ -66,10 +68,11 @@ func (l *Log) Read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, 
 	}
 }
 
-// read returns the batches and the position of the first.
+// read is Log.Read for one file. It also returns the file position of the first batch.
 func (v view) read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, int64, error) {
 	maxBytes = min(maxBytes, record.MaxSize)
-	// In a checkpoint, offset may be in a gap at the end of the first chunk.
+	// One chunk is usually enough. But a checkpoint has gaps, so the first chunk may have no batch at or
+	// after offset.
 	for i := v.entry(offset); i < len(v.index) && max(offset, v.index[i].offset) < min(upTo, v.next); {
 		c, err := v.chunk(buf, i, v.readSize(maxBytes), upTo)
 		if err != nil {
@@ -94,8 +97,9 @@ func (v view) read(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, 
 	return buf[:0], 0, nil
 }
 
-// Walk calls fn for each batch from the one that holds from on, up to upTo (exclusive), CRC checked. A batch is valid
-// only during the call. The first error of fn ends the walk and is returned.
+// Walk calls fn for each batch, starting with the one that contains the offset from and ending before
+// the offset upTo. It checks CRCs. A batch is valid only during the call. The first error of fn ends
+// the walk and is returned.
 func (l *Log) Walk(from, upTo int64, fn func(record.Batch) error) error {
 	for from < upTo {
 		v, end, err := l.find(from)
@@ -139,12 +143,12 @@ func (l *Log) walk(v view, from, upTo int64, fn func(record.Batch) error) (int64
 	return from, nil
 }
 
-// OffsetForTimestamp is Dir.OffsetForTimestamp over the log alone.
+// OffsetForTimestamp is like Dir.OffsetForTimestamp, but searches only the log, not the checkpoint.
 func (l *Log) OffsetForTimestamp(timestamp, upTo int64) (Position, bool, error) {
 	return firstAt(l.Walk, l.firstAfter(timestamp), timestamp, upTo)
 }
 
-// MaxTimestamp is Dir.MaxTimestamp over the log alone.
+// MaxTimestamp is like Dir.MaxTimestamp, but searches only the log, not the checkpoint.
 func (l *Log) MaxTimestamp(upTo int64) (Position, bool, error) {
 	largest, err := maxTimestamp(l.Walk, l.Start(), upTo)
 	if err != nil || largest == math.MinInt64 {

@@ -21,11 +21,11 @@ type recoverer struct {
 	election raft.ElectionState
 	snapshot *checkpoint      // the newest intact checkpoint, or nil
 	bad      []Damaged        // checkpoints that are corrupt
-	controls []raft.ControlAt // from the checkpoint; those of the log are added
+	controls []raft.ControlAt // the control records of the checkpoint, followed by those of the log
 
-	safe   raft.OffsetAndEpoch // content of the file committed
+	safe   raft.OffsetAndEpoch // the position in the file "committed": everything before it was synced
 	epochs []raft.OffsetAndEpoch
-	next   int64      // end of what was read
+	next   int64      // the offset after the last valid batch read so far
 	copies []string   // files that duplicate the end of the previous segment: see Dir.shorten
 	padded []*segment // segments with trailing zeros, although the next segment continues them
 }
@@ -43,7 +43,7 @@ func (r *recoverer) run(names []string) error {
 	if err := r.readCommitted(); err != nil {
 		return err
 	}
-	for _, name := range names { // sorted, and so are the bases
+	for _, name := range names { // the names are sorted, so the segments come in offset order
 		base, ok := ParseSegmentName(name)
 		if !ok {
 			continue
@@ -169,8 +169,10 @@ func (r *recoverer) check(b record.Batch) error {
 	return CheckBatch(b, r.next, epoch)
 }
 
-// judgeState compares the log with quorum-state. A member stores an epoch there before it stores records
-// of that epoch, and it creates its first segment before it enters any epoch.
+// judgeState fails if the log contradicts quorum-state. A member writes an epoch to quorum-state
+// before it stores records of that epoch, so the log cannot have a later one. It also creates its
+// first segment before it enters any epoch, so an epoch above 0 without a segment or checkpoint means
+// that the log was lost.
 func (r *recoverer) judgeState() error {
 	l := r.log
 	switch last := epochBefore(r.epochs, r.next); {
@@ -184,17 +186,19 @@ func (r *recoverer) judgeState() error {
 	return nil
 }
 
-// zerosBetween reports whether the rest of a segment is preallocated zeros and the next segment
-// continues without a gap. The zeros are trimmed and synced before a roll, but a file system can lose
-// that truncation after a failed fsync. No record is missing then, and the later segments may hold
-// acknowledged records.
+// zerosBetween reports whether the rest of segment i is preallocated zeros and the next segment
+// continues without a gap. The zeros are trimmed and synced before a new segment starts, but a file
+// system can lose that truncation after a failed fsync. Such zeros must not be treated as the end of
+// the log: no record is missing, and the later segments may hold acknowledged records.
 func (r *recoverer) zerosBetween(i int, at, size int64) bool {
 	s := r.log.segments
-	goesOn := func(later *segment) bool { return later.base == r.next } // a duplicate segment may come before the next one: see copied
+	// Consider all later segments, because a leftover copy (see recoverer.copied) may come before the real
+	// successor.
+	goesOn := func(later *segment) bool { return later.base == r.next }
 	return slices.ContainsFunc(s[i+1:], goesOn) && size-at <= MaxGroup && OnlyZeros(s[i].file, at, size)
 }
 
-// take adds a valid batch.
+// take adds a valid batch to the segment's index, and records its epoch and control records.
 func (r *recoverer) take(s *segment, at int64, b record.Batch) error {
 	summary, err := record.Summary(b)
 	switch {
@@ -270,8 +274,9 @@ func (r *recoverer) judge(bad *damage) error {
 
 func (r *recoverer) judgeStart() error {
 	l := r.log
-	// The epoch is 0 if the record before that offset had been cleaned when the file was written. A crash
-	// may have restored its segment since.
+	// Check that the log has the epoch that the file "committed" names. Skip that if the epoch is 0, which
+	// means that retention had already deleted the last committed record when the file was written. A
+	// crash may have brought that record's segment back since.
 	if r.safe.Epoch > 0 && len(l.segments) > 0 && r.safe.Offset > l.segments[0].base && r.safe.Offset <= r.next {
 		if e := epochBefore(r.epochs, r.safe.Offset); e != r.safe.Epoch {
 			return fault(LogCorrupt, "%s holds epoch %d before offset %d, where epoch %d was committed", l.dir, e, r.safe.Offset, r.safe.Epoch)
@@ -319,9 +324,9 @@ func (r *recoverer) cut(bad damage) error {
 }
 
 // snapshotAhead detects a crash between installing a snapshot and deleting the log that it replaces
-// (KIP-630): the log ends before the snapshot, or has a different epoch there. Comparing positions as
-// votes do would be wrong, because an uncommitted tail may have a later epoch than the snapshot and
-// still end before it.
+// (KIP-630): the log ends before the snapshot, or has a different epoch at the snapshot's end. It must
+// not compare the epochs first, as an election does, because an uncommitted tail may have a later
+// epoch than the snapshot and still end before it.
 func (r *recoverer) snapshotAhead() bool {
 	switch s := r.log.segments; {
 	case r.snapshot == nil:
@@ -348,8 +353,8 @@ func (r *recoverer) dropCopies() error {
 	return nil
 }
 
-// begin creates the first segment of an empty log: at 0, or at the end of a snapshot that is ahead of
-// the log.
+// begin discards the log if the snapshot is ahead of it. If there is no segment, it then creates one,
+// at the end of the snapshot or at offset 0.
 func (r *recoverer) begin() error {
 	l := r.log
 	if r.snapshotAhead() {
@@ -375,9 +380,10 @@ func (r *recoverer) begin() error {
 }
 
 // settle makes the recovered log durable. A killed process may have left bytes that are only in the
-// page cache. A process that exited after a failed fsync has left pages that the kernel considers
-// clean, so an fsync alone would prove nothing. settle therefore rewrites the last group unchanged and
-// syncs it. After a clean stop it does nothing.
+// page cache. If the process exited after a failed fsync, the kernel even considers those pages clean,
+// so another fsync would not write them. settle therefore rewrites the last MaxGroup bytes unchanged
+// and syncs them. It skips that if the whole log is known to be committed and synced, as after a clean
+// stop.
 func (r *recoverer) settle() error {
 	l := r.log
 	l.flushed, l.epochs = r.next, r.epochs
@@ -411,8 +417,8 @@ func (r *recoverer) settle() error {
 	return nil
 }
 
-// writeEpochs rewrites leader-epoch-checkpoint if it disagrees with the log. It may have more entries
-// after a truncation and fewer after a crash, and Kafka creates it empty.
+// writeEpochs rewrites leader-epoch-checkpoint if it disagrees with the log. The file may have extra
+// entries after a truncation and miss some after a crash, and Kafka creates it empty.
 func (r *recoverer) writeEpochs() error {
 	b, err := vfs.ReadFile(r.log.fs, path.Join(r.log.dir, EpochFile))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -430,7 +436,7 @@ func (r *recoverer) writeEpochs() error {
 	return nil
 }
 
-// state returns the result for the core, without the checkpoints.
+// state returns the state of the recovered log for the Raft core. The caller adds the checkpoints.
 func (r *recoverer) state() raft.LogState {
 	return raft.LogState{Start: r.log.segments[0].base, End: r.next, Epochs: slices.Clone(r.log.epochs), Control: r.controls}
 }

@@ -26,8 +26,8 @@ type Recovered struct {
 	Already bool // an earlier run had already recovered the directory
 }
 
-// EpochStep is how far a recovery raises the epoch. It is more than the lost voters can have reached
-// if they still run.
+// EpochStep is how far a recovery raises the epoch. Even if the lost voters are still running and
+// holding elections, they cannot have advanced the epoch this far.
 const EpochStep = 1_000_000
 
 // ErrLogMoved means that the log does not end at QuorumRecovery.Last.
@@ -42,7 +42,9 @@ var ErrLogMoved = errors.New("the end of the log has changed")
 // after a crash the user can start the member as before or repeat the recovery. Afterwards, repeating
 // the recovery changes nothing.
 func RecoverQuorum(fsys vfs.FS, dir string, o QuorumRecovery) (Recovered, error) {
-	options := Options{NodeID: raft.None, Topic: o.Topic}.withDefaults() // no ballast, which frees its space; the next start recreates it
+	// These options disable the ballast file, so Open frees its space. The member's next start recreates
+	// it.
+	options := Options{NodeID: raft.None, Topic: o.Topic}.withDefaults()
 	b, err := vfs.ReadFile(fsys, path.Join(dir, options.Topic+"-0", PartitionFile))
 	if err == nil {
 		options.TopicID, err = DecodePartition(b)
@@ -87,7 +89,8 @@ func (d *Dir) recoverQuorum(o QuorumRecovery) (Recovered, error) {
 			return Recovered{}, ioFault(err)
 		}
 	}
-	// Clients may have read further than this log reaches, so the offsets that follow must not be used again.
+	// Clients may have read records beyond the end of this log. Jump ahead, so that their offsets are not
+	// reused.
 	err = d.BecomeSoleVoter(raft.OffsetAndEpoch{Offset: record.JumpTarget(last.Offset), Epoch: epoch}, o.Timestamp)
 	return Recovered{Voter: key, Epoch: epoch}, err
 }

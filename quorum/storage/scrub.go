@@ -22,11 +22,13 @@ type Scrub struct {
 	buf []byte
 
 	checkpoints []CheckpointInfo // still to be read
-	file        *shared          // the file of the first checkpoint, used only to recognise it; no reference is held
-	position    int64            // in that file
-	sum         uint32           // CRC-32C of its bytes before position
+	// file is the file of checkpoints[0]. It is only compared, to detect that the checkpoint was replaced,
+	// so no reference is held.
+	file     *shared
+	position int64  // how many bytes of that file have been read
+	sum      uint32 // CRC-32C of those bytes
 
-	offset, end int64 // of the log that is still to be read
+	offset, end int64 // the range of the log that is still to be read
 }
 
 // BeginScrub starts a pass over the data that is on disk now. It does no I/O and holds no file.
@@ -53,13 +55,14 @@ func (s *Scrub) Step(size int64) (done bool, err error) {
 	return false, err
 }
 
-// checkpoint reads the next part of a checkpoint, and returns how many bytes that were.
+// checkpoint reads the next part of the current checkpoint, and returns the number of bytes read.
 func (s *Scrub) checkpoint(size int64) (int64, error) {
 	c := s.d.checkpoints.get(s.checkpoints[0].ID)
 	if c != nil {
 		defer c.file.release()
 	}
-	if c == nil || s.position == c.Size || s.file != nil && s.file != c.file { // a different file means that a download has replaced the checkpoint
+	// Move on if the checkpoint was deleted, is completely read, or was replaced by a download.
+	if c == nil || s.position == c.Size || s.file != nil && s.file != c.file {
 		s.checkpoints, s.file, s.position, s.sum = s.checkpoints[1:], nil, 0, 0
 		return 0, nil
 	}
@@ -77,7 +80,7 @@ func (s *Scrub) checkpoint(size int64) (int64, error) {
 	return size, nil
 }
 
-// segment reads the next chunk of the log, and returns how many bytes that were.
+// segment reads the next chunk of the log, and returns the number of bytes read.
 func (s *Scrub) segment(size int64) (int64, error) {
 	l := s.d.Log
 	s.offset, s.end = max(s.offset, l.Start()), min(s.end, l.End())
@@ -120,7 +123,9 @@ func (d *Dir) checkPresent() error {
 		if there {
 			continue
 		}
-		// The member unlists a file before it deletes it. Only a truncation can reuse a name.
+		// The member removes a file from its lists before it deletes it, so a missing file that is still
+		// listed was deleted by someone else. The exception is a truncation, which can delete a file and reuse
+		// its name. A truncation changes the generation.
 		if now, current := d.dataFiles(); current == generation && slices.Contains(now, name) {
 			return d.Log.fail(fault(LogCorrupt, "%s was deleted while it was in use", name))
 		}
@@ -128,7 +133,7 @@ func (d *Dir) checkPresent() error {
 	return nil
 }
 
-// dataFiles returns the paths of all checkpoints and segments, and the log's generation.
+// dataFiles returns the paths of all checkpoints and segments, and the log's count of truncations.
 func (d *Dir) dataFiles() (names []string, generation int) {
 	for _, c := range d.Checkpoints() {
 		names = append(names, d.file(checkpointName(c.ID)))
@@ -161,8 +166,9 @@ func (d *Dir) rememberFixedFiles() error {
 	return nil
 }
 
-// ScrubSmallFiles compares the small files with what the member knows them to hold, and rewrites those that
-// differ or are missing. It returns what it rewrote. The owner calls it.
+// ScrubSmallFiles compares the small files, such as quorum-state, with their copies in memory, and
+// rewrites those that differ or are missing. It returns what it rewrote. Only the goroutine that owns
+// the Dir may call it.
 func (d *Dir) ScrubSmallFiles() (rewritten []Damaged, err error) {
 	l := d.Log
 	if err := l.failure(); err != nil {
@@ -170,7 +176,8 @@ func (d *Dir) ScrubSmallFiles() (rewritten []Damaged, err error) {
 	}
 	want := maps.Clone(d.fixed)
 	want[d.file(StateFile)] = d.stateRaw
-	if l.committed.writing.TryLock() { // otherwise it is being replaced anyway
+	// If the lock is taken, the file "committed" is being rewritten anyway.
+	if l.committed.writing.TryLock() {
 		defer l.committed.writing.Unlock()
 		if l.committed.raw != nil {
 			want[d.file(CommittedFile)] = l.committed.raw

@@ -14,7 +14,7 @@ import (
 // their file.
 type Records struct {
 	Bytes   []byte
-	Section *Section // used instead of Bytes
+	Section *Section // if not nil, holds the batches instead of Bytes
 }
 
 // Size is the length of the batches together.
@@ -26,9 +26,12 @@ func (r Records) Size() int {
 }
 
 // Section is a byte range of a segment or checkpoint. The file stays open until Close, even if it is
-// deleted. After a truncation the end of the range may be missing or overwritten. That affects only
-// uncommitted records, which only followers read, and they validate what they receive. Outer returns
-// the file itself, so that the kernel can send from it.
+// deleted. The embedded reader's Outer method returns the file itself, so that the kernel can send
+// from it.
+//
+// After a truncation, the end of the range may be missing or overwritten. That is harmless: only
+// uncommitted records are truncated, only followers read those, and followers validate what they
+// receive.
 type Section struct {
 	*io.SectionReader
 	file *shared
@@ -41,9 +44,10 @@ func (s *Section) Close() { s.file.release() }
 // system calls than it saves.
 const copyBelow = 64 << 10
 
-// Find is like Read, for a caller that only sends the batches on. It still validates them, in a pooled
-// buffer: a member with a corrupt disk must stop instead of sending its followers batches that they
-// reject forever.
+// Find is like Read, for a caller that only sends the batches to the network: it returns a large
+// result as a Section instead of a copy. It still validates the batches, in a pooled buffer, because a
+// member with a corrupt disk must stop instead of sending its followers batches that they reject
+// forever.
 func (l *Log) Find(offset int64, maxBytes int, upTo int64) (Records, error) {
 	for {
 		v, _, err := l.find(offset)
@@ -64,7 +68,8 @@ var scratch = sync.Pool{New: func() any { return new([]byte) }}
 func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	buf := scratch.Get().(*[]byte)
 	defer scratch.Put(buf)
-	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-position(v.index, v.from, offset)))) // grow it here, so that the pool keeps the larger buffer
+	// Grow the buffer here rather than in v.read, so that the pool keeps the larger buffer.
+	*buf = slices.Grow(*buf, int(min(v.readSize(maxBytes), v.size-position(v.index, v.from, offset))))
 	data, position, err := v.read(*buf, offset, maxBytes, upTo)
 	switch {
 	case err != nil:
@@ -75,8 +80,8 @@ func (v view) records(offset int64, maxBytes int, upTo int64) (Records, error) {
 	return Records{Section: &Section{io.NewSectionReader(v.file.File, position, int64(len(data))), v.file.hold()}}, nil
 }
 
-// readSize is how many bytes a read of maxBytes loads at most, unless its first batch is larger. A chunk
-// begins and ends at index entries, so it needs one more step on each side.
+// readSize is how many bytes a read of maxBytes loads at most, unless its first batch is larger. A
+// chunk begins and ends at index entries, so it needs one more index interval (v.step) on each side.
 func (v view) readSize(maxBytes int) int64 {
 	return int64(min(max(maxBytes, 0), record.MaxSize)) + 2*v.step
 }

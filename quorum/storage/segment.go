@@ -20,7 +20,7 @@ const indexInterval = 4096
 
 // segment is one file of the log. Its index lives in memory only: Open reads the whole log anyway.
 type segment struct {
-	base int64 // offset of its first record, and its file name
+	base int64 // the offset of its first record, after which the file is named
 	name string
 	file *shared // briefly nil in startAt; guarded by Log.mu
 
@@ -34,8 +34,8 @@ type segment struct {
 	aged  bool         // since is set
 }
 
-// indexEntry says that a batch with this base offset starts at this position. All timestamps before it are lower than or
-// equal to maxBefore.
+// indexEntry says that the batch with this base offset starts at this file position. No earlier batch
+// in the file has a timestamp above maxBefore.
 type indexEntry struct {
 	offset, position, maxBefore int64
 	sum                         uint32 // checkpoints only: CRC-32C of the file before position
@@ -64,8 +64,8 @@ func (s *segment) grow(h record.Header) {
 	s.maxTimestamp = max(s.maxTimestamp, h.MaxTimestamp)
 }
 
-// shrink records that the segment was truncated to a batch boundary. Readers may still hold the longer
-// index, so later entries must not reuse its memory.
+// shrink records that the segment was truncated to a batch boundary. It clips the index, so that later
+// appends do not overwrite entries that readers may still be using.
 func (s *segment) shrink(size, next int64) {
 	n := sort.Search(len(s.index), func(i int) bool { return s.index[i].position >= size })
 	s.index = slices.Clip(s.index[:n])
@@ -103,18 +103,18 @@ func (s *shared) release() {
 type view struct {
 	file       *shared
 	name       string
-	from, size int64 // positions where its batches begin and end
+	from, size int64 // the file positions where the batches begin and end
 	next       int64
 	index      []indexEntry
 	step       int64 // bytes between index entries
 
-	// Of a segment:
-	epochs     []raft.OffsetAndEpoch // of the whole log; never changed in place
-	generation int                   // of the log when the view was taken
+	// Set only for a segment:
+	epochs     []raft.OffsetAndEpoch // the first offset of each epoch in the whole log; never changed in place
+	generation int                   // Log.generation when the view was taken, to detect a later truncation
 
-	// Of a checkpoint:
-	summed bool   // the index entries have sums
-	endSum uint32 // CRC-32C of the file before size
+	// Set only for a checkpoint:
+	summed bool   // the index entries hold running CRCs; true for every checkpoint
+	endSum uint32 // CRC-32C of the file up to the end of the batches
 }
 
 // view returns a view of the segment. The caller holds Log.mu, and must release the file.
@@ -122,7 +122,8 @@ func (s *segment) view() view {
 	return view{file: s.file.hold(), name: s.name, size: s.size, next: s.next, index: s.index, step: indexInterval}
 }
 
-// position searches an index by offset; from is the position before its first entry.
+// position returns the file position of the last index entry at or before offset. If there is no such
+// entry, it returns from.
 func position(index []indexEntry, from, offset int64) int64 {
 	n := sort.Search(len(index), func(i int) bool { return index[i].offset > offset })
 	if n == 0 {
@@ -190,7 +191,7 @@ func (s *Scanner) fill(want int) error {
 	end := min(int64(cap(s.buf)), s.size-s.position)
 	m, err := s.file.ReadAt(s.buf[n:end], s.position+int64(n))
 	if err == io.EOF && m < int(end)-n {
-		err = io.ErrUnexpectedEOF // shorter than its size
+		err = io.ErrUnexpectedEOF // the file is shorter than s.size
 	}
 	if err != nil && err != io.EOF {
 		return err

@@ -17,8 +17,9 @@ func EpochAfter(used raft.Epoch) (raft.Epoch, error) {
 	return used + EpochStep, nil
 }
 
-// BecomeSoleVoter leaves the directory as if its member had elected itself in next.Epoch and then stopped. It appends one
-// control batch, which makes the member the only voter and carries the given group records, and then a jump to next.Offset.
+// BecomeSoleVoter leaves the directory as if its member had elected itself in next.Epoch and then
+// stopped. It appends one control batch, which makes the member the only voter and carries the given
+// group records. It then appends empty batches that advance the log to next.Offset (see record.Jump).
 func (d *Dir) BecomeSoleVoter(next raft.OffsetAndEpoch, timestamp int64, records ...record.GroupRecord) error {
 	key := raft.ReplicaKey{ID: d.meta.NodeID, DirectoryID: d.meta.DirectoryID}
 	// The voter has no endpoints yet. The member writes its own when it leads, and until then no peer looks for it.
@@ -37,8 +38,9 @@ func (d *Dir) BecomeSoleVoter(next raft.OffsetAndEpoch, timestamp int64, records
 	return d.appendSynced(slices.Concat(batches, record.Jump(end+int64(len(controls)), next.Offset, next.Epoch, timestamp)))
 }
 
-// completeJump appends the jump of a BecomeSoleVoter whose write was torn after the control batch. The log then ends with a
-// voter set without endpoints, which no running member leaves behind.
+// completeJump finishes a BecomeSoleVoter that crashed after it wrote the control batch, by appending
+// the empty batches that advance the offset. It recognises that case by a log that ends with a voter
+// set without endpoints, which a running member never writes last.
 func (d *Dir) completeJump(timestamp int64) error {
 	last := d.logState.Control[len(d.logState.Control)-1]
 	voters, ok := last.Record.(raft.Voters)

@@ -22,7 +22,9 @@ func (d *Dir) writeState(raw []byte) error {
 		return err
 	}
 	err := d.fs.Exchange(d.file(SpareFile), d.file(StateFile))
-	taken := errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported) // the first write, or a file system that cannot exchange
+	// Fall back to a rename, which uses up the spare, if quorum-state does not exist yet or the file
+	// system cannot exchange names.
+	taken := errors.Is(err, fs.ErrNotExist) || errors.Is(err, errors.ErrUnsupported)
 	if taken {
 		err = d.fs.Rename(d.file(SpareFile), d.file(StateFile))
 	}
@@ -35,11 +37,11 @@ func (d *Dir) writeState(raw []byte) error {
 	return d.provideSpare()
 }
 
-// ProvideSpare creates the spare if a full disk prevented that before.
+// ProvideSpare creates the spare file for quorum-state, if a full disk prevented that before.
 func (d *Dir) ProvideSpare() error { return d.Log.fail(d.provideSpare()) }
 
-// provideSpare creates the spare if it is missing or has the wrong size. On a full disk it leaves
-// none.
+// provideSpare creates the spare file if it is missing or has the wrong size. If the disk is full, it
+// removes the incomplete file and returns no error.
 func (d *Dir) provideSpare() error {
 	info, err := d.fs.Stat(d.file(SpareFile))
 	if err == nil && info.Size > 0 && info.Size%stateGrain == 0 {

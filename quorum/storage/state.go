@@ -50,31 +50,32 @@ type voterV0 struct {
 	VoterID *raft.NodeID `json:"voterId"`
 }
 
-// checksum protects quorum-state, meta.properties and committed. Their content exists nowhere else,
-// and one changed digit could make a member vote twice or change its identity. So our files carry a
-// CRC-32C in a place that Kafka ignores: an extra field or a comment. Files that Kafka wrote have
-// none.
+// checksum returns the CRC-32C that protects quorum-state, meta.properties and the file "committed".
+// Their content exists nowhere else, and one changed digit could make a member vote twice or change
+// its identity. The checksum is stored where Kafka ignores it: in an extra field or a comment. Files
+// that Kafka wrote have none.
 func checksum(b []byte) string {
 	return fmt.Sprintf("%08x", crc32.Checksum(b, castagnoli))
 }
 
 var castagnoli = crc32.MakeTable(crc32.Castagnoli)
 
-// What precedes the checksum in quorum-state, and in the text files.
+// StateSum precedes the checksum in quorum-state. TextSum precedes it in the other small files.
 const (
 	StateSum = `,"crc32c":"`
 	TextSum  = "#crc32c "
 )
 
-// EncodeQuorumState writes version 1 if kraft.version is 1 or higher, else version 0, which knows no directory ids.
+// EncodeQuorumState returns the content of quorum-state, with a checksum and padding. It uses format
+// version 1 if kraft.version is 1 or higher, and otherwise version 0, which has no directory ids.
 func EncodeQuorumState(s raft.ElectionState, kraftVersion int16, voters raft.VoterSet) []byte {
 	b := PlainQuorumState(s, kraftVersion, voters)
 	b = fmt.Append(b[:len(b)-1:len(b)-1], StateSum, checksum(b), `"}`)
 	return append(b, bytes.Repeat([]byte{' '}, -len(b)&(stateGrain-1))...)
 }
 
-// stateGrain is the unit to which quorum-state is padded with spaces, so that each version fits into
-// the space of the previous one.
+// stateGrain is the unit to which quorum-state is padded with spaces, so that new content fits into
+// the disk space of the old.
 const stateGrain = 512
 
 // PlainQuorumState is the file as Kafka writes it, without a checksum.
@@ -155,8 +156,8 @@ func DecodeQuorumState(b []byte) (raft.ElectionState, error) {
 	return s, nil
 }
 
-// EncodeEpochs writes the text format of leader-epoch-checkpoint and committed: version 0, the number
-// of entries, then one "epoch offset" per line.
+// EncodeEpochs returns the text format of leader-epoch-checkpoint and the file "committed": version 0,
+// the number of entries, then one "epoch offset" per line.
 func EncodeEpochs(entries []raft.OffsetAndEpoch) []byte {
 	b := fmt.Appendf(nil, "0\n%d\n", len(entries))
 	for _, e := range entries {
@@ -168,7 +169,7 @@ func EncodeEpochs(entries []raft.OffsetAndEpoch) []byte {
 // DecodeEpochs reads what EncodeEpochs writes.
 func DecodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
 	if len(b) == 0 {
-		return nil, nil // Kafka makes the file empty and fills it with the first epoch
+		return nil, nil // Kafka creates the file empty, and writes it when the first epoch begins
 	}
 	lines := strings.Split(strings.TrimSuffix(string(b), "\n"), "\n")
 	if lines[0] != "0" {
@@ -194,13 +195,13 @@ func DecodeEpochs(b []byte) ([]raft.OffsetAndEpoch, error) {
 	return entries, nil
 }
 
-// EncodeCommitted writes the file committed: one entry and its checksum.
+// EncodeCommitted returns the content of the file "committed" or "lacks": one entry and its checksum.
 func EncodeCommitted(p raft.OffsetAndEpoch) []byte {
 	b := EncodeEpochs([]raft.OffsetAndEpoch{p})
 	return fmt.Append(b, TextSum, checksum(b), "\n")
 }
 
-// DecodeCommitted reads the file committed or lacks.
+// DecodeCommitted reads what EncodeCommitted returns.
 func DecodeCommitted(b []byte) (raft.OffsetAndEpoch, error) {
 	if i := bytes.LastIndex(b, []byte(TextSum)); i >= 0 {
 		if want := checksum(b[:i]); string(b[i:]) != TextSum+want+"\n" {

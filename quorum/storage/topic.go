@@ -12,11 +12,14 @@ import (
 // Clients see one topic. Offsets that the newest checkpoint covers are read from it, and the rest from
 // the log.
 
-// ReadFrom is Read over the topic. The first batch may begin after offset, because compaction leaves
-// gaps. It may also have no records: it is then one of a producer's last batches, or a marker that
-// nothing else is left before the checkpoint's end. Without that marker, a client that reads to the
-// end would wait forever for records that compaction removed. upTo must be the end of a batch. An
-// offset below 0 or after the end of the log is ErrOffset. Any goroutine may call it.
+// ReadFrom is like Log.Read, but reads the topic as clients see it: the newest checkpoint, then the
+// log. upTo must be the end of a batch. An offset below 0 or after the end of the log is ErrOffset.
+// Any goroutine may call it.
+//
+// The first batch may begin after offset, because compaction leaves gaps. It may also have no records.
+// It is then either one of a producer's last batches, or a placeholder that moves the client to the
+// checkpoint's end when no record is left before that. Without the placeholder, a client that reads to
+// the end would wait forever for records that compaction removed.
 func (d *Dir) ReadFrom(buf []byte, offset int64, maxBytes int, upTo int64) ([]byte, error) {
 	for {
 		v, c, err := d.find(offset)
@@ -52,8 +55,8 @@ func (d *Dir) FindFrom(offset int64, maxBytes int, upTo int64) (Records, error) 
 	}
 }
 
-// find returns the file that contains an offset of the topic, and its checkpoint, or nil if it is a
-// segment.
+// find returns a view of the file that contains an offset of the topic. If that file is a checkpoint,
+// it returns the checkpoint too.
 func (d *Dir) find(offset int64) (view, *checkpoint, error) {
 	if offset < 0 {
 		return view{}, nil, fmt.Errorf("offset %d: %w", offset, ErrOffset)
@@ -83,10 +86,10 @@ func (d *Dir) Covered(offset int64) bool {
 	return len(c.list) > 0 && offset < c.list[len(c.list)-1].ID.Offset
 }
 
-// Walk calls fn for each batch of the topic, from the one that contains from up to upTo (exclusive).
-// It visits the newest checkpoint's batches, including empty ones, and then the log's, including
-// control batches. A batch is valid only during the call. The first error of fn ends the walk and is
-// returned. Any goroutine may call it.
+// Walk calls fn for each batch of the topic, starting with the one that contains the offset from and
+// ending before the offset upTo. It visits the newest checkpoint's batches, including empty ones, and
+// then the log's, including control batches. A batch is valid only during the call. The first error of
+// fn ends the walk and is returned. Any goroutine may call it.
 func (d *Dir) Walk(from, upTo int64, fn func(record.Batch) error) error {
 	step := func(b record.Batch) error {
 		if err := fn(b); err != nil {
@@ -111,8 +114,8 @@ func (d *Dir) Walk(from, upTo int64, fn func(record.Batch) error) error {
 	}
 }
 
-// Uncovered is the size of the log after the newest checkpoint, to within one index step. That is what
-// a compaction would read.
+// Uncovered returns the size of the log after the newest checkpoint, which is what the next compaction
+// would add. The result is approximate, because it comes from the sparse index.
 func (d *Dir) Uncovered() int64 {
 	var from int64
 	if infos := d.Checkpoints(); len(infos) > 0 {
@@ -133,7 +136,7 @@ func (d *Dir) Uncovered() int64 {
 	return n
 }
 
-// errFound ends a walk.
+// errFound stops a walk once the record that is searched for has been found.
 var errFound = errors.New("found")
 
 // OffsetForTimestamp answers ListOffsets by time: the first record of the topic below upTo whose timestamp is at or after
@@ -199,7 +202,8 @@ func (d *Dir) firstAfter(timestamp int64) int64 {
 	return max(from, d.Log.firstAfter(timestamp))
 }
 
-// after searches an index by time; base is the offset before its first entry.
+// after returns the offset of the last index entry before which all records are older than timestamp.
+// If there is no such entry, it returns base.
 func after(index []indexEntry, base, timestamp int64) int64 {
 	n := sort.Search(len(index), func(i int) bool { return index[i].maxBefore >= timestamp })
 	if n == 0 {

@@ -16,9 +16,11 @@ import (
 // either. Open frees space in that case: see shorten.
 
 const (
-	segmentShare = 8       // a segment takes at most this fraction of the volume
-	leastSegment = 1 << 20 // however small the volume is
-	reserveShare = 4       // the same for the reserve; a quorum could never start if half of a small volume were reserved
+	segmentShare = 8       // a segment takes at most 1/segmentShare of the volume
+	leastSegment = 1 << 20 // that limit is never below this many bytes, however small the volume is
+	// The reserve and the ballast each take at most 1/reserveShare of the volume. A quorum could never
+	// start if half of a small volume were reserved.
+	reserveShare = 4
 )
 
 // fit limits the options by the size of the volume. A volume of 0 means unlimited.
@@ -52,7 +54,8 @@ func (d *Dir) SegmentSize() int64 { return d.o.SegmentBytes }
 // BallastSize is Options.Ballast, limited by the size of the volume.
 func (d *Dir) BallastSize() int64 { return d.o.Ballast }
 
-// Roll begins a new segment, so that the one before can be cleaned as soon as a checkpoint covers it. The owner calls it.
+// Roll begins a new segment, so that retention can delete the previous one as soon as a checkpoint
+// covers it. Only the goroutine that owns the Dir may call it.
 func (l *Log) Roll() error {
 	if err := l.failure(); err != nil || l.active().size == 0 {
 		return err
@@ -60,10 +63,10 @@ func (l *Log) Roll() error {
 	return l.roll()
 }
 
-// shorten frees space at startup if the directory is below its reserve and the newest checkpoint
-// covers most of the segment in which it ends. It copies the uncovered rest into a new segment and
-// deletes the old one. No commit is needed: the covered records were committed when the checkpoint was
-// created, and all others are kept.
+// shorten frees space at startup, if free space is below the reserve and the newest checkpoint covers
+// most of the segment in which it ends. It copies the uncovered rest into a new segment and deletes
+// the old one. It need not know the high watermark: the covered records were committed when the
+// checkpoint was created, and all others are kept.
 //
 // A crash can leave both the old segment and the copy: see recoverer.copied.
 func (d *Dir) shorten() error {
@@ -173,8 +176,8 @@ func (l *Log) copyTo(name string, old view, from int64) (err error) {
 	return nil
 }
 
-// copied reports whether a segment is a copy that an interrupted shorten left: it begins inside the
-// previous segment and is as long as the rest of that segment.
+// copied reports whether segment i is a copy that an interrupted Dir.shorten left behind. Such a copy
+// begins inside the previous segment and is as long as the rest of that segment.
 func (r *recoverer) copied(i int, size int64) bool {
 	s := r.log.segments[i]
 	if i == 0 || s.base >= r.next {

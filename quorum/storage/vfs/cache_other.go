@@ -2,11 +2,11 @@
 
 package vfs
 
-// WriteBack does nothing here.
+// WriteBack does nothing on systems other than Linux.
 func WriteBack(File, int64, int64) {}
 
-// DropCache does nothing here.
+// DropCache does nothing on systems other than Linux.
 func DropCache(File, int64, int64) {}
 
-// Shrink does nothing here.
+// Shrink does nothing on systems other than Linux.
 func Shrink(File, func() bool) {}

@@ -45,7 +45,8 @@ type Call struct {
 	Size   int    // of a read or write
 }
 
-// ShortWrite as a hook's error lets the first N bytes of a write through and then fails with Err.
+// ShortWrite is an error that a Hook can return to make a write store its first N bytes and then fail
+// with Err.
 type ShortWrite struct { //nolint:errname // it is mainly an instruction to the wrapper
 	N   int
 	Err error
@@ -61,7 +62,8 @@ type Hook func(Call) error
 // WithFaults returns fsys with a hook before every call.
 func WithFaults(fsys FS, hook Hook) FS { return &faulty{fsys, hook} }
 
-// FailAt fails the nth matching call, counting from 1. A nil match matches every call.
+// FailAt returns a hook that fails the nth matching call, counting from 1. A nil match matches every
+// call.
 func FailAt(n int64, err error, match func(Call) bool) Hook {
 	var seen atomic.Int64
 	return func(c Call) error {
@@ -72,7 +74,7 @@ func FailAt(n int64, err error, match func(Call) bool) Hook {
 	}
 }
 
-// ReadOnly is the hook of a volume that was remounted read-only.
+// ReadOnly is a Hook that simulates a volume that was remounted read-only.
 func ReadOnly(c Call) error {
 	if c.Op.Writes() || c.Op == OpLock {
 		return syscall.EROFS

@@ -93,7 +93,7 @@ func (m *Mem) CrashClone(rng *rand.Rand, probability float64) *Mem {
 type crash struct {
 	survives func() bool
 	rng      *rand.Rand
-	done     map[*node]*node // an inode may be found under two names
+	done     map[*node]*node // the nodes cloned so far, because one node may have two names
 }
 
 func (c *crash) clone(n *node) *node {
@@ -128,7 +128,7 @@ func (c *crash) content(n *node) []byte {
 	}
 	if size != n.syncedSize && !c.survives() {
 		size = n.syncedSize
-		if c.survives() { // the size was partly updated
+		if c.survives() { // the crash leaves a size between the old and the new one
 			low, high := min(n.syncedSize, int64(len(n.data))), max(n.syncedSize, int64(len(n.data)))
 			size = low + c.rng.Int64N(high-low+1)
 		}
@@ -141,7 +141,7 @@ func (c *crash) content(n *node) []byte {
 			copy(data[start:end], n.data[start:end])
 			continue
 		}
-		if !changed { // a sector that grew: its old content is a prefix of the new
+		if !changed { // this sector was only appended to, so its old content is a prefix of the new
 			old = n.data[min(start, int64(len(n.data))):min(max(start, n.syncedSize), end, int64(len(n.data)))]
 		}
 		if c.survives() && start < int64(len(n.data)) {
@@ -195,7 +195,7 @@ func (m *Mem) Flip(name string, at int64, mask byte) error {
 	if err == nil {
 		n.data[at] ^= mask
 		if synced := n.undo[at-at%sector]; at%sector < int64(len(synced)) && synced[at%sector] == n.data[at]^mask {
-			synced[at%sector] ^= mask // a power failure does not undo it
+			synced[at%sector] ^= mask // corrupt the synced copy too, so that a power failure does not undo the flip
 		}
 	}
 	return pathError("rot", name, err)
@@ -215,7 +215,7 @@ func (n *node) remember(from, to int64) {
 }
 
 func (m *Mem) find(name string) (*node, error) {
-	if strings.Contains(name, "..") { // the loop handles the rest of what Clean does, which is slow
+	if strings.Contains(name, "..") { // path.Clean is slow, and the loop below handles everything except ".."
 		name = path.Clean("/" + name)
 	}
 	n := m.root
@@ -471,8 +471,8 @@ func (m *Mem) FreeSpace(dir string) (int64, error) {
 	return max(0, m.capacity-m.used), nil
 }
 
-// SetVolumeSize sets the result of VolumeSize. The default is 0, even with SetCapacity, which
-// simulates a quota.
+// SetVolumeSize sets the result of VolumeSize, which is 0 by default. SetCapacity does not affect it,
+// because the capacity simulates a quota.
 func (m *Mem) SetVolumeSize(bytes int64) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -489,7 +489,8 @@ func (m *Mem) VolumeSize(dir string) (int64, error) {
 	return m.volume, nil
 }
 
-// resize sets a file's size, remembering what it cuts; the new bytes of a longer file are zero.
+// resize sets a file's size. It saves the synced bytes that it cuts off, for CrashClone. New bytes are
+// zero.
 func (m *Mem) resize(n *node, size int64) {
 	m.used += size - int64(len(n.data))
 	if size < int64(len(n.data)) {
@@ -497,7 +498,9 @@ func (m *Mem) resize(n *node, size int64) {
 		n.data = n.data[:size]
 		return
 	}
-	if size > int64(cap(n.data)) { // append grows a large slice by only a quarter, and so copies a log many times
+	// Double the capacity. append grows a large slice by only a quarter, and would copy a growing log many
+	// times.
+	if size > int64(cap(n.data)) {
 		n.data = append(make([]byte, 0, max(size, 2*int64(cap(n.data)))), n.data...)[:size]
 		return
 	}

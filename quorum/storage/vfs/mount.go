@@ -27,7 +27,7 @@ type mount struct {
 	table map[string]string
 }
 
-// resolve maps a path; point is the mount it is in.
+// resolve returns the path in the underlying file system, and the mount point that contains name.
 func (m *mount) resolve(op, name string) (outside, point string, err error) {
 	clean := path.Clean("/" + name)
 	for point = clean; ; point = path.Dir(point) {

@@ -55,7 +55,7 @@ func (p *retrying) open(name string, open func(string) (File, error)) (File, err
 	if err != nil {
 		return nil, err
 	}
-	if c, ok := f.(syscall.Conn); ok { // the kernel can send from it
+	if c, ok := f.(syscall.Conn); ok { // keep the descriptor accessible, so that the kernel can send from the file
 		return struct {
 			retryingFile
 			syscall.Conn

@@ -7,10 +7,11 @@ import (
 )
 
 const (
-	// shrinkStep is a multiple of the page cache's largest pages, because truncating inside a page would zero
-	// bytes that a socket may still be sending.
+	// shrinkStep is how many bytes Shrink frees at a time. It is a multiple of the page cache's largest
+	// pages, because truncating inside a page would zero bytes that a socket may still be sending.
 	shrinkStep = 4 << 20
-	// After each step, Shrink waits three times as long as the step took, but no longer than this.
+	// maxShrinkPause caps the pause after each step of Shrink, which is three times as long as the step
+	// took.
 	maxShrinkPause = 20 * time.Millisecond
 )
 
@@ -33,7 +34,8 @@ func Shrink(f File, stop func() bool) {
 	})
 }
 
-// openElsewhere is false if the kernel grants a write lease, which it does only for a file's sole user.
+// openElsewhere reports whether the file may be open through another descriptor. It asks for a write
+// lease, which the kernel grants only to a file's sole user.
 func openElsewhere(fd int) bool {
 	if _, err := unix.FcntlInt(uintptr(fd), unix.F_SETLEASE, unix.F_WRLCK); err != nil {
 		return true

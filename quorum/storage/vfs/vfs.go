@@ -21,8 +21,9 @@ type File interface {
 	io.ReaderAt
 	io.WriterAt
 	io.Closer
-	// Sync returns once content and size are on stable storage. After an error the state of the unsynced bytes is
-	// unknown and a second Sync proves nothing: the kernel reports a lost page once.
+	// Sync returns once content and size are on stable storage. After an error, the state of the unsynced
+	// bytes is unknown. A second Sync may succeed without storing them, because the kernel reports a
+	// failed write only once.
 	Sync() error
 	// Truncate sets the size.
 	Truncate(size int64) error
