@@ -25,8 +25,8 @@ import (
 const (
 	HeaderSize = 61      // fixed fields before the first record
 	MaxSize    = 8 << 20 // whole batch; Kafka's limit for the metadata log
-	lengthEnd  = 12      // base offset and length: not counted by the length field
-	crcStart   = 21      // first byte under the CRC
+	lengthEnd  = 12      // the base offset and length fields, which the length does not count
+	crcStart   = 21      // position of the first byte that the CRC covers
 )
 
 // Magic is the only supported record format version.
@@ -58,8 +58,8 @@ func corrupt(format string, args ...any) error {
 type Header struct {
 	BaseOffset      int64
 	Size            int        // whole batch, in bytes
-	Epoch           raft.Epoch // partitionLeaderEpoch; not under the CRC
-	CRC             uint32     // CRC-32C of all that follows it
+	Epoch           raft.Epoch // the leader epoch (partitionLeaderEpoch); the CRC does not cover it
+	CRC             uint32     // CRC-32C of the rest of the batch after this field
 	Attributes      int16
 	LastOffsetDelta int32
 	BaseTimestamp   int64 // producer's time in milliseconds since 1970, or the delete horizon if one is set
@@ -67,7 +67,7 @@ type Header struct {
 	ProducerID      int64 // -1: not an idempotent producer
 	ProducerEpoch   int16
 	BaseSequence    int32
-	Count           int32 // records; fewer than offsets only where compaction left gaps
+	Count           int32 // number of records; less than the offset range only after compaction
 }
 
 // LastOffset is the offset of the last record that was ever in the batch.
@@ -97,9 +97,9 @@ func (h Header) IsTransactional() bool { return h.Attributes&attrTransactional !
 // (KIP-534).
 func (h Header) HasDeleteHorizon() bool { return h.Attributes&attrDeleteHorizon != 0 }
 
-// ParseHeader reads the header of the first batch in p. The batch may be longer than p: compare Size.
-// ErrShort means that p ends inside the header, ErrCorrupt that the header is invalid. The CRC is not
-// checked.
+// ParseHeader reads the header of the first batch in p. It does not check the CRC, or that p holds all
+// Size bytes of the batch. ErrShort means that p ends inside the header, ErrCorrupt that the header is
+// invalid.
 func ParseHeader(p []byte) (Header, error) {
 	if len(p) < lengthEnd+5 { // length and magic are enough to reject most garbage
 		return Header{}, ErrShort
@@ -203,9 +203,9 @@ func Stamp(raw []byte, base int64, epoch raft.Epoch) {
 	binary.BigEndian.PutUint32(raw[12:], uint32(epoch))
 }
 
-// Summary returns what the raft core needs to know about a batch, with its control records decoded. An
-// unknown control record is ErrUnknown: a replica that skipped it would diverge from the others
-// (kraft.version gates new types).
+// Summary returns what the Raft core needs to know about a batch, with its control records decoded. An
+// unknown control record is ErrUnknown, because a replica that skipped it would diverge from the
+// others. New record types require a higher kraft.version.
 func Summary(b Batch) (raft.Batch, error) {
 	s := raft.Batch{BaseOffset: b.BaseOffset, LastOffset: b.LastOffset(), Epoch: b.Epoch, Bytes: b.Size}
 	if b.IsControl() {

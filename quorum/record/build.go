@@ -85,7 +85,8 @@ func Empty(offset int64, epoch raft.Epoch, timestamp int64) []byte {
 	return appendBatch(nil, h, nil)
 }
 
-// appendBatch writes header and records; Size and CRC are computed.
+// appendBatch appends a batch with the given header and encoded records to p. It computes the size and
+// the CRC.
 func appendBatch(p []byte, h Header, records []byte) []byte {
 	start := len(p)
 	p = append(append(p, make([]byte, HeaderSize)...), records...)
@@ -130,7 +131,7 @@ func bytesLen(b []byte) int {
 
 func appendBytes(p, b []byte) []byte {
 	if b == nil {
-		return append(p, 1) // zigzag of -1
+		return append(p, 1) // a length of -1 means null, and its zigzag encoding is 1
 	}
 	return append(binary.AppendVarint(p, int64(len(b))), b...)
 }

@@ -2,12 +2,14 @@ package record
 
 import "encoding/binary"
 
-// Compact appends b to dst with only the records that keep accepts, as Kafka's log cleaner rewrites a batch.
-// Offsets, timestamps, epoch and producer fields are unchanged, so the result may have gaps, or no records.
-// A compressed batch stays compressed, so that a snapshot is no larger than the log that it replaces.
+// Compact appends batch b to dst with only the records for which the function keep returns true, as
+// Kafka's log cleaner rewrites a batch. Offsets, timestamps, epoch and producer fields are unchanged,
+// so the result may have gaps, or no records. A compressed batch stays compressed, so that a snapshot
+// is no larger than the log that it replaces.
 //
-// A batch that has a tombstone and no delete horizon yet gets the given one (milliseconds since 1970). The
-// format stores the horizon in place of the base timestamp, so the records' timestamp deltas change.
+// horizon is the delete horizon: the time, in milliseconds since 1970, after which tombstones may be
+// removed. It is set on a batch that has a tombstone and no horizon yet. The format stores it in place
+// of the base timestamp, so the records' timestamp deltas change.
 func Compact(dst []byte, b Batch, horizon int64, keep func(Record) bool) ([]byte, Header, error) {
 	tombstone := false
 	if !b.HasDeleteHorizon() {
@@ -20,7 +22,8 @@ func Compact(dst []byte, b Batch, horizon int64, keep func(Record) bool) ([]byte
 	}
 	out, h, err := compact(dst, b, keep, horizon, tombstone)
 	if err == nil && tombstone && h.Size > MaxSize {
-		// The longer deltas do not fit. The tombstones stay until the batch has shrunk.
+		// Setting the horizon lengthened the timestamp deltas and made the batch too large. Omit it, so the
+		// tombstones stay until a later compaction has shrunk the batch.
 		out, h, err = compact(dst, b, keep, 0, false)
 	}
 	if err != nil || b.Codec() == None || h.Count == 0 {
@@ -29,7 +32,8 @@ func Compact(dst []byte, b Batch, horizon int64, keep func(Record) bool) ([]byte
 	return recompress(out, h, b)
 }
 
-// recompress replaces the uncompressed batch h at the end of out, which is what compaction left of source.
+// recompress compresses the last batch in out with the codec of source, unless that saves no space.
+// That batch has the header h, and is the uncompressed result of compacting source.
 func recompress(out []byte, h Header, source Batch) ([]byte, Header, error) {
 	start := len(out) - h.Size
 	if h.Count == source.Count && h.HasDeleteHorizon() == source.HasDeleteHorizon() && h.MaxTimestamp == source.MaxTimestamp {
@@ -79,7 +83,7 @@ func compact(dst []byte, b Batch, keep func(Record) bool, horizon int64, setHori
 	switch {
 	case h.Count > 0:
 		h.MaxTimestamp = latest
-	case setHorizon: // no tombstone is left
+	case setHorizon: // no record is left, so the batch needs no delete horizon after all
 		h.Attributes, h.BaseTimestamp = b.Attributes&^attrCodec, b.BaseTimestamp
 	}
 	h.Size = len(dst) - start

@@ -21,7 +21,7 @@ type Codec int8
 const (
 	None Codec = iota
 	Gzip
-	Snappy // Java clients frame it (xerial), others send one raw block; both are read
+	Snappy // read with the xerial framing of Java clients, or as the single raw block of others
 	LZ4    // frame format
 	Zstd
 )
@@ -44,7 +44,8 @@ const zstdMemory = 4 * MaxSize
 // ErrTooLarge means that a batch exceeds its size limit, before or after decompression.
 var ErrTooLarge = errors.New("over the size limit")
 
-// xerial's header: magic, version 1, lowest compatible version 1; then blocks of {int32 length, snappy block}.
+// xerialMagic starts the xerial framing for Snappy. It is followed by the version and the lowest
+// compatible version (both 1), and then by Snappy blocks, each preceded by its length as an int32.
 var xerialMagic = []byte{0x82, 'S', 'N', 'A', 'P', 'P', 'Y', 0}
 
 const xerialHeader = 16

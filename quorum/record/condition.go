@@ -9,8 +9,8 @@ import (
 
 // The record headers of a conditional write. docs/table.md describes them for users.
 const (
-	// IfUnchangedSince has an offset in decimal. The leader appends the record's batch only if no record with the same key
-	// has that offset or a higher one.
+	// IfUnchangedSince is the header whose value is an offset in decimal. The leader appends the record's
+	// batch only if no record with the same key has that offset or a higher one.
 	IfUnchangedSince = "quorum-if-unchanged-since"
 	// AlsoUnchanged names one more key that the record's condition applies to. It may be repeated.
 	AlsoUnchanged = "quorum-also-unchanged"

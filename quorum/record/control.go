@@ -40,17 +40,19 @@ type Control struct {
 	Type   ControlType
 	Offset int64
 	Record raft.ControlRecord // nil for SnapshotHeader and SnapshotFooter
-	// LastContainedLogTimestamp of a SnapshotHeader: append time of the last record it covers, milliseconds since 1970.
+	// LastContainedLogTimestamp is set in a SnapshotHeader. It is the append time of the last record that
+	// the snapshot covers, in milliseconds since 1970.
 	LastContainedLogTimestamp int64
-	// Sum is set in a SnapshotFooter if Summed is true. It is the CRC-32C of all bytes of the checkpoint
-	// before the footer's batch. A batch's own CRC does not cover its base offset and epoch, and a
-	// compacted checkpoint has gaps, so they cannot be inferred either. Sum is stored in a tagged field
-	// that Kafka ignores.
+	// Sum is the CRC-32C of all bytes of a checkpoint before the footer's batch. It is set in a
+	// SnapshotFooter if Summed is true, and stored in a tagged field that Kafka ignores. It protects the
+	// base offsets and epochs of the batches. Their own CRCs do not cover those fields, and the gaps that
+	// compaction leaves make it impossible to check them against the previous batch.
 	Sum    uint32
 	Summed bool
 
-	// Epoch repeats the batch's epoch under the CRC, in the LeaderChange that opens it; 0 if absent. It is
-	// stored in a tagged field that Kafka and earlier releases ignore.
+	// Epoch is set in the LeaderChange that starts an epoch, and is 0 if absent. It repeats the epoch from
+	// the batch's header, which the CRC does not cover, in a place that the CRC does cover. It is stored
+	// in a tagged field that Kafka and earlier releases ignore.
 	Epoch raft.Epoch
 
 	GroupRecords []GroupRecord  // in a LeaderChange that carries consumer group state
@@ -181,7 +183,7 @@ func decodeControl(r Record) (Control, error) {
 			}
 		}
 		c.Record = lc
-		tags := f // groupsTag reads them again below
+		tags := f // read from a copy, because f.groupsTag reads the tagged fields again below
 		if value := tags.tagged(epochTag); len(value) == 4 {
 			c.Epoch = raft.Epoch(binary.BigEndian.Uint32(value))
 		}
@@ -219,7 +221,8 @@ func decodeControl(r Record) (Control, error) {
 	return c, nil
 }
 
-// appendControl writes a record's value: a flexible message of version 0 whose first field is that version.
+// appendControl appends the value of a control record: the version, which is always 0, and then the
+// fields in Kafka's flexible encoding.
 func appendControl(p []byte, c Control) []byte {
 	be := binary.BigEndian
 	p = be.AppendUint16(p, 0)
@@ -250,7 +253,7 @@ func appendControl(p []byte, c Control) []byte {
 			}
 			p = be.AppendUint16(p, uint16(v.KRaft.Min))
 			p = be.AppendUint16(p, uint16(v.KRaft.Max))
-			p = append(p, 0, 0) // tags of the range, of the voter
+			p = append(p, 0, 0) // no tagged fields for the version range, and none for the voter
 		}
 	case nil:
 		if c.Type == TypeSnapshotHeader {
@@ -266,8 +269,8 @@ func appendControl(p []byte, c Control) []byte {
 // appendLen writes the length of a compact array or string.
 func appendLen(p []byte, n int) []byte { return binary.AppendUvarint(p, uint64(n)+1) }
 
-// fields decodes a message in Kafka's flexible encoding. After an invalid field it sets bad and
-// returns zero values.
+// fields decodes a message in Kafka's flexible encoding. After invalid input it sets the flag bad, and
+// its methods return zero values.
 type fields struct {
 	p   []byte
 	bad bool

@@ -34,7 +34,7 @@ type GroupSnapshot struct {
 const groupsTag = 4097
 
 // EncodeGroupRecords encodes group records as a batch for the log. Stamp sets its offset and epoch
-// later. change repeats the LeaderChange that opened the epoch.
+// later. The records are carried by a copy of change, the LeaderChange that started the current epoch.
 func EncodeGroupRecords(change raft.LeaderChange, timestamp int64, records []GroupRecord) []byte {
 	return EncodeControls(0, 0, timestamp, Control{Type: TypeLeaderChange, Record: change, GroupRecords: records})
 }
@@ -100,7 +100,7 @@ func (f *fields) groupRecords() []GroupRecord {
 	return records
 }
 
-// nullable copies compact bytes; nil stands for null.
+// nullable reads a nullable byte string in the compact encoding, and returns a copy, or nil for null.
 func (f *fields) nullable() []byte {
 	n := int(f.uvarint())
 	if f.bad || n == 0 {

@@ -6,16 +6,19 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// JumpUnit is the granularity of an offset jump. After a restore or a recovery, the log continues at a multiple of it that is
-// at least this far above every offset used before. A reader whose position was lost therefore skips no new record, and can
-// detect the jump because offset/JumpUnit changes.
+// JumpUnit is the granularity of an offset jump. After a restore or a recovery, the log continues at a
+// multiple of JumpUnit that is at least JumpUnit above every offset used before. A reader that had
+// read records which are now lost is therefore still below all new records, and skips none. It can
+// detect the jump, because offset/JumpUnit changes.
 const JumpUnit = 1_000_000_000
 
-// JumpTarget returns the offset at which a log continues if offsets up to used may have been seen by clients.
+// JumpTarget returns the offset at which a restored or recovered log continues. used is the highest
+// offset that clients may have seen.
 func JumpTarget(used int64) int64 { return (used + 2*JumpUnit - 1) / JumpUnit * JumpUnit }
 
-// Jump returns batches without records that span the offsets from one (inclusive) to another (exclusive). They are data
-// batches, like those that compaction leaves, so every client skips them and the topic's end moves to their end.
+// Jump returns batches without records that span the offsets [from, to). They are data batches, like
+// those that compaction leaves, so every client skips them, and the topic's end offset advances past
+// them.
 func Jump(from, to int64, epoch raft.Epoch, timestamp int64) [][]byte {
 	var batches [][]byte
 	for from < to {

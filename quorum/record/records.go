@@ -15,7 +15,7 @@ type Record struct {
 
 	headers     []byte
 	headerCount int
-	tail        []byte // encoded, from the offset delta on
+	tail        []byte // the encoded record from its offset delta on, which Compact copies unchanged
 }
 
 // RecordHeader is a name and value that a producer attached to a record.
@@ -108,7 +108,8 @@ func parseRecord(p []byte, h Header) (Record, int, error) {
 	return r, n + int(length), nil
 }
 
-// cursor reads record fields. After an invalid field it sets bad and returns zero values.
+// cursor reads record fields. After invalid input it sets the flag bad, and its methods return zero
+// values.
 type cursor struct {
 	p   []byte
 	bad bool
