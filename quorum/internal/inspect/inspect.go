@@ -76,8 +76,8 @@ func KindOf(name string) Kind {
 	return KindUnknown
 }
 
-// content is like KindOf, but for a leftover it returns the kind of the file's original or intended
-// name.
+// content is like KindOf, but ignores the suffix of a leftover file (.tmp, .deleted or .part), so it
+// tells what such a file contains.
 func content(name string) Kind {
 	kind := KindOf(name)
 	for _, suffix := range []string{".tmp", ".deleted", ".part"} {
@@ -95,7 +95,8 @@ type Part struct {
 	// []raft.OffsetAndEpoch (the epochs), or a raft.OffsetAndEpoch (a committed position). It is nil for
 	// bytes that cannot be decoded.
 	Value any
-	// Err says why the part is invalid, by itself or after the previous parts. Value may be set anyway.
+	// Err says why the part is invalid, or why it cannot follow the previous parts. Value may be set
+	// anyway.
 	Err error
 }
 
@@ -103,7 +104,7 @@ type Part struct {
 type State struct {
 	raft.ElectionState
 	Version int16         // of the file's format
-	Voters  []raft.NodeID // version 0 only
+	Voters  []raft.NodeID // set only in version 0 of the format
 }
 
 // Readable reports whether Inspect can decode a file with this name. Inspect ignores other files.
@@ -172,7 +173,8 @@ var crcTable = crc32.MakeTable(crc32.Castagnoli)
 // resyncBuffer is how many bytes are searched at once for the next valid batch.
 const resyncBuffer = 1 << 20
 
-// maxSmallFile bounds what is read at once: a leader-epoch-checkpoint of a million epochs is smaller.
+// maxSmallFile limits the size of a file that is read into memory whole. Even a
+// leader-epoch-checkpoint with a million epochs is smaller.
 const maxSmallFile = 32 << 20
 
 func parseSmall(kind Kind, b []byte) (any, error) {
@@ -273,7 +275,8 @@ func exact(got, want []byte) error {
 	return &unexpectedByteError{int64(at), show(got), show(want)}
 }
 
-// exactMeta allows what Kafka and we write: comments, then each key once, in any order.
+// exactMeta checks that meta.properties has the form that Kafka or a member writes: comments, then
+// each key once, in any order.
 func exactMeta(b []byte) error {
 	var comments, keys []string
 	at := int64(0)
@@ -293,9 +296,10 @@ func exactMeta(b []byte) error {
 		}
 		at += int64(len(line))
 	}
-	// Kafka writes an empty comment and the time. We write a checksum, which DecodeMeta has already
-	// checked. A person who edits the file deletes that line, as the error message says; a single corrupt
-	// byte cannot.
+	// Accept three forms of leading comments. Kafka writes an empty comment and the time. We write a
+	// checksum, which DecodeMeta has already checked. A person who edits the file deletes the checksum
+	// line, as DecodeMeta's error advises, and leaves no comment. One corrupt byte cannot remove a whole
+	// line.
 	n := len(comments)
 	if n == 0 || n == 1 && strings.HasPrefix(comments[0], storage.TextSum) {
 		return nil
@@ -324,18 +328,18 @@ type walker struct {
 	file      vfs.File
 	size      int64
 	visit     func(Part) error
-	snap      *snapshot // nil in a log
+	snap      *snapshot // the state of reading a checkpoint; nil for a segment
 	zerosFrom int64     // the lowest offset at which there may be preallocated zeros
-	later     []string  // the segments after this one
+	later     []string  // the file names of the segments after this one
 	expect
 	scratch []byte
 }
 
 // expect describes the previous batch, which the next one must continue.
 type expect struct {
-	next  int64      // offset; -1: any
-	epoch raft.Epoch // of the batch before; -1: none
-	at    int64      // position of the batch before
+	next  int64      // the base offset that the next batch must have; -1 accepts any
+	epoch raft.Epoch // the epoch of the previous batch; -1 if there is none
+	at    int64      // the file position of the previous batch
 }
 
 // snapshot is the state of reading a checkpoint. A Kafka controller numbers the records from 0 without
@@ -343,7 +347,7 @@ type expect struct {
 // its batches had in the log.
 type snapshot struct {
 	id         *raft.OffsetAndEpoch // from the file name
-	head, last record.ControlType   // first and latest record
+	head, last record.ControlType   // the types of the first control record and of the most recent one
 	gaps       bool
 	odd        *Part // the first batch whose epoch differs from the name's
 	sum        uint32
@@ -369,7 +373,9 @@ func (w *walker) run() error {
 				return err2
 			}
 			p.Bytes, p.Err = to-at, w.explain(at, to, err)
-			if w.whole(at) && at != again { // a running member has overwritten its zeros in the meantime
+			// If the batch is valid now, a running member has just written it over preallocated zeros. Read it
+			// again, but only once.
+			if w.whole(at) && at != again {
 				sc.Reset(at, w.size)
 				again = at
 				continue
@@ -409,7 +415,8 @@ func (w *walker) shrunk(at int64) bool {
 	return true
 }
 
-// follows checks the fields that a batch's CRC does not cover against the previous batch.
+// follows checks that a batch's base offset and epoch, which its CRC does not cover, fit the previous
+// batch.
 func (w *walker) follows(at int64, b record.Batch) error {
 	gap := w.next >= 0 && b.BaseOffset != w.next
 	if s := w.snap; s != nil && s.id != nil {
@@ -419,7 +426,7 @@ func (w *walker) follows(at int64, b record.Batch) error {
 		switch {
 		case b.Epoch > s.id.Epoch, b.IsControl() && b.Epoch != s.id.Epoch:
 			return s.odd.Err
-		case gap && b.IsControl() && b.BaseOffset == s.id.Offset, // the footer
+		case gap && b.IsControl() && b.BaseOffset == s.id.Offset, // our footer is at the offset in the file name
 			// The header batch has its own offsets, which may overlap those of the first data batch.
 			gap && !b.IsControl() && (b.BaseOffset > w.next || w.at == 0) && b.NextOffset() <= s.id.Offset:
 			s.gaps, gap = true, false
@@ -547,7 +554,8 @@ func (w *walker) whole(at int64) bool {
 	return err == nil
 }
 
-// explain adds context to the error for a damaged range.
+// explain improves the error for the damaged bytes in [at, to): it says whether they are only zeros,
+// or where valid batches continue.
 func (w *walker) explain(at, to int64, err error) error {
 	switch zeros, tail := storage.OnlyZeros(w.file, at, to), to == w.size && to-at <= storage.MaxGroup; {
 	case zeros && tail && w.next >= w.zerosFrom && at > 0:
@@ -566,12 +574,14 @@ func (w *walker) explain(at, to int64, err error) error {
 // zeros.
 var ErrZerosAhead = fmt.Errorf("%w", record.ErrCorrupt)
 
-// errZerosBetween is ErrZerosAhead in a segment whose successor continues without a gap
-// (recoverer.zerosBetween).
+// errZerosBetween is like ErrZerosAhead, but for zeros at the end of a segment that is not the last.
+// The next segment continues without a gap, so no record is missing. See recoverer.zerosBetween in
+// package storage.
 var errZerosBetween = fmt.Errorf("%w", ErrZerosAhead)
 
-// zerosAt returns where a file can have preallocated zeros. In the last segment, that is at or after
-// the committed offset. In another segment, it is where one of the later segments begins.
+// zerosAt tells where the named file may end in preallocated zeros. For the last segment, it returns
+// the committed offset: zeros may begin there or later. For any other segment, it returns the names of
+// the later segments: zeros may begin only at the base offset of one of them.
 func zerosAt(fsys vfs.FS, name string) (from int64, later []string) {
 	dir, base := path.Dir(name), path.Base(name)
 	names, err := fsys.List(dir)

@@ -28,7 +28,7 @@ type Finding struct {
 	Severity Severity `json:"severity"`
 	File     string   `json:"file"`     // relative to the directory
 	Position int64    `json:"position"` // byte in the file; -1: the file as a whole
-	Offset   int64    `json:"offset"`   // in the log; -1: none
+	Offset   int64    `json:"offset"`   // the offset in the log; -1 if none applies
 	What     string   `json:"what"`
 	Do       string   `json:"do,omitempty"` // the remedy
 }
@@ -59,7 +59,7 @@ type Report struct {
 	Meta     storage.Meta // zero if it cannot be read
 	Logs     []LogReport
 	Findings []Finding // in the order of reading; at most a thousand
-	Unlisted int       // number of further findings
+	Unlisted int       // how many more findings there were beyond that limit
 }
 
 const maxFindings = 1000
@@ -71,19 +71,21 @@ func (r *Report) Whole() bool {
 
 // LogReport sums up one <topic>-0 directory.
 type LogReport struct {
-	Name        string
-	State       *State // nil: no quorum-state, or damaged
-	Start, End  int64
-	Epochs      []raft.OffsetAndEpoch // as found in the log
-	Segments    int
-	Batches     int64
-	Records     int64
-	Bytes       int64 // of the segments
-	Newest      int64 // largest timestamp in the segments, milliseconds since 1970
-	Committed   *raft.OffsetAndEpoch
-	Lacks       *raft.OffsetAndEpoch  // a committed position that the log had not reached when the member learned of it
-	Checkpoints []raft.OffsetAndEpoch // intact ones, ascending, without 0-0
-	Voters      []raft.ReplicaKey     // newest set in checkpoints and log
+	Name       string
+	State      *State // nil: no quorum-state, or damaged
+	Start, End int64
+	Epochs     []raft.OffsetAndEpoch // the first offset of each epoch, as found in the log
+	Segments   int
+	Batches    int64
+	Records    int64
+	Bytes      int64 // total size of the segments
+	Newest     int64 // largest timestamp in the segments, milliseconds since 1970
+	Committed  *raft.OffsetAndEpoch
+	// Lacks is the position in the file "lacks": the member knows it to be committed, but its log had not
+	// reached it.
+	Lacks       *raft.OffsetAndEpoch
+	Checkpoints []raft.OffsetAndEpoch // the intact ones, oldest first, without the bootstrap checkpoint
+	Voters      []raft.ReplicaKey     // the newest voter set in the checkpoints and the log
 }
 
 // Verify reads a member's whole directory, and checks each file and that the files agree. It locks and
@@ -98,7 +100,8 @@ func Verify(fsys vfs.FS, dir string, progress func(done, total int64)) (*Report,
 		if err := v.run(); err != nil {
 			return nil, err
 		}
-		// A running member may change files between two reads. Real damage shows up again.
+		// A running member may change files between two reads, which can look like damage. So verify again:
+		// real damage shows up every time.
 		if !v.report.InUse || v.report.Whole() || look == looks {
 			return &v.report, nil
 		}
@@ -226,7 +229,7 @@ func IsLogDir(name string, inside []string) bool {
 	})
 }
 
-// other reports files that are never read.
+// other records a note for a leftover or unknown file, which Verify does not read.
 func (v *verifier) other(dir, name string) {
 	switch KindOf(name) {
 	case KindLeftover:
@@ -273,7 +276,8 @@ func readSmall[T any](v *verifier, file, do string) (value *T, err error) {
 	return value, err
 }
 
-// Last is the end of the log as an election compares it. It may be the end of a checkpoint that is ahead of the log.
+// Last returns the end offset and last epoch of the log, which elections compare. If the newest
+// checkpoint is ahead of the log, it returns the end of that checkpoint.
 func (l *LogReport) Last() raft.OffsetAndEpoch {
 	last := raft.OffsetAndEpoch{Offset: l.End}
 	if n := len(l.Epochs); n > 0 {
@@ -285,7 +289,8 @@ func (l *LogReport) Last() raft.OffsetAndEpoch {
 	return last
 }
 
-// Lost returns the first finding of damage to data that the directory holds only once, or nil.
+// Lost returns the first finding of damage that loses data, or nil. It ignores damage to files that
+// can be rebuilt or simply deleted.
 func (r *Report) Lost() *Finding {
 	i := slices.IndexFunc(r.Findings, func(f Finding) bool {
 		return f.Severity == Damage && f.Do != doEpochs && f.Do != doPartition && f.Do != doProducers && f.Do != doLacks

@@ -20,7 +20,7 @@ type logVerifier struct {
 	sizes map[string]int64
 
 	epochFile []raft.OffsetAndEpoch
-	epochs    []epochStart // as found in the log
+	epochs    []epochStart // the start of each epoch, as found in the log
 	leaders   map[raft.Epoch]raft.LeaderChange
 	voters    []votersAt // the voter sets in the log
 	version   int16      // newest kraft.version of the log; -1: none
@@ -30,9 +30,13 @@ type logVerifier struct {
 	damaged bool   // the log is damaged, so checks that depend on it are skipped
 	cut     bool   // the log ends in a torn tail
 
-	boundaries  map[int64]int64 // for each checkpoint's end offset: the position of the batch that begins there, or -1
-	bootstrap   *checkpointContent
-	unreliable  raft.VoterSet       // from the header of the newest corrupt checkpoint
+	// boundaries maps each checkpoint's end offset to the file position of the log batch that begins
+	// there, or to -1 if there is no such batch.
+	boundaries map[int64]int64
+	bootstrap  *checkpointContent
+	// unreliable is the voter set in the header of the newest corrupt checkpoint. It is reported if
+	// neither the log nor an intact snapshot has one.
+	unreliable  raft.VoterSet
 	checkpoints []checkpointContent // the intact ones, ascending
 }
 
@@ -60,8 +64,9 @@ type checkpointContent struct {
 var errTorn = errors.New("torn tail")
 
 func (l *logVerifier) run() error {
-	// Read committed and leader-epoch-checkpoint before the log, and quorum-state after it. While a member
-	// runs, the first two may lag behind the log and the last may be ahead.
+	// The order matters while a member runs. The files "committed" and leader-epoch-checkpoint must never
+	// seem ahead of the log, so read them before it. quorum-state must never seem behind the log, so read
+	// it last.
 	for _, step := range []func() error{l.readSmallFiles, l.readCheckpoints, l.readSegments, l.readState} {
 		if err := step(); err != nil {
 			return err
@@ -130,7 +135,7 @@ func (l *logVerifier) readSmallFiles() error {
 	return nil
 }
 
-// read is inspect with progress reporting.
+// read is like verifier.inspect, but also reports progress.
 func (l *logVerifier) read(name, do string, visit func(Part) error) error {
 	was := l.done
 	err := l.inspect(l.file(name), do, func(p Part) error {
@@ -261,14 +266,16 @@ func (l *logVerifier) readSegments() error {
 	return nil
 }
 
-// copied is the counterpart of recoverer.copied.
+// copied reports whether a segment only duplicates the end of the previous one, as a crash can leave
+// it. It applies the rule of recoverer.copied in package storage.
 func (l *logVerifier) copied(before, name string, base int64) bool {
 	from, ok := l.boundaries[base]
 	return ok && from >= 0 && base < l.next && l.sizes[before]-from == l.sizes[name]
 }
 
-// broken distinguishes a torn tail, which only an unsynced write leaves, from damage. It uses the rule
-// of recoverer.judge.
+// broken records a finding for an invalid part of a segment. It returns errTorn if the part is a torn
+// tail, which only an unsynced write leaves, and nil if it is damage. It applies the rule of
+// recoverer.judge in package storage.
 func (l *logVerifier) broken(name string, p Part, behind int64) error {
 	offset := l.next
 	torn := !l.damaged && behind <= storage.MaxGroup && l.torn(name, p)
@@ -299,7 +306,7 @@ func (l *logVerifier) broken(name string, p Part, behind int64) error {
 func (l *logVerifier) torn(name string, p Part) bool {
 	switch {
 	case p.Bytes == 0:
-		return true // a gap before the segment
+		return true // the previous segment lost its end, which left a gap before this one
 	case p.Value != nil && !errors.Is(p.Err, storage.ErrOutOfPlace):
 		return false
 	}
@@ -408,7 +415,8 @@ func (l *logVerifier) replaced() bool {
 	return ok && c.id.Compare(raft.OffsetAndEpoch{Offset: l.End, Epoch: l.lastEpoch()}) > 0
 }
 
-// checkSegments is the counterpart of recoverer.judgeState.
+// checkSegments reports a member that has entered an epoch but has neither a segment nor a checkpoint.
+// It applies the rule of recoverer.judgeState in package storage.
 func (l *logVerifier) checkSegments() {
 	if _, covered := l.newest(); l.Segments == 0 && !covered && l.State != nil && l.State.Epoch > 0 {
 		l.damage(storage.SegmentName(0), doReplace, "is missing, although this member has run until epoch %d", l.State.Epoch)
@@ -454,7 +462,7 @@ func (l *logVerifier) checkEpochs() {
 	if l.damaged || !l.ran() {
 		return
 	}
-	settled := l.Start // entries before it are final
+	settled := l.Start // epochs that begin before this offset must be in the file
 	if l.Committed != nil {
 		settled = l.Committed.Offset
 	}
@@ -544,7 +552,8 @@ func sameNodes(a, b []raft.NodeID) bool {
 	return slices.Equal(slices.Sorted(slices.Values(a)), slices.Sorted(slices.Values(b)))
 }
 
-// checkCheckpoints compares the names and voters of checkpoints with the log, where it still has that part.
+// checkCheckpoints compares the epoch, end offset and voters of each checkpoint with the log, if the
+// log still has the checkpoint's last record.
 func (l *logVerifier) checkCheckpoints() {
 	if l.damaged {
 		return
@@ -638,7 +647,7 @@ func changes(a, b raft.VoterSet) (n int) {
 	return n
 }
 
-// checkIdentity looks for this member among the voters.
+// checkIdentity checks that the node id and directory id in meta.properties agree with the voter set.
 func (l *logVerifier) checkIdentity() {
 	m := l.report.Meta
 	if m.DirectoryID.IsZero() {
