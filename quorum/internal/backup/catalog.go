@@ -16,14 +16,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// Catalog is the content of a location, from one complete listing and the manifests.
+// Catalog describes the backups in a location (a directory or an S3 prefix). It is built from one
+// complete listing and the manifest of each chain.
 type Catalog struct {
 	Histories []*History // oldest first; only those that have a chain with a complete base
 
 	store   store.Store
-	chains  []*Chain // all, including those whose base was never completed
+	chains  []*Chain // all chains, including those whose base was never completed
 	objects int      // number of objects listed, including unrelated ones
-	example string   // the name of one of them
+	example string   // the name of one listed object, for error messages
 }
 
 // History is the chains that one writer stored for one cluster.
@@ -34,32 +35,37 @@ type History struct {
 	Chains []*Chain `json:"chains"` // oldest first
 }
 
-// Chain is a base and the log that follows it. It can restore any point from its first mark to its end.
+// Chain is one self-contained backup: a base (a snapshot and the log up to the first mark), and the
+// log that follows it. It can restore any point from its first mark to its end.
 type Chain struct {
 	Name       string     `json:"name"`
-	From       time.Time  `json:"from"` // the first mark
-	To         time.Time  `json:"to"`   // the last mark
+	From       time.Time  `json:"from"` // the earliest time that can be restored
+	To         time.Time  `json:"to"`   // the latest time that can be restored
 	FromOffset int64      `json:"fromOffset"`
 	ToOffset   int64      `json:"toOffset"`
 	Epoch      raft.Epoch `json:"epoch"` // of the last batch
 	Bytes      int64      `json:"bytes"`
 	Key        string     `json:"key,omitempty"`
-	Damage     string     `json:"damage,omitempty"` // as far as the listing and the manifest show it
+	// Damage describes a problem that the listing or the manifest reveals. Other objects are not read.
+	Damage string `json:"damage,omitempty"`
 
 	history  string
 	manifest *manifest  // nil if it is missing or damaged
-	log      []logEntry // sorted; the first is the manifest
-	intact   int        // how many entries at the start of log are usable
+	log      []logEntry // the objects in the folder log/, in order; the first is the manifest
+	intact   int        // how many entries at the start of the field log are usable
 	damage   error      // why the entry after those is not usable
-	others   []string   // the remaining objects, relative to the chain: the base, and leftovers of interrupted writes
+	// others names the remaining objects, relative to the chain: the base, and leftovers of interrupted
+	// writes.
+	others []string
 }
 
-// logEntry is a parsed name from a chain's log folder. A location can have hundreds of thousands, so names are not kept.
+// logEntry is the parsed name of an object in a chain's folder log/. The name itself is not kept, to
+// save memory: a location can have hundreds of thousands of such objects.
 type logEntry struct {
 	number int32
 	epoch  raft.Epoch
 	end    int64
-	time   int64 // of the last mark
+	time   int64 // the time of the object's last mark, in Unix milliseconds
 	size   int64
 }
 
@@ -213,7 +219,8 @@ func (c *Chain) loadManifest(ctx context.Context, s store.Store) error {
 		if _, listed := slices.BinarySearch(c.others, baseName(i)); listed {
 			continue
 		}
-		// A listing is not atomic: it may have passed the base before a running backup completed it.
+		// A listing is not atomic. It may have read the folder base/ before a running backup stored this
+		// object, so ask for the object directly.
 		if _, err := fetch(ctx, s, c.path()+"/"+baseName(i)); err != nil {
 			return err
 		}
@@ -236,7 +243,8 @@ func (c *Chain) overlaps(other *Chain) bool {
 	return c.From.Before(other.To) && other.From.Before(c.To)
 }
 
-// fromWrongClock reports whether the chain ends in the future. Its times then say nothing about its order among the chains.
+// fromWrongClock reports whether the chain ends in the future, which means that its writer's clock was
+// wrong. Its times then cannot be used to order it among the chains.
 func (c *Chain) fromWrongClock() bool { return time.Until(c.To) > maxClockSkew }
 
 // Span is an interval of time.
@@ -265,10 +273,12 @@ func (h *History) Holes() []Span {
 	return holes
 }
 
-// clusterID returns the part of the name before the writer, which contains no dot.
+// clusterID returns the first part of the history's name, CLUSTERID.WRITER. Only the cluster id may
+// contain dots.
 func (h *History) clusterID() string { return h.Name[:strings.LastIndexByte(h.Name, '.')] }
 
 func unixMilli(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 
-// FormatTime prints the time of a mark so that it selects that mark when it is passed to a restore.
+// FormatTime formats a time with milliseconds, the precision of marks. A restore to the printed time
+// of a mark therefore selects exactly that mark.
 func FormatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }

@@ -18,7 +18,8 @@ import (
 )
 
 const (
-	idleInterval   = time.Minute // between objects that contain only marks
+	// idleInterval is how often an object is stored while there are no new records, only new marks.
+	idleInterval   = time.Minute
 	marksPerObject = 3600
 	maxRetryPause  = 30 * time.Second
 )
@@ -32,26 +33,26 @@ type chainWriter struct {
 	key           Key
 	started       time.Time
 
-	written atomic.Pointer[written] // nil until the manifest is stored
-	damaged atomic.Bool             // a check found damage
+	written atomic.Pointer[written] // what has been stored so far; nil until the manifest is stored
+	damaged atomic.Bool             // the last check of this chain found damage
 	closing chan struct{}           // closed to make the writer store what remains and end
 	done    chan struct{}
-	err     error // why it ended
+	err     error // why the writer ended; set before the channel done is closed
 
-	// Only the writer's goroutine uses the rest.
+	// Only the writer's goroutine uses the fields below.
 	encoder *encoder
 	buffer  []byte
 	digest  hash.Hash
-	end     raft.OffsetAndEpoch // of what has been read from the observer
+	end     raft.OffsetAndEpoch // the end of the log that has been read from the observer
 	lastCRC uint32
-	mark    mark // the last one stored
+	mark    mark // the last mark that was stored
 	putAt   time.Time
 }
 
-// written is what a chain holds in the store.
+// written describes what a chainWriter has stored so far.
 type written struct {
 	last                logEntry
-	digest              []byte // of all bodies, as they were read from the observer
+	digest              []byte // SHA-256 of all object bodies, as they were read from the observer
 	baseBytes, logBytes int64
 }
 
@@ -72,7 +73,8 @@ func (w *chainWriter) path() string { return w.history + "/" + w.name }
 // run writes the base, and then the log until the chain is closed or the observer no longer has the next batch.
 func (w *chainWriter) run(ctx context.Context) error {
 	w.encoder, w.buffer = newEncoder(w.key), make([]byte, pieceBytes+pieceBytes/8)
-	defer func() { w.encoder, w.buffer = nil, nil }() // the writer is kept until its chain is checked
+	// Free the buffers, because the chainWriter stays in memory until its chain has been checked.
+	defer func() { w.encoder, w.buffer = nil, nil }()
 	if err := w.writeBase(ctx); err != nil {
 		return err
 	}
@@ -109,7 +111,9 @@ func (w *chainWriter) writeBase(ctx context.Context) error {
 		w.Progress("storing", total)
 		return err
 	}
-	for size := snapshot.Offset; total < size; m.SnapshotPieces++ { // size is not known until the first read
+	// The first read returns the snapshot's size. Until then, size only needs to be positive if there is a
+	// snapshot, which its offset is.
+	for size := snapshot.Offset; total < size; m.SnapshotPieces++ {
 		body, fileSize, err := dir.ReadCheckpoint(w.buffer, snapshot, total, pieceBytes)
 		if size = fileSize; err == nil {
 			err = putPiece(body)
@@ -131,7 +135,8 @@ func (w *chainWriter) writeBase(ctx context.Context) error {
 	return w.putLog(ctx, written{baseBytes: total}, header{Manifest: m, Marks: []mark{w.base.mark}}, nil)
 }
 
-// originOf returns the origin that a restored quorum inherited, or "" if the quorum was not restored.
+// originOf returns the cluster id of the original quorum from which this quorum was restored, or "" if
+// it was not restored.
 func originOf(dir *storage.Dir) (string, error) {
 	var newest storage.CheckpointInfo
 	if all := dir.Checkpoints(); len(all) > 0 {
@@ -230,7 +235,7 @@ func (w *chainWriter) put(ctx context.Context, name string, h header, body []byt
 		}
 		select {
 		case <-time.After(pause):
-		case <-closing: // the process may have little time left
+		case <-closing: // retry sooner, because the process may be about to exit
 			closing, pause = nil, time.Second/2
 		case <-ctx.Done():
 		}

@@ -17,8 +17,10 @@ import (
 )
 
 const (
-	recheckInterval = 10 * time.Minute // while a check has found a problem; also the minimum age of a damaged chain that is replaced
-	keptChains      = 3                // the newest chains, which retention never deletes
+	// recheckInterval is the time between checks while a problem persists. It is also how old a damaged
+	// chain must be before a new chain replaces it.
+	recheckInterval = 10 * time.Minute
+	keptChains      = 3 // retention never deletes this many of the newest chains
 	checkQueue      = 4
 )
 
@@ -26,7 +28,7 @@ const (
 type checker struct {
 	queue   chan *chainWriter
 	newest  atomic.Pointer[chainWriter]
-	damaged map[string]error // by path: chains that failed their check
+	damaged map[string]error // the errors of the chains that failed their check, by chain path
 }
 
 // adopt makes a chain the one that is checked regularly, and checks it now.
@@ -39,7 +41,9 @@ func (c *checker) enqueue(w *chainWriter) {
 	if w.written.Load() != nil {
 		select {
 		case c.queue <- w:
-		default: // chains change faster than they can be checked; the next audit still finds missing objects
+		// The queue is full, so skip this chain's check. If one of its objects is missing, the method audit
+		// still notices.
+		default:
 		}
 	}
 }
@@ -64,8 +68,8 @@ func (p *process) runChecks(ctx context.Context) {
 	}
 }
 
-// maintain checks a chain. If that is the newest one, it also audits the location and applies the retention. It returns the
-// time until the next regular check.
+// maintain checks a chain. If it is the newest chain and passes, maintain also deletes expired chains
+// and calls audit. It returns the time until the next regular check.
 func (p *process) maintain(ctx context.Context, w *chainWriter) time.Duration {
 	catalog, chain, err := p.check(ctx, w)
 	if isDamage(err) {
@@ -117,7 +121,7 @@ func (p *process) check(ctx context.Context, w *chainWriter) (*Catalog, *Chain, 
 		return nil, nil, missing
 	}
 	chain := catalog.chains[i]
-	asWritten := *chain // without the objects that were added since
+	asWritten := *chain // a copy, limited below to the objects that existed when the check began
 	asWritten.intact, asWritten.ToOffset, asWritten.damage = objects, want.last.end, nil
 	progress := func(done, _ int64) { p.Progress("checking", done) }
 	digest, err := catalog.verify(ctx, &asWritten, p.currentKeys(), p.FS, path.Join(p.scratch, "check"), progress)
@@ -147,7 +151,8 @@ func (c *Catalog) verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.
 	return r.digest.Sum(nil), errors.Join(err, removeAll(fsys, dir))
 }
 
-// audit reports whether a restore would choose this history, and whether all its chains are still usable.
+// audit checks that a restore would choose this backup's history, and that all chains of the history
+// are still usable. It reports the results to p.health.
 func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 	keys, own := p.currentKeys(), catalog.history(checked.history)
 	var finding, ambiguity error
@@ -156,7 +161,7 @@ func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 		if _, err := keys.find(c.Key); problem == nil && err != nil && c.Key != "" {
 			problem = fmt.Errorf("it %w", err)
 		}
-		if problem != nil && !p.expired(c) { // an expired one may be half deleted
+		if problem != nil && !p.expired(c) { // an expired chain may be partly deleted, which is no problem
 			finding = fmt.Errorf("the older chain %s cannot be restored: %w; repair it, or delete its directory", c.path(), problem)
 		}
 	}
@@ -189,7 +194,8 @@ func (p *process) deleteExpired(ctx context.Context, catalog *Catalog, checked *
 	usable := slices.DeleteFunc(slices.Clone(own.Chains), func(c *Chain) bool { return c.manifest == nil })
 	kept := usable[max(0, len(usable)-keptChains):]
 	for _, c := range catalog.chains {
-		// A chain that ends higher is from before a rollback, and may hold the only copy of the lost records.
+		// Keep a chain that ends at a higher position than the checked one. The quorum was rolled back since,
+		// and that chain may hold the only copy of the lost records.
 		if c.history != own.Name || !p.expired(c) || !c.From.Before(checked.From) || slices.Contains(kept, c) ||
 			c.end().Compare(checked.end()) > 0 {
 			continue

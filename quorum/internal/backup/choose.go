@@ -15,23 +15,23 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// maxMarkAge is how much older than the requested time a mark may be.
+// maxMarkAge is how long before the requested time a mark may be and still be used for the restore.
 const maxMarkAge = 5 * time.Second
 
 // Request selects the point to restore. The zero value selects the latest one.
 type Request struct {
 	History  string
 	Chain    string
-	ToTime   time.Time // the last mark at or before it
-	ToOffset int64     // all records before it
+	ToTime   time.Time // restore to the last mark at or before this time
+	ToOffset int64     // restore all records before this offset
 }
 
 func (r Request) String() string { return status.RestoreRequest(r.ToTime, r.ToOffset) }
 
-// Point is a state of the quorum in one chain.
+// Point is a position in a chain to which a quorum can be restored.
 type Point struct {
 	Chain  *Chain
-	Time   time.Time // of the last mark at or before the point
+	Time   time.Time // the time of the last mark at or before Offset
 	Offset int64
 }
 
@@ -44,8 +44,9 @@ func ambiguous(reason string, args ...any) error {
 	return &AmbiguousError{fmt.Sprintf(reason, args...)}
 }
 
-// Choose resolves a request. All returned points are the same state in different chains, so a later one can stand in if an
-// earlier one turns out to be damaged. Choose never guesses, and never falls back to an older state.
+// Choose returns the points that match a request, best first. They are all the same state in different
+// chains, so the caller can try the next if a chain turns out to be damaged. Choose never guesses, and
+// never falls back to an older state.
 func (c *Catalog) Choose(ctx context.Context, r Request, keys Keys) ([]Point, error) {
 	chains, err := c.candidates(r)
 	if err != nil {
@@ -79,8 +80,8 @@ func (c *Catalog) Choose(ctx context.Context, r Request, keys Keys) ([]Point, er
 	return slices.DeleteFunc(points, func(p Point) bool { return p.Offset != best.Offset }), nil
 }
 
-// candidates returns the chains to choose from. Several histories count as one if each continues the one before: they have the
-// same origin and do not overlap in time.
+// candidates returns the chains to choose from. They may come from several histories only if each
+// continues the one before: the histories have the same origin and do not overlap in time.
 func (c *Catalog) candidates(r Request) ([]*Chain, error) {
 	if c.Empty() {
 		return nil, ErrEmpty
@@ -111,7 +112,8 @@ func (c *Catalog) candidates(r Request) ([]*Chain, error) {
 	return chains, nil
 }
 
-// describe names histories. It omits their ends, so that the text stays the same while a backup runs.
+// describe lists histories for an error message. It omits their end times, so that the text stays the
+// same while a backup runs.
 func describe(histories ...*History) string {
 	var parts []string
 	for _, h := range histories {
@@ -146,7 +148,7 @@ func (ch *chooser) latest() ([]Point, error) {
 
 func (ch *chooser) atTime(ctx context.Context, t time.Time) ([]Point, error) {
 	var points []Point
-	var before, after time.Time // the nearest marks
+	var before, after time.Time // the nearest marks on each side of t, for the error message
 	var failure error
 	for _, c := range ch.chains {
 		p, next, err := ch.marksAround(ctx, c, t)
@@ -162,7 +164,9 @@ func (ch *chooser) atTime(ctx context.Context, t time.Time) ([]Point, error) {
 			after = next
 		}
 	}
-	if failure != nil { // the unreadable chain may have a later mark than a chain that ended before the time
+	// A chain could not be read. Do not settle for a chain that ended before t, because the unreadable one
+	// may have a mark closer to t.
+	if failure != nil {
 		points = slices.DeleteFunc(points, func(p Point) bool { return p.Chain.To.Before(t) })
 	}
 	if len(points) > 0 {
@@ -187,7 +191,8 @@ func (ch *chooser) marksAround(ctx context.Context, c *Chain, t time.Time) (p Po
 	} else if t.Sub(c.To) > maxMarkAge {
 		return Point{Time: c.To}, time.Time{}, nil
 	}
-	// The mark is in the first object that reaches t, or it is the last mark of the object before.
+	// Find the first object whose last mark is at or after t. The wanted mark is in that object, or is the
+	// last mark of the object before it.
 	reaches := sort.Search(len(c.log)-1, func(i int) bool { return c.log[i].time >= t.UnixMilli() })
 	for i := reaches; i >= 0 && p.Chain == nil; i-- {
 		o, err := ch.read(ctx, c, i)
@@ -229,7 +234,8 @@ func (ch *chooser) atOffset(ctx context.Context, offset int64) ([]Point, error) 
 	return nil, cmp.Or(failure, fmt.Errorf("the backup does not cover offset %d, only %s", offset, strings.Join(slices.Compact(ranges), ", ")))
 }
 
-// compare refuses a point if another chain has a different log up to it.
+// compare returns an AmbiguousError if the other chain disagrees with p's chain about the log up to p.
+// It compares the last batch that both chains have.
 func (ch *chooser) compare(ctx context.Context, p Point, other *Chain) error {
 	offset := min(p.Offset, other.ToOffset)
 	if offset < max(p.Chain.FromOffset, other.FromOffset) {
@@ -255,7 +261,7 @@ type batchID struct {
 	base, end int64
 	epoch     raft.Epoch
 	crc       uint32    // 0 if unknown
-	marked    time.Time // the last mark at or before its end
+	marked    time.Time // the time of the last mark at or before the batch's end
 }
 
 // batchBefore finds the batch that contains offset-1. The offset must be within the chain's range.
@@ -287,7 +293,8 @@ func (ch *chooser) batchBefore(ctx context.Context, c *Chain, offset int64) (bat
 	return batchID{}, damaged(o.Name, "does not contain offset %d", offset-1)
 }
 
-// read returns a decrypted object of a chain's log, if no object before it is missing.
+// read fetches and decrypts object i of a chain's log. It fails if that object or an earlier one is
+// missing.
 func (ch *chooser) read(ctx context.Context, c *Chain, i int) (*object, error) {
 	if i >= c.intact {
 		return nil, ch.catalog.withLastGoodPoint(c, c.intact, c.damage)
@@ -302,8 +309,9 @@ func (ch *chooser) read(ctx context.Context, c *Chain, i int) (*object, error) {
 	return o, nil
 }
 
-// withLastGoodPoint adds the last restorable point to the error for a damaged chain, given how many of
-// its log objects are usable.
+// withLastGoodPoint extends a DamageError with the last point before the damage that can still be
+// restored. good is how many of the chain's log objects are usable. Other errors are returned
+// unchanged.
 func (c *Catalog) withLastGoodPoint(chain *Chain, good int, err error) error {
 	if _, ok := errors.AsType[*DamageError](err); !ok {
 		return err

@@ -25,7 +25,7 @@ const (
 	notFollowing
 	readFailing
 	keysUnreadable
-	checkFailed // this and the following ones are findings of a check
+	checkFailed // this and the following problems are found by the periodic check of chains
 	ambiguousHistory
 	clockWrong
 	cannotDelete
@@ -50,7 +50,7 @@ type health struct {
 	wall func() time.Time
 
 	mu      sync.Mutex
-	state   status.Backup // without reason and message
+	state   status.Backup // Reason and Message are not set here: the method status computes them
 	current [problemCount]error
 	counts  [problemCount]int64
 }
@@ -66,7 +66,9 @@ func (h *health) report(p problem, err error) {
 	} else if err == nil && before != nil {
 		h.log.Info("A problem of the backup is resolved", "reason", problems[p].reason)
 	}
-	if changed || err != nil && p != notFollowing { // notFollowing is a state that is polled
+	// Count every failure, except that notFollowing is reported on every poll and counts only when it
+	// changes.
+	if changed || err != nil && p != notFollowing {
 		h.counts[p]++
 	}
 	h.current[p] = err
@@ -82,7 +84,8 @@ func (h *health) hasFinding() bool {
 func (h *health) stored(history string, last logEntry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	// While two chains are written, the older one may report last.
+	// While two chains are being written, the older one may report after the newer one. So ignore an
+	// earlier time, unless the history has changed or the recorded time is in the future.
 	if at := unixMilli(last.time); history != h.state.History || !at.Before(h.state.Time) || h.state.Time.After(h.wall().Add(maxClockSkew)) {
 		h.state.History, h.state.Offset, h.state.Time = history, last.end, at
 	}

@@ -59,8 +59,9 @@ func (k Keys) current() Key {
 	return k[0]
 }
 
-// find returns the key for an object. A user who has keys gets no plaintext object either: anyone who can write to the store
-// could have forged it.
+// find returns the key with the given id, for decrypting an object. An empty id means that the object
+// is not encrypted. That is an error if the user has keys, because anyone who can write to the store
+// could have forged such an object.
 func (k Keys) find(id string) (Key, error) {
 	switch i := slices.IndexFunc(k, func(key Key) bool { return key.ID == id }); {
 	case i >= 0:

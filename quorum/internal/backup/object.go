@@ -18,12 +18,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// An object is one line of JSON (the header), a body, and the SHA-256 of both. The body is compressed with zstd and, with a
-// key, encrypted with the header as additional data. Readers ignore unknown header fields and refuse an unknown format.
+// format is the version of the object format. An object is one line of JSON (the header), a body, and
+// the SHA-256 of both. The body is compressed with zstd. If there is a key, the body is then
+// encrypted, with the header as additional authenticated data. Readers ignore unknown header fields
+// and refuse an unknown format.
 const format = 1
 
 const (
-	// pieceBytes is the size at which a body is full. A single batch may be larger.
+	// pieceBytes is the target size of an object's body before compression. A single batch may exceed it.
 	pieceBytes   = 4 << 20
 	maxBodyBytes = record.MaxSize
 	// requestTimeout limits one attempt to put, get or delete an object.
@@ -31,10 +33,11 @@ const (
 )
 
 type header struct {
-	Format   int       `json:"format"`
-	Name     string    `json:"name"` // the object's own name, so that a renamed or copied object is detected
-	Key      string    `json:"key,omitempty"`
-	Marks    []mark    `json:"marks,omitempty"` // in log objects; the last mark is repeated if there is no new one
+	Format int    `json:"format"`
+	Name   string `json:"name"` // the object's own name, so that a renamed or copied object is detected
+	Key    string `json:"key,omitempty"`
+	// Marks is set in log objects. If there is no new mark, the previous one is repeated.
+	Marks    []mark    `json:"marks,omitempty"`
 	Final    bool      `json:"final,omitempty"` // the writer ended the chain with this object
 	Manifest *manifest `json:"manifest,omitempty"`
 }
@@ -51,12 +54,15 @@ type manifest struct {
 	Topic          string     `json:"topic"`
 	SnapshotOffset int64      `json:"snapshotOffset,omitempty"`
 	SnapshotEpoch  raft.Epoch `json:"snapshotEpoch,omitempty"`
-	SnapshotPieces int        `json:"snapshotPieces,omitempty"` // the first pieces of the base; the others hold log
-	Pieces         []piece    `json:"pieces"`
-	LastCRC        uint32     `json:"lastCRC,omitempty"` // of the last batch in the base; 0 if the base has no log
+	// SnapshotPieces is how many of Pieces, from the first on, hold the snapshot. The rest hold log
+	// batches.
+	SnapshotPieces int     `json:"snapshotPieces,omitempty"`
+	Pieces         []piece `json:"pieces"`
+	// LastCRC is the CRC of the last log batch in the base, or 0 if the base has no log batches.
+	LastCRC uint32 `json:"lastCRC,omitempty"`
 }
 
-// piece is an object of a chain's base.
+// piece describes one of the objects that make up a chain's base.
 type piece struct {
 	Size int64  `json:"size"`
 	Sum  string `json:"sum"`
@@ -143,7 +149,8 @@ func parseObject(name string, data []byte) (*object, error) {
 	o.line, o.body, _ = bytes.Cut(content, []byte("\n"))
 	err := json.Unmarshal(o.line, &o.header)
 	switch sum := sha256.Sum256(content); {
-	case err == nil && o.Format > format: // before the checksum, which a later format may compute differently
+	// Check this before the checksum, which a later format may compute differently.
+	case err == nil && o.Format > format:
 		return nil, damaged(name, "has format %d, and this release reads format %d: use a newer one", o.Format, format)
 	case !bytes.Equal(sum[:], data[len(content):]):
 		return nil, damaged(name, "is damaged or truncated: its checksum is wrong")

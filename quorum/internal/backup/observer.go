@@ -22,11 +22,14 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// maxMarks limits the marks in memory. At one per second, they outlast a store outage of a day and a half.
+// maxMarks limits the marks that are kept in memory until they are stored. At one mark per second, it
+// is enough for a store outage of a day and a half.
 const maxMarks = 1 << 17
 
-// observer is an ordinary member that cannot vote, serves no clients and compacts nothing. Finding the leader, truncating an
-// uncommitted tail, snapshots and TLS are therefore the server's own code. The observer adds the marks.
+// observer is the backup's own member of the quorum. It cannot vote, serves no clients and compacts
+// nothing. It runs package server like any member, which takes care of finding the leader, truncation,
+// snapshots and TLS. This type adds only the marks, which record the leader's high watermark over
+// time.
 type observer struct {
 	clusterID string
 	wall      func() time.Time
@@ -35,16 +38,17 @@ type observer struct {
 	err       error // why it exited
 
 	mu        sync.Mutex
-	dir       *storage.Dir // nil until the first response
+	dir       *storage.Dir // the observer's data directory; nil until the first Fetch response
 	committed int64
-	marks     []observedMark // the last response of each second
-	contact   time.Time      // of the last good response, or the start
-	refused   raft.ErrorCode // the error that the observer has received since then
+	marks     []observedMark // oldest first; one per second, from the last Fetch response in that second
+	contact   time.Time      // when the last successful response arrived, or else when the observer started
+	refused   raft.ErrorCode // the error code of the last response; NoError if it succeeded
 	steppedBy time.Duration  // how far the wall clock is behind the last mark
 }
 
-// observedMark is a mark and the newest snapshot at its time. A snapshot can contain group records that are newer than its
-// offset, but not newer than a later mark. So each pair is a valid base for a chain.
+// observedMark is a mark, and the newest snapshot that the observer had when it took the mark. A chain
+// can start from any such pair. A snapshot may contain consumer group records from beyond its own
+// offset, but never from beyond a mark that was taken after it.
 type observedMark struct {
 	mark
 	snapshot raft.OffsetAndEpoch
@@ -145,7 +149,7 @@ func (o *observer) onFetch(f server.Fetched) {
 	if f.LeaderHighWatermark <= 0 {
 		return
 	}
-	// Rounded up, so that nothing in the mark was committed after its time.
+	// Round the time up, so that every record below the mark's offset was committed by the mark's time.
 	m := observedMark{mark: mark{Time: o.wall().UnixMilli() + 1, Offset: max(f.LeaderHighWatermark, o.committed)}}
 	if all := f.Dir.Checkpoints(); len(all) > 0 {
 		m.snapshot = all[len(all)-1].ID
@@ -177,7 +181,9 @@ func (o *observer) reached(offset int64) []observedMark {
 	return o.marks[:sort.Search(len(o.marks), func(i int) bool { return o.marks[i].Offset > offset })]
 }
 
-// base returns the newest mark that the observer's log has reached, if the log still connects it to its snapshot.
+// base returns the mark at which a new chain would start: the newest one that the observer's log has
+// reached. It returns false if there is none, or if the log does not cover the range from the mark's
+// snapshot to the mark.
 func (o *observer) base() (observedMark, bool) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -189,7 +195,8 @@ func (o *observer) base() (observedMark, bool) {
 	return m, m.snapshot.Offset <= m.Offset && o.dir.Log.Start() <= m.snapshot.Offset
 }
 
-// marksAfter returns up to limit marks that are newer than a mark and do not go beyond an offset.
+// marksAfter returns up to limit marks that are newer than the given mark, and whose offsets are at
+// most upTo.
 func (o *observer) marksAfter(after mark, upTo int64, limit int) []mark {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -219,7 +226,8 @@ func (o *observer) silence() (time.Duration, string) {
 	return time.Since(o.contact), why
 }
 
-// clockSteppedBack reports whether the wall clock is so far behind the marks that waiting for it makes no sense.
+// clockSteppedBack reports whether the wall clock was set back by more than maxClockSkew. No marks are
+// taken until the clock has caught up, which would then take too long.
 func (o *observer) clockSteppedBack() bool {
 	o.mu.Lock()
 	defer o.mu.Unlock()

@@ -15,7 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
-// Objects are downloaded ahead of the one that is being written, within both limits.
+// A replay downloads objects ahead of the one that it is writing, up to prefetchObjects and
+// prefetchBytes.
 const (
 	prefetchObjects = 16
 	prefetchBytes   = 4 * (pieceBytes + 4096)
@@ -28,10 +29,12 @@ type replayer struct {
 	keys     Keys
 	progress func(done, total int64) // may be nil
 
-	// compact allows compaction when the volume gets tight: a chain's log can be larger than a member's volume.
+	// compact allows compaction when the volume runs short of space. A chain's log can be larger than a
+	// member's volume.
 	compact         bool
 	deleteRetention time.Duration
-	// digest, if set, receives all bodies. The replayer then also reads objects that contain only marks.
+	// digest, if set, hashes the bodies of all objects. The replayer then also reads the objects that
+	// contain only marks, which it otherwise skips.
 	digest hash.Hash
 
 	dir      *storage.Dir
@@ -44,13 +47,15 @@ type replayer struct {
 type part struct {
 	name  string
 	size  int64
-	sum   string // empty if the manifest does not list it
+	sum   string // the checksum from the manifest; empty for objects that are not part of the base
 	entry int    // how many of the chain's log objects are usable if this one is damaged
 }
 
-// replay returns, with an error, how many of the chain's log objects are known to be usable.
+// replay writes the chain into dir, up to the point p. If it fails, good is how many of the chain's
+// log objects are known to be usable.
 func (r *replayer) replay(ctx context.Context, dir *storage.Dir, p Point) (good int, err error) {
-	// The catalog's copy of the manifest is not authenticated.
+	// Fetch the manifest again, this time with the keys. The catalog read it without them, so its copy is
+	// not authenticated.
 	o, err := r.get(ctx, part{name: p.Chain.logName(0)})
 	if err != nil {
 		return 0, err
@@ -199,7 +204,8 @@ func (r *replayer) writeLog(name string, body []byte, upTo int64) error {
 	return r.compactIfTight()
 }
 
-// compactIfTight compacts while the next snapshot still fits. With enough space it leaves that work to the running member.
+// compactIfTight compacts the log when space is running short, before there is too little for the new
+// snapshot. If there is enough space, it leaves compaction to the member that starts on the directory.
 func (r *replayer) compactIfTight() error {
 	if !r.compact {
 		return nil
@@ -242,7 +248,7 @@ func isDamage(err error) bool {
 	return ok
 }
 
-// sleep reports whether the time passed before ctx ended.
+// sleep waits for the duration d. It returns false if ctx ends first.
 func sleep(ctx context.Context, d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()

@@ -30,7 +30,9 @@ const (
 	metaFile = "meta.properties"
 	lockFile = ".lock"
 
-	// An unattended restore waits until the history's last mark is this old. A running backup stores a mark every minute.
+	// A restore with RestoreOptions.Owner waits until the history's last mark has a minimum age. That age
+	// is quietAfterShutdown if the backup ended its chain cleanly, and quietAfterCrash otherwise. The
+	// latter is longer than the minute between the objects of a running but idle backup.
 	quietAfterCrash    = 2 * time.Minute
 	quietAfterShutdown = 10 * time.Second
 )
@@ -47,18 +49,20 @@ type RestoreOptions struct {
 	Store   store.Store
 	Keys    Keys
 	Request Request
-	// Owner makes the restore safe to run unattended: the history must have this owner, and the restore waits until nothing
-	// writes to it. So a copied manifest does not clone a running quorum, and the last object of a stopping backup is included.
+	// Owner, if set, makes the restore safe to run unattended. The history must have this owner, and the
+	// restore waits until no backup writes to the history. As a result, a copied Kubernetes manifest does
+	// not clone a running quorum, and the restore includes the last object of a backup that is just
+	// stopping.
 	Owner  string
 	DryRun bool // only choose the point
 
 	FS          vfs.FS
-	Config      *config.Config // of the member that becomes the only voter
+	Config      *config.Config // the configuration of the member that becomes the only voter
 	ClusterID   string         // if empty, a random one
 	DirectoryID raft.UUID      // if zero, a random one
 
-	Progress func(done, total int64) // bytes of objects; may be nil
-	Waiting  func(reason string)     // may be nil
+	Progress func(done, total int64) // reports bytes of objects restored and in total; may be nil
+	Waiting  func(reason string)     // called while the restore waits for a backup to stop; may be nil
 }
 
 // Result is the outcome of a restore.
@@ -111,7 +115,7 @@ func Restore(ctx context.Context, o RestoreOptions) (Result, error) {
 			break
 		}
 	}
-	// Free the space, but keep the marker.
+	// Free the space, but keep the work directory itself, which marks the restore as unfinished.
 	return Result{}, errors.Join(first, emptyDirectory(o.FS, path.Join(dir, workDir)))
 }
 
@@ -127,7 +131,8 @@ func (o RestoreOptions) claimDirectory() (lock io.Closer, resumed bool, err erro
 	names, err := o.FS.List(dir)
 	resumed = slices.Contains(names, workDir)
 	for _, name := range names {
-		// A rerun after an interrupted `--if-empty start` finds the beginnings of a format, which holds no records.
+		// Also accept the files of an unfinished format, which hold no records. An interrupted restore with
+		// `--if-empty start` leaves them.
 		if name != lockFile && name != "lost+found" && name != workDir && (name != o.logDirName() || !resumed && o.hasRun()) &&
 			name != metaFile+".tmp" {
 			err = fmt.Errorf("%s contains %s: a restore needs an empty directory", dir, name)
@@ -175,7 +180,8 @@ func (o RestoreOptions) choose(ctx context.Context) (*Catalog, []Point, error) {
 	}
 }
 
-// untilQuiet returns how long to wait before the chosen chain's history counts as no longer written.
+// untilQuiet returns how much longer to wait before assuming that no backup writes to the chosen
+// chain's history.
 func (c *Catalog) untilQuiet(ctx context.Context, chosen *Chain) time.Duration {
 	var wait time.Duration
 	for _, chain := range c.chains {
@@ -284,7 +290,8 @@ func (c *Catalog) build(ctx context.Context, r *replayer, p Point, restored stat
 	return nil
 }
 
-// existing succeeds if the directory is the result of the same restore.
+// existing handles a directory that is already formatted. It succeeds only if the directory is the
+// result of the same restore.
 func (o RestoreOptions) existing() (Result, error) {
 	c := o.Config
 	dir, err := storage.Open(o.FS, c.LogDir, storage.Options{ClusterID: o.ClusterID, NodeID: c.NodeID, Topic: c.TopicName, TopicID: c.TopicID})
@@ -321,7 +328,8 @@ func (o RestoreOptions) result(restored status.Restored) (Result, error) {
 	}, err
 }
 
-// readRestored returns the record of the quorum's restore as of an offset, or nil if the quorum was not restored.
+// readRestored returns the record that a restore left in the quorum's consumer group state, or nil if
+// the quorum was not restored. It reads the snapshot, and the log up to the offset upTo.
 func readRestored(dir *storage.Dir, snapshot storage.CheckpointInfo, upTo int64) (*status.Restored, error) {
 	groups := state.NewGroups()
 	groups.Begin(snapshot.ID.Offset, snapshot.Groups)

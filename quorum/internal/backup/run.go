@@ -19,10 +19,12 @@ import (
 )
 
 const (
-	pollInterval   = 250 * time.Millisecond
-	noContactAfter = 15 * time.Second // the backup then reports NotFollowing
-	// restartAfter is how long an observer may hear no leader before it is replaced. An observer never follows a quorum whose
-	// log was rolled back, as by a recovery, so only one with an empty directory can continue.
+	pollInterval = 250 * time.Millisecond
+	// noContactAfter is how long the leader may be silent before the backup reports NotFollowing.
+	noContactAfter = 15 * time.Second
+	// restartAfter is how long the leader may be silent before the observer is replaced with one that has
+	// an empty directory. That is the only way to continue after the quorum's log was rolled back, as by a
+	// recovery, because an observer never follows a leader that lacks its committed records.
 	restartAfter  = time.Minute
 	restartPause  = 2 * time.Second
 	shutdownGrace = 15 * time.Second
@@ -34,11 +36,13 @@ const (
 type Options struct {
 	Store store.Store
 	// Keys returns the encryption keys. It is called every minute, and a new first key starts a new chain. Nil: no encryption.
-	Keys      func() (Keys, error)
-	Writer    string // tells this backup's history from others of the same cluster id; no dots or slashes
+	Keys func() (Keys, error)
+	// Writer distinguishes this backup's history from others with the same cluster id. It must not contain
+	// dots or slashes.
+	Writer    string
 	Owner     string // stored in each manifest; see RestoreOptions.Owner
 	Interval  time.Duration
-	Retention time.Duration // 0 deletes nothing
+	Retention time.Duration // how long a chain is kept after its end; 0 keeps all chains
 
 	Bootstrap  []string // addresses of CONTROLLER listeners
 	NodeID     raft.NodeID
@@ -49,7 +53,7 @@ type Options struct {
 	FS      vfs.FS
 	Scratch string // an absolute path, in which the backup creates its own subdirectory
 	Dial    func(ctx context.Context, network, address string) (net.Conn, error)
-	Health  net.Listener    // may be nil
+	Health  net.Listener    // serves the status and metrics over HTTP; may be nil
 	Kill    <-chan struct{} // if closed, Run returns at once, as if the process were killed
 	Log     *slog.Logger
 	// Progress is called while a base is stored and while a chain is checked. It may be nil.
@@ -61,7 +65,9 @@ type Options struct {
 
 // limits are fixed in production, and small in tests.
 type limits struct {
-	keepBytes     int64 // of log and snapshots that the observer keeps for an outage of the store
+	// keepBytes is how much log and snapshot data the observer retains, so that a chain can continue after
+	// an outage of the store.
+	keepBytes     int64
 	chainAge      time.Duration
 	chainObjects  int32
 	chainBytes    int64
@@ -75,7 +81,7 @@ var defaultLimits = limits{
 type process struct {
 	Options
 	scratch     string
-	putAttempts int // 0 means no limit
+	putAttempts int // how often to try to store an object; 0 means no limit
 	keys        atomic.Pointer[Keys]
 	health      *health
 	checker     checker
@@ -125,8 +131,8 @@ func (p *process) loadKeys() (err error) {
 
 func (p *process) currentKeys() Keys { return *p.keys.Load() }
 
-// Run backs up continuously. When ctx ends, it stores what remains and returns. Trouble with the quorum or the store never ends
-// it: that is reported on the health listener and in the log.
+// Run backs up continuously. When ctx ends, it stores what remains and returns. It does not return on
+// trouble with the quorum or the store, but reports that on the health listener and in the log.
 func Run(ctx context.Context, o Options) error {
 	p, release, err := newProcess(o)
 	if err != nil {
@@ -137,7 +143,9 @@ func Run(ctx context.Context, o Options) error {
 	defer background.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	writing, abort := context.WithCancelCause(context.WithoutCancel(ctx)) // outlives ctx by the grace period
+	// The context for writing to the store ends shutdownGrace after ctx, so that the last records can be
+	// stored.
+	writing, abort := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer abort(nil)
 	background.Go(func() {
 		select {
@@ -172,12 +180,13 @@ func Run(ctx context.Context, o Options) error {
 	}
 }
 
-// session is the life of one observer and the chains that are written from it.
+// session lasts as long as one observer, and tracks the chains that are written from that observer's
+// log.
 type session struct {
 	*process
 	observer    *observer
-	current     *chainWriter // has its manifest
-	next        *chainWriter // is writing its base; current continues meanwhile
+	current     *chainWriter // the chain whose base is complete; may be nil
+	next        *chainWriter // a new chain that is still writing its base, while the current one continues
 	abandonNext func()
 	writers     sync.WaitGroup
 	stored      int64 // the highest offset that a chain of this session has stored
@@ -196,10 +205,12 @@ func (p *process) follow(ctx, writing context.Context) error {
 		err = s.step(writing)
 	}
 	if silence, _ := o.silence(); err == nil && silence < noContactAfter {
-		sleep(writing, time.Second) // the leader responds within this time, with everything acknowledged before the shutdown
+		// Before shutting down, wait for one more Fetch response. The leader responds within a second, with
+		// everything that was acknowledged before the shutdown.
+		sleep(writing, time.Second)
 	}
 	if err == nil && s.current == nil {
-		_ = s.rotate(writing) // a short-lived backup still stores what it has
+		_ = s.rotate(writing) // start a chain now, so that even a short-lived backup stores what it has
 	}
 	return err
 }
@@ -221,7 +232,8 @@ func (s *session) step(writing context.Context) error {
 	} else {
 		s.health.report(notFollowing, errors.New(why))
 	}
-	// The observer may hold the only copy of the newest records, so it stays until they are stored.
+	// The observer may hold the only copy of the newest records, so a silent leader is no reason to
+	// replace it until they are stored.
 	_, committed := s.observer.position()
 	switch drained := s.next == nil && (s.current == nil || s.stored >= committed); {
 	case drained && silence >= restartAfter:
@@ -232,7 +244,8 @@ func (s *session) step(writing context.Context) error {
 	return nil
 }
 
-// rotate promotes a chain that has completed its base, retires chains that have ended, and starts a new one when it is due.
+// rotate makes s.next the current chain once its base is stored. It also drops the chains that have
+// ended, and starts a new chain when one is due.
 func (s *session) rotate(writing context.Context) error {
 	if w := s.next; w != nil && w.written.Load() != nil {
 		s.Log.Info("Stored the base of a new chain", "chain", w.path(), "offset", w.base.Offset, "bytes", w.written.Load().baseBytes)
@@ -280,7 +293,7 @@ func (s *session) due(base observedMark) bool {
 // close waits until the chains have stored what remains.
 func (s *session) close() {
 	if s.current != nil && s.next != nil && s.next.written.Load() == nil {
-		s.abandonNext() // its base may take long, and the current chain has the same records
+		s.abandonNext() // storing the new base may take long, and the current chain has the same records
 	}
 	for _, w := range []*chainWriter{s.current, s.next} {
 		if w != nil {

@@ -21,14 +21,16 @@ const (
 	sessionTokenName = "AWS_SESSION_TOKEN"     //nolint:gosec // the name of a variable
 )
 
-// credentials chooses one source of credentials. There is no chain of fallbacks: it would hide the error of the source that
-// the user configured, and the client's own chain ends at the machine's metadata address.
+// credentials chooses exactly one source of credentials. It does not fall back to others, because that
+// would hide the error of the source that the user configured. The S3 client's own fallbacks would
+// also end up asking the machine's metadata address.
 func (o Options) credentials(client *http.Client) (*credentials.Credentials, error) {
 	if o.CredentialsDir != "" {
 		if _, err := o.FS.Stat(o.CredentialsDir); err != nil {
 			return nil, fmt.Errorf("credentials directory: %w", err)
 		}
-		// A directory with only ca.crt goes with workload identity.
+		// The directory may hold only ca.crt, as with workload identity. The credentials then come from a
+		// source below.
 		if there, err := vfs.Exists(o.FS, path.Join(o.CredentialsDir, accessKeyID)); there || err != nil {
 			return credentials.New(&directoryCredentials{fs: o.FS, dir: o.CredentialsDir}), err
 		}
@@ -47,7 +49,8 @@ func (o Options) credentials(client *http.Client) (*credentials.Credentials, err
 			},
 		}), nil
 	}
-	// With one of the container variables (EKS Pod Identity, ECS), the provider asks that address only.
+	// If one of the container variables is set (EKS Pod Identity, ECS), the IAM provider asks only the
+	// address in that variable.
 	iam := &credentials.IAM{Client: client}
 	iam.Container.CredentialsFullURI = o.env("AWS_CONTAINER_CREDENTIALS_FULL_URI")
 	iam.Container.CredentialsRelativeURI = o.env("AWS_CONTAINER_CREDENTIALS_RELATIVE_URI")

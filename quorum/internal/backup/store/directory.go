@@ -20,7 +20,7 @@ type directory struct {
 func (d *directory) checkRoot() error {
 	info, err := d.fs.Stat(d.root)
 	switch {
-	case errors.Is(err, fs.ErrNotExist): // not wrapped: callers would take it for a missing object
+	case errors.Is(err, fs.ErrNotExist): // do not wrap it: callers would take it for a missing object
 		return fmt.Errorf("directory %s does not exist: create it, or mount its volume", d.root)
 	case err == nil && !info.Dir:
 		return fmt.Errorf("%s is not a directory", d.root)
@@ -38,7 +38,7 @@ func (d *directory) Put(_ context.Context, name string, data []byte) error {
 	if err := vfs.WriteFileAtomic(d.fs, path.Join(d.root, name), data); err != nil {
 		return err
 	}
-	// The parents may be new, too. Syncing an unchanged directory is cheap.
+	// Sync the parent directories too, because they may be new. Syncing an unchanged directory is cheap.
 	for dir := path.Dir(name); dir != "."; {
 		dir = path.Dir(dir)
 		if err := d.fs.SyncDir(path.Join(d.root, dir)); err != nil {

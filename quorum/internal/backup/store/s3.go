@@ -137,7 +137,8 @@ func (s *s3) Delete(ctx context.Context, name string) error {
 
 func (s *s3) ClockSkew() time.Duration { return time.Duration(s.clock.skew.Load()) }
 
-// explain adds the server's error code, which the client's own text omits.
+// explain adds the server's error code to an error, because the S3 client's message omits it. A
+// missing object becomes fs.ErrNotExist.
 func explain(err error) error {
 	switch response := minio.ToErrorResponse(err); response.Code {
 	case "":
