@@ -17,9 +17,11 @@ import (
 
 // CompactOptions configure a compaction.
 type CompactOptions struct {
-	UpTo            int64         // the high watermark: later batches are not included
-	Now             int64         // milliseconds since 1970, for setting and checking delete horizons
-	DeleteRetention time.Duration // how long a tombstone stays after the first checkpoint that holds it (delete.retention.ms)
+	UpTo int64 // the high watermark: later batches are not included
+	Now  int64 // milliseconds since 1970, for setting and checking delete horizons
+	// DeleteRetention is how long a tombstone stays after it first enters a checkpoint
+	// (delete.retention.ms).
+	DeleteRetention time.Duration
 	// LiveProducer reports whether a producer is still known. If not, Run may drop the producer's empty
 	// batches. If LiveProducer is nil, all producers count as live.
 	LiveProducer func(id int64) bool

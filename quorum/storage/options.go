@@ -53,7 +53,7 @@ type Options struct {
 type FormatOptions struct {
 	ClusterID   string
 	NodeID      raft.NodeID
-	DirectoryID raft.UUID // if zero, the node's id in InitialVoters, or else a random one
+	DirectoryID raft.UUID // if zero, taken from this node's entry in InitialVoters, or else random
 
 	// InitialVoters go into the bootstrap checkpoint (--standalone, --initial-controllers); empty for
 	// --no-initial-controllers and for static voters. The node itself must be among them if there are any.

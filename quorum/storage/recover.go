@@ -39,11 +39,12 @@ type damage struct {
 
 func (r *recoverer) run(names []string) error {
 	l := r.log
-	// Add each segment to the log as soon as it is open, so that the caller can close it after an error.
 	if err := r.readCommitted(); err != nil {
 		return err
 	}
-	for _, name := range names { // the names are sorted, so the segments come in offset order
+	// The names are sorted, so the segments come in offset order. Add each segment to the log as soon as
+	// it is open, so that the caller can close it after an error.
+	for _, name := range names {
 		base, ok := ParseSegmentName(name)
 		if !ok {
 			continue

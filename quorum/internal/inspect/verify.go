@@ -289,8 +289,9 @@ func (l *LogReport) Last() raft.OffsetAndEpoch {
 	return last
 }
 
-// Lost returns the first finding of damage that loses data, or nil. It ignores damage to files that
-// can be rebuilt or simply deleted.
+// Lost returns the first finding of damage that may have lost data, or nil. It ignores damage to files
+// that can simply be deleted: leader-epoch-checkpoint, partition.metadata, "lacks" and Kafka's
+// producer snapshots.
 func (r *Report) Lost() *Finding {
 	i := slices.IndexFunc(r.Findings, func(f Finding) bool {
 		return f.Severity == Damage && f.Do != doEpochs && f.Do != doPartition && f.Do != doProducers && f.Do != doLacks
