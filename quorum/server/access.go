@@ -20,14 +20,15 @@ import (
 // reload replaces it. A member without access files has none, and then uses no TLS and no authorization.
 type access struct {
 	*identity.Access
-	files  [3][]byte // their raw content
+	files  [3][]byte // the raw content of the files, to detect changes
 	name   identity.Name
 	own    tls.Certificate
 	trust  identity.Trust
 	wall   func() time.Time
-	member *tls.Config   // for CONTROLLER and ADMIN, which require a client certificate
-	client *tls.Config   // for CLIENT and EXTERNAL, where clients log in with SASL
-	plain  *plainCallers // kept across reloads
+	member *tls.Config // for CONTROLLER and ADMIN, which require a client certificate
+	client *tls.Config // for CLIENT and EXTERNAL, where clients log in with SASL
+	// plain records the addresses that still connect without TLS. It is carried over at each reload.
+	plain *plainCallers
 }
 
 // These files are in the same directory as Options.AccessFile.

@@ -34,7 +34,8 @@ func (s *server) auditRequest(at identity.Listener, c *transport.Conn, r *wire.R
 	default:
 		return
 	}
-	if _, deletes := r.Body.(group.Delete); deletes || at == identity.Controller { // CLIENT refuses all other administrative requests
+	// Only group deletion is logged on CLIENT, because that listener refuses the other requests above.
+	if _, deletes := r.Body.(group.Delete); deletes || at == identity.Controller {
 		s.audit(sessionOf(c).name, c.Remote.String(), wire.KeyName(r.Key), details)
 	}
 }
@@ -44,7 +45,7 @@ func (s *server) auditHTTP(user string, r *http.Request) {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return
 	}
-	start, _ := io.ReadAll(io.LimitReader(r.Body, maxAuditBytes)) // the handler sees the same error
+	start, _ := io.ReadAll(io.LimitReader(r.Body, maxAuditBytes)) // after a read error, the handler gets the same error
 	r.Body = struct {
 		io.Reader
 		io.Closer
@@ -52,7 +53,8 @@ func (s *server) auditHTTP(user string, r *http.Request) {
 	s.audit(user, r.RemoteAddr, r.Method+" "+r.URL.Path, string(start))
 }
 
-// audit logs an administrative request before it runs, at any log level: the level is one of the things that a caller can change.
+// audit logs an administrative request before it runs. It ignores the log level, because a caller
+// could otherwise hide its actions by changing the level.
 func (s *server) audit(user, peer, action, details string) {
 	auditLog := slog.New(anyLevel{s.Log.Handler()})
 	auditLog.Info("Received an administrative request", "user", user, "peer", peer,
@@ -63,7 +65,7 @@ type anyLevel struct{ slog.Handler }
 
 func (anyLevel) Enabled(context.Context, slog.Level) bool { return true }
 
-// rejectCaller is reject for a Kafka connection.
+// rejectCaller calls reject with the user and address of a Kafka connection.
 func (s *server) rejectCaller(c *transport.Conn, why string, facts ...any) {
 	s.reject(sessionOf(c).name, c.Remote.String(), why, facts...)
 }

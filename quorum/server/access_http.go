@@ -49,12 +49,12 @@ func (s *server) authorizeHTTP(r *http.Request) (principal, error) {
 	a, from := s.access.Load(), plaintext
 	if c, ok := r.Context().Value(connKey{}).(*optionalTLSConn); ok && c.state != nil {
 		r.TLS = c.state
-		from, _ = a.certified(c.state) // anonymous if its CA is no longer trusted
+		from, _ = a.certified(c.state) // the caller becomes anonymous if its CA is no longer trusted
 	}
 	switch {
 	case a == nil || r.TLS == nil && a.Step != identity.StepTLS:
 		return from, nil
-	case r.TLS == nil && a.checkPlain() != nil: // the connection dates from when plaintext was allowed
+	case r.TLS == nil && a.checkPlain() != nil: // the connection was opened while plaintext was still allowed
 		panic(http.ErrAbortHandler)
 	case identity.Decide(identity.Administration, identity.HTTP, from.caller) != identity.Allow:
 		return from, errNotAdmin
@@ -113,7 +113,8 @@ func (c *optionalTLSConn) Read(p []byte) (int, error) {
 	c.once.Do(c.begin)
 	switch {
 	case c.failed != nil:
-		return 0, &net.OpError{Op: "read", Net: "tcp", Err: c.failed} // net/http closes the connection without a response to this error
+		// A read OpError makes net/http close the connection without sending a response.
+		return 0, &net.OpError{Op: "read", Net: "tcp", Err: c.failed}
 	case c.secured != nil:
 		return c.secured.Read(p)
 	}
@@ -130,7 +131,7 @@ func (c *optionalTLSConn) Write(p []byte) (int, error) {
 	return c.Conn.Write(p)
 }
 
-// Close also aborts a handshake that is queued.
+// Close closes the connection. If its TLS handshake is still waiting for its turn, Close aborts it.
 func (c *optionalTLSConn) Close() error {
 	c.pending.Ended(c.Conn)
 	return c.Conn.Close()

@@ -17,7 +17,7 @@ import (
 type principal struct {
 	caller      identity.Caller
 	name        string      // for the log, such as user:ops or voter:0
-	node        raft.NodeID // None unless it is a member
+	node        raft.NodeID // the sender's node ID if it is a member, otherwise None
 	groupPrefix string      // the user may use only groups whose id starts with it
 }
 
@@ -28,16 +28,20 @@ var (
 
 // session is the authentication state of a connection. Only the connection's reader goroutine uses it.
 type session struct {
-	principal           // of the latest request
-	files     *access   // the files that principal was derived from; nil if it is out of date
-	counted   time.Time // when the connection was last added to the plain callers
+	principal // the sender of the latest request
+	// files are the access files from which principal was derived. If they are nil or no longer current,
+	// refresh derives it again.
+	files   *access
+	counted time.Time // when the connection's address was last recorded in access.plain
 
 	user string // the user who has logged in, if any
-	salt []byte // of the keys that the user logged in with
+	salt []byte // the salt of the user's password at login, to detect a revocation
 
 	login        *identity.Login // the login in progress, if any
 	loginStarted time.Time
-	bare         bool // the login's tokens are not wrapped in requests (SaslHandshake version 0)
+	// bare is set if the client sends SASL tokens without a request header, as it does after SaslHandshake
+	// version 0.
+	bare bool
 }
 
 func sessionOf(c *transport.Conn) *session {
@@ -85,17 +89,19 @@ func (a *access) user(name string) principal {
 	return p
 }
 
-// refresh brings the session's principal up to date with these files: its rights may have changed since the previous request.
+// refresh updates the principal of connection c from the access files a. The caller's rights may have
+// changed since its previous request.
 func (a *access) refresh(c *transport.Conn) error {
 	s := sessionOf(c)
 	switch {
 	case c.TLS == nil:
 		s.principal = plaintext
-		return a.checkPlain() // the connection may date from when plaintext was allowed
+		return a.checkPlain() // the connection may have been opened while plaintext was allowed
 	case s.files == a:
 		return nil
 	case s.user != "":
-		// A new salt means that the password was revoked. A planned rotation keeps the salt, and with it the connections.
+		// A new salt means that the password was revoked, so close the connection. A planned password rotation
+		// keeps the salt, so connections stay open.
 		if account, ok := a.Users[s.user]; ok && !bytes.Equal(s.salt, account.Keys.Salt) {
 			return fmt.Errorf("%w: the password of user %s has changed: authenticate again", errAccess, s.user)
 		}
@@ -134,7 +140,8 @@ func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r
 	_, votes := s.view.Load().Voters.ByID(claimed)
 	switch verdict := identity.Decide(at, r.Key, from.caller); {
 	case r.Key == wire.UpdateRaftVoter && claimed == s.cfg.NodeID && from.node != raft.None:
-		// Any member may tell this leader at which address it has reached it. The request has no other effect.
+		// The request names this leader itself as the voter. Any member may send that, to tell the leader at
+		// which address it has reached it. The request has no other effect.
 	case from.caller == identity.ByObserver && claimed == from.node && votes && (r.Key == wire.Fetch || r.Key == wire.FetchSnapshot):
 		return false, fmt.Errorf("%w: node %d is a voter but has an observer certificate: use one made with --observer=false", errAccess, claimed)
 	case verdict == identity.Deny:
@@ -155,7 +162,8 @@ func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r
 		a.plain.add(c.Remote.String(), from.counted)
 	}
 	if at == identity.Client || from.caller == identity.ByAdmin {
-		r.From = nil // such a connection must not be taken for a member's own
+		// Ignore the introduction, so that a client or an admin cannot pose as a member.
+		r.From = nil
 	}
 	if r.Tag != nil {
 		r.Tag.Listeners = a.certifiedHosts(c.TLS, r.Tag.Listeners)
@@ -163,7 +171,8 @@ func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r
 	return false, nil
 }
 
-// certifiedHosts drops the listeners whose host is not in the member's certificate, so that no client is sent there.
+// certifiedHosts filters the listeners that a peer advertises. It drops those whose host is not in the
+// peer's certificate, so that no client is sent there.
 func (a *access) certifiedHosts(c *tls.ConnectionState, listeners []raft.Endpoint) []raft.Endpoint {
 	if a.Step != identity.StepTLS {
 		return listeners // members may have no certificates yet

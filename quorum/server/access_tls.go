@@ -69,8 +69,10 @@ func (a *access) checkPlain() error {
 	return nil
 }
 
-// secureMember starts TLS on a connection to another member, except at the step plain, and returns the peer's node id. The peer
-// must be the node that was dialed. It must also have a voter's certificate, since its responses can name a leader and carry records.
+// secureMember starts TLS on a connection to another member, and returns the peer's node ID. Without
+// access files or at identity.StepPlain, the connection stays plaintext. The peer must be the node
+// that was dialed. It must also have a voter's certificate, since its responses can name a leader and
+// carry records.
 func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error) {
 	a := s.access.Load()
 	if a == nil || a.Step == identity.StepPlain {
@@ -97,7 +99,8 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.Destin
 	})
 	switch {
 	case err != nil && peer == a.name, errors.Is(err, transport.ErrMisdirected) && peer.IsMember() && s.isOnlyBootstrapServer(to):
-		// A name that stands for all members, such as a Service's, leads to any of them, including this one.
+		// Do not log this. A name that resolves to all members, such as a Service's, is expected to lead to
+		// any of them, including this one.
 		return nil, raft.None, err
 	case err != nil:
 		if ctx.Err() == nil && s.memberTLSLog.allow(s.now()) {

@@ -42,7 +42,7 @@ func (s *server) handleClient(r *request) error {
 	case group.Request:
 		return s.askGroup(r, body)
 	case *wire.MetadataRequest:
-		if body.Others && s.topicLog.allow(s.now()) { // the Metadata response has no field for an error message
+		if body.Others && s.topicLog.allow(s.now()) { // log the reason, since a Metadata response cannot carry it
 			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
 		}
 		r.reply(s.metadataFor(r))
@@ -107,7 +107,9 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 			})
 			if done.Error == raft.NoError {
 				l.trace.AddAppend(done.BaseOffset, p.Size, arrived, began, l.now())
-				r.recycle() // not after an error: the batch may still be queued for appending
+				// Reuse the request's buffer only on success. After an error, the batch may still be queued for
+				// appending.
+				r.recycle()
 			}
 		})
 	})
@@ -135,7 +137,7 @@ func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 	if h.Error != raft.NotLeaderOrFollower && h.Error != raft.FencedLeaderEpoch {
 		return noHint
 	}
-	// Use the live member table. The published view dates from the last round, and this may be the first
+	// Build a fresh view. The published one dates from the loop's last round, and this may be the first
 	// response of a new epoch.
 	st := l.replica.Status()
 	v := &view{Status: st, Table: l.members.table(st.Voters)}
@@ -146,9 +148,10 @@ func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
 	v := s.view.Load()
 	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.TopicEnd && v.Stalled() {
-		// Clients that predate preferred replicas would never leave a follower. Among newer clients, some look
-		// up the leader after this error, and others (franz-go) move only if the response names a preferred
-		// replica.
+		// Send the consumer to the leader, in two cases: it predates preferred replicas and would otherwise
+		// never leave this follower, or it waits for new records that this member no longer receives. The
+		// response has both an error and a preferred replica, because some clients look up the leader after
+		// the error, and others (franz-go) move only to a preferred replica.
 		s.readers.Forget(r.conn)
 		elsewhere := raft.None
 		if v.Election.Leader != v.Self.ID && (f.LeaderEpoch < 0 || f.LeaderEpoch == v.Election.Epoch) {
@@ -194,7 +197,9 @@ func (s *server) serveRead(r *request, read replica.Read) error {
 					found.Bytes = shownTo(r, found.Bytes)
 				}
 				if errors.Is(err, replica.ErrOutdated) {
-					s.host.Go(func() { // posting may block, and must not hold a slot for reads meanwhile
+					// A new snapshot has replaced the records, so start the read again. Use another goroutine, because
+					// posting may block and this one holds the semaphore s.reading.
+					s.host.Go(func() {
 						if s.serveRead(r, read) != nil {
 							r.drop()
 						}
@@ -210,8 +215,8 @@ func (s *server) serveRead(r *request, read replica.Read) error {
 	})
 }
 
-// shownTo removes control records for old clients, which would deliver them to the application as
-// data.
+// shownTo returns the records to send to the client of r. It hides control records from old clients,
+// which would deliver them to the application as data.
 func shownTo(r *request, records []byte) []byte {
 	if r.Version < preferredReadReplicaSince {
 		return record.HideControl(records)
@@ -239,10 +244,16 @@ func (s *server) readInBackground(r *request, read func() error) {
 }
 
 const (
-	maxReadWait               = 4 * time.Second // kafkajs waits for the response when it closes; also bounds how long a vanished client is tracked
-	maxAppendWait             = 2 * time.Minute // bounds how long a vanished producer is tracked
-	preferredReadReplicaSince = 11              // Fetch version that added KIP-392
-	maxReadBytes              = 1 << 20         // per consumer response, except that one whole batch is always sent
+	// maxReadWait limits how long a consumer's Fetch waits for records. It is short because kafkajs waits
+	// for the response when it closes. It also bounds how long a vanished client is tracked.
+	maxReadWait = 4 * time.Second
+	// maxAppendWait limits a Produce's timeout, and so how long a vanished producer is tracked.
+	maxAppendWait = 2 * time.Minute
+	// preferredReadReplicaSince is the first Fetch version that supports preferred read replicas
+	// (KIP-392).
+	preferredReadReplicaSince = 11
+	// maxReadBytes limits the records in a response to a consumer. One whole batch is always sent.
+	maxReadBytes = 1 << 20
 )
 
 func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
@@ -295,7 +306,8 @@ func (s *server) metadata() *wire.MetadataResponse {
 	}
 	for _, e := range v.Table.Members {
 		if _, serves := raft.Find(e.Listeners, config.Client); serves {
-			m.Replicas = append(m.Replicas, e.Key.ID) // includes silent voters, so that dashboards show them as out of sync
+			// This includes voters that have stopped fetching, so that dashboards show them as out of sync.
+			m.Replicas = append(m.Replicas, e.Key.ID)
 		}
 	}
 	for _, n := range m.Brokers {
@@ -306,8 +318,8 @@ func (s *server) metadata() *wire.MetadataResponse {
 	return m
 }
 
-// metadataFor adapts the metadata to one client. The addresses are rewritten first, so that stand-ins get the leader's
-// address on the client's listener.
+// metadataFor adapts the metadata to one client. It rewrites the addresses for the client's listener
+// before it calls addStandIns, because that function copies the leader's address.
 func (s *server) metadataFor(r *request) *wire.MetadataResponse {
 	m := s.metadata()
 	if r.route != nil {

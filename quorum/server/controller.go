@@ -42,7 +42,8 @@ func (r *request) inbound(body raft.Request) replica.Event {
 	return replica.Core{Event: raft.Inbound{ID: r.id, Conn: raft.ConnID(r.conn.ID), From: r.conn.From.Load(), Request: body}}
 }
 
-// updateFeatures raises kraft.version. Kafka's admin client tries another member after NOT_CONTROLLER.
+// updateFeatures raises kraft.version. A member that is not the leader responds with NOT_CONTROLLER,
+// which makes Kafka's admin client try another member.
 func (s *server) updateFeatures(r *request, u *wire.UpdateFeaturesRequest) error {
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, replica.Core{Event: raft.UpgradeKRaft{ID: r.id, Version: u.KRaftVersion}}, func(done raft.UpgradeResult) {
@@ -103,10 +104,10 @@ func (l *Loop) peerFetch(r *request, f raft.FetchRequest) {
 // new one at each restart.
 const maxDirectoriesPerObserver = 8
 
-// tooManyObservers reports whether admitting this observer would exceed quorum.max.observers. It counts
-// the node ids of observers that still fetch, so one observer's key cannot take all slots. The view is
-// slightly stale, so two observers that arrive together may both be admitted; their order in the view
-// then decides which one stays.
+// tooManyObservers reports whether admitting this observer would exceed quorum.max.observers. It
+// counts the node IDs of observers that still fetch, not their directory IDs, so that one observer
+// with many directory IDs cannot take all slots. The view is slightly stale, so two observers that
+// arrive together may both be admitted; their order in the view then decides which one stays.
 func (s *server) tooManyObservers(v *view, key raft.ReplicaKey) bool {
 	if v.Voters.Contains(key) {
 		return false

@@ -29,8 +29,8 @@ func (s *server) fromOutside(n wire.Node) (wire.Node, bool) {
 	return outside, listens
 }
 
-// reaches reports whether clients on this route can connect to a member. A nil route stands for
-// CLIENT.
+// reaches reports whether clients on this route can connect to a member. A nil route means that the
+// clients use the CLIENT listener, and can reach every member.
 func (to route) reaches(id raft.NodeID) bool {
 	if to == nil {
 		return true
@@ -84,7 +84,7 @@ func (to route) hint(h wire.LeaderHint) wire.LeaderHint {
 	return h
 }
 
-// followExternal reads external.addresses.file until the member stops.
+// followExternal loads external.addresses.file, and keeps reloading it until the member stops.
 func (p *process) followExternal() {
 	if p.cfg.ExternalAddresses == "" {
 		return

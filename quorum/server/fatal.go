@@ -23,7 +23,7 @@ func (f *Fatal) Error() string { return fmt.Sprintf("%s: %s", f.Token, f.Message
 
 func (f *Fatal) Unwrap() error { return f.Err }
 
-// Error tokens of the process. The core, package storage and the replica define more.
+// The values of Fatal.Token that this package defines. Packages raft, storage and replica define more.
 const (
 	ConfigInvalid raft.FatalReason = "CONFIG_INVALID"
 	NotFormatted  raft.FatalReason = "NOT_FORMATTED"

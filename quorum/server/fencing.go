@@ -17,10 +17,13 @@ import (
 
 // This file connects package fencing, which makes all decisions about cloned disks and foreign peers, to the network and the log.
 
-// probeIDPrefix starts the client id of a clone probe. The rest identifies the process, so that it recognizes its own probes.
+// probeIDPrefix starts the client ID of a clone probe: the request with which a starting member asks
+// its peers whether another process runs on the same directory. The rest of the ID is random, so that
+// a process recognizes its own probes.
 const probeIDPrefix = "quorum-starting-"
 
-// applyFencing carries out what the guard has decided since the last call.
+// applyFencing carries out what the fencing guard has decided since the last call. It terminates the
+// process if it is a clone, and tells the Raft core whether to hold back from elections.
 func (l *Loop) applyFencing() {
 	if l.guard.IsClone() {
 		l.fail(&Fatal{Token: raft.FatalReason(storage.DirLocked), Message: fmt.Sprintf("another process runs as node %d on %s or on a copy of it: "+
@@ -31,7 +34,8 @@ func (l *Loop) applyFencing() {
 	}
 }
 
-// probeForOriginal starts a round of clone probes if one is due.
+// probeForOriginal asks the peers, if that is due, whether another process already runs with this
+// member's directory ID. If so, that process is the original and this one is a clone.
 func (l *Loop) probeForOriginal() {
 	host, timeout := l.host, l.guard.ProbeTimeout()
 	for _, to := range l.guard.StartRound(l.now()) {
@@ -45,7 +49,8 @@ func (l *Loop) probeForOriginal() {
 	}
 }
 
-// Probe implements Host. The probe is a pre-vote for epoch 0, which has no effect on a member that does not recognize it.
+// Probe implements Host. The probe is encoded as a pre-vote for epoch 0, so it is harmless to a peer
+// that does not know about probes.
 func (p *process) Probe(to raft.Peer, timeout time.Duration) fencing.ProbeResult {
 	ctx, cancel := context.WithTimeout(p.ended, timeout)
 	defer cancel()
@@ -62,7 +67,7 @@ func (p *process) Probe(to raft.Peer, timeout time.Duration) fencing.ProbeResult
 		return codec.EncodeRequest(h.Version, h.Correlation, probe, nil)
 	})
 	if errors.Is(err, errors.ErrUnsupported) {
-		return fencing.NoOriginal // Kafka, or release 0.1.0
+		return fencing.NoOriginal // the peer is Kafka or release 0.1.0, which do not answer probes
 	}
 	if err != nil {
 		return fencing.NoResponse
@@ -82,7 +87,7 @@ func (l *Loop) admits(r *request, body raft.Request) bool {
 	var v fencing.Verdict
 	switch {
 	case l.over:
-		return true // ask drops it
+		return true // the loop has ended, and Loop.ask will drop the request
 	case !probe:
 		v = l.guard.Admit(l.now(), r.peer(), body)
 	case r.ClientID != l.probeID:

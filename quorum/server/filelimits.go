@@ -21,11 +21,11 @@ func connectionsForFiles(listener string, files int) int {
 	return max(share, 1)
 }
 
-// baseConnections is the default limit of the listeners that serve no readers.
+// baseConnections is the default connection limit of CONTROLLER, HEALTH and ADMIN.
 const baseConnections = 1000
 
-// wantedConnections returns the configured limit of a listener. The default of max.connections is sized for readers, so it
-// applies only to the client listeners.
+// wantedConnections returns the configured connection limit of a listener. The default of
+// max.connections is sized for many consumers, so it applies only to the client listeners.
 func (s *server) wantedConnections(listener string) int {
 	if _, set := s.cfg.Set["max.connections"]; !set && listener != config.Client {
 		return min(s.cfg.MaxConnections, baseConnections)
@@ -52,8 +52,8 @@ func (s *server) checkedConnectionLimit(listener string) int {
 	return limit
 }
 
-// fileRetryTimeout is how long the log retries opening a file. It is shorter than the liveness
-// timeout.
+// fileRetryTimeout is how long the log retries opening a file. The loop may be blocked meanwhile, so
+// the retries must end before /livez reports it as stuck.
 const fileRetryTimeout = admin.HungAfter / 2
 
 // waitForFiles is called when the log cannot open a file for lack of file descriptors or memory. It

@@ -14,11 +14,12 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-const firstStartEvery = 200 * time.Millisecond // how often the other voters are asked
+const firstStartEvery = 200 * time.Millisecond // how often firstStart queries the other voters
 
-// firstStart holds back a static voter with an empty directory until the other voters confirm that it is new (see
-// fencing.IsNewVoter). Other members need no such check, because a new disk has a new directory id and so no vote.
-// Meanwhile it responds to voters that are waiting in the same way.
+// firstStart blocks the startup of a static voter with an empty directory until the other voters
+// confirm that it is new, and has not lost its disk (see fencing.IsNewVoter). While it waits, it
+// responds to the same question from other new voters. Other members need no such check, because a new
+// disk has a new directory ID and so no vote.
 func (p *process) firstStart(ctx context.Context, listener net.Listener) error {
 	_, votes := p.cfg.StaticVoters.ByID(p.cfg.NodeID)
 	empty := func() bool {
@@ -26,7 +27,7 @@ func (p *process) firstStart(ctx context.Context, listener net.Listener) error {
 		return storage.IsToken(err, storage.NotFormatted)
 	}
 	if !votes || p.cfg.ClusterID == "" || !empty() {
-		return nil // open reports any other problem
+		return nil // if the directory has another problem, server.open reports it
 	}
 	codec := &wire.Codec{
 		Serves: wire.Peers, Listener: p.cfg.ControllerListener, ClusterID: p.cfg.ClusterID, Topic: p.cfg.TopicName, TopicID: p.cfg.TopicID,
@@ -91,8 +92,9 @@ func (p *process) askVoters(ctx context.Context, codec *wire.Codec, epoch raft.E
 	return reports
 }
 
-// askVoter sends an anonymous Fetch, which the voter does not track. If epoch is not the leader's, the response only names
-// the right one.
+// askVoter learns a voter's state by sending it a Fetch without a replica ID, which the voter does not
+// track. If the argument epoch is not the current one, the response contains only the current epoch,
+// and the caller must ask again.
 func (p *process) askVoter(ctx context.Context, codec *wire.Codec, voter raft.Peer, epoch raft.Epoch) (fencing.VoterReport, error) {
 	report := fencing.VoterReport{Voter: voter.Key.ID}
 	fetch := raft.FetchRequest{ClusterID: &p.cfg.ClusterID, Replica: raft.NoReplica, Epoch: epoch, HighWatermark: raft.Unknown, MaxBytes: 1}
@@ -122,7 +124,8 @@ func (p *process) askVoter(ctx context.Context, codec *wire.Codec, voter raft.Pe
 	return report, nil
 }
 
-// answerAsNew tells other voters that this one knows no epoch, until stop is called. The listener stays open.
+// answerAsNew responds to other voters' fetches on listener, saying that this voter knows no epoch or
+// leader yet. It does so until stop is called, which leaves the listener open.
 func answerAsNew(codec *wire.Codec, listener net.Listener, secure transport.Secure) (stop func()) {
 	limits := transport.DefaultLimits()
 	limits.FrameBytes = transport.Uncounted

@@ -11,8 +11,8 @@ type Fetched struct {
 	Refused raft.ErrorCode
 
 	Dir                 *storage.Dir // may be read on any goroutine until Run returns
-	HighWatermark       int64        // this member's own; it has the log below it
-	LeaderHighWatermark int64        // negative if the response does not say
+	HighWatermark       int64        // this member's high watermark; Dir has the log below it
+	LeaderHighWatermark int64        // the leader's high watermark; negative if the response has none
 }
 
 // reportFetch calls Options.OnFetch for a response that the replica has already processed. Redirects to another leader and

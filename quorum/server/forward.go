@@ -72,7 +72,8 @@ func (s *server) forward(r *request, leader raft.Peer) {
 		r.reply(again)
 		return
 	}
-	// Version 0 has no tagged fields, so the response's body follows its correlation ID.
+	// The request uses version 0, whose response header is only a 4-byte correlation ID. The callback
+	// skips those bytes.
 	frame := kmsg.NewRequestFormatter(kmsg.FormatterClientID("quorum")).AppendRequest(nil, &kmsg.InitProducerIDRequest{TransactionTimeoutMillis: -1}, 1)
 	s.forwardToLeader(leader, frame, func(response []byte, err error) {
 		var got kmsg.InitProducerIDResponse

@@ -20,8 +20,8 @@ func (s *server) groupRetention() time.Duration {
 	return s.cfg.OffsetsRetention
 }
 
-// findCoordinator returns the leader. If groups are disabled it returns this member, so that the
-// client gets the error without delay.
+// findCoordinator names the leader as the group coordinator. If groups are disabled it names this
+// member, which then refuses the client's group requests without delay.
 func (s *server) findCoordinator() *wire.FindCoordinatorResponse {
 	v := s.view.Load()
 	coordinator := v.LeaderForClients()
@@ -51,7 +51,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 	case group.ConsumerHeartbeat:
 		joins.Client = r.client()
 		asked = joins
-	default: // the coordinator knows the sender by its member id
+	default: // other requests identify their sender by its group member ID
 	}
 	if group.Oversized(asked) {
 		if s.groupLog.allow(s.now()) {
@@ -68,7 +68,7 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 			}
 			s.reportGroupLimit(r, group.ErrorOf(done))
 			if beat, ok := done.(group.ConsumerBeat); ok && beat.Error == group.GroupIDNotFound && s.groupLog.allow(s.now()) {
-				// librdkafka does not show the response's message.
+				// Log the reason here, because librdkafka does not show the response's message.
 				s.Log.Warn("Refused a consumer with group.protocol=consumer", "peer", r.conn.Remote.String(), "reason", beat.Message)
 			}
 			r.reply(from.visibleGroups(done))
@@ -103,7 +103,8 @@ func (l *Loop) logGroupUsage(before, after replica.GroupStatus) {
 }
 
 // listElsewhere handles ListGroups on a member that is not the coordinator. Tools query every member
-// and merge the results, so the list is empty as long as a coordinator is known.
+// and merge the results, so this member returns an empty list. If it knows no coordinator it returns
+// an error, because the merged list would be incomplete.
 func (s *server) listElsewhere() group.Listed {
 	if leader := s.view.Load().LeaderForClients(); leader == raft.None || leader == s.cfg.NodeID {
 		return group.Listed{Error: wire.CoordinatorNotAvailable}
@@ -188,6 +189,7 @@ func (l *Loop) repairGroupRecords() {
 		l.nextGroupRepair = l.now().Add(repeatEvery)
 		l.Log.Info("Handing off to a voter that has all consumer group records", "voter", successor.String())
 		h := raft.Handoff{ID: l.newID(), Target: successor, MaxPause: l.cfg.HandoffMaxPause, CatchUpTimeout: l.cfg.HandoffCatchUpTimeout}
-		l.ask(h.ID, waiter{reply: func(any) {}, drop: func() {}}, replica.Core{Event: h}) // the outcome appears in /v1/status
+		// Ignore the result. It appears in /v1/status.
+		l.ask(h.ID, waiter{reply: func(any) {}, drop: func() {}}, replica.Core{Event: h})
 	}
 }

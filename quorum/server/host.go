@@ -11,10 +11,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Host provides a member's clock, network and background goroutines. process implements it. The interface keeps the loop
-// and the request handlers from reaching into the process.
+// Host provides a member's clock, network and background goroutines. The type process implements it.
+// The interface keeps the loop and the request handlers from reaching into the process.
 //
-// Only Post may block (while the loop is busy) or call back before it returns (it may run the loop).
+// Only Post (while the loop is busy) and Probe may block. Only Post may call back before it returns,
+// because it may run the loop on the caller's goroutine.
 type Host interface {
 	// Now is the time on the replica's clock.
 	Now() raft.Instant
@@ -27,8 +28,8 @@ type Host interface {
 	// Flush runs f in the background and reports the result with Loop.Flushed. At most one flush is
 	// outstanding.
 	Flush(f *replica.Flush)
-	// Send sends a request of the core to another member. The result is reported with Loop.Replied, and a
-	// lost connection with Loop.Lost. tag is nil except for Fetch requests.
+	// Send sends a request of the Raft core to another member. The result is reported with Loop.Replied,
+	// and a lost connection with Loop.Lost. tag is nil except for Fetch requests.
 	Send(s raft.Send, tag *wire.FetchTag)
 	// Probe asks the member at an address whether it knows another process with this directory id. It blocks.
 	Probe(to raft.Peer, timeout time.Duration) fencing.ProbeResult

@@ -38,7 +38,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 		servers = append(servers, h)
 		l = limitListener(l, p.checkedConnectionLimit(name))
 		if name == config.Admin {
-			h.ReadHeaderTimeout = h.ReadTimeout // a TLS handshake may be queued behind others
+			h.ReadHeaderTimeout = h.ReadTimeout // allow extra time, since a TLS handshake may wait for its turn
 			l = p.guard(h, l)
 		}
 		workers.Go(func() {
@@ -87,7 +87,8 @@ func (m adminMember) NewID() raft.RequestID   { return m.newID() }
 
 func (m adminMember) Ask(ctx context.Context, id raft.RequestID, event raft.Event) (any, error) {
 	return awaitLoop(ctx, m.server, func(l *Loop, done func(any)) {
-		l.ask(id, waiter{reply: done, drop: func() {}}, replica.Core{Event: event}) // on drop, s.done is closed
+		// drop has nothing to do: it is called only when the loop has ended, which awaitLoop detects itself.
+		l.ask(id, waiter{reply: done, drop: func() {}}, replica.Core{Event: event})
 	})
 }
 

@@ -2,5 +2,5 @@ package server
 
 import "math"
 
-// openFiles has no limit: Windows sets none for a process.
+// openFiles returns a very large number, because Windows does not limit the open files of a process.
 func openFiles() int { return math.MaxInt32 }

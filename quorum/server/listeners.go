@@ -20,12 +20,13 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 		if !ok {
 			return
 		}
-		delete(listeners, name) // the transport closes it
+		delete(listeners, name) // the transport.Server now owns the listener and closes it
 		t := &transport.Server{Limits: limits, Secure: p.secure(name), Unauthenticated: p.unauthenticatedLimits(name), Refused: p.refusalReporter(name)}
 		t.Handle = func(in *transport.Inbound) error { return p.handle(name, in.Conn, in.Frame, in.Size, in) }
 		t.Closed = func(c *transport.Conn, why error) {
 			level := slog.LevelDebug
-			if errors.Is(why, transport.ErrUnreadable) { // the peer retries, but a disk fault must show in this member's log
+			// The peer just retries, but an unreadable file may be a disk fault that this member must log.
+			if errors.Is(why, transport.ErrUnreadable) {
 				level = slog.LevelWarn
 			}
 			if errors.Is(why, errAccess) {
@@ -48,8 +49,9 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 		})
 	}
 	peers := p.limits(p.cfg.ControllerListener, peerInFlight)
-	// Peer requests are small. With this limit a frame is read completely before it counts against
-	// queued.max.request.bytes, so half-sent frames cannot use up the budget that voters need.
+	// Peer requests are small, so allow only frames that the transport reads completely before it counts
+	// them against queued.max.request.bytes. Half-sent frames then cannot use up the memory budget that
+	// voters need.
 	peers.FrameBytes = min(peers.FrameBytes, transport.Uncounted)
 	serve(p.cfg.ControllerListener, peers)
 	clients := p.limits(config.Client, clientInFlight)
@@ -78,15 +80,16 @@ const (
 	authFailureRate    = 64
 )
 
-// unauthenticatedLimits returns those limits for a listener, or nil if the member does not use
-// authentication.
+// unauthenticatedLimits returns a listener's limits for connections that have not authenticated yet,
+// or nil if the member does not use authentication.
 func (s *server) unauthenticatedLimits(listener string) *transport.Unauthenticated {
 	if s.access.Load() == nil {
 		return nil
 	}
 	most := maxUnauthenticated
 	if listener == config.Client || listener == config.External {
-		most += s.cfg.MaxConnectionRate // this many connections arrive at once when all clients move to a new leader
+		// When all clients move to a new leader, up to MaxConnectionRate connections arrive at once.
+		most += s.cfg.MaxConnectionRate
 	}
 	return &transport.Unauthenticated{Max: most, FailureRate: authFailureRate, Refused: s.refusalReporter(listener)}
 }

@@ -19,11 +19,12 @@ import (
 // Background functions (Host.Go) must not capture the Loop. They are methods of server, and post their
 // results.
 //
-// # Contract of the driver
+// # How the Host runs the Loop
 //
-// The driver calls Start and then repeats: Publish, Ended, and the next event, which is a posted
-// function, Flushed, or Tick once Due has passed. To stop the member it calls Stop and continues until
-// Ended reports true. It then calls End and, once no flush or job is outstanding, Close or Abandon.
+// The Host calls Start. It then repeatedly calls Publish, checks Ended, and handles the next event: a
+// posted function, Flushed, or Tick once Due has passed. To stop the member it calls Stop and
+// continues until Ended reports true. It then calls End and, once no flush or job is outstanding,
+// Close or Abandon.
 type Loop struct {
 	*server
 	replica *replica.Replica
@@ -33,11 +34,11 @@ type Loop struct {
 	pool    readerPool
 
 	waiting map[raft.RequestID]waiter // requests that await a result from the replica
-	jobs    map[*replica.Job]struct{} // running jobs
+	jobs    map[*replica.Job]struct{} // the replica's background jobs that are running
 
 	fatal    *Fatal
 	stopping bool
-	stopped  bool // the replica has nothing left to do
+	stopped  bool // the replica has finished its graceful shutdown
 	over     bool // the loop has ended; the replica gets no more events
 
 	leads          bool
@@ -47,10 +48,13 @@ type Loop struct {
 	lastLeaderSeen raft.Instant // when this member last heard from a leader of any epoch, or was the leader
 	caughtUp       bool
 	nextPrune      raft.Instant
-	late           raft.Instant // the last deadline that was met late
+	late           raft.Instant // the last deadline counted as missed, so that it is counted only once
 
-	groupRecords    map[raft.NodeID]wire.GroupRecords // leader only: what each member has reported in this epoch
-	nextGroupRepair raft.Instant                      // leader only: when to check those reports again
+	// groupRecords says, for each member that has reported in this epoch, whether its consumer group
+	// records are complete. Only the leader uses it.
+	groupRecords map[raft.NodeID]wire.GroupRecords
+	// nextGroupRepair is when repairGroupRecords next checks those reports.
+	nextGroupRepair raft.Instant
 }
 
 func newLoop(s *server, r *replica.Replica) *Loop {
@@ -66,7 +70,8 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 	}
 }
 
-// beatEvery is how often an idle loop runs. /livez relies on it.
+// beatEvery is how often the loop runs even without events, so that /livez can tell an idle loop from
+// a stuck one.
 const beatEvery = time.Second
 
 // Start performs the replica's initial work.
@@ -131,7 +136,8 @@ func (l *Loop) step(event replica.Event) {
 	}
 }
 
-// ask is step for an event that produces a result. The event must carry the given id.
+// ask passes an event to the replica, like step, and arranges for w to receive its result. The event
+// must carry the given id.
 func (l *Loop) ask(id raft.RequestID, w waiter, event replica.Event) {
 	if l.over {
 		w.drop()
@@ -167,7 +173,9 @@ func (l *Loop) apply(out replica.Output) {
 		s.host.Go(func() { s.runJob(job) })
 	}
 	if len(out.Answers) > 0 && l.viewIsStale() {
-		l.Publish() // the response may be sent immediately, and the client may request the status next
+		// Publish before responding. A client that gets its response and then requests the status must not see
+		// an older state.
+		l.Publish()
 	}
 	for _, a := range out.Answers {
 		w := l.waiting[a.ID]
@@ -204,7 +212,7 @@ func (l *Loop) syncLeadership() {
 		l.lastLeaderSeen = l.now()
 		if !l.leads || l.epoch != epoch {
 			l.members.lead(l.now(), epoch)
-			l.trace = admin.Trace{} // these offsets may hold different records now
+			l.trace = admin.Trace{} // discard the old trace: its offsets may now hold other records
 			l.ledSince, l.nextPrune = l.now(), l.now().Add(forgetAfter)
 			l.groupRecords, l.nextGroupRepair = map[raft.NodeID]wire.GroupRecords{}, 0
 		}
@@ -234,7 +242,8 @@ func (l *Loop) Replied(r transport.Reply) {
 	defer r.Recycle() // the replica keeps no reference to the frame
 	defer l.reportFetch(r.Outcome.Response)
 	l.guard.OnOutcome(l.now(), r.To.ID, r.Outcome)
-	defer l.applyFencing() // after the core has seen the outcome, which may make an election unnecessary
+	// Deferred so that the core sees the response first, which may make an election unnecessary.
+	defer l.applyFencing()
 	if piece, ok := r.Outcome.Response.(raft.FetchSnapshotResponse); ok {
 		l.step(replica.FetchedSnapshot{Correlation: r.Outcome.Correlation, From: r.Outcome.From, Response: piece, Data: r.Records})
 		if piece.TopError == raft.NoError && piece.Error == raft.NoError && piece.Epoch == l.epoch {
@@ -263,16 +272,17 @@ func (l *Loop) Replied(r transport.Reply) {
 	}
 }
 
-// requestCommittedWrite rewrites the committed file in the background. At most one goroutine does so
-// at a time.
+// requestCommittedWrite starts writeCommitted in the background. If it is already running, it writes
+// once more instead.
 func (s *server) requestCommittedWrite() {
 	if s.renewals.Add(1) == 1 {
 		s.host.Go(s.writeCommitted)
 	}
 }
 
-// writeCommitted rewrites the committed file. A disk fault terminates the process immediately: the log
-// is unusable afterwards, and an idle member would not notice otherwise.
+// writeCommitted stores the committed offset in the file named "committed", and repeats that until no
+// new request has arrived. A disk fault terminates the process immediately: the log is unusable
+// afterwards, and an idle member would not notice otherwise.
 func (s *server) writeCommitted() {
 	for asked := int32(0); !s.renewals.CompareAndSwap(asked, 0); {
 		asked = s.renewals.Load()

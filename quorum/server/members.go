@@ -11,10 +11,10 @@ import (
 
 // members is this member's copy of the member table: the address and zone of every member.
 //
-// The leader maintains the table. It learns each replica's listeners from that replica's Fetch (tagged
-// field 4096), and returns the table to replicas whose copy is older. A new leader continues from its
-// own copy. The upper half of a version is the epoch, so a new leader's versions exceed all earlier
-// ones.
+// The leader maintains the table. It learns each replica's listeners from that replica's Fetch (see
+// wire.FetchTag), and returns the table to replicas whose copy is older. A new leader continues from
+// its own copy. The upper 32 bits of the table's version are the epoch, so a new leader's versions
+// exceed all earlier ones.
 type members struct {
 	self    wire.Member
 	version int64

@@ -72,7 +72,7 @@ func (s *server) open(sleep func(time.Duration)) (*Loop, error) {
 	return newLoop(s, r), nil
 }
 
-// maxProducers bounds the memory of idempotent producers: about 20 MB.
+// maxProducers limits how many idempotent producers a member remembers. That many take about 20 MB.
 const maxProducers = 100_000
 
 // format initializes an empty directory for a new member of an existing quorum. The member does not
@@ -165,7 +165,7 @@ func (s *server) raftConfig() raft.Config {
 		KRaft:              kraftVersions,
 		ObserverOnly:       s.cfg.ObserverOnly,
 		AutoJoin:           s.cfg.AutoJoin,
-		HoldElections:      true, // until the guard has checked for a clone
+		HoldElections:      true, // released once the fencing guard has checked that this process is not a clone
 		StaticVoters:       s.cfg.StaticVoters,
 		Bootstrap:          s.cfg.Bootstrap,
 		ElectionTimeout:    s.cfg.ElectionTimeout,

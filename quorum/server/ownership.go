@@ -18,7 +18,7 @@ import (
 // caller stops reading from the network.
 const inboxSize = 1024
 
-// roundSize limits the events handled in one round, so that timers are not starved.
+// roundSize limits the events that one call of round handles, so that timers are not starved.
 const roundSize = 256
 
 // lateAfter is the delay after which a timer counts as late. It is a small fraction of the election
@@ -36,7 +36,8 @@ type ownedLoop struct {
 // Post implements Host.
 func (p *process) Post(f func(*Loop)) error {
 	select {
-	case <-p.done: // checked first: if the inbox has space, the select below chooses at random
+	// Check p.done first. If the inbox also has space, the select below would choose at random.
+	case <-p.done:
 		return errEnded
 	default:
 	}
@@ -49,8 +50,8 @@ func (p *process) Post(f func(*Loop)) error {
 	return nil
 }
 
-// tryRunLoop runs the loop if it is idle. Otherwise its current owner checks for new events when it
-// releases it.
+// tryRunLoop runs the loop if it is idle. If it is busy, nothing is lost: the goroutine that owns the
+// loop checks for new events in release.
 func (p *process) tryRunLoop() {
 	select {
 	case t := <-p.idle:
@@ -73,8 +74,8 @@ func endOnPanic() {
 // Queued implements Host.
 func (p *process) Queued() int { return len(p.inbox) }
 
-// runLoop handles timers and leftover events until the loop stops, fails or is killed. The caller then
-// owns the Loop.
+// runLoop handles timers, and the events that other goroutines left in the inbox, until the loop
+// stops, fails or is killed. When it returns, the caller owns the Loop.
 func (p *process) runLoop(ctx context.Context, l *Loop) error {
 	p.metrics.Idle.Add(0) // starts the measurement window
 	l.Start()
@@ -136,7 +137,9 @@ func (p *process) round(t *ownedLoop) {
 func (p *process) release(t *ownedLoop) {
 	t.Publish()
 	t.since, t.due = p.Now(), t.Due()
-	if t.due < t.timerAt { // an early timer is cheaper than a reset after every event
+	// Reset the timer only if it would fire too late. Letting it fire too early is cheaper than resetting
+	// it after every event.
+	if t.due < t.timerAt {
 		t.timerAt = t.due
 		t.timer.Reset(time.Duration(t.due - t.since))
 	}
@@ -161,9 +164,9 @@ func (l *Loop) recordWakeup(since, due raft.Instant) {
 	}
 }
 
-// rejectPosted drains the inbox until closed is closed, which drops each queued request. Otherwise the
-// client of a request that was posted as the loop ended would wait for the drain timeout instead of
-// moving to the new leader.
+// rejectPosted runs the functions left in the inbox until the channel closed is closed. The loop has
+// ended, so each of them drops its request. Otherwise the client of a request that was posted as the
+// loop ended would wait for drainTimeout instead of moving to the new leader.
 func (p *process) rejectPosted(l *Loop, closed <-chan struct{}) {
 	for {
 		select {

@@ -13,19 +13,19 @@ import (
 // are being committed, a voter limits their total rate to catchUpRate. It allows an initial burst that
 // is enough to load a typical table.
 const (
-	catchUpSize     = 512 << 10 // a smaller response means that its consumer is near the end of the log
+	catchUpSize     = 512 << 10 // smaller responses are never delayed: their consumer is near the end of the log
 	catchUpRate     = 200 << 20 // bytes per second
 	catchUpBurst    = 32 << 20
-	catchUpMaxDelay = 250 * time.Millisecond // well below the clients' timeouts
-	busyFor         = 100 * time.Millisecond // after a commit
+	catchUpMaxDelay = 250 * time.Millisecond // longest delay of a response; well below the clients' timeouts
+	busyFor         = 100 * time.Millisecond // how long the limit applies after each commit
 )
 
 // catchUpPace limits the rate of large responses to consumers.
 type catchUpPace struct {
 	mu        sync.Mutex
-	committed int64        // the highest end of the topic seen
-	busyUntil raft.Instant // there is no limit after it
-	paidUntil raft.Instant // when the bytes counted so far would be sent at catchUpRate
+	committed int64        // the highest end offset of the topic so far, to detect new commits
+	busyUntil raft.Instant // the rate is limited until this time
+	paidUntil raft.Instant // when the bytes counted so far will have been sent, at catchUpRate
 }
 
 // delay counts a response, and returns how long it must wait.
@@ -43,8 +43,9 @@ func (p *catchUpPace) delay(now raft.Instant, committed int64, size int) time.Du
 	return max(0, time.Duration(p.paidUntil-now)-burst)
 }
 
-// replyPaced responds to a consumer, with a delay if it is catching up at a busy voter. Only a file section is
-// delayed, because it holds no memory meanwhile.
+// replyPaced responds to a consumer, with a delay if it is catching up at a busy voter. Only responses
+// that are sent straight from a file (found.Section) are delayed, because they hold no memory while
+// they wait.
 func (s *server) replyPaced(r *request, resp *wire.ClientFetchResponse, found storage.Records) {
 	if v := s.view.Load(); found.Section != nil && v.IsVoter {
 		if d := s.catchUps.delay(s.now(), v.TopicEnd, found.Size()); d > 0 {

@@ -29,7 +29,7 @@ func newProcess(o Options) *process {
 		ended:   ended,
 		end:     end,
 		inbox:   make(chan func(*Loop), inboxSize),
-		flushes: make(chan *replica.Flush, 1), // at most one is outstanding
+		flushes: make(chan *replica.Flush, 1), // at most one flush is outstanding
 		flushed: make(chan func(*Loop), 1),
 		idle:    make(chan *ownedLoop, 1),
 		wanted:  make(chan struct{}, 1),
@@ -46,10 +46,12 @@ type process struct {
 	peers   *transport.Peers
 	inbox   chan func(*Loop)
 	flushes chan *replica.Flush
-	flushed chan func(*Loop) // bypasses the inbox, because the next appends wait for it
-	idle    chan *ownedLoop  // holds the Loop while no goroutine runs it
-	wanted  chan struct{}    // asks runLoop to run a round
-	ended   context.Context  // done when the loop has ended
+	// flushed carries the result of a flush to the loop. It bypasses the inbox, because the next appends
+	// wait for that result.
+	flushed chan func(*Loop)
+	idle    chan *ownedLoop // holds the Loop while no goroutine runs it
+	wanted  chan struct{}   // asks runLoop to run a round
+	ended   context.Context // done when the loop has ended
 	end     context.CancelFunc
 	workers sync.WaitGroup // goroutines that must end before the replica is closed
 	servers atomic.Pointer[[]*transport.Server]
@@ -70,15 +72,15 @@ func (p *process) run(ctx context.Context) error {
 	}
 	defer func() {
 		for _, l := range listeners {
-			l.Close() // those that were never served
+			l.Close() // only listeners that were never served are still in the map
 		}
 	}()
 	if p.OnListen != nil {
 		p.OnListen(p.advertised)
 	}
 
-	// The kubelet probes from the start, and opening the directory may take long (waiting for its lock,
-	// replaying a long log).
+	// Serve HTTP first. The kubelet probes from the start, and opening the directory may take long
+	// (waiting for its lock, replaying a long log).
 	var background sync.WaitGroup
 	stopHTTP := p.serveHTTP(&background, listeners)
 	defer background.Wait()
@@ -92,7 +94,8 @@ func (p *process) run(ctx context.Context) error {
 		return p.ignoreIfStopping(ctx, err)
 	}
 	if a := p.access.Load(); a != nil {
-		if err := p.checkCertificate(a); err != nil { // now that the cluster is known
+		// Check the certificate again, now that the cluster ID is known from the directory.
+		if err := p.checkCertificate(a); err != nil {
 			l.Abandon()
 			return &Fatal{ConfigInvalid, fmt.Sprintf("%s: %v", p.accessFiles()[1], err), err}
 		}
@@ -180,7 +183,9 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 		OnLost:         func(lost raft.ConnectionLost) { _ = p.Post(func(l *Loop) { l.Lost(lost) }) },
 	}
 	l.Publish()
-	for range 2 { // one reports a flush and sends the responses while the other runs the next flush
+	// Start two flush goroutines, so that one can run the next flush while the other still reports the
+	// previous one and sends the responses that waited for it.
+	for range 2 {
 		p.workers.Go(p.flushLoop)
 	}
 	if p.access.Load() != nil {
@@ -239,7 +244,8 @@ func (p *process) flushLoop() {
 		began := time.Now()
 		err := f.Run()
 		took := time.Since(began)
-		p.flushed <- func(l *Loop) { l.Flushed(f, err, took) } // never blocks either
+		// This send never blocks, because at most one flush is outstanding.
+		p.flushed <- func(l *Loop) { l.Flushed(f, err, took) }
 		p.tryRunLoop()
 	}
 }

@@ -7,10 +7,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// rackBytesMax is the limit of broker.rack.
+// rackBytesMax is the maximum length of a rack name, the same as for broker.rack.
 const rackBytesMax = 249
 
-// followRack reads Options.RackFile until the member stops.
+// followRack loads Options.RackFile, and keeps reloading it until the member stops.
 func (p *process) followRack() {
 	if p.RackFile != "" {
 		p.followFile(p.RackFile, p.readRack)

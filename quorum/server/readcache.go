@@ -23,7 +23,8 @@ type cachedRead struct {
 	bytes   []byte
 }
 
-// readCacheAge is long enough for one round of responses.
+// readCacheAge is how long a cached read is used: long enough to respond to all consumers that one
+// commit has woken.
 const readCacheAge = 250 * time.Millisecond
 
 // find returns the cached records for key, or else calls read. The caller must not modify them.

@@ -10,15 +10,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// This file connects package readers to the member: it builds and distributes the pool, and turns the balancer's
-// decisions into Fetch responses.
+// This file connects package readers to the member. It builds and distributes the pool, which is the
+// list of members that can serve readers (consumers). It also turns the balancer's decisions into
+// Fetch responses.
 
 const (
 	poolEvery = time.Second // how often the leader rebuilds the pool and sends it to each replica
 	// refusedReaderPause is the throttle time of a refused Fetch. The client waits on its side, so its connection is idle.
 	refusedReaderPause = time.Second
-	// readerDrainTime is how long a stopping member keeps running, so that the leader has stopped sending readers to it
-	// before it sends its own to the leader.
+	// readerDrainTime is how long a stopping member keeps running before it sends its readers to the
+	// leader. In that time the leader takes it out of the pool, and so does not send them back.
 	readerDrainTime = time.Second
 )
 
@@ -30,7 +31,7 @@ func readerCapacity(connections int) int { return max(connections*3/4, 1) }
 func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *wire.ClientFetchResponse {
 	d := s.readers.Route(s.now(), readers.Fetch{
 		Conn: r.conn, Rack: f.Rack, Reaches: r.route.reaches, Blind: r.maybeKafkaJS(),
-		// Only the leader can tell a client that its offset is out of range.
+		// The leader keeps a client whose offset is out of range, because only the leader can tell it so.
 		Movable: r.Version >= preferredReadReplicaSince && (v.Role != raft.Leader || f.Offset >= 0 && f.Offset <= v.Committed),
 	})
 	r.conn.SetExpendable(d.Action == readers.Refuse)
@@ -49,7 +50,9 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		retry.Throttle = refusedReaderPause
 		return retry
 	case d.Action == readers.Refresh, d.Returned && r.isFranzGo():
-		return retry // makes the client refresh its metadata; franz-go returns only if it lacks the target's address
+		// The error makes the client refresh its metadata. franz-go needs that if it came back from a
+		// redirect, which it does only if it lacks the target's address.
+		return retry
 	}
 	return nil
 }
@@ -72,16 +75,17 @@ func (s *server) releaseReader(r *request) bool {
 // readerReport is what the leader knows about the readers of one replica.
 type readerReport struct {
 	wire.ReaderLoad
-	conn     uint64       // on which the replica fetches
-	caughtUp bool         // it has reached the end of the log once
-	poolSent raft.Instant // when the replica last got the pool
+	conn     uint64       // ID of the connection on which the replica fetches
+	caughtUp bool         // the replica has reached the end of the leader's log at least once
+	poolSent raft.Instant // when the leader last sent the pool to the replica
 }
 
-// readerPool is the loop's part of reader placement.
+// readerPool is the state from which the leader builds the pool of members that can serve readers.
+// Other members use only the field next.
 type readerPool struct {
-	reports map[raft.NodeID]*readerReport // leader only
-	loads   []wire.ReaderLoad             // leader only: the pool as replicas get it
-	counts  map[raft.NodeID]int32         // leader only: for the view, so never changed in place
+	reports map[raft.NodeID]*readerReport // the latest report of each replica
+	loads   []wire.ReaderLoad             // the pool, as it is sent to the replicas
+	counts  map[raft.NodeID]int32         // readers per replica; shared with the view, so never modified
 	next    raft.Instant                  // when maintainReaders runs next
 }
 
@@ -113,7 +117,8 @@ func (l *Loop) recordLoad(f raft.FetchRequest, conn uint64, load *wire.ReaderLoa
 	}
 	if arrived := !report.caughtUp && f.Offset >= l.dir.Log.End(); arrived || report.Capacity != load.Capacity {
 		report.caughtUp = report.caughtUp || arrived
-		l.pool.next, report.poolSent = 0, 0 // the replica must learn at once that it is in the pool, or out
+		// Rebuild and send the pool now, so that the replica learns at once whether it is in the pool.
+		l.pool.next, report.poolSent = 0, 0
 	}
 	report.ReaderLoad, report.conn = *load, conn
 	report.ID = id
@@ -161,8 +166,9 @@ func (l *Loop) maintainReaders() {
 	l.usePool(l.cfg.NodeID, st.Voters, l.pool.loads)
 }
 
-// poolFor returns the pool if a replica is due to get it. A new leader waits until all replicas have had time to catch
-// up, because one that is missing from the pool sends its readers away.
+// poolFor returns the pool to include in a Fetch response to replica id, or nil if none is due. A new
+// leader sends no pool until all replicas have had time to catch up, because a replica that finds
+// itself missing from the pool sends its readers away.
 func (l *Loop) poolFor(id raft.NodeID) []wire.ReaderLoad {
 	now, report := l.now(), l.pool.reports[id]
 	if report == nil || now < report.poolSent.Add(poolEvery) || now < l.ledSince.Add(l.maxReaderLag()) {
@@ -183,7 +189,8 @@ func (l *Loop) usePool(leader raft.NodeID, voters raft.VoterSet, loads []wire.Re
 	l.readers.SetPool(l.now(), l.epoch, leader, pool)
 }
 
-// afterReaderDrain returns a context that ends with ctx, or slightly later if this member must first leave the pool.
+// afterReaderDrain returns a context that ends when ctx does. On a follower that has readers it ends
+// up to readerDrainTime later, so that the leader can first stop sending readers to this member.
 func (p *process) afterReaderDrain(ctx context.Context) context.Context {
 	drained, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	p.workers.Go(func() {

@@ -19,14 +19,16 @@ type request struct {
 	*wire.Request
 	id    raft.RequestID // identifies the request to the replica
 	conn  *transport.Conn
-	codec *wire.Codec // of the listener that received it
+	codec *wire.Codec // the codec of the listener that received the request
 	in    Inbound
-	route route // of a client on EXTERNAL; nil for all others
+	route route // rewrites addresses for a client on EXTERNAL; nil for all others
 	// noAck is set for a Produce with acks=0, which gets no response. The request still counts as in
 	// flight until its result is known, or such a client could exhaust memory. An error closes the
 	// connection, as in Kafka: that is the only way to make the client look up the leader again.
-	noAck  bool
-	onStop func(*request) bool  // may respond if the member stops first, and reports whether it did
+	noAck bool
+	// onStop, if set, is called if the member stops before the request has a result. It reports whether it
+	// has responded. If it has not, the connection is closed.
+	onStop func(*request) bool
 	errors *admin.RequestCounts // counts error responses to clients; nil for peers
 }
 
@@ -108,8 +110,8 @@ func (r *request) replyWith(response any, extra wire.Extra) {
 	}
 }
 
-// replyRecords responds to a Fetch or FetchSnapshot. The transport closes the file section, if there
-// is one.
+// replyRecords responds to a Fetch or FetchSnapshot with the records in found. If they are a range of
+// an open file (found.Section), the transport closes that.
 func (r *request) replyRecords(response any, extra wire.Extra, found storage.Records) {
 	if found.Section != nil {
 		extra.SectionBytes = found.Size()
@@ -146,8 +148,8 @@ type waiter struct {
 	drop  func() // called if there will be no result
 }
 
-// ask passes event, which must carry the request's ID, to the replica. The loop calls then with the
-// result.
+// ask passes event, which must carry the request's ID, to the replica. When the replica has the
+// result, the loop passes it to the callback then.
 func ask[Result any](l *Loop, r *request, event replica.Event, then func(Result)) {
 	l.ask(r.id, waiter{reply: func(result any) { then(result.(Result)) }, drop: r.drop}, event)
 }

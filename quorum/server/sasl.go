@@ -54,7 +54,8 @@ func (s *server) saslAuthenticate(r *request, a *wire.SaslAuthenticateRequest) e
 	return nil
 }
 
-// bareToken is saslAuthenticate for an old client that sends the token without a request. That format has no error response.
+// bareToken handles a SASL token that an old client sends without a request header (SaslHandshake
+// version 0). That format has no error response, so a failure just closes the connection.
 func (s *server) bareToken(c *transport.Conn, frame []byte, in Inbound) error {
 	token, err := s.logIn(c, frame)
 	if err != nil {
@@ -64,14 +65,17 @@ func (s *server) bareToken(c *transport.Conn, frame []byte, in Inbound) error {
 	return nil
 }
 
-// logIn advances the connection's login by one token. It uses the access files in force now, not those of the login's start.
+// logIn advances the connection's login by one token. It uses the current access files, even if they
+// were reloaded after the login started.
 func (s *server) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 	from, a := sessionOf(c), s.access.Load()
 	response, done, err := from.login.Next(token, func(user string) (identity.Keys, bool) {
 		if account, ok := a.Users[user]; ok {
 			return account.Keys, true
 		}
-		return identity.Decoy(a.files[0], user), true // the file serves as a secret that all members share
+		// An unknown user gets fake keys, so that a login does not reveal which users exist. They are derived
+		// from access.properties, a secret that all members share.
+		return identity.Decoy(a.files[0], user), true
 	})
 	if time.Since(from.loginStarted) > loginTimeout {
 		err = errLoginTimeout
@@ -91,7 +95,7 @@ func (s *server) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 		return nil, err
 	case done:
 		*from = session{principal: a.user(user), files: a, user: user, salt: a.Users[user].Keys.Salt}
-		c.Authenticated = true // the next frame may be a large append
+		c.Authenticated = true // lifts the limit on frame size, since the next frame may be a large append
 	}
 	return response, nil
 }
@@ -99,7 +103,7 @@ func (s *server) logIn(c *transport.Conn, token []byte) ([]byte, error) {
 // deny responds with the authorization error that clients expect for the request. They report it and do not retry.
 func (s *server) deny(r *request) error {
 	const topic, groups, cluster = wire.TopicAuthorization, wire.GroupAuthorization, raft.ClusterAuthorization
-	r.errors = nil // that metric counts only requests that were executed
+	r.errors = nil // do not count denials: the error metric covers only executed requests
 	switch body := r.Body.(type) {
 	case *wire.ProduceRequest:
 		r.noAck = body.Acks == 0

@@ -59,12 +59,14 @@ type server struct {
 	probeID string // the client id of this process's clone probes
 
 	advertised []raft.Endpoint
-	port       uint16                                           // local port of the controller listener
-	dir        *storage.Dir                                     // only its concurrency-safe methods may be used outside the loop
-	codecs     struct{ controller, client, logins *wire.Codec } // logins: CLIENT over TLS
+	port       uint16       // local port of the controller listener
+	dir        *storage.Dir // only its concurrency-safe methods may be used outside the loop
+	// codecs has a codec for each kind of connection. logins is for clients over TLS, and adds the SASL
+	// requests.
+	codecs struct{ controller, client, logins *wire.Codec }
 
-	view    atomic.Pointer[view]   // nil until the directory is open
-	opening atomic.Pointer[string] // what the member is doing until then
+	view    atomic.Pointer[view]   // the latest published view; nil until the directory is open
+	opening atomic.Pointer[string] // why the member is not ready while view is nil
 	done    <-chan struct{}        // closed when the loop has ended
 	metrics admin.Metrics
 
@@ -78,30 +80,32 @@ type server struct {
 	drainingReaders atomic.Bool // the member is about to stop, and wants no more readers
 
 	lastID   atomic.Uint64
-	renewals atomic.Int32  // calls of requestCommittedWrite since the file was last written
+	renewals atomic.Int32  // pending calls of requestCommittedWrite; 0 if no write is running
 	forwards atomic.Int64  // client requests that are being forwarded to the leader
 	reading  chan struct{} // semaphore for background reads of the log
 	checks   chan struct{} // semaphore for batch validation
 
-	access          atomic.Pointer[access] // always nil without access files
-	memberTLSLog    logLimiter             // TLS with a member failed
-	observerPeerLog logLimiter             // an observer responded where a voter was expected
-	callerLog       logLimiter             // a caller was rejected
-	groupLog        logLimiter             // a group request was rejected
-	cloneLog        logLimiter             // a clone of the leader was rejected
-	foreignLog      logLimiter             // a member of another quorum was rejected
-	foreignUntil    atomic.Int64           // raft.Instant until which a refused peer explains why there is no leader
-	readerLog       logLimiter             // a reader was refused
-	groupUsageLog   logLimiter             // groups are near their limits
-	topicLog        logLimiter             // a client asked for another topic
+	access          atomic.Pointer[access] // the current access files; always nil if the member has none
+	memberTLSLog    logLimiter             // limits the log message that TLS with a member failed
+	observerPeerLog logLimiter             // limits the log message that a peer is an observer, not a voter
+	callerLog       logLimiter             // limits the log message that a caller was rejected
+	groupLog        logLimiter             // limits the log message that a group request was rejected
+	cloneLog        logLimiter             // limits the log message that a clone of the leader was rejected
+	foreignLog      logLimiter             // limits the log message that a peer belongs to another quorum
+	// foreignUntil is a raft.Instant shortly after a member of another quorum was last rejected. Until
+	// then, the view gives that as the reason why there is no leader.
+	foreignUntil  atomic.Int64
+	readerLog     logLimiter // limits the log message that a reader was refused
+	groupUsageLog logLimiter // limits the log message that groups are near their limits
+	topicLog      logLimiter // limits the log message that a client asked for another topic
 }
 
 // maxReading limits concurrent background reads for clients. They use memory, and disk bandwidth that
 // appends need.
 const maxReading = 4
 
-// maxChecks limits the batches that are validated concurrently: a small one may decompress to
-// record.MaxDecoded.
+// maxChecks limits the batches that are validated concurrently. That bounds memory, because even a
+// small batch may decompress to record.MaxDecoded bytes.
 const maxChecks = 4
 
 func newServer(o Options, host Host) *server {

@@ -12,7 +12,9 @@ import (
 )
 
 // memberProtocol is the ALPN protocol that a member offers when it connects to another member. Members
-// forward requests to each other's CLIENT listener, and accept only the quorum's own certificates.
+// forward requests to each other's CLIENT listener, and accept only the quorum's own certificates. The
+// protocol tells that listener to present the member certificate and not the optional server
+// certificate.
 const memberProtocol = "kraft-member"
 
 // serverCertificate is the content of identity.ServerFile.
@@ -60,8 +62,9 @@ func (s *server) serverGeneration() string {
 	return ""
 }
 
-// withServerCertificate returns a client listener's TLS configuration, extended by the server certificate
-// if there is one. Clients that use other names keep getting the member's own certificate.
+// withServerCertificate adds the optional server certificate to a client listener's TLS configuration.
+// A client gets that certificate if it connects by a name that the certificate covers. Other clients
+// keep getting the member's own certificate.
 func (s *server) withServerCertificate(own *tls.Config) *tls.Config {
 	c := s.serverCertificate.Load()
 	if c == nil {

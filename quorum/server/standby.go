@@ -22,8 +22,8 @@ func (p *process) standBy() {
 	}
 }
 
-// otherVoters returns the addresses of the other voters: from the voter set first, then as seen by the
-// leader.
+// otherVoters returns the addresses of the other voters. For each voter, the address in the voter set
+// comes first, and then the one from which the leader has seen it connect.
 func otherVoters(v *view, listener string) map[raft.NodeID][]raft.Destination {
 	if !v.IsVoter {
 		return nil

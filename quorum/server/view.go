@@ -53,7 +53,8 @@ func (l *Loop) Publish() {
 
 // logChanges logs the differences between two views.
 func (l *Loop) logChanges(before, v *view) {
-	changed := v.Role == raft.Leader // a sole voter leads from its first view on
+	// A sole voter is already the leader in its first view. Log that as a change too.
+	changed := v.Role == raft.Leader
 	if before != nil {
 		changed = before.Role != v.Role || before.Leader != v.Leader || before.Election.Epoch != v.Election.Epoch
 	}
