@@ -14,7 +14,8 @@ func exhausted(err error) bool {
 	return errors.Is(err, syscall.EMFILE) || errors.Is(err, syscall.ENFILE) || errors.Is(err, syscall.ENOMEM) || errors.Is(err, syscall.ENOBUFS)
 }
 
-// EvictIdleConn closes the longest idle connection, to free the resource whose lack caused why.
+// EvictIdleConn closes the longest idle connection to free a file descriptor and memory. The argument
+// why is the error that showed the shortage.
 func (s *Server) EvictIdleConn(why error) {
 	s.start()
 	s.mu.Lock()
@@ -101,7 +102,7 @@ func (c *Conn) unprotectedIdleSince() int64 {
 	return c.idleSince()
 }
 
-// Protect makes c the last idle connection to be evicted.
+// Protect marks c as valuable: it is evicted only if no unprotected idle connection can be.
 func (c *Conn) Protect() { c.protected.Store(true) }
 
 // SetExpendable makes c the first connection to be evicted, even while it is active, unless it is protected.
@@ -111,8 +112,9 @@ func (c *Conn) SetExpendable(expendable bool) { c.expendable.Store(expendable) }
 // if there is none.
 func (c *Conn) halfSentSince() int64 { return c.awaited.Load() }
 
-// longest returns the connection with the oldest nonzero since value, from the given address or (if
-// that is invalid) from any. Call with mu held.
+// longest returns the connection that has been waiting the longest, according to the function since,
+// which returns a start time or 0 to skip the connection. Waits shorter than inUse do not count. If
+// the address of is valid, only its connections are considered. Call with mu held.
 func (s *Server) longest(of netip.Addr, since func(*Conn) int64) *Conn {
 	var found *Conn
 	before := time.Now().Add(-inUse).UnixNano()

@@ -34,7 +34,7 @@ func (b budget) release(n int) {
 // bytes held in memory count, not those sent from a file.
 type unread struct {
 	mu    sync.Mutex
-	most  int64 // 0 means unlimited
+	most  int64 // the limit for total; 0 means unlimited
 	total int64
 	by    map[*Conn]*backlog
 }
@@ -44,9 +44,9 @@ type backlog struct {
 	since time.Time
 }
 
-// add counts a response. If the total exceeds the limit, add stops counting the connection that has
-// not read for the longest time and returns it, and the caller must close it. A single connection may
-// exceed the limit.
+// add counts a response. If the total then exceeds the limit, add picks the connection that has not
+// read for the longest time, stops counting it, and returns it. The caller must close that connection.
+// If only one connection has unread responses, it may exceed the limit.
 func (u *unread) add(c *Conn, bytes int64) (slowest *Conn) {
 	if u.most <= 0 || bytes == 0 {
 		return nil

@@ -21,8 +21,8 @@ type DialFunc func(ctx context.Context, network, address string) (net.Conn, erro
 // Dialer is like net.Dialer, with two differences.
 //
 // It tries the addresses of a name in random order. A bootstrap name may resolve to all members, as a
-// headless Service does. The first address may be this member's own or that of a member that knows no
-// leader, and a resolver may always return the same order.
+// headless Service does, and a resolver may always return the same order. Every dial would then reach
+// the same member, which may be this one or one that knows no leader.
 //
 // It also caches lookups and uses them when DNS is unreachable, so that a quorum can still elect a
 // leader during a DNS outage. A response that the name does not exist overrides the cache.
@@ -66,7 +66,8 @@ func (d *Dialer) Dial(ctx context.Context, network, address string) (net.Conn, e
 	return nil, last
 }
 
-// shareOf returns the timeout for the first of the remaining addresses.
+// shareOf returns the timeout for dialing the next address, given the time left and the number of
+// addresses still to try.
 func shareOf(left time.Duration, addresses int) time.Duration {
 	return max(left/time.Duration(addresses), min(left/2, leastDial), time.Millisecond)
 }
@@ -104,12 +105,13 @@ func (d *Dialer) lookup(ctx context.Context, host string) ([]string, error) {
 	return hosts, nil
 }
 
-// maxResponse limits the size of a response. The largest is a Fetch response that exceeds the
-// requested size by one 8 MiB batch.
+// maxResponse limits the size of a response frame, so that a bad length prefix cannot exhaust memory.
+// It leaves ample room for a Fetch response, the largest kind: that holds the requested bytes (1 MiB
+// by default), and may exceed them by one batch (at most 8 MiB).
 const maxResponse = 64 << 20
 
 // Handshake sends ApiVersions, as every Kafka client does first, and retries with an older version if
-// the server requires it. in must read from conn. The caller sets deadlines.
+// the server requires it. The reader in must read from conn. The caller sets deadlines.
 func Handshake(conn net.Conn, in *bufio.Reader, clientID string) (wire.Versions, error) {
 	return shakeHands(conn, in, &wire.Codec{ClientID: clientID})
 }
@@ -136,8 +138,8 @@ func shakeHands(conn net.Conn, in *bufio.Reader, codec *wire.Codec) (wire.Versio
 	}
 }
 
-// ReadFrame reads one response frame, without its length prefix. io.EOF: the other side closed the connection between
-// two frames.
+// ReadFrame reads one response frame, and returns it without its length prefix. It returns io.EOF if
+// the other side closed the connection between two frames.
 func ReadFrame(in *bufio.Reader) ([]byte, error) {
 	if _, err := in.Peek(1); err != nil {
 		return nil, err

@@ -14,10 +14,11 @@ const (
 // pools hold *[]byte, one pool for each class of sizes.
 var pools [64]sync.Pool
 
-// classOf rounds a size up by less than a quarter.
+// classOf returns the index in pools for a frame size, and the capacity of that pool's buffers. There
+// are four classes per power of two, so the capacity exceeds the size by less than a quarter.
 func classOf(size int) (class, capacity int) {
 	shift := bits.Len(uint(size-1)) - 3
-	quarters := (size-1)>>shift + 1 // 5 to 8
+	quarters := (size-1)>>shift + 1 // the capacity in units of 1<<shift bytes: 5 to 8
 	return 4*(shift-9) + quarters - 5, quarters << shift
 }
 
@@ -47,5 +48,6 @@ func recycle(frame []byte) {
 // more.
 func (r Reply) Recycle() { recycle(r.frame) }
 
-// Recycle does the same for Frame.
+// Recycle releases the buffer of Frame. Call it at most once, when nothing refers to the frame any
+// more.
 func (in *Inbound) Recycle() { recycle(in.Frame) }

@@ -17,11 +17,11 @@ import (
 type link struct {
 	to         raft.Destination
 	net        net.Conn
-	socket     *nonblockingConn // net itself, or the connection beneath TLS
+	socket     *nonblockingConn // the same as the field net, or the connection beneath it if that uses TLS
 	in         *bufio.Reader
 	certified  raft.NodeID // node ID in the peer's certificate; None on a plaintext connection
 	versions   wire.Versions
-	generation uint32 // value of Peers.renewed when the link was created
+	generation uint32 // Peers.renewed at creation; the link is outdated once they differ
 }
 
 func hostPort(to raft.Destination) string {
@@ -49,8 +49,9 @@ func (p *Peers) dial(ctx context.Context, to raft.Destination) (*link, error) {
 }
 
 // connect dials and, if configured, sets up TLS. A name may resolve to a hundred observers and three
-// voters, so after reaching an observer it immediately tries another address. It gives up when it
-// reaches an address already known to be an observer, since those are tried last.
+// voters, so after reaching an observer it immediately tries another address. Known observers are
+// dialed last, so reaching one of them again means that no better address is left, and connect gives
+// up.
 func (p *Peers) connect(ctx context.Context, to raft.Destination) (*link, error) {
 	ctx = context.WithValue(ctx, penaltiesKey{}, &p.penalties)
 	for {
@@ -122,9 +123,10 @@ func checkIdentity(clusterID string, to raft.ReplicaKey, at *wire.Introduction) 
 	return nil
 }
 
-// checkCluster closes a link that leads to another cluster. ApiVersions carries no cluster ID, so any
-// Kafka node would pass a probe. A peer that sent no introduction therefore gets a Vote request for
-// epoch 0, which is never granted but makes Kafka compare the cluster IDs.
+// checkCluster closes a link that leads to another cluster. A peer that sent an introduction has
+// already been checked. Any other peer, such as a Kafka node, has not told its cluster ID, because
+// ApiVersions has no such field. It gets a Vote request for epoch 0, which is never granted but makes
+// Kafka compare the cluster IDs.
 func (p *Peers) checkCluster(ctx context.Context, l *link) error {
 	if l.versions.Peer != nil {
 		return nil

@@ -26,8 +26,8 @@ const smallMessage = 64 << 10
 // read.
 var errPeerNotReading = errors.New("the peer is not reading")
 
-// setNonblocking must be called after the handshake and before other goroutines write. Until then
-// Write blocks as usual. It has no effect on connections other than real TCP sockets.
+// setNonblocking switches Write from blocking to non-blocking. Call it after the handshake and before
+// other goroutines write. It has no effect on connections other than real TCP sockets.
 func (o *nonblockingConn) setNonblocking() {
 	if tcp, ok := o.Conn.(*net.TCPConn); ok && writesAtOnce {
 		o.raw, _ = tcp.SyscallConn()

@@ -16,13 +16,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// Reply is the result of a request: the Outcome for the core, and the payload of the response.
+// Reply is the result of a request: the Outcome for the Raft core, and the payload of the response.
 type Reply struct {
 	Outcome raft.Outcome
 	To      raft.Destination
-	Records []byte            // of a Fetch response, unchecked; owned by the receiver
-	Pool    []wire.ReaderLoad // of a Fetch response; nil if there was none
-	Table   *wire.MemberTable // of a Fetch response; nil if there was none
+	Records []byte            // the unvalidated records of a Fetch response; owned by the receiver
+	Pool    []wire.ReaderLoad // the members that can serve readers, if a Fetch response listed them
+	Table   *wire.MemberTable // the member table, if a Fetch response included it
 
 	frame []byte // the buffer that contains Records
 }
@@ -31,20 +31,20 @@ type Reply struct {
 // matters, so the oldest are dropped silently.
 const maxQueued = 64
 
-// Peers sends the core's requests to other members. It keeps one connection per destination, opened on
-// demand. If the peer closes it, Peers reconnects once. The result distinguishes a dead process from a
-// broken connection, which fast failover needs to know.
+// Peers sends the Raft core's requests to other members. It keeps one connection per destination,
+// opened on demand. If the peer closes it, Peers reconnects once. Whether that attempt is refused
+// distinguishes a dead process from a broken connection, which fast failover needs to know.
 //
-// A connection carries one request at a time (rule 6 of package raft). The core sends a second request
-// to a destination only after abandoning the first. Peers then reports the first as Disconnected and
-// closes its connection, because the peer must not treat the second request as an acknowledgment of
-// its response to the first.
+// A connection carries one request at a time (rule 6 in the documentation of package raft). The core
+// sends a second request to a destination only after abandoning the first. Peers then reports the
+// first as Disconnected and closes its connection, because the peer must not treat the second request
+// as an acknowledgment of its response to the first.
 type Peers struct {
 	Codec *wire.Codec
 	Dial  DialFunc
 	// Secure sets up TLS on a new connection and returns the node ID in the peer's certificate, or
-	// raft.None if the connection stays plaintext. A negative to accepts any member at a bootstrap
-	// address. If Secure is nil, all connections are plaintext.
+	// raft.None if the connection stays plaintext. If to.ID is negative, the destination is a bootstrap
+	// address and any member is accepted. If Secure is nil, all connections are plaintext.
 	Secure func(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error)
 	// RequestTimeout limits dialing (including the handshakes) and each request. A timeout closes the
 	// connection.
@@ -58,11 +58,11 @@ type Peers struct {
 	peers     map[raft.NodeID]*peer
 	closed    chan struct{}
 	wg        sync.WaitGroup
-	renewed   atomic.Uint32 // calls of Renew
+	renewed   atomic.Uint32 // counts the calls of Renew; links from before the last call are replaced
 	penalties penalties
 
 	standbys  map[raft.NodeID]standby
-	preparing map[raft.NodeID]bool // a goroutine is opening or checking the standby connection
+	preparing map[raft.NodeID]bool // members whose standby connection is being opened or checked
 }
 
 // Renew replaces each connection before its next request. Call it when the TLS configuration has
@@ -131,14 +131,14 @@ type peer struct {
 	to      raft.Destination
 	cancel  context.CancelFunc
 	gone    <-chan struct{} // closed when the destination is abandoned
-	wake    chan struct{}   // capacity 1: queue is not empty
-	lost    chan *conn      // a connection that the peer closed; its requests have been reported
+	wake    chan struct{}   // signals that the field queue has requests; capacity 1
+	lost    chan *conn      // receives each connection that the peer closed, after its requests have failed
 	overdue *time.Timer     // fires no later than the timeout of the request in flight
 
 	mu     sync.Mutex
 	queue  []outbound
-	lent   *conn      // the connection that push may write to while the goroutine is idle
-	report sync.Mutex // held while a callback runs
+	lent   *conn      // while run is idle, the connection that push may write to directly
+	report sync.Mutex // held while OnReply or OnLost runs
 }
 
 type outbound struct {
@@ -186,7 +186,7 @@ func (w *peer) take() []outbound {
 	return q
 }
 
-// newest fails all requests except the last, which it returns.
+// newest reports all requests except the last as failed, and returns the last.
 func (w *peer) newest(requests []outbound) outbound {
 	last := len(requests) - 1
 	w.fail(requests[:last], raft.Disconnected)
@@ -216,17 +216,18 @@ func (w *peer) run(ctx context.Context) {
 			w.lend(nil)
 			requests := w.take()
 			if len(requests) == 0 {
-				continue // already handled with earlier requests
+				continue // an earlier iteration has already taken the requests
 			}
 			if c != nil && (w.to.ID < 0 || c.busy() && !c.isOver() || c.generation != w.owner.renewed.Load() && !c.isOver()) {
-				// Reconnect for each request to a bootstrap server. Its name may resolve to many members, and a
-				// repeated request means that the current one did not know the leader. Two such members could query
-				// each other forever.
+				// Replace the connection if it has an abandoned request in flight, predates Renew, or leads to a
+				// bootstrap server. A bootstrap name may resolve to many members, and a repeated request means that
+				// the current one did not know the leader. Without a new connection, two such members could query each
+				// other forever.
 				c.end()
 				c = nil
 			}
 			if c != nil && c.isOver() {
-				select { // the reader is about to report the loss
+				select { // wait for the connection's read goroutine, which is about to report the loss
 				case <-w.lost:
 				case <-ctx.Done():
 					w.fail(requests, raft.Disconnected)
@@ -241,7 +242,8 @@ func (w *peer) run(ctx context.Context) {
 			}
 		case <-w.overdue.C:
 			w.lend(nil)
-			// The peer is not responding or has vanished. The next request opens a new connection.
+			// If the request in flight has timed out, the peer is not responding or has vanished. Close the
+			// connection, so that the next request opens a new one.
 			if c == nil {
 				continue
 			}
@@ -286,7 +288,7 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 		c = w.use(l)
 	}
 	if err := c.write(r); err != nil {
-		c.end() // reports r as well
+		c.end() // also reports request r as failed
 		if errors.Is(err, os.ErrDeadlineExceeded) {
 			return nil
 		}
@@ -300,7 +302,9 @@ func (w *peer) write(ctx context.Context, c *conn, r outbound) *conn {
 // peer that accepts and then closes connections would cause an endless loop.
 func (w *peer) reconnect(ctx context.Context, lost *conn) *conn {
 	if l := w.owner.takeStandby(w.to); l != nil {
-		l.abandon() // it is probably dead too, and would not show whether the process is alive
+		// Discard the standby connection. It is probably dead too, and only a new dial shows whether the
+		// peer's process is alive.
+		l.abandon()
 	}
 	if !lost.used() {
 		w.reportLost(false)
@@ -309,7 +313,7 @@ func (w *peer) reconnect(ctx context.Context, lost *conn) *conn {
 	c, err := w.connect(ctx)
 	if errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE) || errors.Is(err, io.EOF) {
 		// The kernel closes the sockets of a killed process one at a time, so its listener may still have
-		// accepted this connection.
+		// accepted this connection. Dial once more, to see whether the connection is refused now.
 		c, err = w.connect(ctx)
 	}
 	w.reportLost(errors.Is(err, syscall.ECONNREFUSED))
@@ -373,7 +377,7 @@ type conn struct {
 	mu       sync.Mutex
 	next     int32
 	inFlight []pending
-	over     bool // no more requests are taken
+	over     bool // the connection has ended and accepts no more requests
 }
 
 type pending struct {
@@ -402,9 +406,10 @@ func (c *conn) write(r outbound) error {
 	return c.socket.drain()
 }
 
-// writeAtOnce is the fast path: it sends a request on an idle, current connection without blocking.
-// The socket buffer has space because the previous request got its response; if not, the request times
-// out. The reader reports a closed connection.
+// writeAtOnce is the fast path: it sends a request without blocking, if the connection is idle and
+// need not be replaced. It reports whether it did. The socket buffer normally has space, because the
+// previous request got its response; if it does not, the request times out. Write errors are ignored,
+// because the read goroutine reports a closed connection.
 func (c *conn) writeAtOnce(r outbound) bool {
 	version, ok := c.versions.VersionFor(r.send.Request)
 	if !ok || r.probes() || c.socket.blocking() || c.peer.to.ID < 0 || c.generation != c.peer.owner.renewed.Load() || c.busy() || c.isOver() {

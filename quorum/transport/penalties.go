@@ -23,8 +23,8 @@ type penalty struct {
 	at    time.Time
 }
 
-// penaltyReason is why an address is tried late, mildest first. A handshake can also fail with a
-// voter.
+// penaltyReason is why an address is tried late, mildest first. A failed handshake is the milder
+// reason, because the address may still belong to a voter.
 type penaltyReason int
 
 const (
@@ -33,8 +33,8 @@ const (
 	anObserver
 )
 
-// penaltyDuration is short, because a voter may take over an observer's address and be the only member
-// that knows the leader.
+// penaltyDuration is how long an address is tried late. It is short, because a voter may take over an
+// observer's address and be the only member that knows the leader.
 const penaltyDuration = 10 * time.Second
 
 // penaltiesKey is the context key under which a dial receives its *penalties.

@@ -14,24 +14,24 @@ import (
 // later time. Frame stays valid until Recycle.
 type Inbound struct {
 	Conn  *Conn
-	Frame []byte // without its length prefix
-	Size  int    // of the frame: more than len(Frame) if only its beginning was kept (Limits.KeptBytes)
+	Frame []byte // the request, without its length prefix
+	Size  int    // full size of the frame; exceeds len(Frame) if it was cut off (see Limits.KeptBytes)
 
-	// guarded by the connection's queue
+	// The fields below are guarded by Conn.queue.mu.
 	answered bool
 	reply    [][]byte
-	section  Section // sent after the first piece of reply
+	section  Section // file range to send between reply[0] and reply[1]; may be nil
 	held     int64   // bytes of the response that count against the memory limit until the client has read them
 }
 
 // queue holds the requests of a connection whose responses have not been sent.
 type queue struct {
 	slots chan struct{} // one element for each request that counts against Limits.InFlight
-	wake  chan struct{} // capacity 1: wakes the writer
+	wake  chan struct{} // wakes the writer goroutine (Server.write); capacity 1
 
 	mu       sync.Mutex
 	requests []*Inbound // in order of arrival
-	writing  bool       // the writer is sending responses that it has dequeued
+	writing  bool       // the writer goroutine is sending responses that it has dequeued
 	complete bool       // no more requests will arrive
 	over     bool       // no more responses will be sent
 }
@@ -70,8 +70,8 @@ func (q *queue) end() {
 // modified afterwards.
 func (in *Inbound) Reply(frame [][]byte) { in.ReplyWith(frame, nil) }
 
-// ReplyWith is like Reply, but inserts a file section after the frame's first piece. The section is
-// closed once it has been sent or discarded.
+// ReplyWith is like Reply, but sends section, a range of a file, between frame[0] and the rest of the
+// frame. The section is closed once it has been sent or discarded.
 func (in *Inbound) ReplyWith(frame [][]byte, section Section) {
 	s := in.Conn.of
 	if slowest := in.Conn.respond(in, frame, section); slowest != nil {
@@ -143,7 +143,8 @@ func (in *Inbound) forget() {
 	}
 }
 
-// discardRequests releases the requests that remain after the reader and the writer have exited.
+// discardRequests releases the requests that remain after the connection's reader and writer
+// goroutines have exited.
 func (c *Conn) discardRequests() {
 	q := &c.queue
 	q.mu.Lock()
@@ -155,8 +156,9 @@ func (c *Conn) discardRequests() {
 	q.requests, q.over = nil, true
 }
 
-// take dequeues the leading responses that are ready: either all that are in memory, or a single one
-// with a file section. done reports that there will be no more.
+// take dequeues the responses that are ready at the front of the queue. It takes either a run of
+// responses that are wholly in memory, or a single one that is partly sent from a file. done reports
+// that there will be no more.
 func (q *queue) take() (taken []*Inbound, done bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
@@ -215,7 +217,8 @@ func responseSize(frame net.Buffers, s Section) int64 {
 	return size
 }
 
-// send writes a frame with its section, and waits until the kernel has all of it.
+// send writes a response, including the file range s if that is not nil, and waits until the kernel
+// has accepted all of it.
 func (c *Conn) send(frame net.Buffers, s Section) error {
 	if s != nil {
 		defer s.Close()
@@ -229,7 +232,8 @@ func (c *Conn) send(frame net.Buffers, s Section) error {
 	return gather(paced{c}, frame, s)
 }
 
-// paced blocks each write until the kernel has accepted it.
+// paced is a writer that blocks until the kernel has accepted each chunk, so that a large response
+// does not pile up in the buffer of nonblockingConn.
 type paced struct{ *Conn }
 
 func (c paced) Write(p []byte) (n int, err error) {
@@ -247,7 +251,8 @@ func (c paced) Write(p []byte) (n int, err error) {
 
 var writers = sync.Pool{New: func() any { return bufio.NewWriterSize(nil, smallMessage) }}
 
-// gather buffers the pieces of a response, because each separate write would become its own packet.
+// gather writes a response through a buffer, because each slice of the frame would otherwise become
+// its own packet.
 func gather(to io.Writer, frame net.Buffers, s Section) error {
 	out, _ := writers.Get().(*bufio.Writer)
 	defer writers.Put(out)
@@ -259,7 +264,8 @@ func gather(to io.Writer, frame net.Buffers, s Section) error {
 	return out.Flush()
 }
 
-// send writes a frame, inserting the section (if any) after the first piece.
+// send writes the byte slices of frame in order. If s is not nil, it writes that range of a file
+// between frame[0], which ends where the records belong, and the remaining slices.
 func send(to io.Writer, frame net.Buffers, s Section) error {
 	if s != nil {
 		if _, err := to.Write(frame[0]); err != nil {

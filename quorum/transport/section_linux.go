@@ -8,8 +8,8 @@ import (
 	"syscall"
 )
 
-// sendFile calls sendfile(2) directly. Package net would use the file's own position, which concurrent
-// readers share.
+// sendFile copies a range of a file to conn. It calls sendfile(2) itself, because package net would
+// use the file's seek position, which concurrent readers share.
 func sendFile(conn io.Writer, s Section) (sent int64, err error) {
 	file, offset, size := s.Outer()
 	from, isFile := file.(syscall.Conn)
@@ -33,7 +33,8 @@ func sendFile(conn io.Writer, s Section) (sent int64, err error) {
 			switch {
 			case errors.Is(err, syscall.EINTR):
 			case errors.Is(err, syscall.EAGAIN):
-				return false // called again when the socket is writable or the deadline has passed
+				// RawConn.Write calls this function again when the socket is writable, or fails at the deadline.
+				return false
 			case err != nil:
 				failed = os.NewSyscallError("sendfile", err)
 				return true

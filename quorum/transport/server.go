@@ -21,21 +21,32 @@ import (
 // Limits bounds the resources that clients can make a Server hold. A zero value means no limit or no
 // deadline.
 type Limits struct {
-	FrameBytes  int           // largest frame; a connection that announces more is closed
-	KeptBytes   int           // largest frame that is kept whole; a larger Produce is truncated. 0 means FrameBytes
-	QueuedBytes int64         // total size of requests in flight, beyond which reading pauses; unread responses have the same limit
-	InFlight    int           // requests in flight per connection; at least 1
-	Connections int           // at the limit, a new connection evicts an idle one or one with a half-sent request
-	PerIP       int           // at the limit, a new connection evicts the longest idle one of its address
-	AcceptRate  int           // new connections per second; more wait in the backlog
-	FirstByte   time.Duration // from accepting to the first byte
-	Frame       time.Duration // timeout for reading each part of a request; a part has step bytes
-	Write       time.Duration // timeout for writing each part of a response
-	Idle        time.Duration // between two requests
+	// FrameBytes is the size of the largest frame. A connection that announces more is closed.
+	FrameBytes int
+	// KeptBytes is the size of the largest frame that is kept whole. Of a larger Produce request only the
+	// beginning is kept, so that the handler can respond with an error. 0 means FrameBytes.
+	KeptBytes int
+	// QueuedBytes limits the total size of the requests in flight. At the limit, reading pauses. Responses
+	// that clients have not read yet have a separate limit of the same size.
+	QueuedBytes int64
+	// InFlight limits the requests in flight per connection. It is at least 1.
+	InFlight int
+	// Connections limits the open connections. At the limit, a new connection evicts an idle one or one
+	// with a half-sent request.
+	Connections int
+	// PerIP limits the connections from one address. At the limit, a new connection evicts the longest
+	// idle one of its address.
+	PerIP int
+	// AcceptRate limits the new connections per second. Further ones wait in the kernel's backlog.
+	AcceptRate int
+	FirstByte  time.Duration // timeout from accepting a connection to its first byte
+	Frame      time.Duration // timeout for reading each 256 KiB of a request (the constant step)
+	Write      time.Duration // timeout for writing each 256 KiB of a response
+	Idle       time.Duration // timeout between two requests
 }
 
-// step is the number of bytes that must be transferred within a timeout. A slow link can take as long
-// as it needs; a stalled one cannot.
+// step is the number of bytes that must be transferred within Limits.Frame or Limits.Write. A large
+// frame may thus take long on a slow link, while a stalled transfer still times out.
 const step = 256 << 10
 
 // DefaultLimits returns general-purpose limits.
@@ -70,8 +81,8 @@ type Server struct {
 	Refused func(remote net.Addr, why string)
 	// Secure enables TLS. If nil, all connections are plaintext.
 	Secure Secure
-	// Unauthenticated limits connections until Secure accepts them as plaintext or Handle sets
-	// Conn.Authenticated. May be nil.
+	// Unauthenticated limits the connections that have not authenticated yet. A connection counts until
+	// Secure accepts it as plaintext or Handle sets Conn.Authenticated. May be nil.
 	Unauthenticated *Unauthenticated
 
 	once   sync.Once
@@ -101,19 +112,20 @@ type Conn struct {
 	// Software is the name of the client library. Like Session, it belongs to Handle.
 	Software string
 	// Authenticated is set by Handle once the client of a TLS connection has authenticated. Until then
-	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up the budget.
+	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up
+	// Limits.QueuedBytes.
 	Authenticated bool
 
 	of     *Server
 	net    net.Conn
-	socket nonblockingConn // wraps net
-	out    io.Writer       // socket, or TLS on top of it
+	socket nonblockingConn // wraps the field net
+	out    io.Writer       // where responses are written: the field socket, or TLS on top of it
 	ip     netip.Addr
 	queue  queue
 	closed <-chan struct{}
-	cancel context.CancelFunc // closes the channel closed
+	cancel context.CancelFunc // closes the channel in the field closed
 	once   sync.Once
-	why    error // why it ended; set before closed is closed
+	why    error // why the connection ended; set before cancel is called
 
 	protected, expendable atomic.Bool // see Protect and SetExpendable
 
@@ -160,7 +172,8 @@ func (s *Server) Serve(ln net.Listener) error {
 		switch {
 		case err == nil:
 			if !s.Unauthenticated.Enter(conn) {
-				continue // rejected connections use no token, since others wait behind them
+				// A rejected connection does not count against AcceptRate, which would delay those behind it.
+				continue
 			}
 			s.admit(conn)
 			if wait := pace.take(time.Now()); wait > 0 && !s.sleep(wait) {
@@ -171,8 +184,8 @@ func (s *Server) Serve(ln net.Listener) error {
 		case s.isDraining():
 			return nil
 		default:
-			// These errors are transient: the peer gave up in the backlog, or a resource is exhausted. Evicting an
-			// idle connection frees some.
+			// The remaining errors are transient: the peer gave up before it was accepted, or file descriptors or
+			// memory ran out. In the latter case, evicting an idle connection frees some.
 			if exhausted(err) {
 				s.EvictIdleConn(err)
 			}
@@ -334,8 +347,8 @@ func (s *Server) read(ctx context.Context, c *Conn) error {
 	}
 }
 
-// setReadDeadline reports false if the server is draining, in which case the expired deadline set by
-// Drain must remain.
+// setReadDeadline sets the connection's read deadline to wait from now. If the server is draining it
+// only reports false, because the expired deadline set by Drain must remain.
 func (s *Server) setReadDeadline(c *Conn, wait time.Duration) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -377,7 +390,9 @@ func (s *Server) readFrame(ctx context.Context, c *Conn, in *bufio.Reader) (fram
 		}
 		kept = len(first)
 	}
-	c.awaited.Store(0) // waiting for the budget is not the peer's fault
+	// While this server waits for memory, do not treat the request as stalled, which could get the
+	// connection evicted.
+	c.awaited.Store(0)
 	if !s.budget.acquire(ctx, kept) {
 		return nil, 0, c.why
 	}
@@ -404,7 +419,7 @@ func (s *Server) readFrame(ctx context.Context, c *Conn, in *bufio.Reader) (fram
 	return frame, size, nil
 }
 
-// await sets the deadline for the next part of a frame.
+// await sets the read deadline for the next part of a frame, and records when the wait began.
 func (s *Server) await(c *Conn) {
 	c.awaited.Store(time.Now().UnixNano())
 	_ = c.net.SetReadDeadline(deadline(s.Limits.Frame))
@@ -423,7 +438,8 @@ func frameSize(in io.Reader, most int) (int, error) {
 	return int(size), nil
 }
 
-// noEOF keeps io.EOF for connections that end between frames.
+// noEOF converts io.EOF to io.ErrUnexpectedEOF, so that io.EOF only ever means that a connection ended
+// between frames.
 func noEOF(err error) error {
 	if errors.Is(err, io.EOF) {
 		return io.ErrUnexpectedEOF
@@ -445,7 +461,7 @@ func (s *Server) Drain(ctx context.Context) {
 	}
 	s.mu.Unlock()
 	done := make(chan struct{})
-	go func() { s.wg.Wait(); close(done) }() // ends with Close at the latest
+	go func() { s.wg.Wait(); close(done) }() // this goroutine ends at the latest when Close is called
 	select {
 	case <-done:
 	case <-ctx.Done():

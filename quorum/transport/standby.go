@@ -11,11 +11,11 @@ import (
 // takes a DNS lookup and two handshakes, during which no append can commit, so these connections are
 // opened in advance.
 
-// StandbyEvery is how often StandBy must be called. A connection that has not responded for twice as
-// long is not used.
+// StandbyEvery is how often StandBy must be called. Each call checks that the spare connections still
+// respond. One that has not responded for two such intervals is not used.
 const StandbyEvery = 500 * time.Millisecond
 
-// standby is a connection that has carried only handshakes.
+// standby is a spare connection to a voter. It has carried only handshakes.
 type standby struct {
 	*link
 	answered time.Time

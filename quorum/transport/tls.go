@@ -13,8 +13,8 @@ import (
 // byte starts a TLS handshake and Secure must return a configuration. An error closes the connection.
 type Secure func(hello bool) (*tls.Config, error)
 
-// handshakeRecord is the first byte of every TLS connection. No HTTP request starts with it, and a
-// frame that did would be 352 MiB long.
+// handshakeRecord is the first byte of every TLS connection. It cannot be confused with plaintext: no
+// HTTP request starts with it, and a Kafka length prefix that did would announce at least 352 MiB.
 const handshakeRecord = 0x16
 
 // handshakeTime limits a handshake, which normally takes a few milliseconds of CPU.
@@ -25,7 +25,7 @@ const handshakeTime = 5 * time.Second
 const handshakeBytes = 16 << 10
 
 // Accept detects whether a new connection uses TLS and, if so, performs the handshake. It returns nil
-// for plaintext. in must read from conn. The caller sets the deadline for the first byte.
+// for plaintext. The reader in must read from conn. The caller sets the deadline for the first byte.
 func (secure Secure) Accept(conn net.Conn, in *bufio.Reader) (*tls.Conn, error) {
 	first, err := in.Peek(1)
 	if err != nil {
@@ -64,8 +64,8 @@ func Connect(ctx context.Context, conn net.Conn, config *tls.Config) (net.Conn, 
 	return &secured{c, conn}, c.ConnectionState(), nil
 }
 
-// secured closes the underlying connection directly. tls.Conn would first send close_notify, which
-// blocks for up to 5 s if the peer is not reading.
+// secured is a TLS connection whose Close closes the underlying connection directly. tls.Conn would
+// first send close_notify, which blocks for up to 5 s if the peer is not reading.
 type secured struct {
 	*tls.Conn
 	raw net.Conn

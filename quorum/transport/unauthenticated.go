@@ -14,8 +14,8 @@ import (
 // Unauthenticated limits a listener's connections that have not authenticated yet. Each can cost a TLS
 // handshake and its memory. A nil *Unauthenticated imposes no limits.
 type Unauthenticated struct {
-	// Max is the number of such connections. At the limit, the oldest one of the address that has the most
-	// is closed.
+	// Max limits the number of unauthenticated connections. At the limit, the address with the most such
+	// connections loses its oldest one.
 	Max int
 	// FailureRate is how many connections per second from one address may end without authenticating.
 	// Beyond that, new connections from the address are closed immediately; delaying them would delay all
@@ -27,7 +27,7 @@ type Unauthenticated struct {
 	mu       sync.Mutex
 	open     []pendingConn // the oldest first
 	failures map[netip.Addr]pacer
-	swept    time.Time // when addresses without recent failures were last forgotten
+	swept    time.Time // when expired entries were last deleted from failures
 }
 
 type pendingConn struct {
@@ -36,8 +36,8 @@ type pendingConn struct {
 	proceed chan struct{} // set while the handshake is queued; closed to let it proceed
 }
 
-// handshakesAtOnce connections per address may perform their handshake concurrently. Each further one
-// waits handshakeStep longer than the previous.
+// Up to handshakesAtOnce connections per address may perform their TLS handshake concurrently. Each
+// further one waits handshakeStep longer than the previous, up to handshakeWaitMax.
 const (
 	handshakesAtOnce = 16
 	handshakeStep    = 5 * time.Millisecond
@@ -61,11 +61,14 @@ func (s *Unauthenticated) Enter(conn net.Conn) bool {
 	return loser != conn
 }
 
-// enter returns the connection that must be closed, if any.
+// enter records a new connection. If that exceeds a limit, it returns the connection to close, which
+// may be the new one, and the reason.
 func (s *Unauthenticated) enter(newcomer pendingConn, now time.Time) (loser net.Conn, why string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if trial := s.failures[newcomer.from]; trial.take(now) > 0 { // on a copy, since this connection has not failed yet
+	// Check whether the address has used up its FailureRate. The token is taken from a copy of the bucket,
+	// since this connection has not failed yet.
+	if trial := s.failures[newcomer.from]; trial.take(now) > 0 {
 		return newcomer.conn, fmt.Sprintf("%d connections per second from its address fail to authenticate", s.FailureRate)
 	}
 	if s.open = append(s.open, newcomer); len(s.open) <= s.Max {
@@ -82,9 +85,10 @@ func (s *Unauthenticated) enter(newcomer pendingConn, now time.Time) (loser net.
 	return oldest.conn, fmt.Sprintf("%d connections have not authenticated yet, and its address has the most", s.Max)
 }
 
-// Paced wraps secure to delay the handshake of conn if its address has many unauthenticated
-// connections. Hundreds of concurrent handshakes would starve appends of CPU. The delay ends early
-// when another client of that address authenticates or cancel is closed.
+// Paced wraps the function secure to delay the handshake of conn if its address has many
+// unauthenticated connections. Hundreds of concurrent handshakes would starve appends of CPU. The
+// delay ends early when another client of that address authenticates, or when the channel cancel is
+// closed.
 func (s *Unauthenticated) Paced(secure Secure, conn net.Conn, cancel <-chan struct{}) Secure {
 	return func(hello bool) (*tls.Config, error) {
 		if s != nil && hello {
@@ -97,8 +101,9 @@ func (s *Unauthenticated) Paced(secure Secure, conn net.Conn, cancel <-chan stru
 	}
 }
 
-// wait extends the delay while the address keeps failing, so most connections of a flood are evicted
-// before they cost a handshake.
+// wait blocks until conn may start its handshake. It extends the delay while other connections from
+// the same address keep failing, so most connections of a flood are evicted before they cost a
+// handshake.
 func (s *Unauthenticated) wait(conn net.Conn, cancel <-chan struct{}) {
 	wait, turn := s.enqueueHandshake(conn)
 	for latest := time.Now().Add(handshakeWaitMax); wait > 0; wait = min(s.floodsFor(conn), time.Until(latest)) {
@@ -112,8 +117,8 @@ func (s *Unauthenticated) wait(conn net.Conn, cancel <-chan struct{}) {
 	}
 }
 
-// floodsFor returns the time until the failures of the connection's address expire, or 0 if the
-// address has used less than half of FailureRate.
+// floodsFor returns how much longer the address of conn counts as flooding: the time until its recent
+// authentication failures expire. It returns 0 if the address has used less than half of FailureRate.
 func (s *Unauthenticated) floodsFor(conn net.Conn) time.Duration {
 	s.mu.Lock()
 	defer s.mu.Unlock()
