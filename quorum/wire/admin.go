@@ -62,7 +62,7 @@ func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) 
 			default:
 				refuse(raft.InvalidRequest, "member %s reports only its own configuration, not that of %s", own, asked.ResourceName)
 			}
-		default: // loggers, client metrics, groups: there are none
+		default: // other resource types (loggers, client metrics, groups) have no settings here
 			settings = nil
 		}
 		if d.Error != raft.NoError {

@@ -60,8 +60,9 @@ func (c *Codec) encodeClient(r *Request, response any, x Extra) Frame {
 	}
 }
 
-// Splits reports whether the records of a Fetch response can be sent separately from the rest of the
-// frame. That holds for replicas, and for clients whose request lists the quorum's partition first.
+// Splits reports whether the records of the response to this Fetch can be sent separately from the
+// rest of the frame, for example straight from a file. That holds for replicas, and for clients whose
+// request lists the quorum's partition first.
 func (r *Request) Splits() bool {
 	echo, client := r.echo.([]topicEcho)
 	return !client || len(echo[0].partitions) > 0 && echo[0].partitions[0].ours
@@ -75,8 +76,8 @@ func (r *Request) HasUnknownPartitions() bool {
 	})
 }
 
-// encodeClientFetch encodes a consumer's Fetch response. It copies the records only if Splits is
-// false.
+// encodeClientFetch encodes a consumer's Fetch response. It copies the records into the frame only if
+// r.Splits() is false. apart is the number of record bytes that the caller sends separately.
 func (c *Codec) encodeClientFetch(r *Request, f *ClientFetchResponse, records [][]byte, apart int) Frame {
 	resp := c.clientFetchResponse(r, f)
 	if len(records) == 0 || r.Splits() {
@@ -137,7 +138,7 @@ func (c *Codec) listOffsetsResponse(r *Request, l *ListOffsetsResponse) kmsg.Res
 	return resp
 }
 
-// metadataEcho is a topic asked for by name or id.
+// metadataEcho is a topic that a Metadata request names, by name or ID. The response repeats it.
 type metadataEcho struct {
 	name *string
 	id   raft.UUID
@@ -154,7 +155,8 @@ func (c *Codec) decodeMetadata(r *Request, req *kmsg.MetadataRequest) {
 		m.Ours, m.Others = m.Ours || e.ours, m.Others || makes && !e.ours && t.Topic != nil
 		echo = append(echo, e)
 	}
-	// Version 0 has no null: there an empty list stands for all topics, later for none.
+	// A null list asks for all topics, and an empty list for none. Version 0 has no null, so there the
+	// empty list asks for all.
 	if all := req.Topics == nil || r.Version == 0 && len(req.Topics) == 0; all {
 		m.Ours = true
 		echo = []metadataEcho{{ours: true}}
@@ -171,7 +173,7 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 	for _, e := range r.echo.([]metadataEcho) {
 		t := kmsg.NewMetadataResponseTopic()
 		switch {
-		case e.ours && m.Error == TopicAuthorization: // clients would retry a partition-level error
+		case e.ours && m.Error == TopicAuthorization: // clients would retry if the partition had this error
 			t.ErrorCode, t.Topic, t.TopicID = int16(m.Error), &c.Topic, c.TopicID
 		case e.ours:
 			t.Topic, t.TopicID = &c.Topic, c.TopicID
@@ -185,7 +187,8 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 			}
 			t.Partitions = append(t.Partitions, p)
 		case e.name != nil && r.Body.(*MetadataRequest).Others:
-			// After UNKNOWN_TOPIC_OR_PARTITION clients retry for a minute, expecting the topic to be auto-created.
+			// The client wants the topic to be auto-created. INVALID_TOPIC_EXCEPTION makes it fail at once,
+			// whereas after UNKNOWN_TOPIC_OR_PARTITION it would retry for a minute.
 			t.ErrorCode, t.Topic = int16(invalidTopic), e.name
 		case e.name != nil:
 			t.ErrorCode, t.Topic = int16(raft.UnknownTopicOrPartition), e.name

@@ -21,12 +21,16 @@ type Codec struct {
 	TopicID   raft.UUID
 	ClientID  string // client ID of requests to peers
 
-	Self     *Introduction      // nil: no introduction is sent
-	KRaft    *raft.VersionRange // supported kraft.version levels; nil (observer.only) omits the feature, so that no leader adds this member as a voter
-	Features func() Features    // finalized features; may be nil, and must be safe for concurrent use
+	Self *Introduction // identifies this member to peers; if nil, no introduction is sent
+	// KRaft is the range of kraft.version that this member supports. It is nil with observer.only.
+	// ApiVersions then omits the feature, so that no leader adds this member as a voter.
+	KRaft *raft.VersionRange
+	// Features returns the finalized features. It may be nil, and must be safe for concurrent use.
+	Features func() Features
 
-	// Fingerprint is sent with Self. Foreign reports whether a peer's fingerprint shows that it belongs to
-	// another quorum. Both may be nil, and must be safe for concurrent use.
+	// Fingerprint returns the fingerprint of this member's log, which is sent with Self. Foreign reports
+	// whether a peer's fingerprint shows that it belongs to another quorum. Both may be nil, and must be
+	// safe for concurrent use.
 	Fingerprint func() Fingerprint
 	Foreign     func(who *Introduction, address string) bool
 }
@@ -39,13 +43,17 @@ func (c *Codec) introduction() []byte {
 	return appendIntroduction(nil, &self)
 }
 
-// Extra is the data that a response needs in addition to the core's result.
+// Extra is the data that a response needs in addition to the Raft core's result.
 type Extra struct {
-	Records      [][]byte     // Fetch: whole batches; FetchSnapshot: bytes of the snapshot. Sent as they are and not copied
-	SectionBytes int          // FetchSnapshot, or Fetch that Splits: size of the file section that the sender inserts after the frame's first piece
-	Table        *MemberTable // Fetch of a replica: sent if not nil
-	Pool         []ReaderLoad // Fetch of a replica: sent if not empty
-	Now          raft.Instant // DescribeQuorum: the current monotonic and wall-clock time
+	// Records is the payload: whole batches for Fetch, or bytes of the snapshot for FetchSnapshot. The
+	// frame refers to them without copying.
+	Records [][]byte
+	// SectionBytes is the size of a payload that the caller sends straight from a file, after the first
+	// slice of the Frame. It is allowed for FetchSnapshot, and for a Fetch if Request.Splits is true.
+	SectionBytes int
+	Table        *MemberTable // for a replica's Fetch: the member table; sent if not nil
+	Pool         []ReaderLoad // for a replica's Fetch: the members that can serve readers; sent if not empty
+	Now          raft.Instant // for DescribeQuorum: the current monotonic time, and in Wall the wall-clock time
 	Wall         time.Time
 }
 
@@ -120,7 +128,8 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 		k.ApiKey, k.MinVersion, k.MaxVersion = o.key, o.Min, o.Max
 		resp.ApiKeys = append(resp.ApiKeys, k)
 	}
-	// Before version 4 a feature that starts at 0 must not be shown: it crashes old clients (KAFKA-17011).
+	// Before ApiVersions version 4, omit a feature whose minimum level is 0, because it crashes old
+	// clients (KAFKA-17011).
 	if c.KRaft != nil && (c.KRaft.Min > 0 || r.Version >= 4) {
 		f := kmsg.NewApiVersionsResponseSupportedFeature()
 		f.Name, f.MinVersion, f.MaxVersion = kraftVersion, c.KRaft.Min, c.KRaft.Max
@@ -143,7 +152,7 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	}
 	if value, ok := findTag(&req.UnknownTags); ok {
 		if r.From = readIntroduction(value); c.Self != nil {
-			setTag(&resp.UnknownTags, c.introduction()) // only for peers that introduced themselves
+			setTag(&resp.UnknownTags, c.introduction()) // introduce this member only to peers that did the same
 		}
 	}
 	r.Answer = responseFrame(r.Header, resp)
@@ -158,8 +167,8 @@ const conditionsFeature = "quorum.conditions"
 // software matches the client software names and versions that Kafka accepts.
 var software = regexp.MustCompile(`^[a-zA-Z0-9]([a-zA-Z0-9.-]*[a-zA-Z0-9])?$`)
 
-// apiVersionsTooHigh tells a peer with a newer ApiVersions which versions this member supports. The
-// response uses version 0, the only one that every peer can read.
+// apiVersionsTooHigh responds to an ApiVersions request whose version is too new, with the versions
+// that this member supports. The response uses version 0, the only one that every peer can read.
 func (c *Codec) apiVersionsTooHigh(h Header) Frame {
 	resp := kmsg.NewPtrApiVersionsResponse()
 	resp.ErrorCode = int16(raft.UnsupportedVersion)

@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// decodeDescribeQuorum reads the request for the quorum's progress. For any other topic each partition gets an error.
+// decodeDescribeQuorum decodes a DescribeQuorum request. Unless it names exactly the quorum's
+// partition, it is answered here with an error for each partition.
 func (c *Codec) decodeDescribeQuorum(r *Request, body []byte) error {
 	req := kmsg.NewPtrDescribeQuorumRequest()
 	if err := read(r.Header, body, req); err != nil {
@@ -62,8 +63,8 @@ func replicaStates(progress []raft.ReplicaProgress, x Extra) []kmsg.DescribeQuor
 	return out
 }
 
-// wallMillis converts the core's monotonic time to Unix milliseconds. The result is never in the
-// future, which Kafka's tool rejects.
+// wallMillis converts the Raft core's monotonic time to Unix milliseconds. It never returns a time in
+// the future, because Kafka's quorum tool rejects that.
 func wallMillis(at raft.Instant, x Extra) int64 {
 	if at < 0 {
 		return -1

@@ -36,7 +36,7 @@ func ErrorName(code raft.ErrorCode) string {
 		return name
 	}
 	if known := kerr.TypedErrorForCode(int16(code)); known != nil && known.Code == int16(code) {
-		return known.Message // a code that members never send
+		return known.Message // kerr has the names of the codes that errorNames lacks
 	}
 	return fmt.Sprintf("error %d", code)
 }

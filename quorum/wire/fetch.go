@@ -8,9 +8,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// decodeClientFetch decodes a consumer's Fetch. A replica ID is rejected rather than ignored: on the
-// client listener, reads stop at the high watermark and progress is not tracked, so replication would
-// not work.
+// decodeClientFetch decodes a consumer's Fetch. It rejects a Fetch that has a replica ID, rather than
+// ignoring the ID. On the client listener, reads stop at the high watermark and progress is not
+// tracked, so replication would not work.
 func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	byID := r.Version >= 13
 	var echo []topicEcho
@@ -33,7 +33,8 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 	case fetchReplica(req) >= 0:
 		r.Answer = c.refuseFetch(r, raft.InvalidRequest)
 	case req.SessionID != 0:
-		// Every response has session ID 0, which makes clients keep sending full requests.
+		// Fetch sessions are not supported. Every response has session ID 0, which tells clients to keep
+		// sending full requests, so any other ID is unknown.
 		r.Answer = c.refuseFetch(r, FetchSessionNotFound)
 	case ours == nil:
 		r.Answer = c.Encode(r, &ClientFetchResponse{ReadReplica: raft.None}, Extra{})

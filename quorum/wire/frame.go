@@ -45,7 +45,8 @@ func ReadHeader(frame []byte) (Header, []byte, error) {
 	return h, rest, nil
 }
 
-// flexible reports whether a version of a request has header version 2.
+// flexible reports whether a version of a request is flexible (KIP-482): its header and body have
+// tagged fields.
 func flexible(key, version int16) bool {
 	first, ok := firstFlexible[key]
 	return ok && version >= first
@@ -194,7 +195,7 @@ func (r *reader) uvarint() int {
 	return int(v)
 }
 
-// compact returns the bytes of a compact string or bytes; nil stands for null.
+// compact reads a string or byte array in Kafka's compact encoding. It returns nil for null.
 func (r *reader) compact() []byte {
 	n := r.uvarint()
 	if n == 0 {

@@ -14,8 +14,8 @@ func joinOf(req *kmsg.JoinGroupRequest) group.Join {
 		Group: req.Group, Member: req.MemberID, Instance: deref(req.InstanceID), ProtocolType: req.ProtocolType,
 		SessionTimeout:   milliseconds(req.SessionTimeoutMillis),
 		RebalanceTimeout: milliseconds(req.RebalanceTimeoutMillis),
-		// From version 4, a new member joins twice, so that a client that timed out leaves no ghost member
-		// (KIP-394).
+		// From version 4, a new member's first JoinGroup only obtains a member ID, and its second one joins. A
+		// client that times out and retries thus leaves no ghost member (KIP-394).
 		WantsMemberIDOnly: req.Version >= 4,
 	}
 	if req.Version == 0 {
@@ -72,7 +72,7 @@ func (c *Codec) decodeFindCoordinator(r *Request, req *kmsg.FindCoordinatorReque
 // coordinatesGroups is FindCoordinator's key type for consumer groups.
 const coordinatesGroups = 0
 
-// findCoordinatorResponse names one node for all keys.
+// findCoordinatorResponse names the same coordinator for every group in the request.
 func findCoordinatorResponse(r *Request, f *FindCoordinatorResponse) kmsg.Response {
 	out := kmsg.NewPtrFindCoordinatorResponse()
 	n, port := f.Coordinator, int32(f.Coordinator.Port)

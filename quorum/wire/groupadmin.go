@@ -93,7 +93,8 @@ func (c *Codec) encodeGroupAdmin(r *Request, response group.Response) Frame {
 			out.Groups = append(out.Groups, kmsg.DeleteGroupsResponseGroup{Group: name, ErrorCode: int16(resp.Errors[i])})
 		}
 		return responseFrame(r.Header, out)
-	case group.Joined, group.Synced, group.Beat, group.Left, group.Committed, group.Fetched: // encodeGroup has them
+	// encodeGroup encodes these, so they never get here.
+	case group.Joined, group.Synced, group.Beat, group.Left, group.Committed, group.Fetched:
 	}
 	panic(fmt.Sprintf("wire: cannot encode %T", response))
 }
@@ -145,7 +146,8 @@ func (c *Codec) consumerDescribeResponse(d group.Described) kmsg.Response {
 // newerMember is the member type of the KIP-848 consumer protocol.
 const newerMember = 1
 
-// assignment is the one partition, or nothing.
+// assignment returns an assignment of the quorum's only partition if has is true, and an empty one
+// otherwise.
 func (c *Codec) assignment(has bool) kmsg.Assignment {
 	if !has {
 		return kmsg.Assignment{}

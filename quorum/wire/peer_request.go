@@ -266,7 +266,7 @@ func (c *Codec) requestBody(version int16, r raft.Request, tag *FetchTag) kmsg.R
 		return req
 	case raft.AddRaftVoterRequest:
 		req := kmsg.NewPtrAddRaftVoterRequest()
-		req.TimeoutMillis = 2000 // leaders go by their own request timeout
+		req.TimeoutMillis = 2000 // required by the protocol, but leaders use their own request timeout
 		req.ClusterID, req.VoterID, req.VoterDirectoryID = r.ClusterID, int32(r.Voter.ID), r.Voter.DirectoryID
 		for _, e := range r.Endpoints {
 			req.Listeners = append(req.Listeners, kmsg.AddRaftVoterRequestListener{Name: e.Name, Host: e.Host, Port: e.Port})

@@ -14,9 +14,11 @@ import (
 // Reply is a decoded response of a peer.
 type Reply struct {
 	Response raft.Response
-	Records  []byte       // Fetch: unchecked record batches; FetchSnapshot: bytes of the snapshot. They alias the frame
-	Pool     []ReaderLoad // Fetch: nil if the peer sent none
-	Table    *MemberTable // Fetch: nil if the peer sent none
+	// Records is the payload: unvalidated record batches for Fetch, or bytes of the snapshot for
+	// FetchSnapshot. It aliases the frame.
+	Records []byte
+	Pool    []ReaderLoad // for Fetch: the members that can serve readers; nil if not sent
+	Table   *MemberTable // for Fetch: the member table; nil if not sent
 }
 
 // endpoint returns the leader's address on this listener.
@@ -85,8 +87,9 @@ func (c *Codec) peerResponse(response raft.Response) kmsg.Response {
 		resp := kmsg.NewPtrRemoveRaftVoterResponse()
 		resp.ErrorCode, resp.ErrorMessage = int16(r.Error), message(r.Message)
 		return resp
-	case raft.FetchResponse, raft.FetchSnapshotResponse, raft.DescribeQuorumResponse: // they need an Extra: see Encode
-	case raft.ApiVersionsResponse: // answered by Decode
+	// Encode handles these itself, because they need an Extra.
+	case raft.FetchResponse, raft.FetchSnapshotResponse, raft.DescribeQuorumResponse:
+	case raft.ApiVersionsResponse: // Decode answers ApiVersions itself
 	}
 	panic(fmt.Sprintf("wire: cannot encode %T", response))
 }
@@ -156,9 +159,9 @@ func fetchFrame(h Header, resp *kmsg.FetchResponse, records [][]byte, apart int)
 	return splice(h, resp, recordsAt(h.Version, resp), records, apart)
 }
 
-// splice inserts a payload into a response without copying it. The response is encoded with an empty
-// payload and split at position at, where the payload's length is stored. apart is the number of
-// payload bytes that the caller sends separately.
+// splice inserts a payload into a response without copying it. It encodes the response with an empty
+// payload, and splits it at the byte position at, where the payload's length is stored. The argument
+// apart is the number of payload bytes that the caller sends separately, from a file.
 func splice(h Header, resp kmsg.Response, at int, records [][]byte, apart int) Frame {
 	size := apart
 	for _, b := range records {
@@ -186,8 +189,9 @@ func splice(h Header, resp kmsg.Response, at int, records [][]byte, apart int) F
 	return f
 }
 
-// snapshotBytesAt returns the position of the payload's length in a FetchSnapshot response frame of
-// any version, counting the length prefix.
+// snapshotBytesAt returns the byte position in a FetchSnapshot response frame of the field that holds
+// the payload's length. The position includes the frame's length prefix, and is the same in all
+// versions.
 func (c *Codec) snapshotBytesAt() int {
 	name := len(c.Topic)
 	return 4 + 4 + 1 + // length, correlation, header's tags
@@ -198,9 +202,9 @@ func (c *Codec) snapshotBytesAt() int {
 		8 + 8 // size, position
 }
 
-// recordsAt returns the position of the length of the first partition's records in a Fetch response
-// frame, counting the length prefix, or 0 if there is no partition. It assumes that there are no
-// aborted transactions.
+// recordsAt returns the byte position in a Fetch response frame of the field that holds the length of
+// the first partition's records. The position includes the frame's length prefix, and is 0 if there is
+// no partition. recordsAt assumes that there are no aborted transactions.
 func recordsAt(version int16, resp *kmsg.FetchResponse) int {
 	if len(resp.Topics) == 0 {
 		return 0
@@ -336,7 +340,8 @@ func (c *Codec) decodeFetchResponse(r *kmsg.FetchResponse) Reply {
 	return reply
 }
 
-// top starts a header. A response that lacks the quorum's partition is treated as a retriable error.
+// top returns a header with the top-level error code of a response. The argument ours says whether the
+// response has the quorum's partition. If it does not, that is treated as a retriable error.
 func top(code int16, ours bool) raft.Header {
 	h := raft.Header{TopError: raft.ErrorCode(code), Leader: raft.None}
 	if code == 0 && !ours {
@@ -349,7 +354,8 @@ func (c *Codec) fill(h *raft.Header, code int16, leader, epoch int32) {
 	h.Error, h.Leader, h.Epoch = raft.ErrorCode(code), raft.NodeID(leader), raft.Epoch(epoch)
 }
 
-// address picks the leader's address from a list of nodes.
+// address stores host and port in h as the leader's address, if node id is the leader and the address
+// is valid.
 func (c *Codec) address(h *raft.Header, id int32, host string, port int32) {
 	if raft.NodeID(id) == h.Leader && h.Leader >= 0 && host != "" && port > 0 && port <= 65535 {
 		h.LeaderEndpoints = []raft.Endpoint{{Name: c.Listener, Host: host, Port: uint16(port)}}

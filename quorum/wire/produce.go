@@ -137,8 +137,9 @@ func (r *reader) bytes(flexible bool) []byte {
 	return r.take(int(n))
 }
 
-// records returns the records (null counts as empty) and their size. In a truncated frame the records
-// are nil and must be the last field, as they are in a request for a single partition.
+// records reads the records of a partition (null counts as empty), and returns them and their size. If
+// the frame was cut off within the records, it returns nil and their announced size. They must then be
+// the last field of the request, as they are in a request for a single partition.
 func (r *reader) records(flexible bool, missing int) (records []byte, size int) {
 	if flexible {
 		size = max(r.uvarint()-1, 0)
@@ -150,7 +151,7 @@ func (r *reader) records(flexible bool, missing int) (records []byte, size int) 
 	}
 	var end []byte
 	if flexible {
-		end = []byte{0, 0, 0} // no tagged fields of the partition, the topic and the request
+		end = []byte{0, 0, 0} // stands in for the lost end: empty tagged fields of partition, topic and request
 	}
 	r.bad = r.bad || size+len(end) != len(r.src)+missing
 	r.src = end

@@ -11,26 +11,34 @@ import (
 
 // This file lists the requests that each listener serves.
 //
-// To serve another request on CLIENT, add a row with the decoder unchanged, and a case for its kmsg type to
-// handleClient in package server. That handler replies with the kmsg response. The row's versions appear in ApiVersions,
-// and its senders decide the authorization. DescribeLogDirs is an example.
+// To serve another request on CLIENT:
+//
+//   - Add a row to offers[Clients] with the request's key, the versions to advertise in ApiVersions,
+//     the callers that may send it, and a decoder. The decoder named "unchanged" passes on kmsg's
+//     request struct as it is.
+//   - Add a case for that struct to handleClient in package server, and reply with kmsg's response
+//     struct.
+//
+// DescribeLogDirs is an example.
 
-// offer is one request that a listener serves. Versions outside its range close the connection.
+// offer describes one request that a listener serves. A request with a version outside Range closes
+// the connection.
 type offer struct {
 	key int16
 	Range
-	senders Senders // on CLIENT only; package identity has the rules of the controller listener
+	senders Senders // who may send it to CLIENT; package identity has the rules for CONTROLLER
 	decode  decoder
 }
 
 // Senders is the set of authenticated callers that may send a request to CLIENT.
 type Senders uint8
 
-// The sets of senders. A role includes the roles above it.
+// The kinds of senders, and the sets of them that offers uses. A request that one role may send is
+// also open to the more powerful roles: admin is above append, and append is above read.
 const (
 	Admins    Senders = 1 << iota
-	appending         // the role append alone
-	reading           // the role read alone
+	appending         // users with the role "append"
+	reading           // users with the role "read"
 	Members           // other members, which forward the request for their own clients
 	Anonymous         // TLS clients that have not logged in
 
@@ -42,8 +50,8 @@ const (
 // Includes reports whether s contains all of other.
 func (s Senders) Includes(other Senders) bool { return s&other == other }
 
-// offers has the rows of each listener in the order of their keys. They are assigned in init, because the decoder of
-// ApiVersions reads them.
+// offers lists the requests of each listener, ordered by key and indexed by Serves. It is filled in
+// init to avoid an initialization cycle: the decoder of ApiVersions reads it.
 var offers [2][]offer
 
 func init() {
@@ -62,14 +70,16 @@ func init() {
 		{RemoveRaftVoter, Range{0, 0}, 0, whole((*Codec).decodePeer)},
 		{UpdateRaftVoter, Range{0, 0}, 0, whole((*Codec).decodePeer)},
 	}
-	// Produce and FindCoordinator start at version 0, although Produce below version 3 is not served. librdkafka infers
-	// features from the ranges, and silently disables compression unless it sees these (KAFKA-18659).
+	// Produce and FindCoordinator are advertised from version 0, although Produce below version 3 is not
+	// served. librdkafka infers features from the advertised ranges, and silently disables compression
+	// unless both start at 0 (KAFKA-18659).
 	offers[Clients] = []offer{
 		{Produce, Range{0, 13}, Appenders, (*Codec).decodeProduce},
 		{Fetch, Range{4, 18}, Readers, parsed((*Codec).decodeClientFetch)},
 		{ListOffsets, Range{1, 11}, Readers, parsed((*Codec).decodeListOffsets)},
 		{Metadata, Range{0, 13}, Readers, parsed((*Codec).decodeMetadata)},
-		{OffsetCommit, Range{2, 9}, Readers, parsed((*Codec).decodeOffsetCommit)}, // version 10 names topics only by ID
+		// OffsetCommit ends at version 9, because version 10 names topics only by ID.
+		{OffsetCommit, Range{2, 9}, Readers, parsed((*Codec).decodeOffsetCommit)},
 		{OffsetFetch, Range{1, 9}, Readers, parsed((*Codec).decodeOffsetFetch)},
 		{FindCoordinator, Range{0, 6}, Readers, parsed((*Codec).decodeFindCoordinator)},
 		{JoinGroup, Range{0, 9}, Readers, converted(joinOf)},
@@ -134,10 +144,11 @@ func find(among []offer, key int16) (offer, bool) {
 	return offer{}, false
 }
 
-// decoder sets r.Body or r.Answer. missing is the number of bytes that were cut off an oversized frame.
+// decoder decodes a request's body, and sets r.Body or r.Answer. The argument missing is the number of
+// bytes that were cut off an oversized frame.
 type decoder func(c *Codec, r *Request, body []byte, missing int) error
 
-// whole adapts a decoder that needs the complete body.
+// whole returns a decoder that rejects a truncated frame, and otherwise calls decode.
 func whole(decode func(c *Codec, r *Request, body []byte) error) decoder {
 	return func(c *Codec, r *Request, body []byte, missing int) error {
 		if missing > 0 {
@@ -147,7 +158,8 @@ func whole(decode func(c *Codec, r *Request, body []byte) error) decoder {
 	}
 }
 
-// parsed adapts a decoder that starts from kmsg's type.
+// parsed returns a decoder that parses the body into the kmsg request type R, and passes that to
+// decode.
 func parsed[R kmsg.Request](decode func(c *Codec, r *Request, req R)) decoder {
 	return whole(func(c *Codec, r *Request, body []byte) error {
 		req := kmsg.RequestForKey(r.Key)
@@ -159,15 +171,17 @@ func parsed[R kmsg.Request](decode func(c *Codec, r *Request, req R)) decoder {
 	})
 }
 
-// converted adapts a function from kmsg's type to the body.
+// converted returns a decoder that parses the body into the kmsg request type R, and sets Request.Body
+// to the result of convert.
 func converted[R kmsg.Request, Body any](convert func(R) Body) decoder {
 	return parsed(func(_ *Codec, r *Request, req R) { r.Body = convert(req) })
 }
 
 var (
-	// unchanged makes kmsg's type the body.
+	// unchanged is the decoder that sets Request.Body to kmsg's request struct, without converting it.
 	unchanged = converted(func(req kmsg.Request) kmsg.Request { return req })
-	// unsupported responds with an explanation of what to do instead.
+	// unsupported is the decoder for requests that a quorum refuses. Its response explains what to do
+	// instead.
 	unsupported = parsed(func(c *Codec, r *Request, req kmsg.Request) { r.Answer = responseFrame(r.Header, c.refuseChange(req)) })
 )
 

@@ -20,13 +20,15 @@ import (
 // treated as absent, because replication must not depend on the member table.
 const memberTag = 4096
 
-// The tagged fields of a member: silentTag has no content, addressTag a host and a port uint16.
+// The numbers of the tagged fields in an entry of the member table. silentTag has no content, and its
+// presence sets Member.Silent. addressTag holds Member.Address as a host and a uint16 port.
 const (
 	silentTag  = 0
 	addressTag = 1
 )
 
-// Smallest encodings, to bound allocations.
+// The smallest encoded sizes of a listener and of a member, in bytes. They bound the allocation for an
+// array whose announced length is untrusted.
 const (
 	minListener = 1 + 1 + 2
 	minMember   = 4 + 16 + 1 + 1 + 1 + 1
@@ -43,8 +45,8 @@ func findTag(tags *kmsg.Tags) (value []byte, ok bool) {
 	return value, ok
 }
 
-// appendIntroduction encodes cluster id, node id int32, directory uuid, port uint16, tagged fields {1:
-// fingerprint}.
+// appendIntroduction encodes an Introduction: the cluster ID, the node ID (int32), the directory ID
+// (uuid), the port (uint16), and tagged fields, of which number 1 is the fingerprint.
 func appendIntroduction(dst []byte, i *Introduction) []byte {
 	dst = appendCompact(dst, i.ClusterID)
 	dst = binary.BigEndian.AppendUint32(dst, uint32(i.Key.ID))
@@ -97,8 +99,8 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	return dst
 }
 
-// The tagged fields nested in a Fetch request's field. Older releases skip those that they do not
-// know.
+// The numbers of the tagged fields inside an encoded FetchTag. Older releases skip those that they do
+// not know.
 const (
 	groupRecordsField = 0
 	fingerprintField  = 1

@@ -37,7 +37,7 @@ const (
 	SaslAuthenticate       int16 = 36
 	CreatePartitions       int16 = 37
 	DeleteGroups           int16 = 42
-	AlterConfigsByKey      int16 = 44 // IncrementalAlterConfigs
+	AlterConfigsByKey      int16 = 44 // Kafka calls it IncrementalAlterConfigs
 	OffsetDelete           int16 = 47
 	Vote                   int16 = 52
 	BeginQuorumEpoch       int16 = 53
@@ -120,11 +120,11 @@ type FetchTag struct {
 	TableVersion int64
 	Listeners    []raft.Endpoint
 	Rack         string
-	BelowReserve bool // its disk is below its reserve
+	BelowReserve bool // the sender's free disk space is below log.reserve.bytes
 	GroupRecords GroupRecords
 	Fingerprint  Fingerprint
-	Load         *ReaderLoad   // nil if not reported
-	Uptime       time.Duration // of the sender's process; 0 if not reported
+	Load         *ReaderLoad   // the sender's consumer count and capacity; nil if not reported
+	Uptime       time.Duration // age of the sender's process; 0 if not reported
 }
 
 // ReaderLoad is how many consumers read at a member, and how many may. A replica reports its own in its Fetch. The leader
@@ -146,8 +146,8 @@ type GroupRecords int8
 
 // The values of GroupRecords.
 const (
-	GroupRecordsUnsupported GroupRecords = iota // release 0.1.0, which keeps none
-	GroupRecordsIncomplete                      // its snapshot was written by release 0.1.0, so some may be missing
+	GroupRecordsUnsupported GroupRecords = iota // the member runs release 0.1.0, which keeps no group records
+	GroupRecordsIncomplete                      // the member's snapshot is from release 0.1.0, so some may be missing
 	GroupRecordsComplete
 )
 
@@ -198,7 +198,7 @@ type LeaderHint struct {
 // Features is the state of kraft.version that ApiVersions reports.
 type Features struct {
 	KRaftVersion int16 // finalized level
-	Epoch        int64 // grows with each change; -1: not known, nothing is shown as finalized
+	Epoch        int64 // increases with each change; if -1 (unknown), no level is reported as finalized
 }
 
 type (
@@ -213,22 +213,22 @@ type (
 	// ProduceResponse is the result for the quorum's partition.
 	ProduceResponse struct {
 		Error      raft.ErrorCode
-		Message    string // shown by clients from version 8 on
+		Message    string // sent from Produce version 8 on
 		Records    []int  // indexes of the records that caused the error
-		BaseOffset int64  // shown as -1 with an error
+		BaseOffset int64  // offset of the batch's first record; sent as -1 if Error is set
 		LogStart   int64
-		Hint       LeaderHint // shown from version 10 on with an error
+		Hint       LeaderHint // sent if Error is set, from Produce version 10 on
 	}
 
 	// ClientFetchRequest reads the quorum's partition up to the high watermark.
 	ClientFetchRequest struct {
 		MaxWait          time.Duration
 		MinBytes         int
-		MaxBytes         int // the smaller of the request's and the partition's bound
+		MaxBytes         int // the smaller of the limits for the request and for the partition
 		Rack             string
-		LeaderEpoch      raft.Epoch // -1: not checked
+		LeaderEpoch      raft.Epoch // the epoch that the client believes is current; -1 skips the check
 		Offset           int64
-		LastFetchedEpoch raft.Epoch // -1: divergence is not checked
+		LastFetchedEpoch raft.Epoch // the epoch of the last record that the client read; -1 if not given
 	}
 	// ClientFetchResponse is the result for the quorum's partition. Its records are in Extra.Records.
 	ClientFetchResponse struct {
@@ -237,20 +237,20 @@ type (
 		LogStart      int64
 		Throttle      time.Duration // how long the client must wait before its next request
 		Diverging     *raft.OffsetAndEpoch
-		ReadReplica   raft.NodeID // the member to read from instead; None: this one
-		Hint          LeaderHint  // shown from version 12 on (the address from 16 on) with an error
+		ReadReplica   raft.NodeID // the member to read from instead, or None to stay at this one
+		Hint          LeaderHint  // sent if Error is set, from Fetch version 12 on (its address from 16 on)
 	}
 
 	// ListOffsetsRequest asks for an offset by time.
 	ListOffsetsRequest struct {
-		LeaderEpoch raft.Epoch // -1: not checked
-		Timestamp   int64      // ms, or one of the constants below
+		LeaderEpoch raft.Epoch // the epoch that the client believes is current; -1 skips the check
+		Timestamp   int64      // Unix milliseconds, or a special value such as TimestampLatest
 	}
 	// ListOffsetsResponse is the result for the quorum's partition.
 	ListOffsetsResponse struct {
 		Error       raft.ErrorCode
-		Timestamp   int64 // -1: none
-		Offset      int64 // -1: none
+		Timestamp   int64 // -1 if there is none
+		Offset      int64 // -1 if there is none
 		LeaderEpoch raft.Epoch
 	}
 
@@ -271,7 +271,7 @@ type (
 	// InitProducerIDRequest asks for a producer id for an idempotent producer.
 	InitProducerIDRequest struct {
 		Transactional bool
-		ProducerID    int64 // -1: a new one
+		ProducerID    int64 // the producer's current ID, or -1 if it has none
 		ProducerEpoch int16
 	}
 	// InitProducerIDResponse returns the producer ID.
@@ -283,7 +283,7 @@ type (
 
 	// OffsetForLeaderEpochRequest asks where an epoch ended.
 	OffsetForLeaderEpochRequest struct {
-		CurrentEpoch raft.Epoch // -1: not checked
+		CurrentEpoch raft.Epoch // the epoch that the client believes is current; -1 skips the check
 		Epoch        raft.Epoch
 	}
 	// OffsetForLeaderEpochResponse has the largest epoch at or below the requested one, and its end
@@ -326,9 +326,9 @@ const (
 	TimestampLatest       int64 = -1
 	TimestampEarliest     int64 = -2
 	TimestampMax          int64 = -3
-	TimestampEarliestHere int64 = -4 // earliest local offset: the same as earliest, nothing is tiered
-	TimestampTiered       int64 = -5 // latest tiered offset: none
-	TimestampToBeTiered   int64 = -6 // earliest offset that is still to be tiered: none
+	TimestampEarliestHere int64 = -4 // earliest local offset; as TimestampEarliest, since there is no tiered storage
+	TimestampTiered       int64 = -5 // latest offset in tiered storage; there never is one
+	TimestampToBeTiered   int64 = -6 // earliest offset that awaits upload to tiered storage; there never is one
 )
 
 // Endpoint types of DescribeCluster (KIP-919).

@@ -33,7 +33,8 @@ type Versions struct {
 	KRaft *raft.VersionRange
 	// Level is the kraft.version of the peer's log, or 0 if not reported.
 	Level int16
-	// Conditions reports that the listener checks conditional writes. An older release ignores their headers.
+	// Conditions is true if the listener checks conditional writes. An older release would ignore the
+	// record headers that hold the condition, and write unconditionally.
 	Conditions bool
 	// Peer is the responder's introduction. It is nil for Apache Kafka.
 	Peer *Introduction
@@ -45,7 +46,8 @@ func (v Versions) Of(key int16) (Range, bool) {
 	return r, ok
 }
 
-// Pick returns the newest version between lowest and highest that both sides support.
+// Pick returns the newest version of a request that the peer supports between lowest and highest. It
+// reports false if there is none.
 func (v Versions) Pick(key, lowest, highest int16) (int16, bool) {
 	r, ok := v.ranges[key]
 	version := min(highest, r.Max)
