@@ -15,7 +15,7 @@ import (
 // modules to the binary.
 type exposition struct {
 	w    io.Writer
-	last string // name of the family being written
+	last string // name of the last metric written, so that its HELP and TYPE lines appear only once
 }
 
 func (e *exposition) head(name, kind, help string) {
@@ -150,7 +150,7 @@ func (s *sampled) read() window {
 	return window{since: a.since, count: a.count + b.count, sum: a.sum + b.sum, worst: max(a.worst, b.worst)}
 }
 
-// avg and max are NaN while there is no value, as in Kafka.
+// avg returns the mean of the values. Like max, it returns NaN if there are none, as Kafka does.
 func (s *sampled) avg() float64 {
 	w := s.read()
 	return w.sum / w.count // 0/0 is NaN
@@ -170,5 +170,6 @@ func (s *sampled) rate() float64 {
 	return w.sum / max(time.Since(w.since), time.Second).Seconds()
 }
 
-// share returns the fraction of time that the values, which are seconds, add up to.
+// share treats the values as durations in seconds, and returns the fraction of the elapsed time that
+// they add up to.
 func (s *sampled) share() float64 { return min(s.rate(), 1) }

@@ -31,7 +31,7 @@ type Member interface {
 	View() *published.View
 	// Ready reports whether the member can serve clients, and if not, why.
 	Ready() (bool, string)
-	// Now returns the time on the clock of the views.
+	// Now returns the current time on the monotonic clock that the instants in a View refer to.
 	Now() raft.Instant
 	// Queued returns the number of events waiting for the loop.
 	Queued() int
@@ -48,7 +48,7 @@ type Member interface {
 	Disk() status.Disk
 	// Ask passes an event to the Raft core and waits for its result. It fails if the member stops first.
 	Ask(ctx context.Context, id raft.RequestID, event raft.Event) (any, error)
-	// Trace returns a copy of the leader's trace.
+	// Trace returns a copy of the timings of the recent appends that this member handled as the leader.
 	Trace(ctx context.Context) (*Trace, error)
 }
 
@@ -60,7 +60,7 @@ type Handlers struct {
 	Metrics *Metrics
 	Log     *slog.Logger
 	Level   *slog.LevelVar     // nil disables /v1/loglevel
-	Dial    transport.DialFunc // for the status of other members
+	Dial    transport.DialFunc // connects to other members to get their status
 
 	around around
 }
@@ -152,7 +152,7 @@ func decode(w http.ResponseWriter, r *http.Request, into any) error {
 	return nil
 }
 
-// askLeader passes an event to the core and returns its result. If this member is not a running
+// askLeader passes an event to the Raft core and returns its result. If this member is not a running
 // leader, it writes an error response or a redirect and reports false.
 func askLeader[T any](s *Handlers, w http.ResponseWriter, r *http.Request, id raft.RequestID, event raft.Event) (answer T, ok bool) {
 	v := s.View()
@@ -202,5 +202,5 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.WriteHeader(code)
 	encoder := json.NewEncoder(w)
 	encoder.SetIndent("", "  ")
-	_ = encoder.Encode(v) // the client is gone
+	_ = encoder.Encode(v) // fails only if the client has disconnected
 }

@@ -19,17 +19,17 @@ import (
 
 // Metrics holds the member's counters and histograms. Gauges are read from the view at scrape time.
 type Metrics struct {
-	Fsync  histogram // one flush of the log
-	Append histogram // a client's append, from its arrival in the loop to its response
+	Fsync  histogram // duration of each flush of the log
+	Append histogram // duration of each append, from its arrival in the loop to its response
 
 	Idle          sampled // seconds that the loop was idle
 	CommitLatency sampled
-	election      sampled // milliseconds
-	fetched       sampled // records
-	appended      sampled // records
+	election      sampled // duration of each election, in milliseconds
+	fetched       sampled // number of records appended as a follower
+	appended      sampled // number of records appended as the leader
 
-	Requests           RequestCounts // by listener
-	ClientErrors       RequestCounts // by error
+	Requests           RequestCounts // requests received, labeled by listener
+	ClientErrors       RequestCounts // error responses to clients, labeled by error name
 	DroppedBatches     atomic.Uint64
 	RejectedBatches    atomic.Uint64
 	RefusedConnections atomic.Uint64
@@ -41,11 +41,13 @@ type Metrics struct {
 	KeyConflicts       atomic.Uint64
 	Rollbacks          atomic.Uint64
 	LateTicks          atomic.Uint64
-	handoffs           atomic.Uint64 // completed with this member as the old leader
+	handoffs           atomic.Uint64 // successful handoffs in which this member was the old leader
 
 	Jobs jobTimes
 
-	electionSince raft.Instant // owned by the loop: when the member became Prospective or Candidate; 0 if it is neither
+	// electionSince is when the member last became Prospective or Candidate. It is reset to 0 when the
+	// member becomes leader or follower. Only the loop accesses it.
+	electionSince raft.Instant
 }
 
 // Observe updates the metrics from the difference between two views. Only the loop calls it.
@@ -255,7 +257,7 @@ func seconds(ms int64) float64 {
 	return float64(ms) / 1000
 }
 
-// RequestCounts counts requests by a label and kind.
+// RequestCounts counts requests by API key and by one more label, such as the listener.
 type RequestCounts struct {
 	mu sync.Mutex
 	n  map[requestKind]uint64

@@ -49,8 +49,8 @@ func servePage(w http.ResponseWriter, _ *http.Request) {
 }
 
 const (
-	aroundAge     = 900 * time.Millisecond // cache lifetime, so that ten open pages cost no more than one
-	aroundTimeout = 800 * time.Millisecond // per member
+	aroundAge     = 900 * time.Millisecond // how long statuses are cached, so that ten open pages cost no more than one
+	aroundTimeout = 800 * time.Millisecond // timeout for getting one member's status
 )
 
 // around caches the status of the other members.

@@ -60,7 +60,7 @@ func (s *Handlers) Status(v *published.View) status.Member {
 		Access:          s.Access(),
 	}
 	if v.Groups.Restored != nil {
-		_ = json.Unmarshal(v.Groups.Restored, &m.Restored) // only a restore writes this record
+		_ = json.Unmarshal(v.Groups.Restored, &m.Restored) // only a restore writes this JSON, so it is valid
 	}
 	return m
 }

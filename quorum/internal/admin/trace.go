@@ -12,8 +12,9 @@ import (
 // traceLength is how many appends a leader remembers.
 const traceLength = 1000
 
-// Trace records when the recent appends of one epoch passed each stage. Appends pass most stages in
-// batches, so each stage records only the offset it has reached and when. list joins the two.
+// Trace records when the recent appends of one epoch passed each stage: appended, sent to a voter,
+// fsynced and committed. Many appends pass a stage together, so a stage records only the offsets it
+// has reached and when. The method list matches each append to those times by its offset.
 type Trace struct {
 	appends                            ring[tracedAppend]
 	appended, sent, fsynced, committed step
@@ -36,7 +37,7 @@ func (r *ring[T]) add(v T) {
 	r.added++
 }
 
-// all returns them, the oldest first.
+// all returns the values in the ring, the oldest first.
 func (r *ring[T]) all() []T {
 	if r.added <= traceLength {
 		return r.values[:r.added]
@@ -62,8 +63,9 @@ func (s *step) reach(end int64, now raft.Instant) {
 	}
 }
 
-// passed returns how long after its arrival the append passed a stage. The result is negative if that
-// is no longer recorded, or if it happened earlier because the producer retried a batch.
+// passed returns how long after its arrival the append passed the stage whose history is rises. The
+// result is negative if the history no longer covers the append. It is also negative for a retried
+// batch whose first attempt had already passed the stage.
 func (a tracedAppend) passed(rises []rise) status.Duration {
 	i := sort.Search(len(rises), func(i int) bool { return rises[i].to > a.offset })
 	if i == len(rises) || rises[i].from > a.offset {
