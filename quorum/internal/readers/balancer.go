@@ -16,11 +16,13 @@ const (
 	// checkEvery is how often the placement of a reader is reconsidered. It also keeps a reader from bouncing between
 	// two members whose pools differ.
 	checkEvery = 3 * time.Second
-	// movesPerSecond limits rebalancing, so that the counts in the pool keep up with it.
+	// movesPerSecond limits how many readers a member moves to even out the load, so that the reader
+	// counts in the pool do not fall far behind.
 	movesPerSecond = 100
 
-	// A client that fetches again within returnWindow of a redirect cannot follow redirects, or could not reach the
-	// target. It is served here for holdMin, doubling up to holdMax, before the next attempt.
+	// A client that fetches here again within returnWindow of a redirect cannot follow redirects, or could
+	// not reach the target. This member then serves it for a while before it redirects it again. That time
+	// starts at holdMin and doubles with each return, up to holdMax.
 	returnWindow = 12 * time.Second // longer than the Java client's connection timeout
 	holdMin      = 3 * time.Second
 	holdMax      = 4 * time.Minute
@@ -34,7 +36,7 @@ type Balancer struct {
 	mu       sync.Mutex
 	capacity int
 	conns    map[any]*reader
-	count    int // conns that are served here
+	count    int // how many of the connections in conns are served by this member
 	pool     pool
 
 	moves      int // readers moved since movesSince
@@ -45,7 +47,7 @@ type reader struct {
 	served     bool
 	redirected bool        // the last Fetch was redirected
 	to         raft.NodeID // target of the last redirect
-	refreshed  bool        // the last Fetch got Refresh
+	refreshed  bool        // the last Fetch was answered with the action Refresh
 	lastFetch  raft.Instant
 	nextCheck  raft.Instant
 	hold       time.Duration
@@ -59,7 +61,7 @@ func New(self raft.NodeID, mode config.ReadReplicas, capacity int) *Balancer {
 // Fetch describes a consumer's Fetch.
 type Fetch struct {
 	Conn    any    // identifies the connection; must be comparable
-	Rack    string // client.rack
+	Rack    string // the consumer's client.rack
 	Movable bool   // the response may name a preferred read replica
 	// Blind is set if the client would stall on a redirect to a member that is missing from its cached metadata.
 	Blind   bool
@@ -72,7 +74,7 @@ type Action uint8
 // The actions.
 const (
 	Serve    Action = iota
-	Redirect        // to Decision.To
+	Redirect        // send the client to the member Decision.To
 	Refresh         // make the client refresh its metadata; its next Fetch is redirected
 	Refuse          // this member is full, and the reader cannot go elsewhere
 )
@@ -101,7 +103,9 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		r.nextCheck = now.Add(r.hold)
 	case r.redirected:
 		r.hold = 0
-	case r.hold > 0 && b.pool.index(r.to) < 0: // the target was at fault
+	// The client came back because its target had failed, as the pool now shows. Allow another redirect at
+	// once.
+	case r.hold > 0 && b.pool.index(r.to) < 0:
 		r.hold, r.nextCheck = 0, now
 	}
 	r.lastFetch = now
@@ -146,7 +150,7 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	leads, arrived := b.self == b.pool.leader, !r.served && !r.refreshed
 	r.nextCheck = now.Add(checkEvery)
 	if arrived && !leads && !mustLeave {
-		return raft.None // another member has just chosen this one
+		return raft.None // another member has just sent the reader here, so keep it
 	}
 	best, ok := b.best(now, f)
 	if !ok {
@@ -157,7 +161,7 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	case mustLeave, leads && best.rank < ownRank:
 		return best.id
 	case best.id == b.pool.leader:
-		return raft.None // the leader has other work
+		return raft.None // do not move readers to the leader just to even out the load
 	case best.rank < ownRank, best.rank == ownRank && best.isDueFrom(b.count):
 		if b.mayMove(now) {
 			return best.id
@@ -181,11 +185,12 @@ type choice struct {
 	rank    int
 	readers int
 
-	members, total int // all members of that rank with free capacity, and their readers
+	members, total int // the number of members of that rank with free capacity, and their total readers
 }
 
-// isDueFrom reports whether a member of the same rank with that many readers should give one up. Differences below a
-// tenth of the mean are not worth a new connection.
+// isDueFrom reports whether this member, which has the given number of readers and the same rank as c,
+// should move one reader to c. It should if it has more readers than the mean, and clearly more than
+// c. A difference below 2 plus a tenth of the mean is not worth a new connection.
 func (c choice) isDueFrom(readers int) bool {
 	mean := float64(c.total+readers) / float64(c.members+1)
 	return float64(readers) > mean && readers-c.readers >= 2+int(mean/10)
@@ -213,8 +218,8 @@ func (b *Balancer) best(now raft.Instant, f Fetch) (best choice, ok bool) {
 
 const never = 100 // the rank of a member that gets no readers
 
-// rank orders the members for a reader in the given rack; lower is better. Without observers the leader is preferred
-// to a follower, which learns of each commit later.
+// rank returns how suitable member m is for a reader in the given rack; lower is better. Other things
+// being equal, the leader ranks before the other voters, which learn of each commit later.
 func (b *Balancer) rank(m Member, rack string) int {
 	observer, near, leader := !m.Voter, rack != "" && m.Rack == rack, m.ID == b.pool.leader
 	var preferred []bool

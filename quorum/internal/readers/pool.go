@@ -19,11 +19,14 @@ type Member struct {
 const (
 	// reportDelay is the longest time until a redirected reader shows in its new member's count.
 	reportDelay = 3 * time.Second
-	// listedAfter is how long it takes until the metadata of every member lists a new one.
+	// listedAfter is how long it takes until a new member appears in the Metadata responses of all
+	// members.
 	listedAfter = 2 * time.Second
-	// newFor is twice the time for which clients cache metadata by default.
+	// newFor is how long after joining the pool a member may be missing from a client's cached metadata.
+	// It is twice the time for which clients cache metadata by default.
 	newFor = 10 * time.Minute
-	// departedFor exceeds the 30 minutes for which franz-go keeps a preferred read replica.
+	// departedFor is how long Departed lists a member that has left the pool. It exceeds the 30 minutes
+	// for which franz-go keeps a preferred read replica.
 	departedFor = 35 * time.Minute
 )
 
@@ -31,15 +34,16 @@ type pool struct {
 	epoch    raft.Epoch
 	leader   raft.NodeID
 	members  []entry
-	departed map[raft.NodeID]raft.Instant // members that had readers when they left the pool
+	departed map[raft.NodeID]raft.Instant // when each member that still had readers left the pool
 }
 
-// entry is a Member plus the readers that were sent there since its count last changed.
+// entry is a member of the pool. Its field sent counts the readers that were redirected to the member
+// since its reported count last changed, and that the count therefore does not include yet.
 type entry struct {
 	Member
-	since  raft.Instant // when it joined the pool
+	since  raft.Instant // when the member joined the pool
 	sent   int
-	sentAt raft.Instant // when the first of those readers was sent
+	sentAt raft.Instant // when the first of the readers counted in sent was redirected
 }
 
 func (e *entry) readers(now raft.Instant) int {
@@ -73,12 +77,14 @@ func (p *pool) addSent(now raft.Instant, id raft.NodeID) {
 	e.sent++
 }
 
-// SetPool replaces the pool. Call it with no members when the epoch changes, so that no reader is moved on old facts.
+// SetPool replaces the pool. Call it with no members when the epoch changes, so that no reader is
+// moved because of an outdated pool.
 func (b *Balancer) SetPool(now raft.Instant, epoch raft.Epoch, leader raft.NodeID, members []Member) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	old := b.pool
-	if old.epoch != epoch || old.departed == nil { // a new epoch takes all clients back to the leader
+	// Forget the old pool in a new epoch, because all clients then go back to the leader.
+	if old.epoch != epoch || old.departed == nil {
 		old = pool{departed: map[raft.NodeID]raft.Instant{}}
 	}
 	b.pool = pool{epoch: epoch, leader: leader, departed: old.departed}
