@@ -8,15 +8,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// admin changes the voters over the network, as a user or the operator would. A careful admin makes
-// one change at a time and rereads the quorum after each. A rash admin sends several changes to random
-// members.
+// admin changes the voters over the network, as a user or the operator would. The method careful makes
+// one change at a time, based on the leader's current voter set. The method rash sends several changes
+// at once to random members.
 type admin struct {
 	w     *world
 	host  int
 	dice  dice
 	peers []*caller
-	busy  bool // the careful admin waits for a response
+	busy  bool // a change that the method careful has sent still awaits its response
 }
 
 func newAdmin(w *world, host int) *admin {
@@ -27,7 +27,8 @@ func newAdmin(w *world, host int) *admin {
 	return a
 }
 
-// careful makes the next change toward the planned number of voters, all with intact disks.
+// careful sends the leader one voter change, and reports whether it did. The changes aim at the
+// planned number of voters, all with intact disks.
 func (a *admin) careful() bool {
 	leader := a.w.leader()
 	if leader == nil || a.busy {
@@ -42,8 +43,9 @@ func (a *admin) careful() bool {
 	return true
 }
 
-// next chooses a careful change: remove a voter that lost its disk, add a spare, or replace a random
-// voter, possibly the leader.
+// next chooses the change that the method careful sends. It removes a voter that has lost its disk, or
+// else adds a voter if there are too few. Otherwise it adds or removes one at random, and may remove
+// the leader.
 func (a *admin) next(leader *member) raft.Request {
 	set := a.w.votersOf(leader)
 	for _, v := range set {
@@ -95,7 +97,8 @@ func (a *admin) addition(set raft.VoterSet) raft.Request {
 	return nil
 }
 
-func (a *admin) removal(v raft.Voter) raft.Request { return raft.RemoveRaftVoterRequest{Voter: v.Key} } // without a cluster id, like Kafka's tool
+// removal returns a request to remove v. Like the request of Kafka's tool, it has no cluster id.
+func (a *admin) removal(v raft.Voter) raft.Request { return raft.RemoveRaftVoterRequest{Voter: v.Key} }
 
 // rash sends several changes to random members at once.
 func (a *admin) rash() bool {
@@ -153,8 +156,9 @@ func (a *admin) claimFalseLeader(d dice, to *member) bool {
 	return true
 }
 
-// misleads reports whether such a request has reached a member that cannot detect it, because it has
-// lost its disk meanwhile.
+// misleads reports whether x is a false claim from claimFalseLeader that m could not recognize as
+// false. That happens if m has lost its disk since the claim was sent, and so no longer knows the
+// leader of that epoch.
 func (m *member) misleads(x *exchange) bool {
 	var epoch raft.Epoch
 	switch r := x.payload.(type) {
@@ -168,16 +172,17 @@ func (m *member) misleads(x *exchange) bool {
 	return x.conn.dialer >= len(m.w.members) && (m.seen.epoch < epoch || m.seen.epoch == epoch && m.seen.leader == raft.None)
 }
 
-// asked is a voter set that an administrator has requested. It may appear in the leader's log until
-// the given time.
+// asked is the voter set that would result from a change that the admin has requested. The set may
+// appear in the leader's log at any time up to the field until.
 type asked struct {
 	set   raft.VoterSet
 	until time.Duration
 }
 
-// vetVoterChange checks a voter change that arrives at a leader. A change is the administrator's mistake if
-// it would leave no majority with intact disks or, after healing, no healed majority. The quorum
-// cannot detect that, so the simulation rejects it. Other changes are recorded.
+// vetVoterChange screens a voter change before it reaches the leader m. It returns a refusal if the
+// change would leave no majority with intact disks or, after healing, no healed majority. That is an
+// administrator's mistake, which the quorum cannot detect. Otherwise it records the resulting voter
+// set in w.asked and returns nil.
 func (w *world) vetVoterChange(m *member, change raft.Request) (refusal raft.Response) {
 	set := w.votersOf(m)
 	switch r := change.(type) {

@@ -25,7 +25,7 @@ const (
 	split                         // the members are partitioned into two groups
 	slowLink                      // one direction between two members is slow
 	reset                         // connections are reset
-	crashAtDisk                   // a process dies, or its machine loses power, between two calls on its disk
+	crashAtDisk                   // a process crashes, or its machine loses power, between two file system calls
 	failSync                      // an fsync fails
 	slowDisk                      // fsyncs of one member take long
 	loseObserver                  // an observer loses its disk and comes back under a new directory id
@@ -36,10 +36,10 @@ const (
 	changeVoters                  // an administrator adds or removes one voter at a time
 	changeRashly                  // an administrator requests several changes at once
 	upgrade                       // kraft.version is raised from 0 to 1
-	slowDisks                     // all fsyncs of most members are slow, including blocking ones
+	slowDisks                     // most members get slow fsyncs, including the fsyncs that block the process
 	misroute                      // a host name resolves wrongly for a while, on one host or on all
 	readdress                     // a member restarts and advertises a different, possibly wrong address
-	falseClaim                    // a request names a second leader for an epoch
+	falseClaim                    // a forged request names the wrong leader for a member's current epoch
 	rollBack                      // a voter's disk is rolled back, as when a backup is restored
 	bitRot                        // a bit flips in a file of a member, running or not; one member at a time
 	skipped                       // never drawn; marks the end of the list

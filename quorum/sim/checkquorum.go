@@ -9,13 +9,14 @@ import (
 
 // checkQuorum is the oracle's own record of when a leader last received requests from its voters.
 type checkQuorum struct {
-	voters *batch         // the voter set that heard refers to
-	heard  []raft.Instant // by index in that set
-	since  raft.Instant   // when a majority was last seen, excluding the current event
-	next   raft.Instant   // the same, including the current event
+	voters *batch         // the batch with the voter set that the field heard is indexed by
+	heard  []raft.Instant // for each voter, when the leader last received a request from it
+	since  raft.Instant   // when the leader last heard from a majority, before the current event
+	next   raft.Instant   // like the field since, but including the current event
 }
 
-// begin starts a full check-quorum window for a new leader or a new voter set.
+// begin restarts the check-quorum timeout for a new leader or a new voter set, as if all voters had
+// just been heard.
 func (f *checkQuorum) begin(m *member, set raft.VoterSet) {
 	now := m.clock.read(m.w.now)
 	*f = checkQuorum{voters: m.disk.log.newestSet(), heard: make([]raft.Instant, len(set)), since: now, next: now}
@@ -44,8 +45,9 @@ func (f *checkQuorum) onRequest(m *member, from raft.ReplicaKey) {
 	f.next = max(f.next, last[len(last)-set.Majority()])
 }
 
-// checkLeadership detects a leader that keeps leading without a majority. Slow disks lengthen the
-// limit.
+// checkLeadership detects a leader that keeps leading although it has not heard from a majority for
+// 1.5 fetch timeouts. Slow fsyncs extend that limit, and plans with the fault slowDisks are not
+// checked.
 func (o *oracle) checkLeadership(m *member) {
 	f := &m.seen.checkQuorum
 	if f.heard == nil || f.voters != m.disk.log.newestSet() {

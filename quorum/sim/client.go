@@ -13,29 +13,33 @@ import (
 
 // client behaves like an ordinary Kafka client. It finds the leader, appends with a producer id, and
 // retries unacknowledged appends in order. Every fourth client has no producer id and never retries.
-// Sometimes it reads a key: it asks the leader for the latest offset, which is a barrier, and reads up
-// to that offset from any member.
+// Sometimes a client reads a key. It first asks the leader for the latest offset, a request that acts
+// as a read barrier, and then reads up to that offset from any member.
 type client struct {
 	w    *world
 	id   int
 	host int
 	dice dice
 
-	peers      []*caller
-	leader     search // the search for the leader that appends use
-	asked      search // the same for reads; a client that only reads learns of a new leader later
+	peers  []*caller
+	leader search // finds the leader for appends
+	// asked finds the leader for reads. It is separate from the field leader, so that reads may still go to an
+	// old leader, like those of a client that never appends.
+	asked      search
 	idempotent bool
-	producer   int64 // -1: none yet
+	producer   int64 // its producer id; -1: none yet
 	sequence   int32
 	lastValue  string // the first value of its latest batch
 	asking     bool   // a request for a producer id is in flight
 	next       int    // number of the next append
 	window     []*appendOp
-	round      int  // counts resends of the window; from an older round, only successful responses are used
-	resending  bool // the window is about to be sent again
-	reading    *readOp
-	closed     bool      // it starts no new operations
-	probe      *appendOp // the append that shows that the healed quorum is live
+	// round counts how often the unacknowledged appends in window were sent again. The client ignores errors
+	// in responses to an earlier round.
+	round     int
+	resending bool // the appends in window are about to be sent again
+	reading   *readOp
+	closed    bool      // it starts no new operations
+	probe     *appendOp // the append that tests whether the quorum commits again after healing
 
 	// The client's read position, and the values read so far.
 	position int64
@@ -45,9 +49,9 @@ type client struct {
 // clientCall is a client's request in flight.
 type clientCall struct {
 	what      string
-	operation any           // *appendOp or *readOp, if it serves one
-	offset    int64         // of a read
-	sent      time.Duration // of an append
+	operation any           // the *appendOp or *readOp that the request belongs to, if any
+	offset    int64         // for a Fetch: the offset that it reads from
+	sent      time.Duration // for an append: when this attempt was sent
 	event     func(raft.RequestID) replica.Event
 }
 
@@ -61,8 +65,8 @@ type appendOp struct {
 	previous string // the first value of the producer's previous batch
 	raw      []byte // the batch as the client encoded it
 	called   time.Duration
-	floor    int64   // the highest offset that any client had seen when the append began; its own must be higher
-	acked    int     // acknowledgements sent by members
+	floor    int64   // history.floor when the append began; the append must not get a lower offset
+	acked    int     // how often members have acknowledged it
 	update   *update // set for an updater's batch
 }
 
@@ -75,7 +79,7 @@ type readOp struct {
 	key      string
 	called   time.Duration
 	floor    int64
-	latest   int64 // the barrier's result; -1 until it arrives
+	latest   int64 // the leader's latest offset, up to which the client must read; -1 until known
 	attempts int
 	done     func() // called after a successful read, if not nil
 }
@@ -111,14 +115,15 @@ func (c *client) nextOperation() {
 	c.w.in(c.dice.about(c.w.plan.think), c.nextOperation)
 }
 
-// mayAppend reports whether one more append may be in flight. The limit counts from the oldest
-// unacknowledged append, because a leader remembers only a producer's last five batches, and a retry
-// must be among them.
+// mayAppend reports whether the client may start another append. The limit on appends in flight counts
+// from the oldest unacknowledged one, because a leader remembers only a producer's last five batches,
+// and recognizes a retry only among those.
 func (c *client) mayAppend() bool {
 	return len(c.window) == 0 || c.idempotent && c.next-c.window[0].number < c.w.plan.window
 }
 
-// call sends a request to a member. then gets nil if there was no response.
+// call sends a request to a member, and passes the response to the callback then, or nil if there was
+// none.
 func (c *client) call(to int, call clientCall, then func(answer any)) {
 	c.peers[to].call(call, func(answer any, _ raft.Failure) { then(answer) })
 }
@@ -263,7 +268,8 @@ func (c *client) askLatest(op *readOp) {
 	})
 }
 
-// catchUp reads from any member, including observers, up to the barrier's offset.
+// catchUp reads from any member, including observers, until the client's position has reached
+// op.latest.
 func (c *client) catchUp(op *readOp) {
 	if c.position >= op.latest {
 		c.reading = nil
@@ -290,7 +296,8 @@ func (c *client) catchUp(op *readOp) {
 				c.view[kv.key] = kv.value
 			}
 			if b.BaseOffset > c.position || int64(b.Count) < b.NextOffset()-b.BaseOffset {
-				// A compacted record has a newer one, which may be beyond the barrier's offset.
+				// Compaction has dropped records here. The newer records that replaced them may be beyond op.latest,
+				// so read on to the high watermark to get a consistent view.
 				op.latest = max(op.latest, r.HighWatermark)
 			}
 			c.position = b.NextOffset()
@@ -334,7 +341,9 @@ func records(raw []byte) iter.Seq2[int, keyValue] {
 // checkSequenceGap checks a member's response that a batch is out of order. Clients treat that as data
 // loss, so the response is wrong if the previous batch was committed before this one was sent.
 func (o *oracle) checkSequenceGap(m *member, call clientCall, op *appendOp) {
-	_, duplicate := o.values[op.values[0]] // it may be older than the batches that a leader remembers
+	// A retry of a committed batch may be rejected, because it may be older than the batches that a leader
+	// remembers.
+	_, duplicate := o.values[op.values[0]]
 	if p, committed := o.values[op.previous]; committed && p.at < call.sent && !duplicate {
 		o.w.violate("RejectedForCause", "node %d rejects %s as out of order, although its predecessor is committed at offset %d",
 			m.id, call.what, p.offset)

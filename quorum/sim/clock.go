@@ -11,7 +11,7 @@ import (
 type clock struct {
 	origin time.Duration // simulation time when the process started
 	base   raft.Instant  // the clock's value at that time
-	ppm    int64         // its rate; 1,000,000 is exact
+	ppm    int64         // its speed in millionths of simulation time; 1,000,000 is exact
 }
 
 // read returns the clock's value at a simulation time.

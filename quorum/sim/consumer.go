@@ -19,10 +19,11 @@ type team struct {
 	names  map[string]bool // the member ids assigned so far; each must be unique
 	// acked is the highest offset whose commit was acknowledged, or -1. No consumer may resume before it.
 	acked int64
-	// late holds the offsets of commits that arrived after their consumer had timed out. As in Kafka, the last
-	// commit to arrive wins within a generation, so such a commit can overwrite a later one.
+	// late holds the offsets of commit requests that reached the coordinator after the consumer had given
+	// up on them. As in Kafka, the last commit to arrive wins within a generation, so a late commit may
+	// move the offset back.
 	late    map[int64]bool
-	told    int32 // the newest generation with an assigned owner; commits of older generations must fail
+	told    int32 // the newest generation that has assigned the partition; older ones must not commit
 	commits int
 	moves   int
 }
@@ -32,14 +33,14 @@ type team struct {
 type consumer struct {
 	team       *team
 	dice       dice
-	quick      []*caller // by member index: for requests with an immediate response
-	patient    []*caller // for requests that wait for other consumers
+	quick      []*caller // by member index: connections with a short timeout, for most requests
+	patient    []*caller // the same with a longer timeout, for Join and Sync, which wait for other consumers
 	at         int       // index of the member that it believes to be the coordinator
 	id         string
-	generation int32 // with KIP-848, the member epoch
+	generation int32 // the group's generation or, with KIP-848, the member epoch
 	owns       bool
 	returns    bool  // KIP-848 only: the consumer has yet to report that it released the partition
-	position   int64 // -1: not known yet
+	position   int64 // the offset that it last fetched or committed; -1: not fetched yet
 	closed     bool
 	turns      int // incremented on each rejoin, to cancel older callbacks
 }
@@ -259,7 +260,7 @@ func (c *consumer) poll() {
 // proceed chooses the consumer's next action after a heartbeat.
 func (c *consumer) proceed() {
 	leaves := 0.02
-	if c.team.w.plan.newer { // in this protocol the partition moves only when its owner leaves
+	if c.team.w.plan.newer { // leave more often, because with KIP-848 a joining member does not move the partition
 		leaves = 0.06
 	}
 	switch {
@@ -281,7 +282,7 @@ func (c *consumer) proceed() {
 
 func (c *consumer) rest() { c.later(c.dice.about(300*time.Millisecond), c.poll) }
 
-// later schedules do, but skips it if the consumer has rejoined or closed by then.
+// later runs the function do after a delay, unless the consumer has rejoined or closed by then.
 func (c *consumer) later(after time.Duration, do func()) {
 	turn := c.turns
 	c.team.w.in(after, func() {

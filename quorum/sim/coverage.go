@@ -1,7 +1,8 @@
 package sim
 
-// coveragePoint is a situation that a run may reach. Clean seeds prove nothing about a situation that
-// they never reach, so TestEverythingHappens requires each of them.
+// coveragePoint is a rare situation that a run may reach, and that the simulation counts. Passing
+// seeds prove nothing about a situation that they never reach, so TestEverythingHappens requires each
+// of them to occur.
 type coveragePoint int
 
 const (
@@ -9,52 +10,54 @@ const (
 	diverging                      // a leader told a follower where their logs diverge
 	preVoteRefused
 	voteRefused
-	votedTwiceAsked    // a second candidate of an epoch was refused by a voter that had voted
-	candidateRestarted // a process found its own vote in quorum-state
-	leaderRestarted    // a process found itself as leader in quorum-state
-	tornTail           // recovery truncated a torn tail
+	votedTwiceAsked    // a voter refused a candidate because it had voted for another one in that epoch
+	candidateRestarted // a member restarted as a candidate, because quorum-state held its vote for itself
+	leaderRestarted    // a member restarted with a quorum-state that named it as the leader
+	tornTail           // crash recovery cut a partly written batch off the end of the log
 	handoffSucceeded
 	handoffAborted
 	handoffRefused
 	ackedByOldLeader // a former leader acknowledged an append
 	barrierAnswered
-	barrierRefused // the leader was deposed while a barrier waited
+	barrierRefused // a leader was deposed while a client's request for the latest offset was waiting
 	notAvailable   // a client asked for an offset that is not known to be committed yet
-	appendRepeated // a retry found its original in the log
-	appendTimedOut // REQUEST_TIMED_OUT
-	diedInside     // a process died between two calls on its disk
+	appendRepeated // a retried append was recognized as a duplicate, and acknowledged again
+	appendTimedOut // a leader answered an append with REQUEST_TIMED_OUT
+	diedInside     // a process crashed while it handled an event, between two file system calls
 	fsyncFailed
 	stoppedGracefully
 	segmentRolled
-	belowReserve      // a member's free space is below its reserve
-	appendWithoutRoom // an append is rejected because the disk is below its reserve
-	flushedTooLate    // an fsync was reported after a truncation
+	belowReserve      // a member's free disk space fell below the reserve that it tries to keep
+	appendWithoutRoom // a leader rejected an append for lack of disk space
+	flushedTooLate    // a member truncated its log between starting an fsync and learning its result
 	changeGranted     // a voter was added or removed
 	changeRefused
-	leaderRemoved // the removed voter was the leader
-	ledAsNonVoter // a leader continued after its own removal was appended
-	upgraded      // kraft.version went to 1
-	setUndone     // a truncation undid a voter set
+	leaderRemoved // a leader committed its own removal from the voter set
+	ledAsNonVoter // a leader kept leading after it had appended its own removal from the voter set
+	upgraded      // a leader raised kraft.version from 0 to 1
+	setUndone     // a log truncation removed a voter set record, so the previous set applied again
 	snapshotMade
-	logCleaned         // the log was deleted up to a snapshot
-	snapshotOffered    // a download begins
-	downloadDropped    // a download was abandoned
-	snapshotInstalled  // a download was installed
-	compactedRead      // a client read compacted records
-	votedInAgain       // a node that lost its disk is a voter again with its new disk
-	keepAliveSent      // a voter sent a keep-alive Fetch during a flush
-	noRoomForEpoch     // a member has no space to start an epoch
-	votedWithoutRoom   // a member without space to start an epoch voted
-	voteNotSynced      // an fsync of quorum-state failed
-	upgradeUndone      // a truncation undid a kraft.version upgrade
-	ballastReleased    // a write used the ballast's space
-	nobodyElectable    // a disk was lost during a voter change, and no remaining log can win an election
-	notAuthorized      // a member exited because its leader's name led to a listener that denies access
-	rolledBack         // a voter's disk lost records in a rollback
-	rotFound           // a running member exited because of a flipped bit
-	logQuarantined     // a member replaced its corrupt log with an empty one
-	truncatedBesideJob // the log was truncated while a job was between two reads
-	coveragePoints     = int(truncatedBesideJob) + 1
+	logCleaned        // a member deleted log segments that a snapshot covers
+	snapshotOffered   // a follower began to download the leader's snapshot
+	downloadDropped   // a follower abandoned a snapshot download
+	snapshotInstalled // a follower replaced its log with a downloaded snapshot
+	compactedRead     // a client read a part of the log from which compaction had removed records
+	votedInAgain      // a node that had lost its disk was added as a voter again, with its new disk
+	keepAliveSent     // a voter fetched from its synced offset to stay in contact during a slow fsync
+	noRoomForEpoch    // a member's disk was too full for it to start an epoch as the leader
+	votedWithoutRoom  // a member whose disk was too full to start an epoch voted for another member
+	voteNotSynced     // an fsync of quorum-state failed
+	upgradeUndone     // a log truncation removed the record that had raised kraft.version
+	ballastReleased   // a member freed its ballast file, which reserves space for writes on a full disk
+	nobodyElectable   // a disk was lost during a voter change, and no remaining log can win an election
+	notAuthorized     // a member exited because its leader's address led to a listener that denies access
+	rolledBack        // a voter lost records because its disk was replaced with an older copy
+	rotFound          // a running member exited because it found a flipped bit in its files
+	logQuarantined    // a member replaced its corrupt log with an empty one
+	// truncatedBesideJob means that a member truncated its log while one of its background jobs, such as
+	// creating a snapshot, was paused before a disk read (see interleave.go).
+	truncatedBesideJob
+	coveragePoints = int(truncatedBesideJob) + 1
 )
 
 func (k coveragePoint) String() string {

@@ -6,8 +6,9 @@ import (
 	"time"
 )
 
-// dice is a random source for one purpose. Purposes never share one: an extra draw in the network must
-// not change what the clients do, or the smallest code change would invalidate every recorded seed.
+// dice is a random source for one part of the simulation, such as the network or one client. Parts
+// never share a source: an extra draw in the network must not change what the clients do, or the
+// smallest code change would invalidate every recorded seed.
 type dice struct{ *rand.Rand }
 
 func newDice(seed uint64, purpose string) dice {

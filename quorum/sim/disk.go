@@ -22,33 +22,36 @@ type disk struct {
 	mem *vfs.Mem
 	log shadow
 
-	// quorum-state as it was last renamed into place, and as a power failure would leave it.
+	// state is the content of quorum-state as it was last renamed into place. durableState is the content
+	// that would survive a power failure.
 	state, durableState *raft.ElectionState
 	stateSynced         bool                     // the bytes of state are durable, though its directory entry may not be
 	spareSynced         bool                     // the bytes of quorum-state.tmp are durable
-	onState             func(raft.ElectionState) // called with each new durable content
+	onState             func(raft.ElectionState) // called whenever durableState changes
 
-	checkpoints  []raft.OffsetAndEpoch // the completed checkpoints, except the bootstrap checkpoint
+	checkpoints  []raft.OffsetAndEpoch // the checkpoint files in the log directory
 	onCheckpoint func(name string)     // called when a checkpoint is renamed into place
 	covered      func(offset int64) []*batch
 
-	lock io.Closer // held by the running process
+	lock io.Closer // the directory lock that the running process holds
 	cuts int       // batches truncated since the oracle's last check
-	cut  int       // number of truncations
+	cut  int       // the number of truncations that have removed batches
 
 	// Faults that are about to happen.
-	crashIn       int    // the process crashes after this many more modifying calls; 0: never
+	crashIn       int    // the process crashes at the crashIn-th modifying call from now; 0: never
 	failSync      syncOf // the next fsync of this kind fails
-	failed        syncOf // an fsync has failed, so the process must exit
+	failed        syncOf // the kind of fsync that has failed; the process must then exit
 	full          bool   // there is little or no free space
-	hidesFullDisk bool   // FreeSpace reports plenty anyway
+	hidesFullDisk bool   // FreeSpace reports plenty of space even while the disk is full
 
 	syncs int // successful fsyncs
-	// poison holds, for each file whose fsync failed, the position from which the kernel has marked the
-	// pages clean. Another fsync succeeds without writing them, until they are modified again.
+	// poison imitates Linux after a failed fsync. For each such file, it holds the position from which the
+	// data was not written, although the kernel has marked its pages clean. Later fsyncs succeed without
+	// making that data durable, until the process writes it again.
 	poison map[string]int64
 
-	// yield is set while a job runs. It suspends the job, and returns false if the process has died meanwhile.
+	// yield is set while a background job runs as a coroutine (see interleave.go). It suspends the job,
+	// and returns false if the process has died meanwhile.
 	yield func(struct{}) bool
 
 	plant *plant
@@ -71,7 +74,8 @@ const (
 // died is the panic value that crashes a process between two file system calls.
 type died struct{ d *disk }
 
-// change is called before each modifying call, and crashes the process if that is due.
+// change is called before each file system call that modifies the disk. It counts crashIn down, and
+// crashes the process at zero.
 func (d *disk) change() {
 	if d.crashIn > 0 {
 		if d.crashIn--; d.crashIn == 0 {
@@ -88,7 +92,7 @@ func (d *disk) fill(space int64) {
 	if err != nil {
 		panic(err)
 	}
-	d.mem.SetCapacity(plenty - free + max(space, 1)) // 0 would be no limit
+	d.mem.SetCapacity(plenty - free + max(space, 1)) // a capacity of 0 would mean no limit
 	d.full = true
 }
 
@@ -97,7 +101,8 @@ func (d *disk) drain() {
 	d.full = false
 }
 
-// FreeSpace can overstate the free space, as under a quota.
+// FreeSpace returns the free space. If hidesFullDisk is set, it overstates it, as happens under a
+// quota.
 func (d *disk) FreeSpace(name string) (int64, error) {
 	free, err := d.FS.FreeSpace(name)
 	if d.full && d.hidesFullDisk {
@@ -144,7 +149,7 @@ func (d *disk) rescan() {
 		dir := path.Join(dataDir, top)
 		names, err := d.mem.List(dir)
 		if err != nil {
-			continue // a file
+			continue // top is a file, not a directory
 		}
 		for _, name := range names { // sorted: segments in the order of their offsets
 			switch full := path.Join(dir, name); {
@@ -216,7 +221,8 @@ func (d *disk) Create(name string) (vfs.File, error) {
 	d.change()
 	f, err := d.FS.Create(name)
 	if err == nil && isSegment(name) {
-		if base := segmentBase(name); base > d.log.end { // a checkpoint has replaced the log
+		// A segment that starts beyond the log's end means that a checkpoint has replaced the log.
+		if base := segmentBase(name); base > d.log.end {
 			d.log.adopt(d.covered(base))
 		}
 		d.log.create(name)
@@ -328,8 +334,9 @@ func (f *watchedFile) WriteAt(p []byte, off int64) (int, error) {
 	return n, err
 }
 
-// holds reports whether the file already has these bytes at off. Recovery rewrites the last batch
-// group unchanged, in pieces of any size, which affects neither the content nor its durability.
+// holds reports whether the file already has the bytes p at off. Crash recovery writes the last
+// batches of the log again, with the same bytes and in pieces of any size. The shadow log must ignore
+// those writes, because they change neither the content nor its durability.
 func (f *watchedFile) holds(p []byte, off int64) bool {
 	if size, err := f.Size(); err != nil || off+int64(len(p)) > size {
 		return false

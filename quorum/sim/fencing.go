@@ -10,7 +10,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// In a plan with fencing, each process drives a fencing.Guard as package server does. The invariants are:
+// A clone is a process that runs on a copy of another running member's disk. If plan.fencing is set,
+// each process drives a fencing.Guard to detect clones, as package server does. The invariants are:
 //
 //	OnlyClonesAreFenced  no restart, partition or rollback makes a member take itself for a clone
 //	ClonesAreFenced      a clone never takes part in an election (fencing_test.go starts the clones)
@@ -26,7 +27,8 @@ func (h hostAddress) String() string { return fmt.Sprint("host ", int(h)) }
 
 func (m *member) now() raft.Instant { return m.clock.read(m.w.now) }
 
-// applyFencing carries out what the guard has decided, in an event of its own.
+// applyFencing schedules what the member's fencing.Guard has decided: to hold back or release
+// elections and requests, to exit as a clone, or to send the next round of probes.
 func (m *member) applyFencing() {
 	if m.guard == nil {
 		return
@@ -51,7 +53,8 @@ func (m *member) applyFencing() {
 	}
 }
 
-// probeForOriginal starts a round of probes if one is due. Each probe has its own connection.
+// probeForOriginal sends a round of cloneProbe requests if one is due, to find out whether this
+// process is a clone of a running member. Each probe has its own connection.
 func (m *member) probeForOriginal() {
 	guard := m.guard
 	for _, to := range guard.StartRound(m.now()) {
@@ -72,7 +75,8 @@ func (m *member) probeForOriginal() {
 	}
 }
 
-// answerProbe returns the result that the prober derives from this member's response.
+// answerProbe handles a cloneProbe. As a shortcut, it returns the result that the sender would derive
+// from the response.
 func (m *member) answerProbe(x *exchange) fencing.ProbeResult {
 	if x.conn.kind != controller || x.conn.dialer == m.host {
 		return fencing.NoResponse
@@ -110,7 +114,8 @@ func (m *member) callerOf(x *exchange) fencing.Caller {
 	return c
 }
 
-// tagFor returns the tag that a request carries, or nil. It also checks that a clone sends no election request.
+// tagFor returns the extra field that the fencing check adds to a Fetch request, or nil for other
+// requests. It also checks that a clone sends no election request.
 func (m *member) tagFor(r raft.Request) *wire.FetchTag {
 	switch r.(type) {
 	case raft.VoteRequest, raft.EndQuorumEpochRequest:

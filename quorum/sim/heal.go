@@ -11,9 +11,11 @@ import (
 
 // Time limits for a healed quorum, in simulation time.
 const (
-	commitWithin      = 10 * time.Second // a new append commits
-	slowDiskAllowance = 30 * time.Second // added after slow disks: timers stay long until the next fast write of quorum-state
-	convergeWithin    = 10 * time.Second // all logs are equal, and all clients have their answers
+	commitWithin = 10 * time.Second // for a new append to commit
+	// slowDiskAllowance extends commitWithin if the plan has the fault slowDisks. A member lengthens its
+	// timers after a slow write of quorum-state, and shortens them only after the next fast write.
+	slowDiskAllowance = 30 * time.Second
+	convergeWithin    = 10 * time.Second // for all logs to be equal, and all clients to have their responses
 	restFor           = 10 * time.Second // how long the epoch must then stay unchanged
 )
 
@@ -27,9 +29,11 @@ func (w *world) heal() {
 	d := newDice(w.plan.seed, "calm")
 	w.chaotic = false
 	w.loss, w.duplicate = 0, 0
-	p := &w.plan // also make the network and disks fast, so that a member that is far behind can catch up
+	// Also make the network and the disks fast, so that a member that is far behind can catch up.
+	p := &w.plan
 	p.delayMean, p.flushMean, p.flushLate = min(p.delayMean, 2*time.Millisecond), min(p.flushMean, 2*time.Millisecond), min(p.flushLate, 2*time.Millisecond)
-	p.down = min(p.down, 200*time.Millisecond) // a process that still crashes from an earlier fsync failure restarts soon
+	// A process may still exit because of an earlier fsync failure. Make it restart soon.
+	p.down = min(p.down, 200*time.Millisecond)
 	healed := w.chooseHealed(d)
 	w.healed = healed
 	w.names.heal(d)
@@ -52,7 +56,9 @@ func (w *world) heal() {
 		}
 		how := d.IntN(3)
 		if how == 2 && !w.allPreVote() {
-			how = 1 // without pre-vote (KIP-996), a member that cannot receive keeps deposing leaders
+			// Cut it off completely. Without pre-vote (KIP-996), a member that can send but not receive keeps deposing
+			// leaders.
+			how = 1
 		}
 		w.trace.note(w, "node %d is left %s", m.id, [...]string{"dead", "cut off", "deaf"}[how])
 		if how == 0 {
@@ -92,13 +98,15 @@ func (w *world) heal() {
 		limit *= 2
 	}
 	if w.plan.misnamed && !w.allIdentify() {
-		limit *= 2 // members that do not identify themselves take longer to find
+		limit *= 2 // finding the right address takes longer if members do not identify themselves
 	}
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && m.stopping }) {
 		limit += stopTimeout // a member is still stopping, and its log may be needed
 	}
 	if w.plan.fencing {
-		limit += w.plan.fetchTimeout // a voter that starts waits for two rounds of probes if an address is silent
+		// A starting voter probes for a clone of itself before it votes. If an address is silent, that takes two
+		// rounds of half a fetch timeout each.
+		limit += w.plan.fetchTimeout
 	}
 	if w.plan.every[slowDisks] > 0 {
 		limit += slowDiskAllowance
@@ -120,7 +128,8 @@ func (w *world) heal() {
 		}
 		return
 	}
-	// Skip this while a flipped bit is undetected: a removal could leave two voters, one of them corrupt.
+	// Skip the voter change while a flipped bit is not repaired: a removal could leave two voters, one of
+	// them corrupt.
 	if w.plan.every[changeVoters] > 0 && w.rot == nil && !w.checkVoterChangeWorks(healed) {
 		return
 	}
@@ -135,7 +144,9 @@ func (w *world) heal() {
 	}
 	leader := w.leader()
 	if slices.ContainsFunc(w.members, func(m *member) bool { return healed[m.host] && w.lockedOut(m, leader) }) {
-		return // it keeps campaigning, and will raise the quorum's epoch if it is added again
+		// A removed voter in a later epoch keeps campaigning, and raises the quorum's epoch if it is added again.
+		// So the epoch need not stay the same.
+		return
 	}
 	epoch := leader.seen.epoch
 	w.until(w.now + restFor)
@@ -160,7 +171,8 @@ func (w *world) checkVoterChangeWorks(healed []bool) bool {
 		if leader == nil || asking || done {
 			return done
 		}
-		if r, ok := change.(raft.RemoveRaftVoterRequest); change == nil || ok && r.Voter == leader.key { // that voter has become the leader
+		// Choose a change at first, and choose again if the voter to be removed has become the leader.
+		if r, ok := change.(raft.RemoveRaftVoterRequest); change == nil || ok && r.Voter == leader.key {
 			if change = w.admin.sensible(leader, healed); change == nil {
 				done = true // a sole voter, and no member to add
 				return true
@@ -168,7 +180,7 @@ func (w *world) checkVoterChangeWorks(healed []bool) bool {
 		}
 		asking = true
 		w.admin.ask(leader, change, func(code raft.ErrorCode) {
-			// The two errors mean that an earlier attempt succeeded and its response was lost.
+			// DuplicateVoter and VoterNotFound mean that an earlier attempt succeeded and its response was lost.
 			done = code == raft.NoError || code == raft.DuplicateVoter || code == raft.VoterNotFound
 			w.in(200*time.Millisecond, func() { asking = false })
 		})
@@ -198,7 +210,9 @@ func (w *world) lockedOut(m, leader *member) bool {
 // chooseHealed picks a majority of every voter set that may be in effect, and most observers.
 func (w *world) chooseHealed(d dice) []bool {
 	healed := make([]bool, len(w.members))
-	if w.rollback != nil || w.rot != nil { // only one member may have the records that the rolled-back disk lacks
+	// Heal everyone, because the records that a rolled-back or corrupt disk lacks may be on only one other
+	// member.
+	if w.rollback != nil || w.rot != nil {
 		for i := range healed {
 			healed[i] = true
 		}
@@ -225,7 +239,8 @@ func (m *member) restart() {
 	}
 }
 
-// probed sends appends until one that began after healing is acknowledged.
+// probed reports whether an append that client c began after healing has been acknowledged. It is
+// polled, and starts that append as soon as the client can.
 func (w *world) probed(c *client) bool {
 	if c.probe == nil {
 		if c.producer < 0 {
@@ -249,7 +264,7 @@ func (w *world) converged(healed []bool) bool {
 	}
 	switch leader.replica.Status().Handoff.Phase {
 	case raft.HandoffConverging, raft.HandoffPausing, raft.HandoffResigned:
-		return false // requested during the fault phase
+		return false // a handoff from the fault phase is still in progress
 	case raft.HandoffNone, raft.HandoffSucceeded, raft.HandoffAborted, raft.HandoffFailed:
 	}
 	for _, c := range w.clients {

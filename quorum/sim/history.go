@@ -11,8 +11,8 @@ import (
 // history records all operations of the clients. It must be linearizable: each append and each read
 // must appear to happen at one instant between its call and its return.
 type history struct {
-	// floor is the highest offset that any completed operation has seen. Later operations must be beyond
-	// it.
+	// floor is the offset after the last record that any completed operation has seen. An append or a
+	// request for the latest offset that begins later must not get a lower offset.
 	floor      int64
 	operations []porcupine.Operation
 	open       []*appendOp // appends without an outcome
@@ -55,7 +55,8 @@ func (h *history) appended(w *world, op *appendOp, base int64) {
 	h.put(op, int64(w.now))
 }
 
-// put adds the puts of an append. The last one of a key within a batch is the one that counts.
+// put adds an append to the history, as one put operation for each key. If the batch has a key more
+// than once, only its last value counts.
 func (h *history) put(op *appendOp, returned int64) {
 	for i, key := range op.keys {
 		if !slices.Contains(op.keys[i+1:], key) {
@@ -79,7 +80,8 @@ func (h *history) read(c *client, op *readOp, value string) {
 	})
 }
 
-// register is the model for the checker: each key holds the value that was written last.
+// register is the specification of one key for the linearizability check: a get returns the value that
+// was put last.
 var register = porcupine.Model{
 	Init: func() any { return 0 },
 	Step: func(state, input, output any) (bool, any) {

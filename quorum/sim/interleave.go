@@ -7,10 +7,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// A real job runs on its own goroutine, concurrently with the loop. If the plan says so, the
-// simulation runs a job as a coroutine that pauses before each disk read. The replica can then handle
-// events after the job has read the in-memory state and before it reads the file. Package storage
-// holds no lock during a read.
+// In a real member, a background job such as creating a snapshot runs on its own goroutine,
+// concurrently with the event loop. If plan.interleaved is set, the simulation imitates that with a
+// coroutine that pauses before each disk read. The replica can then handle events after the job has
+// read the in-memory state and before it reads the file. Pausing there cannot deadlock, because
+// package storage holds no lock during a read.
 
 // interleave runs a job after a random delay, and calls done with its result.
 func (m *member) interleave(job *replica.Job, done func(error)) {
@@ -47,7 +48,8 @@ func (m *member) interleave(job *replica.Job, done func(error)) {
 	m.scheduleIfAlive(m.w.now+m.io.about(delay/4), resume)
 }
 
-// ReadAt pauses first if a job is reading. After the process has died it fails, which ends the job.
+// ReadAt reads from the file. If the caller is a background job, it first pauses the job so that other
+// events can run. If the process has died meanwhile, it returns an error, which ends the job.
 func (f *watchedFile) ReadAt(p []byte, off int64) (int, error) {
 	if pause := f.d.yield; pause != nil && !pause(struct{}{}) {
 		return 0, syscall.EIO

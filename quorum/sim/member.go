@@ -36,37 +36,37 @@ type member struct {
 	io      dice // the random source of the disk
 
 	powered     bool // the machine is on
-	restored    bool // its disk has been rolled back
+	restored    bool // its disk was rolled back or corrupted, so a leader may report a rollback
 	clone       bool // its disk is a copy of a running member's
 	barred      bool // it is never started again
 	up          bool // the process runs
 	life        int  // counts the processes that have run on this machine
 	pausedUntil time.Duration
-	held        []event       // events that wait for the end of the pause
+	held        []event       // events that are delivered when the pause ends
 	downFor     time.Duration // how long it stays down after a graceful stop
 	slowUntil   time.Duration // until then, fsyncs of the log are slow
 	fsync       time.Duration // extra duration of every fsync, including those that block the process
-	uneven      bool          // fsync is only the mean of that duration
+	uneven      bool          // the field fsync is the mean of a widely varying duration
 	wallOff     time.Duration // the error of its wall clock
 
 	// State of the running process.
 	replica  *replica.Replica
 	guard    *fencing.Guard // nil in a plan without fencing
-	probesAt raft.Instant   // when the guard's next round is scheduled
+	probesAt raft.Instant   // when the guard's next round of probes for a clone is scheduled
 	self     *raft.Peer     // how it identifies itself to peers
 	clock    clock
 	tickAt   time.Duration
-	ticks    int // ticks in the current second
-	allTicks int // ticks of all its processes
+	ticks    int // timer expiries in the current second, to detect a busy loop
+	allTicks int // timer expiries over all processes that have run on this machine
 	peers    map[raft.NodeID]*caller
 	requests map[raft.RequestID]*exchange
 	lastID   raft.RequestID
 	jobs     []*replica.Job
-	aborts   []func()      // abort the jobs that are paused between two reads
+	aborts   []func()      // functions that end the coroutines of its background jobs
 	flushing bool          // an fsync is running, or its result is not reported yet
 	waits    func()        // continues the process after a blocking fsync; nil if it is not blocked
 	stepped  time.Duration // the time of its last step
-	afterJob bool          // the last event was the end of a background job, which the core does not see
+	afterJob bool          // the last event was the end of a background job, which raft does not see
 	stopping bool          // it was asked to stop
 	ended    bool          // the replica has stopped; the process only waits for a running fsync
 	seen     seen
@@ -138,7 +138,8 @@ func (m *member) format() {
 	if m.founder = has(m.w.initial, m.key); m.founder && o.KRaftVersion > 0 {
 		o.InitialVoters = m.w.initial
 	}
-	if err := errors.Join(m.disk.MkdirAll(dataDir), m.disk.SyncDir("/")); err != nil { // the volume's root
+	// dataDir stands for the root of a volume, so it must exist durably before storage formats it.
+	if err := errors.Join(m.disk.MkdirAll(dataDir), m.disk.SyncDir("/")); err != nil {
 		panic(err)
 	}
 	if err := storage.Format(m.disk, dataDir, o); err != nil {
@@ -150,7 +151,7 @@ func (m *member) format() {
 func (m *member) config() replica.Config {
 	p := &m.w.plan
 	c := replica.Config{
-		KeyBuckets: 16, // few, so that keys collide
+		KeyBuckets: 16, // few buckets for the keys of conditional writes, so that their hashes collide
 		Raft: raft.Config{
 			Self: m.key, ClusterID: clusterID, RequireID: true,
 			Endpoints: m.endpoints(), Listener: listener, KRaft: raft.VersionRange{Max: 1},
@@ -316,7 +317,8 @@ func (m *member) stopped() {
 	m.w.in(m.downFor, m.start)
 }
 
-// hostName returns the node id on a host. Clients are numbered from 2000.
+// hostName returns the number by which traces refer to a host: a member's node id, or 2000 and up for
+// clients.
 func (w *world) hostName(host int) int {
 	if host < len(w.members) {
 		return int(w.members[host].id)

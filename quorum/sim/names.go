@@ -12,9 +12,10 @@ import (
 
 // names resolves addresses. It models DNS, routes, port mappings and configuration mistakes together.
 //
-// Each member has two host names, q-… and b-…, as if it were on two networks. Some plans use the
-// second for bootstrap servers. localhost is the dialer itself, and other names do not resolve. A
-// detour makes a name resolve wrongly for a while, on one host or on all.
+// Each member has two host names, q-ID and b-ID, as if it were on two networks. Some plans use the
+// second for bootstrap servers. The name localhost resolves to the member that dials it, and other
+// names do not resolve. A detour is an injected fault that makes a name resolve wrongly for a while,
+// on one host or on all.
 type names struct {
 	w       *world
 	detours []detour
@@ -42,7 +43,7 @@ type listenerKind int
 
 const (
 	controller listenerKind = iota // the listener for requests between members
-	clients                        // the same member's client listener: Kafka's protocol, but no Vote
+	clients                        // a member's client listener, which speaks Kafka's protocol but serves no Vote
 	guarded                        // a Kafka listener that denies all access
 	foreign                        // a member of another quorum, which has another cluster id
 	shut                           // no listener: the connection is refused
@@ -122,8 +123,8 @@ func (m *member) readdress(d dice) string {
 	return oneOf(d, names...)
 }
 
-// allIdentify reports whether all members identify themselves. One that does not can be mistaken for
-// another permanently.
+// allIdentify reports whether all members identify themselves when they connect. A member that does
+// not can be mistaken for another one permanently.
 func (w *world) allIdentify() bool {
 	return !slices.ContainsFunc(w.members, func(m *member) bool { return m.release < ours })
 }
@@ -187,9 +188,9 @@ func (d listenerKind) answer(r raft.Request) any {
 	}
 }
 
-// guarded reports whether a member's requests to its leader have reached a listener that denies
-// access, for a whole fetch timeout by the member's clock. The member cannot distinguish that from a
-// rejection by the leader. The name that it dialed may be another member's, if the leader advertises
+// guarded reports whether m's requests to its leader have reached a listener that denies access, for a
+// whole fetch timeout by m's clock. In that case m may exit, because it cannot tell this from a
+// rejection by the leader itself. The misrouted name may be another member's, if the leader advertises
 // that name.
 func (n *names) guarded(m *member, leader raft.NodeID) bool {
 	since := n.w.now - n.w.plan.fetchTimeout*3/4
@@ -213,8 +214,9 @@ func (n *names) everResolvedTo(name string, m *member) bool {
 	return slices.ContainsFunc(n.detours, func(d detour) bool { return d.name == name && d.to == site{m: m} })
 }
 
-// heal ends all detours. In half of the runs the advertised addresses are also corrected; in the
-// others the members must find each other through the bootstrap servers.
+// heal ends all detours, so that names resolve correctly again. In half of the runs it also corrects
+// the addresses that members advertise. In the other half, members must find each other through the
+// bootstrap servers.
 func (n *names) heal(d dice) {
 	if !n.w.plan.misnamed {
 		return
@@ -228,7 +230,7 @@ func (n *names) heal(d dice) {
 	for _, m := range n.w.members {
 		if m.says != m.name && m.says != m.otherName() {
 			m.says = m.name
-			m.die(false) // restarted with the others
+			m.die(false) // world.heal restarts it, and it then advertises the correct name
 		}
 	}
 }

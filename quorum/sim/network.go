@@ -9,8 +9,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// network carries requests and responses over simulated TCP connections between hosts: members first,
-// then clients.
+// network carries requests and responses over simulated TCP connections between hosts. Hosts are
+// numbered: members come first, then clients.
 //
 // As in TCP, a connection never loses, duplicates or reorders messages. A lost packet delays its
 // message and all later ones. Messages on different connections may be reordered. A cut link either
@@ -19,7 +19,7 @@ type network struct {
 	w     *world
 	dice  dice
 	links [][]link        // indexed by sender, then receiver
-	sent  []time.Duration // by sender: when its last message arrives
+	sent  []time.Duration // by sending host: the arrival time of the last message that it has sent
 	conns []*conn
 	last  raft.ConnID
 }
@@ -74,7 +74,7 @@ func (n *network) delay(from, to int) time.Duration {
 // conn is one TCP connection.
 type conn struct {
 	id       raft.ConnID
-	dialer   int // host
+	dialer   int // the host that opened the connection
 	dialed   time.Duration
 	caller   *caller
 	listener *member
@@ -83,9 +83,9 @@ type conn struct {
 	closed   bool
 	arrives  [2]time.Duration // when the last message of each direction arrives
 	lost     [2]bool          // a message in this direction was dropped, so no later one arrives either
-	lossy    bool             // messages in flight are lost when it is closed
-	queue    []*exchange      // requests at the listener; responses leave in this order
-	asked    int              // requests without a response yet
+	lossy    bool             // requests that are still in flight when the connection closes are dropped
+	queue    []*exchange      // requests that have arrived and await their response, oldest first
+	asked    int              // the number of requests whose response the dialer has not received
 }
 
 // The directions of a conn.
@@ -143,8 +143,8 @@ func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
 	})
 }
 
-// gone resets the connections of a process that has exited. If the machine lost power, its peers are
-// not notified.
+// gone closes the connections of a process that has exited. Peers that had dialed it get a reset,
+// unless its machine has lost power.
 func (n *network) gone(m *member) {
 	kept := n.conns[:0]
 	for _, c := range n.conns {
@@ -182,8 +182,8 @@ func (n *network) ended(c *conn) {
 type exchange struct {
 	conn    *conn
 	payload any
-	tag     *wire.FetchTag // of a Fetch, in a plan with fencing
-	spoken  *spoken        // set if the request is encoded on the wire
+	tag     *wire.FetchTag // the extra field of a Fetch request; set only if plan.fencing is true
+	spoken  *spoken        // set if the request went through the wire encoding, as its response must
 	served  time.Duration  // when the listener received it
 	open    bool           // the dialer waits for the outcome
 	done    bool           // the listener has responded
@@ -192,22 +192,24 @@ type exchange struct {
 	outcome func(answer any, f raft.Failure)
 }
 
-// caller is a host's connection to one address. It connects on first use, and reconnects once when the
-// connection is closed.
+// caller is a host's client for one address, with at most one connection. It dials on first use. If
+// the field lost is set, it also redials once when the other side closes the connection.
 type caller struct {
 	n       *network
 	from    int
-	to      *member          // a fixed member, or nil
-	address raft.Destination // resolved on each dial if to is nil
+	to      *member          // the member to dial; if nil, the caller uses address
+	address raft.Destination // resolved again on each dial
 	conn    *conn
 	dialing bool
 	open    []*exchange
 	timeout time.Duration
-	// lost is called when the connection was closed, with whether reconnecting was refused. It may be nil.
+	// lost, if not nil, is called after the other side has closed the connection and the caller has
+	// redialed. refused is true if that dial was refused, which means that the process is gone.
 	lost func(refused bool)
-	// single closes the connection before a request goes out while an earlier one has no outcome (rule 6 of package raft).
+	// single allows only one request in flight (rule 6 in raft/doc.go). If an earlier request is still
+	// open, the caller closes the connection and fails that request before it sends the next.
 	single bool
-	dead   bool // its process has ended
+	dead   bool // the process that owns the caller has exited
 }
 
 // site returns the other end of the connection, or where a new connection would lead.
@@ -221,7 +223,8 @@ func (k *caller) site() site {
 	return k.n.w.names.find(k.from, k.address.Host)
 }
 
-// call sends a request. The outcome comes exactly once unless the caller dies.
+// call sends a request. It calls outcome exactly once, with the response or the failure, unless the
+// caller's process exits first.
 func (k *caller) call(payload any, outcome func(answer any, f raft.Failure)) {
 	k.exchange(&exchange{payload: payload, outcome: outcome})
 }
@@ -232,7 +235,9 @@ func (k *caller) exchange(x *exchange) {
 		k.fail(raft.Disconnected)
 	}
 	if k.address.ID < 0 && k.n.w.plan.release >= ours {
-		k.close() // a bootstrap name may resolve to many members, and the next one may know more
+		// A negative id is a bootstrap server. Dial it anew for each request: its name may resolve to many
+		// members, and the next one may know the leader.
+		k.close()
 	}
 	x.open = true
 	k.open = append(k.open, x)
@@ -264,7 +269,9 @@ func (k *caller) dial(done func(refused bool)) {
 		}
 		attempt, k.dialing = false, false
 		if done != nil {
-			defer done(why == raft.Refused) // done's requests use this connection, or dial again if there is none
+			// Call done last, so that any request that it sends uses the new connection, or dials again if this dial
+			// failed.
+			defer done(why == raft.Refused)
 		}
 		if c == nil {
 			k.fail(why)
@@ -385,8 +392,8 @@ func (k *caller) fail(f raft.Failure) {
 	k.open = nil
 }
 
-// ended handles a connection that the other side closed. Open requests fail, and one reconnect shows
-// whether the process is gone.
+// ended handles a connection that the other side closed. It fails the open requests. If k.lost is set,
+// it redials once to find out whether the other process is gone.
 func (k *caller) ended(c *conn) {
 	if k.conn != c || k.dead {
 		return
@@ -398,7 +405,8 @@ func (k *caller) ended(c *conn) {
 	}
 }
 
-// bare strips the records from a response to a member.
+// bare returns a Fetch or FetchSnapshot response without its records or snapshot bytes. It returns
+// other responses as they are.
 func bare(answer any) any {
 	switch r := answer.(type) {
 	case replica.FetchResult:

@@ -38,14 +38,15 @@ import (
 //	EveryRequestAnswered    every request between members gets a response within its time limit
 type oracle struct {
 	w         *world
-	ignored   []string // invariants that are not checked (planted_test.go)
+	ignored   []string // invariants that a test of a planted bug has switched off
 	leaders   map[raft.Epoch]raft.NodeID
 	ledEpochs map[raft.Epoch]bool // epochs in which a member was seen in the role Leader
 	votes     map[ballot]raft.NodeID
 	// chains holds the chain hash of every batch that was ever in any log, by base offset and epoch.
 	chains map[raft.OffsetAndEpoch]uint64
-	// committed is every batch that was ever below a high watermark. committedIn is the epoch in which it
-	// was committed, which is often later than its own.
+	// committed holds every batch that was ever below a high watermark. committedIn holds, at the same
+	// index, the epoch in which the batch was committed, which is often later than the epoch in which it
+	// was appended.
 	committed   []*batch
 	committedIn []raft.Epoch
 	producers   map[int64]int32 // next sequence number of each producer, counting only committed batches
@@ -62,7 +63,7 @@ type election struct {
 	at     time.Duration
 }
 
-// resignation is the first EndQuorumEpoch of a leader.
+// resignation records the first EndQuorumEpoch request that the leader of an epoch sent.
 type resignation struct {
 	leader, successor raft.NodeID
 	at                time.Duration
@@ -108,17 +109,18 @@ type seen struct {
 	segments      int
 	logStart      int64
 	download      *raft.DownloadStatus
-	checked       int // batches below the high watermark that were compared
+	checked       int // the number of batches below its high watermark that the oracle has checked
 	second        time.Duration
 	fetch         fetchSeen
-	granted       []raft.NodeID // pre-votes received in the current round
-	named         raft.Epoch    // the leader of that epoch has named it as first successor
+	granted       []raft.NodeID // the voters that have granted it a pre-vote in its current campaign
+	named         raft.Epoch    // the last epoch whose resigning leader named it as first successor
 	looked        bool          // the oracle has checked this process at least once
 	checkQuorum   checkQuorum
 }
 
-// fetchSeen is the Fetch that a process has in flight. A role change discards it. A replica that
-// searches for a leader may pass through several roles in one step, so only a follower's is checked.
+// fetchSeen is the Fetch that a process has in flight. The oracle forgets it when the process changes
+// its role. A replica that searches for a leader may pass through several roles in one step, which the
+// oracle does not see, so OneFetchInFlight is checked only for followers.
 type fetchSeen struct {
 	correlation raft.Correlation // 0: none
 	to          raft.NodeID
@@ -135,14 +137,15 @@ func (s *seen) outcome(c raft.Correlation) {
 	}
 }
 
-// local receives the answer to an event that the simulation injected without a connection.
+// local handles a replica's answer to an event that the simulation injected directly and not over a
+// connection, such as a request to hand off.
 func (o *oracle) local(a replica.Answer) {
 	if h, ok := a.Result.(raft.HandoffAccepted); ok && h.Refusal != "" {
 		o.w.saw(handoffRefused)
 	}
 }
 
-// committedEnd returns the highest offset that was ever committed.
+// committedEnd returns the offset after the last record that was ever committed.
 func (o *oracle) committedEnd() int64 {
 	if n := len(o.committed); n > 0 {
 		return o.committed[n-1].last + 1
@@ -241,8 +244,9 @@ func (o *oracle) checkMember(m *member) {
 	}
 }
 
-// checkCampaign checks a member that starts a new epoch. That deposes the leader, so it needs the
-// pre-votes of a majority (KIP-996) or the leader's nomination.
+// checkCampaign checks a member that has started a new epoch as a candidate. A new epoch deposes the
+// current leader, so the member must have the pre-votes of a majority (KIP-996), or the resigning
+// leader must have named it as its successor.
 func (o *oracle) checkCampaign(m *member, before seen) {
 	s := &m.seen
 	opens := before.looked && s.epoch == before.epoch+1 && (s.role == raft.Candidate || s.role == raft.Leader)
@@ -295,7 +299,8 @@ func (o *oracle) checkNewLeader(m *member) {
 		o.w.violate("SingleLeader", "node %d becomes the leader of epoch %d again", m.id, m.seen.epoch)
 	}
 	o.ledEpochs[m.seen.epoch] = true
-	// A candidate may win after a later epoch has already committed records, so only earlier epochs count.
+	// A candidate may learn that it has won only after a later epoch has committed records. So it needs
+	// only the batches that were committed in epochs before its own.
 	n := sort.Search(len(o.committed), func(i int) bool { return o.committedIn[i] >= m.seen.epoch })
 	if n == 0 {
 		return
@@ -361,7 +366,7 @@ func (o *oracle) checkVoterChange(m *member, st *raft.Status, b *batch) {
 	case m.founder || o.w.plan.kraftVersion == 0:
 		set = o.w.initial
 	default:
-		return // the first voter set that this member learns
+		return // this is the member's first voter set, so there is none to compare it with
 	}
 	if n := differences(set, b.voters); n > 1 {
 		o.w.violate("OneChangeAtATime", "node %d has voters %v after %v in %s", m.id, b.voters, set, b.where())
@@ -388,8 +393,9 @@ func (o *oracle) checkVoterChange(m *member, st *raft.Status, b *batch) {
 	}
 }
 
-// checkAddresses checks that each address that a leader writes into a voter set has led to that voter. It
-// applies only if all members identify themselves.
+// checkAddresses checks the new addresses that leader m writes into the voter set in batch b: each
+// must have resolved to its voter at some time. The check applies only if all members identify
+// themselves when they connect, because otherwise a leader cannot verify an address.
 func (o *oracle) checkAddresses(m *member, before raft.VoterSet, b *batch) {
 	if !o.w.allIdentify() {
 		return
@@ -456,9 +462,9 @@ func (o *oracle) checkHighWatermark(m *member, before seen) {
 	}
 }
 
-// checkCommit checks the n-th batch of a log when it passes below the high watermark. A majority of the
-// newest voter set or of the set before the step must have it, because one step can commit and then
-// append a new set.
+// checkCommit checks batch b, the n-th of m's log, when m's high watermark passes it. A majority of
+// the voters must hold it durably. Either m's newest voter set or its set from before this step
+// (earlier) may provide that majority, because one step can commit a batch and then append a new set.
 func (o *oracle) checkCommit(m *member, earlier raft.VoterSet, n int, b *batch) {
 	if n < len(o.committed) {
 		if c := o.committed[n]; c.chain != b.chain {
@@ -496,7 +502,7 @@ func (o *oracle) checkCommit(m *member, earlier raft.VoterSet, n int, b *batch) 
 	}
 }
 
-// onPersist is called with every durable content of quorum-state.
+// onPersist is called whenever a new content of quorum-state becomes durable.
 func (o *oracle) onPersist(m *member, s raft.ElectionState) {
 	if s.Leader != raft.None {
 		o.recordLeader(m, s.Leader, s.Epoch, "wrote down")
@@ -528,7 +534,8 @@ func (o *oracle) checkRequest(m *member, s raft.Send) {
 		if durable == nil || durable.Epoch != r.Epoch || durable.Voted.ID != m.id {
 			o.w.violate("PersistedBeforeSent", "node %d campaigns in epoch %d, its quorum-state says %+v", m.id, r.Epoch, durable)
 		}
-		// A candidacy survives a power failure, so the log that it is based on must too.
+		// A candidate resumes its campaign after a power failure, so the log end that it claims must be
+		// durable too.
 		if end := m.disk.log.durableEnd(); r.Last.Offset > end {
 			o.w.violate("FlushedIsDurable", "node %d campaigns in epoch %d with a log that ends at %d, durable is %d", m.id, r.Epoch, r.Last.Offset, end)
 		}
@@ -566,15 +573,17 @@ func (o *oracle) checkFetch(m *member, send raft.Send, r raft.FetchRequest) {
 // recordFetch records that a member has a Fetch or FetchSnapshot in flight.
 func (o *oracle) recordFetch(m *member, send raft.Send) {
 	s, f := &m.seen, m.seen.fetch
-	now := m.clock.read(m.stepped) // not the current time: the process may have been blocked on its disk since that step
+	// Use the time of the step that created the request. The process may have been blocked on its disk since
+	// then.
+	now := m.clock.read(m.stepped)
 	if f.correlation != 0 && now < f.until && s.role == raft.Follower {
 		o.w.violate("OneFetchInFlight", "node %d sends Fetch %d, it still waits for %d", m.id, send.Correlation, f.correlation)
 	}
 	s.fetch = fetchSeen{correlation: send.Correlation, to: send.To.ID, until: now.Add(o.w.plan.requestTimeout)}
 }
 
-// onRequest records a request that a member receives. BeginQuorumEpoch from its leader cancels a Fetch to
-// a bootstrap server.
+// onRequest records a request that a member receives. A BeginQuorumEpoch from the member's leader lets
+// it abandon its Fetch to any other server, such as a bootstrap server.
 func (o *oracle) onRequest(m *member, r raft.Request) {
 	s := &m.seen
 	if s.role == raft.Leader {
@@ -622,7 +631,8 @@ func (o *oracle) checkUnanswered(m *member) {
 			timeout = o.w.plan.requestTimeout
 		default: // the response is immediate
 		}
-		if waited := o.w.now - max(x.served, m.pausedUntil); waited > 100*time.Millisecond+timeout*5/4 { // allow for the slowest clock
+		// The factor 5/4 allows for a member whose clock runs 20% slow.
+		if waited := o.w.now - max(x.served, m.pausedUntil); waited > 100*time.Millisecond+timeout*5/4 {
 			o.w.violate("EveryRequestAnswered", "node %d has not answered request %d after %v: %s", m.id, id, waited, about{r})
 			return
 		}
@@ -706,7 +716,9 @@ func (o *oracle) checkAck(m *member, op *appendOp, base int64) {
 	switch {
 	case b == nil:
 		o.w.violate("AckedOnce", "node %d acknowledged %s at offset %d, committed is %d", m.id, op, base, o.committedEnd())
-	case b.base != base || !bytes.Equal(b.raw[21:], op.raw[21:]): // skip the base offset, epoch and CRC, which precede the attributes
+	// Skip the first 21 bytes of the header, up to and including the CRC. They hold the base offset and the
+	// epoch, which the leader sets.
+	case b.base != base || !bytes.Equal(b.raw[21:], op.raw[21:]):
 		o.w.violate("AckedOnce", "node %d acknowledged %s at offset %d, where %s stands", m.id, op, base, b.where())
 	}
 }

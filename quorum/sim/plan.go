@@ -14,12 +14,14 @@ type plan struct {
 	// observers have ids from 1000, as under the operator.
 	observers int
 	// spares are members that start as non-voters and may be added as voters.
-	spares       int
-	clients      int
-	updaters     bool  // each client also makes conditional writes; set only by TestUpdatesUnderFaults
-	consumers    int   // size of the consumer group, or 0 for none; set only by TestGroupsUnderFaults
-	newer        bool  // the consumers use the newer protocol (KIP-848)
-	busy         bool  // classic protocol only: the partition's owner may be silent for longer than a session, and then commit
+	spares    int
+	clients   int
+	updaters  bool // each client also makes conditional writes; set only by TestUpdatesUnderFaults
+	consumers int  // size of the consumer group, or 0 for none; set only by TestGroupsUnderFaults
+	newer     bool // the consumers use the newer protocol (KIP-848)
+	// busy lets the consumer that owns the partition stay silent for longer than its session, and then commit.
+	// It applies only to the classic protocol.
+	busy         bool
 	kraftVersion int16 // 1: the voter set is in the log; 0: static voters
 
 	chaos time.Duration // duration of the fault phase
@@ -40,9 +42,9 @@ type plan struct {
 	flushMean time.Duration // how long an fsync takes
 	flushLate time.Duration // the longest delay before the replica learns that an fsync is done
 	stall     time.Duration // how much longer an fsync takes on a slow disk
-	stallTold bool          // the stall delays the report of the fsync, not the fsync itself
+	stallTold bool          // stall delays the report of an fsync's result, not the fsync itself
 
-	window int           // appends that an idempotent client has in flight
+	window int           // the most appends that an idempotent client has in flight
 	think  time.Duration // mean time between a client's operations
 	// operations limits a client's appends, and so the time needed to check its history.
 	operations   int
@@ -50,11 +52,11 @@ type plan struct {
 	dialsAll     bool // clients connect to all members at once while they search for the leader
 
 	snapshots     snapshotPlan
-	interleaved   bool          // the replica handles events while a job is between two reads
-	scrubInterval time.Duration // 0: no scrub
-	votesFail     bool          // a failing fsync may be that of quorum-state
+	interleaved   bool          // background jobs pause before each disk read, while the replica handles events
+	scrubInterval time.Duration // time between background checks of all files; 0: never
+	votesFail     bool          // the fault failSync may also hit quorum-state, not only segments
 
-	ballast       int64 // bytes that a directory reserves for when the disk is full
+	ballast       int64 // size of the file that reserves space for writes on a full disk
 	hidesFullDisk bool  // a full disk reports plenty of free space
 
 	misnamed bool // addresses may lead to the wrong place
@@ -70,8 +72,9 @@ type plan struct {
 	every    [faultKinds]time.Duration // mean time between faults of a kind; 0: never
 }
 
-// generation is the version of the plan generator. New choices and faults are drawn last, and only for
-// new generations, so that the seeds in testdata keep producing the plans with which they failed.
+// generation is the version of the plan generator. A new choice or fault gets a new generation, and is
+// drawn after all existing ones. That way the regression seeds in testdata, run with their own
+// generation, keep producing the plans with which they failed.
 const generation = 17
 
 // draw generates the plan of a seed.
@@ -116,7 +119,7 @@ func drawAs(seed uint64, generation int) plan {
 		p.electionTimeout, p.fetchTimeout, p.requestTimeout = 300*time.Millisecond, 700*time.Millisecond, 700*time.Millisecond
 		p.fetchMaxWait = 200 * time.Millisecond // well below the fetch timeout, even with the largest clock drift
 	}
-	for k := range fullDisk { // newer faults are drawn further down
+	for k := range fullDisk { // the kinds before fullDisk; the others were added later, and are drawn below
 		if d.chance(0.45) {
 			p.every[k] = d.between(700*time.Millisecond, 10*time.Second)
 		}
@@ -141,7 +144,9 @@ func drawAs(seed uint64, generation int) plan {
 		if d.chance(0.25) && !quiet {
 			p.every[clockJump] = d.between(time.Second, 8*time.Second)
 		}
-		if d.chance(0.2) && !quiet && p.kraftVersion > 0 { // static voters have no directory ids, so they cannot survive a lost disk
+		// Static voters (kraft.version 0) have no directory ids, so the quorum could not tell that one has lost
+		// its disk.
+		if d.chance(0.2) && !quiet && p.kraftVersion > 0 {
 			p.every[loseVoter] = d.between(2*time.Second, 10*time.Second)
 		}
 		p.aside = d.chance(0.5)
@@ -163,10 +168,11 @@ func drawAs(seed uint64, generation int) plan {
 	if generation >= 4 {
 		p.snapshots = drawSnapshots(d)
 		if p.snapshots.bytes > 0 && d.chance(0.7) {
-			p.segmentBytes = 2000 // small segments, or there would be nothing to clean
+			p.segmentBytes = 2000 // small segments, so that a snapshot covers whole ones that can be deleted
 		}
 	}
-	if generation >= 5 && p.every[changeVoters] > 0 && d.chance(0.5) { // if voters can be replaced, give a reason to replace them
+	// If the admin changes voters, often let voters lose their disks too, so that there are some to replace.
+	if generation >= 5 && p.every[changeVoters] > 0 && d.chance(0.5) {
 		p.every[loseVoter] = d.between(2*time.Second, 8*time.Second)
 	}
 	p.tracksEpochs = generation >= 6
@@ -200,7 +206,8 @@ func drawAs(seed uint64, generation int) plan {
 		p.fillAhead = oneOf[int64](d, 0, 2<<10, 8<<10)
 	}
 	if generation >= 16 {
-		p.fencing = d.chance(0.4) && !p.wire // only members that identify themselves can be fenced
+		// Fencing needs members that identify themselves, and p.wire mixes in older releases that do not.
+		p.fencing = d.chance(0.4) && !p.wire
 	}
 	if generation >= 17 {
 		p.interleaved = d.chance(0.5)

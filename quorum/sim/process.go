@@ -72,8 +72,8 @@ func (m *member) finish(syncs int, out replica.Output, format string, args ...an
 	m.carryOut(out)
 }
 
-// longestFsync is shorter than the time allowed for recovery, because healing does not cut a running
-// fsync short.
+// longestFsync caps the random delay of an fsync. It is shorter than the time that a healed quorum has
+// to recover, because healing does not interrupt a running fsync.
 const longestFsync = 5 * time.Second
 
 // slowness draws how much longer than usual an fsync takes.
@@ -120,7 +120,7 @@ func (m *member) carryOut(out replica.Output) {
 	m.schedule()
 }
 
-// schedule queues the next tick.
+// schedule queues a replica.Tick event for the replica's next deadline.
 func (m *member) schedule() {
 	deadline := m.replica.Deadline()
 	if deadline == raft.Never {
@@ -154,7 +154,8 @@ func (m *member) countTick(at time.Duration) {
 	}
 }
 
-// scheduleIfAlive schedules do, but skips it if the process has exited by then.
+// scheduleIfAlive runs the function do at the given time, unless the current process has exited by
+// then.
 func (m *member) scheduleIfAlive(at time.Duration, do func()) {
 	m.w.seq++
 	m.w.queue.push(event{at: max(at, m.w.now), seq: m.w.seq, do: do, to: m, life: m.life})
@@ -179,7 +180,8 @@ func (m *member) pause(d time.Duration) {
 	m.w.in(d, m.resume)
 }
 
-// resume delivers the events that waited, in order, but deadlines last.
+// resume delivers the events that were held during a pause. It keeps their order, except that timer
+// ticks come last.
 func (m *member) resume() {
 	if m.paused() {
 		return
@@ -232,7 +234,7 @@ func (m *member) serve(x *exchange) {
 	id := m.lastID
 	m.requests[id], x.served = x, m.w.now
 	switch p := x.payload.(type) {
-	case raft.ApiVersionsRequest: // answered without the core
+	case raft.ApiVersionsRequest: // a real server answers this itself, without the replica
 		answer := raft.ApiVersionsResponse{KRaft: &raft.VersionRange{Max: 1}}
 		if !m.voter {
 			answer.KRaft = nil
@@ -288,7 +290,8 @@ func (m *member) answer(a replica.Answer) {
 	x.reply(a.Result)
 }
 
-// send delivers a request of the core.
+// send sends a request of the replica to another member, and arranges for the replica to get the
+// outcome.
 func (m *member) send(s raft.Send) {
 	if b := m.w.plant; b != nil && b.send != nil {
 		b.send(m, &s)
@@ -308,7 +311,9 @@ func (m *member) send(s raft.Send) {
 			return
 		}
 		if answer != nil && probe && s.To.ID >= 0 && x.conn.kind.refuses() {
-			answer, f = nil, raft.Misdirected // transport.Peers asks for a vote before it sends a probe
+			// Before this probe of an address, package transport sends a vote request, whose rejection reveals a
+			// listener of another quorum or one that denies access.
+			answer, f = nil, raft.Misdirected
 		}
 		var who *raft.Peer
 		if answer != nil && x.conn.kind == controller {
@@ -317,7 +322,7 @@ func (m *member) send(s raft.Send) {
 		m.whenAwake(func() { m.outcome(to, s, answer, f, who) })
 	}
 	if probe && s.To.ID >= 0 {
-		peer.close() // as transport.Peers does
+		peer.close() // a probe checks who is at the address now, so it needs a new connection
 	}
 	if at := peer.site(); m.w.plan.wire && !probe && at.m != nil && at.kind == controller {
 		if x.payload, x.spoken = m.encodeRequest(at.m, s.Request); x.spoken == nil {
@@ -345,7 +350,7 @@ func bootstrap(d raft.Destination) string {
 	return ""
 }
 
-// outcome reports the result of a request to the core.
+// outcome passes the response to request s, or its failure, to the replica.
 func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure, who *raft.Peer) {
 	w := m.w
 	m.seen.outcome(s.Correlation)
@@ -355,7 +360,7 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 		m.step(replica.Core{Event: raft.Outcome{Correlation: s.Correlation, Failure: f}}, "request to %d failed (%d): %s", to, f, about{s.Request})
 	case replica.FetchResult:
 		e := replica.Fetched{Correlation: s.Correlation, From: who, Response: r.FetchResponse, Records: append([]byte(nil), r.Records...)}
-		e.Response.Offset, e.Response.End, e.Response.MaxBytes = 0, 0, 0 // not on the wire
+		e.Response.Offset, e.Response.End, e.Response.MaxBytes = 0, 0, 0 // a real response does not carry these fields
 		if b := m.w.plant; b != nil && b.fetched != nil {
 			b.fetched(m, &e)
 		}
@@ -371,7 +376,9 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 		m.w.oracle.onResponse(m, s.Request, r)
 		if v, known := m.w.votersOf(m).ByID(to); known && m.seen.role == raft.Leader {
 			if _, probe := r.(raft.ApiVersionsResponse); probe {
-				m.seen.checkQuorum.onRequest(m, v.Key) // the probe completes an update of that voter, which counts for check-quorum
+				// The leader has probed a voter's new address to complete its UpdateRaftVoter request. That counts as
+				// contact with the voter for check-quorum.
+				m.seen.checkQuorum.onRequest(m, v.Key)
 			}
 		}
 		m.step(replica.Core{Event: raft.Outcome{Correlation: s.Correlation, From: who, Response: r}}, "<- %d: %s", to, about{r})

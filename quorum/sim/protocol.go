@@ -10,16 +10,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// release is the newest protocol that a member supports. Fields that an old version lacks are lost in
-// encoding, as with an older Kafka peer or during an upgrade.
+// release is the software release that a member simulates, which decides the newest request versions
+// that it supports. Fields that an old version lacks are lost in encoding, as with an older Kafka peer
+// or during an upgrade.
 type release int
 
 const (
 	kip595  release = iota // Kafka before 3.9: no directory ids, no endpoints in answers; static voters only
-	kip853                 // 3.9: dynamic voters
-	kip996                 // 4.0: pre-vote
-	kip1166                // 4.1: the high watermark in Fetch
-	ours                   // the same, and members identify themselves in the handshake
+	kip853                 // Kafka 3.9: adds dynamic voters
+	kip996                 // Kafka 4.0: adds pre-vote
+	kip1166                // Kafka 4.1: adds the high watermark to Fetch requests
+	ours                   // this project: like kip1166, and members identify themselves when they connect
 )
 
 // version returns the newest version of a request in a release, or false if the release lacks the
@@ -42,8 +43,9 @@ func (r release) version(key int16) (int16, bool) {
 	return 0, false
 }
 
-// introduced returns the identity that m shows to another member. It is nil unless both support the
-// handshake. A member always recognizes itself.
+// introduced returns the identity that m presents in the connection handshake with the member to. It
+// is nil unless both support that handshake. A member that has connected to itself always recognizes
+// itself.
 func (m *member) introduced(to *member) *raft.Peer {
 	if min(m.release, to.release) < ours && (m != to || m.w.plan.release < ours) {
 		return nil
@@ -51,7 +53,8 @@ func (m *member) introduced(to *member) *raft.Peer {
 	return m.self
 }
 
-// spoken keeps an encoded request, which is needed to encode its response.
+// spoken holds a request that went through Kafka's wire encoding, and its codec. Both are needed to
+// encode the response.
 type spoken struct {
 	codec   *wire.Codec
 	request *wire.Request
@@ -93,7 +96,7 @@ func (m *member) encodeRequest(to *member, r raft.Request) (raft.Request, *spoke
 	return body, &spoken{c, request}
 }
 
-// answer encodes and decodes a response.
+// answer passes a response through the wire encoding, and returns what the requester would decode.
 func (s *spoken) answer(w *world, result any) any {
 	var records []byte
 	switch r := result.(type) {

@@ -12,7 +12,9 @@ type event struct {
 	// exited, and waits while it is paused.
 	to   *member
 	life int
-	tick bool // a deadline; messages that arrived during a pause go first (rule 8 of package raft)
+	// tick marks the expiry of a replica's timer. When a paused process resumes, it gets the messages that
+	// arrived during the pause before any tick (rule 8 in raft/doc.go).
+	tick bool
 }
 
 // queue is a heap of events.

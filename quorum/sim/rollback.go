@@ -8,26 +8,29 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// rollback tracks a voter whose disk was rolled back, until it has recovered the lost records.
+// rollback tracks a voter whose disk was replaced with an older copy, until the voter has recovered
+// the lost records.
 //
 // Some consequences of a rollback cannot be prevented: the disk has forgotten acknowledgements and
-// votes, and the member cannot know that before its leader responds. So the simulation rolls a disk
-// back only within an epoch, while the leader has everything that the disk had, and injects no other
-// fault until the leader has responded. From then on the member knows what it lacks: it may restart,
-// the leader may die, and the other voters may have less. If the member or the leader dies too early,
-// the run ends without a verdict.
+// votes, and the member cannot know that before its leader responds to a Fetch. So the simulation
+// rolls a disk back only to a copy from the current epoch, and only while the leader has everything
+// that the disk had. It injects no other fault until the leader has responded.
+//
+// From then on the member knows which records it lacks, so more faults are allowed: it may restart,
+// the leader may die, and the other voters may have shorter logs. If the member or the leader dies
+// before that point, the run ends early and neither passes nor fails.
 type rollback struct {
 	w      *world
 	m      *member
 	leader *member
 	epoch  raft.Epoch
-	end    int64 // the log end before the rollback
-	left   int64 // the log end after it
+	end    int64 // the member's log end before the rollback
+	left   int64 // the member's log end after the rollback
 	acked  int64 // the offset that the member had acknowledged to the leader
-	voters int64 // the offset of the leader's voter set
-	heard  int   // successful responses to its fetches
+	voters int64 // the offset of the leader's voter set record at the time of the rollback
+	heard  int   // the number of successful Fetch responses to the member since the rollback
 	told   bool  // the member has learned which records it lacks, and had the disk space to persist that
-	since  int   // successful responses since it recovered those records
+	since  int   // the number of successful Fetch responses since the member recovered the lost records
 }
 
 // backUp copies a voter's disk, and restores the copy a while later.
@@ -76,7 +79,8 @@ func (w *world) restore(m *member, copied *vfs.Mem) {
 	}
 	m.die(true)
 	m.disk.mem, m.disk.FS = copied, copied
-	m.disk.drain() // the copy may be from a time when the disk was full
+	// The copy may have been made while the disk was full, so remove its limit on free space.
+	m.disk.drain()
 	m.disk.rescan()
 	m.restored = true
 	if m.disk.log.end < end {
@@ -88,7 +92,7 @@ func (w *world) restore(m *member, copied *vfs.Mem) {
 	m.start()
 }
 
-// blocksFault reports whether a fault must be skipped.
+// blocksFault reports whether a fault of kind k at member m must be skipped because of the rollback.
 func (b *rollback) blocksFault(k faultKind, m *member) bool {
 	if b == nil {
 		return false
@@ -97,7 +101,8 @@ func (b *rollback) blocksFault(k faultKind, m *member) bool {
 	return b.heard == 0 || m == b.m && !b.told || !slices.Contains(harmless, k)
 }
 
-// onFetchResponse records a Fetch response.
+// onFetchResponse follows the recovery of the rolled-back member. Once the member has recovered, it
+// ends the rollback and checks that the leader has reported it.
 func (b *rollback) onFetchResponse(m *member, r raft.FetchResponse) {
 	if b == nil || m != b.m || r.Error != raft.NoError || r.HighWatermark < 0 || !m.up {
 		return
@@ -107,13 +112,14 @@ func (b *rollback) onFetchResponse(m *member, r raft.FetchResponse) {
 		b.told = b.told || !m.disk.full && m.replica.Status().Lacks.Offset >= b.end
 		return
 	}
-	if b.since++; b.since < 3 || m.disk.log.durableEnd() < b.end { // the leader may not have seen its fetches yet
+	// Wait for three responses, because the leader may not have seen the member's fetches before then.
+	if b.since++; b.since < 3 || m.disk.log.durableEnd() < b.end {
 		return
 	}
 	b.w.rollback = nil
 	if l := b.leader; l.up && l.seen.role == raft.Leader && l.seen.epoch == b.epoch && m.seen.epoch == b.epoch && b.acked > b.left {
-		// The leader reports only the last rollback, which may be another member's, and does not track a
-		// member that was removed meanwhile.
+		// The leader's status holds only the last rollback, which may be another member's, so accept any. Skip
+		// the check if the voters have changed, because the leader does not track a member that was removed.
 		if st := l.replica.Status(); st.WentBack == nil && st.VotersOffset == b.voters {
 			b.w.violate("RollbackIsReported", "node %d leads epoch %d, in which node %d came back with offset %d in the place of %d, and says nothing", l.id, b.epoch, m.id, b.left, b.end)
 		}
@@ -127,14 +133,16 @@ func (w *world) checkRollbackReport(leader *member, b *raft.WentBack) {
 	}
 }
 
-// onVote ends the run if the member has left the epoch before its leader responded.
+// onVote ends the run early if the rolled-back member has entered another epoch before its leader
+// responded.
 func (b *rollback) onVote(m *member) {
 	if b != nil && m == b.m && b.heard == 0 && m.seen.epoch != b.epoch {
 		b.w.over = true
 	}
 }
 
-// onExit ends the run if the only process that knows what the member lacks exits.
+// onExit is called when the process of m exits. It ends the run early if that process was the only one
+// that knew which records the rolled-back member lacks.
 func (b *rollback) onExit(m *member) {
 	if b != nil && (m == b.m && !b.told || b.heard == 0 && m == b.leader) {
 		b.w.over = true

@@ -20,18 +20,21 @@ import (
 type rot struct {
 	w *world
 	m *member
-	// logs holds the member's log before each restart. A leader may still count an acknowledgement from
-	// before a restart.
+	// logs holds a copy of the member's log from when the bit flipped, and one from before each restart.
+	// The oracle needs them because a leader may still count records that the member acknowledged and then
+	// lost.
 	logs []shadow
-	// readers are the jobs that ran when the member's files were first seen intact. They may still have the
-	// corrupt file open, although it has been deleted.
+	// readers are the background jobs that were running when the member's files were first found intact
+	// again. They may still have the corrupt file open, although it has been deleted.
 	readers []*replica.Job
 	intact  bool
 }
 
 const logDir = dataDir + "/" + storage.DefaultTopic + "-0"
 
-// flipBit corrupts durable bytes of a member. Half of the flips hit the offset or epoch of a batch.
+// flipBit flips one bit in the durable part of a random segment or checkpoint of m, and reports
+// whether it could. Half of the flips hit the offset or epoch of a batch, which the checksum does not
+// cover.
 func (w *world) flipBit(d dice, m *member) bool {
 	others := func(o *member) bool { return o != m }
 	if w.rot != nil || w.rollback != nil || !w.majority(others) || m.disk.log.durable == 0 || len(m.disk.poison) > 0 {
@@ -59,14 +62,15 @@ func (w *world) flipBit(d dice, m *member) bool {
 	if len(starts) == 1 {
 		return false
 	}
-	i := max(d.IntN(len(starts)-1), oneOf(d, 0, len(starts)-2)) // often the last one, which may not be known as committed
+	// Choose a batch. Prefer the last one, which the member may not know to be committed.
+	i := max(d.IntN(len(starts)-1), oneOf(d, 0, len(starts)-2))
 	at := starts[i] + oneOf(d, 7, 15, d.IntN(starts[i+1]-starts[i]), d.IntN(starts[i+1]-starts[i]))
 	mask := byte(1) << d.IntN(8)
 	if err := m.disk.mem.Flip(name, int64(at), mask); err != nil {
 		panic(err)
 	}
 	w.rot = &rot{w: w, m: m}
-	m.restored = true // its leader will see it return with a shorter log
+	m.restored = true // its leader may see it return with a shorter log, and report that as a rollback
 	w.trace.note(w, "node %d: byte %d of %s flips by %#x", m.id, at, path.Base(name), mask)
 	w.rot.remember()
 	return true
@@ -82,7 +86,7 @@ func (r *rot) remember() {
 // affects reports whether m is the corrupt member.
 func (r *rot) affects(m *member) bool { return r != nil && m == r.m }
 
-// blocksFault reports whether a fault must wait.
+// blocksFault reports whether a fault of kind k must be skipped until the corruption is repaired.
 func (r *rot) blocksFault(k faultKind) bool {
 	return r != nil && slices.Contains([]faultKind{loseVoter, loseObserver, changeVoters, changeRashly, upgrade, rollBack}, k)
 }
@@ -119,8 +123,9 @@ func (r *rot) explains(m *member, err error) bool {
 	return r.affects(m) && storage.IsToken(err, storage.LogCorrupt)
 }
 
-// onOpen follows an attempt to start. Only the corrupt member may have repaired anything; its disk is read again,
-// because files may have moved.
+// onOpen is called after each attempt to start a replica, and started is nil if the attempt failed. It
+// checks that only the corrupt member has repaired its disk, and that this member knows if it has lost
+// records. It also rescans that member's disk, because the repair may have moved files.
 func (r *rot) onOpen(m *member, started *replica.Replica) {
 	repaired := started != nil && started.Integrity().Corruption != ""
 	if !r.affects(m) {

@@ -7,15 +7,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// search is a client's search for the leader, modelled on Kafka's clients. It prefers the leader of
-// the newer epoch (KIP-320), and avoids an unresponsive member for a while (reconnect.backoff.ms). It
-// does not wait for each dead member in turn, because that time would count against the quorum's
-// recovery.
+// search is a client's search for the leader, modelled on Kafka's clients. When responses name
+// different leaders, it prefers the one with the newer epoch (KIP-320). It avoids an unresponsive
+// member for a while (reconnect.backoff.ms). It does not wait for each dead member in turn, because
+// that time would count against the time limit for the quorum's recovery.
 type search struct {
 	c     *client
 	at    int             // index of the presumed leader
 	epoch raft.Epoch      // the newest epoch for which a leader was named
-	quiet []time.Duration // by member index: avoid that member until then
+	quiet []time.Duration // by member index: the time until which the client avoids that member
 
 	dialed time.Duration   // when all members were dialed last
 	absent []time.Duration // by member index: since when dials to the member have failed; 0 if the last one succeeded
@@ -25,8 +25,9 @@ func newSearch(c *client, at int) search {
 	return search{c: c, at: at, quiet: make([]time.Duration, len(c.w.members)), absent: make([]time.Duration, len(c.w.members))}
 }
 
-// call sends a request to the presumed leader. then gets nil if there was no response, and that member
-// is avoided for twice the time that the client waited.
+// call sends a request to the presumed leader, and passes the response to the callback then. If there
+// is no response, the callback gets nil, and the client avoids that member for twice the time that it
+// waited.
 func (s *search) call(call clientCall, then func(answer any)) {
 	to, asked := s.at, s.c.w.now
 	s.c.call(to, call, func(answer any) {
@@ -94,7 +95,7 @@ func (s *search) next() int {
 	}
 	last := candidates - 1
 	if s.c.w.plan.dialsAll {
-		last++ // the current member may be the only one that is up
+		last++ // also try the current member again, which may be the only one that is up
 	}
 	for step := 1; step <= last; step++ {
 		if i := (s.at + step) % candidates; s.willing(i) {

@@ -20,24 +20,25 @@ type batch struct {
 	chain uint64
 	// voters is the voter set in the batch, or nil.
 	voters raft.VoterSet
-	// version is the kraft.version in the batch, or unchanged.
+	// version is the kraft.version that the batch sets, or the constant unchanged if it sets none.
 	version int16
 
 	segment  string
 	position int64
 }
 
-// unchanged means that a batch does not set kraft.version.
+// unchanged is the value of batch.version for a batch that does not set kraft.version.
 const unchanged = -1
 
-// shadow is a log as reconstructed from the file system calls.
+// shadow is the simulation's own model of a member's log. It is built from the member's file system
+// calls, so it does not depend on what the replica reports.
 type shadow struct {
 	segments []*shadowSegment
 	batches  []*batch
 	sets     []*batch // the batches that change the voter set
 	versions []*batch // the batches that change kraft.version
-	durable  int      // this many batches, from the first, would survive a power cut
-	grown    int      // batches from this index on were appended since the oracle's last check
+	durable  int      // the number of batches, from the start of the log, that would survive a power cut
+	grown    int      // the index of the first batch that the oracle has not checked yet
 	end      int64
 }
 
@@ -45,7 +46,7 @@ type shadowSegment struct {
 	name   string
 	linked bool  // its directory entry is durable
 	synced int64 // the durable size in bytes
-	padded bool  // after a power failure, only zeros follow its last batch
+	padded bool  // set by rescan if the file has only zeros after its last batch
 }
 
 func (l *shadow) segment(name string) *shadowSegment {
@@ -113,14 +114,15 @@ func (l *shadow) learn(b *batch) {
 	}
 }
 
-// inForce returns the voter set and kraft.version in a batch, or nil and unchanged.
+// inForce returns the voter set and the kraft.version that a batch sets. The set is nil if the batch
+// has none, and the version is the constant unchanged if it has none.
 func inForce(b *batch) (set raft.VoterSet, version int16) {
 	if !b.IsControl() {
 		return nil, unchanged
 	}
 	parsed, err := record.Parse(b.raw)
 	if err != nil {
-		return nil, unchanged // the replica has to detect a bad checksum
+		return nil, unchanged // the batch is corrupt, and detecting that is the replica's job
 	}
 	records, err := record.DecodeControl(parsed)
 	if err != nil {
@@ -211,7 +213,7 @@ func (l *shadow) durableEnd() int64 {
 	return l.batches[l.durable-1].last + 1
 }
 
-// position returns the log's end, as votes compare it.
+// position returns the log's end offset and last epoch, which voters compare in an election.
 func (l *shadow) position() raft.OffsetAndEpoch {
 	if len(l.batches) == 0 {
 		return raft.OffsetAndEpoch{Offset: l.end}
@@ -241,7 +243,7 @@ func (l *shadow) rescan(name string, content []byte) {
 		if err != nil {
 			break
 		}
-		if b.BaseOffset < l.end { // leftovers of a longer log
+		if b.BaseOffset < l.end { // stale bytes from before a truncation
 			break
 		}
 		l.add(name, position, b.Header, slices.Clone(b.Raw))

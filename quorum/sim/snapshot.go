@@ -18,9 +18,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// A shadow log keeps the batches that a snapshot has replaced, and treats them as durable, because
-// only a completed checkpoint may replace segments. In return, the oracle compares each checkpoint,
-// created or downloaded, with the committed records when it is renamed into place:
+// This file checks snapshots, whose files are called checkpoints. The simulation's model of a member's
+// log (type shadow) keeps the batches that a snapshot has replaced, and treats them as durable. That
+// is valid only if the checkpoint is complete and correct. So whenever a created or downloaded
+// checkpoint is renamed into place, the oracle compares it with the committed records. The invariants
+// are:
 //
 //	ConsistentCommittedData  a checkpoint has the newest committed record of each key below its end, at its offset,
 //	                         and no uncommitted record
@@ -32,8 +34,8 @@ import (
 type snapshotPlan struct {
 	bytes    int64 // log bytes between snapshots; 0: no snapshots
 	retained int64
-	interval time.Duration // 0: no snapshots by age
-	maxBytes int           // of one FetchSnapshot
+	interval time.Duration // time between snapshots; 0: only the log's growth triggers one
+	maxBytes int           // size limit of one FetchSnapshot response
 	job      time.Duration // how long it takes to create, verify or delete a snapshot
 }
 
@@ -57,8 +59,9 @@ func (p snapshotPlan) options() replica.Snapshots {
 	return replica.Snapshots{Bytes: p.bytes, Interval: p.interval, DeleteRetention: 24 * time.Hour, RetentionBytes: p.retained}
 }
 
-// run runs a background job after a delay, and reports it after a further delay. If the process dies
-// meanwhile, the job is either skipped or not reported; crashAtDisk interrupts it in the middle.
+// run runs a background job of the replica after a delay, and reports the result to the replica after
+// a further delay. If the process dies during a delay, the job does not run or is not reported. Only
+// the fault crashAtDisk can crash the process in the middle of the job's writes.
 func (m *member) run(job *replica.Job) {
 	m.jobs = append(m.jobs, job)
 	m.interleave(job, func(err error) {
@@ -75,16 +78,17 @@ func (m *member) run(job *replica.Job) {
 
 func isCheckpoint(name string) bool { return strings.HasSuffix(name, ".checkpoint") && inLogDir(name) }
 
-// checkpointID reads a checkpoint's name; 0-0 is the bootstrap checkpoint.
+// checkpointID parses the end offset and epoch from a checkpoint's file name. Both are 0 for the
+// bootstrap checkpoint.
 func checkpointID(name string) (id raft.OffsetAndEpoch) {
 	_, _ = fmt.Sscanf(path.Base(name), "%d-%d.checkpoint", &id.Offset, (*int32)(&id.Epoch))
 	return id
 }
 
-// segmentBase reads a segment's name.
+// segmentBase parses a segment's first offset from its file name.
 func segmentBase(name string) (base int64) {
 	digits, _, _ := strings.Cut(path.Base(name), ".")
-	base, _ = strconv.ParseInt(digits, 10, 64) // called often, so it avoids fmt
+	base, _ = strconv.ParseInt(digits, 10, 64) // this is called often, and fmt.Sscanf is slow
 	return base
 }
 
@@ -101,14 +105,14 @@ func (l *shadow) adopt(covered []*batch) {
 	}
 }
 
-// first reports whether a segment is the first of several. Its removal is then a cleanup after a
-// checkpoint, not a truncation.
+// first reports whether the named segment is the oldest of several. Removing such a segment is a
+// cleanup after a checkpoint, not a truncation of the log.
 func (l *shadow) first(name string) bool {
 	return !slices.ContainsFunc(l.segments, func(s *shadowSegment) bool { return s.name < name }) && len(l.segments) > 1
 }
 
-// copyEnd records that the tail of a segment was copied into a new segment, which outlives the
-// original.
+// copyEnd records that storage has copied the tail of a segment into the new segment name. It moves
+// those batches to the new segment, so that they remain when the original is deleted.
 func (l *shadow) copyEnd(name string, size int64) {
 	l.segment(name).synced = size
 	slices.SortFunc(l.segments, func(a, b *shadowSegment) int { return strings.Compare(a.name, b.name) })
@@ -221,8 +225,9 @@ func (o *oracle) compactionDiff(b record.Batch, end int64) string {
 	return o.missed(c.base, left, end)
 }
 
-// missed describes a dropped record in left that compaction had to keep, because it is the newest of
-// its key below end. It returns "" if there is none.
+// missed checks the records that compaction has dropped from the batch at offset base. The map left
+// holds them by offset delta. It returns a description of one that had to be kept, because it is the
+// newest of its key below end, or "" if there is none.
 func (o *oracle) missed(base int64, left map[int]keyValue, end int64) string {
 	for delta, r := range left {
 		if at := base + int64(delta); o.newestBelow(r.key, end) == at {
@@ -232,7 +237,8 @@ func (o *oracle) missed(base int64, left map[int]keyValue, end int64) string {
 	return ""
 }
 
-// skipped is like missed for all records from one offset to another.
+// skipped is like the method missed, for the case that all records in the offset range [from, to) were
+// dropped.
 func (o *oracle) skipped(from, to, end int64) string {
 	for from < to {
 		c := find(o.committed, from)

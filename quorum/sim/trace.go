@@ -10,8 +10,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// trace writes one line for each event, in columns: time, replica, role (U P C L F R as in raft; O: an observer that
-// follows; -: dead), epoch, log end, durable end, high watermark, event. A nil trace costs nothing.
+// trace writes one line for each event. Its columns are time, node id, role, epoch, log end, durable
+// log end, high watermark and event. The role is the first letter of the raft.Role, or O for an
+// observer that follows a leader, or - for a member that is down. A nil trace writes nothing.
 type trace struct {
 	out  io.Writer
 	hash uint64

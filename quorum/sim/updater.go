@@ -14,23 +14,27 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
 )
 
-// updater is a client that changes accounts by conditional writes, as client.Table does. It increments one, transfers between
-// two, copies one to another, or overwrites one without a condition. It runs on the machine of an ordinary client.
+// updater is a client that changes account balances, each stored under one key, with conditional
+// writes as client.Table does. It increments a balance, transfers between two, copies one to another,
+// or overwrites one without a condition. It runs on the machine of an ordinary client.
 type updater struct {
 	*client
-	parent     *client // the updater stops when this client does
-	consistent bool    // its view is a state that the log really had; false in the middle of a snapshot
+	parent *client // the updater stops when this client does
+	// consistent is true if the values in the updater's view are a state that the log really had. It is false
+	// during a read, which may stop in the middle of a compacted snapshot.
+	consistent bool
 	pending    *appendOp
 }
 
 // accounts is how many keys the updaters share.
 const accounts = 3
 
-// update is the transaction of an updater's appendOp. Each value is a balance and a unique suffix.
+// update is one transaction of an updater: the values that it read and wrote, by account. Each value
+// is a balance followed by a suffix that makes the value unique.
 type update struct {
 	since         int64
-	reads, writes [accounts]*string // nil: not read, not written
-	uncertain     bool              // an attempt had no clear outcome
+	reads, writes [accounts]*string // an entry is nil if that account was not read, or not written
+	uncertain     bool              // an attempt to send it failed in a way that may still let it commit
 	rejected      bool              // it was definitely rejected, so it must never be committed
 	returned      time.Duration     // when it was acknowledged; 0: never
 }
@@ -144,7 +148,9 @@ func (u *updater) finish(op *appendOp, answer any) {
 	case responded && r.Error == record.ConditionFailed:
 		tx.rejected, u.pending = !tx.uncertain, nil
 		if tx.uncertain {
-			u.producer = -1 // its next batch could be taken for a retry of this one
+			// Get a new producer id. The earlier attempt may have been appended, and the next batch has the same
+			// sequence number, so the leader could mistake it for a retry.
+			u.producer = -1
 		}
 		u.w.counts.conflicts++
 	case !u.parent.closed:
@@ -173,15 +179,17 @@ func (o *oracle) checkRejection(m *member, call clientCall, op *appendOp) {
 	if p, committed := o.values[op.values[0]]; committed && p.at < call.sent {
 		o.w.violate("RejectedForCause", "node %d rejects %s, which was committed at offset %d before it was sent again", m.id, call.what, p.offset)
 	}
-	// Keys may collide, so any later record justifies the rejection. Without a later record, the client's
-	// retries could never succeed.
+	// The leader tracks writes by a hash of the key, and hashes may collide. So a record of any key at or
+	// after the client's read position justifies the rejection. A rejection without such a record is
+	// wrong, because the client's retries could never succeed.
 	later := func(b *batch) bool { return !b.IsControl() && b.last >= op.update.since }
 	if !slices.ContainsFunc(m.disk.log.batches, later) && !slices.ContainsFunc(o.committed, later) && m.replica.Counts().Proposals == 0 {
 		o.w.violate("RejectedForCause", "node %d rejects %s, but has no record from there on", m.id, call.what)
 	}
 }
 
-// accountsModel is the model of the updaters: a transaction is legal if it has read the current values.
+// accountsModel is the specification against which Porcupine checks the updaters' transactions for
+// linearizability: a transaction is legal if it has read the current values.
 var accountsModel = porcupine.Model{
 	Init: func() any { return [accounts]string{} },
 	Step: func(state, input, _ any) (bool, any) {

@@ -12,13 +12,14 @@ type lostDisk struct {
 	log shadow
 }
 
-// is reports whether a voter's entry names that replica.
+// is reports whether voter v is the replica with the given key. A voter without a directory id matches
+// any disk.
 func is(v raft.Voter, key raft.ReplicaKey) bool {
 	return v.Key.ID == key.ID && (v.Key.DirectoryID.IsZero() || v.Key.DirectoryID == key.DirectoryID)
 }
 
-// has reports whether a set contains that replica. It does not use VoterSet.Contains, which is under
-// test.
+// has reports whether set contains the replica with the given key. It does not use VoterSet.Contains,
+// because that is code under test.
 func has(set raft.VoterSet, key raft.ReplicaKey) bool {
 	return slices.ContainsFunc(set, func(v raft.Voter) bool { return is(v, key) })
 }
@@ -50,9 +51,11 @@ func (w *world) versionOf(m *member) int16 {
 	return w.plan.kraftVersion // the version in the bootstrap checkpoint
 }
 
-// setsInForce returns all voter sets that some member may use: the newest of each log, the
-// predecessors of uncommitted sets, recently requested sets, and those that a leader is about to
-// append for an auto-join.
+// setsInForce returns all voter sets that some member may use now or soon:
+//   - the newest set in each log;
+//   - the set before each uncommitted one, which a truncation would restore;
+//   - the sets that the admin has recently requested;
+//   - the set that a leader is about to append, for example for an auto-join.
 func (w *world) setsInForce() []raft.VoterSet {
 	sets := []raft.VoterSet{}
 	for _, a := range w.asked {
@@ -90,7 +93,7 @@ func (m *member) pendingSet() raft.VoterSet {
 	return nil
 }
 
-// holder returns the member that a voter's entry names, or nil if that disk is lost.
+// holder returns the member that has the node id and the disk of voter v, or nil if that disk is lost.
 func (w *world) holder(v raft.Voter) *member {
 	for _, m := range w.members {
 		if is(v, m.key) {
@@ -143,10 +146,11 @@ func (w *world) majority(chosen func(*member) bool) bool {
 	return true
 }
 
-// leaderless reports whether the remaining logs make an election impossible. That takes a disk lost
-// during a voter change. The newest records are then only on members that are non-voters by their own
-// logs, while every candidate needs the vote of one of those members and has a shorter log. A majority
-// of each set is alive, but no rule of Raft can elect a leader, so the quorum needs manual recovery.
+// leaderless reports whether the remaining logs make an election impossible. That can happen only if a
+// disk was lost during a voter change. The newest records may then be only on members that are
+// non-voters according to their own logs, and so do not campaign. Every candidate needs the vote of
+// one of those members, but is refused because its log is shorter. A majority of each voter set is
+// alive, but the quorum needs manual recovery.
 func (w *world) leaderless() bool {
 	if len(w.lostDisks) == 0 {
 		return false

@@ -20,7 +20,7 @@ type world struct {
 	members   []*member // voters, observers, spares; the index is the host number
 	admin     *admin
 	asked     []asked
-	healed    []bool // by host; nil until the fault phase ends
+	healed    []bool // by host: whether heal has ended that member's faults; nil before heal
 	initial   raft.VoterSet
 	lostDisks []lostDisk
 	clients   []*client
@@ -28,12 +28,13 @@ type world struct {
 	names     *names
 	rollback  *rollback // the disk rollback in progress; nil if none
 	rot       *rot      // the corruption that is not repaired yet; nil if none
-	over      bool      // the run has ended early, without a verdict
+	over      bool      // the run has ended early, and neither passes nor fails
 	oracle    *oracle
 	history   history
 	trace     *trace // nil: no trace is written
 
-	// The current fault settings. They are cleared when the world heals.
+	// loss and duplicate are the current rates of lost and duplicated messages, and chaotic is true while
+	// faults are injected. The method heal clears all three.
 	loss, duplicate float64
 	chaotic         bool
 
@@ -54,7 +55,7 @@ type counts struct {
 	conflicts int // transactions of updaters that were rejected
 
 	operations int // operations in the clients' histories
-	unknown    int // histories that porcupine gave up on
+	unknown    int // histories for which the linearizability check timed out
 
 	commitAfter time.Duration // the longest that a healed quorum took to commit a new append
 }
@@ -147,7 +148,7 @@ func (w *world) sweep() {
 	w.in(time.Second, w.sweep)
 }
 
-// at schedules do for time t.
+// at schedules the function do to run at simulation time t.
 func (w *world) at(t time.Duration, do func()) {
 	w.seq++
 	w.queue.push(event{at: max(t, w.now), seq: w.seq, do: do})
