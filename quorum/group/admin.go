@@ -45,8 +45,8 @@ func (g *state) stateName() string {
 	return "Stable"
 }
 
-// describe reports on either classic or consumer groups, as the request asks. Tools send both requests
-// and merge the results.
+// describe reports on either classic groups or KIP-848 consumer groups, as r.Consumer says. A group of
+// the other type is reported as not found. Kafka's tools ask for both types and merge the results.
 func (c *Coordinator) describe(id raft.RequestID, r Describe) {
 	d := Described{}
 	for _, name := range r.Groups {
@@ -76,8 +76,8 @@ func (g *state) info() Info {
 	return i
 }
 
-// delete removes groups that have no members, or only the offset of a group that is not subscribed to
-// the topic.
+// delete removes the requested groups or, with r.OffsetsOnly, only their committed offsets. It refuses
+// a group that has members.
 func (c *Coordinator) delete(id raft.RequestID, r Delete) {
 	d := Deleted{}
 	for _, name := range r.Groups {

@@ -17,9 +17,9 @@ import (
 type classic struct {
 	phase        phase
 	until        raft.Instant // deadline of the joining or syncing phase; members that miss it are removed
-	notBefore    raft.Instant // earliest start of the first generation
+	notBefore    raft.Instant // an empty group's next generation waits until then (FirstJoinDelay)
 	protocolType string
-	protocol     string                  // chosen for the current generation
+	protocol     string                  // the assignment strategy of the current generation
 	leader       string                  // the group leader: the member that computes the assignment
 	pendingIDs   map[string]raft.Instant // member ids that were issued but not yet used to join, with their expiry
 }
@@ -37,8 +37,8 @@ const (
 type classicMember struct {
 	protocols  []Protocol
 	assignment []byte
-	join       raft.RequestID // the parked Join request, or 0
-	sync       raft.RequestID // the parked Sync request, or 0
+	join       raft.RequestID // the member's Join request that awaits its response, or 0
+	sync       raft.RequestID // the member's Sync request that awaits its response, or 0
 }
 
 func (m *member) waits() bool { return m.join != 0 || m.sync != 0 }
@@ -126,10 +126,14 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 	c.rebalance(g)
 }
 
-// newMemberID returns a member id that was never issued before. The random part is needed because a
-// coordinator may be recreated within an epoch, and a lost log restarts at epoch 1 while clients still
-// hold their old ids. Later ids sort after earlier ones, even across leaders, so assignors that order
-// by id leave the partition with the member that has had it longest.
+// newMemberID returns a member id that was never issued before. It consists of the epoch, a counter
+// and a random part.
+//
+// The epoch and the counter alone could repeat: a coordinator may be recreated within an epoch, and a
+// quorum that has lost its log restarts at epoch 1 while clients still hold their old ids.
+//
+// Later ids sort after earlier ones, even across leaders. So assignors that order members by id leave
+// the partition with the member that has had it longest.
 func (c *Coordinator) newMemberID() string {
 	c.lastID++
 	return fmt.Sprintf("%08x-%08x-%016x", uint32(c.o.Epoch), c.lastID, c.o.Rand.Uint64())
@@ -158,8 +162,8 @@ func sameProtocols(a, b []Protocol) bool {
 	return slices.EqualFunc(a, b, func(a, b Protocol) bool { return a.Name == b.Name && bytes.Equal(a.Metadata, b.Metadata) })
 }
 
-// parkJoin holds a Join until the generation begins. An earlier Join of the same member came over a
-// connection that the client has abandoned, and gets an error.
+// parkJoin holds a Join without a response until the next generation begins. If an earlier Join of the
+// same member is still waiting, the client has abandoned its connection, and that Join gets an error.
 func (c *Coordinator) parkJoin(m *member, id raft.RequestID) {
 	if m.join != 0 {
 		c.answer(m.join, Joined{Error: RebalanceInProgress, Member: m.id, Generation: -1})
@@ -173,10 +177,12 @@ func (c *Coordinator) rejoin(g *state, m *member, id raft.RequestID, r Join) {
 	m.updateFromJoin(r)
 	c.renewSession(m)
 	if same && (g.phase == syncing || g.phase == stable && g.leader != m.id) {
-		c.answer(id, g.joined(m)) // the member missed the earlier response
+		c.answer(id, g.joined(m)) // nothing has changed, so repeat the response that the member missed
 		return
 	}
-	c.parkJoin(m, id) // a group leader rejoins to trigger a new assignment
+	// The member's protocols have changed, a rebalance is under way, or the group leader has rejoined to
+	// trigger a new assignment.
+	c.parkJoin(m, id)
 	c.rebalance(g)
 }
 
@@ -200,7 +206,9 @@ func (c *Coordinator) replace(g *state, m *member, id raft.RequestID, r Join) {
 	if g.phase == stable && g.chooseProtocol() == g.protocol {
 		c.saveGroup(g)
 		joined := g.joined(m)
-		joined.Leader, joined.Members = leader, nil // report the leader's old id, or the new process would compute a new assignment
+		// Name the group leader by its id from before the replacement. If the new process saw itself as the group
+		// leader, it would compute a new assignment.
+		joined.Leader, joined.Members = leader, nil
 		c.answerAfterCommit(id, joined)
 		return
 	}

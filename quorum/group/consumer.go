@@ -16,18 +16,22 @@ import (
 // subscribed. After that the oldest subscribed member gets it, once the previous owner has released
 // it.
 type consumer struct {
-	epoch      int32 // member epoch of the last response that changed something; commits must carry it
+	// epoch is the member epoch. It rises when the member joins, or its subscription or assignment changes.
+	// The member's offset commits must carry it.
+	epoch      int32
 	topics     []string
 	regex      string
 	subscribed bool         // subscribed to the quorum's topic, by name or by regex
 	has        bool         // the partition was assigned to the member, which has not released it
-	away       bool         // a static member that left temporarily and keeps its place
+	away       bool         // this static member has left temporarily, and keeps its place
 	revokeBy   raft.Instant // deadline for releasing the partition; 0 if it is not being revoked
 }
 
 const (
-	heartbeatEvery  = 3 * time.Second  // the default of classic clients
-	consumerSession = 45 * time.Second // the default of classic clients, and of Kafka's group.consumer.session.timeout.ms
+	heartbeatEvery = 3 * time.Second // the default heartbeat.interval.ms of classic clients
+	// consumerSession is the default session.timeout.ms of classic clients, and the default of Kafka's
+	// group.consumer.session.timeout.ms.
+	consumerSession = 45 * time.Second
 )
 
 func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) {
@@ -88,7 +92,9 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 		case !s.away:
 			return nil, UnreleasedInstanceID, fmt.Sprintf("Instance %s is in use by member %s, which has not left.", r.Instance, s.id)
 		default:
-			if s.id = r.Member; s.id == "" || m != nil { // version 0 joins without an id, and an id that is in use cannot be shared
+			// The returning static member takes the id in its request. It gets a new one if the request has none, as
+			// in version 0, or if another member already uses that id.
+			if s.id = r.Member; s.id == "" || m != nil {
 				s.id = c.newMemberID()
 			}
 			m = s // the static member returns to its place

@@ -30,9 +30,11 @@ const FirstJoinDelay = time.Second
 
 // Limits. Requests that exceed them are refused.
 const (
-	maxGroups      = 1000
-	maxMembers     = 250     // per group
-	maxRecordBytes = 1 << 20 // total size of all group records; every checkpoint and every full rewrite in the log holds them all
+	maxGroups  = 1000
+	maxMembers = 250 // per group
+	// maxRecordBytes limits the total size of all group records. It is small because every snapshot holds them
+	// all, as does the single batch in which a leader rewrites them to the log.
+	maxRecordBytes = 1 << 20
 	maxMetadata    = 4 << 10 // bytes of metadata that a client may commit with an offset (offset.metadata.max.bytes)
 
 	minSession = 6 * time.Second // as in Kafka (group.min.session.timeout.ms, group.max.session.timeout.ms)
@@ -45,9 +47,9 @@ type Coordinator struct {
 	groups  map[string]*state
 	sizes   map[string]int // size of each group record, by key
 	size    int            // sum of sizes
-	evicted int            // groups deleted by evict
+	evicted int            // how many groups the method evict has deleted
 	lastID  uint32         // counter for member ids
-	next    raft.Instant   // no timeout expires before this
+	next    raft.Instant   // when Tick must run next; no timeout expires earlier
 
 	now  raft.Instant // time of the current Step
 	wall int64        // wall-clock time of the current Step, in Unix milliseconds
@@ -76,9 +78,11 @@ type state struct {
 	members    []*member
 	emptySince int64 // Unix milliseconds at which the last member left
 
-	used      int64 // Unix milliseconds of the last commit request or of its creation; not stored
+	// used is the time of the last accepted commit request in Unix milliseconds, even if that request did not
+	// change the offset. It is not stored in the log.
+	used      int64
 	position  Position
-	committed int64 // Unix milliseconds of the last offset commit
+	committed int64 // when the offset was last written to the log, in Unix milliseconds
 
 	classic
 }
@@ -90,7 +94,7 @@ type kind string
 const (
 	none      kind = ""
 	classics  kind = "classic"
-	consumers kind = "consumer" // see consumer.go
+	consumers kind = "consumer" // the consumer protocol of KIP-848; see consumer.go
 )
 
 // member is a member of a group.
@@ -127,9 +131,10 @@ func (c *Coordinator) renewSessions(g *state) {
 	}
 }
 
-// Revert undoes the changes to the groups whose records could not be appended to the log. Each of
-// those groups is reloaded from its records in the log, which value returns by key. Their parked
-// requests get an error that makes the client retry. Other groups are not affected.
+// Revert undoes the changes to the groups whose records (refused) could not be appended to the log. It
+// reloads each of those groups with the function value, which returns the value that the log has for a
+// record key. Their waiting Join and Sync requests get an error that makes the client retry. Other
+// groups are not affected.
 func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.GroupRecord, value func(key string) []byte) Output {
 	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
 	for _, n := range refused {

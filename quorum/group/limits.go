@@ -9,16 +9,20 @@ import (
 )
 
 const (
-	// minIdle is how long an empty group is kept in any case, so that its consumers can restart.
+	// minIdle is how long an empty group is safe from eviction, so that its consumers can restart. An
+	// empty group without a committed offset is deleted after that time.
 	minIdle = time.Minute
-	// minFamily is how many groups must share a prefix before they are taken for generated ids.
+	// minFamily is how many group ids must share a prefix (see the function family) before evict assumes
+	// that an application generates them, and may delete those groups.
 	minFamily = 100
 )
 
-// Limits describes the limits, for messages.
+// Limits describes the coordinator's limits in words, for log and error messages.
 var Limits = fmt.Sprintf("the limits are %d groups, %d members per group, and %d bytes for all groups", maxGroups, maxMembers, maxRecordBytes)
 
-// Usage returns the used share of the limit on the number of groups or on their size, whichever is larger.
+// Usage returns how full the coordinator is, where 1 means that a limit is reached. It is the larger
+// of two fractions: the number of groups out of maxGroups, and the size of their records out of
+// maxRecordBytes.
 func (c *Coordinator) Usage() float64 {
 	return max(float64(len(c.groups))/maxGroups, float64(c.size)/maxRecordBytes)
 }
@@ -61,10 +65,13 @@ func (c *Coordinator) expireGroup(g *state) {
 	}
 }
 
-// evict deletes the longest idle group of the largest family, and reports whether there was one.
+// evict deletes one idle group to make room for a new one, and reports whether it found one. It
+// considers only families, which are groups whose ids share a prefix, of at least minFamily groups.
+// From the largest of them it takes the group that has been idle longest.
 //
-// An application that generates a group id at each start leaves one group behind each time. Those must not lock out new
-// groups, but evicting the oldest of all groups would lose the offset of, say, a weekly job.
+// An application that generates a group id at each start leaves one group behind each time. Those must
+// not lock out new groups, but evicting the oldest of all groups would lose the offset of, say, a
+// weekly job.
 func (c *Coordinator) evict() bool {
 	size := map[string]int{}
 	for name := range c.groups {

@@ -33,9 +33,9 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 		return
 	}
 	g.used = c.wall
-	// An unchanged offset is not written, because a client may commit it every few seconds forever. For a
-	// group without members it is rewritten occasionally, since nothing else shows that the group is in
-	// use.
+	// Do not write an unchanged offset, because a client may commit it every few seconds forever. The
+	// exception is a group without members: only the stored commit time shows that it is in use, so write
+	// the offset again once per refreshEvery to keep the group from expiring.
 	stale := len(g.members) == 0 && c.wall-g.committed >= refreshEvery.Milliseconds()
 	if r.Position != g.position || stale {
 		if c.size >= maxRecordBytes && c.sizes[offsetKey(g.name)] == 0 {
@@ -77,8 +77,9 @@ func (c *Coordinator) mayCommit(g *state, r Commit) raft.ErrorCode {
 	return raft.NoError
 }
 
-// Fetched responds to a Fetch. The function value returns a record's committed value. The caller must
-// have confirmed, after the Fetch arrived, that this member is still the leader.
+// Fetched returns the committed positions that a Fetch asks for. The argument value returns the
+// committed value of a group record by its key. The caller must have confirmed, after the Fetch
+// arrived, that it is still the quorum's leader.
 func (c *Coordinator) Fetched(r Fetch, value func(key string) []byte) Fetched {
 	var f Fetched
 	for _, asked := range r.Groups {

@@ -44,7 +44,7 @@ type memberValue struct {
 	Host               string `json:"host,omitempty"`
 	SessionMs          int64  `json:"sessionMs"`
 	RebalanceTimeoutMs int64  `json:"patienceMs"`
-	Metadata           []byte `json:"metadata,omitempty"` // for the chosen protocol
+	Metadata           []byte `json:"metadata,omitempty"` // the member's metadata for the group's protocol
 	Assignment         []byte `json:"assignment,omitempty"`
 	// Protocols names all of the member's protocols in order of preference, if it has more than one.
 	Protocols []string `json:"protocols,omitempty"`
@@ -111,8 +111,9 @@ func (m *member) protocolNames() (names []string) {
 	return names
 }
 
-// protocols restores a member's protocols. Only the chosen one has metadata: members send the rest again
-// before the group can choose another.
+// protocols rebuilds a member's list of protocols from its record. Only the protocol that the group
+// has chosen gets its metadata back. That is enough, because members send all metadata again in their
+// Join before the group can choose another protocol.
 func (v memberValue) protocols(chosen string) []Protocol {
 	if len(v.Protocols) == 0 {
 		return []Protocol{{chosen, v.Metadata}}

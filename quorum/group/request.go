@@ -34,15 +34,17 @@ type (
 	// Join asks for membership in the next generation. The response, Joined, is sent when all members have
 	// joined.
 	Join struct {
-		Group             string
-		Member            string // empty for a new member
-		Instance          string // instance id of a static member, otherwise empty
-		Client            Client
-		SessionTimeout    time.Duration
-		RebalanceTimeout  time.Duration
-		ProtocolType      string
-		Protocols         []Protocol // in order of preference
-		WantsMemberIDOnly bool       // a new member first gets an id, and then joins again with it
+		Group            string
+		Member           string // empty for a new member
+		Instance         string // instance id of a static member, otherwise empty
+		Client           Client
+		SessionTimeout   time.Duration
+		RebalanceTimeout time.Duration
+		ProtocolType     string
+		Protocols        []Protocol // in order of preference
+		// WantsMemberIDOnly means that the client joins in two steps (KIP-394): a new member first gets only an
+		// id, and then joins again with it.
+		WantsMemberIDOnly bool
 	}
 	// Joined tells a member its generation. The group leader also gets the list of members.
 	Joined struct {
@@ -127,7 +129,7 @@ type (
 		RebalanceTimeout time.Duration // 0 if omitted
 		Topics           []string      // subscribed topics; nil if omitted
 		Regex            *string       // pattern of subscribed topics; nil if omitted
-		Assignor         string        // empty means any
+		Assignor         string        // the server-side assignor that the member asks for; empty means any
 		Has              *bool         // whether the member has the partition; nil if omitted
 	}
 	// ConsumerBeat is the response to ConsumerHeartbeat.
@@ -136,7 +138,7 @@ type (
 		Message  string
 		Member   string
 		Epoch    int32
-		Interval time.Duration // until the next heartbeat
+		Interval time.Duration // how long the member should wait before its next heartbeat
 		Has      *bool         // whether the partition is assigned to the member; nil if unchanged
 	}
 )
@@ -205,7 +207,7 @@ type (
 		Error        raft.ErrorCode // for example GroupIDNotFound
 		Message      string
 		Group        string
-		State        string // as Kafka names it
+		State        string // Kafka's name for the state, such as Stable or Empty
 		Type         string // Classic or Consumer
 		ProtocolType string
 		Protocol     string
@@ -223,7 +225,7 @@ type (
 		Topics     []string
 		Regex      string
 		Has        bool // the member has the partition now
-		Target     bool // the member has the partition in the target assignment
+		Target     bool // the member should have the partition once any reassignment is complete
 	}
 
 	// Describe asks for the details of classic groups or, if Consumer is set, of consumer groups.
@@ -336,7 +338,9 @@ func ErrorOf(r Response) raft.ErrorCode {
 		}
 	case Listed:
 		codes = append(codes, r.Error)
-	case Described: // a group of the other protocol is not an error, because tools ask for both
+	// Ignore the errors of single groups. Tools ask about each group under both protocols, so one of the two
+	// requests normally finds nothing.
+	case Described:
 		codes = append(codes, r.Error)
 	case Deleted:
 		codes = append(codes, r.Errors...)
@@ -349,9 +353,9 @@ func ErrorOf(r Response) raft.ErrorCode {
 	return raft.NoError
 }
 
-// RefuseTooLarge responds to a request whose group records are too large for the log. A retry would
-// not help, so the error is one that clients do not retry: the one that Kafka returns in the same
-// case.
+// RefuseTooLarge returns the response to a request whose group records are too large for the log. It
+// uses the same error codes as Kafka does in that case. Clients do not retry after them, which is
+// right because a retry would fail too.
 func RefuseTooLarge(r Request) Response {
 	if _, commits := r.(Commit); commits {
 		return Refuse(r, InvalidCommitOffsetSize)

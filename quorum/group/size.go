@@ -5,7 +5,8 @@ package group
 const maxMemberBytes = 4 << 10
 
 // Oversized reports whether a request would make the coordinator keep more than maxMemberBytes for a
-// member. Call it before Step, or a few members could use up the space of all groups.
+// member. The caller must refuse such a request before Step. Otherwise a few members could use up
+// maxRecordBytes, which all groups share.
 func Oversized(r Request) bool {
 	const entry = 32 // overhead of a list entry, since even an empty one takes memory
 	size := 0

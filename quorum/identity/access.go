@@ -16,8 +16,8 @@ type Step string
 
 // All members must have reached a step before any of them moves to the next.
 const (
-	StepPlain Step = "plain" // members dial in plaintext and accept both
-	StepBoth  Step = "both"  // members dial with TLS and accept both
+	StepPlain Step = "plain" // members dial in plaintext, and accept plaintext and TLS
+	StepBoth  Step = "both"  // members dial with TLS, and accept plaintext and TLS
 	StepTLS   Step = "tls"   // members use only TLS with each other
 )
 
@@ -41,7 +41,7 @@ type Access struct {
 	Users        map[string]Account
 }
 
-// Account is a user.
+// Account holds a user's permissions and SCRAM keys.
 type Account struct {
 	Role Role
 	Keys Keys
@@ -62,7 +62,8 @@ func (a *Access) Render() []byte {
 	for _, name := range slices.Sorted(maps.Keys(a.Users)) {
 		u := a.Users[name]
 		text := base64.StdEncoding.EncodeToString
-		// Members up to 0.2.0 ignore unknown fields. They see the role none, and refuse the user instead of ignoring the prefix.
+		// For a user with a group prefix, write role=none, and put the real role in prefixed_role. Members up
+		// to 0.2.0 ignore unknown fields, so they refuse that user instead of allowing it all groups.
 		role := u.Role
 		if u.GroupPrefix != "" {
 			role = None

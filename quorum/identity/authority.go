@@ -40,7 +40,8 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 		return nil, err
 	}
 	template := &x509.Certificate{
-		// The subject is unique: verifiers treat a cross-signed certificate whose issuer equals its subject as
+		// The random serial number gives each CA of a quorum a different subject. Otherwise a cross-signed
+		// certificate (see CrossSign) would have the same issuer and subject, and verifiers would treat it as
 		// a root.
 		Subject:               pkix.Name{CommonName: caNamePrefix + cluster, SerialNumber: rand.Text()[:12]},
 		NotBefore:             now.Add(-backdate),
@@ -57,7 +58,7 @@ func NewAuthority(cluster string, now time.Time) (*Authority, error) {
 	return &Authority{certificate, key}, err
 }
 
-// ReadAuthority parses the output of PEM.
+// ReadAuthority parses a CA's private key and certificate, as written by [Authority.PEM].
 func ReadAuthority(text []byte) (*Authority, error) {
 	key, chain, err := ReadKeyPair(text)
 	if err != nil {
@@ -116,7 +117,7 @@ func (a *Authority) Sign(name Name, hosts []string, now time.Time) ([]byte, erro
 // only this CA accept certificates that the next one issues.
 func (a *Authority) CrossSign(next *Authority) ([]byte, error) {
 	template := *next.Certificate
-	template.SerialNumber = nil // generate a new one
+	template.SerialNumber = nil // makes CreateCertificate generate a new serial number
 	der, err := x509.CreateCertificate(rand.Reader, &template, a.Certificate, template.PublicKey, a.key)
 	if err != nil {
 		return nil, fmt.Errorf("certificate of the next CA: %w", err)

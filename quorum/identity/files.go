@@ -12,13 +12,14 @@ import (
 
 // The files of a member.
 const (
-	AccessFile    = "access.properties" // step and users
-	MemberFile    = "member.pem"        // its private key and certificate chain
+	AccessFile    = "access.properties" // the TLS migration step and the users; see Access
+	MemberFile    = "member.pem"        // the member's private key and certificate chain
 	AuthorityFile = "ca.crt"            // the trusted CAs; users get this file too
 )
 
-// Generation identifies one version of a member's files. The hash includes the private key, so it
-// reveals nothing about the other contents.
+// Generation returns a hash that identifies one version of a member's three files. The hash is safe to
+// publish: its input includes the private key, so nobody can use it to test guesses about the other
+// files.
 func Generation(access, member, authorities []byte) string {
 	sum := sha256.Sum256(slices.Concat(access, member, authorities))
 	return hex.EncodeToString(sum[:8])
@@ -28,14 +29,15 @@ func Generation(access, member, authorities []byte) string {
 const (
 	ClientFile      = "client.properties"     // for Java clients, Kafka's tools and our own
 	LibrdkafkaFile  = "librdkafka.properties" // for librdkafka and kcat
-	AdminFile       = "admin.properties"      // for CONTROLLER and ADMIN
+	AdminFile       = "admin.properties"      // for an administrator's connections to CONTROLLER and ADMIN
 	PasswordFile    = "password"
-	KeyFile         = "tls.key" // of an administrator
+	KeyFile         = "tls.key" // an administrator's private key
 	CertificateFile = "tls.crt"
 )
 
-// With these timeouts a client leaves a silent leader about when the voters elect the next one. See docs/clients.md.
-// Each key must suit producers and consumers alike, and librdkafka refuses keys that are newer than itself.
+// Timeouts for users' configuration files. With them, a client gives up on a silent leader at about
+// the time when the voters elect the next one. See docs/clients.md. Add only properties that suit both
+// producers and consumers, and that old versions of librdkafka know, because it refuses unknown ones.
 const (
 	javaTimeouts       = "request.timeout.ms=2000\nsocket.connection.setup.timeout.ms=1000\n"
 	librdkafkaTimeouts = "socket.timeout.ms=1500\n"
@@ -44,8 +46,8 @@ const (
 // UserFiles is the input for a user's files.
 type UserFiles struct {
 	Name, Password string   // in printable ASCII
-	Bootstrap      []string // may be empty
-	Authorities    []byte   // in PEM
+	Bootstrap      []string // the addresses for bootstrap.servers; may be empty
+	Authorities    []byte   // the trusted CA certificates, in PEM
 	Dir            string   // where the files will be placed; librdkafka refers to the CA file by path
 	Own            []byte   // key and certificate of an administrator, otherwise nil
 }

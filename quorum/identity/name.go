@@ -26,8 +26,8 @@ const (
 type Name struct {
 	Cluster string
 	Kind    Kind
-	Node    int32  // of a member
-	User    string // of a user
+	Node    int32  // the node id, if Kind is Voter or Observer
+	User    string // the user name, if Kind is User
 }
 
 // IsMember reports whether the name is that of a voter or an observer.

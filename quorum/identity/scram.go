@@ -16,7 +16,8 @@ import (
 // Mechanism is the only supported SASL mechanism. With it, the password never reaches a member.
 const Mechanism = "SCRAM-SHA-512"
 
-// iterations is the minimum that the Java client accepts.
+// iterations is the PBKDF2 iteration count for passwords. It is the minimum that Kafka's Java client
+// accepts.
 const iterations = 4096
 
 // Keys is what a member stores instead of a password (RFC 5802). The keys are not enough to log in,
@@ -26,8 +27,9 @@ type Keys struct {
 	Iterations int    `json:"iterations,omitempty"`
 	Stored     []byte `json:"stored"`
 	Server     []byte `json:"server"`
-	// Former holds Stored and Server of the previous password while that is still valid. It shares the
-	// salt, because the member sends the salt before it knows which password the client has.
+	// Former holds the keys Stored and Server of the previous password, while that password is still
+	// valid. Both passwords use the same salt, because the member sends the salt before it knows which
+	// password the client has.
 	Former *Keys `json:"former,omitempty"`
 }
 
@@ -41,7 +43,8 @@ func KeysOf(password string) (Keys, error) {
 	return keysOf(password, salt)
 }
 
-// For derives keys from the same user's next password, and reuses the salt of k if it has one.
+// For derives the keys for a new password of the user that k belongs to. It reuses the salt of k, if
+// there is one, so that k can stay valid as the Former of the new keys.
 func (k Keys) For(password string) (Keys, error) {
 	if len(k.Salt) == 0 {
 		return KeysOf(password)
@@ -76,16 +79,16 @@ var ErrLogin = errors.New("authentication failed: wrong user or password")
 
 // Login is the server side of one SCRAM exchange. Its errors are safe to send to the client.
 type Login struct {
-	User string // as the client claims it, until the login is done
+	User string // the name that the client claims; verified only when the login is done
 
 	clientNonce string // the client's part of the nonce
 	nonce       string // the combined nonce; empty before the first message
 	header      string // the gs2-header of the client's first message
 	clientFirst string // the rest of that message
-	serverFirst string // the response to it
+	serverFirst string // the server's response to the first message
 }
 
-// noBinding starts the header of a client that does not use channel binding.
+// noBinding is the start of the gs2-header (RFC 5802) of a client that does not use channel binding.
 const noBinding = "n,"
 
 // Next returns the response to the client's next message. If done is true, the client has logged in as User.
@@ -138,12 +141,12 @@ func (l *Login) finish(message []byte, find func(string) (Keys, bool)) ([]byte, 
 	if err != nil || len(proof) != sha512.Size || len(attributes) < 2 || attributes[0] != "c="+base64.StdEncoding.EncodeToString([]byte(l.header)) {
 		return nil, ErrLogin
 	}
-	// librdkafka before 2.6.1 repeats its part of the nonce.
+	// Also accept the nonce with the client's part repeated in front, which librdkafka before 2.6.1 sends.
 	if nonce := attributes[1]; nonce != "r="+l.nonce && nonce != "r="+l.clientNonce+l.nonce {
 		return nil, ErrLogin
 	}
 	all := l.clientFirst + "," + l.serverFirst + "," + without
-	l.serverFirst = "" // one proof for each nonce
+	l.serverFirst = "" // allow only one attempt with this nonce: a second call fails the check above
 	current, ok := find(l.User)
 	if !ok {
 		return nil, ErrLogin

@@ -1,7 +1,7 @@
 package identity
 
-// ServerFile is an optional access file with a key and a certificate chain from any CA. A member presents
-// it to clients that connect by a name which it covers.
+// ServerFile is an optional file of a member, with a key and a certificate chain from any CA. The
+// member presents that certificate to clients that connect by a host name that it covers.
 const ServerFile = "server.pem"
 
 // ServerGeneration identifies the content of a ServerFile. It is empty if there is none. It is separate

@@ -5,15 +5,15 @@ import "github.com/kraft-operator/kraft-operator/quorum/wire"
 // Caller is the class of a request's sender, for authorization.
 type Caller uint8
 
-// The callers, in the order of the table's columns.
+// The callers, in the order of the columns of the variable table.
 const (
 	ByVoter     Caller = iota // a member that may vote
-	ByObserver                // a member that may not
-	ByAdmin                   // the operator, or a user with that role
+	ByObserver                // a member that may never vote
+	ByAdmin                   // the operator, or a user with the role admin
 	ByAppender                // a user with the role append
 	ByReader                  // a user with the role read
 	ByAnonymous               // a TLS client that has not logged in, or a user with the role none
-	ByPlain                   // a plaintext client at StepTLS, where PlainClients admits it
+	ByPlain                   // a client without TLS that Access.PlainClients admits at StepTLS
 	callerCount = iota
 )
 
@@ -24,8 +24,8 @@ type Verdict uint8
 const (
 	Close    Verdict = iota // close the connection: a correct client of this class never sends the request
 	Deny                    // respond with an authorization error
-	Self                    // Allow if the request's node id is that of the certificate, otherwise Close
-	NonVoter                // Allow if the request's node id is not a voter's, otherwise Close
+	Self                    // like Allow if the request has the node id of the caller's certificate, else like Close
+	NonVoter                // like Allow if the node id in the request is not a voter's, else like Close
 	Allow
 )
 
@@ -36,10 +36,11 @@ type Listener uint8
 const (
 	Controller Listener = iota
 	Client
-	Administration // HTTP
+	Administration // the ADMIN listener, which serves HTTP
 )
 
-// HTTP takes the place of the API key for all requests to ADMIN.
+// HTTP is the request argument of Decide for all requests to the ADMIN listener, which have no Kafka
+// API key.
 const HTTP int16 = -1
 
 // Decide returns the verdict for a request. For a request that is not in the table it is Close.
@@ -50,10 +51,11 @@ func Decide(at Listener, request int16, by Caller) Verdict {
 	return table[at][request][by]
 }
 
-// decideClient applies the senders in package wire's table of requests.
+// decideClient returns the verdict for a request to the CLIENT listener. wire.SendersOf says who may
+// send each request.
 //
-// Members forward some requests of their clients to the leader's CLIENT listener. Whatever a member
-// may send there, its clients can send through it.
+// Members forward some requests of their clients to the leader's CLIENT listener. So take care when
+// allowing a request for members: their clients can then send it through them.
 func decideClient(request int16, by Caller) Verdict {
 	senders, served := wire.SendersOf(request)
 	switch {
@@ -71,8 +73,8 @@ var senderOf = [callerCount]wire.Senders{
 	ByAdmin: wire.Admins, ByAppender: wire.Appenders, ByReader: wire.Readers,
 }
 
-// table lists which caller may send which request to the other listeners. It does not apply to plaintext
-// connections before StepTLS: those may send anything.
+// table holds the verdicts for the CONTROLLER and ADMIN listeners, by request and caller. It does not
+// apply to plaintext connections before StepTLS: those may send anything.
 var table = [...]map[int16][callerCount]Verdict{
 	Controller: {
 		// voter, observer, admin, append, read, anonymous, plain

@@ -7,7 +7,8 @@ import (
 	"time"
 )
 
-// Trust accepts the certificates of one cluster that one of these CAs has signed directly.
+// Trust verifies certificates. It accepts those that name its Cluster and are signed directly by one
+// of its Authorities.
 type Trust struct {
 	Cluster     string
 	Authorities []*x509.Certificate

@@ -9,41 +9,49 @@ import (
 const BackupPath = "/v1/backup"
 
 // Backup is the state of a running backup.
+//
+// A history is everything that one backup writer has stored for one cluster. It consists of chains.
+// Each chain is a full copy of the data followed by the later records, and can be restored by itself.
 type Backup struct {
 	Reason  string `json:"reason"` // BackupCurrent, or the most urgent problem
 	Message string `json:"message"`
 
-	History      string    `json:"history,omitempty"`
-	Offset       int64     `json:"offset"`                // all records before it are stored
-	Time         time.Time `json:"time,omitzero"`         // the newest time that can be restored
-	OldestTime   time.Time `json:"oldestTime,omitzero"`   // the oldest one, as of the last check
-	VerifiedTime time.Time `json:"verifiedTime,omitzero"` // when the last check passed
+	History    string    `json:"history,omitempty"`
+	Offset     int64     `json:"offset"`              // all records before this offset are stored
+	Time       time.Time `json:"time,omitzero"`       // the newest point in time that can be restored
+	OldestTime time.Time `json:"oldestTime,omitzero"` // the oldest point in time that can be restored
+	// VerifiedTime is when the backup last checked that the stored data can be restored. That check also sets
+	// OldestTime.
+	VerifiedTime time.Time `json:"verifiedTime,omitzero"`
 }
 
 // The values of Backup.Reason.
 const (
 	BackupCurrent      = "Current"
-	BackupStarting     = "Starting"     // the first chain is not complete yet
+	BackupStarting     = "Starting"     // the first full copy of the data is not complete yet
 	BackupNotFollowing = "NotFollowing" // the backup cannot fetch from the leader, or is far behind it
-	BackupStoreFailing = "StoreFailing" // requests to the store fail
+	BackupStoreFailing = "StoreFailing" // requests to the backup's storage (S3 or a directory) fail
 	BackupCheckFailed  = "CheckFailed"  // a stored chain cannot be restored
-	BackupAmbiguous    = "Ambiguous"    // a restore that names no history would not choose this one
+	BackupAmbiguous    = "Ambiguous"    // a restore would not choose this backup's history by default
 	BackupClockWrong   = "ClockWrong"   // the backup's clock differs from the store's
 	BackupCannotDelete = "CannotDelete" // the store refuses to delete expired chains
 )
 
-// RestoredKey is the key of the group record in which a restored quorum keeps its Restored, as JSON.
+// RestoredKey is the key of the group record in which a quorum that was restored from a backup stores
+// its [Restored] value, as JSON.
 const RestoredKey = "restored"
 
 // Restored says from which backup a quorum was created.
 type Restored struct {
-	Origin     string    `json:"origin"` // the cluster id with which this line of restores began
+	// Origin is the cluster id of the first quorum that was backed up. It stays the same when a restored
+	// quorum is backed up and restored again.
+	Origin     string    `json:"origin"`
 	History    string    `json:"history"`
 	Chain      string    `json:"chain"`
-	Request    string    `json:"request"`    // RestoreRequest of what was asked for
+	Request    string    `json:"request"`    // the requested point, as formatted by RestoreRequest
 	Time       time.Time `json:"time"`       // the restored state is that of this time, or slightly newer
-	Offset     int64     `json:"offset"`     // all records before it were restored
-	NextOffset int64     `json:"nextOffset"` // where the log continues
+	Offset     int64     `json:"offset"`     // all records before this offset were restored
+	NextOffset int64     `json:"nextOffset"` // the offset at which the new quorum's log continues, after a gap
 }
 
 // RestoreRequest names the point that a restore asks for: a time, an offset or, if both are zero, the latest one.

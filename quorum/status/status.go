@@ -13,10 +13,10 @@ import (
 
 // The paths of the HTTP interface.
 const (
-	MemberPath  = "/v1/status"  // HEALTH and ADMIN, GET
-	MembersPath = "/v1/members" // HEALTH, GET
-	HandoffPath = "/v1/handoff" // ADMIN, POST
-	VotersPath  = "/v1/voters"  // ADMIN, POST
+	MemberPath  = "/v1/status"  // GET, on the HEALTH and ADMIN listeners
+	MembersPath = "/v1/members" // GET, on the HEALTH listener
+	HandoffPath = "/v1/handoff" // POST, on the ADMIN listener
+	VotersPath  = "/v1/voters"  // POST, on the ADMIN listener
 )
 
 // FeatureVoters in Member.Features means that the member serves VotersPath when it is the leader.
@@ -27,47 +27,55 @@ type Member struct {
 	NodeID       int32  `json:"nodeID"`
 	DirectoryID  string `json:"directoryID"`
 	ClusterID    string `json:"clusterID"`
-	Version      string `json:"version"`                // of the binary
+	Version      string `json:"version"`                // the version of the quorum binary
 	Revision     string `json:"configRevision"`         // value of config.revision, which the operator sets; empty if unset
-	ObserverOnly bool   `json:"observerOnly,omitempty"` // observer.only: can never become a voter
+	ObserverOnly bool   `json:"observerOnly,omitempty"` // observer.only is set, so it can never become a voter
 
 	Ready  bool   `json:"ready"`            // the result of /readyz
-	Reason string `json:"reason,omitempty"` // one sentence, set if not ready
+	Reason string `json:"reason,omitempty"` // why the member is not ready, in one sentence
 
 	Role    string  `json:"role"`    // Unattached, Prospective, Candidate, Leader, Follower or Resigned
-	IsVoter bool    `json:"isVoter"` // according to its own log
+	IsVoter bool    `json:"isVoter"` // whether the voter set in its own log contains it
 	Epoch   int32   `json:"epoch"`
 	Leader  *Leader `json:"leader,omitempty"` // absent while no leader is known
 
-	LogStartOffset  int64     `json:"logStartOffset"`
-	LogEndOffset    int64     `json:"logEndOffset"`
-	LogEndEpoch     int32     `json:"logEndEpoch"`   // epoch of the last record; 0: no record, or a release that does not report it
-	FlushedOffset   int64     `json:"flushedOffset"` // all offsets below it are on disk
-	HighWatermark   int64     `json:"highWatermark"`
-	EpochStart      int64     `json:"epochStartOffset"`    // leader: offset of its first record, else -1
-	EpochCommitted  bool      `json:"epochCommitted"`      // leader: the high watermark has passed epochStartOffset
-	KRaftVersion    int16     `json:"kraftVersion"`        // finalized kraft.version
-	VotersOffset    int64     `json:"votersOffset"`        // offset of the record the voter set came from; -1: bootstrap or static
-	VotersCommitted bool      `json:"votersCommitted"`     // the voter set is below the high watermark, so it cannot be truncated
-	FetchTimeoutMs  int64     `json:"fetchTimeoutMs"`      // controller.quorum.fetch.timeout.ms in force
-	UptimeMs        int64     `json:"uptimeMs"`            // since the process started
-	LeaderContactMs int64     `json:"lastLeaderContactMs"` // time since the last successful Fetch response; 0 on the leader; -1: never
-	PendingAppends  int       `json:"pendingAppends"`      // proposals that wait for the high watermark
-	ParkedFetches   int       `json:"parkedFetches"`       // Fetch requests that wait for records
-	Voters          []Replica `json:"voters"`              // sorted by node id; progress is known on the leader only
-	Observers       []Replica `json:"observers"`           // leader only; sorted by node id
+	LogStartOffset int64 `json:"logStartOffset"`
+	LogEndOffset   int64 `json:"logEndOffset"`
+	// LogEndEpoch is the epoch of the last record. It is 0 if the log is empty, or if the member's release
+	// does not report it.
+	LogEndEpoch   int32 `json:"logEndEpoch"`
+	FlushedOffset int64 `json:"flushedOffset"` // all offsets below it are on disk
+	HighWatermark int64 `json:"highWatermark"`
+	// EpochStart is the offset of the first record of the leader's epoch. It is -1 on other members.
+	EpochStart     int64 `json:"epochStartOffset"`
+	EpochCommitted bool  `json:"epochCommitted"` // it leads, and has committed a record of its epoch
+	KRaftVersion   int16 `json:"kraftVersion"`   // finalized kraft.version
+	// VotersOffset is the offset of the record that holds the voter set. It is -1 if the voters come from the
+	// bootstrap checkpoint or the static configuration.
+	VotersOffset int64 `json:"votersOffset"`
+	// VotersCommitted is true if the voter set is committed, so that no truncation can undo it.
+	VotersCommitted bool  `json:"votersCommitted"`
+	FetchTimeoutMs  int64 `json:"fetchTimeoutMs"` // controller.quorum.fetch.timeout.ms in force
+	UptimeMs        int64 `json:"uptimeMs"`       // time since the process started
+	// LeaderContactMs is the time since the last successful Fetch response from the leader. It is 0 on the
+	// leader, and -1 if there has been none.
+	LeaderContactMs int64     `json:"lastLeaderContactMs"`
+	PendingAppends  int       `json:"pendingAppends"` // appends that wait to be committed
+	ParkedFetches   int       `json:"parkedFetches"`  // Fetch requests that wait for records
+	Voters          []Replica `json:"voters"`         // sorted by node id; progress is known on the leader only
+	Observers       []Replica `json:"observers"`      // leader only; sorted by node id
 
 	// Readers is the number of consumers that read at this member, and MaxReaders the limit. Both are absent before 0.3.0.
 	Readers    *int32 `json:"readers,omitempty"`
 	MaxReaders *int32 `json:"maxReaders,omitempty"`
 
 	VoterChange *VoterChange `json:"voterChange,omitempty"` // leader: the voter change in progress
-	Snapshot    *Snapshot    `json:"snapshot,omitempty"`    // the newest one; absent if there is none
+	Snapshot    *Snapshot    `json:"snapshot,omitempty"`    // the newest snapshot; absent if there is none
 	Download    *Download    `json:"download,omitempty"`    // the snapshot that is being fetched from the leader
 
 	Features []string `json:"features,omitempty"` // capabilities that earlier releases lack, such as FeatureVoters
 
-	Handoff *Handoff `json:"handoff,omitempty"` // the newest one this member took part in
+	Handoff *Handoff `json:"handoff,omitempty"` // the latest leadership handoff that this member took part in
 	Recent  []Event  `json:"recent,omitempty"`  // events that this process has observed, oldest first; at most 16
 	Disk    Disk     `json:"disk"`
 	Access  *Access  `json:"access,omitempty"` // absent: the member has no certificate, and all listeners are plaintext
@@ -77,20 +85,21 @@ type Member struct {
 
 // Access describes the certificates and users that a member has loaded.
 type Access struct {
-	Step            string    `json:"step"`       // what connections between members use: plain, both or tls
-	Generation      string    `json:"generation"` // a hash of the files in use
+	Step            string    `json:"step"`       // the stage of the migration to TLS among members: plain, both or tls
+	Generation      string    `json:"generation"` // a hash of the loaded certificate, CA and user files
 	CertificateEnds time.Time `json:"certificateEnds"`
-	// ServerCertificate is a hash of the optional certificate for clients that is in use.
+	// ServerCertificate is a hash of the optional server.pem, a certificate from any CA that the member
+	// presents to clients. It is empty if none is loaded.
 	ServerCertificate string `json:"serverCertificate,omitempty"`
-	// PlainCallers are the addresses that connected without TLS at the step tls, within the last day and
-	// since the process started; at most 256.
+	// PlainCallers are the addresses that have connected without TLS while Step was "tls". It lists at
+	// most 256, from the last day of the current process.
 	PlainCallers []string `json:"plainCallers,omitempty"`
 }
 
 // Members is the response to GET /v1/members: the status of each voter, and of the member that
 // received the request.
 type Members struct {
-	NodeID  int32    `json:"nodeID"` // of the member that received the request
+	NodeID  int32    `json:"nodeID"` // the member that received the request
 	Members []Answer `json:"members"`
 }
 
@@ -108,17 +117,19 @@ const (
 	HandoffFailed         = "HandoffFailed"
 	VoterAdded            = "VoterAdded"
 	VoterRemoved          = "VoterRemoved"
-	DiskWentBack          = "DiskWentBack" // a voter's disk was rolled back, as seen by the leader or by the voter; the operator has no such event
+	// DiskWentBack means that a voter's disk was rolled back. The leader or the voter itself reports it. The
+	// operator has no event of this name.
+	DiskWentBack = "DiskWentBack"
 )
 
 // Event is something that happened to the quorum, as one member saw it.
 type Event struct {
 	At         time.Time `json:"at"`
 	Kind       string    `json:"kind"`
-	Epoch      int32     `json:"epoch"`  // the epoch that it started, or happened in
+	Epoch      int32     `json:"epoch"`  // the epoch that the event started, or in which it happened
 	NodeID     int32     `json:"nodeID"` // the new leader, or the voter that was added or removed
 	Message    string    `json:"message"`
-	WriteGap   Duration  `json:"writeGap,omitempty"` // of a handoff, as in Handoff
+	WriteGap   Duration  `json:"writeGap,omitempty"` // for a handoff: how long no append could commit
 	MeasuredBy string    `json:"measuredBy,omitempty"`
 }
 
@@ -139,36 +150,36 @@ type Endpoint struct {
 // Replica is a voter or observer. Fields that only the leader knows are -1 on other members.
 type Replica struct {
 	NodeID         int32      `json:"nodeID"`
-	DirectoryID    string     `json:"directoryID,omitempty"` // absent: kraft.version 0
+	DirectoryID    string     `json:"directoryID,omitempty"` // absent with kraft.version 0 (static voters)
 	Endpoints      []Endpoint `json:"endpoints,omitempty"`
 	Rack           string     `json:"rack,omitempty"`
 	LogEndOffset   int64      `json:"logEndOffset"`
 	Lag            int64      `json:"lag"`                    // the leader's log end minus this replica's, in offsets
 	LastFetchMs    int64      `json:"lastFetchMs"`            // time since its last Fetch; 0 for the leader
 	LastCaughtUpMs int64      `json:"lastCaughtUpMs"`         // time since it was last in sync; 0 for the leader
-	Readers        *int32     `json:"readers,omitempty"`      // consumers that read there; absent if unknown
-	BelowReserve   bool       `json:"belowReserve,omitempty"` // its disk is below its reserve
+	Readers        *int32     `json:"readers,omitempty"`      // consumers that read from it; absent if unknown
+	BelowReserve   bool       `json:"belowReserve,omitempty"` // its free disk space is below log.reserve.bytes
 }
 
 // VoterChange is a change of the voter set that the leader is carrying out.
 type VoterChange struct {
 	Kind   string      `json:"kind"`            // Add, Remove, Update (a voter's endpoints) or Upgrade (of kraft.version)
-	Voter  *ReplicaKey `json:"voter,omitempty"` // absent: an upgrade concerns all
-	Offset int64       `json:"offset"`          // of its record; -1: it has none yet
+	Voter  *ReplicaKey `json:"voter,omitempty"` // the voter being changed; absent for Upgrade
+	Offset int64       `json:"offset"`          // the offset of the change's record; -1 until it is appended
 }
 
 // Snapshot describes a member's newest snapshot.
 type Snapshot struct {
-	Offset  int64 `json:"offset"` // it covers the log up to here (exclusive)
+	Offset  int64 `json:"offset"` // the snapshot covers all offsets below this one
 	Epoch   int32 `json:"epoch"`
 	Bytes   int64 `json:"bytes"`
-	Records int64 `json:"records"` // -1: not known
-	AgeMs   int64 `json:"ageMs"`   // since this process created, downloaded or found it
+	Records int64 `json:"records"` // the number of records; -1 if not known
+	AgeMs   int64 `json:"ageMs"`   // time since this process created, downloaded or found the snapshot
 }
 
 // Download is the progress of a snapshot download.
 type Download struct {
-	Offset   int64 `json:"offset"` // up to which the snapshot covers the log
+	Offset   int64 `json:"offset"` // the snapshot covers all offsets below this one
 	Epoch    int32 `json:"epoch"`
 	Position int64 `json:"position"` // bytes received
 	Size     int64 `json:"size"`     // total bytes; -1 while not known
@@ -187,8 +198,8 @@ type Disk struct {
 	DataBytes      int64 `json:"dataBytes,omitempty"`
 	DataLimitBytes int64 `json:"dataLimitBytes,omitempty"`
 
-	ScrubbedAt time.Time   `json:"scrubbedAt,omitzero"`  // when all files were last checked
-	Corruption *Corruption `json:"corruption,omitempty"` // the latest that this process has found
+	ScrubbedAt time.Time   `json:"scrubbedAt,omitzero"`  // when the checksums of all files were last verified
+	Corruption *Corruption `json:"corruption,omitempty"` // the latest corruption that this process has found
 }
 
 // Corruption is damage that a member found in its own files.
@@ -209,7 +220,9 @@ const (
 
 // Handoff is the state of a leadership handoff, as reported by the old leader or its successor.
 type Handoff struct {
-	ID        string   `json:"id"` // as returned by POST /v1/handoff; empty if SIGTERM started it, or if the successor reports it
+	// ID is the id that POST /v1/handoff returned. It is empty if SIGTERM started the handoff, or if the
+	// successor reports it.
+	ID        string   `json:"id"`
 	Phase     string   `json:"phase"`
 	From      int32    `json:"from"`
 	Target    int32    `json:"target"` // the intended successor
@@ -217,10 +230,11 @@ type Handoff struct {
 	FromEpoch int32    `json:"fromEpoch"`
 	ToEpoch   int32    `json:"toEpoch"` // -1 while not known
 	Message   string   `json:"message,omitempty"`
-	Converge  Duration `json:"converge"` // from the request to the pause
+	Converge  Duration `json:"converge"` // how long the target took to catch up, before appends were paused
 	WriteGap  Duration `json:"writeGap"` // how long no append could commit; 0 until measured
-	// MeasuredBy names the clock of WriteGap: "old-leader" (from the pause to the first high watermark beyond the new
-	// epoch's start) or "successor" (from EndQuorumEpoch to the same).
+	// MeasuredBy says which member measured WriteGap. "old-leader" measures from when it paused appends,
+	// and "successor" from when it received EndQuorumEpoch. Both stop when they see the first record of
+	// the new epoch committed.
 	MeasuredBy string `json:"measuredBy,omitempty"`
 }
 
@@ -236,11 +250,11 @@ type ReplicaKey struct {
 // HandoffRequest is the body of POST /v1/handoff. Zero values mean "the member's configuration decides".
 type HandoffRequest struct {
 	ExpectEpoch    int32        `json:"expectEpoch,omitempty"`    // refused unless the leader is in this epoch; 0: any
-	Target         *ReplicaKey  `json:"target,omitempty"`         // absent: the best candidate
+	Target         *ReplicaKey  `json:"target,omitempty"`         // the successor; absent: the leader chooses
 	Candidates     []ReplicaKey `json:"candidates,omitempty"`     // preferred successors after Target, best first
-	MaxPause       Duration     `json:"maxPause,omitempty"`       // handoff.max.pause.ms
-	CatchUpTimeout Duration     `json:"catchUpTimeout,omitempty"` // handoff.catch.up.timeout.ms
-	DryRun         bool         `json:"dryRun,omitempty"`         // only report whether it is possible, and the target
+	MaxPause       Duration     `json:"maxPause,omitempty"`       // overrides handoff.max.pause.ms
+	CatchUpTimeout Duration     `json:"catchUpTimeout,omitempty"` // overrides handoff.catch.up.timeout.ms
+	DryRun         bool         `json:"dryRun,omitempty"`         // only report if a handoff is possible, and to whom
 }
 
 // HandoffAccepted is the response with status 202 (200 for a dry run): the handoff has started. Poll
@@ -249,7 +263,7 @@ type HandoffAccepted struct {
 	ID     string     `json:"id"` // empty for a dry run
 	From   int32      `json:"from"`
 	Target ReplicaKey `json:"target"`
-	Epoch  int32      `json:"epoch"` // of the leader that accepted
+	Epoch  int32      `json:"epoch"` // the epoch of the leader that accepted the request
 	DryRun bool       `json:"dryRun,omitempty"`
 }
 
@@ -258,10 +272,10 @@ type HandoffAccepted struct {
 // new voter set would not have the whole log.
 type VotersRequest struct {
 	Change             string     `json:"change"`              // Add or Remove
-	Voter              ReplicaKey `json:"voter"`               // with its directory id
-	Endpoints          []Endpoint `json:"endpoints,omitempty"` // Add: its listeners, at least the one for peers
+	Voter              ReplicaKey `json:"voter"`               // the voter to add or remove, with its directory id
+	Endpoints          []Endpoint `json:"endpoints,omitempty"` // for Add: its listeners, at least the one for peers
 	ExpectEpoch        int32      `json:"expectEpoch"`
-	ExpectVotersOffset int64      `json:"expectVotersOffset"` // Member.VotersOffset
+	ExpectVotersOffset int64      `json:"expectVotersOffset"` // the Member.VotersOffset that the caller saw
 }
 
 // The values of VotersRequest.Change. VoterChange.Kind uses the same names.

@@ -1,6 +1,6 @@
 package status
 
-// TracePath returns a Trace for GET on HEALTH.
+// TracePath is the path on the HEALTH listener at which GET returns a Trace.
 const TracePath = "/v1/trace"
 
 // Trace is the latency breakdown of the last appends that a member acknowledged as leader.
@@ -12,14 +12,14 @@ type Trace struct {
 // TracedAppend is the path of one batch through the leader. Each duration counts from when the leader
 // had read the whole request.
 type TracedAppend struct {
-	Offset int64    `json:"offset"` // of its first record
+	Offset int64    `json:"offset"` // the offset of the batch's first record
 	Bytes  int      `json:"bytes"`
-	Age    Duration `json:"age"` // since the response was sent
+	Age    Duration `json:"age"` // time since the response was sent
 
-	Checked   Duration `json:"checked"`        // its records are validated, and the event loop has picked it up
-	Appended  Duration `json:"appended"`       // it is in the leader's log, after waiting for the previous fsync
-	Sent      Duration `json:"sent,omitempty"` // it was sent to the first follower; absent with a single voter
-	Fsynced   Duration `json:"fsynced"`        // it is on the leader's disk
-	Committed Duration `json:"committed"`      // a majority has it on disk, as confirmed by the followers' next fetches
-	Answered  Duration `json:"answered"`       // the response is being sent
+	Checked   Duration `json:"checked"`        // until the batch was validated and reached the event loop
+	Appended  Duration `json:"appended"`       // until it was in the leader's log, after any earlier fsync
+	Sent      Duration `json:"sent,omitempty"` // until it was sent to the first follower; absent with one voter
+	Fsynced   Duration `json:"fsynced"`        // until it was on the leader's disk
+	Committed Duration `json:"committed"`      // until the followers' fetches showed that a majority had it on disk
+	Answered  Duration `json:"answered"`       // until the leader began to send the response
 }

@@ -21,7 +21,8 @@ type Settings struct {
 	User, Password string
 }
 
-// Read reads a properties file and the stores that it names, all through read. It ignores unknown keys.
+// Read reads a properties file, and the keystore and truststore that it names. It reads all files with
+// the function read, and ignores unknown keys.
 func Read(name string, read func(name string) ([]byte, error)) (Settings, error) {
 	text, err := read(name)
 	if err != nil {
@@ -37,7 +38,7 @@ func Read(name string, read func(name string) ([]byte, error)) (Settings, error)
 	}
 	s.Rack = f.values["client.rack"]
 	for address := range strings.SplitSeq(f.values["bootstrap.servers"], ",") {
-		if _, rest, ok := strings.Cut(address, "://"); ok { // Java ignores a protocol here
+		if _, rest, ok := strings.Cut(address, "://"); ok { // Java clients ignore a prefix such as SSL://
 			address = rest
 		}
 		if address = strings.TrimSpace(address); address != "" {
@@ -153,7 +154,8 @@ func ownCertificate(key crypto.Signer, chain []*x509.Certificate) *tls.Certifica
 	return own
 }
 
-// jaasOption is a comment, or a name and a value: in double quotes, in single quotes, or bare.
+// jaasOption matches one item of sasl.jaas.config: a comment, or name=value. Group 1 is the name. The
+// value is group 2 if it is in double quotes, group 3 if in single quotes, and group 4 if unquoted.
 var jaasOption = regexp.MustCompile(`/\*(?s:.*?)\*/|//.*|(\w+)\s*=\s*(?:"((?:[^"\\]|\\.)*)"|'((?:[^'\\]|\\.)*)'|([^\s;"']+))`)
 
 func (f *file) login() (user, password string, err error) {

@@ -19,15 +19,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 )
 
-// The two stores, by the prefix of their keys.
+// The prefixes of the properties that configure the truststore and the keystore, and the property with
+// the private key's password.
 const (
 	trustStore = "ssl.truststore"
 	keyStore   = "ssl.keystore"
 	keyKey     = "ssl.key.password"
 )
 
-// store returns a store as PEM without encryption, or nil if none is configured. inline is its content, if the properties
-// have it. where names the store for errors.
+// store returns the truststore or keystore as unencrypted PEM, or nil if it is not configured. The
+// argument inline is the store's content if the properties contain it; otherwise the store is read
+// from its file. The result where is the file or property prefix to name in error messages.
 func (f *file) store(name, inline string) (text []byte, where string, err error) {
 	text, where = []byte(inline), name
 	if inline == "" {
@@ -47,13 +49,16 @@ func (f *file) store(name, inline string) (text []byte, where string, err error)
 	return text, where, nil
 }
 
-// toPEM recognizes a store by its content and ignores its configured type: keytool writes PKCS12 also into files named .jks.
+// toPEM converts a truststore or keystore to unencrypted PEM. It detects the format from the content
+// and ignores the configured type, because keytool writes PKCS12 even to files named .jks.
 func (f *file) toPEM(name string, data []byte) ([]byte, error) {
 	if bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}) {
 		return f.fromJKS(name, data)
 	}
 	if bytes.HasPrefix(data, []byte{0xff, 0xfe}) || bytes.HasPrefix(data, []byte{0xfe, 0xff}) {
-		data, _ = unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(data) // invalid input is replaced
+		// The data starts with a UTF-16 byte order mark. Decoding does not fail, because it replaces invalid
+		// input.
+		data, _ = unicode.UTF16(unicode.LittleEndian, unicode.ExpectBOM).NewDecoder().Bytes(data)
 	}
 	if bytes.Contains(data, []byte("-----BEGIN ")) {
 		if name == trustStore {
@@ -69,8 +74,8 @@ func (f *file) toPEM(name string, data []byte) ([]byte, error) {
 
 var pemBoundary = regexp.MustCompile(`\s*(-----(?:BEGIN|END) [A-Z0-9 ]+-----)\s*`)
 
-// tidyPEM puts BEGIN and END on their own lines, which Go requires and Kafka does not. A continued property has lost its line
-// breaks.
+// tidyPEM puts the BEGIN and END markers on their own lines, which Go requires and Kafka does not. PEM
+// text in a property that is continued with backslashes has lost its line breaks.
 func tidyPEM(text []byte) []byte { return pemBoundary.ReplaceAll(text, []byte("\n$1\n")) }
 
 // decryptKeys decrypts the private keys in PEM text, both PKCS#8 and OpenSSL's traditional format.
@@ -135,7 +140,8 @@ func (f *file) fromPKCS12(name string, data []byte) ([]byte, error) {
 func (f *file) fromJKS(name string, data []byte) ([]byte, error) {
 	password := f.values[name+".password"]
 	store := keystore.New(keystore.WithOrderedAliases())
-	// The password only protects a checksum at the end. Without one, Java skips that check.
+	// A JKS store's password is used only for an integrity checksum at the end of the file. Java skips
+	// that check if no password is set, so ignore the error in that case, provided that entries were read.
 	if err := store.Load(bytes.NewReader(data), []byte(password)); err != nil && (password != "" || len(store.Aliases()) == 0) {
 		return nil, fmt.Errorf("%s.password is wrong, or the JKS store is damaged: %w", name, err)
 	}

@@ -86,7 +86,7 @@ type stream struct {
 	changed                     *sync.Cond
 	packets                     []packet
 	buffered                    int  // bytes in packets
-	held                        bool // the route is cut
+	held                        bool // the route is cut, so the reader gets no packets until it heals
 	reset                       bool
 	readerClosed, writerClosed  bool
 	readDeadline, writeDeadline deadline
@@ -162,7 +162,8 @@ func (s *stream) send(data []byte) {
 	wakeAfter(s.latency, s.changed)
 }
 
-// deadline wakes the goroutines that wait on a condition when its time has come. The condition's mutex guards it.
+// deadline is a read, write or accept deadline. When it passes, it wakes the goroutines that wait on a
+// sync.Cond. The mutex of that Cond guards the deadline.
 type deadline struct {
 	at    time.Time
 	timer *time.Timer
@@ -181,7 +182,9 @@ func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d
 
 func wakeAfter(d time.Duration, c *sync.Cond) *time.Timer {
 	return time.AfterFunc(d, func() {
-		c.L.Lock() // a goroutine between its check and its Wait must not miss this
+		// Take the lock, or a goroutine that has checked the time but not yet called Wait would miss the
+		// broadcast.
+		c.L.Lock()
 		defer c.L.Unlock()
 		c.Broadcast()
 	})

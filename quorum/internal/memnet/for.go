@@ -17,10 +17,11 @@ type Net interface {
 	Dial(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-var networks sync.Map // testing.TB to *Network
+var networks sync.Map // maps each testing.TB to its *Network
 
-// For returns the network of a test: its own Network if it runs in a bubble, and otherwise real sockets. Test helpers that use it
-// work in both kinds of test. The first call must come from the test's goroutine.
+// For returns the network of a test: its own Network if it runs in a testing/synctest bubble, and
+// otherwise real sockets. Test helpers that use it work in both kinds of test. The first call must
+// come from the test's goroutine.
 func For(t testing.TB) Net {
 	if n, ok := networks.Load(t); ok {
 		return n.(*Network)
@@ -31,7 +32,9 @@ func For(t testing.TB) Net {
 	n := New(time.Millisecond)
 	networks.Store(t, n)
 	t.Cleanup(func() {
-		time.Sleep(time.Minute) // the clock stops when the test ends, and closed clients may still wait for a timer
+		// Let the remaining timers of closed clients fire. The bubble's clock stops when the test ends, and their
+		// goroutines would then never exit.
+		time.Sleep(time.Minute)
 		networks.Delete(t)
 	})
 	return n

@@ -14,15 +14,17 @@ import (
 // Loopback is the address of the name localhost, and the source address of Dial.
 var Loopback = netip.AddrFrom4([4]byte{127, 0, 0, 1})
 
-// Ports are assigned from these ranges. Listeners get ports that Linux does not assign, so that a test which dials a real socket
-// by mistake is refused.
+// The ranges from which ports are assigned. Listeners get ports above Linux's ephemeral range. If a
+// test dials such an address on the real network by mistake, it is refused and does not reach another
+// process.
 const (
 	firstListenPort = 61_001
 	firstSourcePort = 30_000
 	sourcePorts     = 30_000
 )
 
-// Network is a set of hosts that can connect to each other. Create it in the bubble that uses it.
+// Network is a set of hosts that can connect to each other. Create it inside the testing/synctest
+// bubble that uses it.
 type Network struct {
 	latency time.Duration
 
@@ -79,7 +81,8 @@ func (n *Network) Redirect(address string, to netip.AddrPort) {
 	}
 }
 
-// Cut holds back all data from one host to another until Heal. Dials between the two hang. With reset, open connections fail.
+// Cut holds back all data from one host to another until Heal is called. Dials between the two hosts
+// hang. If reset is true, their open connections fail instead of waiting.
 func (n *Network) Cut(from, to netip.Addr, reset bool) { n.setCut(route{from, to}, true, reset) }
 
 // Heal undoes Cut. Data that was held back arrives late, as with TCP.
@@ -212,7 +215,7 @@ func (n *Network) newStream(r route) *stream {
 	return s
 }
 
-// listener is guarded by the network's mutex.
+// listener is a net.Listener on a Network. The network's mutex guards its fields.
 type listener struct {
 	network  *Network
 	at       netip.AddrPort

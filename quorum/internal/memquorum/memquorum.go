@@ -34,12 +34,12 @@ var ports = map[string]uint16{config.Client: 9092, config.Controller: 9093, conf
 
 // Options describe a quorum.
 type Options struct {
-	Voters     int             // node ids from 0
-	Observers  int             // node ids from 1000
+	Voters     int             // the number of voters; their node ids start at 0
+	Observers  int             // the number of observers; their node ids start at 1000
 	Properties []string        // more lines for each member's configuration
-	Name       string          // members are NAME-ID; empty: q
-	ClusterID  string          // empty: ClusterID
-	Net        *memnet.Network // nil: a new one. Quorums that share a network need different names.
+	Name       string          // the members' host names are NAME-ID; the default is "q"
+	ClusterID  string          // the default is the constant ClusterID
+	Net        *memnet.Network // nil creates a new network; quorums that share one need different Names
 }
 
 // Quorum is a running quorum.
@@ -58,7 +58,7 @@ type Member struct {
 	IP         netip.Addr
 	Disk       vfs.FS
 	Properties []string
-	AccessFile string // on Disk; empty: no TLS
+	AccessFile string // the path of access.properties on Disk; empty: no TLS
 
 	quorum *Quorum
 	stop   context.CancelFunc // nil while the member is down
@@ -104,7 +104,9 @@ func New(t *testing.T, o Options) *Quorum {
 		for _, m := range q.Members {
 			m.Kill()
 		}
-		time.Sleep(time.Minute) // the clock stops when the test ends, and closed clients may still wait for a timer
+		// Let the remaining timers of closed clients fire. The bubble's clock stops when the test ends, and their
+		// goroutines would then never exit.
+		time.Sleep(time.Minute)
 	})
 	return q
 }
@@ -140,7 +142,8 @@ func (q *Quorum) Addresses(listener string) []string {
 	return all
 }
 
-// Leader waits until a leader has committed its epoch and all running members are ready in that epoch.
+// Leader returns the leader. It waits until one has committed a record of its epoch, and all running
+// members are ready in that epoch.
 func (q *Quorum) Leader() *Member {
 	q.t.Helper()
 	var leader *Member

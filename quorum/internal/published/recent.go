@@ -19,8 +19,9 @@ func RecentEvents(before, v *View, at time.Time) []status.Event {
 	}
 	events := before.Recent
 	add := func(e status.Event) {
-		e.At = at.UTC()                          // members may be in different time zones, and the page sorts events by this text
-		events = append(slices.Clone(events), e) // other goroutines may still read the previous view
+		// Members may be in different time zones, and the status page sorts their events by the formatted time.
+		e.At = at.UTC()
+		events = append(slices.Clone(events), e) // clone, because other goroutines may still read the previous view
 		events = events[max(len(events)-maxRecent, 0):]
 	}
 	epoch := int32(v.Election.Epoch)
@@ -29,7 +30,8 @@ func RecentEvents(before, v *View, at time.Time) []status.Event {
 	}
 	if h := v.Handoff; h.Phase != before.Handoff.Phase || h.WriteGap != before.Handoff.WriteGap {
 		if e, ended := handoffEvent(h); ended {
-			events = slices.DeleteFunc(slices.Clone(events), func(old status.Event) bool { // replace the earlier event, which lacked the write gap
+			// If the end of this handoff was already reported without its write gap, replace that event.
+			events = slices.DeleteFunc(slices.Clone(events), func(old status.Event) bool {
 				return old.Kind == e.Kind && old.Epoch == e.Epoch
 			})
 			add(e)

@@ -11,11 +11,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// View is an immutable snapshot of the loop's state, published after each round. Other goroutines read
-// it without locking.
+// View is an immutable copy of a member's state, which its event loop publishes after each round of
+// events. Other goroutines read it without locking.
 type View struct {
 	raft.Status
-	Now        raft.Instant // of the snapshot
+	Now        raft.Instant // when the view was published
 	TopicEnd   int64        // end of the topic as clients see it
 	Committed  int64        // high watermark
 	Counts     replica.Counts
@@ -23,30 +23,32 @@ type View struct {
 	DiskLow    bool   // free space is below log.reserve.bytes
 	DiskAdvice string // what to do if the disk is below its reserve
 	Groups     replica.GroupStatus
-	Readers    map[raft.NodeID]int32 // leader only: as the other members last reported
+	Readers    map[raft.NodeID]int32 // on the leader: how many consumers each other member last reported
 	Table      *wire.MemberTable
 	Integrity  replica.Integrity
-	DataBytes  int64 // see replica.Replica.DataBytes
+	DataBytes  int64 // size of the newest snapshot plus the log after it, which DataLimit limits
 	DataLimit  int64
 
-	Stuck time.Duration // age of the view, if At found it too old to trust
+	Stuck time.Duration // the view's age if the method At found it stale, and otherwise 0
 
-	LeaderContact  raft.Instant   // last successful Fetch response from the leader; -1 for never
+	LeaderContact  raft.Instant   // time of the last successful Fetch response from the leader; -1 for never
 	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
-	CaughtUp       bool           // has reached the leader's high watermark at least once
-	Foreign        bool           // recently refused a peer whose committed log contradicts this one
+	CaughtUp       bool           // this member has reached the leader's high watermark at least once
+	Foreign        bool           // it recently refused a peer whose committed log contradicts its own
 	Draining       bool           // a graceful stop has begun
-	Recent         []status.Event // never changed in place
+	Recent         []status.Event // the latest events; views share the slice, so never modify it
 
-	FetchTimeout int64 // nanoseconds, as raft.Instant counts
+	FetchTimeout int64 // the fetch timeout in nanoseconds, the unit of raft.Instant
 }
 
-// minStuck is the least age at which a view counts as stale. An idle loop publishes one every second.
+// minStuck is the minimum age at which a view counts as stale. Even an idle event loop publishes a
+// view every second.
 const minStuck = 3 * time.Second
 
-// At returns the view as it may be reported at the given time. A loop that has published nothing for two
-// fetch timeouts, for example because its disk hangs, has probably been replaced as the leader. Its last
-// view then names no leader and is not ready. A nil view stays nil.
+// At returns the view to report at the time now, which is normally v itself. If the event loop has
+// published nothing for two fetch timeouts, for example because its disk hangs, another member has
+// probably become the leader. At then returns a copy that names no leader and is not ready. It returns
+// nil for a nil view.
 func (v *View) At(now raft.Instant) *View {
 	if v == nil || time.Duration(now-v.Now) <= max(2*time.Duration(v.FetchTimeout), minStuck) {
 		return v
@@ -112,7 +114,9 @@ func (v *View) Ready() (bool, string) {
 	case v.Role == raft.Leader && !v.EpochCommitted():
 		return false, "is the leader, but has not committed a record of its epoch yet"
 	case v.Role == raft.Leader:
-		return true, "" // even below its reserve: it serves reads, and would have handed off if another voter had more space
+		// A leader stays ready even if its disk is below the reserve. It still serves reads, and it would have
+		// handed off if another voter had more space.
+		return true, ""
 	case v.DiskLow:
 		return false, "its disk is below the reserve, so it stores nothing more; " + v.DiskAdvice
 	case v.Contradiction != "":
@@ -137,13 +141,15 @@ func (v *View) Ready() (bool, string) {
 	return true, ""
 }
 
-// Stalled reports whether a replica has stopped receiving records for longer than an election takes.
-// Consumers that read from it would wait indefinitely.
+// Stalled reports whether a member that is not the leader has stopped receiving records: its disk is
+// below the reserve, or it has heard from no leader for longer than an election takes. Consumers that
+// read from it would wait indefinitely.
 func (v *View) Stalled() bool {
 	return v.Role != raft.Leader && (v.DiskLow || v.Now-v.LastLeaderSeen > raft.Instant(2*v.FetchTimeout))
 }
 
-// Nodes lists the members that have the given listener. Silent members are omitted for CLIENT.
+// Nodes lists the members that have the given listener. For the CLIENT listener it omits voters that
+// have not fetched for a while, so that clients do not try them.
 func (v *View) Nodes(listener string) []wire.Node {
 	var all []wire.Node
 	for _, m := range v.Table.Members {

@@ -17,7 +17,8 @@ const (
 
 var (
 	handedOut atomic.Int32
-	// claim listens on the first port of this process's block until the process ends.
+	// claim reserves a block for this process by listening on the block's first port until the process
+	// ends. Other test processes then skip that block.
 	claim = sync.OnceValues(func() (net.Listener, error) {
 		for port := first; port < end; port += blockSize {
 			if l, err := listen(context.Background(), port); err == nil {

@@ -28,14 +28,14 @@ const (
 	Bucket       = "backups"
 	AccessKey    = "writer"
 	ReadOnlyKey  = "reader"
-	SecretKey    = "only-for-tests" // of both users
+	SecretKey    = "only-for-tests" // the secret key of both users
 	startTimeout = 2 * time.Minute
 )
 
 // Server is a running SeaweedFS.
 type Server struct {
-	HTTP, HTTPS string // endpoints
-	CA          string // the PEM certificate that HTTPS presents
+	HTTP, HTTPS string // the URLs of the S3 API, without and with TLS
+	CA          string // the self-signed certificate of the HTTPS endpoint, in PEM
 }
 
 // Start installs SeaweedFS if necessary, and runs it until the test ends. Outside CI, the test is skipped if it cannot be installed.
@@ -72,7 +72,7 @@ func Start(t testing.TB) Server {
 	weed.Dir, weed.Env, weed.Stdout, weed.Stderr = dir, []string{"HOME=" + dir}, &log, &log
 	check(t, weed.Start())
 	t.Cleanup(func() {
-		if _ = weed.Wait(); t.Failed() { // the end of the test's context has killed it
+		if _ = weed.Wait(); t.Failed() { // Wait returns because t.Context() is canceled, which kills the server
 			t.Logf("the end of SeaweedFS's log:\n%s", log.Bytes()[max(0, log.Len()-3000):])
 		}
 	})
@@ -107,12 +107,13 @@ func loopbackCertificate(t testing.TB) (certificate, key string) {
 		string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: raw}))
 }
 
-// createBucket waits until the server can also store an object.
+// createBucket creates Bucket, and retries until the starting server can store an object in it.
 func createBucket(t testing.TB, address string) {
 	c, err := minio.New(address, &minio.Options{Creds: credentials.NewStaticV4(AccessKey, SecretKey, ""), Region: "us-east-1", MaxRetries: 1})
 	check(t, err)
 	for deadline := time.Now().Add(startTimeout); ; time.Sleep(200 * time.Millisecond) {
-		_ = c.MakeBucket(t.Context(), Bucket, minio.MakeBucketOptions{}) // the put shows whether it exists
+		// Ignore the error: an earlier attempt may have created the bucket, and PutObject fails if it is missing.
+		_ = c.MakeBucket(t.Context(), Bucket, minio.MakeBucketOptions{})
 		if _, err = c.PutObject(t.Context(), Bucket, "probe", strings.NewReader("x"), 1, minio.PutObjectOptions{}); err == nil {
 			return
 		} else if time.Now().After(deadline) {
