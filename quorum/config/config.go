@@ -14,16 +14,17 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// The listeners of a member. The one for peers is named by controller.listener.names.
+// The names of a member's listeners. The listener for peers can be renamed with
+// controller.listener.names.
 const (
-	Controller = "CONTROLLER" // default name; Kafka's protocol between members, for the operator and Kafka's quorum tools
+	Controller = "CONTROLLER" // Kafka's protocol, for peers, the operator and Kafka's quorum tools
 	Client     = "CLIENT"     // Kafka's protocol for ordinary clients
 	External   = "EXTERNAL"   // like CLIENT, for clients in another network, which get other addresses
 	Admin      = "ADMIN"      // HTTP: /v1/handoff
 	Health     = "HEALTH"     // HTTP: /livez /readyz /metrics /v1/status
 )
 
-// TopicMode sets the requirements for records.
+// TopicMode says whether records must have a key and are compacted. It is the value of topic.mode.
 type TopicMode string
 
 // The topic modes.
@@ -37,9 +38,9 @@ type ReadReplicas string
 
 // The choices of client.read.replicas.
 const (
-	ReadAuto      ReadReplicas = "auto"      // an observer in the client's rack, else any observer, else a voter
+	ReadAuto      ReadReplicas = "auto"      // an observer, else a voter; each preferably in the client's rack
 	ReadRack      ReadReplicas = "rack"      // a member in the client's rack, else the leader
-	ReadObservers ReadReplicas = "observers" // spread over the observers
+	ReadObservers ReadReplicas = "observers" // any observer, else the leader
 	ReadLeader    ReadReplicas = "leader"
 )
 
@@ -57,16 +58,20 @@ type Config struct {
 	Rack              string      // broker.rack
 	Revision          string      // config.revision
 
-	// Network. Listeners are the addresses to bind: an empty host means all addresses, and port 0 any free
-	// port. Advertised has one entry for each listener, in the same order, and never a wildcard; its port
-	// 0 means the port that was bound.
+	// Network.
+	//
+	// Listeners are the addresses to bind. An empty host means all addresses, and port 0 any free port.
+	// Advertised are the addresses that others dial: one for each listener, in the same order, and never a
+	// wildcard. An advertised port 0 stands for the port that was actually bound.
 	Listeners          []raft.Endpoint
 	Advertised         []raft.Endpoint
-	ExternalAddresses  string             // external.addresses.file
-	ControllerListener string             // controller.listener.names
-	StaticVoters       raft.VoterSet      // controller.quorum.voters
-	Bootstrap          []raft.Destination // controller.quorum.bootstrap.servers, or the static voters; ids -2, -3, …
-	AutoJoin           bool               // controller.quorum.auto.join.enable
+	ExternalAddresses  string        // external.addresses.file
+	ControllerListener string        // controller.listener.names
+	StaticVoters       raft.VoterSet // controller.quorum.voters
+	// Bootstrap is controller.quorum.bootstrap.servers, or else the addresses of the static voters. As in
+	// Kafka, the entries have the placeholder node ids -2, -3, and so on.
+	Bootstrap []raft.Destination
+	AutoJoin  bool // controller.quorum.auto.join.enable
 
 	// Files.
 	LogDir         string        // metadata.log.dir, or log.dirs

@@ -145,7 +145,7 @@ var keys = []Key{
 	kafka(millis("delete.retention.ms", "86400000", 0, math.MaxInt64/int64(time.Millisecond), func(c *Config, v time.Duration) { c.DeleteRetention = v },
 		"How long readers can still see a tombstone, counted from the first snapshot that contains it. The time is measured by the wall clock of the member that creates the snapshot. If that clock jumps forward, tombstones are removed earlier; if it jumps back, later.")),
 	kafka(integer("offsets.retention.minutes", "10080", 1, math.MaxInt32, func(c *Config, v int64) {
-		// Kafka allows 4,000 years; a Duration holds 292.
+		// Kafka allows about 4,000 years, but a time.Duration holds only 292, so cap the value.
 		c.OffsetsRetention = time.Duration(min(v, math.MaxInt64/int64(time.Minute))) * time.Minute
 	},
 		"How long the committed offsets of a consumer group are kept after its last member has left.")),

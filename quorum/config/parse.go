@@ -15,7 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
-// errNotAllowed means that a value does not match Key.Type, which Parse then quotes.
+// errNotAllowed means that a key does not accept a value. It needs no detail, because Parse's message
+// already lists the allowed values (Key.Type).
 var errNotAllowed = errors.New("not allowed")
 
 // Error lists all problems of a file. It prints as one line.
@@ -28,7 +29,7 @@ func (e *Error) Error() string {
 	return oneLine.Replace(e.File + ": " + strings.Join(e.Problems, "; "))
 }
 
-// maxProblems limits the list, for a file that is not a configuration at all.
+// maxProblems limits how many problems Parse reports, in case the file is not a configuration at all.
 const maxProblems = 20
 
 var oneLine = strings.NewReplacer("\n", `\n`, "\r", `\r`)
@@ -126,7 +127,8 @@ func (c *Config) finish(host Host, complain func(string, ...any)) {
 	if c.FetchMaxWait >= c.RequestTimeout {
 		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.request.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.RequestTimeout.Milliseconds())
 	}
-	if c.FetchMaxWait >= c.FetchTimeout { // or a follower would time out on an idle leader
+	// An idle leader holds each Fetch for FetchMaxWait. The follower must not time out in the meantime.
+	if c.FetchMaxWait >= c.FetchTimeout {
 		complain("controller.quorum.fetch.max.wait.ms=%d: expected less than controller.quorum.fetch.timeout.ms, %d", c.FetchMaxWait.Milliseconds(), c.FetchTimeout.Milliseconds())
 	}
 	derive := len(c.Bootstrap) == 0
@@ -161,9 +163,9 @@ func (c *Config) checkListeners(complain func(string, ...any)) {
 	}
 }
 
-// advertise determines each listener's advertised address. In order of preference:
-// advertised.listeners, the bound address, this member's entry in controller.quorum.voters, the host
-// name. It is never a wildcard (KAFKA-18281, KAFKA-20380).
+// advertise determines each listener's advertised address. It uses the first of these that is
+// available: advertised.listeners, the bound address, this member's entry in controller.quorum.voters,
+// the host name. The result is never a wildcard such as 0.0.0.0, which others could not dial.
 func (c *Config) advertise(host Host, complain func(string, ...any)) {
 	named := c.Advertised
 	c.Advertised = nil

@@ -57,7 +57,9 @@ func ReadProperties(data []byte) (map[string]string, error) {
 		return nil, err
 	}
 	properties, err := readProperties(text)
-	if err != nil { // the error quotes the line, which may contain a password
+	// Keep only the line number and the cause. The full error quotes the line, which may contain a
+	// password.
+	if err != nil {
 		line, _, _ := strings.Cut(err.Error(), ":")
 		return nil, fmt.Errorf("%s: %w", line, errors.Unwrap(err))
 	}
@@ -74,7 +76,8 @@ func continued(line string) bool {
 	return n%2 == 1
 }
 
-// splitKey cuts a line at the first separator that is not escaped. White space around one = or : belongs to it.
+// splitKey cuts a line into key and value at the first unescaped separator: =, : or white space. White
+// space around a single = or : counts as part of the separator.
 func splitKey(line string) (key, value string) {
 	end := len(line)
 	for i := 0; i < len(line); i++ {
@@ -110,7 +113,8 @@ func escape(s string, key bool) string {
 		case r == ' ' && (key || i == 0), key && strings.ContainsRune("=:#!", r):
 			b.WriteByte('\\')
 			b.WriteRune(r)
-		case r == 0, invisible(r), i == 0 && unicode.IsSpace(r): // or it would be dropped when it is read
+		// Written literally, these characters would be dropped or rejected when the file is read.
+		case r == 0, invisible(r), i == 0 && unicode.IsSpace(r):
 			fmt.Fprintf(&b, `\u%04x`, r)
 		default:
 			b.WriteRune(r)

@@ -36,7 +36,7 @@ func Reference(env string) string { return "${env:" + env + "}" }
 var shortType = strings.NewReplacer("an integer from ", "", "an integer of at least ", "≥ ", "milliseconds from ", "",
 	"milliseconds of at least ", "≥ ", " to ", "–", " or ", ", ")
 
-// Markdown is the content of docs/configuration.md.
+// Markdown returns the content of docs/configuration.md.
 func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Configuration reference

@@ -27,7 +27,7 @@ func decodeText(data []byte) (string, error) {
 	default:
 		text = string(data)
 	}
-	// strings.Map would silently turn invalid UTF-8 into replacement characters.
+	// Filter by hand, because strings.Map would silently turn invalid UTF-8 into replacement characters.
 	var out []byte
 	kept := 0 // text[:kept] has been processed
 	for i, r := range text {
@@ -51,8 +51,8 @@ func decodeUTF16(data []byte, order binary.ByteOrder) string {
 }
 
 // invisible reports whether a character is not displayed and does not affect the text: direction
-// marks, byte order marks and line-break hints. The two joiners are excluded, because Persian and
-// emoji need them.
+// marks, byte order marks and line-break hints. It returns false for the zero-width joiner and
+// non-joiner, because Persian and emoji need them.
 func invisible(r rune) bool {
 	switch {
 	case r == '\u00ad', r == '\u200b', r == '\u200e', r == '\u200f', r == '\ufeff':
