@@ -6,17 +6,18 @@ import (
 	"sync"
 )
 
-// barrier lets a large record wait for all appends that started before it. Later appends do not count,
-// or it could wait forever.
+// barrier keeps the order of appends when a batch bypasses franz-go (see Log.AppendBatch): the batch
+// waits for all appends that started before it. It does not wait for later appends, because a steady
+// stream of them could block it forever.
 type barrier struct {
 	mu   sync.Mutex
-	open []*generation // generations with unfinished appends; only the last can take more
+	open []*generation // generations with unfinished appends; new appends join only the last
 }
 
-// generation is the group of appends between two large records.
+// generation is the group of appends that started between two calls of barrier.wait.
 type generation struct {
 	open   int           // unfinished appends
-	sealed bool          // a large record has arrived, so new appends join the next generation
+	sealed bool          // wait was called, so new appends join the next generation
 	done   chan struct{} // closed when it is sealed and all its appends have finished
 }
 

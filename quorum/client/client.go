@@ -27,9 +27,11 @@ type Client struct {
 	Topic   string        // empty: __cluster_metadata
 	// Security is for quorums whose listeners use TLS. nil: plaintext.
 	Security *Security
-	// Bootstrap are CLIENT addresses, for calls of OpenLog and OpenTable that give none. Load sets them.
+	// Bootstrap lists the CLIENT addresses that OpenLog and OpenTable use if they are given none. Load
+	// sets it.
 	Bootstrap []string
-	// Rack is the client's zone. The leader prefers a member in that zone for its reads.
+	// Rack is the client's zone. The leader prefers to redirect the client's reads to a member in that
+	// zone.
 	Rack string
 }
 
@@ -76,7 +78,7 @@ type conn struct {
 	next     int32
 	address  string
 	cluster  string        // the member's cluster id; known only on CLIENT listeners
-	epoch    int32         // a leader epoch that this member's log is known to have
+	epoch    int32         // an epoch that is known to be in this member's log; saves a verification
 	timeout  time.Duration // for each request; 0: none
 	broken   bool          // a request ended without its response, so the connection cannot be used again
 }
@@ -112,11 +114,11 @@ func (c *Client) handshake(ctx context.Context, k *conn) (err error) {
 
 func (k *conn) setDeadline(set func(time.Time) error, extra time.Duration) {
 	if k.timeout > 0 {
-		_ = set(time.Now().Add(k.timeout + extra)) // on a closed connection the next call fails
+		_ = set(time.Now().Add(k.timeout + extra)) // if the connection is closed, the next read or write fails
 	}
 }
 
-// withConn connects to a member and calls f. The limit covers both.
+// withConn connects to a member and calls f. The time limit covers both steps.
 func (c *Client) withConn(ctx context.Context, limit time.Duration, address string, f func(*conn) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -148,7 +150,8 @@ func withAddress(address string, err error) error {
 	if err == nil {
 		return nil
 	}
-	if strings.Contains(err.Error(), "tls: certificate required") { // a TLS alert from the peer, which has no error type
+	// Match the text, because a TLS alert from the peer has no exported error type.
+	if strings.Contains(err.Error(), "tls: certificate required") {
 		return fmt.Errorf("%s: it requires the certificate of a user with the role admin, as in admin.properties", address)
 	}
 	if op, ok := errors.AsType[*net.OpError](err); ok {
@@ -173,7 +176,8 @@ func (k *conn) request(req kmsg.Request, lowest int16, resp kmsg.Response) error
 	return k.requestBetween(req, lowest, req.MaxVersion(), 0, resp)
 }
 
-// requestBetween is request with a highest version, for a request that the member may hold for the time wait.
+// requestBetween is like request, but uses at most the version highest. It extends the timeout by
+// wait, the time for which the member may hold the request.
 func (k *conn) requestBetween(req kmsg.Request, lowest, highest int16, wait time.Duration, resp kmsg.Response) error {
 	version, ok := k.versions.Pick(req.Key(), lowest, highest)
 	if !ok {
@@ -242,7 +246,8 @@ func check(code int16, message *string) error {
 	return e
 }
 
-// checkFor is check for a request that needs one of these roles. An authorization error names them.
+// checkFor is like check, for a request that needs one of the given user roles. It adds those roles to
+// the message of an authorization error.
 func checkFor(roles string, code int16, message *string) error {
 	if c := raft.ErrorCode(code); c == raft.ClusterAuthorization || c == wire.TopicAuthorization {
 		message = new(wantRole + roles)

@@ -1,8 +1,8 @@
 package client
 
-// tooDense reports whether a JSON text has more list entries than a member's response of that size can
-// have. An entry such as `{}` takes three bytes in the text and over a hundred when decoded, so a hostile
-// member could otherwise use up the caller's memory.
+// tooDense reports whether a JSON text has more list entries than a genuine response of that size can
+// have. It protects the caller's memory from a hostile member: an entry such as `{}` takes three bytes
+// in the text, but over a hundred when decoded.
 func tooDense(text []byte) bool {
 	const freeEntries, entryBytesMin, depthMax = 512, 24, 64
 	entries := 0

@@ -17,12 +17,13 @@ import (
 
 // Quorum is the leader's description of its quorum (DescribeQuorum).
 type Quorum struct {
-	ClusterID            string    `json:"clusterId"`
-	LeaderID             int32     `json:"leaderId"`
-	LeaderEpoch          int32     `json:"leaderEpoch"`
-	HighWatermark        int64     `json:"highWatermark"`        // -1: not known yet in this epoch
-	MaxFollowerLag       int64     `json:"maxFollowerLag"`       // offsets, of the voter that is furthest behind
-	MaxFollowerLagTimeMs int64     `json:"maxFollowerLagTimeMs"` // since that voter was last caught up; -1: never
+	ClusterID      string `json:"clusterId"`
+	LeaderID       int32  `json:"leaderId"`
+	LeaderEpoch    int32  `json:"leaderEpoch"`
+	HighWatermark  int64  `json:"highWatermark"`  // -1: not known yet in this epoch
+	MaxFollowerLag int64  `json:"maxFollowerLag"` // how many offsets the slowest voter is behind
+	// MaxFollowerLagTimeMs is the longest time since a voter was last caught up, or -1 if one never was.
+	MaxFollowerLagTimeMs int64     `json:"maxFollowerLagTimeMs"`
 	Voters               []Replica `json:"voters"`
 	Observers            []Replica `json:"observers"`
 }
@@ -31,7 +32,7 @@ type Quorum struct {
 // for never.
 type Replica struct {
 	NodeID                int32      `json:"nodeId"`
-	DirectoryID           string     `json:"directoryId"` // 22 zeros of base64url: none
+	DirectoryID           string     `json:"directoryId"` // the zero UUID (22 times "A") if the member has none
 	LogEndOffset          int64      `json:"logEndOffset"`
 	Lag                   int64      `json:"lag"`
 	LastFetchTimestamp    int64      `json:"lastFetchTimestamp"`
@@ -100,8 +101,9 @@ type view struct {
 // hedgeAfter is how long view waits for an attempt before it starts another one.
 const hedgeAfter = 250 * time.Millisecond
 
-// view asks the bootstrap servers in turn. It does not wait for a slow attempt, which may be stuck on a silent member or leader,
-// and does not give it up either, because the network may just be slow.
+// view asks the bootstrap servers in turn for the leader, and returns the leader's description of the
+// quorum. If an attempt is slow, view starts the next one, because the first may be stuck on a silent
+// member. It keeps the slow attempt running too, because the network may just be slow.
 func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	type result struct {
 		server int
@@ -122,7 +124,7 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	for done := ctx.Done(); slices.Contains(hopeless, false) && (done != nil || running > 0); {
 		select {
 		case <-done:
-			done, next = nil, nil // the running attempts end now, and say where they were stuck
+			done, next = nil, nil // start no more attempts, but collect the errors of the running ones
 		case <-next:
 			for hopeless[turn%len(bootstrap)] {
 				turn++
@@ -136,7 +138,8 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 			if running--; r.err == nil {
 				return r.view, nil
 			}
-			if errs[r.server] == nil || !expired(ctx) { // prefer an earlier error to that of an attempt that was cut short
+			// Do not replace an earlier error by that of an attempt that the context cut short.
+			if errs[r.server] == nil || !expired(ctx) {
 				errs[r.server], hopeless[r.server] = r.err, !r.soon
 			}
 			if done != nil && turn < len(bootstrap) {
@@ -158,8 +161,8 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	return nil, failed.error("no leader was found")
 }
 
-// viewBy asks one member for the leader's address, and then queries the leader. soon reports that the
-// error comes from an election in progress, so a retry may succeed.
+// viewBy asks one member for the leader's address, and then queries the leader. The result soon is
+// true if the error may come from an election in progress, so that a retry may succeed.
 func (c *Client) viewBy(ctx context.Context, address string) (v *view, soon bool, err error) {
 	v = &view{nodes: map[int32]string{}}
 	var clusterID string

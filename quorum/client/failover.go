@@ -15,16 +15,18 @@ import (
 // the other voters have elected a new leader. Shorter timeouts would break slow networks. Instead, while a request gets no
 // response, the client asks the other voters who leads, and gives the request up once they name another member.
 const (
-	stallAfter    = 300 * time.Millisecond // without a byte of the response
+	stallAfter    = 300 * time.Millisecond // a request is overdue after this long without a byte of its response
 	probeInterval = 100 * time.Millisecond
-	avoidFor      = 2 * time.Second // how long an abandoned member is not dialed again, unless it becomes the leader
+	// avoidFor is how long the client does not dial a member whose requests it has aborted, unless that
+	// member becomes the leader.
+	avoidFor = 2 * time.Second
 )
 
 // topology is the content of a Metadata response.
 type topology struct {
 	cluster string
 	epoch   int32
-	leader  string           // its address; empty: not known
+	leader  string           // the leader's address; empty: not known
 	members map[int32]string // addresses by node id
 	voters  []string
 }
@@ -60,7 +62,7 @@ type failover struct {
 	known   topology
 	watches map[*stallWatch]struct{}
 	stalls  map[string]*stall    // by address
-	aborted map[string]time.Time // by address
+	aborted map[string]time.Time // when requests to each address were last aborted
 }
 
 // stall is the state of an address with overdue requests.
@@ -80,7 +82,8 @@ func (f *failover) learn(t topology) bool {
 	return true
 }
 
-// forget discards the leader of a topology after a request to it has failed, unless a newer one is known by now.
+// forget clears the known leader after a request to the leader of topology t has failed. It does
+// nothing if a newer leader is known by now.
 func (f *failover) forget(t topology) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -114,17 +117,19 @@ func (f *failover) avoids(address string) bool {
 	return ok && time.Since(at) < avoidFor && address != f.known.leader
 }
 
-// stallWatch watches one dial or connection. Its fields are guarded by the failover's mutex.
+// stallWatch detects that one dial or connection gets no response in time. Its fields are guarded by
+// the failover's mutex.
 type stallWatch struct {
 	f       *failover
 	address string
 	abort   func()
 	timer   *time.Timer
-	due     time.Time // zero: no response is expected
+	due     time.Time // when the response becomes overdue; zero: no response is expected
 	overdue bool
 }
 
-// watch registers a dial or connection, which abort must interrupt. Call close when it has ended.
+// watch registers a dial or connection. The function abort must interrupt it. Call close on the result
+// when the dial or connection has ended.
 func (f *failover) watch(address string, abort func()) *stallWatch {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -169,7 +174,8 @@ func (w *stallWatch) close() {
 	w.expect(0)
 }
 
-// expire starts probing the other members, unless that is in progress for this address.
+// expire marks the response as overdue, and starts asking the other members who leads, unless another
+// overdue request to this address has already started that.
 func (w *stallWatch) expire() {
 	f := w.f
 	others := slices.DeleteFunc(f.candidates(), func(address string) bool { return address == w.address })
@@ -188,7 +194,8 @@ func (w *stallWatch) expire() {
 	before := f.known
 	for _, other := range others {
 		go f.probe(ctx, other, func(t topology) {
-			// A member that has just become the leader may still be waiting for its predecessor on the client's behalf.
+			// Abort if another member leads. Also abort if the stalled member itself has just been elected: it may
+			// have forwarded the request to the old leader, and still be waiting for the response.
 			elected := before.cluster == t.cluster && t.epoch > before.epoch
 			if f.learn(t) && (t.leader != w.address || elected) && ctx.Err() == nil {
 				f.abort(w.address)

@@ -38,8 +38,8 @@ func (c *Client) Trace(ctx context.Context, address string) (*status.Trace, erro
 }
 
 // Handoff asks the member at an ADMIN address to hand off leadership. If that member is not the
-// leader, Handoff follows its redirect, unless here is set: then the redirect is returned as a
-// *status.Problem, like any other rejection.
+// leader, Handoff follows its redirect. If the parameter here is true, Handoff instead returns the
+// redirect as a *status.Problem, like any other rejection.
 func (c *Client) Handoff(ctx context.Context, address string, request status.HandoffRequest, here bool) (*status.HandoffAccepted, error) {
 	var accepted status.HandoffAccepted
 	if err := c.call(ctx, http.MethodPost, address, status.HandoffPath, request, &accepted, !here); err != nil {
@@ -55,14 +55,15 @@ func (c *Client) ChangeVoters(ctx context.Context, address string, request statu
 	return c.call(ctx, http.MethodPost, address, status.VotersPath, request, &status.VotersChanged{}, false)
 }
 
-// graceForGap is how long AwaitHandoff waits for the old leader's measurement after a handoff has
-// ended. The old leader measures the whole write gap, the successor only a part of it.
+// graceForGap is how long AwaitHandoff waits, after a handoff has ended, for the old leader to report
+// the write gap: the time in which no append was possible. The successor can measure only a part of
+// that gap.
 const graceForGap = 500 * time.Millisecond
 
 // AwaitHandoff polls the members at these HEALTH addresses (the old leader and its possible
-// successors) until one reports that the accepted handoff has ended. seen, if not nil, is called for
-// each new phase. If the context ends first, AwaitHandoff returns an error and the last state that it
-// saw, if any.
+// successors) until one reports that the accepted handoff has ended. It calls the function seen, if
+// not nil, for each new phase. If the context ends first, AwaitHandoff returns an error and the last
+// state that it saw, if any.
 func (c *Client) AwaitHandoff(ctx context.Context, accepted *status.HandoffAccepted, health []string, seen func(status.Handoff)) (*status.Handoff, error) {
 	var last *status.Handoff
 	var ended time.Time
@@ -97,8 +98,8 @@ func (c *Client) AwaitHandoff(ctx context.Context, accepted *status.HandoffAccep
 
 const oldLeader = "old-leader"
 
-// progress ranks the members' reports of one handoff: by phase, then by the quality of the gap's
-// measurement.
+// progress ranks a member's report of a handoff. A later phase ranks higher. Within a phase, a report
+// with a write gap ranks higher, and highest if the old leader measured it.
 func progress(h status.Handoff) int {
 	n := 4 * slices.Index([]string{status.Converging, status.Pausing, status.Resigned, status.Succeeded, status.Aborted, status.Failed}, h.Phase)
 	if h.WriteGap > 0 {
@@ -152,7 +153,7 @@ func (c *Client) call(ctx context.Context, method, address, path string, in, out
 			DialContext:        func(_ context.Context, _, address string) (net.Conn, error) { return c.dial(ctx, address) },
 			DialTLSContext:     func(_ context.Context, _, address string) (net.Conn, error) { return c.connect(ctx, address) },
 			DisableKeepAlives:  true,
-			DisableCompression: true, // a few compressed bytes could expand to the whole limit
+			DisableCompression: true, // a small compressed response could expand to maxBody bytes
 		},
 	}
 	if !follow {

@@ -36,8 +36,9 @@ type Header struct {
 
 // The headers of a conditional write, which any Kafka client can send. A Table sets them by itself.
 const (
-	// HeaderIfUnchangedSince has an offset as decimal text. The leader appends the record's batch only if no record with the
-	// same key has that offset or a higher one. Otherwise it returns POLICY_VIOLATION.
+	// HeaderIfUnchangedSince is a header whose value is an offset in decimal text. The leader appends the
+	// record's batch only if the record's key has not been written at that offset or later. Otherwise it
+	// returns POLICY_VIOLATION.
 	HeaderIfUnchangedSince = record.IfUnchangedSince
 	// HeaderAlsoUnchanged names one more key that the record's condition applies to. It may be repeated.
 	HeaderAlsoUnchanged = record.AlsoUnchanged
@@ -51,7 +52,7 @@ const MaxRecordBytes = 8 << 20
 // safe for concurrent use, except that only one read may run at a time. Call Close when done.
 type Log struct {
 	kafka   *kgo.Client // for ordinary appends, which it batches and pipelines
-	session *session    // for reads, and for records that are sent alone
+	session *session    // for reads, and for records that need their own batch
 	barrier *barrier
 	topic   string
 	from    int64
@@ -72,13 +73,16 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.DefaultProduceTopic(c.topic()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
-		kgo.ProducerBatchCompression(kgo.NoCompression()), // kafkajs and kafka-python cannot read the default, Snappy
+		// kafkajs and kafka-python cannot read franz-go's default compression, Snappy.
+		kgo.ProducerBatchCompression(kgo.NoCompression()),
 		kgo.MaxBufferedRecords(10000),
 		kgo.MaxBufferedBytes(16 << 20),
 		kgo.ProducerBatchMaxBytes(sharedBatch),
 		kgo.RetryBackoffFn(func(int) time.Duration { return 20 * time.Millisecond }),
-		kgo.AllowIdempotentProduceCancellation(), // an append ends with its context, even if its outcome is unknown
-		kgo.RequestRetries(math.MaxInt),          // an election outlasts the default of 20; the caller's context is the limit
+		// An append ends with its context, even if its outcome is unknown.
+		kgo.AllowIdempotentProduceCancellation(),
+		// An election outlasts the default of 20 retries. The caller's context is the limit instead.
+		kgo.RequestRetries(math.MaxInt),
 		kgo.ProduceRequestTimeout(produceTimeout),
 		kgo.RequestTimeoutOverhead(3 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond), // look for a new leader at once, not only after 2.5 s
@@ -209,8 +213,11 @@ func (l *Log) AppendBatch(ctx context.Context, records ...Record) (int64, error)
 	return at.offset, nil
 }
 
-// needsOwnBatch reports whether franz-go cannot send the record: it is too large to share a batch, its condition must not reach
-// an old leader or fail other records, or its time would overflow, because franz-go counts nanoseconds.
+// needsOwnBatch reports whether the record must bypass franz-go, for one of these reasons:
+//   - It is too large to share a batch.
+//   - It has a condition. An older leader would ignore the condition, and a failed condition would
+//     reject the other records in the batch too.
+//   - Its timestamp would overflow in franz-go, which counts nanoseconds in an int64.
 func (r Record) needsOwnBatch() bool {
 	overflows := !r.Timestamp.IsZero() && !time.Unix(0, r.Timestamp.UnixNano()).Equal(r.Timestamp)
 	return r.size()+perRecord+perHeader*len(r.Headers) > sharedBatch || r.conditional() || overflows
@@ -231,8 +238,8 @@ func (r Record) size() int {
 // produceTimeout is how long the leader may wait for a commit before the append is retried.
 const produceTimeout = 3 * time.Second
 
-// Records share batches of up to this size, and larger records are sent alone. Larger batches gain
-// nothing: on a slow network they delay each acknowledgement, and the followers' fetches.
+// Records share batches of up to sharedBatch bytes, and larger records are sent alone. Larger batches
+// gain nothing: on a slow network they delay each acknowledgement, and the followers' fetches.
 const (
 	sharedBatch = 512 << 10
 	perRecord   = 128 // upper bound on the overhead of a batch and a record
@@ -292,9 +299,9 @@ func (l *Log) Records(ctx context.Context, o ReadOptions) iter.Seq2[Record, erro
 	}
 }
 
-// Read calls f for each record in order, from the offset given to OpenLog up to until (exclusive;
-// negative: no end). If f returns an error, Read stops and returns it. Records is the same as an
-// iterator.
+// Read calls f for each record in order. It starts at the offset given to OpenLog, and stops before
+// the offset until, or never if until is negative. If f returns an error, Read stops and returns it.
+// The method Records offers the same as an iterator.
 func (l *Log) Read(ctx context.Context, until int64, f func(Record) error) error {
 	return l.read(ctx, l.from, until, f)
 }
@@ -315,9 +322,10 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 	l.compacted.Store(false)
 	pending := 1
 	if until < 0 {
-		pending = 0 // a reader that follows the log may wait forever
+		pending = 0 // a read that follows the log may wait forever, so it is exempt from the idle timeout
 	}
-	// The position decides when the read ends, because the records before until may have been compacted away.
+	// End by the reader's position, not by the offset of the last record: compaction may have removed the
+	// records just before the offset until.
 	for until < 0 || r.position.offset < until {
 		l.monitor.addPending(pending)
 		got, err := r.next(ctx)
@@ -358,8 +366,8 @@ const (
 	appendingRoles = "append or admin"
 )
 
-// simplifyFor is simplify for a request that needs one of these roles. An authorization error names
-// them.
+// simplifyFor is like simplify, for a request that needs one of the given user roles. It adds those
+// roles to the message of an authorization error.
 func simplifyFor(roles string, err error) error {
 	for _, denied := range []*kerr.Error{kerr.TopicAuthorizationFailed, kerr.ClusterAuthorizationFailed} {
 		if errors.Is(err, denied) {

@@ -19,8 +19,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// monitor observes the connections of one Log or Table, and records the last error and the time of the last progress. franz-go
-// retries internally and exposes neither.
+// monitor observes the connections of one Log or Table, and records the last error and the time of the
+// last progress. It is needed because the Kafka client franz-go retries internally and exposes
+// neither.
 type monitor struct {
 	mu          sync.Mutex
 	responseErr error              // the last error that a member returned
@@ -28,11 +29,13 @@ type monitor struct {
 	dialErr     error              // the last failure to reach a member
 	silent      map[string]silence // addresses that timed out
 
-	served atomic.Bool // a member has responded to Metadata, so the settings are correct
+	served atomic.Bool // a member has responded to Metadata, so the connection settings are correct
 
 	pending      int       // appends and reads that wait for a member
-	lastProgress time.Time // when one of those last made progress
-	retrying     bool      // an attempt failed; until one succeeds, bytes sent may be retransmissions and are not progress
+	lastProgress time.Time // when a pending append or read last made progress
+	// retrying is set from a failed attempt until the next successful one. Transferred bytes do not count
+	// as progress meanwhile, because they may be retransmissions.
+	retrying bool
 
 	failover failover
 }
@@ -58,8 +61,9 @@ func (m *monitor) addPending(n int) {
 	m.pending += n
 }
 
-// bytesMoved records that part of a request or response was transferred. A kernel or proxy accepts sent bytes at once and
-// forwards them at the speed of the network, so their transfer time counts as progress too.
+// bytesMoved records as progress that part of a request or response was transferred. sent is the
+// number of bytes written, or 0 for a read. A kernel or proxy accepts written bytes at once but needs
+// time to forward them, so lastProgress also moves ahead by their estimated transfer time.
 func (m *monitor) bytesMoved(sent int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -115,9 +119,10 @@ func (m *monitor) withSilence(parent context.Context, limit time.Duration) (cont
 	return ctx, func() { cancel(nil) }
 }
 
-// If a new connection gets no response within a second, the client tries another member. The address is skipped for a
-// moment, because franz-go would otherwise retry it first. Each further timeout doubles the limit, in case all members are
-// slow.
+// These limits apply to the first response on a new connection. After firstResponseTimeout the client
+// tries another member. It skips the silent address for silentBackoff, because franz-go would
+// otherwise retry that address first. Each further timeout doubles the limit, up to
+// maxFirstResponseTimeout, in case all members are slow.
 const (
 	firstResponseTimeout    = time.Second
 	maxFirstResponseTimeout = 16 * time.Second
@@ -192,8 +197,9 @@ func (m *monitor) watch(dial DialFunc) DialFunc {
 	}
 }
 
-// retriable turns io.EOF into an error that franz-go retries, once the settings are known to work. franz-go takes an EOF
-// before the first response for a misconfiguration and fails all appends, but the member may simply have stopped.
+// retriable turns io.EOF into an error that franz-go retries, once the connection settings are known
+// to work. If the EOF comes before the first response, franz-go assumes a misconfiguration and fails
+// all appends, although the member may simply have stopped.
 func (m *monitor) retriable(address string, err error) error {
 	if errors.Is(err, io.EOF) && m.served.Load() {
 		return fmt.Errorf("%s closed the connection: %w", address, net.ErrClosed)
@@ -214,11 +220,11 @@ type monitoredConn struct {
 	mu          sync.Mutex // guards the fields below it: one goroutine writes, another reads
 	inFlight    map[int32]wire.Header
 	unread      int   // bytes sent since the last response, which the member may not have received yet
-	lastKey     int16 // of the last request
+	lastKey     int16 // API key of the last request
 	outstanding int   // requests without a complete response
 
-	// State of the reading goroutine.
-	firstTimeout time.Duration // for the first response; 0 once it has arrived
+	// Only the reading goroutine uses these fields.
+	firstTimeout time.Duration // timeout for the first response; 0 once that has arrived
 	response     []byte        // the part of the current response that has arrived
 	skip         int           // remaining bytes of a response that is not decoded
 	records      bool          // the skipped response carries records
@@ -235,7 +241,8 @@ func newMonitoredConn(c net.Conn, m *monitor, address string, timeout time.Durat
 // writeAtOnce is the size of the chunks in which a request is written. Each chunk counts as progress.
 const writeAtOnce = 64 << 10
 
-// deadline is a read or write deadline that progress extends, unless it was set in the past to interrupt a call.
+// deadline is a read or write deadline that moves forward whenever bytes are transferred. A deadline
+// that was set in the past never moves, because its purpose is to interrupt a call.
 type deadline struct {
 	mu      sync.Mutex
 	set     func(time.Time) error
@@ -279,7 +286,7 @@ func (c *monitoredConn) SetDeadline(t time.Time) error {
 	return errors.Join(c.writing.until(t, 0), c.reading.until(t, 0))
 }
 
-// Write expects exactly one request, which is how franz-go and conn call it.
+// Write expects exactly one request in each call. Both franz-go and the type conn write that way.
 func (c *monitoredConn) Write(request []byte) (written int, err error) {
 	h, _, err := wire.ReadHeader(request[min(4, len(request)):])
 	if err != nil {
@@ -316,11 +323,14 @@ func (c *monitoredConn) stallLimit(key int16) time.Duration {
 	case c.address == c.monitor.failover.topology().leader:
 		return fetchWait + stallAfter
 	default:
-		return 0 // a busy observer must not send all its readers to the leader; the read deadline covers a dead one
+		// No limit for a Fetch at a member other than the leader. Otherwise all readers of a busy observer
+		// would move to the leader. The read deadline still detects a dead observer.
+		return 0
 	}
 }
 
-// received restarts the stall timer after bytes have arrived that complete so many responses.
+// received restarts the stall timer after bytes have arrived, or stops it if no request is
+// outstanding. responses is the number of responses that those bytes completed.
 func (c *monitoredConn) received(responses int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -390,7 +400,7 @@ const emptyFetch = 1 << 10
 
 // scan consumes received bytes of the current response, and returns the bytes that follow it.
 func (c *monitoredConn) scan(data []byte) []byte {
-	const head = 8 // length, correlation
+	const head = 8 // 4 bytes of length, and 4 of correlation id
 	more := func(size int) bool {
 		k := min(size-len(c.response), len(data))
 		c.response, data = append(c.response, data[:k]...), data[k:]
@@ -399,7 +409,8 @@ func (c *monitoredConn) scan(data []byte) []byte {
 	if len(c.response) < head && !more(head) {
 		return data
 	}
-	size := max(4+int(binary.BigEndian.Uint32(c.response)), head) // a smaller size is not Kafka's protocol
+	// A size below head is invalid in Kafka's protocol.
+	size := max(4+int(binary.BigEndian.Uint32(c.response)), head)
 	correlation := int32(binary.BigEndian.Uint32(c.response[4:]))
 	c.mu.Lock()
 	h, wanted := c.inFlight[correlation]
@@ -428,10 +439,10 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 	resp.SetVersion(h.Version)
 	body := frame[4:]
 	if resp.IsFlexible() {
-		body = body[min(1, len(body)):] // no tags
+		body = body[min(1, len(body)):] // skip the header's empty list of tagged fields
 	}
 	if resp.ReadFrom(body) != nil {
-		return // the caller reports it
+		return // the code that sent the request reports the malformed response
 	}
 	var code int16
 	var message *string
@@ -443,11 +454,13 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 			}
 		}
 		if raft.ErrorCode(code) == record.ConditionFailed {
-			code = 0 // a normal outcome, which must not be quoted as the reason for a later timeout
+			// A failed condition is a normal outcome. Do not report it as the reason for a later timeout.
+			code = 0
 		}
 		c.monitor.attempted(code == 0)
 	case *kmsg.InitProducerIDResponse:
-		if code = r.ErrorCode; raft.ErrorCode(code) == raft.ClusterAuthorization { // franz-go may retry this without reporting it
+		// Explain an authorization failure here, because franz-go may retry it without reporting it.
+		if code = r.ErrorCode; raft.ErrorCode(code) == raft.ClusterAuthorization {
 			message = new(wantRole + appendingRoles)
 		}
 	case *kmsg.MetadataResponse:
@@ -468,7 +481,9 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 	switch err := check(code, message); {
 	case err != nil:
 		c.monitor.responseErr, c.monitor.responseKey = fmt.Errorf("%s answers %w", c.address, err), h.Key
-	case h.Key == wire.Produce || h.Key == c.monitor.responseKey: // a successful Metadata response does not show that the leader accepts appends
+	// Only a successful Produce, or a success of the kind of request that failed, clears the error. For
+	// example, a successful Metadata response does not show that the leader accepts appends.
+	case h.Key == wire.Produce || h.Key == c.monitor.responseKey:
 		c.monitor.responseErr = nil
 	}
 }

@@ -23,10 +23,16 @@ const (
 	fetchWait     = time.Second // maximum wait of a long poll
 	fetchMaxBytes = 4 << 20
 
-	fetchVersion           = 12 // the newest version that names the topic, which avoids looking up its id
-	fetchVersionNoRedirect = 10 // the newest in which the leader cannot send a reader to another member (KIP-392)
+	// fetchVersion is the newest version of Fetch that identifies the topic by name. Later versions would
+	// need a lookup of the topic's id.
+	fetchVersion = 12
+	// fetchVersionNoRedirect is the newest version in which the leader cannot redirect a reader to another
+	// member (KIP-392).
+	fetchVersionNoRedirect = 10
 
-	stayOnReplica = 5 * time.Minute // after this time, the leader may choose a better replica
+	// stayOnReplica is how long a redirected reader stays with that member. Then it returns to the leader,
+	// which may choose a better one.
+	stayOnReplica = 5 * time.Minute
 	maxRedirects  = 3
 	stayOnLeader  = 30 * time.Second
 )
@@ -38,22 +44,22 @@ type reader struct {
 	position cursor
 
 	conn         *conn
-	replica      string // the member that the reader was sent to; empty: the leader
+	replica      string // address of the member that the reader was redirected to; empty: the leader
 	replicaSince time.Time
 	redirects    int // consecutive redirects
 
 	// Other goroutines may set these.
-	wanted      atomic.Int64              // an offset that is committed, and that a caller waits for
-	leaderUntil atomic.Pointer[time.Time] // until then the reader is not to be redirected
+	wanted      atomic.Int64              // a caller waits for the reader to reach this committed offset
+	leaderUntil atomic.Pointer[time.Time] // until this time the reader fetches only from the leader
 }
 
 // fetched is the result of one Fetch.
 type fetched struct {
 	requested time.Time
 	member    string         // the address that sent the batches
-	from      int64          // the position before; the first batch may start earlier
+	from      int64          // the reader's offset before the Fetch; the first batch may start earlier
 	batches   []record.Batch // without control batches
-	end       int64          // of the committed records on the member that responded
+	end       int64          // the high watermark of the member that responded
 	logStart  int64
 	gap       bool // compaction has removed records, so the batches are from a snapshot
 }
@@ -78,8 +84,9 @@ func (r *reader) close() {
 // preferLeader makes the reader fetch from the leader for a while.
 func (r *reader) preferLeader() { r.leaderUntil.Store(new(time.Now().Add(stayOnLeader))) }
 
-// next fetches the next batches, with retries. It returns none if nothing was committed within fetchWait, or if the leader has
-// changed and the reader has all that a caller waits for.
+// next fetches the next batches, with retries. The result has no batches if nothing was committed
+// within fetchWait. It may also be empty right after a leader change: if the reader has reached the
+// offset in the field wanted, next only verifies the position and does not wait for records.
 func (r *reader) next(ctx context.Context) (f fetched, err error) {
 	err = r.session.retry(ctx, func() (err error) {
 		requested := time.Now()
@@ -100,13 +107,15 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 	if until := r.leaderUntil.Load(); until != nil && time.Now().Before(*until) {
 		version = fetchVersionNoRedirect
 	}
-	mayMove := time.Since(r.replicaSince) > stayOnReplica && r.position.offset >= r.wanted.Load() // moving to another member could restart a load
+	// Return to the leader only once the wanted offset is reached, because a table may have to restart its
+	// load if the member changes.
+	mayMove := time.Since(r.replicaSince) > stayOnReplica && r.position.offset >= r.wanted.Load()
 	if !verified || version == fetchVersionNoRedirect || mayMove {
 		r.replica = ""
 	}
 	wait := fetchWait
 	if !verified && r.position.offset >= r.wanted.Load() {
-		wait = 0 // a caller may be waiting for the verification alone
+		wait = 0 // a caller may be waiting only for the position to be verified, not for records
 	}
 	var p kmsg.FetchResponseTopicPartition
 	err = r.on(ctx, t, func(k *conn) (err error) {
@@ -141,7 +150,7 @@ func (r *reader) redirect(ctx context.Context, t topology, node int32) (err erro
 	if r.redirects++; r.redirects > maxRedirects {
 		r.preferLeader()
 	}
-	if t.members[node] == "" { // it has joined since the last Metadata
+	if t.members[node] == "" { // the node has joined since the last Metadata response
 		r.session.monitor.failover.forget(t)
 		if t, err = r.session.leader(ctx); err != nil {
 			return err
@@ -182,7 +191,7 @@ func (r *reader) failed(t topology, err error) {
 	e, responded := errors.AsType[*Error](err)
 	election := responded && (e.Code == raft.FencedLeaderEpoch || e.Code == raft.UnknownLeaderEpoch || e.Code == raft.OffsetNotAvailable)
 	if r.replica != "" && !election {
-		r.preferLeader() // it would send the reader to the same member again
+		r.preferLeader() // otherwise the leader would redirect to the failed member again
 	}
 	if r.replica == "" && hasCode(err, raft.NotLeaderOrFollower) {
 		r.leaderUntil.Store(nil) // the leader may be at its limit of readers, so let it name another member
@@ -193,8 +202,10 @@ func (r *reader) failed(t topology, err error) {
 
 // cursor is how far a log has been read.
 type cursor struct {
-	mark            // the next offset, and the leadership under which the log before it was last verified
-	lastEpoch int32 // of the batch before that offset; -1: nothing was read
+	// The mark holds the next offset to read, and the cluster id and leader epoch in which the records
+	// before it were last verified (see session.verify).
+	mark
+	lastEpoch int32 // the epoch of the last batch that was read; -1: nothing was read
 }
 
 // verify checks that the leader's log has all that was read up to the cursor (KIP-320). Committed records are missing only after
@@ -227,7 +238,8 @@ func (s *session) verify(k *conn, c cursor, epoch int32) error {
 	return nil
 }
 
-// fetch sends one Fetch. It names the verified epoch, so a member rejects it after any later election.
+// fetch sends one Fetch. The request carries the epoch in which the position was verified, so a member
+// rejects it after any later election.
 func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchResponseTopicPartition, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = r.position.epoch, r.position.offset, fetchMaxBytes
@@ -236,7 +248,9 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.session.client.topic(), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	extra := wait
 	if r.replica != "" {
-		extra -= k.timeout / 2 // a silent observer triggers no election that would end the wait, and the leader can serve instead
+		// Time out sooner on a replica, because the leader can serve the read instead. A silent leader causes
+		// an election that ends the wait, but a silent observer does not.
+		extra -= k.timeout / 2
 	}
 	err := k.requestBetween(req, fetchVersionNoRedirect, version, extra, resp)
 	if err == nil {
@@ -259,7 +273,8 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 	return got, checkFor(readingRoles, got.ErrorCode, nil)
 }
 
-// parse checks the batches of a response, and moves the position past them, also past those without records.
+// parse checks the batches of a response, and advances the reader's position past all of them,
+// including batches without records.
 func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
 	f := fetched{member: r.conn.address, from: r.position.offset, end: p.HighWatermark, logStart: p.LogStartOffset}
 	next, epoch := r.position.offset, r.position.lastEpoch
@@ -270,7 +285,9 @@ func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
 		if b.NextOffset() <= next {
 			continue
 		}
-		// Before Fetch version 11, an empty batch stands in for a control batch. The similar one that ends a snapshot comes alone.
+		// An empty batch usually shows that compaction has removed records. But before Fetch version 11, a
+		// member also replaces each control batch by an empty one, and that is no gap. The empty batch that
+		// marks the end of a snapshot looks the same, but is always alone in its response.
 		hidden := b.Count == 0 && b.LastOffsetDelta == 0 && b.ProducerID < 0 && b.Size < len(p.RecordBatches)
 		f.gap = f.gap || b.BaseOffset > next || !hidden && int64(b.Count) < b.NextOffset()-b.BaseOffset
 		next, epoch = b.NextOffset(), int32(b.Epoch)
@@ -282,7 +299,8 @@ func (r *reader) parse(p kmsg.FetchResponseTopicPartition) (fetched, error) {
 	return f, nil
 }
 
-// each calls visit for every record. The record's bytes are part of the response.
+// each calls visit for every record from offset f.from on. A record's bytes point into the response,
+// and are not copied.
 func (f fetched) each(visit func(record.Batch, record.Record) error) error {
 	for _, b := range f.batches {
 		for rec, err := range b.Records() {

@@ -19,8 +19,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// session sends requests to CLIENT listeners without franz-go's client, for what that client hides or decides by itself: the
-// position of a reader, the boundaries of a batch, and which leader receives a retry.
+// session sends requests to CLIENT listeners directly, without the Kafka client franz-go. It is for
+// operations that must control what franz-go hides or decides by itself: the position of a reader, the
+// boundaries of a batch, and which leader receives a retry.
 type session struct {
 	client  Client
 	monitor *monitor
@@ -28,7 +29,7 @@ type session struct {
 
 	mu        sync.Mutex
 	idle      []idleConn
-	producers []producer // not in use
+	producers []producer // idle producers, for later writes to reuse
 	closed    bool
 }
 
@@ -40,7 +41,9 @@ type idleConn struct {
 
 const (
 	maxInFlight = 16
-	keepIdleFor = 10 * time.Second // most tables only read, and a member's connections are limited
+	// keepIdleFor is how long an idle connection to the leader stays open. It is short because most tables
+	// only read, and a member accepts a limited number of connections.
+	keepIdleFor = 10 * time.Second
 )
 
 func (c *Client) newSession(bootstrap []string) *session {
@@ -106,7 +109,9 @@ func (s *session) metadata(k *conn) (topology, error) {
 
 var errNoPartition = errors.New("the response is not for exactly one partition")
 
-// probe implements failover.probe. Its connections are not monitored: their errors are not the caller's.
+// probe polls the member at the address for the topology until the context ends, and passes each
+// result to report. It implements failover.probe. Its connections bypass the monitor, so that their
+// errors are not reported as those of the user's request.
 func (s *session) probe(ctx context.Context, address string, report func(topology)) {
 	for began := time.Now(); ; {
 		if k, t, err := s.connect(ctx, s.dial, address); err == nil {
@@ -138,7 +143,7 @@ func (s *session) leader(ctx context.Context) (topology, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	candidates := f.candidates()
-	results := make(chan error, len(candidates)) // no sender blocks after the return
+	results := make(chan error, len(candidates)) // buffered, so that no goroutine blocks after leader returns
 	var failures []error
 	for started := 0; len(failures) < len(candidates); {
 		var slow <-chan time.Time
@@ -155,11 +160,14 @@ func (s *session) leader(ctx context.Context) (topology, error) {
 			}
 			failures = append(failures, cmp.Or(err, errNoLeader))
 			if errors.Is(err, errNoLeader) && started == len(candidates) {
-				return topology{}, err // an election is running: a retry is faster than waiting for the failed leader
+				// An election is in progress. Retrying is faster than waiting for the remaining members, which may
+				// include the failed leader.
+				return topology{}, err
 			}
 		}
 	}
-	// One misconfigured member does not make the failure permanent.
+	// Prefer an error that can be retried, so that one misconfigured member does not make the whole lookup
+	// fail permanently.
 	if i := slices.IndexFunc(failures, func(err error) bool { return !permanent(err) }); i >= 0 {
 		return topology{}, failures[i]
 	}
@@ -169,7 +177,8 @@ func (s *session) leader(ctx context.Context) (topology, error) {
 var errNoLeader = errors.New("knows no leader")
 
 func (s *session) askForLeader(ctx context.Context, address string) error {
-	k, t, err := s.connect(ctx, s.dialMonitored, address) // the monitor learns the topology
+	// The monitor reads the Metadata response on this connection, and stores the topology.
+	k, t, err := s.connect(ctx, s.dialMonitored, address)
 	if err != nil {
 		return err
 	}
@@ -246,7 +255,7 @@ func (s *session) onLeader(ctx context.Context, f func(*conn, topology) error) e
 			if k.broken { // the other connections to that member are probably broken too
 				s.closeIdle(func(c *conn) bool { return c.address == k.address })
 			}
-			s.release(k) // another goroutine may use it from here on
+			s.release(k) // from here on, another goroutine may use k
 		}
 		if err != nil && !permanent(err) {
 			s.monitor.failover.forget(t)
@@ -278,8 +287,9 @@ func (s *session) retry(ctx context.Context, attempt func() error) error {
 	}
 }
 
-// backoff is the pause between attempts that have been failing since began. It is short during an election, and longer during
-// an outage, when all clients retry.
+// backoff returns the pause before the next attempt, given the time of the first. The pause starts
+// short, so that the client resumes quickly after an election. It grows during an outage, when all
+// clients are retrying.
 func backoff(began time.Time) time.Duration {
 	d := min(max(time.Since(began)/8, 10*time.Millisecond), time.Second)
 	return d/2 + rand.N(d/2)
@@ -311,8 +321,8 @@ func permanent(err error) bool {
 		func(target error) bool { return errors.Is(err, target) })
 }
 
-// mark is an offset, with the leadership under which it is known to be part of the log. After a recovery or restore, the same
-// offset may name another record.
+// mark is an offset, together with the cluster id and leader epoch in which it is known to be part of
+// the log. The offset alone is ambiguous: after a recovery or restore, it may name another record.
 type mark struct {
 	cluster string
 	epoch   int32

@@ -31,10 +31,14 @@ type Table struct {
 	stop    context.CancelFunc
 	stopped chan struct{}
 
-	ends       chan sharedEnd // a lock that holds the last result of end
+	// ends has capacity 1, and holds the last result of Table.end. Taking the value out acts as a lock, so
+	// that only one request for the end of the log is in flight.
+	ends       chan sharedEnd
 	endsIssued atomic.Uint64
 
-	mu       sync.Mutex // guards watchers, and orders them with the publication of states
+	// mu guards watchers. It is also held while a state is published, so that a watcher gets exactly the
+	// events after the state that it started from.
+	mu       sync.Mutex
 	watchers map[*watcher]struct{}
 }
 
@@ -53,18 +57,20 @@ type TableOptions struct {
 type Entry struct {
 	Key       string
 	Value     []byte // shared with the table: do not modify it
-	Offset    int64  // of the record that set the value
+	Offset    int64  // the offset of the record that set the value
 	Timestamp time.Time
 }
 
 // TableStatus tells how current a Table is.
 type TableStatus struct {
-	Offset int64 // the table reflects all records before it
+	Offset int64 // the table reflects all records before this offset
 	Keys   int
-	// LastContact is when the table last had all that a member knew to be committed. It advances about every second. A member
-	// stops serving readers a few seconds after it has lost its leader.
+	// LastContact is when the table was last caught up with the member that it reads from. It advances
+	// about every second. It also stops if that member has lost its leader, because the member then stops
+	// serving readers within a few seconds.
 	LastContact time.Time
-	// Err is set while the table cannot follow for a reason that needs attention, such as a revoked password. It keeps retrying.
+	// Err is set while the table cannot follow the log for a reason that needs attention, such as a
+	// revoked password. The table keeps retrying.
 	Err error
 }
 
@@ -152,8 +158,9 @@ func (t *Table) sync(ctx context.Context) error {
 	}
 }
 
-// reach waits until the table's position has reached a mark. It gives up after a moment if the table follows another leader,
-// because then the mark may be outdated and unreachable.
+// reach waits until the table has read the log up to mark m, and reports whether it has. If the table
+// follows another leader than the one that m came from, m may be outdated and unreachable, so reach
+// gives up after a short wait.
 func (t *Table) reach(ctx context.Context, m mark) (bool, error) {
 	sameLeader := func(s *tableState) bool { return s.position.cluster == m.cluster && s.position.epoch == m.epoch }
 	reached := func(s *tableState) bool { return sameLeader(s) && s.position.offset >= m.offset }
@@ -175,7 +182,8 @@ type sharedEnd struct {
 	end mark
 }
 
-// end is session.end for concurrent callers: they share the result of a request that was sent after they called.
+// end returns the end of the log, like session.end, but lets concurrent callers share one request. A
+// caller accepts only the result of a request that was sent after its call began.
 func (t *Table) end(ctx context.Context) (mark, error) {
 	before := t.endsIssued.Load()
 	var last sharedEnd

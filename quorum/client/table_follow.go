@@ -11,11 +11,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// A reader sees a tombstone that compaction has removed only as a gap in the offsets. Compaction
-// removes it no earlier than delete.retention.ms after it was written, so a gap is harmless if the
-// table was up to date just before. During a load, gaps are normal. They are harmless if the load has
-// no long interruption and stays with one member. Members compact at different times, so one may still
-// have a value whose tombstone another has removed.
+// A table that misses a tombstone keeps a deleted key. If compaction has removed the tombstone, the
+// table sees only a gap in the offsets. These limits decide whether a gap is harmless, or the table
+// must load again.
+//
+// Compaction keeps a tombstone for at least delete.retention.ms, so a gap is harmless if the table was
+// up to date just before (gapHarmlessFor).
+//
+// During a load, gaps are normal. They are harmless if the load has no long interruption
+// (gapHarmlessLoading) and reads from a single member. Members compact at different times, so one may
+// still have a value whose tombstone another has removed.
 const (
 	gapHarmlessFor     = 2 * fetchWait
 	gapHarmlessLoading = 30 * time.Second
@@ -24,15 +29,17 @@ const (
 // follower is the goroutine that applies the log to a Table.
 type follower struct {
 	*Table
-	working *entries // the next state; nil: a load must start
+	working *entries // the entries that will be published next; nil: a load must start
 	loading bool
-	events  []Event // since the last publication; none during a load
-	// publishAt is the position from which working is a state that the log really had. In the middle of a snapshot it is not,
-	// because keys are missing whose later records have not been read yet.
+	events  []Event // the changes since the last publication; not collected during a load
+	// publishAt is the offset that the reader must reach before the working entries may be published. In
+	// the middle of a snapshot they are not a state that the log ever had: a key is missing until its
+	// latest record has been read.
 	publishAt int64
 	currentAt time.Time // when a fetch last showed that no tombstone was missed
 	member    string    // the member that sent the last batches
-	mixed     bool      // working has keys from more than one member; matters only during a load
+	// mixed means that the working entries come from more than one member. It matters only during a load.
+	mixed bool
 }
 
 func (t *Table) follow(ctx context.Context) {
@@ -46,7 +53,7 @@ func (t *Table) follow(ctx context.Context) {
 			f.working = nil
 		default:
 			if errors.Is(err, errUnreadable) {
-				f.working = nil // it may contain part of a batch
+				f.working = nil // the entries may contain only part of a batch, so load again
 			}
 			t.publish(func(s *tableState) { s.err = err }, nil)
 			pause(ctx, time.Second)
@@ -55,7 +62,8 @@ func (t *Table) follow(ctx context.Context) {
 	t.publish(func(s *tableState) { s.err = ErrClosed }, nil)
 }
 
-// step fetches once, and publishes the result if it is complete.
+// step fetches once and applies the records. It publishes the entries once the reader has reached
+// publishAt.
 func (f *follower) step(ctx context.Context) error {
 	if f.working == nil {
 		end, err := f.session.end(ctx)
@@ -100,12 +108,14 @@ func (f *follower) step(ctx context.Context) error {
 }
 
 func (f *follower) mayHaveMissedTombstone() bool {
-	// The monotonic clock stops while the machine is suspended, and the wall clock can be set back.
+	// Use the larger age of two clocks, because each can report too little: the monotonic clock stops
+	// while the machine is suspended, and the wall clock can be set back.
 	age := max(time.Since(f.currentAt), time.Since(f.currentAt.Round(0)))
 	if f.loading {
 		return (age > gapHarmlessLoading || f.mixed) && f.working.Len() > 0
 	}
-	return age > gapHarmlessFor+fetchWait // currentAt is the start of a long poll
+	// currentAt is when the fetch was sent, and the member may have held that fetch for fetchWait.
+	return age > gapHarmlessFor+fetchWait
 }
 
 func (f *follower) apply(_ record.Batch, r record.Record) error {
@@ -132,7 +142,7 @@ func (f *follower) publishWorking(caughtUp bool) {
 	}
 	f.publish(func(s *tableState) {
 		if f.loading || len(f.events) > 0 {
-			s.entries = f.working.Copy() // copy-on-write
+			s.entries = f.working.Copy() // cheap, because the tree is copy-on-write
 		}
 		if caughtUp || s.lastContact.IsZero() {
 			s.lastContact = time.Now()
@@ -142,7 +152,8 @@ func (f *follower) publishWorking(caughtUp bool) {
 	f.loading, f.events = false, nil
 }
 
-// publish replaces the state by a modified copy, and passes the events that lead to it to the watchers.
+// publish replaces the table's state by a modified copy, and passes the events of that change to the
+// watchers.
 func (t *Table) publish(modify func(*tableState), events []Event) {
 	t.mu.Lock()
 	defer t.mu.Unlock()

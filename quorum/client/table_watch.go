@@ -9,8 +9,11 @@ import (
 // Event is what Watch yields.
 type Event struct {
 	Kind EventKind
-	// Entry is the new entry for EventPut. For EventDelete it has the key, and the offset and time of the tombstone; the offset is
-	// -1 if the table did not see the tombstone itself. For EventLoaded it has only the table's offset.
+	// Entry depends on Kind:
+	//   - EventPut: the new entry.
+	//   - EventDelete: the key, and the offset and time of the tombstone. The offset is -1 if the table
+	//     did not see the tombstone itself.
+	//   - EventLoaded: only the table's offset.
 	Entry
 }
 
@@ -66,7 +69,7 @@ func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
 
 // watcher holds the events that one Watch has not taken yet. It is guarded by the table's mutex.
 type watcher struct {
-	events []Event // nil after an overflow
+	events []Event // nil once bytes exceeds maxQueuedBytes
 	bytes  int
 }
 
@@ -104,7 +107,8 @@ func difference(from, to *entries) []Event {
 	return events
 }
 
-// equal compares the values too, because another log may have used the same offset.
+// equal reports whether two entries of a key are the same. Comparing offsets is not enough: after a
+// recovery or restore, the same offset may hold another value.
 func (e Entry) equal(other Entry) bool {
 	return e.Offset == other.Offset && bytes.Equal(e.Value, other.Value)
 }

@@ -69,7 +69,9 @@ func (t *Table) Txn(ctx context.Context, f func(*Tx) error) (int64, error) {
 			conflicts++
 		case synced || len(tx.read) == 0:
 			return -1, err
-		default: // the leader checks nothing, so make sure that f saw current values
+		// There is nothing to write, so the leader checks no condition. Catch up, and make sure that the
+		// values that f read are still current.
+		default:
 			if err := t.sync(ctx); err != nil {
 				return -1, err
 			}
@@ -84,11 +86,13 @@ var errConflict = errors.New("the write was rejected, and no earlier attempt can
 
 // commit writes a transaction's records, and waits until the table shows them.
 func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
-	t.reader.preferLeader() // an observer's lag would delay every write, and cause conflicts
+	// Read from the leader. An observer's lag would delay every write, and cause conflicts.
+	t.reader.preferLeader()
 	w := tx.batch()
 	at, err := t.session.write(ctx, w)
-	// A rejected retry does not prove that the earlier attempt failed. The log shows what became of it, once the write that
-	// caused the rejection is committed.
+	// If the leader rejects a retry, an earlier attempt with an unknown outcome may still have been
+	// committed. Look for that attempt in the log. The log is conclusive only once the write that caused
+	// the rejection is committed, so try a few times.
 	for tries := 0; hasCode(err, record.ConditionFailed) && w.uncertain && tries < 3; tries++ {
 		if t.attemptFailed(ctx, tx, w) {
 			return -1, errConflict
@@ -105,13 +109,14 @@ func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
 	first := at.offset
 	at.offset += int64(len(w.records))
 	if reached, err := t.reach(ctx, at); !reached && err == nil {
-		_ = t.sync(ctx) // the write is committed in any case
+		_ = t.sync(ctx) // ignore the error: the write is committed in any case
 	}
 	return first, nil
 }
 
-// attemptFailed reads the log from the transaction's position on, and reports whether it proves that the batch is not committed
-// and never will be. Every leader rejects it once the log has a later record with one of its keys, or a later record from before
+// attemptFailed reads the log from the transaction's position on, and reports whether the log proves
+// that batch w is not committed and never will be. Two kinds of record after that position make every
+// leader reject w: a record with a key that the transaction read or wrote, and a record from before
 // that leader's election.
 func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
 	end, err := t.session.end(ctx)
@@ -130,7 +135,7 @@ func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
 		}
 		err = got.each(func(b record.Batch, rec record.Record) error {
 			if b.ProducerID == w.producer.id && b.BaseSequence == w.producer.sequence {
-				return committed // it was committed, but the leader has forgotten the producer
+				return committed // this is batch w, but the leader has forgotten its producer
 			}
 			_, written := tx.written[string(rec.Key)]
 			failed = failed || written || tx.read[string(rec.Key)] || int32(b.Epoch) < end.epoch
@@ -145,7 +150,9 @@ func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
 
 // awaitConflict waits until the table has moved on from the position at which a transaction was rejected.
 func (t *Table) awaitConflict(ctx context.Context, rejected cursor, earlierConflicts int) error {
-	if earlierConflicts > 0 { // without a random pause, all writers of a hot key retry together and all but one fail again
+	// Pause for a random time. Otherwise all writers of a contended key retry together, and all but one
+	// fail again.
+	if earlierConflicts > 0 {
 		pause(ctx, rand.N(time.Millisecond<<min(earlierConflicts, 5)))
 	}
 	moved, err := t.waitBriefly(ctx, func(s *tableState) bool { return s.position != rejected && ctx.Err() == nil })
@@ -161,7 +168,7 @@ type Tx struct {
 	state   *tableState
 	read    map[string]bool
 	records []Record
-	written map[string]int // index in records
+	written map[string]int // for each written key, its index in records
 	err     error
 }
 
@@ -192,7 +199,8 @@ func (tx *Tx) write(key string, value []byte) {
 	tx.records = append(tx.records, Record{Key: []byte(key), Value: value})
 }
 
-// checkKey fails the transaction for a key that the table does not hold, and would wrongly report as absent.
+// checkKey fails the transaction if the key is outside the table's prefix. The table does not load
+// such keys, so it would wrongly report them as absent.
 func (tx *Tx) checkKey(key string) {
 	if !strings.HasPrefix(key, tx.prefix) {
 		tx.err = fmt.Errorf("key %q does not start with the table's prefix %q", key, tx.prefix)

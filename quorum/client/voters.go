@@ -20,18 +20,21 @@ import (
 // the quorum.
 type Voter struct {
 	NodeID      int32
-	DirectoryID raft.UUID  // zero: as the quorum knows the member
-	Endpoints   []Endpoint // for AddVoter: its listeners, at least the one for peers; empty: as the quorum knows them
-	ClusterID   string     // of its directory; empty: not checked
+	DirectoryID raft.UUID // zero: use the id that the leader reports for the member
+	// Endpoints are the member's listeners, at least the one for peers. Only AddVoter uses them. If there
+	// are none, it uses the address that the quorum knows.
+	Endpoints []Endpoint
+	ClusterID string // if set, the change fails unless the quorum has this cluster id
 }
 
 // Changed is the outcome of AddVoter and RemoveVoter.
 type Changed struct {
-	NodeID      int32     `json:"nodeId"`
-	DirectoryID string    `json:"directoryId"`
-	Changed     bool      `json:"changed"`              // false: the voters were already as requested
-	AnswerLost  bool      `json:"answerLost,omitempty"` // a request got no response, and the change was then found to be in effect
-	Voters      []Replica `json:"voters"`               // after the change; empty if no leader could be reached
+	NodeID      int32  `json:"nodeId"`
+	DirectoryID string `json:"directoryId"`
+	Changed     bool   `json:"changed"` // false: the voters were already as requested
+	// AnswerLost means that the last request got no response, but the quorum then showed the change.
+	AnswerLost bool      `json:"answerLost,omitempty"`
+	Voters     []Replica `json:"voters"` // after the change; empty if no leader could be reached
 }
 
 // ErrUnsettled means that the context ended before the outcome of a voter change was known.
@@ -68,14 +71,16 @@ type change struct {
 	bootstrap []string
 	name      string
 	voter     Voter
-	// next returns the request to send to the leader of a view, or nil if its voters are already as
-	// requested. It fills in the omitted fields of voter.
+	// next returns the request to send to the leader, or nil if the view shows that the voters are already
+	// as requested. It also fills in what the caller left empty in the field voter.
 	next func(*change, *view) (kmsg.Request, error)
 
 	requestEpoch int32 // epoch of the leader that got the last request; 0: none was sent
-	responded    bool  // that leader has responded
+	responded    bool  // that leader has responded to the request
 	uncertain    bool  // the request may have taken effect, or still may
-	appended     view  // the first of the consecutive views that show the requested voters
+	// appended is the first view in the leader's epoch that showed the requested voters. The change is
+	// committed once the high watermark reaches the leader's log end offset in this view.
+	appended view
 }
 
 // transient is an error that may go away on a retry. All other errors are final.
@@ -85,8 +90,8 @@ func (n transient) Unwrap() error { return n.error }
 
 const (
 	changeRetryInterval = 250 * time.Millisecond
-	// changeTimeout limits one request. The leader probes the new voter and waits for the commit, by
-	// default for up to two seconds each.
+	// changeTimeout limits one request. It must cover two steps of the leader: contacting the new voter,
+	// and waiting for the commit. By default each takes up to two seconds.
 	changeTimeout = 10 * time.Second
 )
 
@@ -100,14 +105,15 @@ func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 		case err == nil && request == nil:
 			return w.result(v), nil
 		case err != nil && expired(ctx) && (last != nil || w.requestEpoch > 0):
-			return nil, w.failed(ctx, cmp.Or(last, err)) // the context ended during a request, so err is not informative
+			// The context ended during a request, so err says little. Prefer the last reason for waiting.
+			return nil, w.failed(ctx, cmp.Or(last, err))
 		}
 		if err == nil && why == nil {
 			if why = w.send(ctx, v, request); why == nil {
 				return w.confirmed(ctx), nil
 			}
 			if _, wait := errors.AsType[transient](why); wait {
-				continue // check whether it took effect
+				continue // check whether the request took effect despite the error
 			}
 			err = why
 		}
@@ -137,8 +143,8 @@ func expired(ctx context.Context) bool {
 	return ctx.Err() != nil || ok && time.Until(deadline) <= 0
 }
 
-// inspect returns the request that remains to be sent. No request and no error mean that the change is
-// committed.
+// inspect queries the leader, and returns its view and the request that still has to be sent. A nil
+// request with a nil error means that the change is committed.
 func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 	v, err := w.c.view(ctx, w.bootstrap)
 	if err != nil && w.requestEpoch > 0 {
@@ -168,8 +174,9 @@ func (w *change) inspect(ctx context.Context) (*view, kmsg.Request, error) {
 	}
 	w.appended = view{}
 	if v.HighWatermark >= 0 && (v.LeaderEpoch > w.requestEpoch || v.LeaderEpoch == w.requestEpoch && w.responded) {
-		// If the change had been appended, this leader would show it or would truncate it. That holds only
-		// once the leader has committed a record: before, it may lose to a log that has the change.
+		// The last request can no longer take effect: this leader does not show the change, and would truncate
+		// it from any other log. That holds only once the leader has committed a record. Before that, a member
+		// that has the change could still win an election.
 		w.uncertain = false
 	}
 	return v, request, err
@@ -223,8 +230,8 @@ func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error 
 	return fmt.Errorf("node %d answers %w", v.LeaderID, refusal)
 }
 
-// transientCodes are the errors that are retried. The last two mean that the voter set has just
-// changed.
+// transientCodes are the errors that are retried. DuplicateVoter and VoterNotFound mean that the voter
+// set has changed since the client last read it.
 var transientCodes = []raft.ErrorCode{raft.RequestTimedOut, raft.NotLeaderOrFollower, raft.NotController, raft.DuplicateVoter, raft.VoterNotFound}
 
 // confirmed builds the result after the leader has confirmed the commit.
@@ -319,14 +326,16 @@ func removal(w *change, v *view) (kmsg.Request, error) {
 	return request, nil
 }
 
-// With the default configuration, members fetch at least twice a second.
+// Thresholds for the age of a member's last contact with the leader. With the default configuration, a
+// healthy member fetches at least twice a second.
 const (
 	observesWithin = 2 * time.Second // AddVoter waits for an observer whose last fetch is older
 	silentAfter    = 5 * time.Second // a voter that has been behind for longer counts as unavailable
 )
 
-// observer finds the observer with this id that is currently fetching. A member that changed its
-// directory is also listed with the old one, until the leader forgets it.
+// observer finds the observer with this id that is currently fetching. The time of the last fetch
+// matters: after a member has changed its directory, the leader lists it with both directory ids for a
+// while.
 func (v *view) observer(id int32, directory raft.UUID) (*Replica, error) {
 	var found []Replica
 	for _, r := range v.Observers {
@@ -362,7 +371,7 @@ func (v *view) endpoint(id int32) (Endpoint, error) {
 	if leader, ok := v.Leader(); ok {
 		for _, e := range leader.Endpoints {
 			if e.Address() == v.leader {
-				name = e.Name // controller.listener.names
+				name = e.Name // the name of the listener for peers is configurable
 			}
 		}
 	}
@@ -388,8 +397,8 @@ func (v *view) checkMajority(id int32) error {
 	return nil
 }
 
-// age is the time since an instant on the leader's clock. The leader's own entry shows its current
-// time.
+// age returns how long ago a timestamp of the leader's clock was. The leader reports its current time
+// as its own LastFetchTimestamp.
 func (v *view) age(millis int64) time.Duration {
 	leader, ok := v.Leader()
 	if !ok || millis < 0 {

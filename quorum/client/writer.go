@@ -24,17 +24,19 @@ var ErrNoConditions = errors.New("the leader does not support conditional writes
 
 // producer is an idempotent producer with at most one batch in flight.
 type producer struct {
-	id       int64 // -1: none yet
-	sequence int32 // of its next batch
+	id       int64 // the producer id that the leader assigned; -1: none yet
+	sequence int32 // the sequence number of the producer's next batch
 }
 
 // batchWrite is one batch on its way into the log.
 type batchWrite struct {
 	records []Record
-	basis   *cursor // what was read to decide on its conditions; nil: not known
+	// basis is the position up to which the writer had read the log when it chose the records' conditions.
+	// It is nil if that is not known.
+	basis *cursor
 
 	producer  producer
-	uncertain bool // an attempt may have been appended, or still may be
+	uncertain bool // an earlier attempt to send the batch may have been appended, or still may be
 }
 
 // write appends the records as one batch, and returns the offset of the first. It may be called again with the same
@@ -48,7 +50,8 @@ func (s *session) write(ctx context.Context, w *batchWrite) (mark, error) {
 		if !k.versions.Conditions && slices.ContainsFunc(w.records, Record.conditional) {
 			return ErrNoConditions
 		}
-		// In another log, the conditions could hold by chance.
+		// The conditions refer to offsets of the log that the writer has read. Verify that the leader still
+		// has that log: after a recovery or restore, the conditions could hold by chance.
 		if b := w.basis; b != nil && (b.cluster != k.cluster || b.epoch != k.epoch) {
 			if err := s.verify(k, *b, -1); err != nil {
 				return err
@@ -62,7 +65,8 @@ func (s *session) write(ctx context.Context, w *batchWrite) (mark, error) {
 	switch {
 	case err == nil:
 		w.producer.sequence = int32((int64(w.producer.sequence) + int64(len(w.records))) & math.MaxInt32)
-	case w.uncertain: // the producer is not reused: its next batch could be taken for a retry of this one
+	// Do not reuse the producer: the leader could take its next batch for a retry of this one.
+	case w.uncertain:
 		return at, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
 	s.mu.Lock()
@@ -83,7 +87,8 @@ func (s *session) takeProducer() producer {
 	return p
 }
 
-// produce makes one attempt.
+// produce sends the batch in one Produce request, and returns its first offset. If the producer has no
+// id yet, it requests one first.
 func (s *session) produce(k *conn, w *batchWrite) (int64, error) {
 	if w.producer.id < 0 {
 		req, resp := kmsg.NewPtrInitProducerIDRequest(), kmsg.NewPtrInitProducerIDResponse()
@@ -125,8 +130,8 @@ func (s *session) produce(k *conn, w *batchWrite) (int64, error) {
 	return p.BaseOffset, checkFor(appendingRoles, p.ErrorCode, p.ErrorMessage)
 }
 
-// encode builds the batch. Like all that this package writes, it is not compressed: several Kafka clients cannot decompress
-// without extra packages.
+// encode builds the batch. This package never compresses batches, because several Kafka clients cannot
+// decompress them without extra libraries.
 func (w *batchWrite) encode() ([]byte, error) {
 	var b *record.Builder
 	size, now := 0, time.Now()
