@@ -216,13 +216,14 @@ type appender struct {
 
 	mu     sync.Mutex
 	result appended // the records appended before the first failure
-	after  int      // records that were in flight when one failed, and were appended
+	after  int      // records that were in flight at the first failure, and still succeeded
 	open   int      // records that were handed to the client, and have no known outcome
 	err    error    // the first failure
 }
 
-// all appends records until the input ends, an append fails, or the context ends. It does not wait for
-// more input then, which may never come. It returns only errors from reading the input.
+// all appends records until the input ends, an append fails, or a context ends. It reads the input in
+// another goroutine, so that it can return while a read is blocked. It returns an error from reading
+// the input, or the reason why a context ended; the method wait reports failed appends.
 func (a *appender) all(records iter.Seq2[input, error]) error {
 	type item struct {
 		input
@@ -285,7 +286,7 @@ func (a *appender) done(r input, offset int64, err error) {
 	}
 	if err != nil {
 		if a.work.Err() != nil {
-			err = a.abortReason() // instead of the last attempt's error
+			err = a.abortReason() // more informative than the error of the canceled append
 		} else if r.number > 0 {
 			err = &inputError{r.unit, r.number, err}
 		}

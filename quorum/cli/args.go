@@ -13,8 +13,8 @@ import (
 // negative matches a negative number, which looks like a flag. No flag starts with a digit.
 var negative = regexp.MustCompile(`^-\.?[0-9]`).MatchString
 
-// numbersAreValues reorders the arguments of `quorum append offset -5` to flags, --, values, so that
-// -5 is not parsed as a flag.
+// numbersAreValues keeps a negative number, as in `quorum append offset -5`, from being parsed as a
+// flag. If there is one, it reorders the arguments: first the flags, then "--", then the values.
 func numbersAreValues(root *cobra.Command, args []string) []string {
 	cmd, rest, err := root.Find(args)
 	if err != nil || !takesValues(cmd) {
@@ -52,10 +52,12 @@ func takesValues(cmd *cobra.Command) bool {
 // takesNext reports whether the argument after a flag is its value.
 func takesNext(flags *pflag.FlagSet, a string) bool {
 	if name, long := strings.CutPrefix(a, "--"); long {
-		f := flags.Lookup(name) // none for --name=value
+		f := flags.Lookup(name) // nil for --name=value, which already has its value
 		return f != nil && f.NoOptDefVal == ""
 	}
-	for i := 1; i < len(a); i++ { // short flags can be combined; what follows one that takes a value is its value
+	// Short flags can be combined, as in -fo. The first one that takes a value uses the rest of the
+	// argument, or the next argument if nothing is left.
+	for i := 1; i < len(a); i++ {
 		if f := flags.ShorthandLookup(a[i : i+1]); f != nil && f.NoOptDefVal == "" {
 			return i+1 == len(a)
 		}
@@ -66,7 +68,7 @@ func takesNext(flags *pflag.FlagSet, a string) bool {
 // FlagError adds advice to an error about a flag. It is for cobra's SetFlagErrorFunc.
 func FlagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
-		return cobra.NoArgs(cmd, args) // the flag belongs to a command that does not exist
+		return cobra.NoArgs(cmd, args) // report the unknown subcommand instead of its flag
 	}
 	if takesValues(cmd) {
 		return fmt.Errorf("%w (see %s --help; put values that start with a dash at the end, after --)", err, cmd.CommandPath())

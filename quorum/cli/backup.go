@@ -113,7 +113,8 @@ func (r *backupRun) run(cmd *cobra.Command) (err error) {
 	if o.Store, keys, err = r.open(cmd); err != nil {
 		return err
 	}
-	// A pipe can be read only once.
+	// The key file may be a pipe, which can be read only once, so reuse the keys by default. A continuous
+	// backup rereads a regular file, to pick up new keys.
 	o.Keys = func() (backup.Keys, error) { return keys, nil }
 	if info, err := e.FS.Stat(r.keyFile); r.keyFile != "" && err == nil && info.Size > 0 && !r.once {
 		o.Keys = r.keys

@@ -92,7 +92,7 @@ func (l backupListing) String() string {
 			fmt.Fprintf(t, "%s\t%s\t%s\t%d-%d\t%s\t%s\n", c.Name, backup.FormatTime(c.From), backup.FormatTime(c.To),
 				c.FromOffset, c.ToOffset, sizeText(c.Bytes), cmp.Or(c.Key, "none"))
 		}
-		_ = t.Flush() // writes to memory
+		_ = t.Flush() // cannot fail: it writes to memory
 		for _, hole := range h.Holes {
 			fmt.Fprintf(&b, "hole: from %s to %s\n", backup.FormatTime(hole.From), backup.FormatTime(hole.To))
 		}
@@ -116,7 +116,8 @@ func sizeText(bytes int64) string {
 	return fmt.Sprintf("%d MiB", bytes>>20)
 }
 
-// checkedChain is a chain that was restored for a check.
+// checkedChain is the result of a test restore of one chain, that is, of a full copy and the changes
+// after it.
 type checkedChain struct {
 	History string `json:"history"`
 	*backup.Chain

@@ -111,8 +111,8 @@ func (f *certificateFlags) check() error {
 	return nil
 }
 
-// keepPermissions defaults the role, group prefix and kind to the current ones, so that a renewal grants no new
-// permissions.
+// keepPermissions fills in --role, --group-prefix and --observer, if they were not given, from the
+// existing user or member. A renewal therefore grants no new permissions.
 func (f *certificateFlags) keepPermissions(k *keyring) {
 	account, known := k.access.Users[f.user]
 	if known && !f.given("role") {
@@ -121,7 +121,8 @@ func (f *certificateFlags) keepPermissions(k *keyring) {
 	if !f.given("group-prefix") {
 		f.prefix = account.GroupPrefix
 	}
-	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberDirPrefix, f.node), server.MemberFile), config.MaxBytes) // missing for a new member
+	// Ignore the error: a new member has no certificate yet.
+	text, _ := k.env.readFile(path.Join(k.dir, fmt.Sprint(memberDirPrefix, f.node), server.MemberFile), config.MaxBytes)
 	if _, chain, err := identity.ReadKeyPair(text); err == nil && !f.given("observer") {
 		name, _ := identity.NameOf(chain[0])
 		f.observer = name.Kind == identity.Observer
@@ -131,7 +132,7 @@ func (f *certificateFlags) keepPermissions(k *keyring) {
 // certified is what -o json prints.
 type certified struct {
 	Dir    string `json:"dir"`
-	Member string `json:"member,omitempty"` // its directory
+	Member string `json:"member,omitempty"` // the directory with the member's files
 	User   string `json:"user,omitempty"`
 }
 
@@ -188,7 +189,7 @@ func (env *Env) certificate(dir string, f certificateFlags, o output) error {
 //
 //	ca.key              the CA's key and certificate
 //	ca.crt              the CAs that members and clients trust: this one, and any that were added by hand
-//	access.properties   the TLS step and the users; the same on every member
+//	access.properties   the TLS mode and the users; the same on every member
 //	member-ID/          the access files of a member
 //	user-NAME/          the credentials of a user
 type keyring struct {
@@ -321,7 +322,7 @@ func (k *keyring) addUser(name string, account identity.Account, bootstrap []str
 const (
 	clientProperties     = identity.ClientFile
 	librdkafkaProperties = identity.LibrdkafkaFile
-	adminProperties      = identity.AdminFile // of the role admin
+	adminProperties      = identity.AdminFile // only for users with the role admin
 )
 
 // save writes access.properties and ca.crt, and copies them into all members' directories.

@@ -32,8 +32,9 @@ type Env struct {
 	Listen         func(ctx context.Context, network, address string) (net.Listener, error)
 	Dial           func(ctx context.Context, network, address string) (net.Conn, error)
 	Kill           <-chan struct{} // when closed, stop at once as if by SIGKILL; nil in production
-	// OutliveReaders is called by a command that must keep running when its output is closed. Otherwise
-	// the process exits on its next write, as it should before `| head`. It may be nil.
+	// OutliveReaders makes the process ignore SIGPIPE. A command calls it if it must keep running after
+	// its output is closed. Other commands exit on their next write, as `quorum read | head` should. It
+	// may be nil.
 	OutliveReaders func()
 }
 
@@ -70,7 +71,7 @@ func run(ctx context.Context, env *Env, root *cobra.Command) int {
 			err = by // report the signal, not the error that it caused
 		}
 	} else if !begun {
-		code = badUsage // cobra's own checks
+		code = badUsage // the command never started, so its flags or arguments were rejected
 	}
 	fmt.Fprintf(env.Stderr, "%s: %s\n", root.DisplayName(), fitConfigHint(cmd, oneLine(err)))
 	return code
@@ -96,7 +97,7 @@ func leaves(cmd *cobra.Command) iter.Seq[*cobra.Command] {
 // oneLine joins the lines of an error, so that a log collector keeps it together.
 func oneLine(err error) string {
 	line := strings.Join(strings.FieldsFunc(err.Error(), func(r rune) bool { return r == '\n' || r == '\r' }), " ")
-	const keep = 1000 // bytes at each end of an error that quotes a huge input
+	const keep = 1000 // a very long message is cut to this many bytes at each end
 	if len(line) > 3*keep {
 		line = strings.ToValidUTF8(line[:keep]+" … "+line[len(line)-keep:], "")
 	}
@@ -116,7 +117,7 @@ Any Kafka client can append to the log and read it, and Kafka's quorum tools can
   quorum describe status --bootstrap-controller 127.0.0.1:9093`,
 		Version:           version.Number,
 		Args:              cobra.NoArgs,
-		SilenceErrors:     true, // Run prints them, once, in one line
+		SilenceErrors:     true, // the function run prints each error once, on one line
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },

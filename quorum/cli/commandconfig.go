@@ -14,8 +14,9 @@ func (e *Env) readCommandConfig(file string) (clientconfig.Settings, error) {
 	return clientconfig.Read(file, func(name string) ([]byte, error) { return e.readFile(name, config.MaxBytes) })
 }
 
-// fitConfigHint adds advice about credentials to the client's error if only one side of a connection uses TLS. It works on the text,
-// because one error may cover several members.
+// fitConfigHint adds advice about credentials to an error message if only one side of a connection
+// uses TLS. It matches the message's text instead of an error type, because one message may combine
+// the errors of several members.
 func fitConfigHint(cmd *cobra.Command, text string) string {
 	flag := cmd.Flags().Lookup("command-config")
 	wantsTLS := strings.Contains(text, "the listener requires TLS")

@@ -20,7 +20,7 @@ type remote struct {
 	topic     string
 	rack      string
 	timeout   time.Duration
-	settings  clientconfig.Settings // of --command-config
+	settings  clientconfig.Settings // read from the file that --command-config names
 }
 
 const clientAddresses = "CLIENT addresses of one or more members: HOST:PORT,…"
@@ -30,11 +30,12 @@ const (
 	envServer           = "QUORUM_BOOTSTRAP_SERVER"
 	envController       = "QUORUM_BOOTSTRAP_CONTROLLER"
 	envConfig           = "QUORUM_COMMAND_CONFIG"
-	envControllerConfig = "QUORUM_CONTROLLER_COMMAND_CONFIG" // for CONTROLLER listeners, which need other credentials
+	envControllerConfig = "QUORUM_CONTROLLER_COMMAND_CONFIG" // overrides envConfig for CONTROLLER listeners
 	envTopic            = "QUORUM_TOPIC"
 )
 
-// ignoresEnvironment annotates a command that locates its quorum itself. The variables may be for another quorum.
+// ignoresEnvironment is the annotation of a command that finds its quorum by name (see Remote). Such a
+// command ignores the QUORUM_ environment variables, which may be meant for another quorum.
 const ignoresEnvironment = "ignores the environment"
 
 func (e *Env) remoteFlags(cmd *cobra.Command, flag, usage string) *remote {

@@ -73,8 +73,10 @@ func showStatus(w io.Writer, q *client.Quorum) error {
 	return showLostDisks(w, q)
 }
 
-// lostAfter is how much older a voter's last fetch must be than that of an observer with the same node
-// id. If both are running, either may have fetched last.
+// lostAfter is the threshold for reporting a lost disk. A member with a new disk is listed twice: as a
+// voter with its old directory, and as an observer with the new one. The voter's last fetch must be at
+// least this much older than the observer's, because if two processes run with the same node id,
+// either may have fetched last.
 const lostAfter = 2 * time.Second
 
 // showLostDisks reports voters that run with a directory other than the one in the voter set, and how
@@ -86,7 +88,9 @@ func showLostDisks(w io.Writer, q *client.Quorum) error {
 				continue
 			}
 			doubt := ""
-			if v.LastFetchTimestamp < 0 { // the response does not say how long ago the leader was elected
+			// The voter has never fetched from this leader. That is normal right after an election, and the
+			// response does not say how long ago the election was.
+			if v.LastFetchTimestamp < 0 {
 				doubt = "This may be temporary after an election: check again in a few seconds.\n"
 			}
 			_, err := fmt.Fprintf(w, `
@@ -124,7 +128,7 @@ func formatMembers(replicas []client.Replica) string {
 	}
 	text, err := json.Marshal(out)
 	if err != nil {
-		panic(err) // strings and numbers
+		panic(err) // cannot happen: the value has only strings and numbers
 	}
 	return string(text)
 }

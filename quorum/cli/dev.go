@@ -175,7 +175,8 @@ type devAddresses struct {
 	Admin      []string `json:"admin"`
 	Health     []string `json:"health"`
 	Dir        string   `json:"dir"`
-	// With --tls: the files for --command-config, for CLIENT listeners and for the other listeners.
+	// These are set only with --tls. They name the files to pass as --command-config: ClientProperties for
+	// CLIENT listeners, and AdminProperties for CONTROLLER and ADMIN.
 	ClientProperties string `json:"clientProperties,omitempty"`
 	AdminProperties  string `json:"adminProperties,omitempty"`
 }

@@ -28,7 +28,8 @@ func (q *devQuorum) secure() error {
 	for _, m := range q.members {
 		there, err := vfs.Exists(q.env.FS, k.path(fmt.Sprint(memberDirPrefix, m.id)))
 		if err == nil && !there {
-			_, err = k.addMember(int32(m.id), false, []string{"127.0.0.1", "localhost"}) // an observer may become a voter here
+			// Every member gets a voter's certificate, so that the user can promote an observer.
+			_, err = k.addMember(int32(m.id), false, []string{"127.0.0.1", "localhost"})
 		}
 		if err != nil {
 			return err

@@ -22,18 +22,20 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// devQuorum is a whole quorum in one process on loopback: the directories and properties files of ordinary members.
+// devQuorum is a whole quorum that runs in one process, on loopback. Each member has the same files as
+// an ordinary member:
 //
-//	<dir>/<id>.properties   what `quorum run --config` of that member would read
-//	<dir>/<id>/             its directory
+//	<dir>/<id>.properties   its configuration, as for `quorum run --config`
+//	<dir>/<id>/             its data directory
 //
-// With these files it restarts on the same ports, which the voter set contains.
+// The properties files let the quorum restart on the same ports. It has to, because the voter set
+// contains them.
 type devQuorum struct {
 	env     *Env
 	dir     string
 	members []*devMember
-	// held are the members' ports. They are bound before they are printed, so a script that reads them can
-	// connect at once.
+	// held are the members' listeners, by address. They are bound before the addresses are printed, so a
+	// script that reads the addresses can connect at once.
 	held   map[string]net.Listener
 	access string // directory of the access files; empty without TLS
 }
@@ -43,7 +45,8 @@ type devMember struct {
 	cfg *config.Config
 }
 
-// firstObserver is the lowest node id of an observer. It may become a voter, and a voter an observer.
+// firstObserver is the lowest node id of the members that are created as observers. The id does not
+// show a member's current role, which `quorum voter` can change.
 const firstObserver = 1000
 
 // devListeners are the listeners of a member, in the order of their ports from --port-base on.
@@ -142,9 +145,10 @@ func (q *devQuorum) holdPorts(ctx context.Context) error {
 	return nil
 }
 
-// moved corrects log.dirs in the properties file of a member that was moved or copied. The right
-// directory is the one next to the file: the old path may belong to another quorum by now. If there is
-// none next to the file, the user put it elsewhere on purpose.
+// moved updates log.dirs in a member's properties file after the quorum's directory was moved or
+// copied. It prefers the data directory next to the file (the parameter here), because the old path
+// may belong to another quorum by now. If there is no such directory but the old path exists, the user
+// chose that path on purpose, and it is kept.
 func (q *devQuorum) moved(file string, cfg *config.Config, here string) (*config.Config, error) {
 	if _, err := storage.ReadMeta(q.env.FS, here); err != nil {
 		if there, _ := vfs.Exists(q.env.FS, cfg.LogDir); there {
@@ -167,12 +171,12 @@ func (q *devQuorum) moved(file string, cfg *config.Config, here string) (*config
 	return cfg, nil
 }
 
-// logDirs is a whole line of a properties file.
+// logDirs matches the line that sets log.dirs in a properties file.
 var logDirs = regexp.MustCompile(`(?m)^[ \t]*log\.dirs[ \t]*[=:].*$`)
 
 // create formats the voters of a new quorum.
 func (q *devQuorum) create(ctx context.Context, voters, portBase int) error {
-	cluster, err := storage.NewDirectoryID(rand.Reader) // Kafka's cluster ids look the same
+	cluster, err := storage.NewDirectoryID(rand.Reader) // a cluster id has the same form as a directory id
 	if err != nil {
 		return err
 	}
@@ -226,7 +230,8 @@ func (q *devQuorum) addObserver(ctx context.Context, n, voters, portBase int) er
 	return q.add(firstObserver+raft.NodeID(n), meta.ClusterID, ports, bootstrap, nil)
 }
 
-// choosePorts binds the ports of the member at that position: counted from portBase, or any free ones.
+// choosePorts binds the ports of the member with the index place. Members get consecutive ports from
+// portBase on, or any free ports if portBase is 0.
 func (q *devQuorum) choosePorts(ctx context.Context, place, portBase int) (map[string]string, error) {
 	ports := map[string]string{}
 	for i, name := range devListeners {
@@ -257,13 +262,14 @@ func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string,
 		listeners = append(listeners, name+"://"+ports[name])
 	}
 	text, err := config.Render(map[string]string{
-		"node.id":                               fmt.Sprint(id),
-		"process.roles":                         "controller",      // kafka-metadata-quorum add-controller requires this key
-		"controller.listener.names":             config.Controller, // and this one
+		"node.id": fmt.Sprint(id),
+		// Kafka's tool `kafka-metadata-quorum add-controller` requires the next two keys.
+		"process.roles":                         "controller",
+		"controller.listener.names":             config.Controller,
 		"listeners":                             strings.Join(listeners, ","),
 		"log.dirs":                              dir,
 		"controller.quorum.bootstrap.servers":   strings.Join(bootstrap, ","),
-		"controller.quorum.election.timeout.ms": "200", // loopback: the first leader need not wait a second
+		"controller.quorum.election.timeout.ms": "200", // elect the first leader quickly; loopback has no delay
 		"log.reserve.bytes":                     "0",   // the disk is shared with the user's other files
 		"shutdown.timeout.ms":                   "300", // all members stop together, so a handoff cannot succeed
 	})
@@ -317,17 +323,17 @@ func (q *devQuorum) run(ctx context.Context, level string) error {
 	return <-failed
 }
 
-// listen returns the listeners that were bound in advance.
+// listen returns the listener that was bound in advance for the address, or else binds a new one.
 func (q *devQuorum) listen(ctx context.Context, network, address string) (net.Listener, error) {
 	if l, ok := q.held[address]; ok {
-		return l, nil // each address is asked for once
+		return l, nil // no other caller gets l: each address is requested only once
 	}
 	return q.env.Listen(ctx, network, address)
 }
 
 func (q *devQuorum) release() {
 	for _, l := range q.held {
-		_ = l.Close() // the members have already closed the listeners that they served
+		_ = l.Close() // ignore the error: a member that ran has already closed its listeners
 	}
 }
 

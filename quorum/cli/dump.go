@@ -75,7 +75,7 @@ type dumper struct {
 	json    *json.Encoder // nil: a table
 	records bool
 
-	name    string // of the file, as shown
+	name    string // name of the current file, as shown in the output
 	inUse   bool
 	damages int
 	first   string // the first damage found
@@ -111,7 +111,7 @@ type dumpBatch struct {
 	Codec         string `json:"codec"`
 	Control       bool   `json:"control"`
 	Transactional bool   `json:"transactional"`
-	DeleteHorizon bool   `json:"deleteHorizon"` // baseTimestamp holds the delete horizon
+	DeleteHorizon bool   `json:"deleteHorizon"` // baseTimestamp is when the tombstones may be removed
 	ProducerID    int64  `json:"producerId"`
 	ProducerEpoch int16  `json:"producerEpoch"`
 	BaseSequence  int32  `json:"baseSequence"`
@@ -179,7 +179,8 @@ func (d *dumper) dump(name string) error {
 	if err != nil {
 		return fmt.Errorf("dump %s: %w", name, cause(err))
 	}
-	// The lock file is next to meta.properties, up to two levels above name.
+	// A running member locks .lock in its data directory. The argument may be that directory, or up to two
+	// levels below it.
 	for _, dir := range []string{name, path.Dir(name), path.Dir(path.Dir(name))} {
 		if held, err := d.env.FS.Locked(path.Join(dir, ".lock")); err == nil && held {
 			d.inUse = true
@@ -274,7 +275,7 @@ func (d *dumper) list(dir string) (names []string, infos []vfs.Info, err error) 
 	return names, infos, nil
 }
 
-// file shows the file at full under the given name.
+// file shows the file at the path full, and labels it with name.
 func (d *dumper) file(full, name string, size int64) error {
 	d.name = name
 	kind := inspect.KindOf(path.Base(full))
@@ -302,7 +303,7 @@ func (d *dumper) file(full, name string, size int64) error {
 		return err
 	}
 	if kind == inspect.KindLeftover && full != name {
-		return nil // its content is shown only if the user names the file
+		return nil // a leftover file's content is shown only if the user names that file
 	}
 	columns := d.json == nil
 	err := inspect.Inspect(d.env.FS, full, func(p inspect.Part) error {
@@ -388,7 +389,7 @@ func (d *dumper) batch(p inspect.Part, b batches.Batch) error {
 	if b.IsControl() {
 		controls, err := batches.DecodeControls(b)
 		if err != nil {
-			return nil // the part's error says why
+			return nil // the caller reports this damage from p.Err
 		}
 		for _, c := range controls {
 			if err := d.control(c); err != nil {
@@ -402,7 +403,7 @@ func (d *dumper) batch(p inspect.Part, b batches.Batch) error {
 	}
 	for r, err := range b.Records() {
 		if err != nil {
-			return nil // the part's error says why
+			return nil // the caller reports this damage from p.Err
 		}
 		if err := d.record(r); err != nil {
 			return err

@@ -18,7 +18,7 @@ func (e *Env) readConfig(name string) (*config.Config, error) {
 	if name == "-" {
 		name = "standard input"
 	}
-	hostname, ok := e.LookupEnv("HOSTNAME") // a container's name
+	hostname, ok := e.LookupEnv("HOSTNAME") // in a container, this variable holds its host name
 	if !ok {
 		hostname, _ = os.Hostname()
 	}
@@ -36,7 +36,7 @@ func (e *Env) readFile(name string, limit int64) ([]byte, error) {
 		}
 		defer f.Close()
 		if stream, ok := f.(io.Reader); ok {
-			in = stream // a pipe cannot seek: --config <(envsubst <template)
+			in = stream // read sequentially: it may be a pipe, as in --config <(envsubst <template)
 		} else {
 			in = io.NewSectionReader(f, 0, limit+1)
 		}
@@ -51,7 +51,8 @@ func (e *Env) readFile(name string, limit int64) ([]byte, error) {
 	return data, nil
 }
 
-// cause drops the path that package os repeats.
+// cause strips the operation and path from an error of package os, for callers that name the file
+// themselves.
 func cause(err error) error {
 	if p, ok := errors.AsType[*os.PathError](err); ok {
 		return p.Err

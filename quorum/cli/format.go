@@ -33,8 +33,8 @@ type formatted struct {
 	ClusterID   string `json:"clusterId"`
 	NodeID      int32  `json:"nodeId"`
 	DirectoryID string `json:"directoryId"`
-	Voters      int    `json:"voters"`  // in the bootstrap checkpoint
-	Existed     bool   `json:"existed"` // it was formatted already, with the same ids
+	Voters      int    `json:"voters"`  // number of initial voters
+	Existed     bool   `json:"existed"` // the directory was already formatted
 }
 
 func newFormat(e *Env) *cobra.Command {
@@ -110,8 +110,8 @@ func (e *Env) format(f formatFlags, o output) error {
 	return err
 }
 
-// options validates the flags against each other and the configuration, as kafka-storage does
-// (KAFKA-19489, KAFKA-17794, KAFKA-18028, KAFKA-17868), and returns what to write.
+// options validates the flags against each other and the configuration, as kafka-storage does, and
+// returns what to write.
 func (f formatFlags) options(c *config.Config) (storage.FormatOptions, error) {
 	o := storage.FormatOptions{ClusterID: f.clusterID, NodeID: c.NodeID, Topic: c.TopicName, KRaftVersion: 1, IgnoreFormatted: f.ignoreFormatted}
 	switch {

@@ -87,7 +87,7 @@ With -o json it prints the record's offset too, for "quorum put --if-offset".`,
 		}
 		value := string(found.Value)
 		if isTerminal(e.Stdout) && !plainText(string(bytes.Join(bytes.Fields(found.Value), nil)), false) {
-			value = dollarQuote(value) // control characters could change the terminal
+			value = dollarQuote(value) // control characters could change the terminal's state
 		}
 		if !noNewline {
 			value += "\n"

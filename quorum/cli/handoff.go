@@ -99,7 +99,8 @@ func (e *Env) handoff(ctx context.Context, r *remote, f handoffFlags, o output) 
 	return e.awaitHandoff(ctx, c, accepted, health, o)
 }
 
-// healthAddresses returns the addresses of all voters, because the new leader may not be the target.
+// healthAddresses returns the given HEALTH addresses, or else those of all voters. Any voter may win
+// the election, not only the handoff's target.
 func healthAddresses(q *client.Quorum, given []string) ([]string, error) {
 	if len(given) > 0 {
 		return given, nil
@@ -146,8 +147,8 @@ func (e *Env) awaitHandoff(ctx context.Context, c *client.Client, accepted *stat
 	return err
 }
 
-// phaseLines are the phase and its explanation. The phase has its own line, because scripts may wait
-// for that line.
+// phaseLines returns the name of a handoff's phase, followed by an explanation. The name has its own
+// line, because scripts may wait for that line.
 func phaseLines(h status.Handoff) string {
 	word := strings.ToLower(h.Phase) + "\n"
 	switch h.Phase {

@@ -60,7 +60,7 @@ func wrap(text string, width int) string {
 
 //go:generate go test -run TestReference -update .
 
-// Markdown is the content of docs/cli.md.
+// Markdown returns the content of docs/cli.md.
 func Markdown() string {
 	var b strings.Builder
 	b.WriteString(`# Command line
@@ -158,7 +158,7 @@ func flagRow(f *pflag.Flag) string {
 var markdown = strings.NewReplacer(`\`, `\\`, "_", `\_`, "*", `\*`, "<", "&lt;", "|", `\|`)
 
 func escapeMarkdown(s string) string {
-	parts := strings.Split(s, "`") // every second one is code
+	parts := strings.Split(s, "`") // the parts at odd indexes are code spans, which need no escaping
 	for i := 0; i < len(parts); i += 2 {
 		parts[i] = markdown.Replace(parts[i])
 	}

@@ -93,7 +93,8 @@ func readJSON(in io.Reader) iter.Seq2[input, error] {
 	}
 }
 
-// budgetReader fails once it has read its budget, so that the decoder does not buffer a value without end.
+// budgetReader fails after it has read a given number of bytes, so that the JSON decoder cannot buffer
+// an endless value.
 type budgetReader struct {
 	in   io.Reader
 	left int
@@ -156,7 +157,8 @@ func recordOfJSON(raw []byte) (r client.Record, err error) {
 		return r, err
 	}
 	if v.Timestamp != nil {
-		// The zero time would mean "now". The record keeps only milliseconds.
+		// The client replaces Go's zero time by the current time. Adding a nanosecond avoids that, and does
+		// not change the record, which stores only milliseconds.
 		if r.Timestamp = time.UnixMilli(*v.Timestamp); r.Timestamp.IsZero() {
 			r.Timestamp = r.Timestamp.Add(time.Nanosecond)
 		}
@@ -168,7 +170,9 @@ func recordOfJSON(raw []byte) (r client.Record, err error) {
 		}
 		r.Headers = append(r.Headers, client.Header{Key: string(key), Value: value})
 	}
-	if v.Offset != nil { // a copy: its conditions were for offsets of the other log
+	// A record with an offset is a copy from another log. Drop its conditions, which refer to offsets of
+	// that log.
+	if v.Offset != nil {
 		r.Headers = slices.DeleteFunc(r.Headers, func(h client.Header) bool {
 			return h.Key == client.HeaderIfUnchangedSince || h.Key == client.HeaderAlsoUnchanged
 		})
@@ -183,8 +187,8 @@ func (p jsonPair) bytes() (key, value []byte, err error) {
 	return key, value, err
 }
 
-// or returns the base64 bytes if they are given, and otherwise the text. If both are given they must
-// match, so that a user's edit of the text is not silently lost.
+// or returns the bytes of the base64 field if they are given, and otherwise those of the text field o.
+// If both are given they must match, so that a user's edit of the text is not silently lost.
 func (o optional) or(exact []byte, name string) ([]byte, error) {
 	if exact == nil {
 		return o.bytes, nil

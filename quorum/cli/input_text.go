@@ -73,7 +73,8 @@ func recordOfLine(line []byte) (client.Record, error) {
 	return r, nil
 }
 
-// unquoteBytes never returns nil, which would be a tombstone.
+// unquoteBytes unquotes a key or value if it is quoted. An empty value stays non-nil, because nil
+// would be a tombstone.
 func unquoteBytes(b []byte, key bool) []byte {
 	if bytes.HasPrefix(b, []byte("$'")) {
 		if raw, ok := unquoteText(string(b), key); ok {
@@ -97,10 +98,11 @@ func onlyTombstones(records iter.Seq2[input, error]) iter.Seq2[input, error] {
 	}
 }
 
-// refuseOtherFormats keeps k=v lines, CSV and JSON from being taken for tombstones. It buffers the
-// input from the first line that has no tab and looks like one of these formats. A later line with a
-// tab shows that the format is right, and releases the buffered lines. Otherwise, if most of them look
-// like that format, it rejects them, unless exist reports that they really are keys.
+// refuseOtherFormats keeps k=v lines, CSV and JSON from being taken for tombstones, as lines without a
+// tab normally are. It holds back the input from the first line that looks like one of these formats.
+// If any line has a tab, the format is right, and the held lines pass. Otherwise it fails if at least
+// half of the held lines look like another format, unless the function exist confirms that those lines
+// are existing keys.
 func refuseOtherFormats(records iter.Seq2[input, error], exist func(keys []string) bool) iter.Seq2[input, error] {
 	return func(yield func(input, error) bool) {
 		var held []input
@@ -157,7 +159,8 @@ func otherFormatError(first input) error {
 // decodeText skips a byte order mark, and decodes the UTF-16 that Windows shells write.
 func decodeText(in io.Reader) io.Reader {
 	begin := bufio.NewReader(in)
-	if first, _ := begin.Peek(1); len(first) == 0 || first[0] < 0xef && first[0] != 0 { // do not wait for more of a short line
+	// Look at one byte first. Peeking at a whole byte order mark would block if the first line is shorter.
+	if first, _ := begin.Peek(1); len(first) == 0 || first[0] < 0xef && first[0] != 0 {
 		return begin
 	}
 	mark, _ := begin.Peek(4)

@@ -18,8 +18,8 @@ import (
 // Main runs the command line of this process.
 func Main() int { return MainOf(newRoot) }
 
-// MainOf is Main for another program, whose root command includes those of Remote. root may modify the
-// Env.
+// MainOf is like Main, for another program that includes the commands from Remote. The function root
+// builds that program's root command, and may modify the Env.
 func MainOf(root func(*Env) *cobra.Command) int {
 	ctx, stop := withSignals(context.Background())
 	defer stop()
@@ -77,8 +77,8 @@ func (e *Env) ignoreSIGPIPE() {
 	}
 }
 
-// handlesShutdown annotates a command that must clean up after a signal, so interruptGrace does not
-// apply to it.
+// handlesShutdown is the annotation of a command that must clean up after a signal. The process waits
+// for such a command, instead of exiting after interruptGrace.
 const handlesShutdown = "ends by itself"
 
 // interruptGrace is how long an interrupted command may take to report its outcome. After that the

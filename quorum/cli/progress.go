@@ -17,7 +17,7 @@ type progressLine struct {
 	out      io.Writer
 	terminal bool
 	every    time.Duration
-	last     time.Time // when it was last shown, or the work started
+	last     time.Time // when progress was last shown, or else when the work started
 	width    int       // length of the line that is shown
 }
 

@@ -67,7 +67,9 @@ func (e *Env) read(ctx context.Context, r *remote, what client.ReadOptions, o ou
 	encoder := jsonLines(out)
 	ctx, cancel := log.WithSilence(ctx, r.timeout)
 	defer cancel()
-	warned := what.From <= 0 // a reader that starts at the beginning cannot miss a tombstone that matters
+	// A reader that starts at the beginning needs no warning: it has no older values that a missed
+	// tombstone should delete.
+	warned := what.From <= 0
 	warn := func() {
 		if !warned && log.Compacted() {
 			warned = true

@@ -69,8 +69,8 @@ func lineOf(r client.Record) string {
 // input is a record to append, with its position in the input.
 type input struct {
 	client.Record
-	unit   string // line or record
-	number int    // 0: it was given on the command line
+	unit   string // what the position counts: "line" or "record"
+	number int    // the position, from 1; 0: the record was given on the command line
 }
 
 // inputError is an error at a position in the input.

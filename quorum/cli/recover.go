@@ -86,7 +86,7 @@ type survivor struct {
 	ClusterID   string     `json:"clusterId"`
 	NodeID      int32      `json:"nodeId"`
 	DirectoryID string     `json:"directoryId"`
-	Epoch       raft.Epoch `json:"epoch"` // of the last record
+	Epoch       raft.Epoch `json:"epoch"` // epoch of the last record
 	End         int64      `json:"end"`   // offset after the last record
 	Newest      *time.Time `json:"newest"`
 	InUse       bool       `json:"inUse"`
@@ -192,7 +192,9 @@ func (e *Env) judge(dirs []string) (*verdict, error) {
 func (v *verdict) findLost(whole []survivor) error {
 	voters := v.Kept.voters()
 	var here []string
-	electors := 0 // a voter that knows of committed records beyond the kept log would not vote for it
+	// electors counts the voters that would vote for the kept log. A voter would not if it knows of
+	// committed records beyond that log.
+	electors := 0
 	for _, k := range voters {
 		i := slices.IndexFunc(whole, func(s survivor) bool {
 			return s.key() == k || k.DirectoryID.IsZero() && s.key().ID == k.ID

@@ -8,9 +8,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// Remote returns the commands that connect to a running quorum, for a program that can locate quorums
-// itself. Instead of the flags bootstrap-server and bootstrap-controller they take a name as their
-// first argument. locate turns the name into the addresses of the CLIENT or CONTROLLER listeners.
+// Remote returns the commands that connect to a running quorum, for a program that can find quorums by
+// name, such as the kubectl plugin. The commands take that name as their first argument, instead of
+// --bootstrap-server or --bootstrap-controller. The function locate turns the name into the addresses
+// of the CLIENT or CONTROLLER listeners.
 func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]string, error)) []*cobra.Command {
 	commands := []*cobra.Command{
 		newGet(env), newList(env), newWatch(env), newPut(env), newDelete(env), newAppend(env), newRead(env),
@@ -22,8 +23,8 @@ func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]
 	return commands
 }
 
-// These patterns rewrite the examples to the form with a name: kubectl quorum voter add orders
-// --node-id 3.
+// These patterns rewrite the examples in a command's help for the kubectl plugin, which takes a
+// quorum's name instead of addresses: `kubectl quorum voter add orders --node-id 3`.
 var (
 	ofRemote  = regexp.MustCompile(`\bquorum (get|list|watch|put|delete|append|read|handoff|trace|(?:describe|voter) [a-z]+)`)
 	atAddress = regexp.MustCompile(` --bootstrap[a-z-]* \S+`)
@@ -39,7 +40,7 @@ func takeName(cmd *cobra.Command, locate func(*cobra.Command, string, string) ([
 		flag, listener = "bootstrap-server", "CLIENT"
 	}
 	if cmd.Flags().Lookup(flag) == nil {
-		return // only its subcommands connect
+		return // a command group such as "voter": only its subcommands connect
 	}
 	if cmd.Annotations == nil {
 		cmd.Annotations = map[string]string{}

@@ -87,7 +87,8 @@ func (r *restoreRun) check(hasTime, hasOffset bool) (err error) {
 	return nil
 }
 
-// parseRestoreTime also accepts the forms that `date --rfc-3339` and git print. It never assumes a time zone.
+// parseRestoreTime parses --to-time: RFC 3339, or the forms that `date --rfc-3339` and git print. The
+// text must include a time zone.
 func parseRestoreTime(text string) (time.Time, error) {
 	for _, layout := range []string{time.RFC3339, "2006-01-02 15:04:05Z07:00", "2006-01-02 15:04:05 -0700", "2006-01-02T15:04Z07:00"} {
 		if t, err := time.Parse(layout, text); err == nil && t.Unix() > 0 {
@@ -163,7 +164,8 @@ func (r *restoreRun) startEmpty(o backup.RestoreOptions, formatted bool) error {
 	if err != nil {
 		return err
 	}
-	// The restore has already compared the ids of a formatted directory.
+	// If the directory is already formatted, backup.Restore has checked its ids, so format may leave it
+	// alone.
 	flags := formatFlags{
 		clusterID: cmp.Or(o.ClusterID, id.String()), file: r.file, standalone: true, directoryID: r.directoryID, ignoreFormatted: formatted,
 	}

@@ -91,14 +91,15 @@ func (env *Env) runMember(ctx context.Context, file, access, level, format strin
 		AccessFile: filepath.ToSlash(access),
 		RackFile:   filepath.ToSlash(rack),
 	})
-	// The usual advice, to format the directory, would start an empty quorum.
+	// NOT_FORMATTED normally advises to format the directory. After an interrupted restore, that would
+	// start an empty quorum, so replace the advice.
 	if fatal, ok := errors.AsType[*server.Fatal](err); ok && fatal.Token == server.NotFormatted && backup.Unfinished(env.FS, cfg.LogDir) {
 		fatal.Message = cfg.LogDir + " holds an unfinished restore: run the same `quorum restore` again"
 	}
 	return err
 }
 
-// newLogger writes to w. The level can be changed while it is in use.
+// newLogger returns a logger that writes to w, and a variable that changes its level at run time.
 func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar, error) {
 	levels := new(slog.LevelVar)
 	if err := levels.UnmarshalText([]byte(level)); err != nil || strings.ContainsAny(level, "+-") {

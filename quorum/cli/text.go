@@ -7,13 +7,13 @@ import (
 	"unicode/utf8"
 )
 
-// A record as a line of text is KEY, a tab, VALUE, or only KEY for a tombstone. Keys and values are
-// written as they are, unless they would break the line or a terminal: those use the shell's quoting,
-// $'two\nlines'. So `quorum append` reads the output of `quorum read` byte for byte. Input is
-// unquoted only if quoteText would have written exactly that text; anything else is literal, even if
-// it looks quoted.
+// A record as a line of text is KEY, a tab, VALUE, or only KEY for a tombstone. A key or value that
+// would break the line or a terminal is quoted as in a shell: $'two\nlines'. All others are written
+// as they are. This lets `quorum append` restore the exact bytes from the output of `quorum read`.
+// Input is unquoted only if quoteText would have written exactly that text; anything else is literal,
+// even if it looks quoted.
 
-// quoteText writes a key or a value for a line.
+// quoteText formats a key or a value for a line of text, and quotes it if necessary.
 func quoteText(b []byte, key bool) string {
 	s := string(b)
 	if plainText(s, key) {
@@ -27,7 +27,8 @@ func quoteText(b []byte, key bool) string {
 // plainText reports whether text needs no quoting: it is valid UTF-8, and has no line or field
 // separator, control character or byte order mark.
 func plainText(s string, key bool) bool {
-	if !utf8.ValidString(s) || key && strings.TrimSpace(s) == "" { // a line that looks empty is skipped
+	// A blank key needs quotes, because `quorum append` skips lines that look empty.
+	if !utf8.ValidString(s) || key && strings.TrimSpace(s) == "" {
 		return false
 	}
 	return !strings.ContainsFunc(s, func(r rune) bool {
@@ -75,7 +76,8 @@ func unquoteText(s string, key bool) (string, bool) {
 		return "", false
 	}
 	if plainText(raw, key) {
-		// The text needs no quotes, unless it looks like quoted text itself.
+		// quoteText quotes plain text only if it looks like quoted text itself. Otherwise s did not come from
+		// quoteText.
 		if _, taken := unquoteText(raw, key); !taken {
 			return "", false
 		}
@@ -83,7 +85,7 @@ func unquoteText(s string, key bool) (string, bool) {
 	return raw, true
 }
 
-// dollarQuote writes any bytes as bash, zsh and ksh read them.
+// dollarQuote quotes arbitrary bytes in the $'…' syntax of bash, zsh and ksh.
 func dollarQuote(s string) string {
 	var b strings.Builder
 	b.WriteString("$'")

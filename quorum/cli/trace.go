@@ -89,7 +89,7 @@ var traceSteps = []struct {
 	{"answered", func(a status.TracedAppend) status.Duration { return a.Answered }},
 }
 
-// traceBar is the width of the bar of the last step.
+// traceBar is the width, in characters, of the longest bar in the chart: that of the last step.
 const traceBar = 30
 
 func showTrace(w io.Writer, t *status.Trace) error {
@@ -110,7 +110,7 @@ func showTrace(w io.Writer, t *status.Trace) error {
 	fmt.Fprintln(table, "STEP\tMEDIAN\t\t99 %\tSLOWEST APPEND")
 	for _, s := range traceSteps {
 		if within(100, s.of) == 0 {
-			continue // a sole voter sends nothing
+			continue // no append passed this step; for example, a sole voter sends to no follower
 		}
 		median := within(50, s.of)
 		bar := strings.Repeat("█", int(traceBar*min(float64(median)/float64(whole), 1)))

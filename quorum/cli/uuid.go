@@ -27,7 +27,9 @@ Give each quorum its own cluster id. Members of two quorums with the same id can
 	}
 	o := outputFlag(cmd)
 	cmd.RunE = func(*cobra.Command, []string) error {
-		id, err := storage.NewDirectoryID(nil) // Kafka generates both kinds of id the same way, and reserves no UUID of version 4
+		// A directory id also serves as a cluster id, because Kafka generates both the same way. It is a
+		// version 4 UUID, and none of the ids that Kafka reserves is one.
+		id, err := storage.NewDirectoryID(nil)
 		if err != nil {
 			return err
 		}

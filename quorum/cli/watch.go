@@ -75,7 +75,8 @@ func (e *Env) watch(ctx context.Context, r *remote, prefix string, o output) err
 	return nil
 }
 
-// warnWithoutContact reports when the table loses and regains contact, which would otherwise look like a quiet log.
+// warnWithoutContact prints a message when the table loses or regains contact with the quorum. Without
+// it, an outage would look like a log without changes.
 func (e *Env) warnWithoutContact(ctx context.Context, t *client.Table, limit time.Duration) {
 	ticker := time.NewTicker(time.Second)
 	defer ticker.Stop()
