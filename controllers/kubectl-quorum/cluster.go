@@ -44,15 +44,18 @@ type cluster struct {
 	progress  io.Writer
 	config    *rest.Config
 	namespace string
-	dialPod   func(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error) // nil: forward ports through the API server
+	// dialPod, if set, replaces port forwarding through the API server as the way to reach a Pod.
+	dialPod func(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error)
 
 	kubeconfig string
 	overrides  clientcmd.ConfigOverrides
 
 	members []corev1.Pod // Pods of the selected quorum
 	mu      sync.Mutex
-	tunnels map[string]func() (local int, err error) // by Pod and port
-	refused error                                    // why port forwarding is forbidden
+	// tunnels holds a function for each "POD:PORT". It starts port forwarding on its first call, and
+	// returns the local port.
+	tunnels map[string]func() (local int, err error)
+	refused error // set if the API server has forbidden port forwarding
 }
 
 func (c *cluster) bind(flags *pflag.FlagSet) {
@@ -138,7 +141,8 @@ func nodeID(pod *corev1.Pod) int32 {
 	return id
 }
 
-// locate returns the addresses of the running members for cli.Remote. dial can connect to them.
+// locate implements the lookup for cli.Remote: it returns the addresses of the named quorum's running
+// members, in a form that cluster.dial accepts. It also fills in the command's topic and credentials.
 func (c *cluster) locate(cmd *cobra.Command, name, listener string) ([]string, error) {
 	mq, err := c.quorum(cmd.Context(), []string{name})
 	if err != nil {
@@ -205,7 +209,9 @@ func (c *cluster) tunnel(ctx context.Context, pod *corev1.Pod, port int) (net.Co
 	}
 	c.mu.Unlock()
 	opened := make(chan struct{})
-	go func() { // the API server can wait a long time for the kubelet of a dead node
+	// Open the tunnel in the background, so that ctx can end the wait. The API server can wait a long time
+	// for the kubelet of a dead node.
+	go func() {
 		defer close(opened)
 		_, _ = open()
 	}()
@@ -243,8 +249,8 @@ func (c *cluster) forward(pod *corev1.Pod, port int, ended func()) (local int, e
 		return 0, err
 	}
 	ready := make(chan struct{})
-	// The caller gets connection errors anyway. Logging would repeat them in the middle of the command's
-	// output.
+	// Discard the port forwarder's log. The caller gets connection errors anyway, and the log would repeat
+	// them in the middle of the command's output.
 	quiet := logr.NewContext(context.Background(), logr.Discard())
 	f, err := portforward.NewOnAddressesWithContext(quiet, dialer, []string{"127.0.0.1"}, []string{fmt.Sprintf("0:%d", port)}, ready, io.Discard, io.Discard)
 	if err != nil {

@@ -53,15 +53,16 @@ It needs RBAC permissions to read the quorum's objects and to create pods/portfo
 
 // explanation is what -o json prints.
 type explanation struct {
-	Name     string   `json:"name"`
-	Reason   string   `json:"reason"`             // a condition reason
-	Message  string   `json:"message"`            // the condition's message
-	Stalled  bool     `json:"stalled"`            // manual action is needed
-	Refused  bool     `json:"refused,omitempty"`  // the operator tried the next steps, and the message says why they failed
+	Name    string `json:"name"`
+	Reason  string `json:"reason"`  // the planner's verdict, as the reason of a status condition
+	Message string `json:"message"` // the message that goes with Reason
+	Stalled bool   `json:"stalled"` // manual action is needed
+	// Refused means that the operator has tried the actions in Next, and Message says why they failed.
+	Refused  bool     `json:"refused,omitempty"`
 	Next     []string `json:"next"`               // the actions of the operator's next reconcile
 	Outdated []int32  `json:"outdated,omitempty"` // members that the rolling update will restart
 	Gate     string   `json:"gate,omitempty"`     // why no member may be restarted now
-	Reported string   `json:"reported,omitempty"` // the operator's last status, if it differs
+	Reported string   `json:"reported,omitempty"` // the operator's last reported status, if it differs from Reason
 
 	namespace string
 }
@@ -69,7 +70,8 @@ type explanation struct {
 func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*explanation, error) {
 	r := &controllers.MetadataQuorumReconciler{
 		Client: c.Client, APIReader: c.Client, Admin: remoteMembers{quorum.Client{Dial: c.dial, Timeout: 10 * time.Second}},
-		DefaultImage: mq.Status.Image, // the operator's default image is not stored in the cluster
+		// Use the image in the status, because the operator's default image is not stored in the cluster.
+		DefaultImage: mq.Status.Image,
 	}
 	seen, step, err := r.Explain(ctx, mq)
 	if err := errors.Join(err, c.forwardingDenied()); err != nil {
@@ -91,8 +93,8 @@ func (c *cluster) explain(ctx context.Context, mq *v1alpha1.MetadataQuorum) (*ex
 	return e, nil
 }
 
-// compareWith adds what the operator has reported. Only the operator knows that an action is rejected,
-// because explain does not try it.
+// compareWith adds the status that the operator has reported. Only that status can show that an action
+// was rejected, because explain plans actions but never tries them.
 func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
 	ready := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady)
 	refusals := []string{
@@ -141,7 +143,8 @@ func (e *explanation) show(w io.Writer) error {
 	return nil
 }
 
-// remoteMembers polls members with a longer timeout than the operator, which runs in the same cluster.
+// remoteMembers is the reconciler's access to the members during explain. It only reads. Its timeout
+// is longer than the operator's, because the plugin runs outside the cluster.
 type remoteMembers struct{ quorum.Client }
 
 func (m remoteMembers) Look(ctx context.Context, targets []controllers.Target) []*status.Member {

@@ -32,7 +32,7 @@ func (c *cluster) logIn(cmd *cobra.Command, mq *v1alpha1.MetadataQuorum, listene
 	text, err := c.userFile(cmd.Context(), mq, file, roles)
 	if err != nil {
 		if mq.Spec.Security.ModeOrDefault() != v1alpha1.ModeTLS {
-			return nil // fall back to plaintext
+			return nil // the spec does not require TLS, so try plaintext
 		}
 		return fmt.Errorf("%s requires authentication: %w; or set --%s to a user's %s", mq.Name, err, flag, file)
 	}
@@ -66,7 +66,8 @@ func (c *cluster) userFile(ctx context.Context, mq *v1alpha1.MetadataQuorum, fil
 
 const loginFile = "/the user's Secret"
 
-// withLogin keeps loginFile in memory, so that no password is written to disk.
+// withLogin is a file system that serves loginFile from memory, so that no password is written to
+// disk.
 type withLogin struct {
 	vfs.FS
 	login vfs.FS

@@ -64,8 +64,8 @@ out environment variables, arguments, annotation values, other containers' logs,
 	return cmd
 }
 
-// report writes the ZIP file. It lists what it could not collect in missing.txt, because reports are
-// made when things are broken.
+// report writes the ZIP file of `kubectl quorum report`. Reports are made when things are broken, so a
+// failure to collect something does not stop it: it lists such failures in missing.txt.
 type report struct {
 	*cluster
 	zip     *zip.Writer
@@ -186,8 +186,8 @@ func (r *report) get(ctx context.Context, pod *corev1.Pod, path string) ([]byte,
 // maxLog limits each log to its last 16 MiB.
 const maxLog = 16 << 20
 
-// log does not set LimitBytes, because the kubelet counts from the first of the TailLines and would
-// cut off the newest lines.
+// log returns the end of a container's log. It does not set LimitBytes, because the kubelet would
+// count those bytes from the oldest of the TailLines, and cut off the newest lines.
 func (r *report) log(ctx context.Context, pod *corev1.Pod, container string, previous bool) ([]byte, error) {
 	lines, err := r.kube.CoreV1().Pods(pod.Namespace).GetLogs(pod.Name, &corev1.PodLogOptions{
 		Container: container, Previous: previous, Timestamps: true, TailLines: new(int64(50_000)),
@@ -264,8 +264,9 @@ func linesAbout(mq *v1alpha1.MetadataQuorum, log []byte) (kept []byte) {
 	return kept
 }
 
-// belongsTo reports whether an object has a name that the operator gives this quorum's objects. It goes by
-// name, because the events of deleted Pods and PVCs matter most.
+// belongsTo reports whether an object has a name that the operator gives this quorum's objects. It
+// cannot look up the object's labels, because the most useful events are about Pods and PVCs that have
+// been deleted.
 func belongsTo(mq *v1alpha1.MetadataQuorum, object corev1.ObjectReference) bool {
 	const route = `-external-(\d+|bootstrap)`
 	suffix, known := map[string]string{
@@ -315,7 +316,7 @@ func redact[V ~string](annotations map[string]V) {
 func visibleTemplate(raw *runtime.RawExtension) *runtime.RawExtension {
 	var t corev1.PodTemplateSpec
 	if err := yaml.Unmarshal(raw.Raw, &t); err != nil {
-		t = corev1.PodTemplateSpec{} // the status already says what is wrong with it
+		t = corev1.PodTemplateSpec{} // omit an invalid template: the quorum's status already reports the problem
 	}
 	t.ObjectMeta, t.Spec = visibleMeta(&t.ObjectMeta), visibleSpec(&t.Spec)
 	data, err := yaml.Marshal(t)
@@ -323,13 +324,13 @@ func visibleTemplate(raw *runtime.RawExtension) *runtime.RawExtension {
 		data, err = yaml.YAMLToJSON(data)
 	}
 	if err != nil {
-		panic(err) // a Pod template marshals
+		panic(err) // cannot happen: a Pod template always marshals
 	}
 	return &runtime.RawExtension{Raw: data}
 }
 
-// visiblePod removes the termination messages of other containers, which can contain the end of their
-// logs.
+// visiblePod returns a copy of a Pod without potentially secret values. That includes the termination
+// messages of all containers but the member's, which can contain the end of their logs.
 func visiblePod(pod *corev1.Pod) corev1.Pod {
 	out := corev1.Pod{ObjectMeta: visibleMeta(&pod.ObjectMeta), Spec: visibleSpec(&pod.Spec), Status: *pod.Status.DeepCopy()}
 	for _, statuses := range [][]corev1.ContainerStatus{out.Status.InitContainerStatuses, out.Status.ContainerStatuses, out.Status.EphemeralContainerStatuses} {
@@ -344,7 +345,8 @@ func visiblePod(pod *corev1.Pod) corev1.Pod {
 	return out
 }
 
-// visibleMeta keeps only the operator's annotations. Others can contain whole manifests.
+// visibleMeta returns a copy of the metadata with only the operator's annotations. Other annotations
+// can contain whole manifests, including secret values.
 func visibleMeta(m *metav1.ObjectMeta) metav1.ObjectMeta {
 	out := metav1.ObjectMeta{
 		Name: m.Name, Namespace: m.Namespace, UID: m.UID, ResourceVersion: m.ResourceVersion, Generation: m.Generation,
