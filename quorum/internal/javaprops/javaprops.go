@@ -7,6 +7,7 @@ import (
 	"errors"
 	"strconv"
 	"strings"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -42,11 +43,27 @@ func Unescape(s string) (string, error) {
 			if err != nil {
 				return "", errors.New(`expected four hexadecimal digits after \u`)
 			}
-			b.WriteRune(rune(r))
 			i += 4
+			if pair, ok := surrogatePair(rune(r), s[i+1:]); ok {
+				b.WriteRune(pair)
+				i += len(`\uXXXX`)
+			} else {
+				b.WriteRune(rune(r))
+			}
 		default:
 			b.WriteByte(s[i])
 		}
 	}
 	return b.String(), nil
+}
+
+// surrogatePair combines first with the escape at the start of rest. Java writes a character above U+FFFF as two escapes.
+func surrogatePair(first rune, rest string) (rune, bool) {
+	digits, ok := strings.CutPrefix(rest, `\u`)
+	if !ok || len(digits) < 4 {
+		return 0, false
+	}
+	second, err := strconv.ParseUint(digits[:4], 16, 16)
+	pair := utf16.DecodeRune(first, rune(second))
+	return pair, err == nil && pair != utf8.RuneError
 }
