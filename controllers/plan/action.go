@@ -23,19 +23,22 @@ type Action interface {
 type (
 	// CreateIdentity creates the ConfigMap <name>-identity.
 	CreateIdentity struct {
-		Identity Identity // without UID; sealed only when it is rebuilt from PVCs
+		// Identity is the content of the record. Its UID is empty. It is already sealed only when the record is
+		// rebuilt from existing PVCs.
+		Identity Identity
 	}
 	// SealIdentity records the UIDs of the initial PVCs.
 	SealIdentity struct {
 		UID    types.UID
-		Voters []InitialVoter // with ClaimUID
+		Voters []InitialVoter // the initial voters, with their ClaimUID filled in
 	}
 	// RecordBaseline stores the Baseline.
 	RecordBaseline struct {
 		UID      types.UID
 		Baseline Baseline
 	}
-	// RecordReplacement stores the list of replaced disks, provided that the record is unchanged.
+	// RecordReplacement stores the list of replaced disks, provided that the identity record still has
+	// this ResourceVersion.
 	RecordReplacement struct {
 		UID             types.UID
 		ResourceVersion string
@@ -61,7 +64,8 @@ type (
 	// WriteSecrets makes the writes that package access has planned, or fails with the reason why the
 	// Secrets cannot be read.
 	WriteSecrets struct {
-		Required bool // if it fails, a restarted member might lack its Secret
+		// Required is true if a restarted member might lack its Secret when the write fails.
+		Required bool
 	}
 
 	// CreateRevision renders the spec and stores the result as a ControllerRevision and an immutable
@@ -85,7 +89,7 @@ type (
 		NodeID    int32
 		ClusterID string
 		Image     string
-		Initial   []InitialVoter // see Claim.Initial
+		Initial   []InitialVoter // the first voter set; see Claim.Initial
 	}
 	// OwnClaim adds or removes the owner reference, according to storage.whenDeleted.
 	OwnClaim struct {
@@ -102,7 +106,7 @@ type (
 	AcceptClaim struct {
 		Name      string
 		UID       types.UID
-		Formatted bool // the original was formatted
+		Formatted bool // the original PVC was formatted, so mark this one as formatted too
 	}
 	// ParkClaim takes a PVC out of use without deleting it. Its Pod is deleted afterwards.
 	ParkClaim struct {
@@ -149,19 +153,19 @@ type (
 	CreateFormatPod struct {
 		NodeID   int32
 		Claim    string
-		ClaimUID types.UID // annotated on the Pod
+		ClaimUID types.UID // the PVC's UID, which is recorded in an annotation of the Pod
 		Revision string
-		Cluster  string         // --cluster-id
-		Initial  []InitialVoter // --initial-controllers
+		Cluster  string         // the value of the flag --cluster-id
+		Initial  []InitialVoter // the voters for the flag --initial-controllers
 	}
 	// CreateRecoverPod creates the one-shot Pod that runs `quorum recover` on a PVC.
 	CreateRecoverPod struct {
 		NodeID   int32
 		Claim    string
-		ClaimUID types.UID // annotated on the Pod
+		ClaimUID types.UID // the PVC's UID, which is recorded in an annotation of the Pod
 		Revision string    // the ControllerRevision that the Pod is built from, except for its image
-		Verdict  string    // --accept
-		As       int32     // the member's node ID afterwards
+		Verdict  string    // the ID of the accepted verdict, for the flag --accept
+		As       int32     // the member's node ID after the recovery
 	}
 	// DeleteFormatPod deletes a one-shot Pod that has finished, has failed or is outdated.
 	DeleteFormatPod struct {
@@ -195,8 +199,8 @@ type (
 		UID    types.UID
 		NodeID int32
 	}
-	// DeletePod deletes a member's Pod regardless of the PDB: the member does not contribute, or the
-	// PDB would never allow its eviction.
+	// DeletePod deletes a member's Pod regardless of the PDB. It is used when the quorum does not depend
+	// on the member, or when the PDB would never allow the eviction.
 	DeletePod struct {
 		Pod    string
 		UID    types.UID
@@ -228,7 +232,7 @@ type (
 		Epoch          int32
 		Target         int32
 		TargetDir      string
-		Candidates     []int32 // best first, including the target
+		Candidates     []int32 // the voters that may take over, best first, including Target
 		MaxPause       time.Duration
 		CatchUpTimeout time.Duration
 	}

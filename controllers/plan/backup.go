@@ -8,15 +8,17 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// Backup is the state of the backup's Pod. No rule and no gate depends on it.
+// Backup is the observed state of the backup's Pod. The planner's rules and restart gates never wait
+// for it.
 type Backup struct {
 	Wanted bool   // spec.backup is set
-	Hash   string // of the wanted Pod; "" if that cannot be built at present
+	Hash   string // hash of the wanted Pod; "" if that Pod cannot be built at present
 	Pod    *BackupPod
-	// Account is its ServiceAccount. It is not in Observation.Shared, because members and disruptive actions
-	// wait for those objects. Its State is empty if it has another owner.
+	// Account is the backup's ServiceAccount. It is not in Observation.Shared, because members and
+	// disruptive actions wait for those objects. Account.State is empty if the ServiceAccount has another
+	// owner.
 	Account Shared
-	Offset  int64 // all records before it are stored, as last reported
+	Offset  int64 // the backup holds all records before this offset, as it last reported
 }
 
 // BackupPod is the Pod that runs `quorum backup run`.
@@ -49,7 +51,7 @@ func (CreateBackupPod) traits() (impact, string) { return optional, "create the 
 
 func (DeleteBackupPod) traits() (impact, string) { return optional, "delete the backup's Pod" }
 
-// BackupPodName is the Pod, and the ServiceAccount, of a quorum's backup.
+// BackupPodName returns the name of the backup's Pod, which is also the name of its ServiceAccount.
 func BackupPodName(quorum string) string { return quorum + "-backup" }
 
 // forceDeleteAfter is how long after its grace period a Pod counts as stuck on a lost node. Replacing
@@ -85,7 +87,8 @@ func BackupWaitsFor(o Observation) string {
 		return "the end of hibernation"
 	case o.Identity == nil || !LeaderConfirmed(o):
 		return "a leader"
-	case o.Backup.Account.State != SharedCurrent: // workload identity is configured when a Pod is created
+	case o.Backup.Account.State != SharedCurrent:
+		// The Pod gets its cloud credentials (workload identity) from the ServiceAccount only when it is created.
 		return "its ServiceAccount"
 	case voterFreesQuota(o) || slices.ContainsFunc(voterSet(o), func(m member) bool { return m.missing(o) }):
 		return "a voter's Pod, which gets quota first"

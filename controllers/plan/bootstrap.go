@@ -64,10 +64,12 @@ func createIdentity(o Observation) (Step, bool) {
 }
 
 // adopt rebuilds the identity record from the PVCs' annotations. The rule identityConflict has already
-// checked that they agree.
+// checked that the PVCs agree with each other.
 func adopt(o Observation, claims []Claim) (Step, bool) {
 	id := Identity{ClusterID: claims[0].ClusterID, Image: claims[0].Image, Voters: slices.Clone(claims[0].Initial)}
-	if Restores(id.Voters) { // a restore starts with one voter, which must not be taken for the wanted number
+	if Restores(id.Voters) {
+		// A restored quorum starts with one voter. Record the number from the spec, or the operator would take one
+		// voter for the wanted size.
 		id.Baseline = &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}
 	}
 	if id.Sealed = mayHaveLog(id.Voters, claims); id.Sealed {
@@ -103,15 +105,15 @@ func sealed(voters []InitialVoter, claims []Claim) []InitialVoter {
 	return voters
 }
 
-// initialClaims creates all initial PVCs, then seals the record. If a user has removed the seal, the
-// record is sealed again with the PVCs that remain: a lost PVC must not come back with the identity of
-// a disk that has voted.
+// initialClaims creates all initial PVCs, then seals the identity record. If a user has removed the
+// seal of an existing quorum, the record is sealed again with only the PVCs that remain. A lost PVC is
+// not recreated, because the new disk would get the directory ID of one that has voted.
 func initialClaims(o Observation) (Step, bool) {
 	var acts []Action
 	for _, v := range o.Identity.Voters {
 		c := o.claim(v.Claim)
 		switch {
-		case c == nil && mayHaveLog(o.Identity.Voters, o.Claims): // lost
+		case c == nil && mayHaveLog(o.Identity.Voters, o.Claims): // the PVC was lost, and must not be recreated
 		case c == nil:
 			acts = append(acts, CreateClaim{v.Claim, v.NodeID, o.Identity.ClusterID, o.Identity.Image, o.Identity.Voters})
 		case c.Deleting:
@@ -136,11 +138,12 @@ func format(o Observation) (Step, bool) {
 		switch {
 		case fp != nil && fp.Terminating:
 			waits = append(waits, fp.Name)
-		case fp != nil && (!due || fp.ClaimUID != c.UID): // it has finished, or its PVC is gone
+		case fp != nil && (!due || fp.ClaimUID != c.UID): // the Pod is no longer needed, or its PVC is gone
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodSucceeded:
 			acts = append(acts, RecordFormatted{c.Name, c.UID}, DeleteFormatPod{fp.Name, fp.UID})
-		case fp != nil && fp.Revision != o.Revision.Name && replaceable(o): // the spec was corrected
+		case fp != nil && fp.Revision != o.Revision.Name && replaceable(o):
+			// The spec has changed, perhaps to fix this Pod, so recreate the Pod from the new revision.
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Phase == corev1.PodFailed:
 			failed = fmt.Sprintf("Pod %s could not format PVC %s%s", fp.Name, c.Name, parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim)))
@@ -224,7 +227,8 @@ func conflictOfIdentity(o Observation) string {
 				}
 			}
 		}
-		if o.Identity == nil && planned == nil { // compare the other PVCs with the first
+		if o.Identity == nil && planned == nil {
+			// There is no identity record, so compare the remaining PVCs with this first one.
 			cluster, from, planned = c.ClusterID, "PVC "+c.Name, c.Initial
 		}
 	}
@@ -236,8 +240,9 @@ func conflictOfIdentity(o Observation) string {
 // copy.
 func (c *Claim) acceptedCopy() bool { return c.Accepted && c.FormattedFor != "" }
 
-// acceptRestored lets restored PVCs replace their originals once a user has accepted them. It updates
-// the record's seal first, then the PVCs. No member starts on a restored PVC before that.
+// acceptRestored lets restored PVCs replace their originals once a user has accepted them. It first
+// writes their UIDs to the identity record, and then updates the PVCs. No member starts on a restored
+// PVC before both are done.
 func acceptRestored(o Observation) (Step, bool) {
 	if o.Identity == nil {
 		return Step{}, false

@@ -46,8 +46,8 @@ func replaceDiskFullVoter(o Observation) (Step, bool) {
 	return remove(o, *next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("restarting voter %d: its disk is full, and no majority of the voters can append", next.id), false)
 }
 
-// agreed reports whether the view is fresh, and either a majority confirms the leader or there is no
-// leader.
+// agreed reports whether the members' status is recent, and shows either a leader that a majority
+// confirms or no leader at all.
 func agreed(o Observation) bool {
 	v := o.View
 	return v != nil && o.Now.Sub(v.At) <= MaxViewAge && (v.Leader < 0 || int(v.ConfirmedBy) >= majority(o))

@@ -45,12 +45,16 @@
 // Before a contributing voter is restarted or leadership is moved, every gate in gates.go must be
 // open. A closed gate's message becomes the condition's message.
 //
-// When a ResourceQuota is exhausted, voters get the free quota first. While the quota rejects a
-// voter's Pod, no Pod is created for an observer or a joining voter, and while a voter waits for a Pod
-// or PVC, other rejected Pods are not retried. A voter on an unreachable node reserves its quota for
-// only twice its grace period. A restarting observer reserves its quota against pending observers with
-// higher IDs and the same requests and placement. A rejected observer does not block a rollout whose
-// requests are unchanged.
+// # Quota
+//
+// When a ResourceQuota is exhausted, voters get the free quota first:
+//
+//   - While the quota rejects a voter's Pod, no Pod is created for an observer or a joining voter.
+//   - While a voter waits for a Pod or PVC, other rejected Pods are not retried. For a voter on an
+//     unreachable node, this ends after twice its grace period.
+//   - A restarting observer gets its quota back before any pending observer that has a higher ID and
+//     the same requests and placement.
+//   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
 // Reading order: observation.go, action.go, plan.go, members.go, bootstrap.go, rollout.go, gates.go,
 // repair.go, observers.go, voters.go, replace.go, recover.go.

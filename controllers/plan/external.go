@@ -16,8 +16,8 @@ type External struct {
 	Surplus []Shared // those that exist but are no longer wanted
 	// Addresses lists each member's external address, in the format that members read.
 	Addresses string
-	// Pending explains why an address does not work yet, or is "". Since is when the wait began, or zero
-	// if waiting does not help.
+	// Pending explains why an external address does not work yet, or is "". Since is when the wait for
+	// that address began. It is zero if waiting will not help, because a user has to act.
 	Pending string
 	Since   time.Time
 }

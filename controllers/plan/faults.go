@@ -12,8 +12,8 @@ import (
 )
 
 // tokens are the error codes with which a member exits on a fatal error (see package quorum/server).
-// The list is closed so that the termination message of another program cannot become a condition
-// reason.
+// Only these codes are accepted, so that the termination message of another program cannot become a
+// condition reason.
 var tokens = []string{
 	"CLUSTER_ID_MISMATCH", "CONFIG_INVALID", "DIRECTORY_ID_MISMATCH", "DIR_LOCKED", "DISK_FULL", "DISK_IO_ERROR",
 	"INCONSISTENT_STATE", "LISTEN_FAILED", "LOG_CORRUPT", "NODE_ID_MISMATCH", "NOT_AUTHORIZED", "NOT_FORMATTED",
@@ -82,8 +82,9 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 	return v1alpha1.ReasonMemberNotReady, o.describeProblem(p.Problem, p.Detail, p.Claim)
 }
 
-// describeProblem formats what the kubelet or the scheduler reports about a Pod. It adds a hint that
-// they omit: the PVC has no StorageClass.
+// describeProblem formats what the kubelet or the scheduler reports about a Pod. If the Pod is
+// unschedulable and its unbound PVC has no StorageClass, it adds that hint, which the scheduler does
+// not give.
 func (o Observation) describeProblem(problem, detail, claim string) string {
 	text := problem
 	if problem != "" && detail != "" {
@@ -101,8 +102,8 @@ func silentNode(node string) string {
 	return fmt.Sprintf("node %s is unreachable. If it comes back, nothing is lost. If it will not, make sure that the machine is off, because a voter on it could still vote. Then run kubectl taint node %s node.kubernetes.io/out-of-service=nodeshutdown:NoExecute, or kubectl delete node %s", node, node, node)
 }
 
-// unhealthyVoter names a voter, other than except, that does not contribute for a known cause. A lost
-// disk is reported first, because waiting does not fix it.
+// unhealthyVoter names a voter that does not contribute to commits for a known cause. It skips the
+// voter whose node ID is except. A lost disk is reported first, because waiting does not fix it.
 func unhealthyVoter(o Observation, except int32) Refusal {
 	if lost := lostDisk(o); lost.Reason != "" {
 		return lost
@@ -120,7 +121,8 @@ func unhealthyVoter(o Observation, except int32) Refusal {
 }
 
 // majorityLost reports that so many voters have lost their disks that the quorum cannot recover by
-// itself. Before the seal, a missing PVC has only not been created yet.
+// itself. It reports nothing until the identity record is sealed, because a missing PVC may then still
+// be about to be created.
 func majorityLost(o Observation) Refusal {
 	if !o.Identity.Sealed {
 		return Refusal{}

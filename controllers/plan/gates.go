@@ -18,14 +18,18 @@ type Refusal struct {
 
 // Limits of the gates.
 const (
-	MaxViewAge            = 2 * time.Second // no disruptive action is based on an older view
-	maxLeaderChanges      = 3               // in one rollout, including the handoff
-	leadershipStableAfter = 5 * time.Minute // the count is reset after this long without a change
+	// MaxViewAge is the maximum age of the members' status on which a disruptive action may be based.
+	MaxViewAge = 2 * time.Second
+	// maxLeaderChanges is how often the leader may change in one rollout, including the planned handoff,
+	// before the rollout pauses.
+	maxLeaderChanges = 3
+	// leadershipStableAfter is how long the leader must stay the same before the count of changes is reset.
+	leadershipStableAfter = 5 * time.Minute
 )
 
-// gates must all be open before the operator restarts a contributing voter or moves leadership away
-// from it. They consider only voters: an unhealthy or unschedulable observer does not affect commits,
-// so it blocks only other observers.
+// gates are the safety checks that must all be open, that is, return no refusal, before the operator
+// restarts a contributing voter or moves leadership away from it. An unhealthy or unschedulable
+// observer does not affect commits, so it blocks only other observers. The exception is gateCanary.
 var gates = []func(Observation, member) Refusal{
 	func(o Observation, _ member) Refusal { return gateLeader(o) },
 	func(o Observation, _ member) Refusal { return gateOneAtATime(o, voterSet(o)) },
@@ -59,7 +63,7 @@ func SafeToRestart(o Observation) Refusal {
 	next, best := vs[0], -1
 	for _, m := range vs {
 		if !o.contributes(m) {
-			continue // restarting it is always safe
+			continue // restarting a voter that does not contribute is always safe
 		}
 		rank := 0
 		if m.pod != nil && o.outdated(m.pod) {
@@ -144,8 +148,8 @@ func gatePrevious(o Observation, among []member, next member) Refusal {
 	return Refusal{}
 }
 
-// gatePreviousVoters is gatePrevious for voters. It reports a lost disk instead of its symptom, a
-// voter that is not ready.
+// gatePreviousVoters applies gatePrevious to the voter set. If a voter has lost its disk, it reports
+// that cause instead of the symptom, which is that the voter is not ready.
 func gatePreviousVoters(o Observation, next member) Refusal {
 	r := gatePrevious(o, voterSet(o), next)
 	if lost := lostDisk(o); r.Reason != "" && !r.Stalled && lost.Reason != "" {
@@ -181,8 +185,9 @@ func revisionProven(o Observation) bool {
 	return slices.ContainsFunc(voterSet(o), func(m member) bool { return m.pod != nil && m.pod.Running && !o.outdated(m.pod) })
 }
 
-// canaries returns the observers that run the wanted revision or are about to. Observers that cannot
-// be scheduled or whose node is lost are left out, because they say nothing about the revision.
+// canaries returns the observers that test the wanted revision before any voter gets it: those that
+// run it or are about to. Observers that cannot be scheduled or whose node is lost are left out,
+// because they say nothing about the revision.
 func canaries(o Observation) []member {
 	return slices.DeleteFunc(observerMembers(o), func(m member) bool {
 		p := m.pod
@@ -209,7 +214,8 @@ func settled(o Observation, m member) Refusal {
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s failed before it started%s; it is recreated every %s", p.Name, parenthesis(why), rejectedRetry)}
 	case !p.Ready && why != "" && unready > o.stallsAfter(p.Problem):
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready: %s", p.Name, why)}
-	case !p.Ready && unready > o.Want.MemberTimeout: // the operator may lack permission to read events
+	case !p.Ready && unready > o.Want.MemberTimeout:
+		// Point the user to the Pod's events, because the operator may lack permission to read them.
 		return Refusal{Reason: reason, Stalled: true, Message: fmt.Sprintf("Pod %s is not ready%s; its events may say more: kubectl describe pod -n %s %s", p.Name, parenthesis(why), o.Want.Namespace, p.Name)}
 	case !p.Ready:
 		return Refusal{Reason: reason, Message: fmt.Sprintf("Pod %s is not ready yet%s", p.Name, parenthesis(why))}
@@ -220,7 +226,9 @@ func settled(o Observation, m member) Refusal {
 		}
 		return Refusal{Reason: v1alpha1.ReasonMemberNotCaughtUp, Stalled: behind > o.Want.MemberTimeout, Message: fmt.Sprintf("member %d has not caught up with the leader yet", m.id)}
 	}
-	if left := o.Want.MinReady - max(o.uptime(p)-p.ReadySince.Sub(p.Started), 0); left > 0 { // both times come from the node's clock
+	// The member has been ready for its uptime minus the time that it took to become ready. ReadySince and
+	// Started both come from the node's clock, so clock skew does not affect their difference.
+	if left := o.Want.MinReady - max(o.uptime(p)-p.ReadySince.Sub(p.Started), 0); left > 0 {
 		return Refusal{Reason: v1alpha1.ReasonSettling, Again: left, Message: fmt.Sprintf("member %d has been ready and caught up for less than %s", m.id, o.Want.MinReady)}
 	}
 	return Refusal{}

@@ -54,7 +54,7 @@ func stopMembers(o Observation) (Step, bool) {
 	if len(o.Pods) > 0 {
 		return wait(v1alpha1.ReasonHibernating, "waiting for the members' Pods to terminate")
 	}
-	if o.Backup.Pod != nil { // backupActions deletes it
+	if o.Backup.Pod != nil { // backupActions deletes this Pod
 		return wait(v1alpha1.ReasonHibernating, "waiting for the backup's Pod to terminate")
 	}
 	return Step{}, false

@@ -12,8 +12,10 @@ import (
 
 // member is a member that should exist, with its PVC and Pod.
 type member struct {
-	id       int32
-	observer bool   // by node ID; false for a voter that lost its disk
+	id int32
+	// observer is true if the node ID is in the observers' range. It stays false for a voter that has lost its
+	// disk, and with it its vote.
+	observer bool
 	claim    *Claim // the PVC that its Pod should mount; nil if lost or not created yet
 	pod      *Pod
 	initial  *InitialVoter
@@ -23,8 +25,8 @@ type member struct {
 // Observers are derived from the PVCs that are not parked, so their IDs may have gaps.
 func members(o Observation) []member { return append(wanted(o), observerMembers(o)...) }
 
-// voterSet returns the members of the current voter set. Majorities are counted among these only, not
-// among the initial voters or the Pods of the voter pool.
+// voterSet returns the members of the current voter set. Majorities are counted among these only. They
+// can differ from the initial voters, and from the Pods that have a voter's node ID.
 func voterSet(o Observation) []member {
 	if o.Identity == nil {
 		return nil
@@ -35,7 +37,7 @@ func voterSet(o Observation) []member {
 		for _, v := range o.View.Voters {
 			ids = append(ids, v.NodeID)
 		}
-	case len(o.Memory.Voters) > 0: // no voter responds
+	case len(o.Memory.Voters) > 0: // no voter responds, so use the last known voter set
 		ids = slices.Clone(o.Memory.Voters)
 	default:
 		ids = initialIDs(o)
@@ -43,9 +45,9 @@ func voterSet(o Observation) []member {
 	return membersOf(o, ids)
 }
 
-// wanted returns the members of the voter pool that should exist: those in the voter set, and those
-// that have a PVC in order to join it. During bootstrap it also includes the initial voters of the
-// identity record.
+// wanted returns the members with a voter's node ID that should exist: those in the voter set, and
+// those that already have a PVC and are to join it. During bootstrap it also includes the initial
+// voters of the identity record.
 func wanted(o Observation) []member {
 	ids := make([]int32, 0, 16)
 	for _, m := range voterSet(o) {
@@ -150,7 +152,8 @@ func (m member) missing(o Observation) bool {
 
 func (o Observation) pod(id int32) *Pod { return podOf(o.Pods, id) }
 
-// podOf is for hot loops, where each call of pod would copy the whole Observation.
+// podOf is like the method Observation.pod, for hot loops, where each call of that method would copy
+// the whole Observation.
 func podOf(pods []Pod, id int32) *Pod {
 	for i := range pods {
 		if pods[i].NodeID == id {
@@ -194,7 +197,8 @@ func (o Observation) outdated(p *Pod) bool {
 //
 // If the wanted revision is invalid or has not run successfully yet, the member gets an older revision
 // that a voter still runs. Otherwise a node drain could move a second voter to a spec that has already
-// broken the first. When several Pods are missing, only the first tries the wanted revision.
+// broken the first. When several Pods are missing, only the first tries an unproven revision; tried is
+// true for the others.
 func revisionForNewPod(o Observation, m member, tried bool) string {
 	wanted := o.Revision.Name
 	switch {
@@ -216,8 +220,8 @@ func revisionForNewPod(o Observation, m member, tried bool) string {
 // noNodeID stands for no member.
 const noNodeID int32 = -1
 
-// failing reports whether another member with the wanted revision is not running, which suggests that
-// next would fail too.
+// failing reports whether a member other than next has the wanted revision and is not running. That
+// suggests that member next would fail with this revision too.
 func failing(o Observation, next member) bool {
 	return slices.ContainsFunc(members(o), func(m member) bool {
 		if m.id == next.id || m.pod == nil || !next.observer && o.unplacedObserver(m) {
@@ -261,7 +265,8 @@ func voterFreesQuota(o Observation) bool {
 	})
 }
 
-// observerFreesQuota is voterFreesQuota for observers with a lower node ID than id.
+// observerFreesQuota reports whether an observer with a node ID below id is about to get a new Pod,
+// and so needs the quota that its old Pod frees.
 func observerFreesQuota(o Observation, id int32) bool {
 	return slices.ContainsFunc(observerMembers(o), func(m member) bool {
 		return m.id < id && m.pod != nil && (m.pod.Terminating || m.pod.ended() && !m.pod.Rejected) && !o.onLostNode(m.pod)
@@ -303,8 +308,8 @@ func runs(o Observation) bool {
 	})
 }
 
-// serves reports whether a voter runs the revision. It ignores readiness, because no member is ready
-// during an election.
+// serves reports whether any voter runs the given revision. It ignores readiness, because no member is
+// ready during an election.
 func serves(o Observation, revision string) bool {
 	return slices.ContainsFunc(voterSet(o), func(m member) bool {
 		return m.pod != nil && m.pod.Revision == revision && m.pod.Running && !m.pod.Terminating
@@ -324,9 +329,9 @@ func accountExists(o Observation) bool {
 // ended reports whether the Pod has terminated and will not run again.
 func (p *Pod) ended() bool { return p.Phase == corev1.PodFailed || p.Phase == corev1.PodSucceeded }
 
-// progress returns a replica's progress, and whether the replica is a voter. For a while the leader
-// also lists lost or removed disks under the same node ID. The entry that was caught up most recently
-// is the running one.
+// progress returns the leader's progress entry for a node ID, and whether that entry is a voter's. A
+// node ID can have several entries, because the leader keeps listing lost or removed disks for a
+// while. The entry that was caught up most recently belongs to the running member.
 func (o Observation) progress(id int32) (p Progress, voter, ok bool) {
 	if o.View == nil {
 		return Progress{}, false, false
@@ -352,8 +357,9 @@ func (o Observation) caughtUp(m member) bool {
 	return ok && m.pod != nil && !m.pod.Terminating && m.pod.Running && o.current(m, p)
 }
 
-// current reports whether p is recent and from the member's current process. The age is limited to
-// silentAfter even with a long fetch timeout, because a healthy follower catches up every half second.
+// current reports whether progress p shows that the member's current process has caught up recently.
+// "Recently" means within the fetch timeout, but never more than silentAfter, because a healthy
+// follower catches up every half second.
 func (o Observation) current(m member, p Progress) bool {
 	if p.CaughtUpAge == nil || *p.CaughtUpAge > min(o.Want.FetchTimeout, silentAfter) {
 		return false
@@ -409,9 +415,11 @@ func Outdated(o Observation, p Pod) bool { return o.outdated(&p) }
 // Member describes a member that should exist, for the status.
 type Member struct {
 	NodeID int32
-	Voter  bool   // in the voter set with its current disk; the last known value if no voter responds
-	Claim  string // "" if it has none
-	Pod    *Pod
+	// Voter is true if the member is in the voter set with its current disk. While no voter responds, it is
+	// the last known value.
+	Voter bool
+	Claim string // name of its PVC; "" if it has none
+	Pod   *Pod
 	// Progress is as the leader reports it, or nil if unknown.
 	Progress *Progress
 }

@@ -8,10 +8,11 @@ import (
 
 // This file implements storage.migrate. Members whose PVCs have another StorageClass or access mode
 // than the spec are replaced one at a time, voters first. A new member with a new PVC catches up
-// first, and then the old one is scaled away, so storage.whenScaled decides about its PVC.
+// first. Then the old member is removed as in a scale-down, so storage.whenScaled decides whether its
+// PVC is kept.
 //
 // No state is stored: the member to replace follows from the PVCs. If the spec is changed back, the
-// additional member is surplus, and is scaled away again.
+// additional member is no longer needed, and is removed again.
 
 // mismatchedClaims returns the names of the PVCs in use that differ from the storage spec.
 func mismatchedClaims(o Observation) []string {
@@ -28,9 +29,9 @@ func (o Observation) mismatched(m member) bool {
 	return m.claim != nil && !m.claim.Deleting && !o.Want.Matches(*m.claim)
 }
 
-// migratingVoter returns the voter that is being replaced, or nil. The choice does not depend on the
-// voters' health: otherwise one restart would make the new voter surplus. The gates for changes of
-// the voter set check that.
+// migratingVoter returns the voter that is being replaced, or nil. The choice ignores the voters'
+// health, which the gates for changes of the voter set check. Otherwise the restart of any voter would
+// cancel the migration, and the new voter would be removed as surplus.
 func migratingVoter(o Observation) *member {
 	if !o.Want.Migrate || o.View == nil || len(o.View.Voters) < o.wantedVoters() {
 		return nil
@@ -54,8 +55,8 @@ func previousVoterRemains(o Observation) bool {
 	})
 }
 
-// migratingObserver returns the observer that is being replaced, or nil. Observers wait until the
-// voters have shown that the new class works.
+// migratingObserver returns the observer that is being replaced, or nil. Observers are migrated only
+// after all voters, which shows that the new StorageClass works.
 func migratingObserver(o Observation) *member {
 	if !o.Want.Migrate || slices.ContainsFunc(wanted(o), o.mismatched) {
 		return nil

@@ -10,18 +10,18 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// IdentityName is the ConfigMap that holds the identity record.
+// IdentityName returns the name of the ConfigMap that holds the identity record.
 func IdentityName(quorum string) string { return quorum + "-identity" }
 
-// PodName is the Pod, and host name, of a member.
+// PodName returns the name of a member's Pod, which is also its host name.
 func PodName(quorum string, nodeID int32) string { return fmt.Sprintf("%s-%d", quorum, nodeID) }
 
-// FormatPodName is the one-shot Pod that formats a member's PVC.
+// FormatPodName returns the name of the one-shot Pod that formats a member's PVC.
 func FormatPodName(quorum string, nodeID int32) string {
 	return fmt.Sprintf("%s-%d-format", quorum, nodeID)
 }
 
-// RecoverPodName is the one-shot Pod that runs `quorum recover` on a member's PVC.
+// RecoverPodName returns the name of the one-shot Pod that runs `quorum recover` on a member's PVC.
 func RecoverPodName(quorum string, nodeID int32) string {
 	return fmt.Sprintf("%s-%d-recover", quorum, nodeID)
 }
@@ -40,7 +40,7 @@ func deriveUUID(uid types.UID, what string) string {
 	for try := 0; ; try++ {
 		sum := sha256.Sum256(fmt.Appendf(nil, "%s/%s/%d", uid, what, try))
 		id := sum[:16]
-		id[6] = id[6]&0x0f | 0x40 // RFC 9562: version 4, variant 10
+		id[6] = id[6]&0x0f | 0x40 // set the version (4) and variant bits of a UUID, as in RFC 9562
 		id[8] = id[8]&0x3f | 0x80
 		if s := base64.RawURLEncoding.EncodeToString(id); !strings.HasPrefix(s, "-") {
 			return s

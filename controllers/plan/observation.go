@@ -20,7 +20,7 @@ type Observation struct {
 	Identity *Identity // from ConfigMap <name>-identity; nil if this quorum has none
 	// Unreadable explains why the identity record cannot be parsed, typically after a manual edit.
 	Unreadable string
-	Claims     []Claim // PVCs with this quorum's label, by node ID and name; see also Conflicts
+	Claims     []Claim // PVCs with this quorum's label, by node ID and name, except those in Conflicts
 	Pods       []Pod   // member Pods, by node ID and name
 	// FormatPods are the one-shot Pods that format PVCs, by node ID.
 	FormatPods []FormatPod
@@ -28,18 +28,21 @@ type Observation struct {
 	RecoverPods []FormatPod
 	Survivors   []Survivor // members that responded, by node ID
 	// Request is the QuorumRecovery in progress, or else the oldest incomplete one. It is nil if there is
-	// none, and while a leader is confirmed. Recoverable is true if the QuorumRecovery CRD is installed.
+	// none. The operator does not look for a new one while a leader is confirmed. Recoverable is true if
+	// it has looked, and found that the QuorumRecovery CRD is installed.
 	Request     *Request
 	Recoverable bool
 	Shared      []Shared // every shared object that should exist, by kind, then name
 	External    External
 	Security    Security
 	Backup      Backup
-	Restored    *Restored // nil if no member has that information yet
-	Conflicts   []Conflict
-	Orphans     []Orphan
-	Revision    Revision // the wanted revision, from which every Pod should be created
-	Revisions   []OldRevision
+	// Restored says which backup the data came from. It is nil until a member knows whether there was a
+	// restore.
+	Restored  *Restored
+	Conflicts []Conflict
+	Orphans   []Orphan
+	Revision  Revision // the wanted revision, from which every Pod should be created
+	Revisions []OldRevision
 
 	View    *View    // nil if no voter responded
 	Handoff *Handoff // the latest handoff that a member reports, or nil
@@ -55,14 +58,16 @@ type Want struct {
 	Paused     bool
 	Hibernated bool
 
-	ClusterID   string // spec.clusterID; "" accepts any
-	Image       string // pinned in a new identity record: spec.image, or the operator's image
-	Voters      int32  // voters.replicas; see wantedVoters for existing quorums
+	ClusterID string // spec.clusterID; if it is "", existing data may have any cluster ID
+	// Image is the image that a new identity record pins: spec.image, or else the operator's image.
+	Image string
+	// Voters is voters.replicas. For an existing quorum, use wantedVoters, which may differ.
+	Voters      int32
 	Observers   int32
 	Size        int64     // storage.size in bytes
 	Class, Mode string    // StorageClass and access mode of new PVCs; "" is the default class
 	Migrate     bool      // storage.migrate
-	RestartedAt time.Time // spec.rollout.restartedAt; zero: never
+	RestartedAt time.Time // spec.rollout.restartedAt; zero if no restart was requested
 	Restore     *Restore  // spec.restore, or nil
 
 	FetchTimeout    time.Duration // raft.fetchTimeout; a voter that lags for longer does not contribute
@@ -78,18 +83,21 @@ type Want struct {
 // Matches reports whether a PVC has the access mode and StorageClass that the spec asks for.
 func (w Want) Matches(c Claim) bool { return c.Mode == w.Mode && (w.Class == "" || c.Class == w.Class) }
 
-// Identity is the identity record: an immutable ConfigMap that is created before any other object. The
-// seal is an annotation on it, which records the UIDs of the initial PVCs once all exist. A PVC that
-// is missing after the seal was lost, and its directory ID is never formatted again.
+// Identity is the identity record: an immutable ConfigMap that is created before any other object.
+//
+// Once all initial PVCs exist, the operator seals the record: it adds an annotation with their UIDs.
+// An initial PVC that is missing after that was lost, and no disk is ever formatted with its directory
+// ID again.
 type Identity struct {
 	UID       types.UID // of the ConfigMap
 	ClusterID string
 	Image     string         // the image of the first revision
-	Voters    []InitialVoter // by node id
+	Voters    []InitialVoter // the first voter set, sorted by node ID
 	Sealed    bool
-	// Baseline is nil until an operator that can change voters has seen this quorum.
+	// Baseline is nil if the record was written by an operator release that could not change the voter
+	// set, or was rebuilt from PVCs. The operator then records it once there is a leader.
 	Baseline     *Baseline
-	Replacements []Replacement // the most recent ones, oldest first
+	Replacements []Replacement // the most recent replacements of voters' disks, oldest first
 	// ResourceVersion ensures that only one of two concurrent operators records the next replacement.
 	ResourceVersion string
 }
@@ -101,23 +109,29 @@ type Replacement struct {
 	At          time.Time
 }
 
-// Baseline records the spec and the actual state when an operator that can change voters first saw the
-// quorum, so that an operator upgrade changes nothing. While voters.replicas equals Spec, the wanted
-// number of voters is Set. While storage.size equals Size, no volume is expanded.
+// Baseline lets an operator upgrade leave existing quorums unchanged. Early operators did not apply
+// edits of voters.replicas and storage.size, so a quorum may differ from its spec. Baseline records
+// both, as they were when a newer operator first saw the quorum, and only later edits take effect.
 type Baseline struct {
-	Spec int32 // voters.replicas
-	Set  int32 // size of the voter set
-	Size int64 // storage.size in bytes; 0 once the user has edited it
+	// Spec is the recorded value of voters.replicas.
+	Spec int32
+	// Set is the wanted number of voters for as long as voters.replicas equals Spec.
+	Set int32
+	// Size is the recorded storage.size in bytes. No volume is expanded while the spec still has this size. It
+	// is 0 once the user has edited the size.
+	Size int64
 }
 
 // InitialVoter is a member of the first voter set. Its PVC may be formatted with the planned directory
 // ID once.
 type InitialVoter struct {
 	NodeID      int32
-	Claim       string    // name of its PVC
-	DirectoryID string    // planned: format writes it to the disk
-	ClaimUID    types.UID // from the seal; "" before it, or if the PVC was lost before the record was rebuilt
-	Restore     bool      // its PVC is restored from a backup instead of being formatted
+	Claim       string // name of its PVC
+	DirectoryID string // the directory ID that `quorum format` writes to the disk
+	// ClaimUID is the UID of the PVC. It is "" until the identity record is sealed, and if the PVC was lost
+	// before the record was rebuilt.
+	ClaimUID types.UID
+	Restore  bool // its PVC is restored from a backup instead of being formatted
 }
 
 // Claim is a PersistentVolumeClaim with this quorum's label. The identity fields come from labels and
@@ -128,7 +142,7 @@ type Claim struct {
 	NodeID int32
 
 	ClusterID string
-	Image     string // pinned image of the identity record, so that the record can be rebuilt
+	Image     string // the image that the identity record pins, copied here so that the record can be rebuilt
 	// Initial is the planned first voter set, without PVC UIDs. Every PVC carries it, including
 	// observers', so that any one is enough to rebuild the identity record. Only the PVCs that it names
 	// may be formatted as initial voters.
@@ -149,7 +163,7 @@ type Claim struct {
 	Recovery *Recovery // set only on the PVC whose log a recovery keeps
 	// VolumeLost is true if the PVC's phase is Lost.
 	VolumeLost bool
-	PinnedTo   PinnedNode // the only node that can mount the volume; zero if there is none, or unknown
+	PinnedTo   PinnedNode // the only node that can mount the volume; zero if there is none, or it is unknown
 	Owned      bool       // has an owner reference to this custom resource
 	Deleting   bool
 	Exposed    bool // lacks the labels or annotations that keep GitOps tools from pruning it
@@ -165,10 +179,10 @@ type PinnedNode struct {
 // ParkReason is why a PVC is parked, that is, retained but no longer used.
 type ParkReason string
 
-// The reasons.
+// The reasons for parking a PVC.
 const (
-	ParkedScaled   ParkReason = "scaled"   // scaled down; an observer's PVC is reused on scale-up
-	ParkedReplaced ParkReason = "replaced" // the member has a new disk; only a user deletes this one
+	ParkedScaled   ParkReason = "scaled"   // the member was scaled away; an observer's PVC is reused on scale-up
+	ParkedReplaced ParkReason = "replaced" // the member has a new disk; the operator never deletes the old PVC
 )
 
 // Pod is a member's Pod, never a format Pod.
@@ -189,8 +203,8 @@ type Pod struct {
 
 	Phase      corev1.PodPhase
 	Running    bool      // the member's container runs right now (not waiting, not terminated)
-	Ready      bool      // condition Ready
-	ReadySince time.Time // its last transition, when Ready
+	Ready      bool      // the Pod's condition Ready is true
+	ReadySince time.Time // when the Pod became Ready; zero if it is not Ready
 	// UnreadySince is when the Pod stopped being Ready, or zero if it never was Ready.
 	UnreadySince time.Time
 	// Silent is true if the Pod's node is unreachable, so that its status is stale, and the member does
@@ -212,12 +226,12 @@ type Pod struct {
 	Rejected bool
 	// Token is the error code of the last termination message, such as CLUSTER_ID_MISMATCH, or "".
 	Token    string
-	Restarts int32 // of the member's process, in this Pod
+	Restarts int32 // how often the member's container has restarted in this Pod
 
-	Zone        string   // of its node; empty if it has none, or if ZoneUnknown
+	Zone        string   // the zone of the Pod's node; empty if the node has none, or if ZoneUnknown
 	ZoneUnknown bool     // the operator could not read the node
-	NodeIPs     []string // of its node, one for each IP family
-	Addresses   string   // the External.Addresses in its annotation
+	NodeIPs     []string // the addresses of the Pod's node, one for each IP family
+	Addresses   string   // the value of External.Addresses that was last published in the Pod's annotation
 }
 
 // FormatPod is a one-shot Pod that formats or recovers a PVC.
@@ -226,23 +240,23 @@ type FormatPod struct {
 	UID         types.UID
 	NodeID      int32
 	Claim       string
-	ClaimUID    types.UID // annotation: the PVC's UID when the Pod was created
-	Revision    string    // from its annotation
+	ClaimUID    types.UID // the UID that the PVC had when the Pod was created, from an annotation
+	Revision    string    // the ControllerRevision that the Pod was created from
 	Phase       corev1.PodPhase
 	Finished    time.Time // when its container exited; its creation time if it failed without running
 	Created     time.Time
 	Terminating bool
-	Problem     string // as in Pod
-	Detail      string // as in Pod
-	Token       string // as in Pod
+	Problem     string // why the Pod does not run; see Pod.Problem
+	Detail      string // the message that goes with Problem
+	Token       string // the error code of its termination message, or ""
 	Message     string // its termination message, without the Token
-	Hash        string // of a restore's Pod: see Restore.Hash
+	Hash        string // for a Pod that restores a backup: the Restore.Hash that it was created for
 }
 
 // Kind is the kind of an object that the operator creates.
 type Kind string
 
-// The kinds.
+// The kinds of objects.
 const (
 	KindPod                Kind = "Pod"
 	KindClaim              Kind = "PersistentVolumeClaim"
@@ -293,9 +307,11 @@ type Orphan struct {
 
 // Revision is the wanted revision: the one whose hash matches the current spec.
 type Revision struct {
-	Name    string // of the ControllerRevision and its ConfigMap; Pods carry it in an annotation
-	Stored  bool   // the ControllerRevision exists
-	Newest  bool   // it has the highest number; without spec.image, the newest revision's image is used
+	Name   string // of the ControllerRevision and its ConfigMap; Pods carry it in an annotation
+	Stored bool   // the ControllerRevision exists
+	// Newest is true if the ControllerRevision has the highest revision number. That matters because the
+	// members keep the image of the newest revision when spec.image is not set.
+	Newest  bool
 	Config  bool   // its immutable ConfigMap exists
 	Invalid string // why it cannot be rendered, such as a podTemplate that sets a protected field
 	// InvalidReason is the condition reason for Invalid. Empty means InvalidTemplate.
@@ -304,24 +320,26 @@ type Revision struct {
 	VotersAlike []string
 	// SameQuota are the older revisions in use whose observers request the same resources as this one's.
 	SameQuota []string
-	// PlacedAlike is true if the revision has the same scheduling requirements as a running observer. If
-	// its observers are unschedulable, the revision is not the cause.
+	// PlacedAlike is true if the revision gives observers the same scheduling requirements as a running
+	// observer has. If an observer with this revision is then unschedulable, the revision is not the
+	// cause.
 	PlacedAlike bool
-	// VotersPlacedAlike is the same for voters.
+	// VotersPlacedAlike is like PlacedAlike, but for voters.
 	VotersPlacedAlike bool
 }
 
-// OldRevision is a stored revision other than the wanted one, by number, oldest first.
+// OldRevision is a stored revision other than the wanted one. Observation.Revisions lists them oldest
+// first.
 type OldRevision struct {
 	Name   string
 	UID    types.UID
-	Config types.UID // of its ConfigMap, "" if gone
+	Config types.UID // UID of the revision's ConfigMap; "" if that is gone
 }
 
 // View combines the members' status responses: the leader's view of the quorum, and which leader and
 // epoch each voter reports.
 type View struct {
-	Leader      int32 // node id, -1: none known
+	Leader      int32 // the leader's node ID; -1 if no leader has responded
 	Epoch       int32
 	ConfirmedBy int32 // voters that report this leader and epoch, including the leader
 	At          time.Time
@@ -332,13 +350,13 @@ type View struct {
 	// watermark reliable.
 	Committed     bool
 	HighWatermark int64 // -1: unknown
-	LogEnd        int64 // of the leader
+	LogEnd        int64 // the leader's log end offset
 	Voters        []Progress
 	Observers     []Progress
 
 	VotersOffset    int64        // offset of the record that defines the voter set; -1 for the initial set
 	VotersCommitted bool         // that record is committed
-	Change          *VoterChange // the change in progress at the leader, or nil
+	Change          *VoterChange // the change of the voter set that the leader is making, or nil
 	ChangesVoters   bool         // the leader's release supports AddVoter and RemoveVoter
 
 	// Uptime is how long each member's process has run, by its own clock, by node id.
@@ -375,14 +393,14 @@ type Progress struct {
 	CaughtUpAge *time.Duration // time since it last reached the leader's log end; nil if never or unknown
 }
 
-// Handoff is the latest handoff that the old or the new leader reports.
+// Handoff is the latest planned transfer of leadership, as the old or the new leader reports it.
 type Handoff struct {
 	ID        string
 	From, To  int32
 	FromEpoch int32
 	Running   bool
 	Succeeded bool   // meaningful when not Running
-	Reason    string // of a failure, one line
+	Reason    string // why the handoff failed, in one line
 	Ended     time.Time
 }
 
@@ -391,15 +409,15 @@ type Handoff struct {
 // quota.
 type Memory struct {
 	Ready         bool   // the condition Ready is true for the current generation
-	Revision      string // the revision that the counts refer to; a new spec resets them
+	Revision      string // the revision that LeaderChanges is counted for; a new revision resets the count
 	LeaderChanges int32  // epoch changes during this rollout, including the handoff
-	Epoch         int32  // the last one seen, 0: none yet
+	Epoch         int32  // the last epoch in which the operator saw a leader; 0 if none yet
 	// LastLeaderChange is when that epoch was seen first.
 	LastLeaderChange time.Time
-	// HandoffFailures counts failed attempts since the last success, for the back-off.
+	// HandoffFailures counts the failed handoffs since the last successful one. It determines the backoff.
 	HandoffFailures int32
-	// SpecVoters and SpecSize are spec.voters.replicas and spec.storage.size as the previous operator read
-	// them, or 0.
+	// SpecVoters and SpecSize are spec.voters.replicas and spec.storage.size as the status last recorded
+	// them, possibly by an older operator. They become the Baseline. SpecSize is 0 if it is unknown.
 	SpecVoters int32
 	SpecSize   int64
 	// Voters are the node IDs of the last known voter set, from status.members. They are used only while
@@ -413,6 +431,6 @@ type Memory struct {
 		Epoch  int32
 		Offset int64
 	}
-	LastHandoffID  string    // the last ended handoff that was counted
-	LastHandoffEnd time.Time // when it was counted
+	LastHandoffID  string    // the last finished handoff that HandoffFailures accounts for
+	LastHandoffEnd time.Time // when the operator first saw that handoff finished
 }

@@ -6,9 +6,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// scaleObservers adds observers up to the wanted number, or parks the PVCs of those with the highest
-// IDs. It runs in every reconcile, even while a rollout waits. A PVC is parked before its Pod is
-// deleted, so that the member is not recreated if the operator stops in between.
+// scaleObservers adds observers up to the wanted number, or removes those with the highest IDs. It
+// runs in every reconcile, even while a rollout waits. To remove an observer, it first parks the PVC,
+// which takes it out of use, and then deletes the Pod. In that order the Pod is not recreated if the
+// operator stops in between.
 func scaleObservers(o Observation) []Action {
 	var acts []Action
 	if !observersMayExist(o) {
@@ -17,7 +18,8 @@ func scaleObservers(o Observation) []Action {
 	var slots []*Claim
 	corrupt := corruptObserver(o)
 	for _, c := range observerSlots(o) {
-		if c == corrupt || !c.Deleting && o.unmountable(c, o.pod(c.NodeID)) { // other members have the same data
+		if c == corrupt || !c.Deleting && o.unmountable(c, o.pod(c.NodeID)) {
+			// Give up this disk. No data is lost, because other members have the same records.
 			acts = append(acts, ParkClaim{c.Name, c.UID, c.NodeID, ParkedReplaced})
 		} else {
 			slots = append(slots, c)
@@ -28,7 +30,7 @@ func scaleObservers(o Observation) []Action {
 		if have > want && newObserversSettled(o) {
 			return append(acts, ParkClaim{old.claim.Name, old.claim.UID, old.id, ParkedScaled})
 		}
-		want++ // its replacement
+		want++ // add the replacement before the old observer is removed
 	}
 	var back []*Claim
 	for _, c := range spareClaims(o) {
@@ -52,9 +54,12 @@ func scaleObservers(o Observation) []Action {
 	return append(acts, cleanUpObservers(o, append(slots, back...))...)
 }
 
-// corruptObserver returns the PVC of an observer that keeps exiting over corrupt files, if it may be replaced
-// now. Without a leader, its log may be the best one left. A canary is kept, because the new revision may be
-// at fault. The cooldown keeps storage that corrupts every disk from accumulating PVCs quickly.
+// corruptObserver returns the PVC of an observer that keeps exiting because of corrupt files, if that
+// PVC may be replaced now. It returns nil:
+//   - without a leader, because the observer's log may be the best one left
+//   - until a voter runs the wanted revision, because that revision may be at fault
+//   - soon after another observer's PVC was replaced, so that storage that corrupts every disk does
+//     not pile up PVCs
 func corruptObserver(o Observation) *Claim {
 	slots := observerSlots(o)
 	i := slices.IndexFunc(slots, func(c *Claim) bool { return !c.Deleting && c.Recovery == nil && o.pod(c.NodeID).corrupt() })
@@ -78,7 +83,7 @@ func spareClaims(o Observation) []*Claim {
 	for i := range o.Claims {
 		c := &o.Claims[i]
 		ours := c.ClusterID == o.Identity.ClusterID && samePlan(c.Initial, o.Identity.Voters) && (c.FormattedFor == "" || c.FormattedFor == c.UID)
-		p := o.pod(c.NodeID) // an old Pod on a lost node would block the name
+		p := o.pod(c.NodeID) // an old Pod on a lost node would block the name of the new Pod
 		held := p != nil && (p.Silent || o.onLostNode(p))
 		used := held || slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked }) || o.entry(c.NodeID) != nil
 		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && ours && o.Want.Matches(*c) && !used {
@@ -88,8 +93,8 @@ func spareClaims(o Observation) []*Claim {
 	return spare
 }
 
-// observersMayExist reports whether observers' PVCs may be created. adopt treats such a PVC as proof
-// that the quorum has a log, so none is created before a voter's PVC is formatted.
+// observersMayExist reports whether observers' PVCs may be created. The function adopt treats such a
+// PVC as proof that the quorum has a log, so none is created before a voter's PVC is formatted.
 func observersMayExist(o Observation) bool {
 	return o.Identity.Sealed && slices.ContainsFunc(o.Claims, func(c Claim) bool { return c.FormattedFor != "" })
 }
@@ -131,7 +136,8 @@ func freeObserverIDs(o Observation, n int) []int32 {
 	}
 	var ids []int32
 	for id := v1alpha1.FirstObserverID; len(ids) < n; id++ {
-		if !held[id] && o.claim(claimName(o.Want.Name, o.Want.UID, id, 0)) == nil { // a recovery may have given this PVC to a voter
+		// Also skip an ID whose PVC name is taken. A recovery may have given that PVC to a voter.
+		if !held[id] && o.claim(claimName(o.Want.Name, o.Want.UID, id, 0)) == nil {
 			ids = append(ids, id)
 		}
 	}

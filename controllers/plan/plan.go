@@ -8,15 +8,15 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Step is what one reconcile does, and why. At most one of its actions is disruptive, and it is the
-// last. Results decides which actions are skipped after a failure.
+// Step is what one reconcile does, and why. At most one of its actions is disruptive, and that one is
+// the last. After an action has failed, Results.Admit decides which of the others are skipped.
 type Step struct {
 	// Reason is a condition reason from package v1alpha1, and Message is its text. They contain no current
 	// time or offset, so they change only when the situation does.
 	Reason, Message string
 	Stalled         bool // progress needs a user's action, not just time
 	Actions         []Action
-	RequeueAfter    time.Duration // members send no watch events, so there is always a next reconcile
+	RequeueAfter    time.Duration // delay until the next reconcile; always set, because members send no watch events
 }
 
 // Delays until the next reconcile.
@@ -230,8 +230,9 @@ func claimMarks(o Observation) []Action {
 }
 
 // missingPods creates a Pod for every member that has a usable PVC and no Pod. It creates all at once,
-// so that a quorum that was down comes back together. Joiners, and observers whose Pods could not be
-// created before, come last: under a ResourceQuota they must not displace a member that is restarting.
+// so that a quorum that was down comes back together. Members that have yet to join the voter set, and
+// observers whose Pods could not be created before, come last: under a ResourceQuota they must not
+// displace a member that is restarting.
 func missingPods(o Observation) []Action {
 	if !accountExists(o) {
 		return nil
@@ -321,7 +322,8 @@ func target(o Observation, a Action) (Kind, string) {
 }
 
 // oneDisruption keeps only the first disruptive action, and moves it to the end. Routine actions come
-// first, so a scale-down takes precedence over a restart, and the step's reason says so.
+// first in the list, so deleting a scaled-down Pod takes precedence over a restart. If an action is
+// dropped, the step's reason is changed to describe the one that is kept.
 func oneDisruption(s Step) Step {
 	var calm []Action
 	var disruptive Action

@@ -31,34 +31,38 @@ type Request struct {
 type Survivor struct {
 	NodeID      int32
 	DirectoryID string
-	Epoch       int32 // of its last record; 0 if its release does not report it
+	Epoch       int32 // the epoch of its last record; 0 if its release does not report it
 	End         int64
 }
 
-// Recovery is the mark on the PVC whose log is kept.
+// Recovery is the state of an accepted recovery. It is stored as an annotation, the mark, on the PVC
+// whose log is kept.
 type Recovery struct {
 	Request types.UID `json:"request"`
 	Verdict string    `json:"verdict"`
-	NodeID  int32     `json:"nodeID"`         // the member's ID afterwards; an observer takes a lost voter's
-	Away    []int32   `json:"away,omitempty"` // lost voters whose disks could return with their nodes
-	Done    bool      `json:"done,omitempty"`
+	// NodeID is the member's node ID after the recovery. An observer takes the ID of a lost voter.
+	NodeID int32 `json:"nodeID"`
+	// Away lists the lost voters whose disks could come back if their nodes do.
+	Away []int32 `json:"away,omitempty"`
+	Done bool    `json:"done,omitempty"`
 }
 
-// Verdict describes what a recovery would keep and lose. If ID is empty there is no verdict, and Why
-// explains it.
+// Verdict describes what a recovery would keep and lose. If no log can be chosen, ID is empty and the
+// field Why gives the reason.
 type Verdict struct {
 	ID        string
 	Kept      Survivor
 	NodeID    int32 // the kept member's node ID after the recovery
 	Claim     string
 	Lost      []int32 // voters whose disks are gone
-	AtLeast   int64   // number of offsets that are certainly lost
+	AtLeast   int64   // the minimum number of committed offsets that the recovery loses
 	Unheard   string  // observers that have disks but do not respond
 	BackupEnd int64   // all records before this offset are in the backup
 	Why       string
 }
 
-// Judge chooses the log to keep after a majority is lost: that of the member that Raft would elect.
+// Judge chooses the log to keep after a majority of disks is lost. It picks the log of the member that
+// Raft would elect.
 func Judge(o Observation) Verdict {
 	var v Verdict
 	var silent []string
@@ -75,7 +79,7 @@ func Judge(o Observation) Verdict {
 		return v
 	}
 	v.Unheard = unheardObservers(o)
-	var unfit []Survivor // their PVCs are parked or being deleted
+	var unfit []Survivor // survivors whose PVCs are parked or being deleted, so that their logs cannot be kept
 	for _, s := range o.Survivors {
 		m := o.mounted(s.NodeID)
 		switch {
@@ -138,8 +142,8 @@ func unheardObservers(o Observation) string {
 	return list(names)
 }
 
-// better reports whether a has the better log. Of equal logs it prefers a voter's, because a voter
-// keeps its node ID.
+// better reports whether survivor a has a more up-to-date log than survivor b. If the logs are equal,
+// a voter is better than an observer, because the voter can keep its node ID after the recovery.
 func (o Observation) better(a, b Survivor) bool {
 	isVoter := func(s Survivor) int {
 		if s.NodeID < v1alpha1.FirstObserverID {
@@ -230,7 +234,8 @@ func recoverQuorum(o Observation) (Step, bool) {
 		MarkRecovery{c.Name, c.UID, &Recovery{Request: o.Request.UID, Verdict: v.ID, NodeID: v.NodeID, Away: away}})
 }
 
-// anyLogLeft reports whether a PVC may hold records. Only a member's response shows that it does not.
+// anyLogLeft reports whether any PVC may still hold records. A PVC counts as empty only if the member
+// that mounts it responds and reports an empty log.
 func anyLogLeft(o Observation) bool {
 	return slices.ContainsFunc(o.Claims, func(c Claim) bool {
 		empty := func(s Survivor) bool { return s.End == 0 && o.pod(s.NodeID) != nil && o.pod(s.NodeID).Claim == c.Name }
@@ -242,8 +247,8 @@ func (o Observation) noLogLeft() string {
 	return "No member with a log responds, so only a backup helps. " + o.howToStartOver()
 }
 
-// howToStartOver deletes the resource first, because the operator replaces PVCs that are deleted while
-// it exists.
+// howToStartOver returns the commands that discard all data. They delete the MetadataQuorum before its
+// PVCs, because the operator replaces PVCs that are deleted while the resource exists.
 func (o Observation) howToStartOver() string {
 	return fmt.Sprintf("To discard all data and start over, run kubectl delete mq -n %[1]s %[2]s && "+
 		"kubectl delete pvc -n %[1]s -l %[3]s=%[2]s, then apply the resource again", o.Want.Namespace, o.Want.Name, v1alpha1.LabelQuorum)
@@ -269,8 +274,8 @@ func (o Observation) howToAccept(v Verdict) string {
 }
 
 // cancelRecovery cancels a recovery that has not modified the disk yet, if the quorum has a leader
-// again or a lost disk has returned. That disk may have more records than the kept one, and its voter
-// is about to start.
+// again or a lost disk has returned. A returned disk may have more records than the kept one, and its
+// voter is about to start.
 func cancelRecovery(o Observation, kept *Claim, led bool) (Step, bool) {
 	if !led && len(o.RecoverPods) > 0 {
 		return Step{}, false
@@ -298,7 +303,7 @@ func cancelRecovery(o Observation, kept *Claim, led bool) (Step, bool) {
 // recover` on its disk.
 func continueRecovery(o Observation, c *Claim) (Step, bool) {
 	r := c.Recovery
-	withdrawn := o.Request == nil || o.Request.Accepted != r.Verdict // the user has withdrawn the acceptance
+	withdrawn := o.Request == nil || o.Request.Accepted != r.Verdict
 	if withdrawn && len(o.RecoverPods) == 0 {
 		return do(v1alpha1.ReasonRecovering, "the verdict is no longer accepted; parked PVCs stay parked", MarkRecovery{Claim: c.Name, UID: c.UID})
 	}
@@ -342,7 +347,8 @@ func continueRecovery(o Observation, c *Claim) (Step, bool) {
 		}
 		s.RequeueAfter = formatRetry
 		return s, ok
-	case withdrawn && p.Phase == corev1.PodPending && p.Problem != "": // a Pod that runs, or is about to, may finish
+	case withdrawn && p.Phase == corev1.PodPending && p.Problem != "":
+		// Delete only a Pod that cannot start. One that runs, or is about to, is left to finish.
 		return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the verdict is no longer accepted, and Pod %s has not started", p.Name), DeleteFormatPod{p.Name, p.UID})
 	case p.Phase == corev1.PodPending && o.Now.Sub(p.Created) > o.Want.MemberTimeout:
 		return stall(v1alpha1.ReasonRecovering, "Pod %s does not start%s; kubectl describe pod says more. To give up, remove spec.acceptedVerdict and delete that Pod", p.Name, parenthesis(p.Problem, p.Detail))
@@ -376,7 +382,8 @@ func fenceLostVoters(o Observation, kept *Claim) (Step, bool) {
 	return Step{}, false
 }
 
-// afterRecovery deletes the one-shot Pod, and removes the mark once the request is complete.
+// afterRecovery deletes the one-shot Pod, and removes the recovery mark from the PVC once the
+// QuorumRecovery is complete.
 func afterRecovery(o Observation, c *Claim, led bool) (Step, bool) {
 	for _, p := range o.RecoverPods {
 		if !p.Terminating {
@@ -410,7 +417,7 @@ func Answer(o Observation, step Step) (complete bool, reason, message string, v 
 	if v = Judge(o); v.ID == "" {
 		return false, v1alpha1.ReasonNoVerdict, v.Why, v
 	}
-	if step.Reason == v1alpha1.ReasonRecovering { // this reconcile sets the mark
+	if step.Reason == v1alpha1.ReasonRecovering { // this step is about to mark the PVC and start the recovery
 		return false, v1alpha1.ReasonRecovering, step.Message, v
 	}
 	return false, v1alpha1.ReasonNotAccepted, o.howToAccept(v), v

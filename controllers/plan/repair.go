@@ -31,8 +31,8 @@ var slowProblems = []string{
 	"FailedAttachVolume", "FailedMount", "FailedCreatePodSandBox", "NetworkNotReady",
 }
 
-// stallsAfter returns how long a Pod may have a problem before the quorum is Stalled. Helm and Flux
-// fail as soon as it is.
+// stallsAfter returns how long a Pod may have a problem before the quorum gets the condition Stalled.
+// Helm and Flux fail a release as soon as they see that condition, so it must not be set too early.
 func (o Observation) stallsAfter(problem string) time.Duration {
 	if slices.Contains(slowProblems, problem) {
 		return o.Want.MemberTimeout
@@ -42,8 +42,8 @@ func (o Observation) stallsAfter(problem string) time.Duration {
 
 // replaceNonContributing deletes Pods that have terminated, or that are outdated and cannot start. The
 // quorum does not depend on them, so no gate applies. The rule precedes all rules that may wait, so
-// that a corrected spec is applied even when the previous spec has broken every member
-// (kubernetes/kubernetes#67250).
+// that a corrected spec is applied even when the previous spec has broken every member. A StatefulSet
+// gets stuck in that situation.
 func replaceNonContributing(o Observation) (Step, bool) {
 	if o.Identity == nil {
 		return Step{}, false
@@ -57,7 +57,7 @@ func replaceNonContributing(o Observation) (Step, bool) {
 			continue
 		}
 		switch {
-		case m.claim != nil && m.claim.Deleting: // only the Pod keeps the PVC from being deleted
+		case m.claim != nil && m.claim.Deleting: // keep the Pod: deleting it would let the PVC's deletion finish
 		case p.ended() && (!p.Rejected || o.Now.Sub(p.Created) >= rejectedRetry):
 			why := parenthesis(o.describeProblem(p.Problem, p.Detail, p.Claim), string(p.Phase))
 			return do(v1alpha1.ReasonReplacingBroken, fmt.Sprintf("Pod %s has terminated%s; recreating it", p.Name, why), DeletePod{p.Name, p.UID, p.NodeID})
@@ -80,7 +80,7 @@ func voterTerminating(o Observation) bool {
 func (p *Pod) stuck() bool { return p.Phase == corev1.PodPending || p.Rejected || p.Problem != "" }
 
 // mayReplaceBroken reports whether the wanted revision is stored and has not already broken another
-// member. A corrected spec is a new revision, so it always qualifies.
+// member. A corrected spec is a new revision, which has broken no member yet.
 func mayReplaceBroken(o Observation, next member) bool {
 	if !replaceable(o) || failing(o, next) {
 		return false
@@ -129,7 +129,8 @@ func noQuorum(o Observation) (Step, bool) {
 		if lost := gateOneAtATime(o, members(o)); lost.Stalled {
 			return refused(lost)
 		}
-		for _, m := range vs { // no cause is known: an init container hangs, or the operator cannot read events
+		// No cause is known. Perhaps an init container hangs, or the operator may not read events.
+		for _, m := range vs {
 			if p := m.pod; p != nil && !p.Terminating && p.stuck() && !o.outdated(p) && o.unready(p) > o.Want.MemberTimeout {
 				return stall(v1alpha1.ReasonMemberNotReady, "%d of %d voters run and can append, %d needed: %s", able, len(vs), need, settled(o, m).Message)
 			}

@@ -52,8 +52,9 @@ func (o Observation) loss(m member) loss {
 // idle reports whether the Pod has no running process and will not start one soon.
 func (p *Pod) idle() bool { return p == nil || (!p.Running && !p.Terminating && p.stuck()) }
 
-// corrupt reports whether the Pod keeps exiting over corrupt files. A member repairs its log by itself, so this
-// is damage that it cannot repair, such as to its vote, or a release that does not try.
+// corrupt reports whether the member keeps exiting because of corrupt files. A member normally repairs
+// its log by itself. So either the damage cannot be repaired, as with a corrupt vote, or the member
+// runs a release that does not repair.
 func (p *Pod) corrupt() bool {
 	return p != nil && p.idle() && slices.Contains([]string{"STATE_FILE_CORRUPT", "LOG_CORRUPT", "SNAPSHOT_MISSING"}, p.Token)
 }
@@ -119,12 +120,12 @@ func recordReplacement(o Observation, m member) Action {
 }
 
 // repair replaces a voter's lost disk. Each step leaves state from which the next reconcile continues:
-// a new PVC, a member that fetches onto it, an entry in the identity record, and a voter set without
-// the old disk. The member is then added like any joiner. The old disk is removed first, because the
-// voter set can hold a node ID only once.
+// a new PVC, a member that copies the log to it, an entry in the identity record, and a voter set
+// without the old disk. The member is then added like any new voter. The old disk is removed first,
+// because the voter set can hold a node ID only once.
 func repair(o Observation) (Step, bool) {
 	if w := o.wantedVoters(); w > 0 && len(o.View.Voters) > w {
-		return Step{}, false // shrink removes this voter first anyway
+		return Step{}, false // there are too many voters, so the rule shrink removes the lost one anyway
 	}
 	for _, m := range voterSet(o) {
 		what := o.loss(m)
@@ -188,8 +189,9 @@ func lostDisk(o Observation) Refusal {
 	return Refusal{}
 }
 
-// manualReplacement gives the commands for members whose release does not let the operator change
-// voters. It does not suggest a newer image, because the rollout would wait for the missing voter.
+// manualReplacement tells the user how to replace a lost disk by hand, when the members run a release
+// that does not let the operator change voters. It does not suggest a newer image, because the rollout
+// would wait for the missing voter.
 func (o Observation) manualReplacement(m member) Refusal {
 	now, voter, ok := o.progress(m.id)
 	message := fmt.Sprintf("voter %d lost its disk, and the members run a release that does not let the operator exchange it", m.id)

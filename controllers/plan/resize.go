@@ -11,15 +11,15 @@ import (
 
 // Resize is the state of a volume expansion.
 type Resize struct {
-	Since   time.Time // first report by the storage driver or the kubelet; zero if none
+	Since   time.Time // when the storage driver or the kubelet first reported on it; zero if neither has
 	Problem string    // the storage driver's error, or ""
 	GaveUp  bool      // the driver retries only when the PVC requests another size
 	AtNode  bool      // the volume has grown, but its file system has not
 }
 
-// growVolumes expands the volumes that are smaller than the size in the spec. It does not wait for a leader or a rollout,
-// because a full disk may be what blocks both. A smaller size in the spec only withdraws a request
-// that the storage driver could not fulfil.
+// growVolumes expands the volumes that are smaller than the size in the spec. It does not wait for a
+// leader or a rollout, because a full disk may be what blocks both. Volumes never shrink: a smaller
+// size in the spec only lowers a request that the storage driver could not fulfil.
 func growVolumes(o Observation) []Action {
 	if !o.resizeRequested() {
 		return nil
@@ -27,8 +27,9 @@ func growVolumes(o Observation) []Action {
 	var acts []Action
 	for _, c := range o.Claims {
 		size := o.Want.Size
-		back := c.Resize.GaveUp && c.Asked > size && size > c.Volume // a request may be lowered only to more than the capacity
-		bound := c.Volume > 0 && !c.VolumeLost                       // the API server rejects changes to unbound PVCs
+		// Kubernetes allows lowering a failed request only to a size above the volume's current capacity.
+		back := c.Resize.GaveUp && c.Asked > size && size > c.Volume
+		bound := c.Volume > 0 && !c.VolumeLost // the API server rejects changes to unbound PVCs
 		if bound && !c.Parked && !c.Deleting && (max(c.Asked, c.Volume) < size || back) {
 			acts = append(acts, ResizeClaim{c.Name, c.UID, c.Asked, size})
 		}

@@ -10,16 +10,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// A quorum with spec.restore is planned with one initial voter, which is marked in the identity record and
-// on every PVC. Its format Pod runs `quorum restore`, so its PVC is never formatted empty, whatever happens
-// to the spec. The usual rules then add the other voters.
+// A quorum with spec.restore starts with one initial voter. The identity record and every PVC note
+// that this voter is restored. Its format Pod therefore runs `quorum restore`, and its PVC is never
+// formatted empty, even if the spec changes. The usual rules then add the other voters.
 
 // Restore is spec.restore.
 type Restore struct {
 	Hash       string // hash of everything that affects the restore's Pod
-	Request    string // the point, as members report it in Restored
+	Request    string // the requested time or offset, in the format of Restored.Request
 	History    string
-	Specific   bool // it names a history, a time or an offset
+	Specific   bool // spec.restore names a history, a time or an offset
 	ValidUntil time.Time
 }
 
@@ -44,8 +44,9 @@ func RanRestore(o Observation) bool {
 	return o.Identity != nil && Restores(o.Identity.Voters) && o.Identity.ClusterID == deriveUUID(o.Want.UID, "cluster")
 }
 
-// RestorePending reports whether the first voter's PVC is waiting for its data. Only then is the restore's
-// ServiceAccount a shared object, so that trouble with it cannot affect a running quorum.
+// RestorePending reports whether the first voter's PVC is waiting for its data. The restore's
+// ServiceAccount is listed in Observation.Shared only during that time, so that a problem with the
+// account cannot affect a running quorum.
 func RestorePending(o Observation) bool {
 	if o.Want.Restore == nil || o.Identity == nil || !Restores(o.Identity.Voters) {
 		return false
@@ -55,7 +56,8 @@ func RestorePending(o Observation) bool {
 }
 
 // accountsCurrent reports whether the ServiceAccounts belong to the quorum and have their annotations.
-// Workload identity is configured when a Pod is created.
+// The restore's Pod must wait for that, because it gets its cloud credentials (workload identity) from
+// those annotations only when it is created.
 func accountsCurrent(o Observation) bool {
 	return !slices.ContainsFunc(o.Shared, func(s Shared) bool { return s.Kind == KindServiceAccount && s.State != SharedCurrent }) &&
 		!slices.ContainsFunc(o.Conflicts, func(c Conflict) bool { return c.Kind == KindServiceAccount })
@@ -72,7 +74,8 @@ func planRestore(o Observation, id Identity) (Step, bool) {
 	return do(v1alpha1.ReasonBootstrapping, "creating the identity record", CreateIdentity{id})
 }
 
-// restoring handles the states in which a restore differs from a format, and leaves the others to format.
+// restoring handles the states in which restoring the first voter's PVC differs from formatting it. In
+// all other states it returns false, and the function format takes over.
 func restoring(o Observation) (Step, bool) {
 	if !Restores(o.Identity.Voters) {
 		return Step{}, false
@@ -107,8 +110,8 @@ func restoring(o Observation) (Step, bool) {
 	return Step{}, false
 }
 
-// notRestored reports a spec.restore that names a point while the quorum runs on other data. The operator
-// never replaces existing data.
+// notRestored reports that spec.restore asks for a specific point of a backup, but the quorum runs on
+// other data. The operator never replaces existing data.
 func notRestored(o Observation) (Step, bool) {
 	want, got := o.Want.Restore, o.Restored
 	if want == nil || !want.Specific || want.expired(o.Now) || got == nil ||

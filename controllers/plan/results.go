@@ -9,7 +9,7 @@ import (
 // Result is how an action ended.
 type Result int
 
-// The results.
+// The results of an action.
 const (
 	Succeeded     Result = iota
 	Failed               // an error that may be transient
@@ -29,14 +29,15 @@ type attempt struct {
 // Record adds the result of an action.
 func (rs *Results) Record(a Action, r Result) { rs.earlier = append(rs.earlier, attempt{a, r}) }
 
-// Admit reports whether a may run after the recorded results. Most actions are independent, so one
-// failure does not stop the others.
+// Admit reports whether action a may run after the recorded results. Most actions are independent, so
+// one failure does not stop the others.
 func (rs *Results) Admit(o Observation, a Action) bool {
 	if slices.ContainsFunc(rs.earlier, func(e attempt) bool { return e.blocks(o, a) }) {
 		return false
 	}
-	// Observers get quota in the order of their IDs. Quota that becomes free a moment after one was
-	// rejected must not go to the next.
+	// Observers get quota in the order of their IDs. Once a ResourceQuota has rejected one observer's Pod,
+	// skip the later observers that need the same resources. Otherwise one of them could take quota that
+	// becomes free a moment later.
 	if slices.ContainsFunc(rs.earlier, func(e attempt) bool { return e.result == QuotaExceeded && needSameQuota(o, e.action, a) }) {
 		rs.Record(a, QuotaExceeded)
 		return false
@@ -61,14 +62,16 @@ func (e attempt) blocks(o Observation, a Action) bool {
 	pod, createsPod := a.(CreateMemberPod)
 	switch {
 	case Disruptive(a) && e.result == Succeeded:
-		// The step was planned without this member, which may now be the canary.
+		// If a Pod that was waiting for quota has just been created, skip the disruptive action. The step was
+		// planned without that member, which may now have to test the new revision before any voter does.
 		return waitsForQuota(o, e.action)
 	case Disruptive(a):
 		return !Optional(o, e.action, e.result) && !freesQuota(o, a)
 	case !createsPod || e.result == Succeeded:
 		return false
 	case writesBudget(e.action):
-		// A ready Pod that the PDB does not count yet would let a drain evict one more voter.
+		// The PDB could not be updated, so do not create the Pod of a joining voter. Once ready, that Pod
+		// would exceed the old minAvailable, and let a drain evict one more voter.
 		return pod.NodeID < v1alpha1.FirstObserverID && o.joins(member{id: pod.NodeID})
 	}
 	// Other members must not take the quota that a voter is waiting for.
@@ -84,8 +87,9 @@ func Optional(o Observation, a Action, r Result) bool {
 	case CreateMemberPod:
 		return o.View != nil && o.entry(a.NodeID) == nil || waitsForQuota(o, a)
 	case WriteSecrets:
-		// A plaintext quorum whose Secrets are rejected is managed without them. After a transient
-		// error it waits, or its members would be restarted twice.
+		// If the Secrets of a plaintext quorum are rejected, the operator carries on without them. After a
+		// transient error it waits instead. Otherwise members would restart once without their Secrets, and
+		// again to mount them.
 		return !a.Required || o.Security.Plaintext && r != Failed
 	default:
 		impact, _ := a.traits()
@@ -93,8 +97,8 @@ func Optional(o Observation, a Action, r Result) bool {
 	}
 }
 
-// freesQuota reports whether a deletes the Pod of a former member. An earlier failure does not block
-// that, because the failed action may be waiting for this quota.
+// freesQuota reports whether action a deletes the Pod of a former member. An earlier failure does not
+// block that deletion, because the failed action may be waiting for the quota that the Pod uses.
 func freesQuota(o Observation, a Action) bool {
 	d, ok := a.(DeletePod)
 	return ok && !slices.ContainsFunc(members(o), func(m member) bool { return m.id == d.NodeID })
@@ -105,7 +109,8 @@ func createsVoterPod(o Observation, a Action) bool {
 	return ok && slices.ContainsFunc(voterSet(o), func(m member) bool { return m.id == pod.NodeID })
 }
 
-// waitsForQuota reports whether a retries the Pod of a non-voter that a ResourceQuota has rejected.
+// waitsForQuota reports whether action a retries the Pod of a non-voter that a ResourceQuota has
+// rejected.
 func waitsForQuota(o Observation, a Action) bool {
 	pod, ok := a.(CreateMemberPod)
 	return ok && o.overQuota(member{id: pod.NodeID})

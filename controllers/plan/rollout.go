@@ -13,8 +13,8 @@ import (
 // itself.
 const silentAfter = 10 * time.Second
 
-// rolloutOrVoterChange lets changes of the voter set proceed while a rollout is stalled. They have
-// their own gates.
+// rolloutOrVoterChange continues the rollout. If the rollout is stalled, it lets changes of the voter
+// set proceed instead, because those have their own safety checks.
 func rolloutOrVoterChange(o Observation) (Step, bool) {
 	s, ok := rollout(o)
 	if s.Stalled {
@@ -46,10 +46,11 @@ func rollout(o Observation) (Step, bool) {
 	for _, m := range members(o) {
 		switch {
 		case m.pod == nil || m.pod.Terminating || !o.outdated(m.pod):
-		case m.pod.Silent: // its kubelet would not see the eviction
-		case m.claim != nil && m.claim.Deleting && o.entry(m.id) != nil: // deleting the Pod would delete the disk; exchange handles it
+		case m.pod.Silent: // the node is unreachable, so its kubelet would not see the eviction
+		case m.claim != nil && m.claim.Deleting && o.entry(m.id) != nil:
+			// Deleting the Pod would delete the disk. The function exchange replaces this voter instead.
 		case m.cordoned(): // the new Pod could not be scheduled
-		case m.observer || o.entry(m.id) == nil: // a joiner has no vote yet
+		case m.observer || o.entry(m.id) == nil: // a member that has yet to join the voter set counts as an observer
 			observers = append(observers, m)
 		case m.id == o.View.Leader:
 			leader = &m
@@ -114,8 +115,9 @@ func crashLooping(o Observation, next member) Refusal {
 	return Refusal{}
 }
 
-// gateSteady requires that the Pod's container has never restarted, or has run for long enough since.
-// The parameter then names the waiting step, for the message.
+// gateSteady requires that the Pod's container has never restarted, or has run for long enough since
+// its last restart. The required time doubles with each restart. The argument "then" describes the
+// step that is waiting, for the message.
 func gateSteady(o Observation, p *Pod, then string) Refusal {
 	const first, most = 20 * time.Second, 5 * time.Minute
 	if p == nil || p.Restarts == 0 {
@@ -137,11 +139,12 @@ func canaryDue(o Observation, outdated []member) bool {
 	return len(outdated) > 0 && !revisionProven(o) && len(canaries(o)) == 0
 }
 
-// replaceObserver restarts the next observer. One that is not ready goes first, because it may use up
-// the PDB.
+// replaceObserver restarts the next observer. One that is not ready goes first, because the PDB may
+// allow no other eviction while it is down.
 func replaceObserver(o Observation, observers []member) (Step, bool) {
 	m := observers[max(slices.IndexFunc(observers, func(m member) bool { return !m.pod.Ready }), 0)]
-	others := slices.DeleteFunc(members(o), func(m member) bool { // a non-voter without a node or quota blocks nothing
+	// Do not wait for non-voters that lack a node or quota.
+	others := slices.DeleteFunc(members(o), func(m member) bool {
 		return o.joins(m) && m.pod == nil || (m.observer || o.joins(m)) && o.lacksCapacity(m)
 	})
 	for _, gate := range []Refusal{gateOneAtATime(o, others), gatePrevious(o, others, m), gateClaim(o, m), crashLooping(o, m)} {
@@ -149,14 +152,15 @@ func replaceObserver(o Observation, observers []member) (Step, bool) {
 			return refused(gate)
 		}
 	}
-	// An observer that lacks a node or quota has used up the observers' PDB, so an eviction would never
-	// succeed. Deleting is safe then, because a drain cannot evict another observer either.
+	// While an observer lacks a node or quota, the observers' PDB allows no eviction, so delete the Pod
+	// instead. That is safe, because a drain cannot evict another observer either.
 	spent := m.observer && slices.ContainsFunc(observerMembers(o), o.lacksCapacity)
 	return remove(o, m, v1alpha1.ReasonReplacing, fmt.Sprintf("replacing observer %d", m.id), m.pod.Ready && !spent)
 }
 
-// replaceFollower restarts the next follower. It prefers one that does not contribute, then one that
-// is not ready and so uses up the PDB, then the highest node ID.
+// replaceFollower restarts the next follower. It prefers one that does not contribute. Next it prefers
+// one that is not ready, because the PDB may allow no other eviction while that one is down. Otherwise
+// it takes the highest node ID.
 func replaceFollower(o Observation, followers []member) (Step, bool) {
 	next := followers[len(followers)-1]
 	for _, isFirst := range []func(member) bool{
@@ -183,8 +187,8 @@ func replaceFollower(o Observation, followers []member) (Step, bool) {
 	return remove(o, next, v1alpha1.ReasonReplacingBroken, fmt.Sprintf("replacing voter %d, which is not catching up", next.id), false)
 }
 
-// longBehind reports whether the member has failed to catch up for silentAfter, counted from its start
-// and from the last election.
+// longBehind reports whether the member has failed to catch up for at least silentAfter. Time before
+// the member's start or before the last election does not count.
 func (o Observation) longBehind(m member) bool {
 	if o.uptime(m.pod) < silentAfter || o.Memory.Epoch != o.View.Epoch || o.Now.Sub(o.Memory.LastLeaderChange) < silentAfter {
 		return false
@@ -214,7 +218,7 @@ func handOff(o Observation, m member, fits func(member) bool) (Step, bool) {
 	if len(heirs) == 0 {
 		return wait(v1alpha1.ReasonNoCaughtUpSuccessor, "leader %d cannot hand off yet: no updated voter is caught up and resolvable in DNS", m.id)
 	}
-	memory := Remember(o) // include a failure that this reconcile is the first to see
+	memory := Remember(o) // include a failed handoff that the status does not record yet
 	if left := handoffBackoff(memory) - o.Now.Sub(memory.LastHandoffEnd); memory.HandoffFailures > 0 && left > 0 {
 		s, ok := wait(v1alpha1.ReasonHandoffBackoff, "the handoff from leader %d failed%s; retrying after a delay", m.id, handoffReason(o))
 		s.RequeueAfter = left
@@ -235,15 +239,15 @@ const dnsCacheTTL = 30 * time.Second
 // of older releases know only the name, and would hand off to a member that they cannot reach.
 func (o Observation) resolvable(m member) bool { return o.uptime(m.pod) >= dnsCacheTTL }
 
-// successors returns the voters that fit and could lead immediately. Resolvable ones come first, then
-// those with the longest log.
+// successors returns the voters that could take over leadership immediately, and for which fits
+// returns true. Those whose DNS names are up to date come first, then those with the longest log.
 func successors(o Observation, leader member, fits func(member) bool) []Progress {
 	var heirs []Progress
 	for _, m := range voterSet(o) {
 		if m.id == leader.id || !o.contributes(m) || !m.pod.Ready || !fits(m) || (!o.View.ChangesVoters && !o.resolvable(m)) {
 			continue
 		}
-		if Fault(o, m.id) != "" { // its Pod may still be Ready
+		if Fault(o, m.id) != "" { // a member with a full disk may still have a Ready Pod
 			continue
 		}
 		p, _, _ := o.progress(m.id)
@@ -261,7 +265,8 @@ func successors(o Observation, leader member, fits func(member) bool) []Progress
 	return heirs
 }
 
-// handoffBackoff doubles from 10 seconds to 5 minutes.
+// handoffBackoff returns the delay after a failed handoff. It starts at 10 seconds and doubles with
+// each failure, up to 5 minutes.
 func handoffBackoff(m Memory) time.Duration {
 	const first, most = 10 * time.Second, 5 * time.Minute
 	return min(first<<min(max(m.HandoffFailures-1, 0), 10), most)

@@ -11,8 +11,9 @@ type Security struct {
 	Pending Refusal
 }
 
-// writeSecrets comes first in a step, so that Secrets exist before the Pods that mount them. A member
-// that is already broken may be restarted even if the write fails.
+// writeSecrets returns the action that writes the Secrets, if one is due. It comes first in a step, so
+// that Secrets exist before the Pods that mount them. A member that is already broken may be restarted
+// even if the write fails.
 func writeSecrets(o Observation, s Step) []Action {
 	if !o.Security.WritesDue || s.Reason == v1alpha1.ReasonIdentityConflict {
 		return nil

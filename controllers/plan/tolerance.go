@@ -8,10 +8,11 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 )
 
-// Budget returns minAvailable for the voters' PDB. Kubernetes counts ready Pods, not votes, and a
-// member that lost its disk is soon ready again without having a vote. So the PDB requires all Pods
-// that can be ready, minus one if the quorum can spare a voter. A joiner that fails to start is not
-// counted, because its node may have to be drained first.
+// Budget returns minAvailable for the voters' PDB: the number of Pods that can be ready, minus one if
+// the quorum can spare a voter. A plain majority would not be safe. Kubernetes counts ready Pods, not
+// votes, and a member that lost its disk is soon ready again without having a vote.
+//
+// A joining voter that fails to start is not counted, because its node may have to be drained first.
 func Budget(o Observation) int {
 	voters, kept := voterSet(o), 0
 	for _, m := range voters {
@@ -25,7 +26,8 @@ func Budget(o Observation) int {
 			pods++
 		}
 	}
-	alone := len(voters) == 1 && (voters[0].claim == nil || !voters[0].claim.Deleting) // otherwise an eviction would delete the only log
+	// A single voter may be evicted, unless its PVC is being deleted: then the only log would go with the Pod.
+	alone := len(voters) == 1 && (voters[0].claim == nil || !voters[0].claim.Deleting)
 	if alone || kept > majority(o) || o.Identity == nil || !o.Identity.Sealed {
 		pods--
 	}
@@ -55,8 +57,8 @@ func (o Observation) hasDisk(m member) bool {
 	return m.claim != nil && !m.claim.Deleting && !o.emptied(m.id)
 }
 
-// FaultTolerance returns how many voters may fail without stopping appends. why is set if the quorum
-// would not survive the loss of any single voter, node or zone.
+// FaultTolerance returns how many voters may fail without stopping appends. The result "why" is set
+// unless the quorum is known to survive the loss of any single voter, node or zone.
 func FaultTolerance(o Observation) (tolerates int, why Refusal) {
 	if !LeaderConfirmed(o) {
 		return 0, Refusal{Reason: v1alpha1.ReasonNoLeader, Message: "unknown while no majority of the voters confirms a leader"}

@@ -60,7 +60,8 @@ func joiners(o Observation) []member {
 	})
 }
 
-// readyJoiners returns the joiners that have settled. They are added first.
+// readyJoiners returns the joiners that have been ready and caught up for minReadySeconds. They are
+// added to the voter set first.
 func readyJoiners(o Observation) []member {
 	return slices.DeleteFunc(joiners(o), func(m member) bool { return m.pod == nil || m.pod.Terminating || settled(o, m).Reason != "" })
 }
@@ -75,8 +76,8 @@ func missingVoters(o Observation) int {
 	return max(target-len(o.View.Voters), 0)
 }
 
-// joinersNeeded returns how many joiners must have settled before one is added. It is two if two are
-// to be added, so that the voter set has an even size only briefly.
+// joinersNeeded returns how many joiners must be ready and caught up before the next one is added.
+// When the voter set grows by two, both must be, so that the set has an even size only briefly.
 func joinersNeeded(o Observation) int {
 	if l := missingVoters(o); l >= 2 && len(o.View.Voters)%2 == 1 {
 		return 2
@@ -127,12 +128,16 @@ func voterToRemove(o Observation, all []member) member {
 		switch {
 		case slices.ContainsFunc(exchanged, func(l member) bool { return l.id == m.id }):
 			leaves = 3
-		case m.claim != nil && m.claim.Deleting: // while this voter stays, gateRemoveVoter may keep others from leaving
+		case m.claim != nil && m.claim.Deleting:
+			// Remove this voter before a healthy one. Its disk is about to go, so gateRemoveVoter may let no other
+			// voter leave while it stays.
 			leaves = 2
 		case o.Want.Migrate && o.mismatched(m):
 			leaves = 1
 		}
-		if Fault(o, m.id) != "" { // on an idle log such a voter stays caught up, so broken misses it
+		// Check for a full disk separately. While nothing is appended, such a voter stays caught up, so the method
+		// broken does not report it.
+		if Fault(o, m.id) != "" {
 			full = 1
 		}
 		node := crowd(func(m member) string {
@@ -163,7 +168,7 @@ func (o Observation) broken(m member) bool {
 	case e.CaughtUpAge != nil:
 		return *e.CaughtUpAge > o.Want.MemberTimeout
 	case m.pod == nil:
-		return !m.missing(o) // otherwise its Pod is about to be created
+		return !m.missing(o) // a voter whose Pod is about to be created is not broken
 	}
 	return o.unready(m.pod) > o.Want.MemberTimeout
 }
@@ -189,9 +194,11 @@ func gateVoterChange(o Observation) Refusal {
 	return gateStableLeader(o)
 }
 
-// gateAddVoter requires that the caught-up voters form a majority of the larger set without the new
-// one, except when growing from one voter to two. Growing to an even size raises the majority, so that
-// also waits while a joiner is crash-looping.
+// gateAddVoter requires that the voters that are already caught up form a majority of the enlarged
+// set, without counting the new voter. Growing from one voter to two is exempt.
+//
+// Growing to an even size raises the majority, so in that case the gate also stays closed while a
+// joiner is crash-looping.
 func gateAddVoter(o Observation) Refusal {
 	if r := gateVoterChange(o); r.Reason != "" {
 		return r
@@ -240,8 +247,8 @@ func gateRemoveVoter(o Observation, m member) Refusal {
 
 // Rules that change the voter set.
 
-// finishChange completes a change of the voter set before any member is restarted. An even number of
-// voters tolerates no more failures than one voter fewer.
+// finishChange completes a change of the voter set before any member is restarted. Halfway through a
+// change the set has an even size, which tolerates no more failures than the next smaller odd size.
 func finishChange(o Observation) (Step, bool) {
 	v := o.View
 	if !v.VotersCommitted || (v.Change != nil && v.Change.Changes()) {
@@ -283,13 +290,13 @@ func removeVoter(o Observation, m member) (Step, bool) {
 			RemoveVoter{Leader: o.View.Leader, Epoch: o.View.Epoch, VotersOffset: o.View.VotersOffset, NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID})
 	}
 	if stays := staying(o, m); len(successors(o, m, stays)) > 0 {
-		return handOff(o, m, stays) // any other successor would have to hand off again
+		return handOff(o, m, stays) // a successor that is about to leave would have to hand off again
 	}
 	return handOff(o, m, func(member) bool { return true })
 }
 
-// staying returns a predicate for the voters that remain after first and all other surplus voters have
-// left.
+// staying returns a predicate for the voters that remain after the given voter and all other surplus
+// voters have left.
 func staying(o Observation, first member) func(member) bool {
 	like := func(a member) func(member) bool { return func(b member) bool { return a.id == b.id } }
 	left := slices.DeleteFunc(slices.Clone(voterSet(o)), like(first))
@@ -389,9 +396,9 @@ func recordBaseline(o Observation) []Action {
 	return []Action{RecordBaseline{o.Identity.UID, now}}
 }
 
-// recordDisks marks the PVCs of voters added later, as format does for initial voters. The mark
-// reveals a PVC that is restored from a backup, whose log is older than what the voter has
-// acknowledged.
+// recordDisks marks the PVCs of voters that were added later as formatted, as the function format does
+// for initial voters. The mark holds the PVC's UID, so it reveals a copy that was restored from a
+// backup. Such a copy may lack records that the voter has acknowledged.
 func recordDisks(o Observation) []Action {
 	var acts []Action
 	for _, m := range wanted(o) {
@@ -406,12 +413,12 @@ func recordDisks(o Observation) []Action {
 	return acts
 }
 
-// leaverGrace is how long the Pod of a parked PVC keeps running, because a request to add it as a
-// voter may still be in flight.
+// leaverGrace is how long a member's Pod keeps running after its PVC is parked, because a request to
+// add that member to the voter set may still be in flight.
 const leaverGrace = 10 * time.Second
 
-// keepParkedPods drops the restart of a joiner whose PVC the same step parks. Its Pod would not be
-// recreated, and has to keep running for leaverGrace.
+// keepParkedPods drops the restart of a joiner whose PVC is parked by a routine action of the same
+// step. The Pod would not be recreated, and it has to keep running for leaverGrace.
 func keepParkedPods(standing, acts []Action) []Action {
 	for _, a := range standing {
 		park, ok := a.(ParkClaim)
@@ -439,7 +446,8 @@ func scaleVoters(o Observation) []Action {
 		acts = append(acts, newClaim(o, id))
 	}
 	for _, m := range coming {
-		if o.unmountable(m.claim, m.pod) || o.unboundAndOutdated(m) { // it has no vote, so no cooldown applies
+		if o.unmountable(m.claim, m.pod) || o.unboundAndOutdated(m) {
+			// A joiner has no vote, so its PVC is replaced without the cooldown that applies to voters.
 			acts = append(acts, ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		}
 	}
@@ -456,9 +464,9 @@ func (o Observation) unboundAndOutdated(m member) bool {
 	return c.Volume == 0 && !o.Want.Matches(*c) && p != nil && p.Node == "" && o.unready(p) > problemGrace
 }
 
-// unparkVoters unparks a PVC that the operator parked but whose disk turns out to be in the voter set:
-// the request to add it was still in flight, or its node returned at the last moment. PVCs that a user
-// parked stay parked.
+// unparkVoters takes a PVC back into use if the operator parked it, but its disk turns out to be in
+// the voter set. That happens if the request to add the voter was still in flight, or if its lost node
+// returned at the last moment. PVCs that a user parked stay parked.
 func unparkVoters(o Observation) []Action {
 	var acts []Action
 	for _, m := range voterSet(o) {
@@ -518,8 +526,9 @@ func cleanUpLeavers(o Observation) []Action {
 	return acts
 }
 
-// freeVoterIDs returns the n lowest IDs that no voter and no active PVC uses. It waits for an ID whose
-// old Pod still exists, unless that Pod's node is lost.
+// freeVoterIDs returns up to n of the lowest IDs that no voter and no unparked PVC uses. If the old
+// Pod of such an ID still exists, it returns one ID fewer, so that the caller waits for that ID. If
+// that Pod's node is lost, it takes a higher ID instead.
 func freeVoterIDs(o Observation, n int) []int32 {
 	held := map[int32]bool{}
 	for _, c := range o.Claims {
@@ -541,8 +550,9 @@ func freeVoterIDs(o Observation, n int) []int32 {
 	return ids
 }
 
-// newClaim creates a further PVC for a voter ID. The count starts at 1, because only the name with
-// count 0 may be formatted as an initial voter.
+// newClaim returns the action that creates a new PVC for a voter ID. The count in the PVC's name
+// starts at 1, because count 0 is reserved for initial voters, whose PVCs are formatted with planned
+// directory IDs.
 func newClaim(o Observation, id int32) CreateClaim {
 	name := ""
 	for count := 1; name == "" || o.claim(name) != nil; count++ {
