@@ -19,16 +19,18 @@ import (
 type phase string
 
 const (
-	introducing phase = "introduce" // members trust the old and the new CA, and present certificates of the old one
+	introducing phase = "introduce" // members trust both CAs, and present certificates of the old one
 	switching   phase = "switch"    // members present certificates of the new CA
-	settled     phase = ""          // members trust only the newest CA
+	settled     phase = ""          // no rotation is in progress; members trust only the newest CA
 )
 
 const (
-	// authoritiesMax limits the certificate chain that a member presents, which links it to older CAs.
+	// authoritiesMax limits how many CAs the record keeps. That bounds the chain of cross-signed
+	// certificates that a member presents to clients that still trust an older CA.
 	authoritiesMax = 8
 	// lostKeyGrace is how long clients have to load a new CA that could not be cross-signed because the
-	// old key was lost. Certificates always have at least this much validity left.
+	// old key was lost. Members keep their old certificates during that time, and those always have at
+	// least this much validity left.
 	lostKeyGrace = 30 * 24 * time.Hour
 )
 
@@ -39,7 +41,7 @@ type authority struct {
 	Retired     bool   `json:"retired,omitempty"` // members no longer trust the CA
 
 	certificate *x509.Certificate
-	signs       *identity.Authority // nil if the key is gone
+	signs       *identity.Authority // signs certificates with the CA's key; nil if the key is gone
 }
 
 func keyless(c *x509.Certificate) *authority {
@@ -58,7 +60,8 @@ func (a *authority) parse() error {
 	return err
 }
 
-// madeBefore reports whether the time t from the spec has passed and the CA was created before it.
+// madeBefore reports whether the CA was created before t, a time from the spec. It returns false while
+// t is unset or in the future.
 func (a *authority) madeBefore(t *metav1.Time, now time.Time) bool {
 	return t != nil && !t.After(now) && identity.IssuedAt(a.certificate).Before(t.Truncate(time.Second))
 }
@@ -91,8 +94,8 @@ func (r *Record) graceEnds() time.Time {
 	return identity.IssuedAt(r.newest().certificate).Add(lostKeyGrace)
 }
 
-// urgent reports whether a CA is distrusted. Its stolen key remains usable until the rotation
-// completes.
+// urgent reports whether the spec distrusts one of the CAs (distrustBefore). The rotation must then
+// hurry, because that CA's key may be stolen, and remains usable until the rotation completes.
 func (r *Record) urgent(f Facts) bool { return slices.ContainsFunc(r.Authorities, f.distrusts) }
 
 // inGrace reports whether the rotation is waiting for clients to load the new CA.
@@ -194,9 +197,9 @@ func (r *Record) caBundle() []byte {
 	return text
 }
 
-// certify returns the key and certificate for name. It keeps the existing ones in has if they are
-// still suitable. A member's certificate is followed by the cross-signed certificates that link it to
-// older CAs.
+// certify returns the key and certificate for the given name. The argument "has" holds the existing
+// ones, which are kept if they are still suitable. A member's certificate is followed by the
+// cross-signed certificates that link it to older CAs.
 func (r *Record) certify(has []byte, name identity.Name, hosts []string, now time.Time) ([]byte, error) {
 	signer := r.signer()
 	var own []byte

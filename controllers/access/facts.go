@@ -17,14 +17,18 @@ type Facts struct {
 	Cluster   string // cluster ID
 	Bootstrap string // bootstrap address for clients
 	Spec      v1alpha1.SecuritySpec
-	Retain    bool          // the CA's and the users' Secrets outlive the resource, like its PVCs
-	Formatted bool          // at least one PVC is formatted
-	LastStep  identity.Step // from the status; used only if no Secret records the step
-	Confirmed bool          // the status says that the members are up to date, so one missed poll does not make a member outdated
+	Retain    bool // the CA's and the users' Secrets outlive the resource, like its PVCs
+	Formatted bool // at least one PVC is formatted
+	// LastStep is the step of the migration to TLS that the status shows. It is used only if no Secret records
+	// the step.
+	LastStep identity.Step
+	// Confirmed is true if the status says that all members have loaded the current files. A member that
+	// misses a poll is then not assumed to be outdated.
+	Confirmed bool
 
 	Members   []Member            // the members that have a PVC or a Pod, by node ID
 	Voters    []int32             // the voter set; empty if unknown
-	Secrets   map[string]Secret   // the record's Secret and those of SecretNames, if they exist
+	Secrets   map[string]Secret   // the existing Secrets: the record's, and those that SecretNames lists
 	Passwords map[string]Password // the content of each passwordSecretName, by user
 
 	ServerSecret    map[string][]byte // the content of serverCertificateSecretName; nil if there is none
@@ -38,7 +42,7 @@ type Member struct {
 	HasPod    bool
 	Mounts    bool           // its Pod mounts its Secret
 	Responds  bool           // it responds to the operator
-	Before030 bool           // it responds, and runs a release before 0.3.0
+	Before030 bool           // it responds, and runs a release older than 0.3.0
 	Follows   bool           // the leader reports it as caught up
 	Access    *status.Access // the files that it reports as loaded; nil if it reports none
 }
@@ -94,7 +98,7 @@ func (f Facts) hasPods() bool {
 	return slices.ContainsFunc(f.Members, func(m Member) bool { return m.HasPod })
 }
 
-// members returns the node IDs of the members for which is returns true.
+// members returns the node IDs of the members that match the predicate.
 func (f Facts) members(is func(Member) bool) []int32 {
 	var ids []int32
 	for _, m := range f.Members {

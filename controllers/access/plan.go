@@ -31,8 +31,9 @@ type Write struct {
 // minutes.
 const propagationTimeout = 5 * time.Minute
 
-// propagationTimeout is halved while a stolen key is usable. Revoking it can take three stages, and
-// the API promises ten minutes.
+// propagationTimeout returns how long a member may take to load new files. The usual timeout is halved
+// while a stolen CA key is still usable. Revoking that key can take three rounds of new files, and the
+// API promises to finish within ten minutes.
 func (r *Record) propagationTimeout(f Facts) time.Duration {
 	if r.urgent(f) {
 		return propagationTimeout / 2
@@ -100,7 +101,7 @@ func (r *Record) update(f Facts) error {
 	return r.updateAuthorities(f)
 }
 
-// goal returns the final step for the specified mode.
+// goal returns the step at which the migration between plaintext and TLS ends for spec.security.mode.
 func (f Facts) goal() identity.Step {
 	if f.Spec.ModeOrDefault() == v1alpha1.ModePlain {
 		return identity.StepPlain
@@ -115,7 +116,8 @@ func (r *Record) advance(f Facts, s propagation) (moved bool, err error) {
 	switch {
 	case r.Step == f.goal():
 	case f.goal() == identity.StepPlain:
-		if len(s.awaited) == 0 && len(s.late) == 0 { // do not require a majority: TLS may be the reason why it is unreachable
+		if len(s.awaited) == 0 && len(s.late) == 0 {
+			// Do not wait for a majority to confirm: TLS may be the reason why the voters are unreachable.
 			r.Step = identity.StepPlain
 		}
 	case !s.all() || len(f.unmounted()) > 0:
@@ -130,13 +132,16 @@ func (r *Record) advance(f Facts, s propagation) (moved bool, err error) {
 	return r.Step != before, nil
 }
 
-// propagation says which members have loaded the current files. After the timeout, an unreachable
-// member is in neither list: its kubelet gives it the current files when it returns.
+// propagation says which members have loaded the current files of their Secrets. An unreachable member
+// counts as awaited until the timeout. After that it is neither awaited nor late, because its kubelet
+// gives it the current files when it returns.
 type propagation struct {
-	majority bool    // a majority of the voters has loaded them
-	awaited  []int32 // members that have not loaded them yet, within the timeout
-	late     []int32 // running members that have not loaded them after the timeout
-	behind   bool    // a member in these lists is known or assumed to be outdated
+	majority bool    // a majority of the voters has loaded the files
+	awaited  []int32 // members that have not loaded the files, and still have time
+	late     []int32 // running members that did not load the files in time
+	// behind is true if an awaited or late member counts as outdated in the status. A member that merely does
+	// not respond is not counted if the status said that all were up to date (Facts.Confirmed).
+	behind bool
 }
 
 // enough reports whether a majority has the files and no other member is still expected to load them.
@@ -161,7 +166,9 @@ func propagationOf(f Facts, secrets []Write, timeout time.Duration) propagation 
 			}
 		case f.Now.Sub(f.Secrets[w.Name].Written).Abs() < timeout:
 			s.awaited, s.behind = append(s.awaited, m.NodeID), s.behind || m.Responds || !f.Confirmed
-		case m.Responds, m.Follows && f.goal() == identity.StepTLS: // when returning to Plain, an old image follows the leader but cannot respond over TLS
+		case m.Responds, m.Follows && f.goal() == identity.StepTLS:
+			// A member that follows the leader is running, even if it does not respond. That does not make it late on
+			// the way back to Plain: it may run an old image that cannot respond over TLS at all.
 			s.late, s.behind = append(s.late, m.NodeID), s.behind || m.Responds || !f.Confirmed
 		}
 	}

@@ -21,7 +21,9 @@ type Record struct {
 	Server      *serverCertificate `json:"server,omitempty"`
 	// ServerAwaited is the time since which the operator has been waiting for the first server certificate.
 	ServerAwaited time.Time `json:"serverAwaited,omitzero"`
-	Secrets       []string  `json:"secrets"` // the Secrets that may exist; the operator is not allowed to list Secrets
+	// Secrets names the Secrets that may exist. The operator is not allowed to list Secrets, so it needs this
+	// list to find those that it must delete.
+	Secrets []string `json:"secrets"`
 }
 
 const recordKey = "record.json"
@@ -58,15 +60,15 @@ func (r *Record) valid() bool {
 
 func (r *Record) empty() bool { return r == nil || len(r.Authorities) == 0 }
 
-// StepOf returns the current step. It never depends on the members' responses, so a forged response
-// cannot downgrade the operator to plaintext.
+// StepOf returns the quorum's current step in the migration between plaintext and TLS. It never
+// depends on the members' responses, so a forged response cannot downgrade the operator to plaintext.
 func StepOf(f Facts, r *Record) identity.Step {
 	mode := f.Spec.ModeOrDefault()
 	switch {
 	case !f.hasPods() && (mode == v1alpha1.ModeTLS || mode == v1alpha1.ModeMixed && !f.Formatted):
-		return identity.StepTLS // no running member needs a migration
+		return identity.StepTLS // no member runs, so the quorum can start with TLS right away
 	case f.hasPods() && !slices.ContainsFunc(f.Members, func(m Member) bool { return m.Mounts }):
-		return identity.StepPlain // even if an old record says otherwise
+		return identity.StepPlain // no Pod mounts its Secret, whatever an old record says
 	case !r.empty():
 		return r.Step
 	}

@@ -15,7 +15,8 @@ func Since030(m *status.Member) bool {
 	return err == nil && v.AtLeast(version.MajorMinor(0, 3))
 }
 
-// fieldOf030 returns a field of the spec that is set and that earlier members do not support, or "".
+// fieldOf030 names a field of the spec that is set and that needs members of release 0.3.0 or later.
+// It returns "" if there is none.
 func (f Facts) fieldOf030() string {
 	switch {
 	case f.Spec.ServerCertificateSecretName != nil:

@@ -101,13 +101,13 @@ func (r *Record) serverCertificateProblem(f Facts) (reason, message string) {
 	return "", ""
 }
 
-// hasServerCertificate reports whether a member has loaded the server certificate in its Secret. An old
-// member never does, and must not hold up other changes.
+// hasServerCertificate reports whether a member has loaded the server certificate in its Secret. It
+// returns true for members older than 0.3.0, which never load one and must not hold up other changes.
 func (m Member) hasServerCertificate(secret map[string][]byte) bool {
 	return m.Before030 || m.Access.ServerCertificate == identity.ServerGeneration(secret[identity.ServerFile])
 }
 
-// clientCABundle returns the ca.crt of the users' Secrets.
+// clientCABundle returns the content of ca.crt for the users' Secrets.
 func (r *Record) clientCABundle() []byte {
 	if r.Server == nil {
 		return r.caBundle()

@@ -19,11 +19,15 @@ const PasswordKey = identity.PasswordFile
 
 // user is a user's state in the record.
 type user struct {
-	Password    string        `json:"password"`
-	Keys        identity.Keys `json:"keys"`
-	FormerUntil time.Time     `json:"formerUntil,omitzero"` // expiry of Keys.Former
-	Delivered   bool          `json:"given,omitempty"`      // the password has been seen in the user's Secret
-	Version     string        `json:"version,omitempty"`    // resourceVersion of the passwordSecretName that was last delivered
+	Password string        `json:"password"`
+	Keys     identity.Keys `json:"keys"`
+	// FormerUntil is when the previous password, whose keys are in Keys.Former, stops being valid.
+	FormerUntil time.Time `json:"formerUntil,omitzero"`
+	// Delivered is true once the operator has seen the current password in the user's Secret.
+	Delivered bool `json:"given,omitempty"`
+	// Version is the resourceVersion of the Secret named by passwordSecretName whose password was last
+	// delivered.
+	Version string `json:"version,omitempty"`
 }
 
 // Users returns the users that can authenticate, including the default user.
@@ -38,7 +42,8 @@ func Users(spec *v1alpha1.SecuritySpec) []v1alpha1.UserSpec {
 	return slices.DeleteFunc(users, func(u v1alpha1.UserSpec) bool { return u.Role == v1alpha1.UserNone })
 }
 
-// Clients and their configuration files treat other characters in a password inconsistently.
+// printable matches valid passwords: printable ASCII without spaces. Clients and their configuration
+// files treat other characters inconsistently.
 var printable = regexp.MustCompile(`^[!-~]{1,512}$`)
 
 // chosen returns the password from a user's passwordSecretName, or "" if it is missing or invalid.
