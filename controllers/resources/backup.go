@@ -28,8 +28,9 @@ const (
 	credentialsDir  = "/run/kraft-operator/s3"
 	keysDir         = "/run/kraft-operator/encryption"
 
-	// backupOutlivesMembers is the backup's preStop sleep. It is longer than the members' sleep and shutdown,
-	// so that the backup gets their last records when all Pods are deleted together.
+	// backupOutlivesMembers is the length of the backup's preStop sleep. It is longer than the members'
+	// preStop sleep and shutdown together, so that the backup gets their last records when all Pods are
+	// deleted at once.
 	backupOutlivesMembers = 12 // seconds
 )
 
@@ -63,16 +64,17 @@ func restoreLocation(mq *v1alpha1.MetadataQuorum) (account string, l *v1alpha1.B
 
 // BackupOptions are the inputs of BackupPod that are not in the spec.
 type BackupOptions struct {
-	Image       string // the operator's, because the members may run an older release
-	Secret      string // the backup's certificate; empty if the quorum has none
-	AssignedIDs bool   // see UnsetAssignedIDs
+	Image       string // the operator's image, because the members may run an older release
+	Secret      string // the Secret with the backup's certificate; empty if the quorum uses no certificates
+	AssignedIDs bool   // the cluster assigns user and group IDs, as OpenShift does; see UnsetAssignedIDs
 	PullSecrets []corev1.LocalObjectReference
 }
 
 // BackupPod builds the Pod that runs `quorum backup run`. No Service or PDB selects it.
 func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error) {
 	b, name := mq.Spec.Backup, plan.BackupPodName(mq.Name)
-	// Render it like a member, so that the same fields are protected, and then remove what only members need.
+	// Render the Pod like a member's, so that the user's template gets the same checks, and then remove
+	// what only members need.
 	like := &v1alpha1.MetadataQuorum{ObjectMeta: mq.ObjectMeta, Spec: v1alpha1.MetadataQuorumSpec{PodTemplate: backupTemplate(mq)}}
 	t, err := template(like, o.Image, v1alpha1.PoolVoters, "")
 	if invalid, ok := errors.AsType[*InvalidTemplateError](err); ok && b.PodTemplate != nil {
@@ -81,13 +83,14 @@ func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error
 	if err != nil {
 		return nil, err
 	}
-	user, _ := userTemplate(like, v1alpha1.PoolVoters) // template has parsed it
+	user, _ := userTemplate(like, v1alpha1.PoolVoters) // cannot fail: the call of template above has parsed the same input
 	labels := with(with(t.Labels, Labels(mq)), map[string]string{componentLabel: componentBackup})
 	pod := &corev1.Pod{TypeMeta: typeMeta("v1", "Pod"), ObjectMeta: meta(mq, name, labels), Spec: t.Spec}
 	s, c := &pod.Spec, &pod.Spec.Containers[0]
 	s.Subdomain, s.ServiceAccountName = "", name
 	s.Affinity, s.TopologySpreadConstraints, s.Tolerations = user.Spec.Affinity, user.Spec.TopologySpreadConstraints, user.Spec.Tolerations
-	s.SecurityContext.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch) // a PVC of backups has very many files
+	// A PVC of backups has very many files, so do not let the kubelet change their ownership at every mount.
+	s.SecurityContext.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch)
 	if len(s.ImagePullSecrets) == 0 {
 		s.ImagePullSecrets = o.PullSecrets
 	}
@@ -131,7 +134,7 @@ func backupTemplate(mq *v1alpha1.MetadataQuorum) *runtime.RawExtension {
 	}
 	members, err := userTemplate(mq, v1alpha1.PoolVoters)
 	if err != nil {
-		return mq.Spec.PodTemplate // for its error
+		return mq.Spec.PodTemplate // return the invalid template, so that the caller reports its error
 	}
 	m := members.Spec
 	return &runtime.RawExtension{Raw: []byte(encode(corev1.PodTemplateSpec{Spec: corev1.PodSpec{
@@ -141,7 +144,8 @@ func backupTemplate(mq *v1alpha1.MetadataQuorum) *runtime.RawExtension {
 
 func backupOwner(mq *v1alpha1.MetadataQuorum) string { return mq.Namespace + "/" + mq.Name }
 
-// mountLocation mounts what a location needs, and returns the arguments that name it.
+// mountLocation mounts the volumes and Secrets that a backup location needs, and returns the
+// command-line arguments that refer to the location.
 func mountLocation(pod *corev1.Pod, l *v1alpha1.BackupLocation) []string {
 	mount := func(m corev1.VolumeMount, source corev1.VolumeSource) {
 		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: m.Name, VolumeSource: source})
@@ -149,13 +153,14 @@ func mountLocation(pod *corev1.Pod, l *v1alpha1.BackupLocation) []string {
 	}
 	mountSecret := func(volume, dir, secret string) {
 		source := &corev1.SecretVolumeSource{SecretName: secret}
-		if pod.Spec.SecurityContext.FSGroup != nil { // without fsGroup the files belong to root, and must stay readable by all
+		if pod.Spec.SecurityContext.FSGroup != nil {
+			// Restrict the mode only with fsGroup. Without it the files belong to root, and must stay readable by all.
 			source.DefaultMode = new(int32(0o440))
 		}
 		mount(corev1.VolumeMount{Name: volume, MountPath: dir, ReadOnly: true}, corev1.VolumeSource{Secret: source})
 	}
 	args := []string{l.URL}
-	if l.ClaimName != nil { // the kubelet creates the subdirectory
+	if l.ClaimName != nil { // the directory is mounted as a subPath, which the kubelet creates
 		within := strings.Trim(path.Clean(strings.TrimPrefix(l.URL, "file://")), "/")
 		args[0] = path.Join(storeDir, within)
 		mount(corev1.VolumeMount{Name: "kraft-operator-backups", MountPath: args[0], SubPath: within},
@@ -204,7 +209,8 @@ func RestoreWanted(mq *v1alpha1.MetadataQuorum) *plan.Restore {
 	return want
 }
 
-// restoreArgs returns the arguments that select the point.
+// restoreArgs returns the arguments of `quorum restore` that select which backup to restore, and up to
+// which time or offset.
 func restoreArgs(mq *v1alpha1.MetadataQuorum) (args []string) {
 	r := mq.Spec.Restore
 	if r.History != nil {

@@ -122,13 +122,13 @@ func resize(pvc *corev1.PersistentVolumeClaim) plan.Resize {
 	return r
 }
 
-// Parked returns the value of the annotation that marks a PVC as retained.
+// Parked returns the value of AnnotationParked, which marks a PVC as retained but no longer used.
 func Parked(as plan.ParkReason, at time.Time) string {
 	return string(as) + " " + at.UTC().Format(time.RFC3339)
 }
 
-// parkedAs parses that annotation. A voter's PVC with an unknown value may hold the only copy of some
-// data, so it counts as replaced, and the operator never deletes it.
+// parkedAs parses the value of AnnotationParked. If the value is unknown, a voter's PVC counts as
+// replaced, so that the operator never deletes it: it may hold the only copy of some data.
 func parkedAs(nodeID int32, value string) (plan.ParkReason, time.Time) {
 	as, since, _ := strings.Cut(value, " ")
 	at, err := time.Parse(time.RFC3339, since)

@@ -65,8 +65,10 @@ func managedSettings(mq *v1alpha1.MetadataQuorum, clusterID, revision string) ma
 		advertised = append(advertised, fmt.Sprintf("%s://%s:%d", l.name, config.Reference(envHost), l.port))
 	}
 	return with(optional, map[string]string{
-		"node.id":         config.Reference(envNodeID),
-		"cluster.id":      clusterID, // a member with an empty disk starts as an observer: quorum run never formats a voter
+		"node.id": config.Reference(envNodeID),
+		// With the cluster ID, a member can start on an empty disk. It then starts as an observer, because `quorum
+		// run` never formats a disk as a voter's.
+		"cluster.id":      clusterID,
 		"observer.only":   config.Reference(envObserverOnly),
 		"process.roles":   "controller",
 		"broker.rack":     config.Reference(envRack),
@@ -75,7 +77,8 @@ func managedSettings(mq *v1alpha1.MetadataQuorum, clusterID, revision string) ma
 		"listeners":                 strings.Join(listeners, ","),
 		"advertised.listeners":      strings.Join(advertised, ","),
 		"controller.listener.names": config.Controller,
-		// The Service, not a list of members: the configuration stays the same when members come and go.
+		// Use the Service instead of a list of members, so that the configuration stays the same when members
+		// come and go.
 		"controller.quorum.bootstrap.servers": fmt.Sprintf("%s.%s.svc:%d", PeersService(mq.Name), mq.Namespace, ControllerPort),
 
 		"metadata.log.dir":           dataDir,
@@ -91,7 +94,8 @@ func managedSettings(mq *v1alpha1.MetadataQuorum, clusterID, revision string) ma
 
 // derivedSettings returns defaults that depend on the spec. spec.config can override them.
 func derivedSettings(mq *v1alpha1.MetadataQuorum) map[string]string {
-	// A member does not start unless the leader answers an idle Fetch before these timeouts.
+	// The leader holds a Fetch for up to fetch.max.wait when it has no new records. A member refuses to
+	// start unless that wait is shorter than the fetch and request timeouts, so lower it if needed.
 	const defaultFetchWait = 500 * time.Millisecond
 	raft := v1alpha1.Resolve(&mq.Spec).Raft
 	if timeout := min(raft.FetchTimeout.Duration, raft.RequestTimeout.Duration); timeout <= defaultFetchWait {

@@ -32,7 +32,8 @@ const (
 	memberPlaceholder = "{member}"
 )
 
-// AnyMember is the node ID of the ExternalEndpoint that clients bootstrap from.
+// AnyMember is the pseudo node ID of the ExternalEndpoint that clients bootstrap from, which selects
+// all members.
 const AnyMember int32 = -1
 
 // ExternalEndpoint builds the Service and the route that expose one member outside the Kubernetes
@@ -109,8 +110,9 @@ func (e ExternalEndpoint) Service() *corev1.Service {
 	return s
 }
 
-// BlockUnlistedFamilies adds a source range that matches no client for each of the given families that
-// has no range. kube-proxy filters each family separately, and admits everything if it has no range.
+// BlockUnlistedFamilies adds a source range that matches no client for each of the given IP families
+// that has no range yet. kube-proxy filters each family separately, and admits all clients of a family
+// without a range. A Service without any ranges is left open.
 func BlockUnlistedFamilies(s *corev1.Service, families []corev1.IPFamily) {
 	unspecified := map[corev1.IPFamily]string{corev1.IPv4Protocol: "0.0.0.0/32", corev1.IPv6Protocol: "::/128"}
 	for _, family := range families {
@@ -193,8 +195,8 @@ func hostPort(host string, port int32) string {
 	return host + ":" + strconv.Itoa(int(port))
 }
 
-// meta includes a hash of the spec. Without it, a live object would still count as current after a
-// field was removed from the spec.
+// meta returns the metadata of the endpoint's objects. It includes a hash of spec.external. Otherwise
+// a live object would still count as current after a field was removed from the spec.
 func (e ExternalEndpoint) meta() metav1.ObjectMeta {
 	m := meta(e.Quorum, e.Name(), with(Labels(e.Quorum), map[string]string{componentLabel: externalName}))
 	m.Annotations = map[string]string{}

@@ -105,7 +105,8 @@ func ReadIdentity(cm *corev1.ConfigMap) (*plan.Identity, error) {
 		id.Baseline = &found // if the annotation is invalid, the planner records it again
 	}
 	var latch []replacementRecord
-	if json.Unmarshal([]byte(cm.Annotations[v1alpha1.AnnotationReplaced]), &latch) == nil { // an invalid value allows at most one extra replacement
+	// Ignore an invalid annotation. At worst, one more disk is replaced without waiting for the cooldown.
+	if json.Unmarshal([]byte(cm.Annotations[v1alpha1.AnnotationReplaced]), &latch) == nil {
 		for _, r := range latch {
 			id.Replacements = append(id.Replacements, plan.Replacement(r))
 		}

@@ -42,9 +42,12 @@ func LabelsOfPod(mq *v1alpha1.MetadataQuorum, name string) map[string]string {
 	return nil
 }
 
-// LabelsOfClaim returns the labels that a PVC should have, or nil if its member is unknown. last is
-// the member that last used it, if known. The PVC's name is the last resort, because a recovery can
-// assign a PVC to another node ID.
+// LabelsOfClaim returns the labels that a PVC should have, or nil if its node ID is unknown. The node
+// ID comes from the first of these sources that has one:
+//   - a finished recovery that is recorded on the PVC
+//   - the argument "last": the node ID that the quorum's status lists for the PVC, or nil
+//   - the PVC's own label
+//   - the PVC's name, which is the least reliable, because a recovery can give a PVC another node ID
 func LabelsOfClaim(mq *v1alpha1.MetadataQuorum, claim metav1.Object, last *int32) map[string]string {
 	id, labelled := NodeID(claim.GetLabels())
 	switch r := recovery(claim); {

@@ -75,11 +75,12 @@ func setCustomMetadata(o metav1.Object, m customMetadata) {
 	o.SetLabels(with(o.GetLabels(), m.labels))
 }
 
-// removeCustomMetadata removes the labels and annotations that came from the spec, except those whose
-// keys keep has too.
+// removeCustomMetadata removes from object o the labels and annotations that came from the spec. It
+// leaves those whose keys are also set on the object "keep".
 func removeCustomMetadata(o, keep metav1.Object) {
 	var keys customKeys
-	_ = json.Unmarshal([]byte(o.GetAnnotations()[v1alpha1.AnnotationCustomMetadata]), &keys) // if missing, there are none
+	// Without the annotation, the object has no custom keys.
+	_ = json.Unmarshal([]byte(o.GetAnnotations()[v1alpha1.AnnotationCustomMetadata]), &keys)
 	without := func(from, keep map[string]string, keys []string) map[string]string {
 		from = maps.Clone(from)
 		for _, key := range keys {
@@ -99,7 +100,7 @@ func hasCustomMetadata(o metav1.Object, m customMetadata) bool {
 	return maps.Equal(want.Labels, o.GetLabels()) && maps.Equal(want.Annotations, o.GetAnnotations())
 }
 
-// stringMap converts one of the API's map types.
+// stringMap converts one of the API's named map types to a plain map of strings.
 func stringMap[M ~map[string]V, V ~string](m *M) map[string]string {
 	if m == nil {
 		return nil

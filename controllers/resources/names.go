@@ -24,7 +24,7 @@ const ContainerName = "quorum"
 
 // Ports of a member's listeners.
 const (
-	ControllerPort = 9093 // Kafka's protocol between members, for the operator and Kafka's quorum tools
+	ControllerPort = 9093 // Kafka's protocol, for other members, the operator and Kafka's quorum tools
 	ClientPort     = 9092 // Kafka's protocol for ordinary clients
 	AdminPort      = 9091 // HTTP: /v1/handoff
 	HealthPort     = 8080 // HTTP: /livez /readyz /metrics /v1/status
@@ -41,16 +41,16 @@ const (
 // User is the user ID that runs the members and owns their files.
 const User int64 = 65532
 
-// PeersService is the headless Service through which members find each other.
+// PeersService returns the name of the headless Service through which members find each other.
 func PeersService(quorum string) string { return quorum + "-peers" }
 
-// BootstrapService is the Service for clients.
+// BootstrapService returns the name of the Service that clients connect to first.
 func BootstrapService(quorum string) string { return quorum + "-bootstrap" }
 
-// AccountName is the members' ServiceAccount, which has no permissions and no token.
+// AccountName returns the name of the members' ServiceAccount, which has no permissions and no token.
 func AccountName(quorum string) string { return quorum + "-member" }
 
-// BudgetName is the PodDisruptionBudget of a pool.
+// BudgetName returns the name of a pool's PodDisruptionBudget.
 func BudgetName(quorum, pool string) string { return quorum + "-" + pool }
 
 // Host is a member's name in DNS and in its certificate. It ends in "svc", because the cluster domain
@@ -100,7 +100,8 @@ const (
 	componentFormat = "format"
 )
 
-// podLabels includes the pool, which the PDBs select by. The pool of a node ID never changes.
+// podLabels returns the labels of a member's Pod or one-shot Pod. They include the pool (voters or
+// observers), which the PDBs select by. The pool of a node ID never changes.
 func podLabels(mq *v1alpha1.MetadataQuorum, nodeID int32, component string) map[string]string {
 	l := Labels(mq)
 	l[v1alpha1.LabelNodeID] = strconv.Itoa(int(nodeID))
@@ -113,7 +114,8 @@ func memberLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	return podLabels(mq, nodeID, componentMember)
 }
 
-// claimLabels omits the instance label, so that Argo CD does not prune the PVC (see protect.go).
+// claimLabels returns the labels of a member's PVC. It omits the instance label, so that Argo CD does
+// not prune the PVC (see protect.go).
 func claimLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	l := podLabels(mq, nodeID, "")
 	delete(l, componentLabel)
@@ -121,8 +123,9 @@ func claimLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	return l
 }
 
-// formatLabels includes the pool. A volume that is bound on first use ties the member to the node of
-// its format Pod, so that Pod must be scheduled by the same rules as the member, including the user's.
+// formatLabels returns the labels of a format Pod. They include the pool, so that the Pod is scheduled
+// by the same rules as the member, including the user's. That matters because a volume that is bound
+// on first use ties the member to the node of its format Pod.
 func formatLabels(mq *v1alpha1.MetadataQuorum, nodeID int32) map[string]string {
 	l := podLabels(mq, nodeID, componentFormat)
 	l[v1alpha1.LabelFormat] = "true"

@@ -51,7 +51,7 @@ func PlacedAlike(quorum, pool string, a, b *Stored) bool {
 		if pool == v1alpha1.PoolVoters {
 			spec = s.Voter.Spec.DeepCopy()
 		}
-		spread(spec, quorum, pool) // older operators stored other preferences
+		spread(spec, quorum, pool) // normalize the default spread rules, which older operators stored in another form
 		var resources []corev1.ResourceList
 		for _, c := range slices.Concat(spec.InitContainers, spec.Containers) {
 			resources = append(resources, c.Resources.Requests, c.Resources.Limits)

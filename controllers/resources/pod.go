@@ -21,7 +21,7 @@ func MemberPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateMemberPod) *
 	if !a.RestartedAt.IsZero() {
 		pod.Annotations[v1alpha1.AnnotationRestartedAt] = a.RestartedAt.UTC().Format(time.RFC3339)
 	}
-	// A webhook may inject a sidecar before the member's container.
+	// Make kubectl pick the member's container even if a webhook injects a sidecar before it.
 	pod.Annotations = with(map[string]string{"kubectl.kubernetes.io/default-container": ContainerName}, pod.Annotations)
 	delayShutdown(&pod.Spec)
 	mountZone(&pod.Spec)
@@ -53,7 +53,7 @@ func mountField(s *corev1.PodSpec, volume, dir, file, fieldPath string) {
 // The kubelet and the Service proxies learn of the termination at the same time. A member that stopped
 // immediately would refuse connections that the proxies still route to it.
 func delayShutdown(s *corev1.PodSpec) {
-	const proxies = 5 // seconds, more than the proxies usually need
+	const proxies = 5 // seconds; longer than Service proxies usually need to stop routing to a Pod
 	c := &s.Containers[0]
 	setDefault(&c.Lifecycle, corev1.Lifecycle{})
 	setDefault(&c.Lifecycle.PreStop, corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: min(proxies, *s.TerminationGracePeriodSeconds/4)}})
@@ -88,13 +88,17 @@ func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *
 	return pod
 }
 
-// noID means the same as null, but survives kubectl apply, which drops nulls. It is not a valid ID in
-// a Pod.
+// noID is the value of runAsUser, runAsGroup or fsGroup with which a podTemplate leaves that ID unset.
+// It means the same as null, but survives kubectl apply, which drops nulls. It is not a valid ID in a
+// Pod.
 const noID = -1
 
 // UnsetAssignedIDs removes runAsUser, runAsGroup and fsGroup from a Pod, so that the cluster can
-// assign them. It removes those that the podTemplate sets to -1 or null. If assigned is true, as on
-// OpenShift, which rejects other IDs, it also removes those that the podTemplate does not set.
+// assign them. It always removes those that the podTemplate sets to -1 or null.
+//
+// The argument "assigned" is true on clusters that reject IDs which they did not assign, such as
+// OpenShift. There it also removes the operator's defaults, that is, the IDs that the podTemplate does
+// not set.
 func UnsetAssignedIDs(mq *v1alpha1.MetadataQuorum, pod *corev1.Pod, assigned bool) {
 	sc := pod.Spec.SecurityContext
 	ids := map[string]**int64{"runAsUser": &sc.RunAsUser, "runAsGroup": &sc.RunAsGroup, "fsGroup": &sc.FSGroup}
@@ -130,11 +134,12 @@ func basePod(mq *v1alpha1.MetadataQuorum, s *Stored, revision string, nodeID int
 	spread(&pod.Spec, mq.Name, v1alpha1.Pool(nodeID))
 	user, err := userTemplate(mq, v1alpha1.Pool(nodeID))
 	if sc := user.Spec.SecurityContext; err == nil && (sc == nil || sc.FSGroupChangePolicy == nil) {
-		// Older operators stored OnRootMismatch.
+		// Override the policy OnRootMismatch, which revisions stored by older operators contain.
 		pod.Spec.SecurityContext.FSGroupChangePolicy = new(fsGroupPolicy)
 	}
 	if err == nil && revision == RevisionName(mq, s.Image) {
-		// Older operators dropped the user's tolerations for unreachable nodes.
+		// Recompute the tolerations. Revisions stored by older operators lack the user's tolerations for
+		// unreachable nodes.
 		pod.Spec.Tolerations = tolerations(user.Spec.Tolerations, v1alpha1.Pool(nodeID))
 	}
 	for i := range pod.Spec.Volumes {

@@ -51,7 +51,8 @@ func Recovery(mq *v1alpha1.MetadataQuorum, claim metav1.Object, r *plan.Recovery
 	claim.SetAnnotations(annotations)
 }
 
-// recovery parses the mark. It returns nil if there is none, or if it is in another release's format.
+// recovery parses a PVC's AnnotationRecovery. It returns nil if there is none, or if it is in another
+// release's format.
 func recovery(claim metav1.Object) *plan.Recovery {
 	var r plan.Recovery
 	if json.Unmarshal([]byte(claim.GetAnnotations()[v1alpha1.AnnotationRecovery]), &r) != nil {

@@ -60,7 +60,7 @@ func revisionName(mq *v1alpha1.MetadataQuorum, image string, more map[string]any
 	if mq.Spec.External != nil {
 		inputs["external"] = true
 	}
-	sum := sha256.Sum256([]byte(encode(inputs))) // keys are sorted
+	sum := sha256.Sum256([]byte(encode(inputs))) // JSON encoding sorts map keys, so the hash is stable
 	return mq.Name + "-" + hex.EncodeToString(sum[:5])
 }
 
@@ -72,7 +72,8 @@ func bounded(template *runtime.RawExtension) any {
 	return template
 }
 
-// pruned returns v without its empty parts, so that `raft: {}` hashes like an unset field.
+// pruned returns v without its nulls, empty maps and empty lists, so that `raft: {}` hashes like an
+// unset field.
 func pruned(v any) any {
 	var out any
 	if err := json.Unmarshal([]byte(encode(v)), &out); err != nil {
@@ -107,9 +108,8 @@ func pruned(v any) any {
 	return prune(out)
 }
 
-// Render builds the content of a revision. An *InvalidTemplateError or *InvalidConfigError means
-// that the user must fix the
-// spec.
+// Render builds the content of a revision. An *InvalidTemplateError or *InvalidConfigError means that
+// the user must fix the spec.
 func Render(mq *v1alpha1.MetadataQuorum, clusterID, image string) (*Stored, error) {
 	name := RevisionName(mq, image)
 	s := &Stored{Image: image}

@@ -41,8 +41,9 @@ func ReadRoute(u *unstructured.Unstructured) *Route {
 	return r
 }
 
-// Accepted returns r's Accepted condition for its current generation on the listener of ours, or nil if the
-// Gateway has not reported one. It prefers a condition that is true.
+// Accepted returns the Accepted condition that the Gateway has reported for the current generation of
+// route r, or nil if there is none. It considers only the listener that the operator's route "ours"
+// attaches to, and prefers a condition that is true.
 func (r *Route) Accepted(ours *Route) (accepted *metav1.Condition) {
 	for _, parent := range r.Status.Parents {
 		switch c := apimeta.FindStatusCondition(parent.Conditions, "Accepted"); {
@@ -57,11 +58,13 @@ func (r *Route) Accepted(ours *Route) (accepted *metav1.Condition) {
 	return accepted
 }
 
-// ConflictingRoute returns a route among all that uses the same listener as want, or nil if there is
-// none. A Gateway accepts all such routes, but sends every connection to the oldest.
+// ConflictingRoute returns an existing route that uses the same Gateway listener as the desired route
+// "want", or nil if there is none. A Gateway accepts all such routes, but sends every connection to
+// the oldest.
 //
-// If the live version of want already uses that listener, only older routes conflict. Otherwise younger
-// ones do too, because moving an old route to their listener would take over their clients.
+// If the live version of the desired route already uses that listener, only older routes conflict.
+// Otherwise younger ones do too, because moving an old route to their listener would take over their
+// clients.
 func ConflictingRoute(want *Route, all []*Route) *Route {
 	isLive := func(r *Route) bool { return r.Namespace == want.Namespace && r.Name == want.Name }
 	var rivals []*Route
@@ -85,9 +88,9 @@ func ConflictingRoute(want *Route, all []*Route) *Route {
 	return oldest
 }
 
-// usesListenerOf reports whether r attaches to the Gateway port of ours and, for a TLSRoute, has its host
-// name. It misses a route that names the listener only by sectionName, since the operator does not read
-// Gateways.
+// usesListenerOf reports whether route r attaches to the same Gateway port as the operator's route
+// "ours" and, for a TLSRoute, has the same host name. It misses a route that names the listener only
+// by sectionName, since the operator does not read Gateways.
 func (r *Route) usesListenerOf(ours *Route) bool {
 	if len(ours.Spec.Hostnames) > 0 && !slices.Contains(r.Spec.Hostnames, ours.Spec.Hostnames[0]) {
 		return false
@@ -95,7 +98,8 @@ func (r *Route) usesListenerOf(ours *Route) bool {
 	return slices.ContainsFunc(r.Spec.ParentRefs, func(p parentRef) bool { return r.selectsListenerOf(p, ours) })
 }
 
-// selectsListenerOf reports whether one of r's parent references selects the Gateway port of ours.
+// selectsListenerOf reports whether p, a parent reference of route r, selects the Gateway port that
+// the operator's route "ours" attaches to.
 func (r *Route) selectsListenerOf(p parentRef, ours *Route) bool {
 	gateway := ours.Spec.ParentRefs[0]
 	return cmp.Or(p.Kind, "Gateway") == "Gateway" && p.Name == gateway.Name &&

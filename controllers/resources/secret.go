@@ -20,8 +20,8 @@ const (
 	accessPath   = accessDir + "/" + identity.AccessFile
 )
 
-// Secret applies a write to the live Secret, which is nil if there is none. Metadata that others have
-// added is kept.
+// Secret returns the Secret that results from write w. live is the existing Secret, or nil if there is
+// none. Metadata that others have added is kept.
 func Secret(mq *v1alpha1.MetadataQuorum, live *corev1.Secret, w access.Write, now time.Time) *corev1.Secret {
 	s := &corev1.Secret{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: w.Name}}
 	if live != nil {
@@ -39,14 +39,16 @@ func Secret(mq *v1alpha1.MetadataQuorum, live *corev1.Secret, w access.Write, no
 
 // ReadSecret converts one of the quorum's Secrets for package access.
 func ReadSecret(mq *v1alpha1.MetadataQuorum, s *corev1.Secret) access.Secret {
-	written, _ := time.Parse(time.RFC3339Nano, s.Annotations[v1alpha1.AnnotationWritten]) // a missing annotation counts as long ago
+	// Without the annotation the time is zero, which counts as long ago.
+	written, _ := time.Parse(time.RFC3339Nano, s.Annotations[v1alpha1.AnnotationWritten])
 	return access.Secret{
 		Data: s.Data, Owned: metav1.IsControlledBy(s, mq), Written: written,
 		MetadataOutdated: !hasCustomMetadata(s, secretMetadata(mq, s.Name)),
 	}
 }
 
-// CertificateHosts returns the host names and IP addresses for a member's certificate, including more.
+// CertificateHosts returns the host names and IP addresses for a member's certificate. The argument
+// "more" adds further ones, such as external addresses.
 func CertificateHosts(mq *v1alpha1.MetadataQuorum, nodeID int32, more ...string) []string {
 	hosts := []string{"localhost", "127.0.0.1"} // for kubectl port-forward
 	for _, name := range []string{plan.PodName(mq.Name, nodeID) + "." + PeersService(mq.Name), PeersService(mq.Name), BootstrapService(mq.Name)} {
@@ -62,10 +64,12 @@ func CertificateHosts(mq *v1alpha1.MetadataQuorum, nodeID int32, more ...string)
 }
 
 // MountSecret mounts a member's Secret in its Pod. The mount is not part of a revision, so Pods from
-// older revisions get it too. An image without TLS support ignores the variable and runs in plaintext.
+// older revisions get it too. The member finds the files through QUORUM_ACCESS_FILE. An image without
+// TLS support ignores that variable and runs in plaintext.
 func MountSecret(pod *corev1.Pod, secret string) {
 	source := &corev1.SecretVolumeSource{SecretName: secret}
-	if pod.Spec.SecurityContext.FSGroup != nil { // without it, the files belong to root:root and must be world-readable
+	if pod.Spec.SecurityContext.FSGroup != nil {
+		// Restrict the mode only with fsGroup. Without it the files belong to root, and must stay readable by all.
 		source.DefaultMode = new(int32(0o440))
 	}
 	pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: accessVolume, VolumeSource: corev1.VolumeSource{Secret: source}})

@@ -25,8 +25,9 @@ func (e *InvalidConfigError) Error() string {
 	return e.Field + ": " + strings.Join(e.Problems, "; ")
 }
 
-// customSettings returns the user's settings for a pool, and the field to name in errors. The voters'
-// settings are checked first, so an error for observers is caused by their own field.
+// customSettings returns the user's settings for a pool, and the field to name in errors. Observers
+// inherit spec.config, but that has already been checked for the voters, so any remaining error is in
+// spec.observers.config.
 func customSettings(mq *v1alpha1.MetadataQuorum, pool string) (settings map[string]string, field string) {
 	if pool == v1alpha1.PoolObservers {
 		return with(stringMap(mq.Spec.Config), stringMap(mq.Spec.Observers.Config)), "spec.observers.config"
@@ -55,7 +56,8 @@ var managedKeys = map[string]string{
 	"controller.quorum.append.linger.ms":        "spec.raft.appendLinger",
 }
 
-// settingBytesMax limits a key and its value, because errors quote them in a condition.
+// settingBytesMax limits the combined length of a key and its value, because errors quote them in a
+// condition.
 const settingBytesMax = 256
 
 // checkKeys rejects managed keys and oversized settings. config.Render rejects unknown keys.
@@ -93,7 +95,7 @@ func checkValues(file []byte, pool string) (problems []string) {
 	return problems
 }
 
-// The configuration keys that each earlier release introduced.
+// The configuration keys that releases 0.1.0 and 0.2.0 introduced.
 var (
 	keysOf010 = strings.Fields(`
 		advertised.listeners append.max.pending broker.rack client.read.replicas cluster.id cluster.id.optional
@@ -121,7 +123,7 @@ func CheckSupport(mq *v1alpha1.MetadataQuorum, m *status.Member) error {
 		return nil
 	}
 	known := keysOf010
-	if slices.Contains(m.Features, status.FeatureVoters) { // since 0.2.0
+	if slices.Contains(m.Features, status.FeatureVoters) { // this feature identifies release 0.2.0 or later
 		known = slices.Concat(keysOf010, keysOf020)
 	}
 	for _, pool := range []string{v1alpha1.PoolVoters, v1alpha1.PoolObservers} {

@@ -92,17 +92,17 @@ func budget(mq *v1alpha1.MetadataQuorum, pool string, ready int) *policyv1.PodDi
 	}
 }
 
-// Looser reports whether want is a PDB that allows more evictions than live.
+// Looser reports whether the desired object is a PDB that allows more evictions than the live one.
 func Looser(want, live Object) bool {
 	w, ok := want.(*policyv1.PodDisruptionBudget)
 	l, also := live.(*policyv1.PodDisruptionBudget)
 	return ok && also && l.Spec.MinAvailable != nil && w.Spec.MinAvailable.IntVal < l.Spec.MinAvailable.IntVal
 }
 
-// PrepareForApply edits a live Service so that want can be applied to it. Server-side apply identifies
-// ports by number and protocol. If a port's number was changed, it would add a second port with the
-// same name, which the API server rejects. Ports that others added are kept unless they collide with
-// ours.
+// PrepareForApply edits a live Service so that the desired Service can be applied to it. Server-side
+// apply identifies ports by number and protocol. If a port's number was changed, the apply would add a
+// second port with the same name, which the API server rejects. Ports that others added are kept
+// unless they collide with the operator's.
 func PrepareForApply(live, want *corev1.Service) {
 	removeCustomMetadata(live, want) // an apply does not remove fields that Create wrote
 	if allocate := want.Spec.AllocateLoadBalancerNodePorts; allocate != nil && !*allocate && live.Spec.Type != corev1.ServiceTypeClusterIP {
@@ -142,21 +142,23 @@ func PrepareForApply(live, want *corev1.Service) {
 // Current reports whether a live object contains everything that was rendered. Fields that others or
 // the API server added do not count as drift.
 func Current(live, rendered Object) bool {
-	const custom = v1alpha1.AnnotationCustomMetadata // it differs if an entry was removed from the spec
+	// This annotation lists the keys of the user's labels and annotations. It reveals a key that was removed
+	// from the spec, which the function contains would miss.
+	const custom = v1alpha1.AnnotationCustomMetadata
 	return live.GetAnnotations()[custom] == rendered.GetAnnotations()[custom] && contains(generic(live), generic(rendered))
 }
 
 func generic(o Object) any {
 	b, err := json.Marshal(o)
 	if err != nil {
-		panic(err) // API types marshal
+		panic(err) // cannot happen: API types always marshal
 	}
 	var out map[string]any
 	if err := json.Unmarshal(b, &out); err != nil {
 		panic(err)
 	}
 	delete(out, "status")
-	delete(out, "apiVersion") // a typed client drops both
+	delete(out, "apiVersion") // a typed client leaves apiVersion and kind empty on live objects
 	delete(out, "kind")
 	// The object may have other owners too, so owners are compared as a set.
 	if m, ok := out["metadata"].(map[string]any); ok {
@@ -192,7 +194,9 @@ func contains(live, want any) bool {
 			}
 		}
 		return true
-	case []any: // lists are compared as sets: applying ours would not remove a port that others added to a Service
+	case []any:
+		// Allow extra elements, such as a port that others added to a Service. An apply would not remove them, so
+		// the object would never become current.
 		live, ok := live.([]any)
 		return ok && !slices.ContainsFunc(want, func(w any) bool {
 			return !slices.ContainsFunc(live, func(l any) bool { return contains(l, w) })

@@ -45,8 +45,9 @@ func userTemplate(mq *v1alpha1.MetadataQuorum, pool string) (corev1.PodTemplateS
 	return t, nil
 }
 
-// Limits of a template. Each `{}` in a list of containers takes hundreds of bytes when decoded, so
-// without them one namespace could exhaust the operator's memory.
+// Limits on the size of a user's Pod template. Each `{}` in a list of containers takes hundreds of
+// bytes when decoded, so without limits the users of one namespace could exhaust the operator's
+// memory.
 const (
 	templateBytesMax  = 64 << 10
 	templateTokensMax = 4000
@@ -131,7 +132,9 @@ func template(mq *v1alpha1.MetadataQuorum, image, pool, configMap string) (corev
 		return t, err
 	}
 	field := podTemplateField
-	if pool == v1alpha1.PoolObservers { // a template that is shared with the voters has already passed
+	if pool == v1alpha1.PoolObservers {
+		// If the observers share the voters' template, that has already been checked. So any problem is in the
+		// observers' own template.
 		field = observersTemplateField
 	}
 	m := &merge{}
@@ -176,8 +179,9 @@ func (m *merge) metadata(t *corev1.PodTemplateSpec) {
 	t.Annotations = with(map[string]string{"cluster-autoscaler.kubernetes.io/safe-to-evict": "true"}, t.Annotations)
 }
 
-// fsGroupPolicy makes the kubelet give the group access to every file at each mount. Members create files
-// with mode 0600, so they could not read them otherwise after a change of runAsUser. A volume has few files.
+// fsGroupPolicy makes the kubelet give the group access to every file at each mount. Members create
+// files with mode 0600, so without it they could not read their files after a change of runAsUser. It
+// is cheap, because a member's volume has few files.
 const fsGroupPolicy = corev1.FSGroupChangeAlways
 
 func (m *merge) podSpec(mq *v1alpha1.MetadataQuorum, s *corev1.PodSpec, pool, configMap string) {
