@@ -25,7 +25,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// act executes a step's actions in order. It returns the errors of required actions first.
+// act executes a step's actions in order. It joins their errors, with those of required actions before
+// those of optional ones.
 func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.Step) error {
 	var required, optional []error
 	for _, a := range step.Actions {
@@ -49,8 +50,8 @@ func (r *MetadataQuorumReconciler) act(ctx context.Context, s *scope, step plan.
 
 // attempt executes an action and classifies its error.
 //
-// A disruptive action is cancelled when the members' status becomes stale. Otherwise the client
-// could retry it ten seconds later, as a busy API server requests, when it is no longer safe.
+// A disruptive action is cancelled when the members' status becomes stale. A busy API server can tell
+// the client to retry ten seconds later, and by then the action may no longer be safe.
 func (r *MetadataQuorumReconciler) attempt(ctx context.Context, s *scope, a plan.Action) error {
 	if plan.Disruptive(a) {
 		left := plan.MaxViewAge - r.now().Sub(s.polledAt())
@@ -357,7 +358,8 @@ func (r *MetadataQuorumReconciler) createPod(ctx context.Context, s *scope, revi
 		metav1.SetMetaDataAnnotation(&p.ObjectMeta, v1alpha1.AnnotationExternalAddresses, addresses)
 	}
 	resources.IgnoreLeavingVoters(p)
-	resources.UnsetAssignedIDs(s.mq, p, r.usersAssigned) // the mode of the Secret depends on fsGroup
+	// This must come before the Secret is mounted, because the mode of its files depends on fsGroup.
+	resources.UnsetAssignedIDs(s.mq, p, r.usersAssigned)
 	if err := s.security.mount(p); err != nil {
 		return err
 	}
@@ -447,7 +449,7 @@ func (r *MetadataQuorumReconciler) resetConflictingFields(ctx context.Context, w
 	case *policyv1.PodDisruptionBudget:
 		live := &policyv1.PodDisruptionBudget{ObjectMeta: meta}
 		return r.edit(ctx, live, uid, func(client.Object) {
-			if live.Spec.MaxUnavailable != nil { // a PDB may set only one of the two
+			if live.Spec.MaxUnavailable != nil { // a PDB cannot set both maxUnavailable and minAvailable
 				live.Spec.MinAvailable, live.Spec.MaxUnavailable = want.Spec.MinAvailable, nil
 			}
 		})

@@ -38,8 +38,10 @@ type QuorumAdmin interface {
 
 const (
 	// statusTimeout limits one status request, so that a slow member does not delay the others' responses.
-	statusTimeout  = time.Second
-	handOffTimeout = 5 * time.Second // to start the handoff; its result is polled
+	statusTimeout = time.Second
+	// handOffTimeout limits a request to start a handoff or to change the voters. The result of a handoff is
+	// polled later.
+	handOffTimeout = 5 * time.Second
 )
 
 // admin sends requests to the members' HEALTH and ADMIN listeners.
@@ -59,7 +61,8 @@ func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
 	var wg sync.WaitGroup
 	for i, t := range targets {
 		address := t.address(resources.HealthPort)
-		if t.TLS != nil { // authenticate the response: Pods are deleted based on it
+		if t.TLS != nil {
+			// Use TLS to authenticate the response, because the operator deletes Pods based on it.
 			address = "https://" + t.address(resources.AdminPort)
 		}
 		wg.Go(func() { answers[i], _ = t.client(look).Status(ctx, address) })

@@ -28,13 +28,14 @@ const (
 
 // backup is the state of one reconcile that concerns spec.backup.
 type backup struct {
-	live    *corev1.Pod // the labelled Pod with the backup's name, regardless of its owner
+	live    *corev1.Pod // the Pod with the backup's name and the quorum's label; nil if it has another owner
 	wanted  *corev1.Pod
-	state   *status.Backup // nil if the Pod did not respond
+	state   *status.Backup // the status that the Pod reports; nil if it did not respond
 	problem string         // why the wanted Pod does not exist or does not run
 }
 
-// observeBackup runs before the members are polled, so that a slow backup cannot make their status stale.
+// observeBackup reads the backup's ServiceAccount, Pod and status. It runs before the members are
+// polled, so that a slow backup cannot make their status stale.
 func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) error {
 	b, fact := &s.backup, &s.obs.Backup
 	s.obs.Want.Restore = resources.RestoreWanted(s.mq)
@@ -97,7 +98,8 @@ func (r *MetadataQuorumReconciler) whyNotRunning(ctx context.Context, s *scope, 
 		return message
 	}
 	word, sentence := problem(pod)
-	if word == "" && s.obs.Now.Sub(pod.CreationTimestamp.Time) >= warningPeriod { // a missing Secret appears only in events
+	if word == "" && s.obs.Now.Sub(pod.CreationTimestamp.Time) >= warningPeriod {
+		// Some causes, such as a missing Secret, appear only in events.
 		ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 		defer cancel()
 		word, sentence = r.lastWarning(ctx, pod.Namespace, pod.UID)
@@ -114,7 +116,8 @@ func exitMessage(pod *corev1.Pod) string {
 // information yet.
 func restoredFrom(responses []*status.Member) (restored *status.Restored, known bool) {
 	for _, m := range responses {
-		// A member reports the restore once it has committed that record.
+		// A member learns of a restore from a committed record in its log. So silence means "not restored"
+		// only once the member has committed in this epoch, and runs a release that reports restores.
 		if m.Restored != nil || m.EpochCommitted && access.Since030(m) {
 			restored, known = cmp.Or(restored, m.Restored), true
 		}
@@ -143,7 +146,8 @@ func (r *MetadataQuorumReconciler) createFormatPod(ctx context.Context, s *scope
 	})
 }
 
-// keepFailure reports the failure of an action for the backup in BackedUp, and keeps it out of Ready.
+// keepFailure saves the error of a backup action for the condition BackedUp. It returns nil, so that
+// the error does not affect the condition Ready.
 func (b *backup) keepFailure(err error) error {
 	if err != nil {
 		b.problem = err.Error()
@@ -198,7 +202,7 @@ func backupStatus(state *status.Backup, last *v1alpha1.BackupStatus) *v1alpha1.B
 	}
 	if last != nil && last.History == next.History {
 		next.OldestTime, next.VerifiedTime = cmp.Or(next.OldestTime, last.OldestTime), cmp.Or(next.VerifiedTime, last.VerifiedTime)
-		if last.Offset == next.Offset { // an idle quorum causes no status writes
+		if last.Offset == next.Offset { // keep the old time, so that an idle quorum causes no status writes
 			next.Time = last.Time
 		}
 	}
@@ -225,14 +229,14 @@ func backedUp(s *scope) metav1.Condition {
 		return c
 	case b.state.Reason != status.BackupCurrent:
 		return not(knownBackupReason(b.state.Reason), b.state.Message)
-	case fact.Hash != "" && fact.Pod.Hash != fact.Hash: // it may still write to the previous location
+	case fact.Hash != "" && fact.Pod.Hash != fact.Hash: // the outdated Pod may still write to the previous location
 		return not(status.BackupStarting, "replacing the backup's Pod")
 	}
 	return metav1.Condition{Status: metav1.ConditionTrue, Reason: b.state.Reason, Message: b.state.Message}
 }
 
-// knownBackupReason replaces an unknown reason from the backup's Pod, which could make the whole
-// status invalid.
+// knownBackupReason returns the reason that the backup's Pod reports if the operator knows it, and a
+// generic one otherwise. An arbitrary string could make the API server reject the whole status.
 func knownBackupReason(reason string) string {
 	switch reason {
 	case status.BackupStarting, status.BackupNotFollowing, status.BackupStoreFailing, status.BackupCheckFailed,
@@ -242,7 +246,8 @@ func knownBackupReason(reason string) string {
 	return v1alpha1.ReasonBackupNotRunning
 }
 
-// observeBackedUp exports BackedUp only for quorums that have a backup, so that the others do not alert.
+// observeBackedUp exports the metric for the condition BackedUp. Quorums without a backup get no
+// series, so that they trigger no alert.
 func observeBackedUp(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStatus) {
 	switch c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionBackedUp); {
 	case c == nil:

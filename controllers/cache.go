@@ -22,7 +22,7 @@ import (
 func CacheOptions(namespaces map[string]cache.Config) cache.Options {
 	exists, err := labels.NewRequirement(v1alpha1.LabelQuorum, selection.Exists, nil)
 	if err != nil {
-		panic(err) // a constant
+		panic(err) // cannot happen: the label key is a valid constant
 	}
 	ours := cache.ByObject{Label: labels.NewSelector().Add(*exists)}
 	return cache.Options{
@@ -44,7 +44,7 @@ func CacheOptions(namespaces map[string]cache.Config) cache.Options {
 func slim(obj any) (any, error) {
 	switch o := obj.(type) {
 	case *v1alpha1.MetadataQuorum:
-		for i := range o.ManagedFields { // lastStatusWrite reads their times
+		for i := range o.ManagedFields { // keep the entries, because lastStatusWrite reads their times
 			o.ManagedFields[i].FieldsV1 = nil
 		}
 	case *corev1.Pod:

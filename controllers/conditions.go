@@ -22,7 +22,8 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 			ObservedGeneration: s.mq.Generation, LastTransitionTime: metav1.NewTime(o.Now),
 		})
 	}
-	// Conditions that are abnormal when true are absent when false.
+	// flag sets a condition that signals an unusual state, such as Stalled. It is removed instead of being
+	// set to False.
 	flag := func(t string, value bool, reason, message string) {
 		if value {
 			set(t, metav1.ConditionTrue, reason, message)
@@ -35,10 +36,11 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	available, why := quorumAvailable(o)
 	formed := meta.IsStatusConditionTrue(next.Conditions, v1alpha1.ConditionBootstrapped) && (o.Identity != nil || plan.Lived(o))
 	if last := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable); o.Identity == nil && o.Unreadable == "" && formed && last != nil {
-		available, why = last.Status, plan.Refusal{Reason: last.Reason, Message: last.Message} // the identity record was deleted and is being recreated
+		// The identity record was deleted and is being recreated. Keep the previous condition meanwhile.
+		available, why = last.Status, plan.Refusal{Reason: last.Reason, Message: last.Message}
 	}
 	if available != metav1.ConditionTrue && o.Want.Hibernated && !o.Want.Paused && !stalled {
-		available, why = metav1.ConditionFalse, hibernating // also while only some Pods are stopped
+		available, why = metav1.ConditionFalse, hibernating // even if only some Pods have stopped so far
 	}
 	set(v1alpha1.ConditionQuorumAvailable, available, why.Reason, why.Message)
 
@@ -98,8 +100,8 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 	}
 }
 
-// nothingHeldBack reports whether the operator would have nothing to do without the pause. Such a
-// quorum is Ready; otherwise a pipeline would wait for it forever.
+// nothingHeldBack reports whether the operator would have nothing to do if the quorum were not paused.
+// Such a paused quorum counts as Ready, or a deployment pipeline would wait for it forever.
 func nothingHeldBack(o plan.Observation) bool {
 	o.Want.Paused = false
 	return plan.Done(plan.Next(o).Reason)
@@ -138,13 +140,13 @@ func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Refusal) 
 		return metav1.ConditionUnknown, why
 	}
 	v := o.View
-	switch refused := plan.SafeToRestart(o); refused.Reason { // its first gate checks the leader
+	switch refused := plan.SafeToRestart(o); refused.Reason { // the first check of SafeToRestart is that of the leader
 	case v1alpha1.ReasonViewStale:
 		return metav1.ConditionUnknown, refused
 	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonLeaderNotConfirmed, v1alpha1.ReasonLeaderNotCommitting:
 		return metav1.ConditionFalse, refused
 	}
-	if why := plan.Fault(o, v.Leader); why != "" { // it has not handed off yet, or all disks are full
+	if why := plan.Fault(o, v.Leader); why != "" { // the leader's disk is full: it has not handed off yet, or all disks are full
 		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonDiskFull, Message: fmt.Sprintf("leader %d: %s", v.Leader, why)}
 	}
 	return metav1.ConditionTrue, plan.Refusal{

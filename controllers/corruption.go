@@ -16,7 +16,7 @@ const corruptionIsNews = time.Hour
 type corruptionKey struct {
 	quorum types.UID
 	nodeID int32
-	at     int64 // nanoseconds since 1970
+	at     int64 // when the member found the corruption, in nanoseconds since 1970
 }
 
 // announceCorruption records an event for each member that reports corruption. A member can repair itself

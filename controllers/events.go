@@ -50,7 +50,8 @@ const (
 	actionRecover = "Recover"
 )
 
-// maxNoteBytes is the API server's limit. It rejects an event with a longer note.
+// maxNoteBytes is the API server's limit for the note (the message) of an event. It rejects an event
+// with a longer one.
 const maxNoteBytes = 1024
 
 // event records an event; related may be nil.
@@ -96,9 +97,10 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 	}
 }
 
-// announceAvailability records when the quorum forms, is lost and returns. It counts as up while voters
-// name a leader that the operator cannot confirm. A quorum can be unreachable first and lost later,
-// because a member stops responding before its Pod's status shows it.
+// announceAvailability records events when the quorum forms, is lost and returns. The quorum still
+// counts as up while voters name a leader that the operator cannot confirm. One outage can be reported
+// first as unreachable and then as lost, because a member stops responding before its Pod's status
+// shows that it is down.
 func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1alpha1.MetadataQuorumStatus) {
 	mq := s.mq
 	up := func(s *v1alpha1.MetadataQuorumStatus) bool {
@@ -107,7 +109,8 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	}
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable)
 	formed := meta.IsStatusConditionTrue(old.Conditions, v1alpha1.ConditionBootstrapped)
-	// The condition can alternate between False and Unknown during one outage, or while a quorum wakes from hibernation.
+	// The condition can alternate between False and Unknown during one outage, or while a quorum wakes
+	// from hibernation. Remember that it has been False, so that QuorumLost is not reported again.
 	key := client.ObjectKeyFromObject(mq)
 	_, down := r.down.Load(key)
 	if down = down || meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable); down && !up(next) {

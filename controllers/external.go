@@ -27,7 +27,9 @@ import (
 // outside is the state of one reconcile that concerns external access.
 type outside struct {
 	live, wanted map[objectName]client.Object
-	routeVersion string             // the served API version of the desired routes; "" if none are needed or the kind is unavailable
+	// routeVersion is the API version in which the cluster serves the kind of route that the spec needs. It is
+	// "" if the spec needs no routes, or if the kind is unavailable.
+	routeVersion string
 	routes       []*resources.Route // all routes of that kind that the operator can see, in any namespace
 	status       *v1alpha1.ExternalStatus
 }
@@ -64,7 +66,7 @@ func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope
 	}
 	slices.SortFunc(s.obs.External.Surplus, func(a, b plan.Shared) int { return strings.Compare(string(a.Kind)+a.Name, string(b.Kind)+b.Name) })
 	if s.outside.status == nil && len(s.obs.External.Surplus) > 0 {
-		s.outside.status = &v1alpha1.ExternalStatus{} // makes the next reconcile check again
+		s.outside.status = &v1alpha1.ExternalStatus{} // a non-nil status makes the next reconcile look for leftovers again
 	}
 	return nil
 }
@@ -124,7 +126,8 @@ func (s *scope) wantEndpoints() {
 func (s *scope) wantEndpoint(e resources.ExternalEndpoint) (*corev1.Service, routeState) {
 	want := e.Service()
 	if live, ok := s.outside.live[objectName{plan.KindService, want.Name}].(*corev1.Service); ok {
-		resources.BlockUnlistedFamilies(want, live.Spec.IPFamilies) // the cluster may have chosen the family
+		// If the spec names no IP family, the cluster has chosen one, which only the live Service shows.
+		resources.BlockUnlistedFamilies(want, live.Spec.IPFamilies)
 	}
 	return s.wantExternal(want).(*corev1.Service), s.wantRoute(e)
 }
@@ -174,8 +177,9 @@ func (s *scope) awaitedSince(obj client.Object) time.Time {
 	return slices.MaxFunc([]time.Time{obj.GetCreationTimestamp().Time, ready.LastTransitionTime.Time}, time.Time.Compare)
 }
 
-// externalPending records why external clients cannot connect. It keeps the first reason, but prefers one
-// that waiting does not resolve, which has a zero time.
+// externalPending records why external clients cannot connect. A zero "since" means that waiting will
+// not resolve the problem. The first reason is kept, except that such a permanent problem replaces a
+// temporary one.
 func (s *scope) externalPending(since time.Time, format string, args ...any) {
 	if e := &s.obs.External; e.Pending == "" || since.IsZero() && !e.Since.IsZero() {
 		e.Pending, e.Since = fmt.Sprintf(format, args...), since

@@ -61,8 +61,8 @@ func (s *scope) expected(name func(v1alpha1.MemberStatus) string) []string {
 	return names
 }
 
-// relabel adds the labels to this reconcile's copy of obj. If any were missing, it records them for
-// act to restore.
+// relabel sets the labels on this reconcile's in-memory copy of obj. If any were missing, it records
+// them, so that an action restores them on the API server.
 func (s *scope) relabel(obj metav1.Object, labels map[string]string) {
 	if resources.Relabel(obj, labels) {
 		s.labels[obj.GetUID()] = labels
@@ -70,8 +70,8 @@ func (s *scope) relabel(obj metav1.Object, labels map[string]string) {
 }
 
 // provenClaim reports whether a PVC belongs to the quorum regardless of its labels. A PVC that
-// contradicts the identity record does not: users are told to remove its label, and the operator must
-// not restore it.
+// contradicts the identity record does not belong to it. The operator tells users to remove the quorum
+// label from such a PVC, and must not put that label back.
 func (s *scope) provenClaim(pvc *corev1.PersistentVolumeClaim) bool {
 	return s.obs.Identity != nil && resources.ClaimMatches(pvc, s.obs.Identity) &&
 		(metav1.GetControllerOf(pvc) == nil || metav1.IsControlledBy(pvc, s.mq))

@@ -56,24 +56,25 @@ type MetadataQuorumReconciler struct {
 	// MaxPoll, if set, limits the time between two reconciles of a quorum, including the backoff.
 	MaxPoll time.Duration
 
-	// Caches. The maps are keyed by quorum, unless noted.
-	acted         sync.Map // time of the last action, until the cache shows it
-	corruptions   sync.Map // corruption that an event has already reported, by corruptionKey
+	// In-memory caches. The maps are keyed by the quorum's namespace and name, unless noted.
+	acted         sync.Map // when the operator last acted; removed once the informer cache shows the writes
+	corruptions   sync.Map // the corruption findings that an event has reported, keyed by corruptionKey
 	down          sync.Map // present if QuorumAvailable has been False since the quorum was last up
-	routeVersions sync.Map // servedVersion, by route kind
+	routeVersions sync.Map // the API version in which routes are served (a servedVersion), keyed by route kind
 	zones         nodeZones
-	secrets       sync.Map // Secrets as last read
-	warnings      sync.Map // cachedWarnings
+	secrets       sync.Map // the quorum's Secrets as last read (a cachedSecrets)
+	warnings      sync.Map // the warning events of the quorum's pending Pods (a cachedWarnings)
 
 	poller        *poller
-	cache         cache.Cache // for kinds that a cluster may lack; nil without a manager
+	cache         cache.Cache // the manager's cache, for route kinds that a cluster may lack; nil without a manager
 	usersAssigned bool        // the cluster assigns user IDs per namespace, as OpenShift does
 }
 
-// The operator cannot write any spec of its own API. It reads Nodes and PersistentVolumes to detect a
-// disk that was lost with its node, and events to explain why a Pod does not start; it also runs without
-// those permissions. It needs delete on every kind that it adopts, because clusters that protect owner
-// references, such as OpenShift, require that for setting one.
+// The operator has no permission to write the spec of its own custom resources. It reads Nodes and
+// PersistentVolumes to detect a disk that was lost with its node, and events to explain why a Pod does
+// not start; it also runs without those permissions. It needs delete on every kind that it adopts,
+// because clusters that protect owner references, such as OpenShift, require that permission for
+// setting one.
 //
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums,verbs=get;list;watch
 // +kubebuilder:rbac:groups=kraft-operator.io,resources=metadataquorums/status,verbs=update
@@ -106,7 +107,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 		return r.reconcileUncached(ctx, key)
 	}
 
-	// Usually there is nothing to do, and then the reconcile makes no request.
+	// Plan on the cache first. Usually there is nothing to do, and then the reconcile makes no request.
 	s, err := r.observe(ctx, mq, true)
 	if errors.Is(err, errNotPolled) {
 		r.poller.schedule(key, s.targets, 0)
@@ -118,7 +119,8 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 	switch {
 	case len(step.Actions) > 0:
 		return r.reconcileUncached(ctx, key)
-	case !s.responsesCurrent: // the poll triggers another reconcile, which updates the status
+	case !s.responsesCurrent:
+		// The members' responses are too old for the status. Poll now: that triggers another reconcile.
 		r.poller.schedule(key, s.targets, 0)
 		return ctrl.Result{}, nil
 	}
@@ -150,7 +152,8 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 	key := client.ObjectKeyFromObject(s.mq)
 	again, err := r.report(ctx, s, step, actErr)
 	if err := errors.Join(ignoreRefusal(actErr), err, r.reportRecovery(ctx, s, step)); err != nil {
-		// The responses stay current for the retries, because waiting for a poll would reset the backoff.
+		// Do not mark the responses as reported, so that the retries can use them. A retry that had to wait
+		// for a new poll would return without an error, which resets the backoff.
 		r.poller.schedule(key, s.targets, r.next(refusedPoll))
 		return retry(err)
 	}
@@ -166,7 +169,7 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 	}
 	priority := 0
 	if len(step.Actions) == 0 || actErr != nil {
-		priority = handler.LowPriority // changes of other quorums go first
+		priority = handler.LowPriority // let changes of other quorums go first
 	}
 	return ctrl.Result{RequeueAfter: wait, Priority: &priority}, nil
 }
@@ -208,7 +211,7 @@ func retry(err error) (ctrl.Result, error) {
 	return ctrl.Result{Priority: new(handler.LowPriority)}, err
 }
 
-// onlyConflicts looks through joined errors.
+// onlyConflicts reports whether err is a conflict, or joins errors that are all conflicts.
 func onlyConflicts(err error) bool {
 	if joined, ok := err.(interface{ Unwrap() []error }); ok {
 		for _, e := range joined.Unwrap() {

@@ -28,17 +28,17 @@ import (
 type scope struct {
 	mq     *v1alpha1.MetadataQuorum
 	obs    plan.Observation
-	cached bool                 // read from the cache, so possibly stale; never acted on
+	cached bool                 // the objects come from the cache and may be stale, so no action may be based on them
 	from   client.Reader        // the cache or the API server
-	listed map[types.UID]string // resource versions of the Pods and PVCs
+	listed map[types.UID]string // resource versions of the listed Pods and PVCs, to tell when the cache has caught up
 
 	image     string // the image of the wanted revision
 	shared    []resources.Object
 	outside   outside
-	revisions []appsv1.ControllerRevision // this quorum's, by number
+	revisions []appsv1.ControllerRevision // this quorum's revisions, sorted by revision number
 	targets   []Target                    // members that have an address
 	volumes   map[string]string           // PersistentVolume names by PVC name
-	handoff   *status.Handoff             // the source of obs.Handoff
+	handoff   *status.Handoff             // the member's report from which obs.Handoff was derived
 	answers   []*status.Member
 	mounting  []int32   // members whose Pods mount their Secrets
 	security  *security // nil: the quorum has no certificates
@@ -47,10 +47,14 @@ type scope struct {
 	labels     map[types.UID]map[string]string // labels to restore, by object
 	recoveries []v1alpha1.QuorumRecovery       // for this quorum, oldest first
 
-	responses        []*status.Member // one for each target, nil if it did not respond; answers has the valid ones
-	responsesCurrent bool             // if false, the responses only serve to find out whether there is work
+	// responses has one entry for each target, which is nil if the target did not respond. The field answers
+	// holds only the valid responses.
+	responses []*status.Member
+	// responsesCurrent is false if the responses were already reported or do not cover all targets. They then
+	// serve only to find out whether there is work, not to update the status.
+	responsesCurrent bool
 
-	results plan.Results // of the actions executed so far
+	results plan.Results // the results of the actions executed so far
 }
 
 // polledAt returns when the members were polled. Their responses become stale sooner than the rest of
@@ -99,17 +103,17 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	s.obs.Now = r.now() // needed early to decide whether a restart is due
 	s.obs.Want = wantOf(mq, r.DefaultImage)
 	s.obs.Memory = memoryOf(mq)
-	// The order matters. Each line's comment names the earlier results that the function needs.
+	// The order matters: each function needs results of earlier ones.
 	for _, read := range []func(context.Context, *scope) error{
 		r.observeIdentity,
-		r.observeClaims,     // the identity record
-		r.observeRevisions,  // the cluster ID and the pinned image
-		r.observePods,       // the PVCs and the wanted revision
-		r.observeBackup,     // its Pod, which observePods has found
-		r.observeQuorum,     // the Pods' addresses; it is late so that the responses are fresh
-		r.observeExternal,   // the members
-		r.observeRecoveries, // whether there is a leader
-		r.observeShared,     // the voter set, for the PDB
+		r.observeClaims,     // needs the identity record
+		r.observeRevisions,  // needs the cluster ID and the pinned image
+		r.observePods,       // needs the PVCs and the wanted revision
+		r.observeBackup,     // needs the backup's Pod, which observePods finds
+		r.observeQuorum,     // needs the Pods' addresses; runs late, so that the responses are fresh
+		r.observeExternal,   // needs the list of members
+		r.observeRecoveries, // needs to know whether there is a leader
+		r.observeShared,     // needs the voter set, for the PDB
 	} {
 		if err := read(ctx, s); err != nil {
 			return s, err
@@ -163,13 +167,13 @@ type owner int
 
 const (
 	ours      owner = iota
-	oldOwners       // of a deleted MetadataQuorum of the same name
+	oldOwners       // the object belongs to a deleted MetadataQuorum of the same name
 	others
 )
 
-// ownership classifies an object by the UID in its controller reference, or by its labels if it has
-// none. Retained PVCs have no owner, and other objects lose theirs to kubectl delete --cascade=orphan
-// or a restore from a backup.
+// ownership classifies an object by the UID in its controller reference, or by its labels if it has no
+// such reference. Retained PVCs never have one. Other objects can lose theirs through kubectl delete
+// --cascade=orphan or a restore from a backup.
 func ownership(mq *v1alpha1.MetadataQuorum, obj metav1.Object) owner {
 	ref := metav1.GetControllerOf(obj)
 	switch {
@@ -308,8 +312,8 @@ func (r *MetadataQuorumReconciler) observePods(ctx context.Context, s *scope) er
 		id, ok := resources.NodeID(pod.Labels)
 		switch {
 		case !ok:
-			// Another Pod with the quorum label. If the quorum needs its name, creating that Pod reports the
-			// conflict.
+			// The Pod has the quorum label but no node ID, so it is not the operator's. If the quorum needs its
+			// name, the attempt to create that Pod reports the conflict.
 		case ownership(s.mq, pod) != ours || !s.onOurClaim(pod):
 			s.addConflict(plan.KindPod, pod)
 			continue
@@ -364,7 +368,8 @@ func (s *scope) placedAlike(pool string) bool {
 	})
 }
 
-// sameQuota returns the older revisions in use whose observers request what the wanted one's do.
+// sameQuota returns the older revisions in use that give observers the same resource requests and
+// placement as the wanted revision.
 func (s *scope) sameQuota() []string {
 	var names []string
 	for _, old := range s.obs.Revisions {
@@ -548,12 +553,13 @@ func (r *MetadataQuorumReconciler) compareShared(ctx context.Context, s *scope, 
 	return fact, foreign, nil
 }
 
-// errNotPolled ends a cached observation when the poller has no responses yet. The scope has its targets.
+// errNotPolled ends a cached observation when the poller has no responses yet. The function observe
+// returns the partial scope with this error, so that the caller can schedule a poll of its targets.
 var errNotPolled = errors.New("the members have not been polled yet")
 
-// observeQuorum gets the status of all members, from the poller if the observation is cached.
-// It ignores a response with another cluster or node ID,
-// which comes from a process that has reused the Pod's IP.
+// observeQuorum gets the status of all members, from the poller if the observation is cached. It
+// ignores a response with another cluster or node ID, which comes from a process that has reused the
+// Pod's IP.
 func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) error {
 	switch {
 	case s.obs.Identity == nil:

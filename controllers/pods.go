@@ -76,14 +76,16 @@ func formatPodFact(pod *corev1.Pod, nodeID int32) plan.FormatPod {
 			p.Phase = corev1.PodFailed
 		}
 	}
-	if p.Phase == corev1.PodFailed && p.Finished.IsZero() { // it never ran; the retry delay still applies
+	if p.Phase == corev1.PodFailed && p.Finished.IsZero() {
+		// The container never ran. Count the delay before a retry from the Pod's creation.
 		p.Finished = p.Created
 	}
 	return p
 }
 
-// rejected reports whether the Pod failed before its member ran. The Pod's reason is no help, because
-// a node under pressure also reports Evicted for Pods that it does not admit.
+// rejected reports whether the Pod failed before its member ran. It cannot rely on status.reason: the
+// kubelet reports Evicted both for Pods that ran and for Pods that a node under pressure does not
+// admit.
 func rejected(pod *corev1.Pod) bool {
 	if pod.Status.Phase != corev1.PodFailed {
 		return false
@@ -135,7 +137,8 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 	if c := podCondition(pod, corev1.PodScheduled); c != nil && c.Status == corev1.ConditionFalse {
 		return c.Reason, c.Message
 	}
-	if pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != "" { // more informative than the containers' exit codes
+	if pod.Status.Phase == corev1.PodFailed && pod.Status.Reason != "" {
+		// The Pod's reason is more informative than the containers' exit codes.
 		return pod.Status.Reason, pod.Status.Message
 	}
 	if c := containerStatus(pod); c != nil {
@@ -143,7 +146,7 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 			return word, sentence
 		}
 	}
-	if pod.Status.Reason != "" { // NodeLost, …
+	if pod.Status.Reason != "" { // for example NodeLost
 		return pod.Status.Reason, pod.Status.Message
 	}
 	if readySince(pod).IsZero() {
@@ -158,7 +161,8 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 
 func containerProblem(c *corev1.ContainerStatus) (word, sentence string) {
 	switch {
-	case c.State.Waiting != nil && c.State.Waiting.Reason == "CrashLoopBackOff": // its own message contains a changing delay
+	case c.State.Waiting != nil && c.State.Waiting.Reason == "CrashLoopBackOff":
+		// Describe the last exit instead of using the kubelet's message, which contains a changing delay.
 		return c.State.Waiting.Reason, lastExit(c)
 	case c.State.Waiting != nil && c.State.Waiting.Reason != "ContainerCreating" && c.State.Waiting.Reason != "PodInitializing":
 		return c.State.Waiting.Reason, c.State.Waiting.Message

@@ -16,9 +16,9 @@ import (
 // quorum whenever it has new responses, and that reconcile schedules the next poll.
 type poller struct {
 	admin QuorumAdmin
-	// slots limits concurrent polls. Without a limit, an operator that is short of CPU would miss the
-	// timeout for healthy members. A quorum with a silent member needs no slot, because waiting for it
-	// uses no CPU and must not delay the others.
+	// slots is a semaphore that limits concurrent polls. Without a limit, an operator that is short of CPU
+	// would time out on healthy members. A quorum in which a member missed the last poll takes no slot,
+	// because waiting for that member uses no CPU and must not delay other quorums.
 	slots chan struct{}
 
 	mu      sync.Mutex
@@ -30,10 +30,10 @@ type poller struct {
 // polled is the poller's state for one quorum.
 type polled struct {
 	last    poll
-	unused  bool        // no reconcile has reported last yet
-	timer   *time.Timer // of the next poll
+	unused  bool        // no reconcile has put the last poll's responses into the status yet
+	timer   *time.Timer // starts the next poll
 	running bool
-	serial  int // identifies the poll whose result is wanted
+	serial  int // incremented to cancel a poll; a poll with an older value drops its result
 }
 
 // poll holds the responses of some members, with nil for those that did not respond.
@@ -53,8 +53,8 @@ func (p *poller) start(ctx context.Context, enqueue func(types.NamespacedName)) 
 	p.ctx, p.enqueue = ctx, enqueue
 }
 
-// responses returns the latest responses in the order of targets. They are current if no reconcile
-// has reported them yet and they cover all targets.
+// responses returns the latest responses in the order of targets. They are current if they cover all
+// targets and no reconcile has used them for the status yet.
 func (p *poller) responses(key types.NamespacedName, targets []Target) (_ []*status.Member, current bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -76,8 +76,8 @@ func (p *poller) responses(key types.NamespacedName, targets []Target) (_ []*sta
 	return responses, current
 }
 
-// reported records that a reconcile has reported these responses. A poll that is still running began
-// before them, so its result is dropped.
+// reported records that a reconcile has used these responses for the status. It cancels any scheduled
+// or running poll, because the result of a running one could be older than these responses.
 func (p *poller) reported(key types.NamespacedName, last poll) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,9 +14,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// refusal is a write that was rejected for a reason that users should see in a condition. It is not an
-// error of the reconcile, because retrying sooner would not help. Stalled means that a user has to
-// act.
+// refusal is the error for a write that was rejected for a reason that users should see in a
+// condition. It does not fail the reconcile, because retrying sooner would not help. Stalled means
+// that a user has to act.
 type refusal struct {
 	Reason, Message string
 	Stalled         bool
@@ -94,7 +94,8 @@ func refusalOf(what string, pod bool, err error) *refusal {
 		refused.Message = fmt.Sprintf("the API server rejects %s for now: %v", what, err)
 	case !denied:
 		return nil
-	case pod && !says(" in API group "): // a missing RBAC permission is not the template's fault
+	case pod && !says(" in API group "):
+		// Blame the Pod template, unless the message is that of a missing RBAC permission.
 		refused.Reason = v1alpha1.ReasonInvalidTemplate
 		refused.Message = fmt.Sprintf("the API server rejects Pod %s: %v", what, err)
 	}
@@ -105,7 +106,7 @@ func refusalOf(what string, pod bool, err error) *refusal {
 type outcome struct {
 	reason, message string
 	stalled         bool
-	failed          bool // a step was refused, or failed
+	failed          bool // an action of the step was rejected or failed
 }
 
 // refusedPoll is the minimum delay before retrying a rejected step that needs a user's action.

@@ -41,7 +41,8 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 		return left, nil
 	}
 	mq := s.mq.DeepCopy()
-	mq.Status, mq.ManagedFields = next, nil // the cached managed fields are incomplete; the API server keeps its own
+	// The cache strips the managed fields, so do not send them. The API server then keeps its own.
+	mq.Status, mq.ManagedFields = next, nil
 	if err := r.Status().Update(ctx, mq); apierrors.IsNotFound(err) {
 		return 0, nil // deleted meanwhile
 	} else if err != nil {
@@ -95,7 +96,8 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 		next.Effective.Voters = o.Memory.SpecVoters // keep the old value until the Baseline is recorded
 	}
 	if len(o.Claims) > 0 && (o.Identity == nil || o.Identity.Baseline == nil) {
-		next.Effective.Storage.Size = "" // likewise; it is empty if no operator has seen the resource before
+		// Keep the old size too until the Baseline is recorded. It is empty if the resource has no status yet.
+		next.Effective.Storage.Size = ""
 		if e := s.mq.Status.Effective; e != nil {
 			next.Effective.Storage.Size = e.Storage.Size
 		}
@@ -178,13 +180,15 @@ func quorumStatus(o plan.Observation) *v1alpha1.QuorumStatus {
 	return q
 }
 
-// progressUnknown reports whether there may be a leader whose view of the voters the operator lacks.
+// progressUnknown reports whether the quorum may have a leader that the operator cannot reach. Only
+// the leader knows the voters' progress.
 func progressUnknown(o plan.Observation) bool {
 	available, why := quorumAvailable(o)
 	return available == metav1.ConditionUnknown && (o.View == nil || o.View.Leader < 0 || why.Reason == v1alpha1.ReasonLeaderUnreachable)
 }
 
-// membershipStatus keeps the previous value while no leader is confirmed.
+// membershipStatus returns status.membership. It keeps the previous value while no leader is
+// confirmed.
 func membershipStatus(o plan.Observation, last *v1alpha1.MembershipStatus) *v1alpha1.MembershipStatus {
 	if !plan.LeaderConfirmed(o) || o.Identity.Baseline == nil {
 		return last
@@ -216,8 +220,9 @@ func lagOf(v *plan.View, p *plan.Progress) int64 {
 // scale-down or with manually created PVCs, and the limit keeps the status small even then.
 const maxObserversListed = 128
 
-// oldQuotaMessage is how release 0.2.0 recorded a quota rejection. It is still recognized in a status
-// without the reason, which that release wrote or its CRD pruned.
+// oldQuotaMessage is the message of a member whose Pod a ResourceQuota rejected. The operator also
+// recognizes a rejection by this text, because the field reason may be missing: release 0.2.0 did not
+// write it, and the CRD of that release prunes it.
 const oldQuotaMessage = "there is no Pod: a ResourceQuota has refused it"
 
 func memberStatuses(o plan.Observation, members []plan.Member, results plan.Results) []v1alpha1.MemberStatus {
@@ -297,7 +302,8 @@ func memberMessage(o plan.Observation, p *plan.Pod) string {
 func parkedClaims(o plan.Observation) []string {
 	var names []string
 	for _, c := range o.Claims {
-		replacedVoter := c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == plan.ParkedReplaced // listed in membership.replaced
+		// The PVCs of replaced voters are listed in status.membership.replaced instead.
+		replacedVoter := c.NodeID < v1alpha1.FirstObserverID && c.ParkedAs == plan.ParkedReplaced
 		if c.Parked && !replacedVoter && len(names) < maxObserversListed {
 			names = append(names, c.Name)
 		}
@@ -421,8 +427,10 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 		outdated = outdated || (!p.Terminating && plan.Outdated(o, p))
 	}
 	switch {
-	case outdated && (out.reason == v1alpha1.ReasonInvalidTemplate || o.Revision.Invalid != ""): // no member is restarted for an invalid revision
-	case outdated && (!o.Revision.Stored || !o.Revision.Config): // the dry run of its Pod is still to come
+	case outdated && (out.reason == v1alpha1.ReasonInvalidTemplate || o.Revision.Invalid != ""):
+		// The rollout has not started: no member is restarted for an invalid revision.
+	case outdated && (!o.Revision.Stored || !o.Revision.Config):
+		// The rollout has not started: the dry run of a Pod may still show that the new revision is invalid.
 	case outdated && (next.StartedAt == nil || next.CompletedAt != nil):
 		next.StartedAt, next.CompletedAt = timePointer(o.Now), nil
 	case !outdated && next.StartedAt != nil && next.CompletedAt == nil && plan.RolloutComplete(o):
@@ -434,8 +442,9 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 	return next
 }
 
-// handoffStatus converts a handoff for the status. It keeps the old leader's measurement when, after
-// that Pod's restart, only the successor reports the handoff.
+// handoffStatus converts a handoff for the status. Once the old leader's Pod has restarted, only the
+// successor reports the handoff. The old leader's measurement of the write gap is then kept from the
+// previous status.
 func handoffStatus(h *status.Handoff, m plan.Memory, old *v1alpha1.HandoffStatus) *v1alpha1.HandoffStatus {
 	next := &v1alpha1.HandoffStatus{
 		ID: handoffID(h), From: h.From, To: h.To, FromEpoch: h.FromEpoch,

@@ -9,9 +9,10 @@ import (
 	quorum "github.com/kraft-operator/kraft-operator/quorum/client"
 )
 
-// A member runs the image that its namespace chose, so the operator limits what it reads from members.
-// Each response gets enough for a follower's status. The rest comes from a reserve that one poll of the
-// quorum shares, since only the leader's status lists all observers.
+// Users choose the image that a member runs, so the operator limits how much it reads from members.
+// Each response may use responseBytesEach, which is enough for a follower's status. Anything more
+// comes from responseBytesShared, a reserve that all responses of one poll share. That is enough
+// because only the leader's status is large: it lists all observers.
 const (
 	responseBytesEach   = 32 << 10
 	responseBytesShared = 1 << 20
@@ -19,7 +20,8 @@ const (
 
 var errResponseTooLarge = errors.New("the member's response is too large")
 
-// limitResponses returns a copy of c whose connections share one reserve.
+// limitResponses returns a copy of c that limits the size of responses. Its connections share one
+// reserve of responseBytesShared.
 func limitResponses(c *quorum.Client) *quorum.Client {
 	dial := c.Dial
 	if dial == nil {

@@ -37,7 +37,7 @@ type servedVersion struct {
 type routeState int
 
 const (
-	routeWorks   routeState = iota // or the endpoint needs no route
+	routeWorks   routeState = iota // the route carries traffic, or the endpoint needs no route
 	routePending                   // the route is missing, or the Gateway has not accepted it
 	routeTaken                     // another route uses the listener, so the address leads elsewhere
 )
@@ -108,7 +108,8 @@ func (r *MetadataQuorumReconciler) ownRoutes(ctx context.Context, s *scope, kind
 	if r.cache != nil && last.version != "" && last.version != served.version && (err == nil || apierrors.IsForbidden(err)) {
 		route := &unstructured.Unstructured{}
 		route.SetGroupVersionKind(schema.GroupVersionKind{Group: resources.GatewayGroup, Version: last.version, Kind: kind})
-		err = errors.Join(err, r.cache.RemoveInformer(ctx, route)) // its watch would fail forever
+		// Stop the informer for the version that is no longer served. Its watch would fail forever.
+		err = errors.Join(err, r.cache.RemoveInformer(ctx, route))
 	}
 	if err == nil {
 		r.routeVersions.Store(kind, served)
@@ -116,9 +117,9 @@ func (r *MetadataQuorumReconciler) ownRoutes(ctx context.Context, s *scope, kind
 	return served.version, routes, err
 }
 
-// allRoutes returns the routes of a kind in all watched namespaces. The first call starts a watch, which
-// clusters without the Gateway API never need. Uncached reconciles use the cache too, because only it
-// covers exactly the watched namespaces.
+// allRoutes returns the routes of a kind in all watched namespaces. The watch starts only with the
+// first call, so clusters without the Gateway API never have one. Even uncached reconciles read from
+// the cache here, because only the cache covers exactly the watched namespaces.
 func (r *MetadataQuorumReconciler) allRoutes(ctx context.Context, s *scope, kind, version string) ([]*resources.Route, error) {
 	list := routeList(kind, version)
 	var err error
@@ -157,8 +158,8 @@ func (s *scope) wantRoute(e resources.ExternalEndpoint) routeState {
 			s.externalPending(s.awaitedSince(s.mq), "%s; waiting for the Gateway to accept or reject it", uses)
 			return s.keepRoute(e)
 		}
-		// An existing route of ours is now surplus. It would take over the other route's clients whenever
-		// that one is recreated.
+		// Leave our route out of the desired objects, so that it is deleted if it exists. Otherwise it would
+		// take over the other route's clients whenever that route is recreated.
 		s.externalPending(time.Time{}, "%s, so clients would reach its backend: choose another external.port or external.host", uses)
 		return routeTaken
 	}

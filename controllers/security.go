@@ -26,8 +26,8 @@ import (
 type security struct {
 	facts   access.Facts
 	record  *access.Record
-	step    identity.Step             // the step at the start of this reconcile
-	live    map[string]*corev1.Secret // every Secret that was read, including unrelated ones; a nil value means not found
+	step    identity.Step             // the step of the migration to TLS at the start of this reconcile
+	live    map[string]*corev1.Secret // every Secret that was read, whoever owns it; nil if it was not found
 	plan    access.Plan               // after writeSecrets, plan.Writes holds the writes that failed
 	problem *refusal                  // why Secrets cannot be read or written
 }
@@ -81,7 +81,8 @@ func accessFacts(s *scope) access.Facts {
 		pods = append(pods, p.NodeID)
 	}
 	ids := slices.Clone(pods)
-	if mq.Spec.Backup != nil { // the backup gets a member's Secret, but certificate rotation does not wait for its Pod
+	if mq.Spec.Backup != nil {
+		// The backup gets a Secret like a member's, but a certificate rotation does not wait for its Pod.
 		ids = append(ids, v1alpha1.BackupNodeID)
 	}
 	for _, c := range s.obs.Claims {
@@ -150,7 +151,7 @@ func (sec *security) unwritten(nodeID int32) bool {
 
 // staysPlain reports whether the members use plaintext and a problem with the Secrets needs manual
 // action. Until it is fixed, the operator manages the quorum as a plaintext one. A transient error
-// does not count, because members would then be restarted twice.
+// does not count: members would be restarted once without their Secrets, and again to mount them.
 func (sec *security) staysPlain() bool { return sec.step == identity.StepPlain && sec.problem != nil }
 
 // mount adds the member's Secret to a new Pod.

@@ -22,8 +22,9 @@ func (s *scope) rejectRevision(err error) error {
 	return err
 }
 
-// checkConfigSupport rejects settings that the desired image does not know, as far as a member that
-// already runs that image reveals. With a new image, the rolling update stops at the first member instead.
+// checkConfigSupport rejects settings that the desired image does not support. It can tell only if a
+// member already runs that image and reports its version. If the image is new, an unsupported setting
+// stops the rollout at the first member instead.
 func (s *scope) checkConfigSupport() error {
 	if s.obs.Revision.Invalid != "" {
 		return nil

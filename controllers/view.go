@@ -149,7 +149,8 @@ func progress(replicas []status.Replica) []plan.Progress {
 }
 
 // newestHandoff returns the latest handoff that a member reports. It prefers the old leader's report
-// to the successor's, because that has the ID and the whole write gap.
+// to the successor's, because only the old leader knows the handoff's ID and the whole pause in
+// writes.
 func newestHandoff(answers []*status.Member) *status.Handoff {
 	var newest *status.Handoff
 	var by int32
@@ -166,7 +167,8 @@ func newestHandoff(answers []*status.Member) *status.Handoff {
 }
 
 // handoffID returns an ID that is the same whichever member reports the handoff. A finished handoff is
-// identified by its epochs, because only one can end an epoch. Others keep the leader's ID.
+// identified by its old and new epoch, because only one handoff can end an epoch. A running one keeps
+// the ID that the leader gave it.
 func handoffID(h *status.Handoff) string {
 	if h.Phase == status.Succeeded || h.Phase == status.Failed {
 		return fmt.Sprintf("%d-%d", h.FromEpoch, h.ToEpoch)
@@ -174,8 +176,8 @@ func handoffID(h *status.Handoff) string {
 	return h.ID
 }
 
-// handoffFact converts a handoff for the planner. Members do not report when it ended, so that is the
-// time when the operator first saw it finished.
+// handoffFact converts a handoff for the planner. Members do not report when a handoff ended, so the
+// operator uses the time when it first saw the handoff finished.
 func handoffFact(h *status.Handoff, memory plan.Memory, now time.Time) *plan.Handoff {
 	if h == nil {
 		return nil

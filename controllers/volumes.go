@@ -64,8 +64,8 @@ func (r *MetadataQuorumReconciler) pinnedTo(ctx context.Context, name string) pl
 	}
 	switch len(nodes.Items) {
 	case 0:
-		// A node that has registered again lacks the driver's label until the driver starts, so also look for
-		// it by name.
+		// No node has the volume's labels. But a node that has registered again lacks the storage driver's
+		// label until the driver starts, so also look for the node by name.
 		host := where[named].Values[0]
 		if err := r.APIReader.List(ctx, &nodes, client.MatchingFields{metav1.ObjectNameField: host}); err == nil && len(nodes.Items) == 0 {
 			return plan.PinnedNode{Name: host, Gone: true}
@@ -82,7 +82,8 @@ func namesNode(e corev1.NodeSelectorRequirement) bool {
 	return keyIs(e, "hostname", "node", "nodename", "nodeid") && len(e.Values) == 1
 }
 
-// keyIs compares the part of the key after the slash.
+// keyIs reports whether the part of the requirement's label key after the slash is one of the given
+// names.
 func keyIs(e corev1.NodeSelectorRequirement, names ...string) bool {
 	_, name, _ := strings.Cut(e.Key, "/")
 	return slices.Contains(names, name)

@@ -16,7 +16,7 @@ const (
 	// warningPeriod is how long a Pod may be pending before its events are read, and how long the result
 	// is cached. Each such request makes the API server scan all events of the namespace.
 	warningPeriod = time.Minute
-	// warningTimeout limits the requests, which only improve a message.
+	// warningTimeout limits the requests for events. It is short, because they only improve a message.
 	warningTimeout = 2 * time.Second
 )
 

@@ -18,8 +18,8 @@ import (
 // The planner and the member both read the zone from that label.
 
 const (
-	// nodeZoneTTL is how long a node's zone is cached. It only matters for nodes without one, or without
-	// permission to read them: a Pod that has its label causes no further lookups.
+	// nodeZoneTTL is how long a node's zone is cached. It matters only if the node has no zone or the
+	// operator may not read Nodes. Otherwise the Pod gets its zone label, and causes no further lookups.
 	nodeZoneTTL = 10 * time.Minute
 	// nodeZoneTimeout keeps a slow lookup from delaying repairs.
 	nodeZoneTimeout = time.Second
@@ -70,7 +70,7 @@ func (n *nodeZones) lookup(ctx context.Context, from client.Reader, node string,
 	err := from.List(ctx, &nodes, client.MatchingFields{metav1.ObjectNameField: node})
 	z := nodeZone{unknown: err != nil, at: now}
 	if err != nil && !apierrors.IsForbidden(err) {
-		// Retry soon, but not for every Pod in every reconcile.
+		// Cache the failure, but backdate it so that it expires after nodeZoneRetry.
 		z = nodeZone{zone: last.zone, unknown: last.unknown || !cached, at: now.Add(nodeZoneRetry - nodeZoneTTL)}
 	}
 	if len(nodes.Items) > 0 {
