@@ -43,14 +43,14 @@ func (r *Runner) reconcileBudget(ctx context.Context, req ctrl.Request) (ctrl.Re
 	status := budgetStatus(&pdb, pods.Items, time.Now())
 	var again ctrl.Result
 	if len(status.DisruptedPods) > 0 {
-		again.RequeueAfter = evictionTimeout // the entry expires without any event
+		again.RequeueAfter = evictionTimeout // entries of DisruptedPods expire without a watch event
 	}
 	if equality.Semantic.DeepEqual(status, pdb.Status) {
 		return again, nil
 	}
 	pdb.Status = status
 	if err := r.client.Status().Update(ctx, &pdb); apierrors.IsConflict(err) {
-		return ctrl.Result{RequeueAfter: conflictDelay}, nil // an eviction has just been counted
+		return ctrl.Result{RequeueAfter: conflictDelay}, nil // an eviction has just changed the status
 	} else if err != nil {
 		return ctrl.Result{}, client.IgnoreNotFound(err)
 	}

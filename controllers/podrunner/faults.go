@@ -29,7 +29,7 @@ const (
 	unready faultKind = iota
 	down
 	fullDisk
-	stranded // keyed by the name of the PVC that the pod mounts
+	stranded // for this fault, podFault.pod names the PVC instead of the pod
 )
 
 func (f *faults) badImage(image string) bool {
@@ -127,5 +127,6 @@ func (r *Runner) VolumeDir(pvc *corev1.PersistentVolumeClaim) string {
 	return fmt.Sprintf("%s/volumes/%s", r.options.Dir, pvc.UID)
 }
 
-// running reports whether the node is still up. Pods that stop with the node stay in the API.
+// running reports whether the simulated node is still up. Pods that stop because the node does are not
+// deleted from the API server.
 func (r *Runner) running() bool { return r.ctx.Err() == nil }

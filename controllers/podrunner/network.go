@@ -20,8 +20,8 @@ import (
 // the configured ports. Names of pods and Services resolve as in the cluster's DNS.
 type network struct {
 	reader client.Reader
-	subnet byte         // second octet of 127.0.0.0/8
-	lock   net.Listener // held while this process owns the subnet
+	subnet byte         // the second octet of all pod addresses: 127.<subnet>.0.0/16
+	lock   net.Listener // listens on lockPort, so that no other test process takes the subnet
 	stable bool         // a recreated pod gets its old address again
 
 	mu     sync.Mutex

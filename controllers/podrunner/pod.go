@@ -18,10 +18,10 @@ import (
 
 const (
 	probePeriod      = 40 * time.Millisecond  // replaces the probe's own period, which is at least a second
-	readyProbePeriod = 200 * time.Millisecond // while the pod is ready
+	readyProbePeriod = 200 * time.Millisecond // replaces probePeriod while the pod is ready
 	mountPeriod      = 50 * time.Millisecond  // poll interval for missing PVCs and ConfigMaps
 	restartDelay     = 100 * time.Millisecond
-	restartDelayMax  = 2 * time.Second // a real kubelet starts at 10 s and doubles up to 5 min
+	restartDelayMax  = 2 * time.Second // limits the doubling restartDelay; 5 minutes in a real kubelet
 	apiTimeout       = 10 * time.Second
 )
 
@@ -30,7 +30,7 @@ type pod struct {
 	runner *Runner
 	key    types.NamespacedName
 	uid    types.UID
-	obj    *corev1.Pod // as of the last status written
+	obj    *corev1.Pod // the Pod object, with the status that was last written
 	dir    string      // holds the termination message and the rendered ConfigMaps
 	addr   netip.Addr
 	cancel context.CancelFunc // stops the pod gracefully
@@ -40,7 +40,7 @@ type pod struct {
 
 	mu       sync.Mutex
 	stopping bool   // the object is being deleted
-	over     bool   // run has returned
+	over     bool   // the method run has returned
 	process  func() // kills the running process; nil between runs
 }
 

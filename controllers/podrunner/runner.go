@@ -149,7 +149,7 @@ func (r *Runner) reconcilePod(ctx context.Context, req ctrl.Request) (ctrl.Resul
 	case obj.Spec.NodeName == "":
 		return ctrl.Result{}, r.bind(ctx, &obj)
 	default:
-		r.start(&obj) // the pod outlives this reconcile
+		r.start(&obj) // no ctx is passed, because the pod outlives this reconcile
 	}
 	return ctrl.Result{}, nil
 }
@@ -169,7 +169,8 @@ func (r *Runner) known(name types.NamespacedName, uid types.UID) *pod {
 	return r.pods[uid]
 }
 
-// bind simulates the scheduler. The API server deletes unbound pods without a grace period.
+// bind assigns a pod to the node, as the scheduler would. Without a node, the API server would delete
+// the pod without a grace period.
 func (r *Runner) bind(ctx context.Context, obj *corev1.Pod) error {
 	for _, v := range obj.Spec.Volumes {
 		if claim := v.PersistentVolumeClaim; claim != nil && r.faults.has(stranded, types.NamespacedName{Namespace: obj.Namespace, Name: claim.ClaimName}) {

@@ -70,7 +70,7 @@ func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 			return nil, fmt.Errorf("mount volume %s of pod %s: %w", m.Name, p.key, err)
 		}
 		table[m.MountPath] = filepath.Join(dir, m.SubPath)
-		if _, err := os.Stat(table[m.MountPath]); err != nil { // an emptyDir, or a new subPath
+		if _, err := os.Stat(table[m.MountPath]); err != nil { // the directory of an emptyDir or a new subPath does not exist yet
 			if err := os.MkdirAll(table[m.MountPath], 0o700); err != nil {
 				return nil, err
 			}
@@ -139,7 +139,7 @@ func (p *pod) configVolume(ctx context.Context, volume string, source *corev1.Co
 	if err := os.MkdirAll(dir, 0o700); err != nil {
 		return "", err
 	}
-	names := map[string]string{} // key → file
+	names := map[string]string{} // the file name for each key of the ConfigMap
 	for key := range cm.Data {
 		names[key] = key
 	}
@@ -157,8 +157,8 @@ func (p *pod) configVolume(ctx context.Context, volume string, source *corev1.Co
 	return dir, nil
 }
 
-// wait polls until ask returns true. It retries API errors except for denied requests, because a node
-// survives an outage of the API server.
+// wait polls until the function ask returns true. It retries after API errors, because a real node
+// survives an outage of the API server. It gives up only if a request is denied or ctx ends.
 func (p *pod) wait(ctx context.Context, ask func() (bool, error)) error {
 	for {
 		ok, err := ask()
