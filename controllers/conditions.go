@@ -146,7 +146,7 @@ func quorumAvailable(o plan.Observation) (metav1.ConditionStatus, plan.Refusal) 
 	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonLeaderNotConfirmed, v1alpha1.ReasonLeaderNotCommitting:
 		return metav1.ConditionFalse, refused
 	}
-	if why := plan.Fault(o, v.Leader); why != "" { // the leader's disk is full: it has not handed off yet, or all disks are full
+	if why := plan.Fault(o, v.Leader); why != "" { // it has not handed off yet, or all disks are full
 		return metav1.ConditionFalse, plan.Refusal{Reason: v1alpha1.ReasonDiskFull, Message: fmt.Sprintf("leader %d: %s", v.Leader, why)}
 	}
 	return metav1.ConditionTrue, plan.Refusal{

@@ -66,7 +66,7 @@ func (r *MetadataQuorumReconciler) observeExternal(ctx context.Context, s *scope
 	}
 	slices.SortFunc(s.obs.External.Surplus, func(a, b plan.Shared) int { return strings.Compare(string(a.Kind)+a.Name, string(b.Kind)+b.Name) })
 	if s.outside.status == nil && len(s.obs.External.Surplus) > 0 {
-		s.outside.status = &v1alpha1.ExternalStatus{} // a non-nil status makes the next reconcile look for leftovers again
+		s.outside.status = &v1alpha1.ExternalStatus{} // so the next reconcile looks for leftovers again
 	}
 	return nil
 }

@@ -166,9 +166,9 @@ func newestHandoff(answers []*status.Member) *status.Handoff {
 	return newest
 }
 
-// handoffID returns an ID that is the same whichever member reports the handoff. A finished handoff is
-// identified by its old and new epoch, because only one handoff can end an epoch. A running one keeps
-// the ID that the leader gave it.
+// handoffID returns an ID that is the same whichever member reports the handoff. A handoff that led to
+// an election is identified by its old and new epoch, because only one handoff can end an epoch. A
+// running or aborted one keeps the ID that the leader gave it.
 func handoffID(h *status.Handoff) string {
 	if h.Phase == status.Succeeded || h.Phase == status.Failed {
 		return fmt.Sprintf("%d-%d", h.FromEpoch, h.ToEpoch)

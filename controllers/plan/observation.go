@@ -109,9 +109,9 @@ type Replacement struct {
 	At          time.Time
 }
 
-// Baseline lets an operator upgrade leave existing quorums unchanged. Early operators did not apply
-// edits of voters.replicas and storage.size, so a quorum may differ from its spec. Baseline records
-// both, as they were when a newer operator first saw the quorum, and only later edits take effect.
+// Baseline keeps an operator upgrade from changing an existing quorum that differs from its spec. It
+// records the spec and the actual number of voters when an operator that can change voters first sees
+// the quorum. Only later edits of voters.replicas and storage.size take effect.
 type Baseline struct {
 	// Spec is the recorded value of voters.replicas.
 	Spec int32

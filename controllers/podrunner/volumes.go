@@ -70,7 +70,7 @@ func (p *pod) mount(ctx context.Context) (*rootFS, error) {
 			return nil, fmt.Errorf("mount volume %s of pod %s: %w", m.Name, p.key, err)
 		}
 		table[m.MountPath] = filepath.Join(dir, m.SubPath)
-		if _, err := os.Stat(table[m.MountPath]); err != nil { // the directory of an emptyDir or a new subPath does not exist yet
+		if _, err := os.Stat(table[m.MountPath]); err != nil { // an emptyDir or a new subPath has no directory yet
 			if err := os.MkdirAll(table[m.MountPath], 0o700); err != nil {
 				return nil, err
 			}

@@ -83,7 +83,7 @@ func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error
 	if err != nil {
 		return nil, err
 	}
-	user, _ := userTemplate(like, v1alpha1.PoolVoters) // cannot fail: the call of template above has parsed the same input
+	user, _ := userTemplate(like, v1alpha1.PoolVoters) // cannot fail: the call of template above parsed it
 	labels := with(with(t.Labels, Labels(mq)), map[string]string{componentLabel: componentBackup})
 	pod := &corev1.Pod{TypeMeta: typeMeta("v1", "Pod"), ObjectMeta: meta(mq, name, labels), Spec: t.Spec}
 	s, c := &pod.Spec, &pod.Spec.Containers[0]
