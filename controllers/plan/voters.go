@@ -66,8 +66,8 @@ func readyJoiners(o Observation) []member {
 	return slices.DeleteFunc(joiners(o), func(m member) bool { return m.pod == nil || m.pod.Terminating || settled(o, m).Reason != "" })
 }
 
-// missingVoters returns how many voters have to be added. It is one more while a healthy voter is
-// being exchanged.
+// missingVoters returns how many voters have to be added. A healthy voter that is being replaced
+// counts as missing, because its replacement joins before it leaves.
 func missingVoters(o Observation) int {
 	target := o.wantedVoters()
 	if len(leaving(o)) > 0 {
@@ -373,7 +373,8 @@ func joinersWait(o Observation) Refusal {
 
 // Routine actions for voters.
 
-// recordBaseline records the Baseline, and updates it when the spec is edited.
+// recordBaseline records the quorum's voter count and storage size as this operator first sees them,
+// so that only later edits of the spec take effect. It updates that Baseline after such an edit.
 func recordBaseline(o Observation) []Action {
 	f := o.Identity.Baseline
 	switch {

@@ -161,8 +161,8 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	return nil, failed.error("no leader was found")
 }
 
-// viewBy asks one member for the leader's address, and then queries the leader. The result soon is
-// true if the error may come from an election in progress, so that a retry may succeed.
+// viewBy asks one member for the leader's address, and then queries the leader. It returns true with
+// an error that may come from an election in progress, so that a retry may succeed soon.
 func (c *Client) viewBy(ctx context.Context, address string) (v *view, soon bool, err error) {
 	v = &view{nodes: map[int32]string{}}
 	var clusterID string

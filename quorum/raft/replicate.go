@@ -213,7 +213,7 @@ func (l *leaderState) markSeen(n *Node, p *progress) {
 // requests that queued up while the process or machine was frozen are not served by a stale leader.
 func (l *leaderState) resign(n *Node) {
 	n.becomeResigned(l.successors(n, nil))
-	n.proposals.failAll(n) // no successor can be elected on this side of the partition, so do not wait for one
+	n.proposals.failAll(n) // this leader cannot reach a majority, so it may never hear of a successor
 }
 
 func (l *leaderState) wake(n *Node) {

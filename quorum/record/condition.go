@@ -16,8 +16,8 @@ const (
 	AlsoUnchanged = "quorum-also-unchanged"
 )
 
-// ConditionFailed is the error code for a batch whose condition does not hold. It is Kafka's POLICY_VIOLATION, which no
-// client retries and which a Produce response has for no other reason.
+// ConditionFailed is the error code for a batch whose condition does not hold. It is Kafka's
+// POLICY_VIOLATION. No client retries that code, and Produce never returns it otherwise.
 const ConditionFailed raft.ErrorCode = 44
 
 // Condition requires that no record with the key has an offset of Since or more.

@@ -31,7 +31,7 @@ type (
 
 	// Produce appends one client batch that CheckProduce has validated. The response is a ProduceResult,
 	// with REQUEST_TIMED_OUT if the batch is not committed within Timeout. It may still be committed
-	// later; a retry is then a duplicate.
+	// later. An idempotent producer's retry is then recognized; any other retry is appended again.
 	Produce struct {
 		ID      raft.RequestID
 		Batch   ClientBatch

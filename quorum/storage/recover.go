@@ -26,7 +26,7 @@ type recoverer struct {
 	safe   raft.OffsetAndEpoch // the position in the file "committed": everything before it was synced
 	epochs []raft.OffsetAndEpoch
 	next   int64      // the offset after the last valid batch read so far
-	copies []string   // files that duplicate the end of the previous segment: see Dir.shorten
+	copies []string   // copies of the previous segment's end, left by a crash during Dir.shorten
 	padded []*segment // segments with trailing zeros, although the next segment continues them
 }
 
