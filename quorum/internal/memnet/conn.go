@@ -180,7 +180,14 @@ func (d *deadline) set(t time.Time, c *sync.Cond) {
 
 func (d *deadline) passed() bool { return !d.at.IsZero() && !time.Now().Before(d.at) }
 
+// wakeAfter wakes the waiters of c after a delay. The caller holds c.L. It returns nil if there is no delay.
 func wakeAfter(d time.Duration, c *sync.Cond) *time.Timer {
+	// In a synctest bubble, Go 1.26 runs a timer that is already due on the calling thread, with a race
+	// detector context that the whole bubble shares. Two such timers at once can crash the process.
+	if d <= 0 {
+		c.Broadcast()
+		return nil
+	}
 	return time.AfterFunc(d, func() {
 		// Take the lock, or a goroutine that has checked the time but not yet called Wait would miss the
 		// broadcast.

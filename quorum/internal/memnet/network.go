@@ -158,7 +158,7 @@ func (n *Network) dial(ctx context.Context, from netip.Addr, address string) (ne
 		return nil, ctx.Err()
 	}
 	select {
-	case <-time.After(n.latency):
+	case <-after(n.latency):
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -267,3 +267,13 @@ func (l *listener) SetDeadline(t time.Time) error {
 }
 
 func (l *listener) Addr() net.Addr { return net.TCPAddrFromAddrPort(l.at) }
+
+// after is like time.After, but starts no timer without a delay, for the reason given in wakeAfter.
+func after(d time.Duration) <-chan time.Time {
+	if d > 0 {
+		return time.After(d)
+	}
+	due := make(chan time.Time)
+	close(due)
+	return due
+}
