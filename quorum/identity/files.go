@@ -18,7 +18,7 @@ const (
 )
 
 // Generation returns a hash that identifies one version of a member's three files. The hash is safe to
-// publish: its input includes the private key, so nobody can use it to test guesses about the other
+// publish: its input includes the private key, so a reader cannot use it to test guesses about the other
 // files.
 func Generation(access, member, authorities []byte) string {
 	sum := sha256.Sum256(slices.Concat(access, member, authorities))

@@ -229,7 +229,7 @@ func (n *Node) refused(c *conn, reason FatalReason, why string) {
 		return
 	}
 	// Two requests to the leader are normally separated by a back-off and one request to a bootstrap
-	// server. After a longer pause, nobody knows whether the leader would have kept rejecting, so the
+	// server. After a longer pause, this replica cannot know whether the leader kept rejecting, so the
 	// pause does not count towards the fetch timeout.
 	usual := max(n.cfg.safeFetchPause(), 3*n.cfg.backoffMax())
 	if pause := time.Duration(n.now - n.refusedLast); pause > usual && n.refusedSince != Instant(Unknown) {

@@ -235,7 +235,7 @@ func (k *caller) exchange(x *exchange) {
 		k.fail(raft.Disconnected)
 	}
 	if k.address.ID < 0 && k.n.w.plan.release >= ours {
-		// A negative id is a bootstrap server. Dial it anew for each request: its name may resolve to many
+		// A negative id is a bootstrap server. Reconnect for each request: its name may resolve to many
 		// members, and the next one may know the leader.
 		k.close()
 	}
