@@ -74,6 +74,7 @@ type testMember struct {
 	listenError                    func() error         // if set and not nil, the error of the next Listen
 
 	held    []net.Listener // bound in advance to reserve the ports; used by the first start
+	process *process
 	cancel  context.CancelFunc
 	kill    chan struct{}
 	stopped chan struct{}
@@ -250,9 +251,11 @@ func (c *cluster) start(m *testMember) {
 		Kill: m.kill,
 		Wall: func() time.Time { return time.Now().Add(time.Duration(m.wall.Load())) },
 	}
+	p := newProcess(options)
+	m.process = p
 	go func() {
 		defer close(m.stopped)
-		m.err = Run(ctx, options)
+		m.err = p.run(ctx)
 		cancel()
 	}()
 }

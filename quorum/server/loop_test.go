@@ -65,6 +65,20 @@ func TestLateTicksAreCounted(t *testing.T) {
 	})
 }
 
+// A process can be frozen in the middle of an event. The event may then move the deadline that passed
+// meanwhile, as a Fetch does, and the stall must still be counted.
+func TestStallDuringAnEventIsCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c := newCluster(t, 1, 0)
+		m := c.leader()
+		before := c.metric(m, "quorum_late_ticks_total")
+		if err := m.process.Post(func(l *Loop) { time.Sleep(beatEvery + 2*lateAfter); l.Tick() }); err != nil {
+			t.Fatal(err)
+		}
+		c.await("the stall to be counted", func() bool { return c.metric(m, "quorum_late_ticks_total") == before+1 })
+	})
+}
+
 // A missed deadline counts once, however often the loop wakes up before it handles its timers.
 func TestLateTickCountsOnce(t *testing.T) {
 	p := &process{server: &server{began: time.Now().Add(-time.Hour)}}
@@ -72,7 +86,7 @@ func TestLateTickCountsOnce(t *testing.T) {
 	l := &Loop{server: p.server}
 	now := p.Now()
 	for _, late := range []time.Duration{lateAfter / 2, 2 * lateAfter, 2 * lateAfter, 3 * lateAfter} {
-		l.recordWakeup(now, now.Add(-late))
+		l.countIfLate(now, now.Add(-late))
 	}
 	if got := p.metrics.LateTicks.Load(); got != 2 {
 		t.Errorf("counted %d late ticks, want 2", got)

@@ -79,7 +79,7 @@ func (p *process) Queued() int { return len(p.inbox) }
 func (p *process) runLoop(ctx context.Context, l *Loop) error {
 	p.metrics.Idle.Add(0) // starts the measurement window
 	l.Start()
-	t := &ownedLoop{Loop: l, timer: time.NewTimer(beatEvery), timerAt: raft.Never}
+	t := &ownedLoop{Loop: l, due: raft.Never, timer: time.NewTimer(beatEvery), timerAt: raft.Never}
 	defer t.timer.Stop()
 	stop := ctx.Done()
 	var giveUp <-chan time.Time
@@ -116,7 +116,9 @@ func (p *process) runLoop(ctx context.Context, l *Loop) error {
 
 // round handles the events that are queued.
 func (p *process) round(t *ownedLoop) {
-	t.recordWakeup(t.since, t.due)
+	now := p.Now()
+	t.metrics.Idle.Add(time.Duration(now - t.since).Seconds())
+	t.countIfLate(now, t.due)
 	for range roundSize {
 		if t.fatal != nil {
 			return
@@ -136,7 +138,9 @@ func (p *process) round(t *ownedLoop) {
 // goroutine soon returns to reading.
 func (p *process) release(t *ownedLoop) {
 	t.Publish()
-	t.since, t.due = p.Now(), t.Due()
+	t.since = p.Now()
+	t.countIfLate(t.since, t.due) // the events may have moved the deadline that passed while they ran
+	t.due = t.Due()
 	// Reset the timer only if it would fire too late. Letting it fire too early is cheaper than resetting
 	// it after every event.
 	if t.due < t.timerAt {
@@ -153,11 +157,9 @@ func (p *process) release(t *ownedLoop) {
 	}
 }
 
-// recordWakeup records how long the loop was idle and whether it missed a deadline. Each missed
-// deadline is counted once, including one that passed while the loop was busy.
-func (l *Loop) recordWakeup(since, due raft.Instant) {
-	now := l.now()
-	l.metrics.Idle.Add(time.Duration(now - since).Seconds())
+// countIfLate counts a missed deadline. The loop calls it before and after it handles events, so that
+// it notices a stall whether it was idle or busy. Each deadline is counted once.
+func (l *Loop) countIfLate(now, due raft.Instant) {
 	if now > due.Add(lateAfter) && due != l.late {
 		l.late = due
 		l.metrics.LateTicks.Add(1)
