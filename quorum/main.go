@@ -13,5 +13,6 @@ import (
 
 func main() {
 	limitMemory()
+	relaxTimers()
 	os.Exit(cli.Main())
 }
