@@ -49,6 +49,7 @@ const (
 	cleanEvery           = time.Minute
 	snapshotRetry        = time.Minute     // delay after a snapshot failed for lack of space or of new records
 	snapshotPause        = 5 * time.Second // the shortest that this delay becomes when space is freed
+	maxBacklog           = 8               // a snapshot is urgent once the log after the last one would trigger this many
 	snapshotsPerDownload = 4               // how many newer snapshots a peer's download may fall behind; see clean
 )
 
@@ -85,6 +86,7 @@ type Job struct {
 	Name   string // for log messages
 	run    func() error
 	cancel func()
+	hurry  func() // set if the job pauses for appends; ends those pauses
 	done   func(error)
 }
 
@@ -118,6 +120,9 @@ func (r *Replica) keepSnapshots() {
 	if r.now >= r.cleanDue() {
 		r.snapshots.clean = r.now.Add(cleanEvery)
 		r.clean()
+	}
+	if m := r.snapshots.making; m != nil && r.snapshotIsUrgent() {
+		m.hurry()
 	}
 	if r.now < r.snapshotDue() {
 		return
@@ -157,6 +162,20 @@ func (r *Replica) tight() bool {
 	return r.free >= 0 && r.free < size+size/4+r.dir.Reserve()
 }
 
+// nearReserve reports whether the disk is below its reserve, or could be after two more snapshots and
+// the log that triggers them.
+func (r *Replica) nearReserve() bool {
+	size := r.snapshots.newest.Size
+	return r.reserve.Below || r.free >= 0 && r.free < r.dir.Reserve()+2*(size+r.cfg.Snapshots.growth(size))
+}
+
+// snapshotIsUrgent reports whether the snapshot that is being created must stop pausing for appends,
+// because the log is about to outgrow the volume or the pace of the snapshots.
+func (r *Replica) snapshotIsUrgent() bool {
+	s := &r.snapshots
+	return r.nearReserve() || r.nearLimit() || s.since > maxBacklog*r.cfg.Snapshots.growth(s.newest.Size)
+}
+
 // cleanDue returns when to apply retention. It returns Never while nothing can be deleted, or while a
 // compaction reads the files.
 func (r *Replica) cleanDue() raft.Instant {
@@ -187,7 +206,7 @@ func (r *Replica) makeSnapshot() {
 		r.fail(fatalOf("create a snapshot", err))
 		return
 	}
-	job, before := &Job{Name: "snapshot", cancel: c.Cancel}, r.snapshots.newest.ID
+	job, before := &Job{Name: "snapshot", cancel: c.Cancel, hurry: c.Hurry}, r.snapshots.newest.ID
 	var made storage.CheckpointInfo
 	job.run = func() (err error) {
 		made, err = c.Run()
@@ -269,17 +288,17 @@ func (r *Replica) clean() {
 	// Keeping files for a peer's download can exceed its limit: only whole segments are deleted, and the
 	// log grows until the next cleaning. So keep nothing for downloads when the free space is near the
 	// reserve.
-	if next := s.newest.Size + o.growth(s.newest.Size); r.free >= 0 && r.free < r.dir.Reserve()+2*next {
+	if r.nearReserve() {
 		options.ReadBytes = 0
 	}
 	if r.reserve.Below {
-		options.MaxBytes, options.ReadBytes = 1, 0
+		options.MaxBytes = 1
 	}
 	c := r.dir.BeginClean(options)
 	if c == nil {
 		return
 	}
-	if r.reserve.Below || r.tight() {
+	if r.nearReserve() {
 		c.Hurry()
 	}
 	r.countSnapshots()

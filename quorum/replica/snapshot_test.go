@@ -271,6 +271,18 @@ func TestLargeSnapshotIsNotRewrittenForASmallLog(t *testing.T) {
 	}
 }
 
+// leaveFree sets the disk's capacity so that the given number of bytes is free.
+func (d *driver) leaveFree(bytes int64) {
+	d.t.Helper()
+	const plenty = 1 << 40
+	d.fs.SetCapacity(plenty)
+	free, err := d.fs.FreeSpace("/")
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	d.fs.SetCapacity(plenty - free + bytes)
+}
+
 // A full disk is not fatal: the snapshot is retried when there may be space.
 func TestFullDiskPostponesASnapshot(t *testing.T) {
 	d := newDriver(t, 1)
@@ -289,16 +301,7 @@ func TestFullDiskPostponesASnapshot(t *testing.T) {
 		t.Fatalf("%d jobs, want one snapshot", len(d.jobs))
 	}
 	d.pass(2 * time.Second) // the file committed is written
-	leave := func(room int64) {
-		const plenty = 1 << 40
-		d.fs.SetCapacity(plenty)
-		free, err := d.fs.FreeSpace("/")
-		if err != nil {
-			t.Fatal(err)
-		}
-		d.fs.SetCapacity(plenty - free + room)
-	}
-	leave(0)
+	d.leaveFree(0)
 	d.hold = false
 	d.release()
 	if s := d.r.Snapshots(); s.Count != 0 {
@@ -309,15 +312,15 @@ func TestFullDiskPostponesASnapshot(t *testing.T) {
 		t.Errorf("%d attempts within half a minute, with no more space than before", d.ran)
 	}
 	for i := range int64(300) { // other processes keep freeing and using a little space
-		leave(i % 2 * 500)
+		d.leaveFree(i % 2 * 500)
 		d.pass(100 * time.Millisecond)
 	}
 	if d.ran == 0 || d.ran > 30/5+1 {
 		t.Errorf("%d attempts within half a minute, with a little more space now and then: want some, but at most one in 5 s", d.ran)
 	}
-	leave(0)
+	d.leaveFree(0)
 	d.pass(5 * time.Second)
-	leave(1 << 20)
+	d.leaveFree(1 << 20)
 	d.pass(5 * time.Second)
 	if s := d.r.Snapshots(); s.Newest.ID.Offset == 0 {
 		t.Errorf("5 s after there was space again: %+v", s)

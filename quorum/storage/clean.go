@@ -2,7 +2,6 @@ package storage
 
 import (
 	"slices"
-	"sync/atomic"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -30,11 +29,11 @@ type CleanOptions struct {
 type Cleaning struct {
 	d           *Dir
 	checkpoints []*checkpoint
-	hurried     atomic.Bool
+	pacer       vfs.Pacer
 }
 
 // Hurry makes Run free the space at once, even if that delays appends. Any goroutine may call it.
-func (c *Cleaning) Hurry() { c.hurried.Store(true) }
+func (c *Cleaning) Hurry() { c.pacer.Hurry() }
 
 // keepRead is how long a checkpoint is kept after a peer last read from it, so that a slow follower
 // can finish.
@@ -143,29 +142,37 @@ func (l *Log) takeOut(n int) {
 // log never has a gap. Open deletes a leftover checkpoint that ends before the log starts.
 func (c *Cleaning) Run() error {
 	l := c.d.Log
-	if err := l.failure(); err != nil {
-		return err
-	}
-	for _, p := range c.checkpoints {
-		p.file.release()
-		if err := l.fs.Remove(p.name); err != nil {
-			return l.fail(err)
-		}
-	}
-	if len(c.checkpoints) > 0 {
-		if err := l.fs.SyncDir(l.dir); err != nil {
-			return l.fail(&vfs.SyncError{Path: l.dir, Err: err})
-		}
-	}
 	held := l.holdObsolete()
-	err := l.fail(l.removeObsolete())
+	for _, p := range c.checkpoints {
+		held = append(held, p.file)
+	}
+	err := l.fail(c.remove())
 	for _, f := range held {
 		if l.failure() == nil && err == nil && f.users.Load() == 1 { // the deletion is durable, and no read is in progress
-			vfs.Shrink(f.File, c.hurried.Load)
+			vfs.Shrink(f.File, &c.pacer)
 		}
 		f.release()
 	}
 	return err
+}
+
+// remove durably removes the names of the checkpoints, and then those of the segments.
+func (c *Cleaning) remove() error {
+	l := c.d.Log
+	if err := l.failure(); err != nil {
+		return err
+	}
+	for _, p := range c.checkpoints {
+		if err := l.fs.Remove(p.name); err != nil {
+			return err
+		}
+	}
+	if len(c.checkpoints) > 0 {
+		if err := l.fs.SyncDir(l.dir); err != nil {
+			return &vfs.SyncError{Path: l.dir, Err: err}
+		}
+	}
+	return l.removeObsolete()
 }
 
 // holdObsolete keeps the files of unlisted segments open, so that deleting them does not free their space yet.

@@ -42,6 +42,10 @@ type Compaction struct {
 	from     int64       // offset where the base ends
 	canceled atomic.Bool
 
+	pacer    vfs.Pacer
+	stepSize int   // bytes read in the current step
+	logEnd   int64 // the end of the log when the last step ended
+
 	// The fields below are set by the first pass, the method survey.
 	id           raft.OffsetAndEpoch
 	timestamp    int64
@@ -89,6 +93,9 @@ func (c *Compaction) release() {
 // Cancel makes a running Run return soon, with ErrCanceled. Any goroutine may call it.
 func (c *Compaction) Cancel() { c.canceled.Store(true) }
 
+// Hurry makes Run work without pauses, even if that delays appends. Any goroutine may call it.
+func (c *Compaction) Hurry() { c.pacer.Hurry() }
+
 // Run creates the checkpoint. Its id is the end of the last included batch, at or below UpTo. Run may
 // be called on another goroutine, concurrently with everything except Close. If the log has more keys
 // than fit into KeyMemory, Run includes as many batches as fit and leaves the rest for the next
@@ -130,6 +137,7 @@ func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 		if c.canceled.Load() {
 			return ErrCanceled
 		}
+		c.pace(b.Size)
 		return fn(b)
 	}
 	if c.base != nil {
@@ -142,6 +150,23 @@ func (c *Compaction) each(from, upTo int64, fn func(record.Batch) error) error {
 		return ErrNothingNew // the log was replaced by a newer checkpoint
 	}
 	return err
+}
+
+// compactionStep is how many bytes a compaction reads between pauses. That takes well under a
+// millisecond.
+const compactionStep = 256 << 10
+
+// pace counts the bytes of a batch, and pauses at the end of each step. It does not pause unless the
+// log has grown, because there are then no appends to delay.
+func (c *Compaction) pace(bytes int) {
+	if c.stepSize += bytes; c.stepSize < compactionStep {
+		return
+	}
+	c.stepSize = 0
+	if end := c.d.Log.End(); end != c.logEnd {
+		c.logEnd = end
+		c.pacer.Pause()
+	}
 }
 
 // errFull stops the first pass (the method survey) when the table of keys is full.
@@ -333,7 +358,7 @@ const (
 	writeBuffer = 256 << 10
 	// syncEvery is how many bytes are written between fsyncs. One large fsync at the end would delay the
 	// log's fsyncs.
-	syncEvery = 8 << 20
+	syncEvery = 2 << 20
 )
 
 func (w *compactWriter) add(raw []byte) error {

@@ -9,4 +9,4 @@ func WriteBack(File, int64, int64) {}
 func DropCache(File, int64, int64) {}
 
 // Shrink does nothing on systems other than Linux.
-func Shrink(File, func() bool) {}
+func Shrink(File, *Pacer) {}
