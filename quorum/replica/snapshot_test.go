@@ -271,8 +271,8 @@ func TestLargeSnapshotIsNotRewrittenForASmallLog(t *testing.T) {
 	}
 }
 
-// leaveFree sets the disk's capacity so that the given number of bytes is free.
-func (d *driver) leaveFree(bytes int64) {
+// leaveFree sets the disk's capacity so that n bytes are free.
+func (d *driver) leaveFree(n int64) {
 	d.t.Helper()
 	const plenty = 1 << 40
 	d.fs.SetCapacity(plenty)
@@ -280,7 +280,7 @@ func (d *driver) leaveFree(bytes int64) {
 	if err != nil {
 		d.t.Fatal(err)
 	}
-	d.fs.SetCapacity(plenty - free + bytes)
+	d.fs.SetCapacity(plenty - free + n)
 }
 
 // A full disk is not fatal: the snapshot is retried when there may be space.
