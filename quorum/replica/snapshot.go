@@ -3,6 +3,7 @@ package replica
 import (
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -66,7 +67,8 @@ type snapshots struct {
 	retryAtFree int64
 	clean       raft.Instant // when to apply retention next
 
-	making *Job // the job that is creating a snapshot, or nil
+	making    *Job                // the job that is creating a snapshot, or nil
+	cleanings []*storage.Cleaning // the deletions that are running
 
 	// served is true while a job checks a local snapshot for corruption because a peer has begun to download
 	// it. See checkServed.
@@ -121,9 +123,7 @@ func (r *Replica) keepSnapshots() {
 		r.snapshots.clean = r.now.Add(cleanEvery)
 		r.clean()
 	}
-	if m := r.snapshots.making; m != nil && r.snapshotIsUrgent() {
-		m.hurry()
-	}
+	r.hurryJobs()
 	if r.now < r.snapshotDue() {
 		return
 	}
@@ -169,11 +169,18 @@ func (r *Replica) nearReserve() bool {
 	return r.reserve.Below || r.free >= 0 && r.free < r.dir.Reserve()+2*(size+r.cfg.Snapshots.growth(size))
 }
 
-// snapshotIsUrgent reports whether the snapshot that is being created must stop pausing for appends,
-// because the log is about to outgrow the volume or the pace of the snapshots.
-func (r *Replica) snapshotIsUrgent() bool {
-	s := &r.snapshots
-	return r.nearReserve() || r.nearLimit() || s.since > maxBacklog*r.cfg.Snapshots.growth(s.newest.Size)
+// hurryJobs makes the running jobs stop pausing for appends if the log is about to outgrow the volume,
+// or grows faster than paced snapshots can cover it.
+func (r *Replica) hurryJobs() {
+	s, lowOnSpace := &r.snapshots, r.nearReserve()
+	if s.making != nil && (lowOnSpace || r.nearLimit() || s.since > maxBacklog*r.cfg.Snapshots.growth(s.newest.Size)) {
+		s.making.hurry()
+	}
+	if lowOnSpace {
+		for _, c := range s.cleanings {
+			c.Hurry()
+		}
+	}
 }
 
 // cleanDue returns when to apply retention. It returns Never while nothing can be deleted, or while a
@@ -298,14 +305,13 @@ func (r *Replica) clean() {
 	if c == nil {
 		return
 	}
-	if r.nearReserve() {
-		c.Hurry()
-	}
+	s.cleanings = append(s.cleanings, c)
 	r.countSnapshots()
 	if r.log.Start() > 0 {
 		r.feed(raft.Cleaned{Earliest: r.dir.Checkpoints()[0].ID})
 	}
 	r.out.Jobs = append(r.out.Jobs, &Job{Name: "clean", run: c.Run, cancel: c.Hurry, done: func(err error) {
+		s.cleanings = slices.DeleteFunc(s.cleanings, func(other *storage.Cleaning) bool { return other == c })
 		if err != nil {
 			r.fail(fatalOf("clean the log", err))
 		}

@@ -56,6 +56,14 @@ func (d *Dir) BeginClean(o CleanOptions) *Cleaning {
 	return &Cleaning{d: d, checkpoints: gone}
 }
 
+// cleanBelow deletes the checkpoints that end before offset, and the obsolete segments. It does not
+// pause, because it runs on the goroutine that owns the Dir.
+func (d *Dir) cleanBelow(offset int64) error {
+	c := &Cleaning{d: d, checkpoints: d.checkpoints.below(offset)}
+	c.Hurry()
+	return c.Run()
+}
+
 // expire removes the checkpoints that are beyond retention from the list. It returns them, and the
 // offset from which the log must be kept.
 func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor int64) {

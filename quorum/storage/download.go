@@ -209,8 +209,7 @@ func (d *Dir) Install(w *Download, replaces bool) error {
 	if err := d.Log.startAt(id.Offset); err != nil {
 		return d.Log.fail(err)
 	}
-	gone := d.checkpoints.below(id.Offset)
-	return (&Cleaning{d: d, checkpoints: gone}).Run()
+	return d.cleanBelow(id.Offset)
 }
 
 // startAt replaces the log with an empty one that starts at offset.

@@ -107,7 +107,7 @@ func (d *Dir) shorten() error {
 	l.takeOut(i + 1)
 	l.dirty = l.active().base
 	l.mu.Unlock()
-	if err := (&Cleaning{d: d, checkpoints: d.checkpoints.below(start)}).Run(); err != nil {
+	if err := d.cleanBelow(start); err != nil {
 		return err
 	}
 	d.recovery.Freed = from

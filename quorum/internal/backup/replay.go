@@ -233,6 +233,7 @@ func (r *replayer) compactIfTight() error {
 		return fmt.Errorf("compact the log: %w", err)
 	}
 	if cleaning := r.dir.BeginClean(storage.CleanOptions{HighWatermark: end, MaxBytes: 1}); cleaning != nil {
+		cleaning.Hurry() // a restore has no appends to protect
 		return cleaning.Run()
 	}
 	return nil

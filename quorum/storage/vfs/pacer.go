@@ -13,7 +13,7 @@ type Pacer struct {
 }
 
 const (
-	// pauseFactor is how much longer a pause is than the step before it. The work thus takes a quarter of
+	// pauseFactor is how much longer a pause is than the step before it. The work thus takes about a quarter of
 	// the time.
 	pauseFactor = 3
 	// maxPause limits a pause, so that a stalled process does not delay the work further, and so that Hurry
