@@ -115,7 +115,9 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	defer cancel()
 	results := make(chan result)
 	errs, hopeless := make([]error, len(bootstrap)), make([]bool, len(bootstrap))
-	running, turn, next := 0, 0, time.After(0)
+	now := make(chan time.Time)
+	close(now) // always ready
+	running, turn, next := 0, 0, (<-chan time.Time)(now)
 	defer func() {
 		for cancel(); running > 0; running-- {
 			<-results
@@ -143,7 +145,7 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 				errs[r.server], hopeless[r.server] = r.err, !r.soon
 			}
 			if done != nil && turn < len(bootstrap) {
-				next = time.After(0)
+				next = now
 			} else if done != nil {
 				next = time.After(retryAfter)
 			}

@@ -145,7 +145,7 @@ func (p *process) release(t *ownedLoop) {
 	// it after every event.
 	if t.due < t.timerAt {
 		t.timerAt = t.due
-		t.timer.Reset(time.Duration(t.due - t.since))
+		t.timer.Reset(max(time.Duration(t.due-t.since), time.Nanosecond)) // never due at once: see memnet.wakeAfter
 	}
 	over, _ := t.Ended()
 	p.idle <- t
