@@ -71,6 +71,8 @@ func (c *counts) add(o counts) {
 	c.committed += o.committed
 	c.acked += o.acked
 	c.reads += o.reads
+	c.updated += o.updated
+	c.conflicts += o.conflicts
 	c.operations += o.operations
 	c.unknown += o.unknown
 	c.commitAfter = max(c.commitAfter, o.commitAfter)
