@@ -125,14 +125,16 @@ test-unit: ## Run all tests but the operator's envtest suite and the real-time t
 	go test -C hack/bench -vet=off -shuffle=on .
 
 .PHONY: test-long
-test-long: ## Run the randomized tests of storage and elections with more seeds than make test
+test-long: ## Run the operator's long specs, and the tests of storage and elections with more seeds
+	@$(MAKE) --no-print-directory test-envtest LABELS=long
 	$(GO_TEST) ./quorum/storage -run '^(TestPowerCutAtEveryCall|TestCompactedTopicEqualsTheModel)$$' -seeds=25 -histories=1000
 	$(GO_TEST) ./quorum/raft -run '^TestElectionsEnd$$' -election.seeds=10000
 
 PROCS ?= 5
+LABELS ?= $(if $(FOCUS),,!long)
 .PHONY: test-envtest
-test-envtest: ## Run the operator's suite in PROCS=5 processes; FOCUS=regexp selects specs
-	$(WITH_ENVTEST) GOGC=400 go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
+test-envtest: ## Run the operator's suite in PROCS=5 processes; LABELS= adds the long specs, FOCUS=regexp selects specs
+	$(WITH_ENVTEST) GOGC=400 go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
 
 .PHONY: test-realtime
 test-realtime: ## Run the few tests that measure real time, one package at a time

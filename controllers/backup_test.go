@@ -59,7 +59,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Expect(expectBackedUp(ctx, again, status.BackupCurrent).Status.Backup.History).To(HavePrefix(live.Status.ClusterID))
 	}, SpecTimeout(4*time.Minute))
 
-	It("restarts no member, and clones a quorum with TLS to a time before a bad write", func(ctx SpecContext) {
+	It("restarts no member, and clones a quorum with TLS to a time before a bad write", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).mode(v1alpha1.ModeTLS).create(ctx)

@@ -69,7 +69,7 @@ var _ = Describe("An object with a conflicting name", func() {
 })
 
 var _ = Describe("A paused quorum", func() {
-	It("gets no writes except its status, and is updated once when it is resumed", func(ctx SpecContext) {
+	It("gets no writes except its status, and is updated once when it is resumed", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)

@@ -155,7 +155,7 @@ var _ = Describe("A disrupted quorum", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("reports full disks, and resumes when a majority has free space (ST-02)", func(ctx SpecContext) {
+	It("reports full disks, and resumes when a majority has free space (ST-02)", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -199,7 +199,7 @@ var _ = Describe("A disrupted quorum", func() {
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 	}, SpecTimeout(2*time.Minute))
 
-	It("reports that a majority of its disks is lost, and leaves the survivor alone (ST-23)", func(ctx SpecContext) {
+	It("reports that a majority of its disks is lost, and leaves the survivor alone (ST-23)", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -244,7 +244,7 @@ var _ = Describe("A disrupted quorum", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("delays a rolling update while a voter is down, and says why", func(ctx SpecContext) {
+	It("delays a rolling update while a voter is down, and says why", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)

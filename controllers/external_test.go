@@ -75,7 +75,7 @@ var _ = Describe("Clients outside the cluster", func() {
 		Expect(externalServices(ctx, ns)).To(BeEmpty())
 	})
 
-	It("get a route for each member, and the status shows the Gateway's rejections", func(ctx SpecContext) {
+	It("get a route for each member, and the status shows the Gateway's rejections", long, func(ctx SpecContext) {
 		install := func(kind, version string) {
 			var crd apiextensionsv1.CustomResourceDefinition
 			Expect(yaml.Unmarshal(fmt.Appendf(nil, routeCRD, strings.ToLower(kind), kind, version), &crd)).To(Succeed())

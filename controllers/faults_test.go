@@ -169,7 +169,7 @@ func faultRuns() int {
 	return 1
 }
 
-var _ = Describe("A fault at every API call of a bootstrap and a rolling update", Label("faults"), slow, func() {
+var _ = Describe("A fault at every API call of a bootstrap and a rolling update", long, Label("faults"), slow, func() {
 	story := func(ctx context.Context, f *faultyAPI) {
 		GinkgoHelper()
 		ns := newNamespace(ctx)
@@ -205,7 +205,7 @@ var _ = Describe("A fault at every API call of a bootstrap and a rolling update"
 	}
 })
 
-var _ = It("A fault at every API call of growing volumes leads to the same end", Label("faults"), func(ctx SpecContext) {
+var _ = It("A fault at every API call of growing volumes leads to the same end", long, Label("faults"), func(ctx SpecContext) {
 	ns := newNamespace(ctx)
 	class := &storagev1.StorageClass{ObjectMeta: metav1.ObjectMeta{Name: ns}, Provisioner: "example.com/none", AllowVolumeExpansion: new(true)}
 	Expect(c.Create(ctx, class)).To(Succeed())

@@ -35,7 +35,7 @@ var _ = It("A quorum hibernates without a warning, and resumes with all its reco
 	Expect(eventsOf(ctx, mq, "QuorumLost")).To(BeEmpty())
 }, SpecTimeout(4*time.Minute))
 
-var _ = It("Another StorageClass gives an event, and with storage.migrate all members move to it", func(ctx SpecContext) {
+var _ = It("Another StorageClass gives an event, and with storage.migrate all members move to it", long, func(ctx SpecContext) {
 	ns := newNamespace(ctx)
 	startOperator(ctx, ns)
 	mq := testQuorum(ns, "q").voters(1).observers(1).create(ctx)

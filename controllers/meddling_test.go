@@ -60,7 +60,7 @@ func expectClaimsRelabelled(rules *oracle, claims ...client.Object) {
 var _ = Describe("A manual change", func() {
 	const off = `{"kraft-operator.io/quorum":null}`
 
-	It("of labels is reverted, and nothing is replaced", func(ctx SpecContext) {
+	It("of labels is reverted, and nothing is replaced", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1).observers(1)

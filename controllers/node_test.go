@@ -15,7 +15,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = It("A voter whose node is lost with its local disk gets a new disk after five minutes, and votes again", func(ctx SpecContext) {
+var _ = It("A voter whose node is lost with its local disk gets a new disk after five minutes, and votes again", long, func(ctx SpecContext) {
 	ns := newNamespace(ctx)
 	operatorTime := &clock{}
 	op := startOperator(ctx, ns, withClock(operatorTime))

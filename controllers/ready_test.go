@@ -178,7 +178,7 @@ func expectObserved(ctx context.Context, mq *v1alpha1.MetadataQuorum) *v1alpha1.
 
 var _ = Describe("Ready", func() {
 	// A paused operator applies nothing, so Ready must turn false for each change that needs any work.
-	It("is false for a change of any field until that is applied", func(ctx SpecContext) {
+	It("is false for a change of any field until that is applied", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		first := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1).observers(2).mode(v1alpha1.ModeMixed)

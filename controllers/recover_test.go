@@ -57,7 +57,7 @@ var _ = Describe("A quorum that lost most of its disks", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(5*time.Minute))
 
-	It("continues from an observer's disk if no other is left", func(ctx SpecContext) {
+	It("continues from an observer's disk if no other is left", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(1).observers(1).create(ctx)

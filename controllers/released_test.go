@@ -119,7 +119,7 @@ func startReleasedOperator(ctx context.Context, ns, commit string) (stop func())
 }
 
 var _ = Describe("The released operator", func() {
-	It("manages and updates a quorum that had five voters and lost a disk, after a downgrade", func(ctx SpecContext) {
+	It("manages and updates a quorum that had five voters and lost a disk, after a downgrade", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
@@ -191,7 +191,7 @@ var _ = Describe("A quorum of a released operator", func() {
 })
 
 var _ = Describe("A quorum that the operator of 0.2.0 created", func() {
-	It("keeps its Pods and credentials when the operator is upgraded and downgraded", func(ctx SpecContext) {
+	It("keeps its Pods and credentials when the operator is upgraded and downgraded", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		stop := startReleasedOperator(ctx, ns, release020)
 		b := testQuorum(ns, "q").observers(1).mode(v1alpha1.ModeTLS)

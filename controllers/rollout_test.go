@@ -128,7 +128,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("also needs only one election with five voters", func(ctx SpecContext) {
+	It("also needs only one election with five voters", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").voters(5).create(ctx)
@@ -153,7 +153,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("restarts every member once when restartedAt asks for it", func(ctx SpecContext) {
+	It("restarts every member once when restartedAt asks for it", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").observers(1).create(ctx)
@@ -193,7 +193,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
-	It("is finished by another operator if the first is killed, even without the status", func(ctx SpecContext) {
+	It("is finished by another operator if the first is killed, even without the status", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		rules := newOracle()
 		first := startOperator(ctx, ns, withOracle(rules))
@@ -219,7 +219,7 @@ var _ = Describe("A rolling upgrade", func() {
 		expectSteadyState(ctx, second, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("works the same with two operators at once", func(ctx SpecContext) {
+	It("works the same with two operators at once", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		rules := newOracle()
 		first := startOperator(ctx, ns, withOracle(rules))

@@ -38,7 +38,7 @@ import (
 
 // Faults that take minutes or years are tested in package access.
 var _ = Describe("A quorum with certificates", Label("security"), func() {
-	It("renews its certificates and CA under load, and leaks no secrets", func(ctx SpecContext) {
+	It("renews its certificates and CA under load, and leaks no secrets", long, func(ctx SpecContext) {
 		ns, wrong, said := newNamespace(ctx), &clock{}, gbytes.NewBuffer()
 		GinkgoWriter.TeeTo(said)
 		DeferCleanup(GinkgoWriter.ClearTeeWriters)
@@ -124,7 +124,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		}
 	}, SpecTimeout(5*time.Minute))
 
-	It("is recovered, gets more voters, and is deleted and applied again", func(ctx SpecContext) {
+	It("is recovered, gets more voters, and is deleted and applied again", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		startOperator(ctx, ns)
 		b := testQuorum(ns, "q").voters(1).observers(1).mode(v1alpha1.ModeTLS)

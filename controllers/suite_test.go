@@ -44,6 +44,10 @@ var (
 
 const defaultTimeout = 30 * time.Second
 
+// long marks the specs that make test leaves to make test-long. They take long, repeat a scenario with
+// faults or variations, or combine several features.
+var long = Label("long")
+
 // slow marks specs that start first, so that the other processes do not wait for them at the end.
 const slow = SpecPriority(1)
 

@@ -121,7 +121,7 @@ var _ = Describe("Tools that delete and restore", func() {
 		writes.expectAllKept(ctx, again)
 	}, SpecTimeout(2*time.Minute))
 
-	It("may restore a quorum's PVCs from a backup, and it has its data back once a user accepts them", func(ctx SpecContext) {
+	It("may restore a quorum's PVCs from a backup, and it has its data back once a user accepts them", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q").observers(1)

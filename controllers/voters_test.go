@@ -129,7 +129,7 @@ var _ = Describe("The voters", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(6*time.Minute))
 
-	It("are scaled down and up again with storage.whenScaled: Delete", func(ctx SpecContext) {
+	It("are scaled down and up again with storage.whenScaled: Delete", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		b := testQuorum(ns, "q")
@@ -193,7 +193,7 @@ var _ = Describe("A voter's disk", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(3*time.Minute))
 
-	It("is replaced only once while two voters join, with two operators that lose responses", func(ctx SpecContext) {
+	It("is replaced only once while two voters join, with two operators that lose responses", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		first := func(_ int, first bool) bool { return first }
 		startFaultyOperator(ctx, ns, &faultyAPI{kind: callLost, pick: first})
@@ -210,7 +210,7 @@ var _ = Describe("A voter's disk", func() {
 		writes.expectAllKept(ctx, mq)
 	}, SpecTimeout(4*time.Minute))
 
-	It("is deleted with its PVC and Pod, and two of five are replaced ten minutes apart", func(ctx SpecContext) {
+	It("is deleted with its PVC and Pod, and two of five are replaced ten minutes apart", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		time10 := &clock{}
 		startOperator(ctx, ns, withClock(time10))
@@ -261,7 +261,7 @@ var _ = Describe("A voter's disk", func() {
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(4*time.Minute))
 
-	It("is exchanged and a new image is rolled out when both are requested at once", func(ctx SpecContext) {
+	It("is exchanged and a new image is rolled out when both are requested at once", long, func(ctx SpecContext) {
 		ns := newNamespace(ctx)
 		op := startOperator(ctx, ns)
 		mq := testQuorum(ns, "q").create(ctx)
