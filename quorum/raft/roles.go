@@ -113,11 +113,10 @@ func (n *Node) observe(epoch Epoch, leader NodeID, endpoints []Endpoint) bool {
 	return true
 }
 
-// onNamedLeader handles a peer that names this replica as the leader of an epoch that it does not
-// lead. If that is the current epoch, the peer is wrong. If it is a later one, this replica may have
-// led it before its disk was rolled back, so it resigns like any restarted leader. It reports no
-// rollback yet, because the peer may mean another disk with the same node id; detectOwnRollback finds
-// out from the log.
+// onNamedLeader handles a message that names this replica as the leader of an epoch, although it is not
+// leading. For the current epoch, the peer must mean another process with the same node id. For a later
+// epoch, there are two explanations: that, or this replica did lead and its disk was then restored from
+// an older copy. Resigning is safe in both cases. detectOwnRollback later tells them apart by the log.
 func (n *Node) onNamedLeader(epoch Epoch) bool {
 	if epoch == n.state.Epoch {
 		n.foreignLeader = fmt.Sprintf("a peer names node %d as leader of epoch %d, but this node %d is not: another process uses its id", n.cfg.Self.ID, epoch, n.cfg.Self.ID)

@@ -43,8 +43,8 @@ func (a *admin) careful() bool {
 	return true
 }
 
-// next chooses the change that the method careful sends. It removes a voter that has lost its disk, or
-// else adds a voter if there are too few. Otherwise it adds or removes one at random, and may remove
+// next chooses a change of the voter set. It first removes voters that have lost their disks, and then
+// adds voters until there are as many as planned. After that it adds or removes one at random, possibly
 // the leader.
 func (a *admin) next(leader *member) raft.Request {
 	set := a.w.votersOf(leader)
