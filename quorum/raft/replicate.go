@@ -395,6 +395,9 @@ func (n *Node) advance() {
 		return
 	}
 	n.raiseHighWatermark(to)
+	if l.checkQuorum != Never { // the first commit ends the extra time for slow disks
+		l.checkQuorum = min(l.checkQuorum, n.now.Add(l.window(n)))
+	}
 	l.overtaken = n.now
 	n.changeCommitted()
 	l.serveParked(n)

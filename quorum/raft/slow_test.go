@@ -208,3 +208,18 @@ func TestTimersRestartAfterASlowPersist(t *testing.T) {
 		t.Errorf("%s, its fetch timer ends in %v, want a whole fetch timeout", n.role, time.Duration(n.election-n.now))
 	}
 }
+
+// A new leader with a slow disk gives its followers extra time to store the election. Once they have
+// fetched, it must notice a partition as fast as any other leader.
+func TestCheckQuorumWindowIsNormalAfterTheFirstCommit(t *testing.T) {
+	m, n := nodeOf(t, ElectionState{7, None, NoReplica}, 5, 6, 6)
+	win(n)
+	m.take()
+	n.persistTook = 10 * time.Second
+	n.leader.resetCheckQuorum(n)
+	do(m, m.flushed())
+	fetch(m, 2, 2, n.log.end)
+	if left := time.Duration(n.leader.checkQuorum - n.now); n.highWatermark != n.log.end || left != n.cfg.checkQuorumWindow() {
+		t.Errorf("the high watermark is %d of %d, and the leader waits %v for a majority, want %v", n.highWatermark, n.log.end, left, n.cfg.checkQuorumWindow())
+	}
+}
