@@ -4,6 +4,7 @@ import (
 	"context"
 	"crypto/tls"
 	"net"
+	"runtime"
 	"strconv"
 	"sync"
 	"time"
@@ -37,27 +38,46 @@ type QuorumAdmin interface {
 }
 
 const (
-	// statusTimeout limits one status request, so that a slow member does not delay the others' responses.
+	// statusTimeout limits one status request, so that a slow member does not delay the others' responses. It
+	// grows while the operator is short of CPU: see withStatusTimeout.
 	statusTimeout = time.Second
-	// handOffTimeout limits a request to start a handoff or to change the voters. The result of a handoff is
-	// polled later.
-	handOffTimeout = 5 * time.Second
+	// requestTimeout limits every request. A request for a handoff only starts it, and the result is polled later.
+	requestTimeout = 5 * time.Second
 )
 
 // admin sends requests to the members' HEALTH and ADMIN listeners.
-type admin struct{ look, handOff *quorum.Client }
+type admin struct{ client *quorum.Client }
 
 // NewAdmin returns a QuorumAdmin that dials with the given function, or with the default dialer if it
 // is nil.
 func NewAdmin(dial quorum.DialFunc) QuorumAdmin {
-	return admin{
-		look:    &quorum.Client{Dial: dial, Timeout: statusTimeout},
-		handOff: &quorum.Client{Dial: dial, Timeout: handOffTimeout},
-	}
+	return admin{&quorum.Client{Dial: dial, Timeout: requestTimeout}}
+}
+
+// withStatusTimeout returns a context that ends after statusTimeout, plus the time that ten calls of yield take.
+// With runtime.Gosched, that is how long a goroutine waits ten times for the CPU, which is more often than a
+// request does. An operator that is short of CPU thus does not mistake its own delays for a silent member.
+func withStatusTimeout(ctx context.Context, yield func()) (context.Context, context.CancelFunc) {
+	const steps = 10
+	ctx, cancel := context.WithCancel(ctx)
+	go func() {
+		defer cancel()
+		for range steps {
+			select {
+			case <-ctx.Done():
+				return
+			case <-time.After(statusTimeout / steps): //nolint:forbidigo // its test runs in virtual time
+				yield()
+			}
+		}
+	}()
+	return ctx, cancel
 }
 
 func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
-	answers, look := make([]*status.Member, len(targets)), limitResponses(a.look)
+	ctx, cancel := withStatusTimeout(ctx, runtime.Gosched)
+	defer cancel()
+	answers, look := make([]*status.Member, len(targets)), limitResponses(a.client)
 	var wg sync.WaitGroup
 	for i, t := range targets {
 		address := t.address(resources.HealthPort)
@@ -74,15 +94,17 @@ func (a admin) Look(ctx context.Context, targets []Target) []*status.Member {
 // HandOff does not follow redirects. A leader that has just resigned would redirect to its successor,
 // which must not hand off again.
 func (a admin) HandOff(ctx context.Context, leader Target, request status.HandoffRequest) (*status.HandoffAccepted, error) {
-	return leader.client(limitResponses(a.handOff)).Handoff(ctx, leader.address(resources.AdminPort), request, true)
+	return leader.client(limitResponses(a.client)).Handoff(ctx, leader.address(resources.AdminPort), request, true)
 }
 
 func (a admin) ChangeVoters(ctx context.Context, leader Target, request status.VotersRequest) error {
-	return leader.client(limitResponses(a.handOff)).ChangeVoters(ctx, leader.address(resources.AdminPort), request)
+	return leader.client(limitResponses(a.client)).ChangeVoters(ctx, leader.address(resources.AdminPort), request)
 }
 
 func (a admin) Backup(ctx context.Context, pod Target) *status.Backup {
-	state, _ := limitResponses(a.look).BackupStatus(ctx, pod.address(resources.HealthPort))
+	ctx, cancel := withStatusTimeout(ctx, runtime.Gosched)
+	defer cancel()
+	state, _ := limitResponses(a.client).BackupStatus(ctx, pod.address(resources.HealthPort))
 	return state
 }
 

@@ -561,6 +561,7 @@ var errNotPolled = errors.New("the members have not been polled yet")
 // ignores a response with another cluster or node ID, which comes from a process that has reused the
 // Pod's IP.
 func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) error {
+	due := r.now().Add(statusTimeout)
 	switch {
 	case s.obs.Identity == nil:
 		s.targets, s.responsesCurrent = nil, true
@@ -581,6 +582,9 @@ func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) 
 	s.obs.Now = r.now()
 	s.answers = answers
 	s.obs.View = viewOf(answers, s.obs.Now)
+	if v := s.obs.View; v != nil && v.At.After(due) {
+		v.At = due // a longer wait for a silent member has aged the other members' responses
+	}
 	s.obs.Survivors = survivorsOf(answers)
 	s.obs.Restored = restoredFact(answers)
 	s.handoff = newestHandoff(answers)

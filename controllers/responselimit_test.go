@@ -26,7 +26,7 @@ func TestHostileStatusResponsesAreDropped(t *testing.T) {
 		"a leader's with 128 observers": {`{"observers":[` + strings.Repeat(observer, 128) + `{}]}`, 1, 1},
 	} {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, c.body) }))
-		a := admin{look: &quorum.Client{Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
+		a := admin{client: &quorum.Client{Dial: func(ctx context.Context, network, _ string) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, network, server.Listener.Addr().String())
 		}}}
 		targets := make([]Target, c.members)
