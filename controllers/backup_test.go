@@ -37,7 +37,6 @@ var _ = Describe("A backup", Label("backup"), func() {
 		By("deleting the resource and its PVCs while a client appends")
 		writes := startAppender(ctx, mq)
 		Eventually(writes.count).WithContext(ctx).Should(BeNumerically(">", 50))
-		beforeDeletion := writes.count()
 		Expect(c.Delete(ctx, mq)).To(Succeed())
 		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
 		Eventually(func(g Gomega) {
@@ -55,10 +54,8 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Expect(eventsOf(ctx, again, "Restored")).To(HaveLen(1))
 		appendOne(ctx, again, "after")
 		read := readAll(ctx, again, "after")
-		// While the members stop, a new leader may acknowledge appends and exit before the backup has found it.
-		restored := min(len(read)-1, len(writes.acked))
-		Expect(restored).To(BeNumerically(">=", beforeDeletion), "records from before the deletion are missing")
-		Expect(read[:restored]).To(Equal(writes.acked[:restored]))
+		Expect(len(read)).To(BeNumerically(">", len(writes.acked)), "acknowledged records are missing")
+		Expect(read[:len(writes.acked)]).To(Equal(writes.acked))
 		Expect(expectBackedUp(ctx, again, status.BackupCurrent).Status.Backup.History).To(HavePrefix(live.Status.ClusterID))
 	}, SpecTimeout(4*time.Minute))
 
