@@ -219,7 +219,7 @@ bench-growth: ## Measure the cost of readers, and of 1, 10 and 100 times the key
 MEGABYTES ?= 10,1000
 .PHONY: bench-backup
 bench-backup: ## Measure the speed and memory of backup and restore at MEGABYTES=10,1000, and a backup's effect on appends
-	go test -tags=interop ./quorum/internal/backup -run '^$$' -bench . -benchtime=10s -timeout=0 -megabytes=$(MEGABYTES)
+	go test -tags=interop ./quorum/cli/internal/backup -run '^$$' -bench . -benchtime=10s -timeout=0 -megabytes=$(MEGABYTES)
 
 QUORUMS ?= 500
 .PHONY: bench-operator

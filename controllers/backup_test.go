@@ -20,7 +20,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-// The faults of the store and of the backup itself are tested in quorum/internal/backup.
+// The faults of the store and of the backup itself are tested in quorum/cli/internal/backup.
 var _ = Describe("A backup", Label("backup"), func() {
 	It("brings a quorum back from the same manifest after everything was deleted under load", func(ctx SpecContext) {
 		ns := newNamespace(ctx)

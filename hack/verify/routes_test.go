@@ -12,13 +12,13 @@ import (
 
 // TestRoutesAreDocumented reads the source, since a ServeMux does not list its routes.
 func TestRoutesAreDocumented(t *testing.T) {
-	source, err := os.ReadFile(filepath.Join(root, "quorum/internal/admin/http.go"))
+	source, err := os.ReadFile(filepath.Join(root, "quorum/server/internal/admin/http.go"))
 	if err != nil {
 		t.Fatal(err)
 	}
 	routes := regexp.MustCompile(`(\w+)\.Handle(?:Func)?\(([^,]+),`).FindAllStringSubmatch(string(source), -1)
 	if len(routes) < 12 {
-		t.Fatalf("found %d routes in quorum/internal/admin/http.go, want at least 12", len(routes))
+		t.Fatalf("found %d routes in quorum/server/internal/admin/http.go, want at least 12", len(routes))
 	}
 	spell := strings.NewReplacer(
 		`"`, "", "+", "", "{$}", "",

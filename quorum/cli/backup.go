@@ -13,7 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"

@@ -11,7 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
 )
 
 // backupListing is what `quorum backup list -o json` prints.

@@ -11,8 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 )
 
 const locationHelp = `URL is a directory that exists, or s3://BUCKET/PREFIX. S3 credentials come from --credentials-dir or from the usual AWS_

@@ -7,12 +7,12 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-const archive = "../internal/backup/testdata/format-1"
+const archive = "internal/backup/testdata/format-1"
 
 // memberFile writes the properties of a member with an empty directory.
 func memberFile(t *testing.T, lines ...string) (file, dir string) {

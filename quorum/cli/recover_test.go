@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )

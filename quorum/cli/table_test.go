@@ -11,7 +11,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
 // shell runs commands against a quorum in virtual time, with its address in the environment.

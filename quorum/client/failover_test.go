@@ -9,7 +9,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
 // TestClientsFollowASilentLeaderWithinASecond: the leader's packets are dropped, so no connection is closed. Each kind of call

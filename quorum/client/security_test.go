@@ -6,7 +6,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 )
 
 // A client that sets only a user still uses TLS. The member in this test does not support TLS.

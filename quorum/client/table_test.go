@@ -18,8 +18,8 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
 // withQuorum runs a test against real members, in virtual time.

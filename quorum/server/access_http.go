@@ -11,7 +11,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )

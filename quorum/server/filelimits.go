@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/admin"
 )
 
 // connectionsForFiles returns a listener's share of the open-file limit. A quarter of the limit is

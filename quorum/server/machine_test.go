@@ -12,8 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )

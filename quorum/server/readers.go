@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/readers"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/readers"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 

@@ -6,9 +6,9 @@ import (
 	"net"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"

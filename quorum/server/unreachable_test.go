@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 )
 
 // PR-25: the leader hangs without closing its connections, and a new process takes its name at another

@@ -1,8 +1,8 @@
 package server
 
 import (
-	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/published"
 )
 
 type view = published.View

@@ -52,7 +52,7 @@ var wholeBugs = []planted{
 	},
 	{
 		name: "a replica that is cut off keeps its readers", within: 10, finds: []string{"the reader is stuck", "answers a consumer"},
-		edits: []edit{{"internal/published/view.go", "	return v.Role != raft.Leader && (", "	return !BUG && v.Role != raft.Leader && ("}},
+		edits: []edit{{"server/internal/published/view.go", "	return v.Role != raft.Leader && (", "	return !BUG && v.Role != raft.Leader && ("}},
 	},
 }
 

@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )

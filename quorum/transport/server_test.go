@@ -14,7 +14,7 @@ import (
 
 	"go.uber.org/goleak"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memnet"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

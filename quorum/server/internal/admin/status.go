@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )

@@ -13,8 +13,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"

@@ -20,7 +20,7 @@ import (
 	"github.com/minio/minio-go/v7"
 	"github.com/minio/minio-go/v7/pkg/credentials"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 )
 
 // The bucket and the users that the server has.

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"testing"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testweed"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testweed"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 

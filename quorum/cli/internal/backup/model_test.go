@@ -10,7 +10,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 )
 
 var seeds = flag.Int("seeds", 3, "how many random histories TestEveryMarkRestoresTheModel runs")

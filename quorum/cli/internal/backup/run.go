@@ -12,7 +12,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"

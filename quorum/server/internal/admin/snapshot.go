@@ -4,7 +4,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 

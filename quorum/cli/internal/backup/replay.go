@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/state"

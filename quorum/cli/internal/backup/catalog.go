@@ -12,7 +12,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 

@@ -22,8 +22,8 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testweed"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testweed"
 )
 
 var megabytes = flag.String("megabytes", "10,1000", "sizes of the data for BenchmarkBackupAndRestore, such as 10,5000")
@@ -37,7 +37,7 @@ type machine struct {
 
 func newMachine(t testing.TB) *machine {
 	m := &machine{TB: t, program: filepath.Join(t.TempDir(), "quorum"), env: []string{"HOME=" + t.TempDir()}}
-	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", m.program, "../..").CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(t.Context(), "go", "build", "-o", m.program, "../../..").CombinedOutput(); err != nil {
 		t.Fatalf("%v: %s", err, out)
 	}
 	return m

@@ -6,8 +6,8 @@ import (
 	"testing"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/published"
 )
 
 // clockOnly is a Member whose last view was published at time 0.

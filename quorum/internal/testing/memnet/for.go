@@ -8,7 +8,7 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 )
 
 // Net is either an in-memory Network or the machine's real network.

@@ -11,8 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/kraft-operator/kraft-operator/quorum/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/published"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )

@@ -19,10 +19,10 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/group"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/backup/store"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
