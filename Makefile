@@ -134,7 +134,7 @@ PROCS ?= 5
 LABELS ?= $(if $(FOCUS),,!long)
 .PHONY: test-envtest
 test-envtest: ## Run the operator's suite in PROCS=5 processes; LABELS= adds the long specs, FOCUS=regexp selects specs
-	$(WITH_ENVTEST) GOGC=400 go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers -- -test.run='^TestControllers$$'
+	$(WITH_ENVTEST) GOGC=400 go tool ginkgo --tags=$(TEST_TAGS) --procs=$(PROCS) --randomize-all --timeout=20m --label-filter='$(LABELS)' $(if $(FOCUS),--focus='$(FOCUS)') ./controllers/envtest -- -test.run='^TestControllers$$'
 
 .PHONY: test-realtime
 test-realtime: ## Run the few tests that measure real time, one package at a time

@@ -1,4 +1,4 @@
-package controllers_test
+package envtest_test
 
 import (
 	"context"
@@ -96,7 +96,7 @@ func startReleasedOperator(ctx context.Context, ns, commit string) (stop func())
 	GinkgoHelper()
 	dir := GinkgoT().TempDir()
 	archive, program, kubeConfig := filepath.Join(dir, "source.tar"), filepath.Join(dir, "manager"), filepath.Join(dir, "kubeconfig")
-	if out, err := exec.CommandContext(ctx, "git", "-C", "..", "archive", "--output", archive, commit).CombinedOutput(); err != nil {
+	if out, err := exec.CommandContext(ctx, "git", "-C", "../..", "archive", "--output", archive, commit).CombinedOutput(); err != nil {
 		Skip("the history has no commit " + commit + ": " + string(out))
 	}
 	for _, words := range [][]string{{"tar", "-xf", archive}, {"go", "build", "-ldflags=-s -w", "-o", program, "."}} {

@@ -1,4 +1,4 @@
-package controllers_test
+package envtest_test
 
 import (
 	"fmt"
@@ -21,7 +21,7 @@ import (
 // Helm 4 and Flux both use the library kstatus to judge a resource.
 var _ = Describe("Helm's --wait and Argo CD's health check", func() {
 	It("wait for a quorum, and for a paused one only if it has pending changes", func(ctx SpecContext) {
-		program, err := exec.CommandContext(ctx, "../hack/tools/program", "helm").Output()
+		program, err := exec.CommandContext(ctx, "../../hack/tools/program", "helm").Output()
 		if err != nil && os.Getenv("CI") == "" {
 			Skip("there is no helm")
 		}
@@ -61,7 +61,7 @@ var _ = Describe("Helm's --wait and Argo CD's health check", func() {
 // argoHealth runs the health check in Argo CD's Lua interpreter, with only the base library.
 func argoHealth(mq *v1alpha1.MetadataQuorum) string {
 	GinkgoHelper()
-	file, err := os.ReadFile("../config/argocd/health.yaml")
+	file, err := os.ReadFile("../../config/argocd/health.yaml")
 	Expect(err).NotTo(HaveOccurred())
 	var patch struct{ Data map[string]string }
 	Expect(yaml.Unmarshal(file, &patch)).To(Succeed())

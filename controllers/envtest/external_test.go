@@ -1,4 +1,4 @@
-package controllers_test
+package envtest_test
 
 import (
 	"context"

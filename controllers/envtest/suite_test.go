@@ -1,4 +1,4 @@
-package controllers_test
+package envtest_test
 
 import (
 	"context"
@@ -68,7 +68,7 @@ func TestControllers(t *testing.T) {
 var _ = SynchronizedBeforeSuite(func() []byte {
 	logToGinkgo()
 	server := &envtest.Environment{
-		CRDDirectoryPaths:        []string{filepath.Join("..", "config", "crd", "bases")},
+		CRDDirectoryPaths:        []string{filepath.Join("..", "..", "config", "crd", "bases")},
 		ErrorIfCRDPathMissing:    true,
 		ControlPlaneStartTimeout: 3 * time.Minute, // the machine may be busy
 	}
@@ -116,7 +116,7 @@ func operatorToken(adminToken string) string { return adminToken + "-operator" }
 // grantOperator gives the operator the ClusterRole that it is installed with.
 func grantOperator(admin *rest.Config) {
 	GinkgoHelper()
-	file, err := os.ReadFile(filepath.Join("..", "config", "rbac", "role.yaml"))
+	file, err := os.ReadFile(filepath.Join("..", "..", "config", "rbac", "role.yaml"))
 	Expect(err).NotTo(HaveOccurred())
 	cl, err := client.New(admin, client.Options{})
 	Expect(err).NotTo(HaveOccurred())
