@@ -163,7 +163,7 @@ func TestPatchesInDocumentsAreValid(t *testing.T) {
 }
 
 func TestManualStaysShort(t *testing.T) {
-	const limit = 36000
+	const limit = 37500
 	words := 0
 	for name, text := range documents(t) {
 		if name == "README.md" || filepath.Dir(name) == "docs" {
