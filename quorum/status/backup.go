@@ -23,7 +23,18 @@ type Backup struct {
 	// VerifiedTime is when the backup last checked that the stored data can be restored. That check also sets
 	// OldestTime.
 	VerifiedTime time.Time `json:"verifiedTime,omitzero"`
+
+	// CommittedOffset is the highest high watermark that a leader has reported to the backup. The records from Offset
+	// up to it are committed, but not stored yet. It is 0 if unknown, and before 0.4.0.
+	CommittedOffset int64 `json:"committedOffset,omitempty"`
+	// EarlierHistory names a history in the same location that has records and the same owner, and from which this
+	// quorum was not restored. It usually means that the quorum was recreated empty after a disaster.
+	EarlierHistory string `json:"earlierHistory,omitempty"`
 }
+
+// NoCredentials starts the termination message of a backup or restore that found no S3 credentials. Workload identity
+// adds credentials only when a Pod is created, so a new Pod may succeed where a restart of the container does not.
+const NoCredentials = "NO_CREDENTIALS" //nolint:gosec // not a credential
 
 // The values of Backup.Reason.
 const (
