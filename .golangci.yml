@@ -82,6 +82,11 @@ linters:
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "identity deals only with names and requests"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/transport", desc: "transport uses identity, not the other way round"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "server uses identity, not the other way round"}
+        member-access:
+          files: ["**/quorum/server/internal/access/*.go", "!$test"]
+          deny:
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "access decides before a request reaches the replica"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server$", desc: "server uses access, not the other way round"}
         storage:
           files: ["**/quorum/storage/**/*.go", "**/quorum/storage/*.go", "!$test"]
           deny:

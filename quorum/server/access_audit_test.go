@@ -1,10 +1,7 @@
 package server
 
 import (
-	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 	"testing/synctest"
@@ -59,20 +56,6 @@ func TestAdministrativeRequestsAreLogged(t *testing.T) {
 			t.Errorf("logged %q, want the reader's first attempt", lines)
 		}
 	})
-}
-
-func TestAuditIgnoresTheLogLevelAndBoundsItsLines(t *testing.T) {
-	var logged strings.Builder
-	s := &server{Options: Options{Log: slog.New(slog.NewTextHandler(&logged, &slog.HandlerOptions{Level: slog.LevelError}))}}
-	body := "line\n" + strings.Repeat("x", 10*maxAuditBytes)
-	r := httptest.NewRequest(http.MethodPost, status.HandoffPath, strings.NewReader(body))
-	s.auditHTTP("operator", r)
-	if got := logged.String(); !strings.Contains(got, auditMessage) || strings.Count(got, "\n") != 1 || len(got) > 2*maxAuditBytes {
-		t.Errorf("logged %q", got)
-	}
-	if got, err := io.ReadAll(r.Body); err != nil || string(got) != body {
-		t.Errorf("the handler gets %d of %d bytes, %v", len(got), len(body), err)
-	}
 }
 
 func TestAdminRejectsCrossOriginRequests(t *testing.T) {

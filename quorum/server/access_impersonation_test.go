@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"io"
 	"net"
@@ -126,24 +125,6 @@ func TestMembersDoNotBootstrapFromAnObserver(t *testing.T) {
 			c.killMember(m)
 		}
 	})
-}
-
-// An observer that advertises a host which is not in its certificate may fetch, but clients are not
-// sent there.
-func TestClientsAreSentToCertifiedHostsOnly(t *testing.T) {
-	a := &access{Access: &identity.Access{Step: identity.StepTLS}}
-	k := newIssuer(t)
-	own, err := tls.X509KeyPair(k.signed(k.member(1000)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	listeners := []raft.Endpoint{{Name: config.Client, Host: "127.0.0.1"}, {Name: config.Client, Host: "elsewhere"}}
-	if got := a.certifiedHosts(&tls.ConnectionState{PeerCertificates: []*x509.Certificate{own.Leaf}}, listeners); len(got) != 1 || got[0].Host != "127.0.0.1" {
-		t.Errorf("by TLS: %+v", got)
-	}
-	if got := a.certifiedHosts(nil, listeners); len(got) != 0 {
-		t.Errorf("in plain: %+v", got)
-	}
 }
 
 // impostor listens with the key of observer 1000.

@@ -13,6 +13,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/access"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -33,16 +34,19 @@ func (s *server) handleClient(r *request) error {
 	case *wire.InitProducerIDRequest:
 		return s.initProducerID(r, body)
 	case *wire.SaslHandshakeRequest:
-		return s.saslHandshake(r, body)
+		r.reply(access.Handshake(r.conn, r.Version, body))
+		return nil
 	case *wire.SaslAuthenticateRequest:
-		return s.saslAuthenticate(r, body)
+		response, err := s.access.Authenticate(r.conn, body)
+		r.reply(response)
+		return err
 	case *wire.FindCoordinatorRequest:
 		r.reply(s.findCoordinator())
 		return nil
 	case group.Request:
 		return s.askGroup(r, body)
 	case *wire.MetadataRequest:
-		if body.Others && s.topicLog.allow(s.now()) { // log the reason, since a Metadata response cannot carry it
+		if body.Others && s.topicLog.Allow(s.now()) { // log the reason, since a Metadata response cannot carry it
 			s.Log.Warn("Refused to create another topic: a quorum has only one; create a second quorum instead", "topic", s.cfg.TopicName, "peer", r.conn.Remote.String())
 		}
 		r.reply(s.metadataFor(r))

@@ -115,7 +115,7 @@ func (l *Loop) reportConflict(r *request, v fencing.Verdict) {
 		l.logForeign(r.conn.Remote.String())
 		return
 	case fencing.CloneOfLeader:
-		v.Repeated = !l.cloneLog.allow(l.now())
+		v.Repeated = !l.cloneLog.Allow(l.now())
 	case fencing.SecondProcess, fencing.Alternating:
 		l.metrics.KeyConflicts.Add(1)
 	}
@@ -153,7 +153,7 @@ func (s *server) isForeign(peer *wire.Introduction, address string) bool {
 
 func (s *server) logForeign(address string) {
 	s.foreignUntil.Store(int64(s.now().Add(30 * time.Second)))
-	if s.foreignLog.allow(s.now()) {
+	if s.foreignLog.Allow(s.now()) {
 		s.Log.Error("Refused a member of another quorum that has this cluster id: check its bootstrap servers and initial controllers, "+
 			"and give each quorum its own id. If it is a voter of this quorum, it has lost committed records: keep this disk", "peer", address)
 	}

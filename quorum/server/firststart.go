@@ -34,7 +34,7 @@ func (p *process) firstStart(ctx context.Context, listener net.Listener) error {
 		ClientID: fmt.Sprintf("quorum-%d", p.cfg.NodeID), KRaft: &kraftVersions,
 		Self: &wire.Introduction{ClusterID: p.cfg.ClusterID, Key: raft.ReplicaKey{ID: p.cfg.NodeID}, Port: p.port},
 	}
-	defer answerAsNew(codec, listener, p.secure(p.cfg.ControllerListener))()
+	defer answerAsNew(codec, listener, p.access.SecureListener(p.cfg.ControllerListener))()
 	sleep, told := sleeper(ctx, p.Kill), ""
 	for epoch := raft.Epoch(0); ctx.Err() == nil; sleep(firstStartEvery) {
 		select {

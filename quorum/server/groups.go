@@ -8,6 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/group"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/access"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
@@ -54,24 +55,24 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 	default: // other requests identify their sender by its group member ID
 	}
 	if group.Oversized(asked) {
-		if s.groupLog.allow(s.now()) {
+		if s.groupLog.Allow(s.now()) {
 			s.Log.Warn("Refused a member of a consumer group: its names, subscription or assignment exceed 4 KiB, so subscribe to the one topic alone", "peer", r.conn.Remote.String())
 		}
 		r.reply(group.RefuseTooLarge(asked))
 		return nil
 	}
-	from := sessionOf(r.conn).principal
+	from := access.PrincipalOf(r.conn)
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, replica.Group{ID: r.id, Request: asked}, func(done group.Response) {
 			if listed, ok := done.(group.Listed); ok && listed.Error == group.NotCoordinator {
 				done = s.listElsewhere()
 			}
 			s.reportGroupLimit(r, group.ErrorOf(done))
-			if beat, ok := done.(group.ConsumerBeat); ok && beat.Error == group.GroupIDNotFound && s.groupLog.allow(s.now()) {
+			if beat, ok := done.(group.ConsumerBeat); ok && beat.Error == group.GroupIDNotFound && s.groupLog.Allow(s.now()) {
 				// Log the reason here, because librdkafka does not show the response's message.
 				s.Log.Warn("Refused a consumer with group.protocol=consumer", "peer", r.conn.Remote.String(), "reason", beat.Message)
 			}
-			r.reply(from.visibleGroups(done))
+			r.reply(from.VisibleGroups(done))
 		})
 	})
 }
@@ -83,7 +84,7 @@ func (s *server) reportGroupLimit(r *request, code raft.ErrorCode) {
 		return
 	}
 	s.metrics.RefusedGroups.Add(1)
-	if s.groupLog.allow(s.now()) {
+	if s.groupLog.Allow(s.now()) {
 		s.Log.Warn("Refused a consumer group request at a limit: delete unused groups, or read without a group",
 			"peer", r.conn.Remote.String(), "reason", group.Limits)
 	}
@@ -95,9 +96,9 @@ const groupUsageWarning = 0.8
 // logGroupUsage warns before the limits on groups are reached, and when groups are evicted because of them.
 func (l *Loop) logGroupUsage(before, after replica.GroupStatus) {
 	switch {
-	case after.Evicted > before.Evicted && l.groupUsageLog.allow(l.now()):
+	case after.Evicted > before.Evicted && l.groupUsageLog.Allow(l.now()):
 		l.Log.Warn("Deleted idle consumer groups with generated ids to admit new ones", "reason", group.Limits)
-	case after.Usage >= groupUsageWarning && before.Usage < groupUsageWarning && l.groupUsageLog.allow(l.now()):
+	case after.Usage >= groupUsageWarning && before.Usage < groupUsageWarning && l.groupUsageLog.Allow(l.now()):
 		l.Log.Warn("Consumer groups have used 80% of their limits: delete unused groups", "reason", group.Limits)
 	}
 }
@@ -125,7 +126,7 @@ func (r *request) client() group.Client {
 // response has no field for a message, so the reason is logged.
 func (s *server) refuseGroup(r *request, asked group.Request) {
 	r.reply(group.Refuse(asked, raft.UnsupportedVersion))
-	if s.groupLog.allow(s.now()) {
+	if s.groupLog.Allow(s.now()) {
 		s.Log.Warn("Refused a consumer group: topic.mode=opaque has none, so read with assign()", "peer", r.conn.Remote.String())
 	}
 }

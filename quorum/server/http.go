@@ -39,7 +39,7 @@ func (p *process) serveHTTP(workers *sync.WaitGroup, listeners map[string]net.Li
 		l = limitListener(l, p.checkedConnectionLimit(name))
 		if name == config.Admin {
 			h.ReadHeaderTimeout = h.ReadTimeout // allow extra time, since a TLS handshake may wait for its turn
-			l = p.guard(h, l)
+			l = p.access.GuardHTTP(h, l, p.unauthenticatedLimits(name))
 		}
 		workers.Go(func() {
 			if err := h.Serve(l); !errors.Is(err, http.ErrServerClosed) {
@@ -81,7 +81,7 @@ func (m adminMember) Now() raft.Instant       { return m.now() }
 func (m adminMember) Queued() int             { return m.host.Queued() }
 func (m adminMember) ClusterID() string       { return m.codecs.controller.ClusterID }
 func (m adminMember) Disk() status.Disk       { return m.disk(m.view.Load()) }
-func (m adminMember) Access() *status.Access  { return m.accessStatus() }
+func (m adminMember) Access() *status.Access  { return m.access.Status() }
 func (m adminMember) Readers() (n, limit int) { return m.readers.Load() }
 func (m adminMember) NewID() raft.RequestID   { return m.newID() }
 

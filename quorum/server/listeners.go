@@ -9,6 +9,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/loglimit"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
@@ -21,7 +22,10 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 			return
 		}
 		delete(listeners, name) // the transport.Server now owns the listener and closes it
-		t := &transport.Server{Limits: limits, Secure: p.secure(name), Unauthenticated: p.unauthenticatedLimits(name), Refused: p.refusalReporter(name)}
+		t := &transport.Server{
+			Limits: limits, Secure: p.access.SecureListener(name),
+			Unauthenticated: p.unauthenticatedLimits(name), Refused: p.refusalReporter(name),
+		}
 		t.Handle = func(in *transport.Inbound) error { return p.handle(name, in.Conn, in.Frame, in.Size, in) }
 		t.Closed = func(c *transport.Conn, why error) {
 			level := slog.LevelDebug
@@ -29,9 +33,7 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 			if errors.Is(why, transport.ErrUnreadable) {
 				level = slog.LevelWarn
 			}
-			if errors.Is(why, errAccess) {
-				p.rejectCaller(c, why.Error(), "listener", name)
-			}
+			p.access.Closed(name, c, why)
 			p.Log.Log(context.Background(), level, "Closed connection", "listener", name, "peer", c.Remote.String(), "err", why)
 			if name == p.cfg.ControllerListener {
 				_ = p.Post(func(l *Loop) { l.dropLoad(c.ID) })
@@ -64,10 +66,10 @@ func (p *process) serveKafka(listeners map[string]net.Listener) []*transport.Ser
 // refusalReporter counts connections that were closed because of a limit. It logs at most one per
 // minute, since there may be thousands per second.
 func (s *server) refusalReporter(listener string) func(remote net.Addr, why string) {
-	var told logLimiter
+	var told loglimit.Limiter
 	return func(remote net.Addr, why string) {
 		s.metrics.RefusedConnections.Add(1)
-		if told.allow(s.now()) {
+		if told.Allow(s.now()) {
 			s.Log.Warn("Refused connection", "listener", listener, "peer", remote.String(), "reason", why)
 		}
 	}
@@ -83,7 +85,7 @@ const (
 // unauthenticatedLimits returns a listener's limits for connections that have not authenticated yet,
 // or nil if the member does not use authentication.
 func (s *server) unauthenticatedLimits(listener string) *transport.Unauthenticated {
-	if s.access.Load() == nil {
+	if !s.access.Enabled() {
 		return nil
 	}
 	most := maxUnauthenticated

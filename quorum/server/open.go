@@ -10,7 +10,6 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/group"
-	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/fencing"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
@@ -202,7 +201,7 @@ func (s *server) codec(serves wire.Serves, listener string) *wire.Codec {
 		},
 	}
 	c.Fingerprint, c.Foreign = func() wire.Fingerprint { return fencing.LastCommitted(s.dir.Log) }, s.isForeign
-	if a := s.access.Load(); !s.cfg.ObserverOnly && (a == nil || a.name.Kind == identity.Voter) {
+	if !s.cfg.ObserverOnly && s.access.MayVote() {
 		c.KRaft = &kraftVersions
 	}
 	return c

@@ -3,7 +3,6 @@ package server
 import (
 	"context"
 	"errors"
-	"fmt"
 	"net"
 	"strconv"
 	"sync"
@@ -35,8 +34,7 @@ func newProcess(o Options) *process {
 		wanted:  make(chan struct{}, 1),
 	}
 	o.FS = vfs.WithRetry(o.FS, fileRetryTimeout, p.waitForFiles)
-	p.server = newServer(o, p)
-	p.done = ended.Done()
+	p.server = newServer(o, p, ended.Done())
 	return p
 }
 
@@ -63,8 +61,8 @@ func (p *process) run(ctx context.Context) error {
 	defer cancel(nil)
 	defer p.end()
 
-	if err := p.openAccess(); err != nil {
-		return err
+	if err := p.access.Load(); err != nil {
+		return &Fatal{ConfigInvalid, err.Error(), err}
 	}
 	listeners, err := p.bind(ctx)
 	if err != nil {
@@ -93,12 +91,9 @@ func (p *process) run(ctx context.Context) error {
 	if err != nil {
 		return p.ignoreIfStopping(ctx, err)
 	}
-	if a := p.access.Load(); a != nil {
-		// Check the certificate again, now that the cluster ID is known from the directory.
-		if err := p.checkCertificate(a); err != nil {
-			l.Abandon()
-			return &Fatal{ConfigInvalid, fmt.Sprintf("%s: %v", p.accessFiles()[1], err), err}
-		}
+	if err := p.access.RequireCluster(p.dir.Meta().ClusterID); err != nil {
+		l.Abandon()
+		return &Fatal{ConfigInvalid, err.Error(), err}
 	}
 	return p.serve(ctx, l, listeners)
 }
@@ -177,7 +172,7 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	p.peers = &transport.Peers{
 		Codec:          p.codecs.controller,
 		Dial:           p.Dial,
-		Secure:         p.secureMember,
+		Secure:         p.access.SecureMember,
 		RequestTimeout: p.cfg.RequestTimeout,
 		OnReply:        func(r transport.Reply) { _ = p.Post(func(l *Loop) { l.Replied(r) }) },
 		OnLost:         func(lost raft.ConnectionLost) { _ = p.Post(func(l *Loop) { l.Lost(lost) }) },
@@ -188,13 +183,13 @@ func (p *process) serve(ctx context.Context, l *Loop, listeners map[string]net.L
 	for range 2 {
 		p.workers.Go(p.flushLoop)
 	}
-	if p.access.Load() != nil {
-		p.workers.Go(p.watchAccess)
+	if p.access.Enabled() {
+		p.workers.Go(func() { p.access.Watch(p.peers.Renew) })
+		p.followFile(p.access.ServerCertificateFile(), p.access.LoadServerCertificate)
 	}
 	p.workers.Go(p.standBy)
 	p.followExternal()
 	p.followRack()
-	p.followServerCertificate()
 	servers := p.serveKafka(listeners)
 	p.servers.Store(&servers)
 
@@ -268,7 +263,7 @@ func (p *process) dialMember(to raft.NodeID) transport.DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		conn, err := p.Dial(ctx, network, address)
 		if err == nil {
-			conn, _, err = p.secureMember(ctx, conn, raft.Destination{ID: to})
+			conn, _, err = p.access.SecureMember(ctx, conn, raft.Destination{ID: to})
 		}
 		return conn, err
 	}

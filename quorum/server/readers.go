@@ -42,7 +42,7 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		return redirectTo(d.To, v)
 	case d.Action == readers.Refuse:
 		s.metrics.RefusedReaders.Add(1)
-		if s.readerLog.allow(s.now()) {
+		if s.readerLog.Allow(s.now()) {
 			_, capacity := s.readers.Load()
 			s.Log.Warn("Refused a reader: readers use three quarters of max.connections; add observers or raise that limit",
 				"peer", r.conn.Remote.String(), "connections", capacity)

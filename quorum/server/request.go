@@ -8,6 +8,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/replica"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/access"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/admin"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
@@ -39,15 +40,19 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 	switch {
 	case listener == s.cfg.ControllerListener:
 		codec, handle, told = s.codecs.controller, s.handlePeer, nil
-	case conn.TLS != nil && sessionOf(conn).bare:
-		return s.bareToken(conn, frame, in)
+	case conn.TLS != nil && access.ExpectsBareToken(conn):
+		response, err := s.access.BareToken(conn, frame)
+		if err == nil {
+			in.Reply(response)
+		}
+		return err
 	case conn.TLS != nil:
 		codec = s.codecs.logins
 	}
 	decoded, err := codec.DecodePrefix(frame, size)
 	denied := false
 	if err == nil {
-		denied, err = s.permit(listener, conn, decoded)
+		denied, err = s.access.Permit(listener, conn, decoded)
 	}
 	if err == nil && decoded.From != nil && decoded.From.ClusterID == codec.ClusterID {
 		if s.isForeign(decoded.From, conn.Remote.String()) {
@@ -74,6 +79,21 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		r.route = s.fromOutside
 	}
 	return handle(r)
+}
+
+// deny responds to a request that its sender is not authorized for.
+func (s *server) deny(r *request) error {
+	self, _ := raft.Find(s.advertised, config.Client)
+	response, err := access.Denial(r.Body, wire.Node{ID: s.cfg.NodeID, Host: self.Host, Port: self.Port})
+	if err != nil {
+		return err
+	}
+	if p, ok := r.Body.(*wire.ProduceRequest); ok {
+		r.noAck = p.Acks == 0
+	}
+	r.errors = nil // do not count denials: the error metric covers only executed requests
+	r.reply(response)
+	return nil
 }
 
 // addressOf combines a member's source IP address with the port that it listens on.

@@ -186,7 +186,7 @@ func TestFailedLoginsCloseTheConnection(t *testing.T) {
 			{"a wrong password", "read", "wrong", func() {}, kerr.SaslAuthenticationFailed},
 			{"a password that is replaced during the login", "append", "append", replacePassword, kerr.SaslAuthenticationFailed},
 			{"a user who is removed during the login", "admin", "admin", func() { delete(k.access.Users, "admin"); k.reload(c, m) }, kerr.SaslAuthenticationFailed},
-			{"a proof that comes too late", "read", "read", func() { time.Sleep(loginTimeout) }, kerr.SaslAuthenticationFailed},
+			{"a proof that comes too late", "read", "read", func() { time.Sleep(30 * time.Second) }, kerr.SaslAuthenticationFailed},
 		} {
 			conn, finish := beginLogin(c, k, test.user, test.password)
 			test.meanwhile()

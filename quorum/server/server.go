@@ -11,9 +11,12 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/access"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/admin"
+	"github.com/kraft-operator/kraft-operator/quorum/server/internal/loglimit"
 	"github.com/kraft-operator/kraft-operator/quorum/server/internal/readers"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -44,6 +47,12 @@ type Options struct {
 	OnFetch func(Fetched)
 }
 
+// These files are in the same directory as Options.AccessFile.
+const (
+	MemberFile    = identity.MemberFile
+	AuthorityFile = identity.AuthorityFile
+)
+
 // ErrKilled is what Run returns after Options.Kill.
 var ErrKilled = errors.New("killed")
 
@@ -69,10 +78,10 @@ type server struct {
 	opening atomic.Pointer[string] // why the member is not ready while view is nil
 	done    <-chan struct{}        // closed when the loop has ended
 	metrics admin.Metrics
+	access  *access.Control
 
-	external          atomic.Pointer[map[raft.NodeID]raft.Endpoint] // contents of external.addresses.file; always nil if that key is unset
-	rackFromFile      atomic.Pointer[string]                        // contents of RackFile
-	serverCertificate atomic.Pointer[serverCertificate]             // nil without identity.ServerFile
+	external     atomic.Pointer[map[raft.NodeID]raft.Endpoint] // contents of external.addresses.file; always nil if that key is unset
+	rackFromFile atomic.Pointer[string]                        // contents of RackFile
 
 	lastRead        readCache
 	catchUps        catchUpPace
@@ -85,19 +94,15 @@ type server struct {
 	reading  chan struct{} // semaphore for background reads of the log
 	checks   chan struct{} // semaphore for batch validation
 
-	access          atomic.Pointer[access] // the current access files; always nil if the member has none
-	memberTLSLog    logLimiter             // limits the log message that TLS with a member failed
-	observerPeerLog logLimiter             // limits the log message that a peer is an observer, not a voter
-	callerLog       logLimiter             // limits the log message that a caller was rejected
-	groupLog        logLimiter             // limits the log message that a group request was rejected
-	cloneLog        logLimiter             // limits the log message that a clone of the leader was rejected
-	foreignLog      logLimiter             // limits the log message that a peer belongs to another quorum
+	groupLog   loglimit.Limiter // limits the log message that a group request was rejected
+	cloneLog   loglimit.Limiter // limits the log message that a clone of the leader was rejected
+	foreignLog loglimit.Limiter // limits the log message that a peer belongs to another quorum
 	// foreignUntil is a raft.Instant shortly after a member of another quorum was last rejected. Until
 	// then, the view gives that as the reason why there is no leader.
 	foreignUntil  atomic.Int64
-	readerLog     logLimiter // limits the log message that a reader was refused
-	groupUsageLog logLimiter // limits the log message that groups are near their limits
-	topicLog      logLimiter // limits the log message that a client asked for another topic
+	readerLog     loglimit.Limiter // limits the log message that a reader was refused
+	groupUsageLog loglimit.Limiter // limits the log message that groups are near their limits
+	topicLog      loglimit.Limiter // limits the log message that a client asked for another topic
 }
 
 // maxReading limits concurrent background reads for clients. They use memory, and disk bandwidth that
@@ -108,7 +113,7 @@ const maxReading = 4
 // small batch may decompress to record.MaxDecoded bytes.
 const maxChecks = 4
 
-func newServer(o Options, host Host) *server {
+func newServer(o Options, host Host, done <-chan struct{}) *server {
 	if o.Wall == nil {
 		o.Wall = time.Now
 	}
@@ -119,11 +124,16 @@ func newServer(o Options, host Host) *server {
 		Options: o,
 		cfg:     o.Config,
 		host:    host,
+		done:    done,
 		began:   time.Now(),
 		reading: make(chan struct{}, maxReading),
 		checks:  make(chan struct{}, maxChecks),
 	}
 	s.readers = readers.New(s.cfg.NodeID, s.cfg.ReadReplicas, readerCapacity(s.connectionLimit(config.Client)))
+	s.access = &access.Control{Options: access.Options{
+		File: o.AccessFile, Config: o.Config, FS: o.FS, Log: o.Log, Wall: o.Wall, Now: s.now,
+		IsVoter: s.isVoter, Refused: &s.metrics.RefusedCallers, Done: done,
+	}}
 	s.probeID = probeIDPrefix + rand.Text()
 	s.opening.Store(new("is opening the directory"))
 	return s
@@ -131,6 +141,11 @@ func newServer(o Options, host Host) *server {
 
 // now is the time on the replica's clock.
 func (s *server) now() raft.Instant { return s.host.Now() }
+
+func (s *server) isVoter(id raft.NodeID) bool {
+	_, votes := s.view.Load().Voters.ByID(id)
+	return votes
+}
 
 func (s *server) topicMode() record.Mode {
 	if s.cfg.TopicMode == config.Opaque {

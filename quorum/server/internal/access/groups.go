@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"slices"
@@ -8,13 +8,13 @@ import (
 )
 
 // mayUseGroups reports whether all groups that a request names have the user's prefix.
-func (p principal) mayUseGroups(body any) bool {
+func (p Principal) mayUseGroups(body any) bool {
 	r, ok := body.(group.Request)
 	return !ok || p.groupPrefix == "" || !slices.ContainsFunc(groupsOf(r), p.isForeignGroup)
 }
 
-// visibleGroups removes the groups without the user's prefix from a response to ListGroups.
-func (p principal) visibleGroups(r group.Response) group.Response {
+// VisibleGroups removes the groups without the user's prefix from a response to ListGroups.
+func (p Principal) VisibleGroups(r group.Response) group.Response {
 	listed, ok := r.(group.Listed)
 	if !ok {
 		return r
@@ -23,7 +23,7 @@ func (p principal) visibleGroups(r group.Response) group.Response {
 	return listed
 }
 
-func (p principal) isForeignGroup(id string) bool { return !strings.HasPrefix(id, p.groupPrefix) }
+func (p Principal) isForeignGroup(id string) bool { return !strings.HasPrefix(id, p.groupPrefix) }
 
 // groupsOf returns the group ids in a request.
 func groupsOf(r group.Request) (ids []string) {

@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"bytes"
@@ -13,8 +13,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// principal is the authenticated sender of a request.
-type principal struct {
+// Principal is the authenticated sender of a request.
+type Principal struct {
 	caller      identity.Caller
 	name        string      // for the log, such as user:ops or voter:0
 	node        raft.NodeID // the sender's node ID if it is a member, otherwise None
@@ -22,16 +22,16 @@ type principal struct {
 }
 
 var (
-	anonymous = principal{caller: identity.ByAnonymous, name: "anonymous", node: raft.None}
-	plaintext = principal{caller: identity.ByPlain, name: "anonymous", node: raft.None}
+	anonymous = Principal{caller: identity.ByAnonymous, name: "anonymous", node: raft.None}
+	plaintext = Principal{caller: identity.ByPlain, name: "anonymous", node: raft.None}
 )
 
-// session is the authentication state of a connection. Only the connection's reader goroutine uses it.
-type session struct {
-	principal // the sender of the latest request
-	// files are the access files from which principal was derived. If they are nil or no longer current,
+// connState is the authentication state of a connection. Only the connection's reader goroutine uses it.
+type connState struct {
+	Principal // the sender of the latest request
+	// files are the access files from which the principal was derived. If they are nil or no longer current,
 	// refresh derives it again.
-	files   *access
+	files   *files
 	counted time.Time // when the connection's address was last recorded in access.plain
 
 	user string // the user who has logged in, if any
@@ -44,16 +44,19 @@ type session struct {
 	bare bool
 }
 
-func sessionOf(c *transport.Conn) *session {
+func stateOf(c *transport.Conn) *connState {
 	if c.Session == nil {
-		c.Session = &session{principal: anonymous}
+		c.Session = &connState{Principal: anonymous}
 	}
-	s, _ := c.Session.(*session)
+	s, _ := c.Session.(*connState)
 	return s
 }
 
+// PrincipalOf returns the sender of the connection's latest request.
+func PrincipalOf(c *transport.Conn) Principal { return stateOf(c).Principal }
+
 // certified verifies the peer's certificate, if it has presented one.
-func (a *access) certified(c *tls.ConnectionState) (principal, error) {
+func (a *files) certified(c *tls.ConnectionState) (Principal, error) {
 	if len(c.PeerCertificates) == 0 {
 		return anonymous, nil
 	}
@@ -63,20 +66,20 @@ func (a *access) certified(c *tls.ConnectionState) (principal, error) {
 	}
 	switch name.Kind {
 	case identity.Voter:
-		return principal{caller: identity.ByVoter, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
+		return Principal{caller: identity.ByVoter, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
 	case identity.Observer:
-		return principal{caller: identity.ByObserver, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
+		return Principal{caller: identity.ByObserver, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
 	case identity.Operator:
-		return principal{caller: identity.ByAdmin, name: name.Principal(), node: raft.None}, nil
+		return Principal{caller: identity.ByAdmin, name: name.Principal(), node: raft.None}, nil
 	default:
 		return a.user(name.User), nil
 	}
 }
 
 // user returns the rights of an authenticated user. A user who was removed has none.
-func (a *access) user(name string) principal {
+func (a *files) user(name string) Principal {
 	account := a.Users[name]
-	p := principal{caller: identity.ByAnonymous, name: "user:" + name, node: raft.None, groupPrefix: account.GroupPrefix}
+	p := Principal{caller: identity.ByAnonymous, name: "user:" + name, node: raft.None, groupPrefix: account.GroupPrefix}
 	switch account.Role {
 	case identity.Admin:
 		p.caller = identity.ByAdmin
@@ -91,11 +94,11 @@ func (a *access) user(name string) principal {
 
 // refresh updates the principal of connection c from the access files a. The caller's rights may have
 // changed since its previous request.
-func (a *access) refresh(c *transport.Conn) error {
-	s := sessionOf(c)
+func (a *files) refresh(c *transport.Conn) error {
+	s := stateOf(c)
 	switch {
 	case c.TLS == nil:
-		s.principal = plaintext
+		s.Principal = plaintext
 		return a.checkPlain() // the connection may have been opened while plaintext was allowed
 	case s.files == a:
 		return nil
@@ -105,47 +108,47 @@ func (a *access) refresh(c *transport.Conn) error {
 		if account, ok := a.Users[s.user]; ok && !bytes.Equal(s.salt, account.Keys.Salt) {
 			return fmt.Errorf("%w: the password of user %s has changed: authenticate again", errAccess, s.user)
 		}
-		s.principal, s.files = a.user(s.user), a
+		s.Principal, s.files = a.user(s.user), a
 		return nil
 	}
 	p, err := a.certified(c.TLS)
 	if err == nil {
-		s.principal, s.files = p, a
+		s.Principal, s.files = p, a
 	}
 	return err
 }
 
-// permit authorizes a request. If denied is true, the request gets an authorization error. An error closes the connection.
-func (s *server) permit(listener string, c *transport.Conn, r *wire.Request) (denied bool, err error) {
+// Permit authorizes a request. If denied is true, the request gets an authorization error. An error closes the connection.
+func (ctl *Control) Permit(listener string, c *transport.Conn, r *wire.Request) (denied bool, err error) {
 	at := identity.Client
-	if listener == s.cfg.ControllerListener {
+	if listener == ctl.Config.ControllerListener {
 		at = identity.Controller
 	}
-	if a := s.access.Load(); a != nil && (c.TLS != nil || a.Step == identity.StepTLS) {
-		if denied, err = s.authorize(a, at, c, r); denied || err != nil {
+	if a := ctl.files.Load(); a != nil && (c.TLS != nil || a.Step == identity.StepTLS) {
+		if denied, err = ctl.authorize(a, at, c, r); denied || err != nil {
 			return denied, err
 		}
 	}
-	s.auditRequest(at, c, r)
+	ctl.auditRequest(at, c, r)
 	return false, nil
 }
 
-func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r *wire.Request) (denied bool, err error) {
+func (ctl *Control) authorize(a *files, at identity.Listener, c *transport.Conn, r *wire.Request) (denied bool, err error) {
 	if err := a.refresh(c); err != nil {
 		return false, err
 	}
-	from := sessionOf(c)
+	from := stateOf(c)
 	c.Authenticated = from.caller != identity.ByAnonymous
 	claimed, claims := claimedNode(r)
-	_, votes := s.view.Load().Voters.ByID(claimed)
+	votes := ctl.IsVoter(claimed)
 	switch verdict := identity.Decide(at, r.Key, from.caller); {
-	case r.Key == wire.UpdateRaftVoter && claimed == s.cfg.NodeID && from.node != raft.None:
+	case r.Key == wire.UpdateRaftVoter && claimed == ctl.Config.NodeID && from.node != raft.None:
 		// The request names this leader itself as the voter. Any member may send that, to tell the leader at
 		// which address it has reached it. The request has no other effect.
 	case from.caller == identity.ByObserver && claimed == from.node && votes && (r.Key == wire.Fetch || r.Key == wire.FetchSnapshot):
 		return false, fmt.Errorf("%w: node %d is a voter but has an observer certificate: use one made with --observer=false", errAccess, claimed)
 	case verdict == identity.Deny:
-		s.rejectCaller(c, fmt.Sprintf("%v: %s", r.Header, noRole))
+		ctl.rejectCaller(c, fmt.Sprintf("%v: %s", r.Header, noRole))
 		return true, nil
 	case verdict == identity.Self && claims && claimed != from.node:
 		return false, fmt.Errorf("%w: node %d sent %v as node %d", errAccess, from.node, r.Header, claimed)
@@ -154,11 +157,11 @@ func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r
 	case verdict == identity.Close:
 		return false, fmt.Errorf("%w: the caller may not send %v", errAccess, r.Header)
 	case !from.mayUseGroups(r.Body):
-		s.rejectCaller(c, fmt.Sprintf("%v: the user may only use groups whose id starts with %s", r.Header, from.groupPrefix))
+		ctl.rejectCaller(c, fmt.Sprintf("%v: the user may only use groups whose id starts with %s", r.Header, from.groupPrefix))
 		return true, nil
 	}
-	if from.caller == identity.ByPlain && s.Wall().Sub(from.counted).Abs() > time.Minute {
-		from.counted = s.Wall()
+	if from.caller == identity.ByPlain && ctl.Wall().Sub(from.counted).Abs() > time.Minute {
+		from.counted = ctl.Wall()
 		a.plain.add(c.Remote.String(), from.counted)
 	}
 	if at == identity.Client || from.caller == identity.ByAdmin {
@@ -173,7 +176,7 @@ func (s *server) authorize(a *access, at identity.Listener, c *transport.Conn, r
 
 // certifiedHosts filters the listeners that a peer advertises. It drops those whose host is not in the
 // peer's certificate, so that no client is sent there.
-func (a *access) certifiedHosts(c *tls.ConnectionState, listeners []raft.Endpoint) []raft.Endpoint {
+func (a *files) certifiedHosts(c *tls.ConnectionState, listeners []raft.Endpoint) []raft.Endpoint {
 	if a.Step != identity.StepTLS {
 		return listeners // members may have no certificates yet
 	}

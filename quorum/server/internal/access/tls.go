@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"context"
@@ -21,7 +21,7 @@ var clientCipherSuites = []uint16{
 }
 
 // configure builds the TLS configurations of the listeners.
-func (a *access) configure() {
+func (a *files) configure() {
 	authorities := x509.NewCertPool() // tells the peer which of its certificates to present
 	for _, c := range a.trust.Authorities {
 		authorities.AddCert(c)
@@ -44,15 +44,15 @@ func (a *access) configure() {
 	a.client.ClientAuth = tls.RequestClientCert
 }
 
-// secure selects the TLS configuration of a listener, and rejects plaintext where it is not allowed.
-func (s *server) secure(listener string) transport.Secure {
-	if s.access.Load() == nil {
+// SecureListener selects the TLS configuration of a listener, and rejects plaintext where it is not allowed.
+func (ctl *Control) SecureListener(listener string) transport.Secure {
+	if ctl.files.Load() == nil {
 		return nil
 	}
 	return func(hello bool) (*tls.Config, error) {
-		switch a := s.access.Load(); {
-		case hello && listener != s.cfg.ControllerListener && listener != config.Admin:
-			return s.withServerCertificate(a.client), nil
+		switch a := ctl.files.Load(); {
+		case hello && listener != ctl.Config.ControllerListener && listener != config.Admin:
+			return ctl.withServerCertificate(a.client), nil
 		case hello:
 			return a.member, nil
 		default:
@@ -62,19 +62,19 @@ func (s *server) secure(listener string) transport.Secure {
 }
 
 // checkPlain returns an error if plaintext connections are not allowed.
-func (a *access) checkPlain() error {
+func (a *files) checkPlain() error {
 	if a.Step == identity.StepTLS && !a.PlainClients {
 		return fmt.Errorf("%w: the connection is plaintext, and only TLS is allowed", errAccess)
 	}
 	return nil
 }
 
-// secureMember starts TLS on a connection to another member, and returns the peer's node ID. Without
+// SecureMember starts TLS on a connection to another member, and returns the peer's node ID. Without
 // access files or at identity.StepPlain, the connection stays plaintext. The peer must be the node
 // that was dialed. It must also have a voter's certificate, since its responses can name a leader and
 // carry records.
-func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error) {
-	a := s.access.Load()
+func (ctl *Control) SecureMember(ctx context.Context, conn net.Conn, to raft.Destination) (net.Conn, raft.NodeID, error) {
+	a := ctl.files.Load()
 	if a == nil || a.Step == identity.StepPlain {
 		return conn, raft.None, nil
 	}
@@ -86,7 +86,7 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.Destin
 		DynamicRecordSizingDisabled: true,
 		InsecureSkipVerify:          true, //nolint:gosec // the node id is verified below, which is stricter than the host name
 		VerifyConnection: func(c tls.ConnectionState) error {
-			name, err := a.trust.Verify(c.PeerCertificates, s.Wall())
+			name, err := a.trust.Verify(c.PeerCertificates, ctl.Wall())
 			peer = name
 			switch {
 			case err != nil:
@@ -98,26 +98,26 @@ func (s *server) secureMember(ctx context.Context, conn net.Conn, to raft.Destin
 		},
 	})
 	switch {
-	case err != nil && peer == a.name, errors.Is(err, transport.ErrMisdirected) && peer.IsMember() && s.isOnlyBootstrapServer(to):
+	case err != nil && peer == a.name, errors.Is(err, transport.ErrMisdirected) && peer.IsMember() && ctl.isOnlyBootstrapServer(to):
 		// Do not log this. A name that resolves to all members, such as a Service's, is expected to lead to
 		// any of them, including this one.
 		return nil, raft.None, err
 	case err != nil:
-		if ctx.Err() == nil && s.memberTLSLog.allow(s.now()) {
-			s.Log.Warn("TLS handshake with a member failed", "peer", conn.RemoteAddr().String(), "err", err)
+		if ctx.Err() == nil && ctl.memberTLSLog.Allow(ctl.Now()) {
+			ctl.Log.Warn("TLS handshake with a member failed", "peer", conn.RemoteAddr().String(), "err", err)
 		}
 		return nil, raft.None, err
 	case peer.Kind != identity.Voter:
 		_ = secured.Close()
-		if s.observerPeerLog.allow(s.now()) {
-			s.Log.Info("Skipped a peer that has an observer certificate, but a voter was expected", "peer", conn.RemoteAddr().String())
+		if ctl.observerPeerLog.Allow(ctl.Now()) {
+			ctl.Log.Info("Skipped a peer that has an observer certificate, but a voter was expected", "peer", conn.RemoteAddr().String())
 		}
 		return nil, raft.None, transport.ErrObserver
 	}
 	return secured, raft.NodeID(peer.Node), nil
 }
 
-func (s *server) isOnlyBootstrapServer(to raft.Destination) bool {
-	b := s.cfg.Bootstrap
+func (ctl *Control) isOnlyBootstrapServer(to raft.Destination) bool {
+	b := ctl.Config.Bootstrap
 	return len(b) == 1 && b[0].Host == to.Host && b[0].Port == to.Port
 }

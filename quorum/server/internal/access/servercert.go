@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"crypto/tls"
@@ -23,22 +23,20 @@ type serverCertificate struct {
 	generation string
 }
 
-// followServerCertificate loads the optional server certificate, and reloads it until the member stops.
-func (p *process) followServerCertificate() {
-	if p.AccessFile == "" {
-		return
-	}
-	file := path.Join(path.Dir(p.AccessFile), identity.ServerFile)
-	p.followFile(file, func() error { return p.readServerCertificate(file) })
+// ServerCertificateFile returns the path of the optional server certificate.
+func (ctl *Control) ServerCertificateFile() string {
+	return path.Join(path.Dir(ctl.File), identity.ServerFile)
 }
 
-func (s *server) readServerCertificate(file string) error {
-	text, err := vfs.ReadFile(s.FS, file)
+// LoadServerCertificate loads the optional server certificate if it has changed.
+func (ctl *Control) LoadServerCertificate() error {
+	file := ctl.ServerCertificateFile()
+	text, err := vfs.ReadFile(ctl.FS, file)
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
 	generation := identity.ServerGeneration(text)
-	if generation == s.serverGeneration() {
+	if generation == ctl.serverGeneration() {
 		return nil
 	}
 	var next *serverCertificate
@@ -49,14 +47,14 @@ func (s *server) readServerCertificate(file string) error {
 		}
 		next = &serverCertificate{pair, generation}
 	}
-	s.serverCertificate.Store(next)
-	s.Log.Info("Reloaded the server certificate", "file", file)
+	ctl.serverCertificate.Store(next)
+	ctl.Log.Info("Reloaded the server certificate", "file", file)
 	return nil
 }
 
 // serverGeneration identifies the server certificate in use. It is empty if there is none.
-func (s *server) serverGeneration() string {
-	if c := s.serverCertificate.Load(); c != nil {
+func (ctl *Control) serverGeneration() string {
+	if c := ctl.serverCertificate.Load(); c != nil {
 		return c.generation
 	}
 	return ""
@@ -65,8 +63,8 @@ func (s *server) serverGeneration() string {
 // withServerCertificate adds the optional server certificate to a client listener's TLS configuration.
 // A client gets that certificate if it connects by a name that the certificate covers. Other clients
 // keep getting the member's own certificate.
-func (s *server) withServerCertificate(own *tls.Config) *tls.Config {
-	c := s.serverCertificate.Load()
+func (ctl *Control) withServerCertificate(own *tls.Config) *tls.Config {
+	c := ctl.serverCertificate.Load()
 	if c == nil {
 		return own
 	}

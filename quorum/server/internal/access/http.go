@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"bufio"
@@ -16,37 +16,38 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 )
 
-// guard adds authorization and the audit log to the ADMIN server, and TLS to its listener if the member has access files.
-func (s *server) guard(h *http.Server, l net.Listener) net.Listener {
+// GuardHTTP adds authorization and the audit log to the ADMIN server. If the member has access files, it also adds TLS to
+// the listener, where pending limits the connections that have not authenticated yet.
+func (ctl *Control) GuardHTTP(h *http.Server, l net.Listener, pending *transport.Unauthenticated) net.Listener {
 	inner := h.Handler
 	// A web page must not be able to reach a plaintext ADMIN through the browser, for example over a port-forward.
 	origins := http.NewCrossOriginProtection()
 	h.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		from, err := s.authorizeHTTP(r)
+		from, err := ctl.authorizeHTTP(r)
 		if err == nil {
 			err = origins.Check(r)
 		}
 		if err != nil {
-			s.reject(from.name, r.RemoteAddr, err.Error(), "listener", config.Admin)
+			ctl.reject(from.name, r.RemoteAddr, err.Error(), "listener", config.Admin)
 			admin.WriteProblem(w, http.StatusForbidden, status.Problem{Code: status.Forbidden, Message: err.Error()})
 			return
 		}
-		s.auditHTTP(from.name, r)
+		ctl.auditHTTP(from.name, r)
 		inner.ServeHTTP(w, r)
 	})
-	secure := s.secure(config.Admin)
+	secure := ctl.SecureListener(config.Admin)
 	if secure == nil {
 		return l
 	}
 	h.ConnContext = func(ctx context.Context, c net.Conn) context.Context { return context.WithValue(ctx, connKey{}, c) }
-	return &optionalTLSListener{l, secure, s.unauthenticatedLimits(config.Admin)}
+	return &optionalTLSListener{l, secure, pending}
 }
 
 var errNotAdmin = errors.New("this request requires the certificate of a user with the role admin")
 
 // authorizeHTTP identifies the sender of a request to ADMIN and checks its role. It sets r.TLS.
-func (s *server) authorizeHTTP(r *http.Request) (principal, error) {
-	a, from := s.access.Load(), plaintext
+func (ctl *Control) authorizeHTTP(r *http.Request) (Principal, error) {
+	a, from := ctl.files.Load(), plaintext
 	if c, ok := r.Context().Value(connKey{}).(*optionalTLSConn); ok && c.state != nil {
 		r.TLS = c.state
 		from, _ = a.certified(c.state) // the caller becomes anonymous if its CA is no longer trusted
@@ -59,7 +60,7 @@ func (s *server) authorizeHTTP(r *http.Request) (principal, error) {
 	case identity.Decide(identity.Administration, identity.HTTP, from.caller) != identity.Allow:
 		return from, errNotAdmin
 	case r.TLS == nil:
-		a.plain.add(r.RemoteAddr, s.Wall())
+		a.plain.add(r.RemoteAddr, ctl.Wall())
 	}
 	return from, nil
 }

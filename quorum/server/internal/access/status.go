@@ -1,4 +1,4 @@
-package server
+package access
 
 import (
 	"maps"
@@ -11,16 +11,16 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// accessStatus describes the access files in use, or returns nil if there are none.
-func (s *server) accessStatus() *status.Access {
-	a := s.access.Load()
+// Status describes the access files in use, or returns nil if there are none.
+func (ctl *Control) Status() *status.Access {
+	a := ctl.files.Load()
 	if a == nil {
 		return nil
 	}
 	return &status.Access{
-		Step: string(a.Step), Generation: identity.Generation(a.files[0], a.files[1], a.files[2]),
-		CertificateEnds: a.own.Leaf.NotAfter, PlainCallers: a.plain.list(s.Wall()),
-		ServerCertificate: s.serverGeneration(),
+		Step: string(a.Step), Generation: identity.Generation(a.raw[0], a.raw[1], a.raw[2]),
+		CertificateEnds: a.own.Leaf.NotAfter, PlainCallers: a.plain.list(ctl.Wall()),
+		ServerCertificate: ctl.serverGeneration(),
 	}
 }
 

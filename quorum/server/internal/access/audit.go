@@ -1,8 +1,9 @@
-package server
+package access
 
 import (
 	"bytes"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -20,7 +21,7 @@ import (
 const maxAuditBytes = 512
 
 // auditRequest logs a Kafka request if it is an administrative action.
-func (s *server) auditRequest(at identity.Listener, c *transport.Conn, r *wire.Request) {
+func (ctl *Control) auditRequest(at identity.Listener, c *transport.Conn, r *wire.Request) {
 	var details string
 	switch body := r.Body.(type) {
 	case raft.AddRaftVoterRequest:
@@ -36,12 +37,12 @@ func (s *server) auditRequest(at identity.Listener, c *transport.Conn, r *wire.R
 	}
 	// Only group deletion is logged on CLIENT, because that listener refuses the other requests above.
 	if _, deletes := r.Body.(group.Delete); deletes || at == identity.Controller {
-		s.audit(sessionOf(c).name, c.Remote.String(), wire.KeyName(r.Key), details)
+		ctl.audit(stateOf(c).name, c.Remote.String(), wire.KeyName(r.Key), details)
 	}
 }
 
 // auditHTTP logs a request to ADMIN, with the start of its body, unless it only reads.
-func (s *server) auditHTTP(user string, r *http.Request) {
+func (ctl *Control) auditHTTP(user string, r *http.Request) {
 	if r.Method == http.MethodGet || r.Method == http.MethodHead {
 		return
 	}
@@ -50,13 +51,13 @@ func (s *server) auditHTTP(user string, r *http.Request) {
 		io.Reader
 		io.Closer
 	}{io.MultiReader(bytes.NewReader(start), r.Body), r.Body}
-	s.audit(user, r.RemoteAddr, r.Method+" "+r.URL.Path, string(start))
+	ctl.audit(user, r.RemoteAddr, r.Method+" "+r.URL.Path, string(start))
 }
 
 // audit logs an administrative request before it runs. It ignores the log level, because a caller
 // could otherwise hide its actions by changing the level.
-func (s *server) audit(user, peer, action, details string) {
-	auditLog := slog.New(anyLevel{s.Log.Handler()})
+func (ctl *Control) audit(user, peer, action, details string) {
+	auditLog := slog.New(anyLevel{ctl.Log.Handler()})
 	auditLog.Info("Received an administrative request", "user", user, "peer", peer,
 		"action", action[:min(len(action), maxAuditBytes)], "details", details[:min(len(details), maxAuditBytes)])
 }
@@ -65,15 +66,22 @@ type anyLevel struct{ slog.Handler }
 
 func (anyLevel) Enabled(context.Context, slog.Level) bool { return true }
 
+// Closed counts and logs a connection that was closed because its caller is not authorized. It ignores other reasons.
+func (ctl *Control) Closed(listener string, c *transport.Conn, why error) {
+	if errors.Is(why, errAccess) {
+		ctl.rejectCaller(c, why.Error(), "listener", listener)
+	}
+}
+
 // rejectCaller calls reject with the user and address of a Kafka connection.
-func (s *server) rejectCaller(c *transport.Conn, why string, facts ...any) {
-	s.reject(sessionOf(c).name, c.Remote.String(), why, facts...)
+func (ctl *Control) rejectCaller(c *transport.Conn, why string, facts ...any) {
+	ctl.reject(stateOf(c).name, c.Remote.String(), why, facts...)
 }
 
 // reject counts a failed authentication or authorization, and logs at most one per minute.
-func (s *server) reject(user, peer, why string, facts ...any) {
-	s.metrics.RefusedCallers.Add(1)
-	if s.callerLog.allow(s.now()) {
-		s.Log.With(facts...).Warn("Rejected a caller", "user", user, "peer", peer, "reason", why)
+func (ctl *Control) reject(user, peer, why string, facts ...any) {
+	ctl.Refused.Add(1)
+	if ctl.callerLog.Allow(ctl.Now()) {
+		ctl.Log.With(facts...).Warn("Rejected a caller", "user", user, "peer", peer, "reason", why)
 	}
 }

@@ -1,0 +1,179 @@
+package access
+
+import (
+	"bytes"
+	"crypto/tls"
+	"crypto/x509"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// files is the parsed content of a member's access files: its certificate, the trusted CAs and the users. It is immutable; a
+// reload replaces it. A member without access files has none, and then uses no TLS and no authorization.
+type files struct {
+	*identity.Access
+	raw    [3][]byte // the raw content of the files, to detect changes
+	name   identity.Name
+	own    tls.Certificate
+	trust  identity.Trust
+	wall   func() time.Time
+	member *tls.Config // for CONTROLLER and ADMIN, which require a client certificate
+	client *tls.Config // for CLIENT and EXTERNAL, where clients log in with SASL
+	// plain records the addresses that still connect without TLS. It is carried over at each reload.
+	plain *plainCallers
+}
+
+// pollInterval is how often a member checks its access files for changes.
+const pollInterval = time.Second
+
+// errAccess is wrapped by the errors that close a connection because the caller is not authorized.
+var errAccess = errors.New("no access")
+
+// Load loads the files at startup. If they are unusable the member must not run, because it would be unprotected.
+func (ctl *Control) Load() error {
+	if ctl.File == "" {
+		return nil
+	}
+	raw, err := ctl.readFiles()
+	if err != nil {
+		return err
+	}
+	a, err := ctl.parseFiles(raw)
+	if err != nil {
+		return err
+	}
+	ctl.files.Store(a)
+	return nil
+}
+
+// RequireCluster checks that the member's certificate is one of the cluster in the data directory, and requires the same of
+// later certificates. It must be called before Watch.
+func (ctl *Control) RequireCluster(id string) error {
+	ctl.clusterID = id
+	a := ctl.files.Load()
+	if a == nil {
+		return nil
+	}
+	if err := ctl.checkCertificate(a); err != nil {
+		return fmt.Errorf("%s: %w", ctl.fileNames()[1], err)
+	}
+	return nil
+}
+
+func (ctl *Control) readFiles() (raw [3][]byte, err error) {
+	for i, name := range ctl.fileNames() {
+		if raw[i], err = vfs.ReadFile(ctl.FS, name); err != nil {
+			return raw, fmt.Errorf("%s: %w", name, withoutPath(err))
+		}
+	}
+	return raw, nil
+}
+
+// withoutPath removes the operation and the file name from an error of the file system.
+func withoutPath(err error) error {
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		return failed.Err
+	}
+	return err
+}
+
+func (ctl *Control) fileNames() [3]string {
+	dir := path.Dir(ctl.File)
+	return [3]string{ctl.File, path.Join(dir, identity.MemberFile), path.Join(dir, identity.AuthorityFile)}
+}
+
+// parseFiles parses the files and checks that they match each other and this member.
+func (ctl *Control) parseFiles(raw [3][]byte) (*files, error) {
+	names := ctl.fileNames()
+	a := &files{raw: raw, wall: ctl.Wall, plain: &plainCallers{}}
+	properties, err := config.ReadProperties(raw[0])
+	if err == nil {
+		a.Access, err = identity.ParseAccess(properties)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", names[0], err)
+	}
+	key, chain, err := identity.ReadKeyPair(raw[1])
+	if err == nil {
+		a.name, err = identity.NameOf(chain[0])
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", names[1], err)
+	}
+	a.own = tls.Certificate{PrivateKey: key, Leaf: chain[0]}
+	for _, c := range chain {
+		a.own.Certificate = append(a.own.Certificate, c.Raw)
+	}
+	a.trust.Cluster = a.name.Cluster
+	if a.trust.Authorities, err = identity.ReadCertificates(raw[2]); err != nil {
+		return nil, fmt.Errorf("%s: %w", names[2], err)
+	}
+	if err := ctl.checkCertificate(a); err != nil {
+		return nil, fmt.Errorf("%s: %w", names[1], err)
+	}
+	a.configure()
+	return a, nil
+}
+
+// checkCertificate checks that the certificate is valid for this member.
+func (ctl *Control) checkCertificate(a *files) error {
+	if !a.name.IsMember() || raft.NodeID(a.name.Node) != ctl.Config.NodeID {
+		return fmt.Errorf("it is the certificate of %s: expected that of a member with node.id=%d", a.name, ctl.Config.NodeID)
+	}
+	if ctl.clusterID != "" && ctl.clusterID != a.name.Cluster {
+		return fmt.Errorf("it is the certificate of %s: expected one of cluster %s, as in %s", a.name, ctl.clusterID, ctl.Config.LogDir)
+	}
+	if _, err := a.trust.Verify([]*x509.Certificate{a.own.Leaf}, ctl.Wall()); err != nil {
+		return err
+	}
+	for _, e := range ctl.Config.Advertised {
+		if e.Name != config.Health && a.own.Leaf.VerifyHostname(e.Host) != nil {
+			return fmt.Errorf("the certificate does not name %s, which listener %s is advertised as: run quorum certificate --host %s", e.Host, e.Name, e.Host)
+		}
+	}
+	return nil
+}
+
+// Watch reloads the files when they change, and calls reloaded each time, until the member stops. It ignores invalid files,
+// so a half-written file does no harm.
+func (ctl *Control) Watch(reloaded func()) {
+	ticker := time.NewTicker(pollInterval)
+	defer ticker.Stop()
+	lastErr := ""
+	for {
+		select {
+		case <-ticker.C:
+		case <-ctl.Done:
+			return
+		}
+		raw, err := ctl.readFiles()
+		if err == nil && slices.EqualFunc(raw[:], ctl.files.Load().raw[:], bytes.Equal) {
+			lastErr = ""
+			continue
+		}
+		var next *files
+		if err == nil {
+			next, err = ctl.parseFiles(raw)
+		}
+		if err != nil {
+			if lastErr != err.Error() {
+				lastErr = err.Error()
+				ctl.Log.Warn("Kept the access files in use, because the new ones are invalid", "err", err)
+			}
+			continue
+		}
+		next.plain = ctl.files.Load().plain
+		ctl.files.Store(next)
+		reloaded()
+		ctl.Log.Info("Reloaded access files", "file", ctl.File, "step", string(next.Step))
+	}
+}
