@@ -13,91 +13,158 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
-// setConditions sets all conditions. lastTransitionTime changes only when a condition's status does.
+// conditionTable lists the conditions in the order of a new status. To add one, add a row.
+var conditionTable = []struct {
+	name string
+	of   func(conditionFacts) condition
+}{
+	{v1alpha1.ConditionQuorumAvailable, func(f conditionFacts) condition { return f.available }},
+	{v1alpha1.ConditionBootstrapped, bootstrappedCondition},
+	{v1alpha1.ConditionSafeToRestart, safeToRestartCondition},
+	{v1alpha1.ConditionFaultTolerant, faultTolerantCondition},
+	{v1alpha1.ConditionPaused, pausedCondition},
+	{v1alpha1.ConditionHibernated, hibernatedCondition},
+	{v1alpha1.ConditionStalled, stalledCondition},
+	{v1alpha1.ConditionReconciling, reconcilingCondition},
+	{v1alpha1.ConditionReady, readyCondition},
+}
+
+// condition is the value of one condition. The zero value removes the condition from the status. Those
+// that signal an unusual state, such as Stalled, are removed instead of being set to False.
+type condition struct {
+	status          metav1.ConditionStatus
+	reason, message string
+}
+
+// conditionFacts is what the conditions are computed from.
+type conditionFacts struct {
+	obs       plan.Observation
+	out       outcome
+	available condition // QuorumAvailable
+	formed    bool      // an earlier reconcile has set Bootstrapped, and that quorum still exists
+	done      bool      // the operator has nothing left to do
+	unready   string    // names a member that should be ready and caught up but is not, or is ""
+}
+
+// setConditions sets the conditions of conditionTable. lastTransitionTime changes only when a
+// condition's status does.
 func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
-	o := s.obs
-	set := func(t string, value metav1.ConditionStatus, reason, message string) {
+	facts := conditionFactsOf(s.obs, out, next.Conditions)
+	for _, row := range conditionTable {
+		c := row.of(facts)
+		if c.status == "" {
+			meta.RemoveStatusCondition(&next.Conditions, row.name)
+			continue
+		}
 		meta.SetStatusCondition(&next.Conditions, metav1.Condition{
-			Type: t, Status: value, Reason: reason, Message: message,
-			ObservedGeneration: s.mq.Generation, LastTransitionTime: metav1.NewTime(o.Now),
+			Type: row.name, Status: c.status, Reason: c.reason, Message: c.message,
+			ObservedGeneration: s.mq.Generation, LastTransitionTime: metav1.NewTime(s.obs.Now),
 		})
 	}
-	// flag sets a condition that signals an unusual state, such as Stalled. It is removed instead of being
-	// set to False.
-	flag := func(t string, value bool, reason, message string) {
-		if value {
-			set(t, metav1.ConditionTrue, reason, message)
-		} else {
-			meta.RemoveStatusCondition(&next.Conditions, t)
-		}
-	}
+}
 
-	reason, message, stalled := out.reason, out.message, out.stalled
-	available, why := quorumAvailable(o)
-	formed := meta.IsStatusConditionTrue(next.Conditions, v1alpha1.ConditionBootstrapped) && (o.Identity != nil || plan.Lived(o))
-	if last := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionQuorumAvailable); o.Identity == nil && o.Unreadable == "" && formed && last != nil {
-		// The identity record was deleted and is being recreated. Keep the previous condition meanwhile.
-		available, why = last.Status, plan.Refusal{Reason: last.Reason, Message: last.Message}
+func conditionFactsOf(o plan.Observation, out outcome, previous []metav1.Condition) conditionFacts {
+	f := conditionFacts{
+		obs: o, out: out,
+		formed: meta.IsStatusConditionTrue(previous, v1alpha1.ConditionBootstrapped) && (o.Identity != nil || plan.Lived(o)),
+		done:   plan.Done(out.reason) || o.Want.Paused && nothingHeldBack(o),
 	}
-	if available != metav1.ConditionTrue && o.Want.Hibernated && !o.Want.Paused && !stalled {
-		available, why = metav1.ConditionFalse, hibernating // even if only some Pods have stopped so far
-	}
-	set(v1alpha1.ConditionQuorumAvailable, available, why.Reason, why.Message)
-
-	if formed || available == metav1.ConditionTrue {
-		set(v1alpha1.ConditionBootstrapped, metav1.ConditionTrue, v1alpha1.ReasonBootstrapped, "the quorum's log exists")
-	} else {
-		set(v1alpha1.ConditionBootstrapped, metav1.ConditionFalse, v1alpha1.ReasonBootstrapping, message)
-	}
-
-	safe := plan.SafeToRestart(o)
-	if safe.Reason == "" {
-		set(v1alpha1.ConditionSafeToRestart, metav1.ConditionTrue, v1alpha1.ReasonSafe, "the next voter can be restarted safely")
-	} else {
-		set(v1alpha1.ConditionSafeToRestart, metav1.ConditionFalse, safe.Reason, safe.Message)
-	}
-
-	switch _, why := plan.FaultTolerance(o); why.Reason {
-	case "":
-		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionTrue, v1alpha1.ReasonFaultTolerant, "any one voter, node or zone may fail without stopping appends")
-	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonZonesUnknown:
-		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionUnknown, why.Reason, why.Message)
-	default:
-		set(v1alpha1.ConditionFaultTolerant, metav1.ConditionFalse, why.Reason, why.Message)
-	}
-
-	flag(v1alpha1.ConditionPaused, o.Want.Paused, v1alpha1.ReasonPaused, "spec.paused is set")
-	hibernated := o.Want.Hibernated && o.Identity != nil && len(o.Pods) == 0
-	flag(v1alpha1.ConditionHibernated, hibernated, v1alpha1.ReasonHibernated, "spec.hibernated is set, and all members have stopped")
-	unready := ""
 	if !o.Want.Hibernated {
-		unready = notReady(o)
+		f.unready = notReady(o)
 	}
-	done := plan.Done(reason) || o.Want.Paused && nothingHeldBack(o)
-	flag(v1alpha1.ConditionStalled, stalled, reason, message)
-	switch {
-	case stalled:
-		flag(v1alpha1.ConditionReconciling, false, "", "")
-	case !done:
-		flag(v1alpha1.ConditionReconciling, true, reason, message)
+	f.available = availableCondition(f, meta.FindStatusCondition(previous, v1alpha1.ConditionQuorumAvailable))
+	return f
+}
+
+func availableCondition(f conditionFacts, last *metav1.Condition) condition {
+	o := f.obs
+	available, why := quorumAvailable(o)
+	c := condition{available, why.Reason, why.Message}
+	if o.Identity == nil && o.Unreadable == "" && f.formed && last != nil {
+		// The identity record was deleted and is being recreated. Keep the previous condition meanwhile.
+		c = condition{last.Status, last.Reason, last.Message}
+	}
+	if c.status != metav1.ConditionTrue && o.Want.Hibernated && !o.Want.Paused && !f.out.stalled {
+		// This applies even if only some Pods have stopped so far.
+		return condition{metav1.ConditionFalse, hibernating.Reason, hibernating.Message}
+	}
+	return c
+}
+
+func bootstrappedCondition(f conditionFacts) condition {
+	if f.formed || f.available.status == metav1.ConditionTrue {
+		return condition{metav1.ConditionTrue, v1alpha1.ReasonBootstrapped, "the quorum's log exists"}
+	}
+	return condition{metav1.ConditionFalse, v1alpha1.ReasonBootstrapping, f.out.message}
+}
+
+func safeToRestartCondition(f conditionFacts) condition {
+	if why := plan.SafeToRestart(f.obs); why.Reason != "" {
+		return condition{metav1.ConditionFalse, why.Reason, why.Message}
+	}
+	return condition{metav1.ConditionTrue, v1alpha1.ReasonSafe, "the next voter can be restarted safely"}
+}
+
+func faultTolerantCondition(f conditionFacts) condition {
+	switch _, why := plan.FaultTolerance(f.obs); why.Reason {
+	case "":
+		return condition{metav1.ConditionTrue, v1alpha1.ReasonFaultTolerant, "any one voter, node or zone may fail without stopping appends"}
+	case v1alpha1.ReasonNoLeader, v1alpha1.ReasonZonesUnknown:
+		return condition{metav1.ConditionUnknown, why.Reason, why.Message}
 	default:
-		flag(v1alpha1.ConditionReconciling, unready != "", v1alpha1.ReasonMembersNotReady, unready)
+		return condition{metav1.ConditionFalse, why.Reason, why.Message}
 	}
+}
+
+func pausedCondition(f conditionFacts) condition {
+	if !f.obs.Want.Paused {
+		return condition{}
+	}
+	return condition{metav1.ConditionTrue, v1alpha1.ReasonPaused, "spec.paused is set"}
+}
+
+func hibernatedCondition(f conditionFacts) condition {
+	if !f.obs.Want.Hibernated || f.obs.Identity == nil || len(f.obs.Pods) > 0 {
+		return condition{}
+	}
+	return condition{metav1.ConditionTrue, v1alpha1.ReasonHibernated, "spec.hibernated is set, and all members have stopped"}
+}
+
+func stalledCondition(f conditionFacts) condition {
+	if !f.out.stalled {
+		return condition{}
+	}
+	return condition{metav1.ConditionTrue, f.out.reason, f.out.message}
+}
+
+func reconcilingCondition(f conditionFacts) condition {
+	switch {
+	case f.out.stalled:
+		return condition{}
+	case !f.done:
+		return condition{metav1.ConditionTrue, f.out.reason, f.out.message}
+	case f.unready != "":
+		return condition{metav1.ConditionTrue, v1alpha1.ReasonMembersNotReady, f.unready}
+	}
+	return condition{}
+}
+
+func readyCondition(f conditionFacts) condition {
+	want, reason := f.obs.Want, f.out.reason
 	// These steps run without a leader, so their reason is more informative than "no leader".
 	building := reason == v1alpha1.ReasonRecovering ||
-		!formed && (reason == v1alpha1.ReasonBootstrapping || reason == v1alpha1.ReasonRestoring)
+		!f.formed && (reason == v1alpha1.ReasonBootstrapping || reason == v1alpha1.ReasonRestoring)
 	switch {
-	case available == metav1.ConditionUnknown && formed && !stalled:
-		set(v1alpha1.ConditionReady, metav1.ConditionUnknown, why.Reason, why.Message)
-	case available != metav1.ConditionTrue && !o.Want.Paused && !o.Want.Hibernated && !stalled && !building:
-		set(v1alpha1.ConditionReady, metav1.ConditionFalse, why.Reason, why.Message)
-	case !done:
-		set(v1alpha1.ConditionReady, metav1.ConditionFalse, reason, message)
-	case unready != "":
-		set(v1alpha1.ConditionReady, metav1.ConditionFalse, v1alpha1.ReasonMembersNotReady, unready)
-	default:
-		set(v1alpha1.ConditionReady, metav1.ConditionTrue, reason, message)
+	case f.available.status == metav1.ConditionUnknown && f.formed && !f.out.stalled:
+		return f.available
+	case f.available.status != metav1.ConditionTrue && !want.Paused && !want.Hibernated && !f.out.stalled && !building:
+		return condition{metav1.ConditionFalse, f.available.reason, f.available.message}
+	case !f.done:
+		return condition{metav1.ConditionFalse, reason, f.out.message}
+	case f.unready != "":
+		return condition{metav1.ConditionFalse, v1alpha1.ReasonMembersNotReady, f.unready}
 	}
+	return condition{metav1.ConditionTrue, reason, f.out.message}
 }
 
 // nothingHeldBack reports whether the operator would have nothing to do if the quorum were not paused.
