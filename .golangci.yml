@@ -115,6 +115,12 @@ linters:
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/storage", desc: "a client uses only a quorum's network interfaces"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/replica", desc: "a client uses only a quorum's network interfaces"}
             - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "a client uses only a quorum's network interfaces"}
+        remote-commands: # the kubectl plugin links them
+          files: ["**/quorum/cli/remote/*.go", "**/quorum/cli/internal/program/*.go", "**/kubectl-quorum/*.go", "!$test"]
+          deny:
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/server", desc: "the plugin links no server"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/cli$", desc: "the plugin links no server: use quorum/cli/remote"}
+            - {pkg: "github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup", desc: "the plugin links no S3 client"}
         simulation:
           files: ["**/quorum/sim/*.go"]
           deny:

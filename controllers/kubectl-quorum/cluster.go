@@ -31,7 +31,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
-	"github.com/kraft-operator/kraft-operator/quorum/cli"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
 // cluster is the API server and namespace that the flags select, and the connections to the members
@@ -39,7 +39,7 @@ import (
 type cluster struct {
 	client.Client
 	kube      kubernetes.Interface
-	env       *cli.Env
+	env       *remote.Env
 	out       io.Writer
 	progress  io.Writer
 	config    *rest.Config
@@ -141,7 +141,7 @@ func nodeID(pod *corev1.Pod) int32 {
 	return id
 }
 
-// locate implements the lookup for cli.Remote: it returns the addresses of the named quorum's running
+// locate implements the lookup for remote.ByName: it returns the addresses of the named quorum's running
 // members, in a form that cluster.dial accepts. It also fills in the command's topic and credentials.
 func (c *cluster) locate(cmd *cobra.Command, name, listener string) ([]string, error) {
 	mq, err := c.quorum(cmd.Context(), []string{name})

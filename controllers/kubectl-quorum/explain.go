@@ -19,7 +19,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
-	"github.com/kraft-operator/kraft-operator/quorum/cli"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 	quorum "github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -33,7 +33,7 @@ func newExplain(c *cluster) *cobra.Command {
 It needs RBAC permissions to read the quorum's objects and to create pods/portforward.`,
 		Args: cobra.MaximumNArgs(1),
 	}
-	asJSON := cli.JSONFlag(cmd)
+	asJSON := remote.JSONFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		mq, err := c.quorum(cmd.Context(), args)
 		if err != nil {
@@ -44,7 +44,7 @@ It needs RBAC permissions to read the quorum's objects and to create pods/portfo
 			return err
 		}
 		if asJSON() {
-			return cli.PrintJSON(c.out, e)
+			return remote.PrintJSON(c.out, e)
 		}
 		return e.show(c.out)
 	}

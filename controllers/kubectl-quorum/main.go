@@ -1,7 +1,7 @@
 // Command kubectl-quorum is the kubectl plugin `kubectl quorum`. It shows the state of a
 // MetadataQuorum and administers it. kubectl finds it on PATH by its name.
 //
-// It reaches members through port forwarding and reuses the commands of quorum/cli. To explain why a
+// It reaches members through port forwarding and reuses the commands of quorum/cli/remote. To explain why a
 // quorum is waiting, it runs the operator's own planner.
 //
 // Do not rely on the Go code of this command: it may change with any release.
@@ -12,17 +12,17 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/kraft-operator/kraft-operator/quorum/cli"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 
 	_ "k8s.io/client-go/plugin/pkg/client/auth" // OIDC authentication
 )
 
 func main() {
-	os.Exit(cli.MainOf(func(env *cli.Env) *cobra.Command { return newRoot(&cluster{}, env) }))
+	os.Exit(remote.MainOf(func(env *remote.Env) *cobra.Command { return newRoot(&cluster{}, env) }))
 }
 
-func newRoot(c *cluster, env *cli.Env) *cobra.Command {
+func newRoot(c *cluster, env *remote.Env) *cobra.Command {
 	env.Dial, c.env = c.dial, env
 	c.out, c.progress = env.Stdout, env.Stderr
 	root := &cobra.Command{
@@ -42,9 +42,9 @@ func newRoot(c *cluster, env *cli.Env) *cobra.Command {
 		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
 		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	root.SetFlagErrorFunc(cli.FlagError)
+	root.SetFlagErrorFunc(remote.FlagError)
 	c.bind(root.PersistentFlags())
-	root.AddCommand(newStatus(c), newExplain(c), newReport(c))
-	root.AddCommand(cli.Remote(env, c.locate)...)
+	root.AddCommand(newStatus(c), newExplain(c), newReport(c), remote.Version(env))
+	root.AddCommand(remote.ByName(env, c.locate)...)
 	return root
 }

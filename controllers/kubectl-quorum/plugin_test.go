@@ -29,7 +29,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
-	"github.com/kraft-operator/kraft-operator/quorum/cli"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
 // secret is put into every field in which a user might write a secret.
@@ -63,7 +63,7 @@ func TestExamplesAreForThePlugin(t *testing.T) {
 			look(sub)
 		}
 	}
-	look(newRoot(&cluster{}, &cli.Env{}))
+	look(newRoot(&cluster{}, &remote.Env{}))
 }
 
 // The test's server truncates a log like the kubelet, which sends the first limitBytes of the
@@ -150,7 +150,7 @@ func TestPlugin(t *testing.T) {
 		c.dialPod = func(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(port)))
 		}
-		root := newRoot(c, &cli.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: io.Discard, LookupEnv: os.LookupEnv})
+		root := newRoot(c, &remote.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: io.Discard, LookupEnv: os.LookupEnv})
 		root.SetArgs(args)
 		err := root.ExecuteContext(t.Context())
 		return out.String(), err

@@ -12,7 +12,7 @@ import (
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
-	"github.com/kraft-operator/kraft-operator/quorum/cli"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
 )
 
 func newStatus(c *cluster) *cobra.Command {
@@ -22,14 +22,14 @@ func newStatus(c *cluster) *cobra.Command {
 		Long:  "Show the status that the operator last reported for a quorum: its members, its leader and any problems.\nLag and readers can be up to a minute old.",
 		Args:  cobra.MaximumNArgs(1),
 	}
-	asJSON := cli.JSONFlag(cmd)
+	asJSON := remote.JSONFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		mq, err := c.quorum(cmd.Context(), args)
 		if err != nil {
 			return err
 		}
 		if asJSON() {
-			return cli.PrintJSON(c.out, mq.Status)
+			return remote.PrintJSON(c.out, mq.Status)
 		}
 		return showStatus(c.out, mq)
 	}

@@ -87,6 +87,19 @@ func TestEveryPackageHasOnePackageComment(t *testing.T) {
 	}
 }
 
+func TestPluginLinksNeitherServerNorS3Client(t *testing.T) {
+	linked := goList(t, "-deps", "./controllers/kubectl-quorum")
+	ofBinary := goList(t, "-deps", "./quorum")
+	for _, path := range []string{module + "/quorum/server", module + "/quorum/replica", "github.com/minio/minio-go/v7"} {
+		if !slices.Contains(ofBinary, path) {
+			t.Errorf("the quorum binary does not link %s: update this test", path)
+		}
+		if slices.Contains(linked, path) {
+			t.Errorf("the plugin links %s", path)
+		}
+	}
+}
+
 // Compiling Kubernetes' client for every OS would take minutes. It is known to be portable, and `make
 // verify` vets ./quorum for each OS. So it is enough to check that no file is missing on any OS, and
 // that our other packages make no direct system calls.

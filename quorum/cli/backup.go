@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -39,7 +40,7 @@ type backupRun struct {
 	once                bool
 	health              string
 	logLevel, logFormat string
-	out                 *output
+	out                 *program.Output
 }
 
 var notInWriter = regexp.MustCompile(`[^A-Za-z0-9_-]`)
@@ -61,12 +62,12 @@ and pass DIR/member-9999/access.properties as --access-file.
 		Example: `  quorum backup run /mnt/backups/orders --bootstrap-controller 127.0.0.1:9093
   quorum backup run s3://backups/orders --key-file backup.key --health :8080 --bootstrap-controller 127.0.0.1:9093
   quorum backup run /mnt/backups/before-upgrade --once --bootstrap-controller 127.0.0.1:9093`,
-		Annotations: map[string]string{handlesShutdown: "it stores the last records first"},
+		Annotations: map[string]string{program.HandlesShutdown: "it stores the last records first"},
 	}
-	r := &backupRun{location: e.locationFlags(cmd), out: outputFlag(cmd)}
+	r := &backupRun{location: locationFlags(e, cmd), out: program.OutputFlag(cmd)}
 	r.scratchFlag(cmd)
 	f, o := cmd.Flags(), &r.options
-	f.StringSliceVar(&o.Bootstrap, "bootstrap-controller", nil, "CONTROLLER addresses of some members: HOST:PORT,… [$"+envController+"]")
+	f.StringSliceVar(&o.Bootstrap, "bootstrap-controller", nil, "CONTROLLER addresses of some members: HOST:PORT,… [$"+program.EnvController+"]")
 	f.BoolVar(&r.once, "once", false, "store and check one complete copy, and exit")
 	f.DurationVar(&o.Interval, "interval", 5*time.Second, "how often new records are stored, from 1s to 1m")
 	f.DurationVar(&o.Retention, "retention", 14*24*time.Hour, "how far back restores must reach; 0s deletes nothing")
@@ -79,7 +80,7 @@ and pass DIR/member-9999/access.properties as --access-file.
 	f.StringVar(&r.health, "health", "", "HOST:PORT at which to serve /v1/backup, /metrics and /livez")
 	f.StringVar(&r.logLevel, "log-level", "", "debug, info, warn or error (default: info, or warn with --once)")
 	f.StringVar(&r.logFormat, "log-format", "text", "text or json")
-	checkFirst(cmd, func() (err error) {
+	program.CheckFirst(cmd, func() (err error) {
 		switch {
 		case o.Interval < time.Second || o.Interval > time.Minute:
 			return fmt.Errorf("--interval %s: expected 1s to 1m", o.Interval)
@@ -88,19 +89,19 @@ and pass DIR/member-9999/access.properties as --access-file.
 		case notInWriter.MatchString(o.Writer):
 			return fmt.Errorf("--writer %q: expected only letters, digits, - and _", o.Writer)
 		}
-		if err := e.flagsFromEnvironment(cmd, map[string][]string{"bootstrap-controller": {envController}, "topic": {envTopic}}); err != nil {
+		if err := e.FlagsFromEnvironment(cmd, map[string][]string{"bootstrap-controller": {program.EnvController}, "topic": {program.EnvTopic}}); err != nil {
 			return err
 		}
-		o.Bootstrap, err = servers("bootstrap-controller", o.Bootstrap)
+		o.Bootstrap, err = program.Servers("bootstrap-controller", o.Bootstrap)
 		return err
 	})
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		e.ignoreSIGPIPE()
+		e.IgnoreSIGPIPE()
 		err := r.run(cmd)
 		if errors.Is(err, server.ErrKilled) {
-			return exitCode{err, signalled + int(syscall.SIGKILL)}
+			return program.WithExitCode(err, program.Signalled+int(syscall.SIGKILL))
 		} else if err != nil {
-			e.reportFailure("BACKUP_FAILED", err)
+			reportFailure(e, "BACKUP_FAILED", err)
 		}
 		return err
 	}
@@ -156,14 +157,14 @@ func (r *backupRun) runOnce(cmd *cobra.Command, o backup.Options) error {
 	if !cmd.Flags().Changed("retention") {
 		o.Retention = 0
 	}
-	progress := r.env.progressLine()
-	o.Progress = func(doing string, bytes int64) { progress.show("%s: %d MiB", doing, bytes>>20) }
+	progress := r.env.ProgressLine()
+	o.Progress = func(doing string, bytes int64) { progress.Show("%s: %d MiB", doing, bytes>>20) }
 	history, chain, err := backup.Once(cmd.Context(), o)
-	if progress.end(); err != nil {
+	if progress.End(); err != nil {
 		return fmt.Errorf("back up to %s: %w", r.url, err)
 	}
-	if *r.out == asJSON {
-		return PrintJSON(r.env.Stdout, checkedChain{History: history, Chain: chain})
+	if *r.out == program.AsJSON {
+		return program.PrintJSON(r.env.Stdout, checkedChain{History: history, Chain: chain})
 	}
 	_, err = fmt.Fprintf(r.env.Stdout, "stored and checked %s/%s: all records before offset %d, as of %s\n",
 		history, chain.Name, chain.ToOffset, backup.FormatTime(chain.To))
@@ -171,6 +172,6 @@ func (r *backupRun) runOnce(cmd *cobra.Command, o backup.Options) error {
 }
 
 // reportFailure writes an error to the termination log, from which the operator copies it into a condition.
-func (e *Env) reportFailure(token raft.FatalReason, err error) {
-	e.writeTerminationLog(&server.Fatal{Token: token, Message: oneLine(err)})
+func reportFailure(e *Env, token raft.FatalReason, err error) {
+	writeTerminationLog(e, &server.Fatal{Token: token, Message: program.OneLine(err)})
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 )
 
 // backupListing is what `quorum backup list -o json` prints.
@@ -43,7 +44,7 @@ A chain is a full copy and the changes after it; it can restore any second from 
 		Example: `  quorum backup list /mnt/backups/orders
   quorum backup list s3://backups/orders --endpoint https://s3.example.com -o json`,
 	}
-	l, o := e.locationFlags(cmd), outputFlag(cmd)
+	l, o := locationFlags(e, cmd), program.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		catalog, keys, err := l.catalog(cmd)
 		if err != nil {
@@ -58,8 +59,8 @@ A chain is a full copy and the changes after it; it can restore any second from 
 		} else {
 			listing.Latest = &listedPoint{points[0].Chain.History(), backup.FormatTime(points[0].Time), points[0].Offset}
 		}
-		if *o == asJSON {
-			return PrintJSON(e.Stdout, listing)
+		if *o == program.AsJSON {
+			return program.PrintJSON(e.Stdout, listing)
 		}
 		_, err = fmt.Fprint(e.Stdout, listing)
 		return err
@@ -134,9 +135,9 @@ it. The exit code is 1 if a chain does not restore.
 ` + locationHelp,
 		Example: `  quorum backup verify /mnt/backups/orders
   quorum backup verify s3://backups/orders --all --key-file backup.key`,
-		Annotations: map[string]string{handlesShutdown: "it removes its scratch directory"},
+		Annotations: map[string]string{program.HandlesShutdown: "it removes its scratch directory"},
 	}
-	l, o := e.locationFlags(cmd), outputFlag(cmd)
+	l, o := locationFlags(e, cmd), program.OutputFlag(cmd)
 	l.scratchFlag(cmd)
 	all := cmd.Flags().Bool("all", false, "verify every chain")
 	history := cmd.Flags().String("history", "", "verify only this history")
@@ -154,8 +155,8 @@ it. The exit code is 1 if a chain does not restore.
 			}
 			fmt.Fprintf(&text, "%s/%s %s\n", r.History, r.Name, outcome)
 		}
-		if *o == asJSON {
-			err = PrintJSON(e.Stdout, results)
+		if *o == program.AsJSON {
+			err = program.PrintJSON(e.Stdout, results)
 		} else {
 			_, err = fmt.Fprint(e.Stdout, text.String())
 		}
@@ -191,14 +192,14 @@ func (l *location) verify(cmd *cobra.Command, history string, all bool) ([]check
 	if err != nil {
 		return nil, err
 	}
-	progress := l.env.progressLine()
-	defer progress.end()
+	progress := l.env.ProgressLine()
+	defer progress.End()
 	for i, r := range results {
 		err := catalog.Verify(cmd.Context(), r.Chain, keys, l.env.FS, path.Join(scratch, "verify-"+rand.Text()), func(done, total int64) {
-			progress.show("chain %d of %d: read %d of %d MiB", i+1, len(results), done>>20, total>>20)
+			progress.Show("chain %d of %d: read %d of %d MiB", i+1, len(results), done>>20, total>>20)
 		})
 		if _, damage := errors.AsType[*backup.DamageError](err); damage {
-			results[i].Error = oneLine(err)
+			results[i].Error = program.OneLine(err)
 		} else if err != nil {
 			return nil, fmt.Errorf("verify %s/%s: %w", r.History, r.Name, err)
 		}

@@ -27,7 +27,7 @@ type location struct {
 	scratch string
 }
 
-func (e *Env) locationFlags(cmd *cobra.Command) *location {
+func locationFlags(e *Env, cmd *cobra.Command) *location {
 	l := &location{env: e, options: store.Options{FS: e.FS, Dial: e.Dial, LookupEnv: e.LookupEnv}}
 	f := cmd.Flags()
 	f.StringVar(&l.options.Endpoint, "endpoint", "", "URL of the S3 server (default: AWS_ENDPOINT_URL, or Amazon's)")
@@ -69,7 +69,7 @@ func (l *location) keys() (backup.Keys, error) {
 	if l.keyFile == "" {
 		return nil, nil
 	}
-	text, err := l.env.readFile(l.keyFile, 1<<16)
+	text, err := l.env.ReadFile(l.keyFile, 1<<16)
 	if err != nil {
 		return nil, fmt.Errorf("key file %w", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -78,7 +79,7 @@ func TestRunAndFormatNameAnUnfinishedRestore(t *testing.T) {
 }
 
 func TestBackupTakesItsAddressFromTheEnvironment(t *testing.T) {
-	t.Setenv(envController, "no-port")
+	t.Setenv(program.EnvController, "no-port")
 	refused(t, `--bootstrap-controller "no-port"`, "backup", "run", t.TempDir(), "--once")
 }
 

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -77,7 +78,7 @@ func TestARefusalNamesTheRole(t *testing.T) {
 		{"none", "read", "read, append or admin"},
 		{"none", "read --follow", "read, append or admin"},
 	} {
-		file := filepath.Join(dir, "access", userDirPrefix+test.role, clientProperties)
+		file := filepath.Join(dir, "access", offline.UserDirPrefix+test.role, identity.ClientFile)
 		code, _, stderr := c.run(t, "", append(strings.Fields(test.command), "--bootstrap-server", address, "--command-config", file)...)
 		if want := "_AUTHORIZATION_FAILED: this requires a user with the role " + test.want; code != 1 || !strings.Contains(stderr, want) {
 			t.Errorf("%s with the role %s: code %d, %s, want %s", test.command, test.role, code, stderr, want)
@@ -178,7 +179,7 @@ func TestCommandConfig(t *testing.T) {
 	} {
 		env, _, _ := world(t)
 		env.FS, env.Stdin = vfs.OS, strings.NewReader(test.text)
-		s, err := env.readCommandConfig("-")
+		s, err := env.ReadCommandConfig("-")
 		got := ""
 		switch {
 		case err != nil:
@@ -204,9 +205,9 @@ func TestARenewalGivesNoNewRights(t *testing.T) {
 	} {
 		flags := strings.Fields("--cluster-id CLU5TERidAAAAAAAAAAAAA --node-id 3 --host q --user app " + step.flags)
 		_, stdout, stderr := new(command).run(t, "", append([]string{"certificate", dir}, flags...)...)
-		_, err := os.Stat(filepath.Join(dir, "user-app", adminProperties))
+		_, err := os.Stat(filepath.Join(dir, "user-app", identity.AdminFile))
 		if !strings.Contains(stdout, "with the role "+step.role) || (err == nil) != (step.role == "admin") {
-			t.Errorf("%q: %s%s, %s: %v; want the role %s", step.flags, stdout, stderr, adminProperties, err, step.role)
+			t.Errorf("%q: %s%s, %s: %v; want the role %s", step.flags, stdout, stderr, identity.AdminFile, err, step.role)
 		}
 		text, _ := os.ReadFile(filepath.Join(dir, "member-3", identity.MemberFile))
 		_, chain, err := identity.ReadKeyPair(text)
@@ -237,11 +238,11 @@ func TestCertificateWarnsOfAnImplicitAdminAndKeepsTheGroupPrefix(t *testing.T) {
 		if !strings.HasSuffix(stdout, step.stdout) || !strings.Contains(stderr, step.stderr) || (stderr == "") != (step.stderr == "") {
 			t.Errorf("%q: printed %q and %q, want %q and %q", step.flags, stdout, stderr, step.stdout, step.stderr)
 		}
-		k, err := (&Env{FS: vfs.OS}).openKeyring(dir, "", time.Now())
+		k, err := offline.OpenKeyring(&Env{FS: vfs.OS}, dir, "", time.Now())
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := k.access.Users["app"]; got.Role != step.want.Role || got.GroupPrefix != step.want.GroupPrefix {
+		if got := k.Access.Users["app"]; got.Role != step.want.Role || got.GroupPrefix != step.want.GroupPrefix {
 			t.Errorf("%q: role %s and prefix %q, want %s and %q", step.flags, got.Role, got.GroupPrefix, step.want.Role, step.want.GroupPrefix)
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -215,7 +216,7 @@ func TestFormat(t *testing.T) {
 			if code != 0 {
 				t.Fatalf("code %d: %s", code, stderr)
 			}
-			var did formatted
+			var did offline.Formatted
 			if err := json.Unmarshal(stdout.Bytes(), &did); err != nil {
 				t.Fatal(err)
 			}
@@ -223,7 +224,7 @@ func TestFormat(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if want := (formatted{"/data", "c", 1, meta.DirectoryID.String(), strings.Count(test.args, "@"), false}); did != want && !strings.Contains(test.args, "-s") {
+			if want := (offline.Formatted{"/data", "c", 1, meta.DirectoryID.String(), strings.Count(test.args, "@"), false}); did != want && !strings.Contains(test.args, "-s") {
 				t.Errorf("got %+v, want %+v", did, want)
 			}
 
@@ -245,15 +246,6 @@ func TestFormat(t *testing.T) {
 				}
 			}
 		})
-	}
-}
-
-func TestAges(t *testing.T) {
-	const now = 10_000
-	for millis, want := range map[int64]string{-1: "never", 10_000: "0s ago", 9_500: "500ms ago", 0: "10s ago"} {
-		if got := age(millis, now); got != want {
-			t.Errorf("age(%d) = %q, want %q", millis, got, want)
-		}
 	}
 }
 
@@ -382,6 +374,10 @@ func TestQuorumEndToEnd(t *testing.T) {
 		}
 		if got, want := q.run("", "read", "--bootstrap", q.clients), "greeting\thello\na\t1\nb\t2\t3\na\n"; got != want {
 			t.Errorf("read printed\n%q, want\n%q", got, want)
+		}
+		type record struct {
+			Offset     int64
+			Key, Value *string
 		}
 		var lines []record
 		for line := range strings.Lines(q.run("", "read", "-o", "json", "--bootstrap", q.clients)) {

@@ -3,6 +3,8 @@ package cli
 import (
 	"strings"
 	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 )
 
 func TestHintsWhenOnlyOneSideUsesTLS(t *testing.T) {
@@ -20,7 +22,7 @@ func TestHintsWhenOnlyOneSideUsesTLS(t *testing.T) {
 		if err := cmd.ParseFlags(flags); err != nil {
 			t.Fatal(err)
 		}
-		hint := strings.TrimPrefix(fitConfigHint(cmd, test.text), test.text)
+		hint := strings.TrimPrefix(program.FitConfigHint(cmd, test.text), test.text)
 		if !strings.Contains(hint, test.want) || (hint == "") != (test.want == "") {
 			t.Errorf("%s: hint %q, want %q", test.line, hint, test.want)
 		}

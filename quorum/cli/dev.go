@@ -14,7 +14,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // newDev is `quorum dev`: the quick start.
@@ -32,11 +35,11 @@ quorum dev with the same --dir continues with it, on the same ports.`,
 		Example: `  quorum dev
   quorum dev --voters 5 --observers 2 --dir ./data --port-base 9092`,
 		Args:        cobra.NoArgs,
-		Annotations: map[string]string{handlesShutdown: "members stop, files are removed"},
-		RunE:        func(c *cobra.Command, _ []string) error { return env.dev(c.Context(), o) },
+		Annotations: map[string]string{program.HandlesShutdown: "members stop, files are removed"},
+		RunE:        func(c *cobra.Command, _ []string) error { return runDev(c.Context(), env, o) },
 	}
-	checkFirst(c, o.check)
-	o.form = outputFlag(c)
+	program.CheckFirst(c, o.check)
+	o.form = program.OutputFlag(c)
 	c.Flags().IntVar(&o.voters, "voters", 3, "number of voters, 1 to 9")
 	c.Flags().IntVar(&o.observers, "observers", 1, "number of observers, 0 to 16")
 	c.Flags().StringVar(&o.dir, "dir", "", "directory in which to keep the data (default: a temporary directory)")
@@ -52,7 +55,7 @@ type devOptions struct {
 	portBase          int
 	tls               bool
 	level             string
-	form              *output
+	form              *program.Output
 }
 
 func (o *devOptions) check() error {
@@ -68,12 +71,12 @@ func (o *devOptions) check() error {
 	return nil
 }
 
-func (env *Env) dev(ctx context.Context, o devOptions) (err error) {
-	env.ignoreSIGPIPE()
+func runDev(ctx context.Context, env *Env, o devOptions) (err error) {
+	env.IgnoreSIGPIPE()
 	dir, kept := o.dir, o.dir != ""
 	if !kept {
 		dir = path.Join(filepath.ToSlash(os.TempDir()), fmt.Sprintf("quorum-dev-%d-%d", os.Getpid(), time.Now().UnixNano()))
-		defer func() { err = errors.Join(err, removeAll(env.FS, dir)) }()
+		defer func() { err = errors.Join(err, vfs.RemoveAll(env.FS, dir)) }()
 	} else {
 		if dir, err = filepath.Abs(dir); err != nil {
 			return err
@@ -96,19 +99,19 @@ func (env *Env) dev(ctx context.Context, o devOptions) (err error) {
 	if err := q.run(ctx, o.level); err != nil {
 		return err
 	}
-	if kept && *o.form == table {
+	if kept && *o.form == program.AsTable {
 		fmt.Fprintf(env.Stdout, "\nstopped; the data is in %s\n", dir)
 	}
 	return nil
 }
 
 // printUsage prints how to connect to the quorum.
-func (q *devQuorum) printUsage(kept bool, form output) error {
-	if form == asJSON {
-		return PrintJSON(q.env.Stdout, devAddresses{
+func (q *devQuorum) printUsage(kept bool, form program.Output) error {
+	if form == program.AsJSON {
+		return program.PrintJSON(q.env.Stdout, devAddresses{
 			Client: q.addresses(config.Client), Controller: q.addresses(config.Controller),
 			Admin: q.addresses(config.Admin), Health: q.addresses(config.Health), Dir: q.dir,
-			ClientProperties: q.userFile(clientProperties), AdminProperties: q.userFile(adminProperties),
+			ClientProperties: q.userFile(identity.ClientFile), AdminProperties: q.userFile(identity.AdminFile),
 		})
 	}
 	first, fate := q.members[0], "removed at the end"
@@ -116,20 +119,20 @@ func (q *devQuorum) printUsage(kept bool, form output) error {
 		fate = "kept"
 	}
 	var b strings.Builder
-	fmt.Fprintf(&b, "%s, %s; data in %s (%s)\n\n", plural(q.count(false), "voter"), plural(q.count(true), "observer"), q.dir, fate)
+	fmt.Fprintf(&b, "%s, %s; data in %s (%s)\n\n", program.Plural(q.count(false), "voter"), program.Plural(q.count(true), "observer"), q.dir, fate)
 	for _, listener := range []string{config.Client, config.Controller, config.Health} {
 		fmt.Fprintf(&b, "  %-10s  %s\n", listener, strings.Join(q.addresses(listener), ","))
 	}
 	fmt.Fprintf(&b, "\nStatus page: http://%s/\n", q.address(first, config.Health))
 
 	variables := [][2]string{
-		{envServer, strings.Join(q.addresses(config.Client), ",")}, {envController, strings.Join(q.addresses(config.Controller), ",")},
+		{program.EnvServer, strings.Join(q.addresses(config.Client), ",")}, {program.EnvController, strings.Join(q.addresses(config.Controller), ",")},
 	}
 	kcat := "kcat"
 	if q.access != "" {
-		variables = append(variables, [2]string{envConfig, q.userFile(clientProperties)}, [2]string{envControllerConfig, q.userFile(adminProperties)})
-		kcat += " -F " + shellWord(q.userFile(librdkafkaProperties))
-		fmt.Fprintf(&b, "\nClient credentials for TLS: %s\n", q.userFile(clientProperties))
+		variables = append(variables, [2]string{program.EnvConfig, q.userFile(identity.ClientFile)}, [2]string{program.EnvControllerConfig, q.userFile(identity.AdminFile)})
+		kcat += " -F " + shellWord(q.userFile(identity.LibrdkafkaFile))
+		fmt.Fprintf(&b, "\nClient credentials for TLS: %s\n", q.userFile(identity.ClientFile))
 	}
 	commands := []string{"put flags/checkout on", "get flags/checkout", "watch flags/", "describe status", "handoff"}
 	if q.count(true) > 0 {
@@ -159,13 +162,6 @@ func shellWord(s string) string {
 		return s
 	}
 	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
-
-func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
 }
 
 // devAddresses is what quorum dev -o json prints: the members' listeners, voters first.

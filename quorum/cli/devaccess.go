@@ -5,6 +5,7 @@ import (
 	"path"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -21,27 +22,27 @@ func (q *devQuorum) secure() error {
 	if err != nil {
 		return err
 	}
-	k, err := q.env.openKeyring(path.Join(q.dir, "access"), meta.ClusterID, time.Now())
+	k, err := offline.OpenKeyring(q.env, path.Join(q.dir, "access"), meta.ClusterID, time.Now())
 	if err != nil {
 		return err
 	}
 	for _, m := range q.members {
-		there, err := vfs.Exists(q.env.FS, k.path(fmt.Sprint(memberDirPrefix, m.id)))
+		there, err := vfs.Exists(q.env.FS, k.Path(fmt.Sprint(offline.MemberDirPrefix, m.id)))
 		if err == nil && !there {
 			// Every member gets a voter's certificate, so that the user can promote an observer.
-			_, err = k.addMember(int32(m.id), false, []string{"127.0.0.1", "localhost"})
+			_, err = k.AddMember(int32(m.id), false, []string{"127.0.0.1", "localhost"})
 		}
 		if err != nil {
 			return err
 		}
 	}
-	if _, there := k.access.Users[devUser]; !there {
-		if _, err := k.addUser(devUser, identity.Account{Role: identity.Admin}, q.addresses(config.Client)); err != nil {
+	if _, there := k.Access.Users[devUser]; !there {
+		if _, err := k.AddUser(devUser, identity.Account{Role: identity.Admin}, q.addresses(config.Client)); err != nil {
 			return err
 		}
 	}
-	q.access = k.dir
-	return k.save()
+	q.access = k.Dir
+	return k.Save()
 }
 
 // accessFile is the access.properties of a member, or empty without TLS.
@@ -49,7 +50,7 @@ func (q *devQuorum) accessFile(id raft.NodeID) string {
 	if q.access == "" {
 		return ""
 	}
-	return path.Join(q.access, fmt.Sprint(memberDirPrefix, id), accessFile)
+	return path.Join(q.access, fmt.Sprint(offline.MemberDirPrefix, id), identity.AccessFile)
 }
 
 // userFile is the path of one of the user's files, or empty without TLS.
@@ -57,5 +58,5 @@ func (q *devQuorum) userFile(name string) string {
 	if q.access == "" {
 		return ""
 	}
-	return path.Join(q.access, userDirPrefix+devUser, name)
+	return path.Join(q.access, offline.UserDirPrefix+devUser, name)
 }

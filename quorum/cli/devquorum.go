@@ -4,9 +4,7 @@ import (
 	"bytes"
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
-	"io/fs"
 	"net"
 	"path"
 	"regexp"
@@ -112,7 +110,7 @@ func (q *devQuorum) load() error {
 			continue
 		}
 		file := path.Join(q.dir, name)
-		cfg, err := q.env.readConfig(file)
+		cfg, err := q.env.ReadConfig(file)
 		if err != nil {
 			return err
 		}
@@ -280,7 +278,7 @@ func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string,
 	if err := vfs.WriteFileAtomic(q.env.FS, file, text); err != nil {
 		return err
 	}
-	cfg, err := q.env.readConfig(file)
+	cfg, err := q.env.ReadConfig(file)
 	if err != nil {
 		return err
 	}
@@ -349,27 +347,4 @@ func (q *devQuorum) addresses(listener string) []string {
 		all = append(all, q.address(m, listener))
 	}
 	return all
-}
-
-// removeAll deletes a directory recursively.
-func removeAll(fsys vfs.FS, name string) error {
-	info, err := fsys.Stat(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	if err != nil {
-		return err
-	}
-	if info.Dir {
-		names, err := fsys.List(name)
-		if err != nil {
-			return err
-		}
-		for _, inner := range names {
-			if err := removeAll(fsys, path.Join(name, inner)); err != nil {
-				return err
-			}
-		}
-	}
-	return fsys.Remove(name)
 }

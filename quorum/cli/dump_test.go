@@ -9,6 +9,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	batches "github.com/kraft-operator/kraft-operator/quorum/record"
@@ -113,11 +114,11 @@ func TestDumpJSON(t *testing.T) {
 	if code != 0 {
 		t.Fatalf("code %d, %s", code, stderr)
 	}
-	var records []dumpRecord
+	var records []offline.DumpRecord
 	var positions []int64
 	var types []string
 	for text := range strings.Lines(got) {
-		var line dumpLine
+		var line offline.DumpLine
 		if err := json.Unmarshal([]byte(text), &line); err != nil || line.File != logDir+"/00000000000000000000.log" {
 			t.Fatalf("%v: %s", err, text)
 		}
@@ -137,7 +138,7 @@ func TestDumpJSON(t *testing.T) {
 	if diff := cmp.Diff([]string{"LeaderChange", "KRaftVersion"}, types); diff != "" {
 		t.Error(diff)
 	}
-	if diff := cmp.Diff([]dumpRecord{
+	if diff := cmp.Diff([]offline.DumpRecord{
 		{Offset: 2, Timestamp: 1500, Key: new("greeting"), Value: new("hello\n"), Headers: map[string]string{"h": `"\xff"`}},
 		{Offset: 3, Timestamp: 1501, KeyBase64: []byte{0xfe}},
 	}, records); diff != "" {
@@ -174,7 +175,7 @@ func TestDamageIsShown(t *testing.T) {
 		t.Errorf("code %d, %s%s", code, stderr, stdout)
 	}
 	code, stdout, _ = on(t, fsys, "verify", "-o", "json", "/data")
-	var r verified
+	var r offline.Verified
 	if err := json.Unmarshal([]byte(stdout), &r); err != nil || code != 1 || r.Whole || len(r.Findings) != 1 || r.Findings[0].Position != 0 || r.Findings[0].Severity != inspect.Damage {
 		t.Errorf("code %d, %v, %s", code, err, stdout)
 	}

@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -39,11 +40,11 @@ func TestExamplesRun(t *testing.T) {
 		"--node-id 3", "--node-id 1000", "4l9dYQEMTIiR0pzmRNAbvg", meta.DirectoryID.String(), "q-3:9093", a.Controller[3],
 	)
 	bin := t.TempDir()
-	program := fmt.Sprintf("#!%s\n%s=1 exec %q \"$@\"\n", shell, asQuorum, os.Args[0])
-	if err := os.WriteFile(filepath.Join(bin, "quorum"), []byte(program), 0o700); err != nil {
+	binary := fmt.Sprintf("#!%s\n%s=1 exec %q \"$@\"\n", shell, asQuorum, os.Args[0])
+	if err := os.WriteFile(filepath.Join(bin, "quorum"), []byte(binary), 0o700); err != nil {
 		t.Fatal(err)
 	}
-	for cmd := range leaves(newRoot(&Env{})) {
+	for cmd := range program.Leaves(newRoot(&Env{})) {
 		variables := "" // the variable assignments seen so far
 		if cmd.Name() == "certificate" {
 			variables = "CLUSTER_ID=" + meta.ClusterID + "\n" // the example assumes a formatted quorum

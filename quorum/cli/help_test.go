@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 	"unicode/utf8"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/cli.md")
@@ -29,8 +31,8 @@ func TestReference(t *testing.T) {
 }
 
 func TestHelpFitsANarrowTerminal(t *testing.T) {
-	for cmd := range leaves(newRoot(&Env{})) {
-		text := wrap(cmd.Long, 60)
+	for cmd := range program.Leaves(newRoot(&Env{})) {
+		text := program.Wrap(cmd.Long, 60)
 		for line := range strings.Lines(text) {
 			if line = strings.TrimSpace(line); utf8.RuneCountInString(line) > 60 && strings.Contains(line, " ") {
 				t.Errorf("%s: %q is longer than 60", cmd.CommandPath(), line)

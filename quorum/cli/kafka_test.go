@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -27,9 +28,9 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 	type dumped struct{ Batches, Records int }
 	tests := []struct {
 		dir      string
-		meta     dumpMeta
-		log      verifiedLog // without name and state
-		state    *dumpState
+		meta     offline.DumpMeta
+		log      offline.VerifiedLog // without name and state
+		state    *offline.DumpState
 		verify   []string // lines of the table
 		notes    int
 		segments dumped
@@ -37,7 +38,7 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 		dump     []string // texts in the table
 	}{
 		{
-			dir: "formatted-dynamic", meta: dumpMeta{cluster, 1, id}, log: verifiedLog{Voters: voters},
+			dir: "formatted-dynamic", meta: offline.DumpMeta{cluster, 1, id}, log: offline.VerifiedLog{Voters: voters},
 			verify: []string{
 				table + "offsets 0 to 0, records: 0, batches: 0, segments: 0, bytes: 0", "voters:      " + strings.Join(voters, " "),
 			},
@@ -45,18 +46,18 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 			dump:   []string{"KRaftVersion 1", "Voters " + voters[0] + " CONTROLLER://127.0.0.1:18191 kraft.version 0-1, " + voters[1]},
 		},
 		{
-			dir: "formatted-static", meta: dumpMeta{cluster, 1, staticID},
+			dir: "formatted-static", meta: offline.DumpMeta{cluster, 1, staticID},
 			verify: []string{table + "offsets 0 to 0, records: 0, batches: 0, segments: 0, bytes: 0"},
 			points: dumped{3, 8},
 			dump:   []string{"  cluster " + cluster + ", node 1, directory " + staticID},
 		},
 		{
-			dir: "static-voter", meta: dumpMeta{cluster, 1, staticID},
-			log: verifiedLog{
+			dir: "static-voter", meta: offline.DumpMeta{cluster, 1, staticID},
+			log: offline.VerifiedLog{
 				End: 51, Segments: 1, Batches: 42, Records: 51, Bytes: 4217,
-				Epochs: []dumpPosition{{2, 0}, {3, 23}},
+				Epochs: []offline.DumpPosition{{2, 0}, {3, 23}},
 			},
-			state: &dumpState{Epoch: 3, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", Voters: []raft.NodeID{1, 2, 3}},
+			state: &offline.DumpState{Epoch: 3, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", Voters: []raft.NodeID{1, 2, 3}},
 			verify: []string{
 				table + "offsets 0 to 51, records: 51, batches: 42, segments: 1, bytes: 4217",
 				"election:    epoch 3, leader 1, voted for nobody", "epochs:      2 from offset 0, 3 from offset 23",
@@ -68,13 +69,13 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 			},
 		},
 		{
-			dir: "dynamic-leader", meta: dumpMeta{cluster, 1, id},
-			log: verifiedLog{
+			dir: "dynamic-leader", meta: offline.DumpMeta{cluster, 1, id},
+			log: offline.VerifiedLog{
 				End: 742, Segments: 1, Batches: 697, Records: 742, Bytes: 61076,
-				Epochs:      []dumpPosition{{1, 0}, {2, 154}, {3, 185}, {5, 256}},
-				Checkpoints: []dumpPosition{{5, 443}, {5, 734}}, Voters: voters,
+				Epochs:      []offline.DumpPosition{{1, 0}, {2, 154}, {3, 185}, {5, 256}},
+				Checkpoints: []offline.DumpPosition{{5, 443}, {5, 734}}, Voters: voters,
 			},
-			state: &dumpState{Version: 1, Epoch: 5, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA"},
+			state: &offline.DumpState{Version: 1, Epoch: 5, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA"},
 			verify: []string{
 				table + "offsets 0 to 742, records: 742, batches: 697, segments: 1, bytes: 61076",
 				"election:    epoch 5, leader 1, voted for nobody",
@@ -84,12 +85,12 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 			dump: []string{"LeaderChange leader 3, voters [1 2 3], granted by [2 3]", "  version 1: epoch 5, leader 1, voted for nobody"},
 		},
 		{
-			dir: "observer-after-snapshot", meta: dumpMeta{cluster, 4, "JKmgmdTZeJlFKWEtMMmwQw"},
-			log: verifiedLog{
-				Start: 709, End: 742, Segments: 1, Batches: 33, Records: 33, Bytes: 2590, Epochs: []dumpPosition{{5, 709}},
-				Checkpoints: []dumpPosition{{5, 709}, {5, 734}}, Voters: voters,
+			dir: "observer-after-snapshot", meta: offline.DumpMeta{cluster, 4, "JKmgmdTZeJlFKWEtMMmwQw"},
+			log: offline.VerifiedLog{
+				Start: 709, End: 742, Segments: 1, Batches: 33, Records: 33, Bytes: 2590, Epochs: []offline.DumpPosition{{5, 709}},
+				Checkpoints: []offline.DumpPosition{{5, 709}, {5, 734}}, Voters: voters,
 			},
-			state: &dumpState{Version: 1, Epoch: 5, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA"},
+			state: &offline.DumpState{Version: 1, Epoch: 5, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA"},
 			verify: []string{
 				table + "offsets 709 to 742, records: 33, batches: 33, segments: 1, bytes: 2590",
 				"note:        __cluster_metadata-0/00000000000000000000.log.deleted: left by an interrupted write, or waiting to be deleted: " +
@@ -133,17 +134,17 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 				has("\n"+text, "\n"+line+"\n")
 			}
 
-			var v verified
+			var v offline.Verified
 			if err := json.Unmarshal([]byte(read("verify", "-o", "json")), &v); err != nil {
 				t.Fatal(err)
 			}
 			want := tt.log
 			want.Name, want.State = "__cluster_metadata-0", tt.state
-			for _, list := range []*[]dumpPosition{&want.Epochs, &want.Checkpoints} {
-				*list = append([]dumpPosition{}, *list...)
+			for _, list := range []*[]offline.DumpPosition{&want.Epochs, &want.Checkpoints} {
+				*list = append([]offline.DumpPosition{}, *list...)
 			}
 			want.Voters = append([]string{}, want.Voters...)
-			if diff := cmp.Diff([]verifiedLog{want}, v.Logs); diff != "" {
+			if diff := cmp.Diff([]offline.VerifiedLog{want}, v.Logs); diff != "" {
 				t.Error(diff)
 			}
 			if v.Meta != tt.meta || !v.Whole || v.InUse || len(v.Findings) != tt.notes {
@@ -159,7 +160,7 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 			var segments, points, rows dumped
 			next := tt.log.Start // offset of the next batch of the log
 			for line := range strings.Lines(read("dump", "--records", "-o", "json")) {
-				var l dumpLine
+				var l offline.DumpLine
 				if err := json.Unmarshal([]byte(line), &l); err != nil || l.Damage != "" {
 					t.Fatalf("%v: %s", err, line)
 				}

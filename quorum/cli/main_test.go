@@ -12,6 +12,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 )
 
 // asQuorum makes the test binary act as the quorum binary.
@@ -116,18 +118,18 @@ func TestExitCodes(t *testing.T) {
 	for line, want := range map[string]int{
 		"version":                          0,
 		"--help":                           0,
-		"fromat":                           badUsage,
-		"append key":                       badUsage,
-		"append key value":                 badUsage, // no --bootstrap-server
-		"append --timeout 0s":              badUsage,
-		"read --from x":                    badUsage,
-		"read --nope":                      badUsage,
-		"format":                           badUsage,
-		"run":                              badUsage,
-		"dev --voters 0":                   badUsage,
-		"dump":                             badUsage,
-		"voter add":                        badUsage,
-		"handoff --to -1":                  badUsage,
+		"fromat":                           program.BadUsage,
+		"append key":                       program.BadUsage,
+		"append key value":                 program.BadUsage, // no --bootstrap-server
+		"append --timeout 0s":              program.BadUsage,
+		"read --from x":                    program.BadUsage,
+		"read --nope":                      program.BadUsage,
+		"format":                           program.BadUsage,
+		"run":                              program.BadUsage,
+		"dev --voters 0":                   program.BadUsage,
+		"dump":                             program.BadUsage,
+		"voter add":                        program.BadUsage,
+		"handoff --to -1":                  program.BadUsage,
 		"append k v --bootstrap " + closed: 1,
 		"dump /none":                       1,
 		"run --config /none":               1,

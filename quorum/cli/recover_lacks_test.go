@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -22,7 +23,7 @@ func TestRecoverNamesWhatALogLacks(t *testing.T) {
 	if d.Abandon(); err != nil {
 		t.Fatal(err)
 	}
-	var v verdict
+	var v offline.Verdict
 	if err := json.Unmarshal([]byte(mustRun(t, "recover", filepath.Join(dir, "0"), filepath.Join(dir, "1"), "-o", "json")), &v); err != nil {
 		t.Fatal(err)
 	}

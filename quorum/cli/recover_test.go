@@ -11,6 +11,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -72,7 +73,7 @@ func TestRecoverAfterTheMajorityIsLost(t *testing.T) {
 	}
 
 	before := contents(t, left)
-	var v verdict
+	var v offline.Verdict
 	if err := json.Unmarshal([]byte(mustRun(t, "recover", left, "-o", "json")), &v); err != nil {
 		t.Fatal(err)
 	}
@@ -136,7 +137,7 @@ func TestRecoverRefusals(t *testing.T) {
 		t.Fatal(err)
 	}
 	id := func(args ...string) string {
-		var v verdict
+		var v offline.Verdict
 		if err := json.Unmarshal([]byte(mustRun(t, append([]string{"recover", "-o", "json"}, args...)...)), &v); err != nil {
 			t.Fatal(err)
 		}
@@ -195,7 +196,7 @@ func TestLostVotersComeBackAfterARecovery(t *testing.T) {
 		dev.stop(t)
 		back()
 
-		var v verdict
+		var v offline.Verdict
 		if err := json.Unmarshal([]byte(mustRun(t, "recover", left, "-o", "json")), &v); err != nil {
 			t.Fatal(err)
 		}

@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
@@ -18,7 +20,7 @@ type restoreRun struct {
 	*location
 	options                            backup.RestoreOptions
 	file, toTime, ifEmpty, directoryID string
-	out                                *output
+	out                                *program.Output
 }
 
 func newRestore(e *Env) *cobra.Command {
@@ -36,7 +38,7 @@ point is damaged, not covered or ambiguous, the command fails and names the alte
   quorum restore /mnt/backups/orders --config quorum.properties
   quorum restore s3://backups/orders --config quorum.properties --to-time 2026-12-26T10:00:00Z --key-file backup.key`,
 	}
-	r := &restoreRun{location: e.locationFlags(cmd), out: outputFlag(cmd)}
+	r := &restoreRun{location: locationFlags(e, cmd), out: program.OutputFlag(cmd)}
 	f, o := cmd.Flags(), &r.options
 	f.StringVarP(&r.file, "config", "c", "", "the member's properties file (required, except with --dry-run)")
 	f.StringVar(&r.toTime, "to-time", "", "restore the state at this time, in RFC 3339 with a time zone")
@@ -48,12 +50,12 @@ point is damaged, not covered or ambiguous, the command fails and names the alte
 	f.StringVar(&r.directoryID, "directory-id", "", "id of the new directory (default: random)")
 	f.StringVar(&r.ifEmpty, "if-empty", "fail", "what to do if the location holds no object at all: fail, or start an empty quorum (start)")
 	f.BoolVar(&o.DryRun, "dry-run", false, "only print which point would be restored")
-	checkFirst(cmd, func() error { return r.check(f.Changed("to-time"), f.Changed("to-offset")) })
+	program.CheckFirst(cmd, func() error { return r.check(f.Changed("to-time"), f.Changed("to-offset")) })
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		err := r.run(cmd)
 		if err != nil {
 			err = fmt.Errorf("restore %s: %w", r.url, err)
-			e.reportFailure("RESTORE_FAILED", err)
+			reportFailure(e, "RESTORE_FAILED", err)
 		}
 		return err
 	}
@@ -108,18 +110,18 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 			return err
 		}
 	}
-	progress := e.progressLine()
-	o.Progress = func(done, total int64) { progress.show("restored %d of %d MiB", done>>20, total>>20) }
+	progress := e.ProgressLine()
+	o.Progress = func(done, total int64) { progress.Show("restored %d of %d MiB", done>>20, total>>20) }
 	o.Waiting = func(reason string) { fmt.Fprintln(e.Stderr, "waiting:", reason) }
 	result, err := backup.Restore(cmd.Context(), o)
-	progress.end()
+	progress.End()
 	switch {
 	case r.ifEmpty == "start" && !o.DryRun && (errors.Is(err, backup.ErrEmpty) || errors.Is(err, backup.ErrFormatted)):
 		return r.startEmpty(o, errors.Is(err, backup.ErrFormatted))
 	case err != nil:
 		return err
-	case *r.out == asJSON:
-		return PrintJSON(e.Stdout, result)
+	case *r.out == program.AsJSON:
+		return program.PrintJSON(e.Stdout, result)
 	}
 	point := fmt.Sprintf("all records before offset %d, as of %s (%s ago), from %s/%s", result.Offset, backup.FormatTime(result.Time),
 		time.Since(result.Time).Round(time.Second), result.History, result.Chain)
@@ -143,7 +145,7 @@ Restart every client, so that none keeps values that the restore has undone.
 }
 
 func (r *restoreRun) readMember(o *backup.RestoreOptions) error {
-	c, err := r.env.readConfig(r.file)
+	c, err := r.env.ReadConfig(r.file)
 	switch {
 	case err != nil:
 		return err
@@ -166,8 +168,8 @@ func (r *restoreRun) startEmpty(o backup.RestoreOptions, formatted bool) error {
 	}
 	// If the directory is already formatted, backup.Restore has checked its ids, so format may leave it
 	// alone.
-	flags := formatFlags{
-		clusterID: cmp.Or(o.ClusterID, id.String()), file: r.file, standalone: true, directoryID: r.directoryID, ignoreFormatted: formatted,
+	flags := offline.FormatFlags{
+		ClusterID: cmp.Or(o.ClusterID, id.String()), File: r.file, Standalone: true, DirectoryID: r.directoryID, IgnoreFormatted: formatted,
 	}
-	return r.env.format(flags, *r.out)
+	return offline.Format(r.env, flags, *r.out)
 }

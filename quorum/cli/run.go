@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -45,15 +46,15 @@ A fatal error is reported as an upper-case error code and one sentence, on stand
   quorum format -t "$(quorum random-uuid)" -c quorum.properties --standalone
   quorum run --config quorum.properties`,
 		Args:        cobra.NoArgs,
-		Annotations: map[string]string{handlesShutdown: "a leader hands over first"},
+		Annotations: map[string]string{program.HandlesShutdown: "a leader hands over first"},
 		RunE: func(c *cobra.Command, _ []string) error {
-			env.ignoreSIGPIPE()
-			err := env.runMember(c.Context(), file, access, level, format)
+			env.IgnoreSIGPIPE()
+			err := runMember(c.Context(), env, file, access, level, format)
 			if fatal, ok := errors.AsType[*server.Fatal](err); ok {
-				env.writeTerminationLog(fatal)
+				writeTerminationLog(env, fatal)
 			}
 			if errors.Is(err, server.ErrKilled) {
-				return exitCode{err, 128 + int(syscall.SIGKILL)}
+				return program.WithExitCode(err, 128+int(syscall.SIGKILL))
 			}
 			return err
 		},
@@ -66,8 +67,8 @@ A fatal error is reported as an upper-case error code and one sentence, on stand
 	return c
 }
 
-func (env *Env) runMember(ctx context.Context, file, access, level, format string) error {
-	cfg, err := env.readConfig(file)
+func runMember(ctx context.Context, env *Env, file, access, level, format string) error {
+	cfg, err := env.ReadConfig(file)
 	if err != nil {
 		return &server.Fatal{Token: server.ConfigInvalid, Message: err.Error(), Err: err}
 	}
@@ -118,7 +119,7 @@ func newLogger(w io.Writer, level, format string) (*slog.Logger, *slog.LevelVar,
 
 // writeTerminationLog tells Kubernetes why the process exits. Errors are ignored, because standard
 // error has the same message.
-func (env *Env) writeTerminationLog(fatal *server.Fatal) {
+func writeTerminationLog(env *Env, fatal *server.Fatal) {
 	if there, _ := vfs.Exists(env.FS, terminationLog); there {
 		_ = vfs.WriteFile(env.FS, terminationLog, []byte(fatal.Error()+"\n"))
 	}

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/spf13/pflag"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 )
 
 // surface lists the public interface of all releases so far: commands, flags, JSON keys, routes and
@@ -84,7 +86,7 @@ func accepted(line string) bool {
 // Everything that a release has offered still exists, also under its old name.
 func TestWhatIsReleasedStays(t *testing.T) {
 	now := names{}
-	for cmd := range leaves(newRoot(&Env{})) {
+	for cmd := range program.Leaves(newRoot(&Env{})) {
 		path := strings.TrimPrefix(cmd.CommandPath(), "quorum ")
 		now.add("command", path)
 		cmd.InitDefaultHelpFlag()

@@ -9,6 +9,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
@@ -82,7 +83,7 @@ func TestCommandsForCurrentValues(t *testing.T) {
 
 func TestWriteWithoutAMajorityHasAnUnknownOutcome(t *testing.T) {
 	for line, want := range map[string]int{
-		"put k v": unknownOutcome, "delete old": unknownOutcome, "append k v --if-absent": unknownOutcome,
+		"put k v": program.UnknownOutcome, "delete old": program.UnknownOutcome, "append k v --if-absent": program.UnknownOutcome,
 		"append k v": 1, // as in earlier releases
 	} {
 		withShell(t, memquorum.Options{Voters: 3}, func(s shell) {
@@ -159,7 +160,7 @@ func TestCopyDoesNotEvaluateOldConditions(t *testing.T) {
 		records := s.want("", "read -o json", 0, "quorum-if-unchanged-since")
 		s.want(records, "append --input json", 0, "appended at")
 		own := `{"key":"k","value":"2","headers":[{"key":"quorum-if-unchanged-since","value":"3"}]}`
-		s.want(own, "append --input json", conditionFailed, `key "k" may have changed`)
+		s.want(own, "append --input json", program.ConditionFailed, `key "k" may have changed`)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
@@ -32,7 +33,7 @@ func TestRandomUUIDIsNewEachTime(t *testing.T) {
 
 // Two users who copied the example would get quorums with the same ID.
 func TestHelpHasNoClusterIDToCopy(t *testing.T) {
-	for cmd := range leaves(newRoot(&Env{})) {
+	for cmd := range program.Leaves(newRoot(&Env{})) {
 		if found := regexp.MustCompile(`(--cluster-id|-t)[ =]"?[\w-]{22}`).FindAllString(cmd.Long+cmd.Example, -1); found != nil {
 			t.Errorf("the help of %s shows %q, want a variable or quorum random-uuid", cmd.Name(), found)
 		}

@@ -12,45 +12,10 @@ import (
 	"testing"
 	"testing/synctest"
 
-	"github.com/google/go-cmp/cmp"
-
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
-	"github.com/kraft-operator/kraft-operator/quorum/raft"
-	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
-
-// --config provides the same details of a member that Kafka's add-controller reads from that file.
-func TestVoterOfFile(t *testing.T) {
-	for _, test := range []struct{ name, file, says string }{
-		{"as formatted", properties, ""},
-		{"observer.only", properties + "observer.only=true\n", "/etc/q sets observer.only=true: such a member cannot become a voter"},
-		{"any port", strings.Replace(properties, "q-1:9093\n", "q-1:0\n", 1), "/etc/q advertises CONTROLLER with port 0: use a fixed port, because it is stored in the voter set"},
-	} {
-		t.Run(test.name, func(t *testing.T) {
-			env, _, stderr := world(t, "format", "-c", "/etc/q", "-t", "c", "-N", "--directory-id", "b8tRS7h4TJ2Vt43Dp85v2A")
-			if err := vfs.WriteFile(env.FS, "/etc/q", []byte(test.file)); err != nil {
-				t.Fatal(err)
-			}
-			if code := Run(t.Context(), env); code != 0 {
-				t.Fatalf("format: %d %s", code, stderr)
-			}
-			got, err := env.voterOfFile("/etc/q")
-			if test.says != "" {
-				if err == nil || err.Error() != test.says {
-					t.Errorf("got %v, want %s", err, test.says)
-				}
-				return
-			}
-			directory, _ := raft.ParseUUID("b8tRS7h4TJ2Vt43Dp85v2A")
-			want := client.Voter{NodeID: 1, DirectoryID: directory, ClusterID: "c", Endpoints: []client.Endpoint{{Name: "CONTROLLER", Host: "q-1", Port: 9093}}}
-			if diff := cmp.Diff(want, got); err != nil || diff != "" {
-				t.Errorf("%v (-want +got)\n%s", err, diff)
-			}
-		})
-	}
-}
 
 // TestManualChangesTheVoters runs the commands in that section of docs/standalone.md.
 func TestManualChangesTheVoters(t *testing.T) {
@@ -155,37 +120,4 @@ func (c *responseDropper) Read(p []byte) (int, error) {
 		return 0, io.EOF
 	}
 	return n, err
-}
-
-func TestStatusTellsOfALostDisk(t *testing.T) {
-	const (
-		lost   = "Node 2 votes with directory B and runs with directory C: its disk was lost, or is not mounted.\n"
-		doubt  = "This may be temporary after an election: check again in a few seconds.\n"
-		wayOut = `To let it vote with its current directory:
-  quorum voter remove --node-id 2 --directory-id B
-  quorum voter add --node-id 2
-`
-	)
-	for name, row := range map[string]struct {
-		voterFetched, observerFetched int64
-		want                          string
-	}{
-		"the voter is silent":                      {1000, 9000, lost + wayOut},
-		"the voter has not fetched from this one":  {-1, 9000, lost + doubt + wayOut},
-		"the observer is its former disk":          {9000, 2000, ""},
-		"both run, and the observer was the later": {8600, 9000, ""},
-	} {
-		q := &client.Quorum{
-			Voters:    []client.Replica{{NodeID: 1, DirectoryID: "A", LastFetchTimestamp: 9000}, {NodeID: 2, DirectoryID: "B", LastFetchTimestamp: row.voterFetched}},
-			Observers: []client.Replica{{NodeID: 2, DirectoryID: "C", LastFetchTimestamp: row.observerFetched}},
-		}
-		var out strings.Builder
-		if err := showStatus(&out, q); err != nil {
-			t.Fatal(err)
-		}
-		_, said, _ := strings.Cut(out.String(), "\n\n")
-		if diff := cmp.Diff(row.want, said); diff != "" {
-			t.Errorf("%s: (-want +got)\n%s", name, diff)
-		}
-	}
 }

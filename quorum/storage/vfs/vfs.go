@@ -89,6 +89,29 @@ func Exists(fsys FS, name string) (bool, error) {
 	return err == nil, err
 }
 
+// RemoveAll removes name and everything below it. It succeeds if name does not exist.
+func RemoveAll(fsys FS, name string) error {
+	info, err := fsys.Stat(name)
+	if errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if info.Dir {
+		names, err := fsys.List(name)
+		if err != nil {
+			return err
+		}
+		for _, inner := range names {
+			if err := RemoveAll(fsys, path.Join(name, inner)); err != nil {
+				return err
+			}
+		}
+	}
+	return fsys.Remove(name)
+}
+
 // ReadFile returns the content of a small file.
 func ReadFile(fsys FS, name string) ([]byte, error) {
 	f, err := fsys.Open(name)

@@ -148,7 +148,7 @@ func (c *Catalog) verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.
 	r := &replayer{store: c.store, keys: keys, progress: progress, digest: sha256.New()}
 	p := Point{chain, chain.To, chain.ToOffset}
 	err := c.build(ctx, r, p, c.restored(p, Request{}), target{fs: fsys, dir: dir, format: storage.FormatOptions{}})
-	return r.digest.Sum(nil), errors.Join(err, removeAll(fsys, dir))
+	return r.digest.Sum(nil), errors.Join(err, vfs.RemoveAll(fsys, dir))
 }
 
 // audit checks that a restore would choose this backup's history, and that all chains of the history

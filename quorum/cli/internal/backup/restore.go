@@ -209,7 +209,7 @@ func (c *Catalog) restored(p Point, r Request) status.Restored {
 func (o RestoreOptions) restorePoint(ctx context.Context, catalog *Catalog, p Point) (status.Restored, error) {
 	c, restored := o.Config, catalog.restored(p, o.Request)
 	work, logDir := path.Join(c.LogDir, workDir), path.Join(c.LogDir, o.logDirName())
-	if err := errors.Join(emptyDirectory(o.FS, work), syncDirs(o.FS, path.Dir(c.LogDir), c.LogDir), removeAll(o.FS, logDir)); err != nil {
+	if err := errors.Join(emptyDirectory(o.FS, work), syncDirs(o.FS, path.Dir(c.LogDir), c.LogDir), vfs.RemoveAll(o.FS, logDir)); err != nil {
 		return restored, err
 	}
 	r := &replayer{
@@ -232,7 +232,7 @@ func (o RestoreOptions) restorePoint(ctx context.Context, catalog *Catalog, p Po
 	if err := o.FS.SyncDir(c.LogDir); err != nil {
 		return restored, err
 	}
-	return restored, removeAll(o.FS, work)
+	return restored, vfs.RemoveAll(o.FS, work)
 }
 
 // target is an empty directory, and the member that it is for.
@@ -317,7 +317,7 @@ func (o RestoreOptions) existing() (Result, error) {
 	}
 	result, err := o.result(*restored)
 	result.Existed = true
-	return result, errors.Join(err, removeAll(o.FS, path.Join(c.LogDir, workDir)))
+	return result, errors.Join(err, vfs.RemoveAll(o.FS, path.Join(c.LogDir, workDir)))
 }
 
 func (o RestoreOptions) result(restored status.Restored) (Result, error) {
@@ -363,22 +363,9 @@ func emptyDirectory(fsys vfs.FS, dir string) error {
 	}
 	names, err := fsys.List(dir)
 	for _, name := range names {
-		err = cmp.Or(err, removeAll(fsys, path.Join(dir, name)))
+		err = cmp.Or(err, vfs.RemoveAll(fsys, path.Join(dir, name)))
 	}
 	return err
-}
-
-func removeAll(fsys vfs.FS, name string) error {
-	info, err := fsys.Stat(name)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	} else if err == nil && info.Dir {
-		err = emptyDirectory(fsys, name)
-	}
-	if err != nil {
-		return err
-	}
-	return fsys.Remove(name)
 }
 
 // Unfinished reports whether a restore into dir is running or was interrupted.

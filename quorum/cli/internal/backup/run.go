@@ -108,7 +108,7 @@ func newProcess(o Options) (p *process, release func(), err error) {
 		return nil, nil, fmt.Errorf("scratch directory %s: %w: each backup needs its own", o.Scratch, err)
 	}
 	release = func() {
-		_ = removeAll(o.FS, p.scratch) // the next start removes what remains
+		_ = vfs.RemoveAll(o.FS, p.scratch) // the next start removes what remains
 		_ = lock.Close()
 	}
 	if err := emptyDirectory(o.FS, p.scratch); err != nil {

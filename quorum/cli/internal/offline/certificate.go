@@ -1,0 +1,344 @@
+package offline
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"net"
+	"path"
+	"path/filepath"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/server"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// newCertificate is `quorum certificate`: TLS and authentication without Kubernetes.
+func newCertificate(env *Env) *cobra.Command {
+	var f certificateFlags
+	c := &cobra.Command{
+		Use:   "certificate DIR",
+		Short: "Create keys and certificates for members and users",
+		Long: `Create the files that a quorum needs for TLS and authentication. DIR holds the CA that signs all certificates of one
+quorum, so keep it secret: its key gives full access. DIR is created if it does not exist.
+
+--node-id writes a member's files to DIR/member-ID. Copy that directory to the member's machine, and set QUORUM_ACCESS_FILE to
+the access.properties in it before "quorum run". --user writes a user's files to DIR/user-NAME: client.properties for
+--command-config, Kafka's tools and Java clients, librdkafka.properties for other clients, and, for the role admin,
+admin.properties for the CONTROLLER and ADMIN listeners. A new user is an admin unless --role says otherwise.
+
+Running the command again renews the files, and revokes the user's previous password. A user keeps its role and group prefix
+unless --role or --group-prefix is given, and an observer stays an observer unless --observer=false is given.
+
+Each run also copies access.properties and ca.crt from DIR to the members' directories. A running member reloads changed files.`,
+		Example: `  quorum certificate ./access --cluster-id "$CLUSTER_ID" --node-id 0 --host q-0    # the id that quorum format got
+  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append
+  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user billing --role read --group-prefix billing-`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 1 {
+				return fmt.Errorf("%s: expected one, DIR", program.Plural(len(args), "argument"))
+			}
+			return nil
+		},
+	}
+	c.Flags().StringVar(&f.cluster, "cluster-id", "", "cluster id of the quorum; not needed once DIR has a CA")
+	c.Flags().Int32Var(&f.node, "node-id", -1, "node id of a member to create files for")
+	c.Flags().StringSliceVar(&f.hosts, "host", nil, "host names and addresses of the member, as in advertised.listeners")
+	c.Flags().BoolVar(&f.observer, "observer", false, "the member may never vote")
+	c.Flags().StringVar(&f.user, "user", "", "name of a user to create files for")
+	c.Flags().StringVar(&f.role, "role", string(identity.Admin), "what the user may do: none, read, append or admin")
+	c.Flags().StringVar(&f.prefix, "group-prefix", "", "confine the user to consumer groups whose id starts with this; empty: all groups")
+	o := program.OutputFlag(c)
+	program.CheckFirst(c, f.check)
+	c.RunE = func(_ *cobra.Command, args []string) error {
+		f.given = c.Flags().Changed
+		return runCertificate(env, args[0], f, *o)
+	}
+	return c
+}
+
+type certificateFlags struct {
+	cluster  string
+	node     int32
+	hosts    []string
+	observer bool
+	user     string
+	role     string
+	prefix   string
+	given    func(flag string) bool
+}
+
+func (f *certificateFlags) check() error {
+	switch {
+	case f.node < -1:
+		return fmt.Errorf("--node-id %d: expected at least 0", f.node)
+	case f.node >= 0 && len(f.hosts) == 0:
+		return errors.New("--host is missing: give the member's host names or addresses")
+	case f.node < 0 && (len(f.hosts) > 0 || f.observer):
+		return errors.New("--node-id is missing: --host and --observer are about a member")
+	case f.user == "" && f.prefix != "":
+		return errors.New("--user is missing: --group-prefix is about a user")
+	}
+	if f.prefix != "" {
+		if err := identity.CheckGroupPrefix(f.prefix); err != nil {
+			return fmt.Errorf("--group-prefix: %w", err)
+		}
+	}
+	for _, host := range f.hosts {
+		_, _, err := config.ParseAddress(net.JoinHostPort(host, "1"))
+		if err != nil || strings.Contains(host, ":") && net.ParseIP(host) == nil {
+			return fmt.Errorf("--host %q: expected a host name or IP address of the member, without a port", host)
+		}
+	}
+	if f.cluster != "" {
+		if err := identity.CheckCluster(f.cluster); err != nil {
+			return fmt.Errorf("--cluster-id: %w", err)
+		}
+	}
+	if f.user != "" {
+		if err := identity.CheckUser(f.user); err != nil {
+			return fmt.Errorf("--user: %w", err)
+		}
+	}
+	if _, err := identity.ParseRole(f.role); err != nil {
+		return fmt.Errorf("--role: %w", err)
+	}
+	return nil
+}
+
+// keepPermissions fills in --role, --group-prefix and --observer, if they were not given, from the
+// existing user or member. A renewal therefore grants no new permissions.
+func (f *certificateFlags) keepPermissions(k *Keyring) {
+	account, known := k.Access.Users[f.user]
+	if known && !f.given("role") {
+		f.role = string(account.Role)
+	}
+	if !f.given("group-prefix") {
+		f.prefix = account.GroupPrefix
+	}
+	// Ignore the error: a new member has no certificate yet.
+	text, _ := k.env.ReadFile(path.Join(k.Dir, fmt.Sprint(MemberDirPrefix, f.node), server.MemberFile), config.MaxBytes)
+	if _, chain, err := identity.ReadKeyPair(text); err == nil && !f.given("observer") {
+		name, _ := identity.NameOf(chain[0])
+		f.observer = name.Kind == identity.Observer
+	}
+}
+
+// certified is what -o json prints.
+type certified struct {
+	Dir    string `json:"dir"`
+	Member string `json:"member,omitempty"` // the directory with the member's files
+	User   string `json:"user,omitempty"`
+}
+
+func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) error {
+	dir = filepath.ToSlash(dir)
+	k, err := OpenKeyring(env, dir, f.cluster, time.Now())
+	if err != nil {
+		return err
+	}
+	f.keepPermissions(k)
+	_, renewed := k.Access.Users[f.user]
+	made := certified{Dir: dir}
+	if f.node >= 0 {
+		if made.Member, err = k.AddMember(f.node, f.observer, f.hosts); err != nil {
+			return err
+		}
+	}
+	if f.user != "" {
+		if made.User, err = k.AddUser(f.user, identity.Account{Role: identity.Role(f.role), GroupPrefix: f.prefix}, nil); err != nil {
+			return err
+		}
+	}
+	if err := k.Save(); err != nil {
+		return err
+	}
+	if f.user != "" && !renewed && !f.given("role") {
+		fmt.Fprintf(env.Stderr, "warning: --role is missing, so user %s is an admin and can change the voters. "+
+			"For an application, run this again with --role read or --role append.\n", f.user)
+	}
+	if o == program.AsJSON {
+		return program.PrintJSON(env.Stdout, made)
+	}
+	if made.Member != "" {
+		kind := "a voter"
+		if f.observer {
+			kind = "an observer"
+		}
+		fmt.Fprintf(env.Stdout, "%s: for %s. Copy it to the member's machine, and start the member with QUORUM_ACCESS_FILE=…/%s\n", made.Member, kind, accessFile)
+	}
+	if made.User != "" {
+		rights := f.role
+		if f.prefix != "" {
+			rights += " and the group prefix " + f.prefix
+		}
+		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients, with the role %s\n", made.User, rights)
+	}
+	if made.Member == "" && made.User == "" {
+		fmt.Fprintf(env.Stdout, "%s: the CA exists, and the members' directories are up to date\n", dir)
+	}
+	return nil
+}
+
+// Keyring is the directory of `quorum certificate`.
+//
+//	ca.key              the CA's key and certificate
+//	ca.crt              the CAs that members and clients trust: this one, and any that were added by hand
+//	access.properties   the TLS mode and the users; the same on every member
+//	member-ID/          the access files of a member
+//	user-NAME/          the credentials of a user
+type Keyring struct {
+	env       *Env
+	Dir       string
+	now       time.Time
+	cluster   string
+	authority *identity.Authority
+	trusted   []byte
+	Access    *identity.Access
+}
+
+const (
+	accessFile      = identity.AccessFile
+	keyFile         = "ca.key"
+	MemberDirPrefix = "member-"
+	UserDirPrefix   = "user-"
+)
+
+// OpenKeyring reads the directory, or creates a new CA in it.
+func OpenKeyring(env *Env, dir, cluster string, now time.Time) (*Keyring, error) {
+	k := &Keyring{env: env, Dir: dir, now: now, cluster: cluster}
+	there, err := vfs.Exists(env.FS, k.Path(keyFile))
+	if err != nil {
+		return nil, err
+	}
+	if !there {
+		return k, k.create()
+	}
+	text, err := env.ReadFile(k.Path(keyFile), config.MaxBytes)
+	if err != nil {
+		return nil, err
+	}
+	if k.authority, err = identity.ReadAuthority(text); err != nil {
+		return nil, fmt.Errorf("%s: %w", k.Path(keyFile), err)
+	}
+	if k.cluster = k.authority.Cluster(); cluster != "" && cluster != k.cluster {
+		return nil, fmt.Errorf("%s is for cluster %s: use another directory for %s. If ca.key is a CA of your own: "+
+			"members need one that this command creates, and docs/security.md shows how clients can use yours", dir, k.cluster, cluster)
+	}
+	if k.trusted, err = env.ReadFile(k.Path(server.AuthorityFile), config.MaxBytes); err != nil {
+		return nil, err
+	}
+	if text, err = env.ReadFile(k.Path(accessFile), config.MaxBytes); err != nil {
+		return nil, err
+	}
+	values, err := config.ReadProperties(text)
+	if err == nil {
+		k.Access, err = identity.ParseAccess(values)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("%s: %w", k.Path(accessFile), err)
+	}
+	return k, nil
+}
+
+func (k *Keyring) Path(name string) string { return path.Join(k.Dir, name) }
+
+func (k *Keyring) create() (err error) {
+	if k.cluster == "" {
+		return fmt.Errorf("%s has no CA yet: give the --cluster-id that quorum format got", k.Dir)
+	}
+	if k.authority, err = identity.NewAuthority(k.cluster, k.now); err != nil {
+		return err
+	}
+	text, err := k.authority.PEM()
+	if err != nil {
+		return err
+	}
+	k.trusted = identity.CertificatePEM(k.authority.Certificate.Raw)
+	k.Access = &identity.Access{Step: identity.StepTLS, Users: map[string]identity.Account{}}
+	if err := k.env.FS.MkdirAll(k.Dir); err != nil {
+		return err
+	}
+	for name, content := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: k.Access.Render()} {
+		if err := vfs.WriteFileAtomic(k.env.FS, k.Path(name), content); err != nil {
+			return err
+		}
+	}
+	return vfs.WriteFileAtomic(k.env.FS, k.Path(keyFile), text) // last, because it marks the directory as complete
+}
+
+// AddMember creates a member's key and certificate. save writes the other files of its directory.
+func (k *Keyring) AddMember(node int32, observer bool, hosts []string) (folder string, err error) {
+	name := identity.Name{Cluster: k.cluster, Kind: identity.Voter, Node: node}
+	if observer {
+		name.Kind = identity.Observer
+	}
+	text, err := k.authority.Sign(name, hosts, k.now)
+	if err != nil {
+		return "", err
+	}
+	folder = k.Path(fmt.Sprint(MemberDirPrefix, node))
+	if err := k.env.FS.MkdirAll(folder); err != nil {
+		return "", err
+	}
+	return folder, vfs.WriteFileAtomic(k.env.FS, path.Join(folder, server.MemberFile), text)
+}
+
+// AddUser creates a user's directory, with a new password.
+func (k *Keyring) AddUser(name string, account identity.Account, bootstrap []string) (folder string, err error) {
+	password := identity.NewPassword()
+	if account.Keys, err = identity.KeysOf(password); err != nil {
+		return "", err
+	}
+	k.Access.Users[name] = account
+	folder = k.Path(UserDirPrefix + name)
+	if err := k.env.FS.MkdirAll(folder); err != nil {
+		return "", err
+	}
+	absolute, err := filepath.Abs(folder)
+	if err != nil {
+		return "", err
+	}
+	files := identity.UserFiles{Name: name, Password: password, Bootstrap: bootstrap, Authorities: k.trusted, Dir: filepath.ToSlash(absolute)}
+	if account.Role == identity.Admin {
+		if files.Own, err = k.authority.Sign(identity.Name{Cluster: k.cluster, Kind: identity.User, User: name}, nil, k.now); err != nil {
+			return "", err
+		}
+	}
+	for name, text := range files.Render() {
+		if err := vfs.WriteFileAtomic(k.env.FS, path.Join(folder, name), text); err != nil {
+			return "", err
+		}
+	}
+	return folder, nil
+}
+
+// Save writes access.properties and ca.crt, and copies them into all members' directories.
+func (k *Keyring) Save() error {
+	names, err := k.env.FS.List(k.Dir)
+	if err != nil {
+		return err
+	}
+	access := k.Access.Render()
+	for _, name := range append([]string{"."}, names...) {
+		if name != "." && !strings.HasPrefix(name, MemberDirPrefix) {
+			continue
+		}
+		for file, text := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: access} {
+			file = path.Join(k.Dir, name, file)
+			if before, err := vfs.ReadFile(k.env.FS, file); err == nil && bytes.Equal(before, text) {
+				continue
+			}
+			if err := vfs.WriteFileAtomic(k.env.FS, file, text); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

@@ -1,0 +1,30 @@
+package remote
+
+import (
+	"io"
+	"strings"
+	"testing"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/config"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
+)
+
+// runAt runs a command against a quorum, and returns its exit code and standard error.
+func runAt(t *testing.T, q *memquorum.Quorum, stdin string, stdout io.Writer, args ...string) (int, string) {
+	t.Helper()
+	var stderr strings.Builder
+	env := &Env{
+		Args: args, Stdin: strings.NewReader(stdin), Stdout: stdout, Stderr: &stderr, FS: vfs.OS, Dial: q.Net.Dial,
+		LookupEnv: func(name string) (string, bool) {
+			return strings.Join(q.Addresses(config.Client), ","), name == program.EnvServer
+		},
+	}
+	root := &cobra.Command{Use: "quorum", SilenceErrors: true, SilenceUsage: true}
+	root.AddCommand(Commands(env)...)
+	code := program.Run(t.Context(), env, root)
+	return code, stderr.String()
+}

@@ -1,0 +1,85 @@
+package remote
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/clientconfig"
+)
+
+// remote holds the flags of commands that connect to a running quorum.
+type remote struct {
+	env       *Env
+	bootstrap []string
+	topic     string
+	rack      string
+	timeout   time.Duration
+	settings  clientconfig.Settings // read from the file that --command-config names
+}
+
+const clientAddresses = "CLIENT addresses of one or more members: HOST:PORT,…"
+
+func remoteFlags(e *Env, cmd *cobra.Command, flag, usage string) *remote {
+	r := &remote{env: e}
+	variables := map[string][]string{flag: {program.EnvController}, "command-config": {program.EnvControllerConfig, program.EnvConfig}, "topic": {program.EnvTopic}}
+	forClients := flag == "bootstrap-server"
+	if forClients {
+		variables[flag], variables["command-config"] = []string{program.EnvServer}, []string{program.EnvConfig}
+		usage += " (or --bootstrap)"
+		cmd.Flags().SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+			if name == "bootstrap" {
+				name = "bootstrap-server" // the name that Kafka's tools use
+			}
+			return pflag.NormalizedName(name)
+		})
+	}
+	cmd.Flags().StringSliceVar(&r.bootstrap, flag, nil, usage+" [$"+variables[flag][0]+"]")
+	cmd.Flags().StringVar(&r.topic, "topic", "__cluster_metadata", "name of the quorum's topic (topic.name)")
+	cmd.Flags().DurationVar(&r.timeout, "timeout", 10*time.Second, "fail after this long without a response")
+	var file string
+	cmd.Flags().StringVar(&file, "command-config", "", "properties file with certificates and credentials, as for Kafka's tools (default: plaintext)")
+	program.CheckFirst(cmd, func() (err error) {
+		if r.timeout <= 0 {
+			return fmt.Errorf("--timeout %s: it must be above 0, e.g. 10s", r.timeout)
+		}
+		if err := e.FlagsFromEnvironment(cmd, variables); err != nil {
+			return err
+		}
+		if file != "" {
+			if r.settings, err = e.ReadCommandConfig(file); err != nil {
+				return err
+			}
+		}
+		if forClients && len(r.bootstrap) == 0 {
+			r.bootstrap = r.settings.Bootstrap
+		}
+		if len(r.bootstrap) == 0 {
+			return fmt.Errorf("--%s is missing: give HOST:PORT,… or set %s", flag, variables[flag][0])
+		}
+		r.bootstrap, err = program.Servers(flag, r.bootstrap)
+		return err
+	})
+	return r
+}
+
+// readerFlags is remoteFlags for a command that reads the log.
+func readerFlags(e *Env, cmd *cobra.Command) *remote {
+	r := remoteFlags(e, cmd, "bootstrap-server", clientAddresses)
+	cmd.Flags().StringVar(&r.rack, "rack", "", "zone of this client, to read from a member in it (default: client.rack of --command-config)")
+	return r
+}
+
+func (r *remote) client() *client.Client {
+	s := r.settings
+	c := &client.Client{Dial: r.env.Dial, Topic: r.topic, Timeout: min(r.timeout, 3*time.Second), Rack: cmp.Or(r.rack, s.Rack)}
+	if s.TLS != nil {
+		c.Security = &client.Security{TLS: s.TLS, User: s.User, Password: s.Password}
+	}
+	return c
+}

@@ -1,0 +1,222 @@
+package remote
+
+import (
+	"bufio"
+	"bytes"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+// maxLine limits a line: the largest record, with every byte escaped as \xff.
+const maxLine = 4 * client.MaxRecordBytes
+
+// readLines yields the records of lines of text. Lines that look empty are skipped: a spreadsheet writes tabs for an empty row.
+func readLines(in io.Reader) iter.Seq2[input, error] {
+	return func(yield func(input, error) bool) {
+		lines := bufio.NewReaderSize(decodeText(in), 64<<10)
+		for number := 1; ; number++ {
+			line, err := readLine(lines)
+			last := errors.Is(err, io.EOF)
+			var r client.Record
+			switch {
+			case err != nil && !last: // the line is incomplete, and must not be appended
+			case last && number == 1 && bytes.ContainsRune(line, '\r'):
+				err = errors.New(`the lines end with CR alone: convert them with tr '\r' '\n', or end the input with LF if it is one line`)
+			case len(bytes.TrimSpace(line)) == 0:
+				if last {
+					return
+				}
+				continue
+			default:
+				r, err = recordOfLine(line)
+			}
+			if err != nil {
+				err = &inputError{"line", number, err}
+			}
+			if !yield(input{r, "line", number}, err) || err != nil || last {
+				return
+			}
+		}
+	}
+}
+
+// readLine returns a line without its LF or CRLF. With io.EOF it returns what follows the last LF.
+func readLine(in *bufio.Reader) ([]byte, error) {
+	var line []byte
+	for {
+		part, err := in.ReadSlice('\n')
+		if len(line)+len(part) > maxLine {
+			return nil, errors.New("it is longer than any record: expected KEY, a tab, VALUE in each line; --value-file takes a whole file as one value")
+		}
+		if line = append(line, part...); !errors.Is(err, bufio.ErrBufferFull) {
+			return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r")), err
+		}
+	}
+}
+
+func recordOfLine(line []byte) (client.Record, error) {
+	key, value, hasValue := bytes.Cut(line, []byte{'\t'})
+	if len(key) == 0 {
+		return client.Record{}, errors.New("the key is empty: expected KEY, a tab, VALUE")
+	}
+	r := client.Record{Key: unquoteBytes(key, true)}
+	if hasValue {
+		r.Value = unquoteBytes(value, false)
+	}
+	return r, nil
+}
+
+// unquoteBytes unquotes a key or value if it is quoted. An empty value stays non-nil, because nil
+// would be a tombstone.
+func unquoteBytes(b []byte, key bool) []byte {
+	if bytes.HasPrefix(b, []byte("$'")) {
+		if raw, ok := program.UnquoteText(string(b), key); ok {
+			return []byte(raw)
+		}
+	}
+	return b
+}
+
+// onlyTombstones fails at a line that has a value. It is for --input keys.
+func onlyTombstones(records iter.Seq2[input, error]) iter.Seq2[input, error] {
+	return func(yield func(input, error) bool) {
+		for r, err := range records {
+			if err == nil && r.Value != nil {
+				err = &inputError{r.unit, r.number, errors.New("it has a tab: with --input keys each line is only a key")}
+			}
+			if !yield(r, err) || err != nil {
+				return
+			}
+		}
+	}
+}
+
+// refuseOtherFormats keeps k=v lines, CSV and JSON from being taken for tombstones, as lines without a
+// tab normally are. It holds back the input from the first line that looks like one of these formats.
+// If any line has a tab, the format is right, and the held lines pass. Otherwise it fails if at least
+// half of the held lines look like another format, unless the function exist confirms that those lines
+// are existing keys.
+func refuseOtherFormats(records iter.Seq2[input, error], exist func(keys []string) bool) iter.Seq2[input, error] {
+	return func(yield func(input, error) bool) {
+		var held []input
+		var doubtful []string
+		heldBytes, trusted := 0, false
+		release := func() bool {
+			if !trusted && 2*len(doubtful) >= len(held) && len(held) > 0 && !exist(doubtful) {
+				yield(input{}, otherFormatError(held[0]))
+				return false
+			}
+			trusted = true
+			for _, r := range held {
+				if !yield(r, nil) {
+					return false
+				}
+			}
+			held = nil
+			return true
+		}
+		for r, err := range records {
+			if err != nil {
+				yield(r, err)
+				return
+			}
+			trusted = trusted || r.Value != nil
+			if !trusted && bytes.ContainsAny(r.Key, "=,; {[\x00") {
+				doubtful = append(doubtful, string(r.Key))
+			}
+			if trusted || len(doubtful) == 0 {
+				if len(held) > 0 && !release() || !yield(r, nil) {
+					return
+				}
+				continue
+			}
+			const overhead = 200 // bytes of memory per buffered line
+			held, heldBytes = append(held, r), heldBytes+len(r.Key)+overhead
+			if heldBytes > maxLine && !release() {
+				return
+			}
+		}
+		release()
+	}
+}
+
+func otherFormatError(first input) error {
+	advice := "separate KEY and VALUE by a tab"
+	if line := bytes.TrimSpace(first.Key); bytes.HasPrefix(line, []byte("{")) || bytes.HasPrefix(line, []byte("[")) {
+		advice = "use --input json for JSON"
+	}
+	return &inputError{first.unit, first.number, fmt.Errorf(
+		"no line has a tab, so each would delete a key such as %.60q: %s, or use --input keys if these are keys to delete", first.Key, advice)}
+}
+
+// decodeText skips a byte order mark, and decodes the UTF-16 that Windows shells write.
+func decodeText(in io.Reader) io.Reader {
+	begin := bufio.NewReader(in)
+	// Look at one byte first. Peeking at a whole byte order mark would block if the first line is shorter.
+	if first, _ := begin.Peek(1); len(first) == 0 || first[0] < 0xef && first[0] != 0 {
+		return begin
+	}
+	mark, _ := begin.Peek(4)
+	switch {
+	case bytes.HasPrefix(mark, []byte("\ufeff")):
+		_, _ = begin.Discard(3)
+	case bytes.Equal(mark, []byte{0xff, 0xfe, 0, 0}), bytes.Equal(mark, []byte{0, 0, 0xfe, 0xff}):
+		return &utf16Reader{err: errors.New("the input is UTF-32: convert it with iconv -f UTF-32 -t UTF-8")}
+	case bytes.HasPrefix(mark, []byte{0xff, 0xfe}):
+		_, _ = begin.Discard(2)
+		return &utf16Reader{in: begin, order: binary.LittleEndian}
+	case bytes.HasPrefix(mark, []byte{0xfe, 0xff}):
+		_, _ = begin.Discard(2)
+		return &utf16Reader{in: begin, order: binary.BigEndian}
+	}
+	return begin
+}
+
+// utf16Reader decodes UTF-16 and fails on invalid input, which the decoder of x/text silently replaces.
+type utf16Reader struct {
+	in      *bufio.Reader
+	order   binary.ByteOrder
+	decoded []byte
+	err     error
+}
+
+func (u *utf16Reader) Read(p []byte) (int, error) {
+	for u.err == nil && len(u.decoded) < len(p) && (len(u.decoded) == 0 || u.in.Buffered() > 0) {
+		var r rune
+		if r, u.err = u.next(); u.err == nil {
+			u.decoded = utf8.AppendRune(u.decoded, r)
+		}
+	}
+	n := copy(p, u.decoded)
+	if u.decoded = u.decoded[n:]; n > 0 {
+		return n, nil
+	}
+	return 0, u.err
+}
+
+func (u *utf16Reader) next() (rune, error) {
+	invalid := errors.New("the input starts as UTF-16, but is damaged or cut off here")
+	var unit [2]byte
+	if _, err := io.ReadFull(u.in, unit[:]); errors.Is(err, io.ErrUnexpectedEOF) {
+		return 0, invalid
+	} else if err != nil {
+		return 0, err
+	}
+	r := rune(u.order.Uint16(unit[:]))
+	if !utf16.IsSurrogate(r) {
+		return r, nil
+	}
+	_, err := io.ReadFull(u.in, unit[:])
+	if r = utf16.DecodeRune(r, rune(u.order.Uint16(unit[:]))); err != nil || r == utf8.RuneError {
+		return 0, invalid
+	}
+	return r, nil
+}

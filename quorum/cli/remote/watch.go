@@ -1,0 +1,98 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"sync"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+// watchEvent is one line of -o json. The event "loaded" has only an offset.
+type watchEvent struct {
+	Event  client.EventKind `json:"event"`
+	Offset int64            `json:"offset"`
+	*entry
+}
+
+func newWatch(e *Env) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "watch [PREFIX]",
+		Short: "Print the current keys and values, and then each change",
+		Long: `Print the keys that start with PREFIX and their current values, and then each change, until interrupted. A line is KEY,
+a tab, VALUE, or only KEY if the key was deleted. With -o json each line is an event: "put", "delete", or "loaded" after the
+current values.
+
+The command waits out any outage, and warns on standard error after --timeout without contact. If it cannot see every change,
+because it was disconnected or its output was blocked for long, it prints the difference to the current state.`,
+		Example: `  quorum watch flags/ --bootstrap-server 127.0.0.1:9092
+  quorum watch -o json --bootstrap-server 127.0.0.1:9092`,
+		Args: optionalPrefix,
+	}
+	r := readerFlags(e, cmd)
+	o := program.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		err := runWatch(cmd.Context(), e, r, prefixOf(args), *o)
+		if errors.Is(err, context.Canceled) {
+			return nil // an interrupt is the normal way to end a watch
+		}
+		return err
+	}
+	return cmd
+}
+
+func runWatch(ctx context.Context, e *Env, r *remote, prefix string, o program.Output) error {
+	t, err := r.openTable(ctx, prefix)
+	if err != nil {
+		return err
+	}
+	defer t.Close()
+	var warner sync.WaitGroup
+	defer warner.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	warner.Go(func() { warnWithoutContact(ctx, e, t, max(r.timeout, 3*time.Second)) })
+	encoder := jsonLines(e.Stdout)
+	for event, err := range t.Watch(ctx) {
+		switch {
+		case err != nil:
+		case o == program.AsJSON && event.Kind == client.EventLoaded:
+			err = encoder.Encode(watchEvent{event.Kind, event.Offset, nil})
+		case o == program.AsJSON:
+			err = encoder.Encode(watchEvent{event.Kind, event.Offset, new(entryOf(event.Entry))})
+		case event.Kind != client.EventLoaded:
+			_, err = io.WriteString(e.Stdout, lineOfEntry(event.Entry))
+		}
+		if err != nil {
+			return fmt.Errorf("watch: %w", err)
+		}
+	}
+	return nil
+}
+
+// warnWithoutContact prints a message when the table loses or regains contact with the quorum. Without
+// it, an outage would look like a log without changes.
+func warnWithoutContact(ctx context.Context, e *Env, t *client.Table, limit time.Duration) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	for wasLost := false; ; {
+		select {
+		case <-ctx.Done():
+			return
+		case <-ticker.C:
+		}
+		lost := time.Since(t.Status().LastContact) > limit
+		if lost && !wasLost {
+			fmt.Fprintf(e.Stderr, "warning: no contact with the quorum for %s; retrying\n", limit)
+		} else if wasLost && !lost {
+			fmt.Fprintln(e.Stderr, "in contact with the quorum again")
+		}
+		wasLost = lost
+	}
+}

@@ -1,0 +1,83 @@
+// Package cli is the quorum binary: its root command, and the commands that run members or copy their data (run, dev,
+// backup and restore). Package remote has the commands for a running quorum, and internal/offline the tools for a
+// directory. The file system, network and streams come from an Env, so a test can run a Pod's command line unchanged in its
+// own process.
+//
+// Do not rely on this package: it may change with any release.
+package cli
+
+import (
+	"context"
+	"io"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
+	"github.com/kraft-operator/kraft-operator/quorum/version"
+)
+
+//go:generate go test -run TestReference -update .
+
+// Env holds everything outside the process that a command may use.
+type Env = program.Env
+
+// Main runs the command line of this process.
+func Main() int { return MainOf(newRoot) }
+
+// Run runs one command line and returns the exit code. Canceling ctx is like a signal that asks the
+// process to stop.
+func Run(ctx context.Context, env Env) int {
+	return program.Run(ctx, &env, newRoot(&env)) //nolint:contextcheck // commands get the context from ExecuteContext
+}
+
+func newRoot(e *Env) *cobra.Command {
+	root := &cobra.Command{
+		Use:   "quorum",
+		Short: "A replicated metadata log: KRaft, Kafka's pull-based Raft",
+		Long: `Run and administer a quorum: a small replicated log for consistent data.
+
+Any Kafka client can append to the log and read it, and Kafka's quorum tools can describe it.`,
+		Example: `  quorum dev                                                  # a whole quorum on loopback, to try things out
+  quorum put greeting hello --bootstrap-server 127.0.0.1:9092
+  quorum get greeting --bootstrap-server 127.0.0.1:9092
+  quorum describe status --bootstrap-controller 127.0.0.1:9093`,
+		Version:           version.Number,
+		Args:              cobra.NoArgs,
+		SilenceErrors:     true, // program.Run prints each error once, on one line
+		SilenceUsage:      true,
+		CompletionOptions: cobra.CompletionOptions{HiddenDefaultCmd: true},
+		RunE:              func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
+	}
+	root.SetIn(e.Stdin)
+	root.SetOut(e.Stdout)
+	root.SetErr(e.Stderr)
+	root.SetFlagErrorFunc(FlagError)
+	root.AddCommand(newDev(e), newRun(e), newBackup(e), newRestore(e), program.NewVersion(e))
+	root.AddCommand(remote.Commands(e)...)
+	root.AddCommand(offline.Commands(e)...)
+	return root
+}
+
+// Markdown returns the content of docs/cli.md.
+func Markdown() string { return program.Markdown(newRoot(&Env{})) }
+
+// Remote is remote.ByName, which links neither the server nor the S3 client.
+func Remote(env *Env, locate func(cmd *cobra.Command, name, listener string) ([]string, error)) []*cobra.Command {
+	return remote.ByName(env, locate)
+}
+
+// JSONFlag adds -o to a command of another program. The function that it returns reports whether JSON
+// was requested.
+func JSONFlag(cmd *cobra.Command) func() bool { return program.JSONFlag(cmd) }
+
+// PrintJSON writes v as one indented JSON value.
+func PrintJSON(w io.Writer, v any) error { return program.PrintJSON(w, v) }
+
+// FlagError adds advice to an error about a flag. It is for cobra's SetFlagErrorFunc.
+func FlagError(cmd *cobra.Command, err error) error { return program.FlagError(cmd, err) }
+
+// MainOf runs the command line of this process, for another program. The function root builds that
+// program's root command, and may modify the Env.
+func MainOf(root func(*Env) *cobra.Command) int { return program.MainOf(root) }
