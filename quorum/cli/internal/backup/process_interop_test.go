@@ -22,6 +22,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testweed"
 )
@@ -132,7 +133,7 @@ func (m *machine) await(what string, done func(context.Context) bool) {
 	ctx, cancel := context.WithTimeout(m.Context(), time.Minute)
 	defer cancel()
 	for !done(ctx) {
-		if !sleep(ctx, 100*time.Millisecond) {
+		if !sleep.For(ctx, 100*time.Millisecond) {
 			m.Fatalf("timed out waiting for %s", what)
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -151,7 +152,7 @@ func (r *replayer) each(ctx context.Context, parts []part, visit func(i int, o *
 
 func (r *replayer) get(ctx context.Context, p part) (*object, error) {
 	o, err := fetch(ctx, r.store, p.name)
-	for attempt := 1; isStoreError(err) && attempt < getAttempts && sleep(ctx, time.Second); attempt++ {
+	for attempt := 1; isStoreError(err) && attempt < getAttempts && sleep.For(ctx, time.Second); attempt++ {
 		o, err = fetch(ctx, r.store, p.name)
 	}
 	if err != nil {
@@ -247,16 +248,4 @@ func isStoreError(err error) bool {
 func isDamage(err error) bool {
 	_, ok := errors.AsType[*DamageError](err)
 	return ok
-}
-
-// sleep waits for the duration d. It returns false if ctx ends first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
 }

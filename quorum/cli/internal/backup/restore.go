@@ -16,6 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -174,7 +175,7 @@ func (o RestoreOptions) choose(ctx context.Context) (*Catalog, []Point, error) {
 			o.Waiting(fmt.Sprintf("history %s was written at %s, and its quorum may still run; to clone it, name the history",
 				h.Name, FormatTime(h.Span().To)))
 		}
-		if !sleep(ctx, min(wait, quietAfterShutdown)) {
+		if !sleep.For(ctx, min(wait, quietAfterShutdown)) {
 			return nil, nil, context.Cause(ctx)
 		}
 	}

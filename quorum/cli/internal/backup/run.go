@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -153,7 +154,7 @@ func Run(ctx context.Context, o Options) error {
 			abort(server.ErrKilled)
 			cancel()
 		case <-ctx.Done():
-			sleep(writing, shutdownGrace)
+			sleep.For(writing, shutdownGrace)
 			abort(errors.New("the store did not accept the last records in time"))
 		}
 	})
@@ -162,7 +163,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	background.Go(func() { p.runChecks(ctx) })
 	background.Go(func() {
-		for sleep(ctx, keysInterval) {
+		for sleep.For(ctx, keysInterval) {
 			p.health.report(keysUnreadable, p.loadKeys())
 		}
 	})
@@ -174,7 +175,7 @@ func Run(ctx context.Context, o Options) error {
 		if ctx.Err() == nil {
 			p.health.report(notFollowing, err)
 		}
-		if !sleep(ctx, restartPause) {
+		if !sleep.For(ctx, restartPause) {
 			return context.Cause(writing)
 		}
 	}
@@ -201,13 +202,13 @@ func (p *process) follow(ctx, writing context.Context) error {
 	defer o.stop()
 	s := &session{process: p, observer: o}
 	defer s.close()
-	for err == nil && sleep(ctx, pollInterval) {
+	for err == nil && sleep.For(ctx, pollInterval) {
 		err = s.step(writing)
 	}
 	if silence, _ := o.silence(); err == nil && silence < noContactAfter {
 		// Before shutting down, wait for one more Fetch response. The leader responds within a second, with
 		// everything that was acknowledged before the shutdown.
-		sleep(writing, time.Second)
+		sleep.For(writing, time.Second)
 	}
 	if err == nil && s.current == nil {
 		_ = s.rotate(writing) // start a chain now, so that even a short-lived backup stores what it has
@@ -341,7 +342,7 @@ func (p *process) writeOnce(ctx context.Context) (*chainWriter, error) {
 		return nil, err
 	}
 	defer o.stop()
-	for sleep(ctx, pollInterval) {
+	for sleep.For(ctx, pollInterval) {
 		if base, ok := o.base(); ok {
 			w := p.newChain(o, base)
 			close(w.closing)

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
@@ -260,7 +261,7 @@ func TestANewChainStartsWithoutAHole(t *testing.T) {
 			inWorld(t, memquorum.Options{Voters: 1, Properties: compacting}, func(w *world) {
 				b := w.startBackup(func(o *Options) { limit(&o.limits) }).current()
 				b.store.intercept(func(ctx context.Context, op, name string, do func() error) error {
-					if op == "put" && strings.Contains(name, "/base/") && !sleep(ctx, 15*time.Second) {
+					if op == "put" && strings.Contains(name, "/base/") && !sleep.For(ctx, 15*time.Second) {
 						return ctx.Err()
 					}
 					return do()
