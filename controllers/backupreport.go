@@ -1,0 +1,118 @@
+package controllers
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
+	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
+)
+
+// reportBackup sets status.backup, status.restore and the condition BackedUp.
+func reportBackup(next *v1alpha1.MetadataQuorumStatus, s *scope) {
+	if restored, known := restoredFrom(s.answers); restored != nil {
+		next.Restore = &v1alpha1.RestoreStatus{
+			History: restored.History, Time: timePointer(restored.Time), Offset: restored.Offset, NextOffset: restored.NextOffset,
+		}
+	} else if known {
+		next.Restore = nil
+	}
+	if s.mq.Spec.Backup == nil {
+		next.Backup = nil
+		meta.RemoveStatusCondition(&next.Conditions, v1alpha1.ConditionBackedUp)
+		return
+	}
+	if state := s.backup.state; state != nil && state.History != "" {
+		next.Backup = backupStatus(state, next.Backup)
+	}
+	c := backedUp(s)
+	c.Type, c.Message = v1alpha1.ConditionBackedUp, shortNote(c.Message)
+	c.ObservedGeneration, c.LastTransitionTime = s.mq.Generation, metav1.NewTime(s.obs.Now)
+	meta.SetStatusCondition(&next.Conditions, c)
+}
+
+func backupStatus(state *status.Backup, last *v1alpha1.BackupStatus) *v1alpha1.BackupStatus {
+	next := &v1alpha1.BackupStatus{
+		History: state.History, Offset: state.Offset, Time: timePointer(state.Time), VerifiedTime: timePointer(state.VerifiedTime),
+	}
+	if !state.OldestTime.IsZero() { // round up, so that the reported time can be restored
+		next.OldestTime = timePointer(state.OldestTime.Add(time.Second - 1))
+	}
+	if last != nil && last.History == next.History {
+		next.OldestTime, next.VerifiedTime = cmp.Or(next.OldestTime, last.OldestTime), cmp.Or(next.VerifiedTime, last.VerifiedTime)
+		if last.Offset == next.Offset { // keep the old time, so that an idle quorum causes no status writes
+			next.Time = last.Time
+		}
+	}
+	return next
+}
+
+func backedUp(s *scope) metav1.Condition {
+	b, fact := &s.backup, s.obs.Backup
+	not := func(reason, message string) metav1.Condition {
+		return metav1.Condition{Status: metav1.ConditionFalse, Reason: reason, Message: message}
+	}
+	switch waitsFor := plan.BackupWaitsFor(s.obs); {
+	case b.problem != "":
+		return not(v1alpha1.ReasonBackupNotRunning, b.problem)
+	case fact.Pod == nil && s.obs.Want.Paused:
+		return not(v1alpha1.ReasonBackupNotRunning, "the backup has no Pod, and spec.paused is set")
+	case fact.Pod == nil && waitsFor != "":
+		return not(v1alpha1.ReasonBackupNotRunning, "the backup waits for "+waitsFor)
+	case fact.Pod == nil:
+		return not(status.BackupStarting, "creating the backup's Pod")
+	case b.state == nil:
+		c := not(v1alpha1.ReasonBackupNotRunning, fmt.Sprintf("Pod %s does not respond to the operator", b.live.Name))
+		c.Status = metav1.ConditionUnknown
+		return c
+	case b.state.Reason != status.BackupCurrent:
+		return not(knownBackupReason(b.state.Reason), b.state.Message)
+	case fact.Hash != "" && fact.Pod.Hash != fact.Hash: // the outdated Pod may still write to the previous location
+		return not(status.BackupStarting, "replacing the backup's Pod")
+	}
+	return metav1.Condition{Status: metav1.ConditionTrue, Reason: b.state.Reason, Message: b.state.Message}
+}
+
+// knownBackupReason returns the reason that the backup's Pod reports if the operator knows it, and a
+// generic one otherwise. An arbitrary string could make the API server reject the whole status.
+func knownBackupReason(reason string) string {
+	switch reason {
+	case status.BackupStarting, status.BackupNotFollowing, status.BackupStoreFailing, status.BackupCheckFailed,
+		status.BackupAmbiguous, status.BackupClockWrong, status.BackupCannotDelete:
+		return reason
+	}
+	return v1alpha1.ReasonBackupNotRunning
+}
+
+// observeBackedUp exports the metric for the condition BackedUp. Quorums without a backup get no
+// series, so that they trigger no alert.
+func observeBackedUp(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStatus) {
+	switch c := meta.FindStatusCondition(s.Conditions, v1alpha1.ConditionBackedUp); {
+	case c == nil:
+		conditionGauge.DeleteLabelValues(mq.Namespace, mq.Name, v1alpha1.ConditionBackedUp)
+	case c.Status == metav1.ConditionTrue:
+		conditionGauge.WithLabelValues(mq.Namespace, mq.Name, c.Type).Set(1)
+	default:
+		conditionGauge.WithLabelValues(mq.Namespace, mq.Name, c.Type).Set(0)
+	}
+}
+
+// announceRestore says where the data of a newly formed quorum with spec.restore came from.
+func (r *MetadataQuorumReconciler) announceRestore(s *scope) {
+	switch restored, known := restoredFrom(s.answers); {
+	case s.mq.Spec.Restore == nil:
+	case !plan.RanRestore(s.obs):
+		r.event(s.mq, nil, corev1.EventTypeWarning, eventNotRestored, actionFormat, "spec.restore was not used, because the quorum has PVCs")
+	case restored != nil:
+		r.event(s.mq, nil, corev1.EventTypeNormal, eventRestored, actionFormat, "restored history %s as of %s, up to offset %d",
+			restored.History, restored.Time.Format(time.RFC3339), restored.Offset)
+	case known:
+		r.event(s.mq, nil, corev1.EventTypeWarning, eventStartedEmpty, actionFormat, "the backup location is empty, so the quorum started empty")
+	}
+}
