@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/meta"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -16,32 +17,33 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// Reasons of the events that say where a new quorum's data came from.
+// Reasons of the events about the backup, and about where a new quorum's data came from.
 const (
-	eventRestored     = "Restored"
-	eventStartedEmpty = "StartedEmpty"
-	eventNotRestored  = "NotRestored"
+	eventBackupFailing = "BackupFailing"
+	eventRestored      = "Restored"
+	eventStartedEmpty  = "StartedEmpty"
+	eventNotRestored   = "NotRestored"
 )
 
 // backup is the state of one reconcile that concerns spec.backup.
 type backup struct {
-	live    *corev1.Pod // the Pod with the backup's name and the quorum's label; nil if it has another owner
-	wanted  *corev1.Pod
-	state   *status.Backup // the status that the Pod reports; nil if it did not respond
-	problem string         // why the wanted Pod does not exist or does not run
+	live     *corev1.Pod // the Pod with the backup's name and the quorum's label; nil if it has another owner
+	wanted   *corev1.Pod
+	ip       string         // the live Pod's address; "" unless its container runs
+	state    *status.Backup // the status that the Pod reports; nil if it did not respond
+	warning  warning        // from the events of a pending Pod
+	problem  string         // why the wanted Pod cannot be created or cannot run
+	waitsFor string         // what the operator has yet to create before the Pod
 }
 
-// observeBackup reads the backup's ServiceAccount, Pod and status. It runs before the members are
-// polled, so that a slow backup cannot make their status stale.
+// observeBackup reads the backup's ServiceAccount and Pod. An uncached observation also requests the Pod's
+// status, before that of the members, so that a slow backup cannot make their responses stale.
 func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) error {
 	b, fact := &s.backup, &s.obs.Backup
 	s.obs.Want.Restore = resources.RestoreWanted(s.mq)
 	if fact.Wanted = s.mq.Spec.Backup != nil; fact.Wanted {
 		if r.buildBackupPod(s); b.wanted != nil {
 			fact.Hash = b.wanted.Annotations[resources.AnnotationHash]
-		}
-		if last := s.mq.Status.Backup; last != nil {
-			fact.Offset = last.Offset
 		}
 		account, foreign, err := r.compareShared(ctx, s, resources.BackupAccount(s.mq))
 		if err != nil {
@@ -64,11 +66,51 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 		Ended: pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded,
 	}
 	if c := containerStatus(pod); c != nil && c.State.Running != nil && pod.Status.PodIP != "" {
-		if b.state = r.Admin.Backup(ctx, Target{NodeID: v1alpha1.BackupNodeID, IP: pod.Status.PodIP}); b.state != nil && b.state.History != "" {
+		b.ip = pod.Status.PodIP
+	} else if why := b.whyNotRunning(); why != "" && b.problem == "" && pod.DeletionTimestamp == nil {
+		b.problem = fmt.Sprintf("Pod %s is not running (%s)", pod.Name, why)
+	}
+	if b.ip != "" && !s.cached {
+		b.state = r.Admin.Backup(ctx, backupTarget(b.ip))
+	}
+	return nil
+}
+
+func backupTarget(ip string) Target { return Target{NodeID: v1alpha1.BackupNodeID, IP: ip} }
+
+// observeBackupProgress finds out how far the backup is behind the quorum. What no Pod reports now comes
+// from the status.
+func (r *MetadataQuorumReconciler) observeBackupProgress(_ context.Context, s *scope) error {
+	b, fact := &s.backup, &s.obs.Backup
+	if !fact.Wanted {
+		return nil
+	}
+	if b.ip != "" && s.cached {
+		var polled bool
+		b.state, polled = r.poller.backup(client.ObjectKeyFromObject(s.mq), b.ip)
+		s.responsesCurrent = s.responsesCurrent && polled
+	}
+	fact.Committed = s.obs.Memory.Committed.Offset
+	if last := s.mq.Status.Backup; last != nil {
+		fact.Offset = last.Offset
+		fact.Committed = cmp.Or(last.CommittedOffset, fact.Committed)
+	}
+	if leader := leaderOf(s.answers); leader != nil && plan.LeaderConfirmed(s.obs) {
+		fact.Committed = leader.HighWatermark
+		if leader.HighWatermark == leader.EpochStart+1 {
+			// The last record only announces the leader. The backup may miss that of an election among stopping members.
+			fact.Committed = leader.EpochStart
+		}
+	}
+	if b.state != nil {
+		fact.Responds, fact.StoreFailing = true, b.state.Reason == status.BackupStoreFailing
+		fact.Committed = max(fact.Committed, b.state.CommittedOffset)
+		if b.state.History != "" {
 			fact.Offset = b.state.Offset
 		}
-	} else if b.problem == "" {
-		b.problem = fmt.Sprintf("Pod %s is not running%s", pod.Name, parenthesis(r.whyNotRunning(ctx, s, pod)))
+	}
+	if c := meta.FindStatusCondition(s.mq.Status.Conditions, v1alpha1.ConditionHibernated); c != nil {
+		fact.MembersStopped = c.LastTransitionTime.Time
 	}
 	return nil
 }
@@ -78,9 +120,7 @@ func (r *MetadataQuorumReconciler) buildBackupPod(s *scope) {
 	if sec := s.security; sec != nil && !sec.staysPlain() {
 		o.Secret = access.MemberSecret(s.mq.Name, v1alpha1.BackupNodeID)
 		if _, exists := sec.facts.Secrets[o.Secret]; !exists {
-			if s.backup.live == nil {
-				s.backup.problem = "the backup waits for Secret " + o.Secret
-			}
+			s.backup.waitsFor = "Secret " + o.Secret
 			return
 		}
 	}
@@ -90,16 +130,14 @@ func (r *MetadataQuorumReconciler) buildBackupPod(s *scope) {
 	}
 }
 
-func (r *MetadataQuorumReconciler) whyNotRunning(ctx context.Context, s *scope, pod *corev1.Pod) string {
-	if message := exitMessage(pod); message != "" {
+// whyNotRunning returns "" for a Pod that is only starting.
+func (b *backup) whyNotRunning() string {
+	if message := exitMessage(b.live); message != "" {
 		return message
 	}
-	word, sentence := problem(pod)
-	if word == "" && s.obs.Now.Sub(pod.CreationTimestamp.Time) >= warningPeriod {
-		// Some causes, such as a missing Secret, appear only in events.
-		ctx, cancel := context.WithTimeout(ctx, warningTimeout)
-		defer cancel()
-		word, sentence = r.lastWarning(ctx, pod.Namespace, pod.UID)
+	word, sentence := problem(b.live)
+	if word == "" { // some causes, such as a missing Secret, appear only in events
+		word, sentence = b.warning.word, b.warning.sentence
 	}
 	return strings.TrimSuffix(word+": "+sentence, ": ")
 }

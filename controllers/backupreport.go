@@ -11,6 +11,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
+	"github.com/kraft-operator/kraft-operator/controllers/resources"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
@@ -30,8 +31,17 @@ func reportBackup(next *v1alpha1.MetadataQuorumStatus, s *scope) {
 	}
 	if state := s.backup.state; state != nil && state.History != "" {
 		next.Backup = backupStatus(state, next.Backup)
+		if fact := s.obs.Backup; fact.Pod.Hash == fact.Hash { // an outdated Pod may write to the previous location
+			next.Backup.Location = resources.DescribeLocation(&s.mq.Spec.Backup.BackupLocation)
+		}
+	}
+	if next.Backup != nil {
+		next.Backup.CommittedOffset = s.obs.Backup.Committed
 	}
 	c := backedUp(s)
+	if plan.MembersStop(s.obs) {
+		c = backedUpInHibernation(s, c)
+	}
 	c.Type, c.Message = v1alpha1.ConditionBackedUp, shortNote(c.Message)
 	c.ObservedGeneration, c.LastTransitionTime = s.mq.Generation, metav1.NewTime(s.obs.Now)
 	meta.SetStatusCondition(&next.Conditions, c)
@@ -45,6 +55,7 @@ func backupStatus(state *status.Backup, last *v1alpha1.BackupStatus) *v1alpha1.B
 		next.OldestTime = timePointer(state.OldestTime.Add(time.Second - 1))
 	}
 	if last != nil && last.History == next.History {
+		next.Location = last.Location
 		next.OldestTime, next.VerifiedTime = cmp.Or(next.OldestTime, last.OldestTime), cmp.Or(next.VerifiedTime, last.VerifiedTime)
 		if last.Offset == next.Offset { // keep the old time, so that an idle quorum causes no status writes
 			next.Time = last.Time
@@ -53,20 +64,25 @@ func backupStatus(state *status.Backup, last *v1alpha1.BackupStatus) *v1alpha1.B
 	return next
 }
 
+func notBackedUp(reason, message string) metav1.Condition {
+	return metav1.Condition{Status: metav1.ConditionFalse, Reason: reason, Message: message}
+}
+
 func backedUp(s *scope) metav1.Condition {
-	b, fact := &s.backup, s.obs.Backup
-	not := func(reason, message string) metav1.Condition {
-		return metav1.Condition{Status: metav1.ConditionFalse, Reason: reason, Message: message}
-	}
-	switch waitsFor := plan.BackupWaitsFor(s.obs); {
+	b, fact, not := &s.backup, s.obs.Backup, notBackedUp
+	switch waitsFor := cmp.Or(plan.BackupWaitsFor(s.obs), b.waitsFor); {
 	case b.problem != "":
 		return not(v1alpha1.ReasonBackupNotRunning, b.problem)
 	case fact.Pod == nil && s.obs.Want.Paused:
 		return not(v1alpha1.ReasonBackupNotRunning, "the backup has no Pod, and spec.paused is set")
 	case fact.Pod == nil && waitsFor != "":
-		return not(v1alpha1.ReasonBackupNotRunning, "the backup waits for "+waitsFor)
+		return not(status.BackupStarting, "the backup waits for "+waitsFor)
 	case fact.Pod == nil:
 		return not(status.BackupStarting, "creating the backup's Pod")
+	case b.state == nil && !fact.Pod.Deadline.IsZero():
+		return not(status.BackupStarting, "replacing the backup's Pod")
+	case b.ip == "":
+		return not(status.BackupStarting, fmt.Sprintf("Pod %s is not running yet", b.live.Name))
 	case b.state == nil:
 		c := not(v1alpha1.ReasonBackupNotRunning, fmt.Sprintf("Pod %s does not respond to the operator", b.live.Name))
 		c.Status = metav1.ConditionUnknown
@@ -77,6 +93,35 @@ func backedUp(s *scope) metav1.Condition {
 		return not(status.BackupStarting, "replacing the backup's Pod")
 	}
 	return metav1.Condition{Status: metav1.ConditionTrue, Reason: b.state.Reason, Message: b.state.Message}
+}
+
+// backedUpInHibernation says whether the backup has all records of a quorum whose members stop. running is the
+// condition that a running quorum would get.
+func backedUpInHibernation(s *scope, running metav1.Condition) metav1.Condition {
+	fact := s.obs.Backup
+	last := *cmp.Or(meta.FindStatusCondition(s.mq.Status.Conditions, v1alpha1.ConditionBackedUp), &running)
+	location := resources.DescribeLocation(&s.mq.Spec.Backup.BackupLocation)
+	if b := s.mq.Status.Backup; b != nil && b.Location != "" && b.Location != location {
+		fact.Offset = 0
+	}
+	gap := fmt.Sprintf("offsets %d to %d are only on the PVCs, not in the backup", fact.Offset, fact.Committed-1)
+	switch {
+	case plan.BackupIsKept(s.obs):
+		return notBackedUp(v1alpha1.ReasonBackupIncomplete,
+			fmt.Sprintf("%s. Keep the PVCs while Pod %s retries: %s", gap, s.backup.live.Name, s.backup.state.Message))
+	case fact.Pod != nil: // it is still storing the last records
+		return last
+	case fact.Committed == 0: // the quorum has never run
+		return running
+	case fact.Offset < fact.Committed:
+		return notBackedUp(v1alpha1.ReasonBackupIncomplete, gap+". Keep the PVCs, or unset spec.hibernated until BackedUp is True")
+	case last.Reason == status.BackupCheckFailed || last.Reason == status.BackupAmbiguous:
+		return last // the records are stored, but a restore may not get them
+	}
+	return metav1.Condition{
+		Status: metav1.ConditionTrue, Reason: v1alpha1.ReasonBackupComplete,
+		Message: fmt.Sprintf("the members have stopped, and the backup has all records, up to offset %d", fact.Offset),
+	}
 }
 
 // knownBackupReason returns the reason that the backup's Pod reports if the operator knows it, and a
@@ -100,6 +145,18 @@ func observeBackedUp(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStat
 		conditionGauge.WithLabelValues(mq.Namespace, mq.Name, c.Type).Set(1)
 	default:
 		conditionGauge.WithLabelValues(mq.Namespace, mq.Name, c.Type).Set(0)
+	}
+}
+
+// announceBackup warns when the backup gets a new problem.
+func (r *MetadataQuorumReconciler) announceBackup(mq *v1alpha1.MetadataQuorum, old, next *v1alpha1.MetadataQuorumStatus) {
+	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionBackedUp)
+	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionBackedUp)
+	if is == nil || is.Status != metav1.ConditionFalse || is.Reason == status.BackupStarting {
+		return
+	}
+	if was == nil || was.Status != is.Status || was.Reason != is.Reason {
+		r.event(mq, nil, corev1.EventTypeWarning, eventBackupFailing, actionObserve, "%s: %s", is.Reason, is.Message)
 	}
 }
 

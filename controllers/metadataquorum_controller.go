@@ -110,7 +110,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 	// Plan on the cache first. Usually there is nothing to do, and then the reconcile makes no request.
 	s, err := r.observe(ctx, mq, true)
 	if errors.Is(err, errNotPolled) {
-		r.poller.schedule(key, s.targets, 0)
+		r.poller.schedule(key, s.targets, s.backup.ip, 0)
 		return ctrl.Result{}, nil
 	} else if err != nil {
 		return retry(fmt.Errorf("observe: %w", err))
@@ -121,7 +121,7 @@ func (r *MetadataQuorumReconciler) Reconcile(ctx context.Context, req ctrl.Reque
 		return r.reconcileUncached(ctx, key)
 	case !s.responsesCurrent:
 		// The members' responses are too old for the status. Poll now: that triggers another reconcile.
-		r.poller.schedule(key, s.targets, 0)
+		r.poller.schedule(key, s.targets, s.backup.ip, 0)
 		return ctrl.Result{}, nil
 	}
 	return r.conclude(ctx, s, step, nil)
@@ -154,17 +154,17 @@ func (r *MetadataQuorumReconciler) conclude(ctx context.Context, s *scope, step 
 	if err := errors.Join(ignoreRefusal(actErr), err, r.reportRecovery(ctx, s, step)); err != nil {
 		// Do not mark the responses as reported, so that the retries can use them. A retry that had to wait
 		// for a new poll would return without an error, which resets the backoff.
-		r.poller.schedule(key, s.targets, r.next(refusedPoll))
+		r.poller.schedule(key, s.targets, s.backup.ip, r.next(refusedPoll))
 		return retry(err)
 	}
-	r.poller.reported(key, poll{s.targets, s.responses})
+	r.poller.reported(key, poll{s.targets, s.responses, s.backup.ip, s.backup.state})
 	wait := step.RequeueAfter
 	if out := outcomeOf(step, actErr); out.failed && out.stalled {
 		wait = max(wait, refusedPoll)
 	}
 	wait = r.next(wait, again)
 	if len(step.Actions) == 0 && !r.cacheMayBeStale(s.mq) {
-		r.poller.schedule(key, s.targets, wait)
+		r.poller.schedule(key, s.targets, s.backup.ip, wait)
 		return ctrl.Result{}, nil
 	}
 	priority := 0

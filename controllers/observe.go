@@ -106,14 +106,15 @@ func (r *MetadataQuorumReconciler) observe(ctx context.Context, mq *v1alpha1.Met
 	// The order matters: each function needs results of earlier ones.
 	for _, read := range []func(context.Context, *scope) error{
 		r.observeIdentity,
-		r.observeClaims,     // needs the identity record
-		r.observeRevisions,  // needs the cluster ID and the pinned image
-		r.observePods,       // needs the PVCs and the wanted revision
-		r.observeBackup,     // needs the backup's Pod, which observePods finds
-		r.observeQuorum,     // needs the Pods' addresses; runs late, so that the responses are fresh
-		r.observeExternal,   // needs the list of members
-		r.observeRecoveries, // needs to know whether there is a leader
-		r.observeShared,     // needs the voter set, for the PDB
+		r.observeClaims,         // needs the identity record
+		r.observeRevisions,      // needs the cluster ID and the pinned image
+		r.observePods,           // needs the PVCs and the wanted revision
+		r.observeBackup,         // needs the backup's Pod, which observePods finds
+		r.observeQuorum,         // needs the Pods' addresses; runs late, so that the responses are fresh
+		r.observeBackupProgress, // needs the leader's response
+		r.observeExternal,       // needs the list of members
+		r.observeRecoveries,     // needs to know whether there is a leader
+		r.observeShared,         // needs the voter set, for the PDB
 	} {
 		if err := read(ctx, s); err != nil {
 			return s, err
@@ -587,7 +588,9 @@ func (r *MetadataQuorumReconciler) observeQuorum(ctx context.Context, s *scope) 
 	}
 	s.obs.Survivors = survivorsOf(answers)
 	s.obs.Restored = restoredFact(answers)
-	s.handoff = newestHandoff(answers)
+	if !s.obs.Want.Hibernated { // when all members stop at once, the leader's handoff is expected to fail
+		s.handoff = newestHandoff(answers)
+	}
 	s.obs.Handoff = handoffFact(s.handoff, s.obs.Memory, s.obs.Now)
 	for i := range s.obs.Pods {
 		p := &s.obs.Pods[i]

@@ -11,8 +11,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
 
-// poller requests the members' status in the background, so that a member that hangs does not occupy
-// a reconcile worker. Members send no watch events, so the poller takes their place: it enqueues a
+// poller requests the status of the members and the backup in the background, so that a Pod that hangs does
+// not occupy a reconcile worker. Members send no watch events, so the poller takes their place: it enqueues a
 // quorum whenever it has new responses, and that reconcile schedules the next poll.
 type poller struct {
 	admin QuorumAdmin
@@ -36,10 +36,17 @@ type polled struct {
 	serial  int // incremented to cancel a poll; a poll with an older value drops its result
 }
 
-// poll holds the responses of some members, with nil for those that did not respond.
+// poll holds the responses of some members and the backup, with nil for those that did not respond.
 type poll struct {
 	targets   []Target
 	responses []*status.Member
+	backupIP  string // "" if no backup runs
+	backup    *status.Backup
+}
+
+// missed reports whether a Pod did not respond.
+func (p poll) missed() bool {
+	return slices.Contains(p.responses, nil) || p.backupIP != "" && p.backup == nil
 }
 
 func newPoller(admin QuorumAdmin, slots int) *poller {
@@ -76,6 +83,16 @@ func (p *poller) responses(key types.NamespacedName, targets []Target) (_ []*sta
 	return responses, current
 }
 
+// backup returns the latest response of the backup at an address, and whether the last poll included it.
+func (p *poller) backup(key types.NamespacedName, ip string) (_ *status.Backup, polled bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if q := p.quorums[key]; q != nil && q.last.backupIP == ip {
+		return q.last.backup, true
+	}
+	return nil, false
+}
+
 // reported records that a reconcile has used these responses for the status. It cancels any scheduled
 // or running poll, because the result of a running one could be older than these responses.
 func (p *poller) reported(key types.NamespacedName, last poll) {
@@ -86,9 +103,9 @@ func (p *poller) reported(key types.NamespacedName, last poll) {
 	q.last, q.unused = last, false
 }
 
-// schedule polls the targets after a delay, instead of at the time that was scheduled before. It does
-// nothing while a poll is running, because that one will trigger a reconcile.
-func (p *poller) schedule(key types.NamespacedName, targets []Target, delay time.Duration) {
+// schedule polls the targets and the backup after a delay, instead of at the time that was scheduled before.
+// It does nothing while a poll is running, because that one will trigger a reconcile.
+func (p *poller) schedule(key types.NamespacedName, targets []Target, backupIP string, delay time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	q := p.quorum(key)
@@ -96,8 +113,8 @@ func (p *poller) schedule(key types.NamespacedName, targets []Target, delay time
 		return
 	}
 	q.cancel()
-	serial := q.serial
-	q.timer = time.AfterFunc(delay, func() { p.poll(key, q, serial, targets) }) //nolint:forbidigo // its tests run in virtual time
+	serial, next := q.serial, poll{targets: targets, backupIP: backupIP}
+	q.timer = time.AfterFunc(delay, func() { p.poll(key, q, serial, next) }) //nolint:forbidigo // its tests run in virtual time
 }
 
 // forget stops polling a deleted quorum.
@@ -108,9 +125,9 @@ func (p *poller) forget(key types.NamespacedName) {
 	delete(p.quorums, key)
 }
 
-func (p *poller) poll(key types.NamespacedName, q *polled, serial int, targets []Target) {
+func (p *poller) poll(key types.NamespacedName, q *polled, serial int, next poll) {
 	p.mu.Lock()
-	ctx, wanted, silent := p.ctx, q.serial == serial, slices.Contains(q.last.responses, nil)
+	ctx, wanted, silent := p.ctx, q.serial == serial, q.last.missed()
 	q.running = q.running || wanted
 	p.mu.Unlock()
 	if !wanted || ctx.Err() != nil {
@@ -120,12 +137,17 @@ func (p *poller) poll(key types.NamespacedName, q *polled, serial int, targets [
 		p.slots <- struct{}{}
 		defer func() { <-p.slots }()
 	}
-	responses := p.admin.Look(ctx, targets)
+	var wg sync.WaitGroup
+	if next.backupIP != "" {
+		wg.Go(func() { next.backup = p.admin.Backup(ctx, backupTarget(next.backupIP)) })
+	}
+	next.responses = p.admin.Look(ctx, next.targets)
+	wg.Wait()
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if q.serial == serial && ctx.Err() == nil {
-		q.last, q.unused, q.running = poll{targets, responses}, true, false
+		q.last, q.unused, q.running = next, true, false
 		p.enqueue(key)
 	}
 }

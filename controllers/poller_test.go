@@ -31,6 +31,14 @@ func (m *slowMembers) Look(_ context.Context, targets []Target) []*status.Member
 	return []*status.Member{{NodeID: targets[0].NodeID}}
 }
 
+func (m *slowMembers) Backup(_ context.Context, pod Target) *status.Backup {
+	if pod.IP == "hangs" {
+		time.Sleep(statusTimeout)
+		return nil
+	}
+	return &status.Backup{Reason: status.BackupCurrent}
+}
+
 type pollerTest struct {
 	*poller
 	members  slowMembers
@@ -69,8 +77,8 @@ func TestResponsesAreCurrentOnceAndOnlyForTheSamePods(t *testing.T) {
 			}
 		}
 		expect("before the first poll", healthy, false)
-		p.schedule(key, healthy, time.Hour)
-		p.schedule(key, healthy, 0)
+		p.schedule(key, healthy, "", time.Hour)
+		p.schedule(key, healthy, "", 0)
 		pass(2 * time.Hour)
 		if n := p.count(key).Load(); n != 1 {
 			t.Errorf("enqueued %d times, want once", n)
@@ -78,7 +86,7 @@ func TestResponsesAreCurrentOnceAndOnlyForTheSamePods(t *testing.T) {
 		expect("after a poll", healthy, true)
 		expect("for a new Pod", []Target{{IP: "10.0.0.2"}}, false)
 		responses, _ := p.responses(key, healthy)
-		p.reported(key, poll{healthy, responses})
+		p.reported(key, poll{targets: healthy, responses: responses})
 		expect("after a reconcile", healthy, false)
 	})
 }
@@ -86,10 +94,10 @@ func TestResponsesAreCurrentOnceAndOnlyForTheSamePods(t *testing.T) {
 func TestAPollIsDroppedAfterNewerResponsesOrADeletion(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		p := startPoller(t, 2)
-		p.schedule(quorumKey(0), hanging, 0)
-		p.schedule(quorumKey(1), hanging, 0)
+		p.schedule(quorumKey(0), hanging, "", 0)
+		p.schedule(quorumKey(1), hanging, "", 0)
 		pass(statusTimeout / 2)
-		p.reported(quorumKey(0), poll{hanging, []*status.Member{{}}})
+		p.reported(quorumKey(0), poll{targets: hanging, responses: []*status.Member{{}}})
 		p.forget(quorumKey(1))
 		pass(statusTimeout)
 		responses, _ := p.responses(quorumKey(0), hanging)
@@ -105,7 +113,7 @@ func TestPollsAreLimitedButSilentMembersDelayNoOtherQuorum(t *testing.T) {
 		p := startPoller(t, slots)
 		round := func() {
 			for i := range troubled {
-				p.schedule(quorumKey(i), hanging, 0)
+				p.schedule(quorumKey(i), hanging, "", 0)
 			}
 			synctest.Wait()
 		}
@@ -114,9 +122,31 @@ func TestPollsAreLimitedButSilentMembersDelayNoOtherQuorum(t *testing.T) {
 		}
 		pass(troubled * statusTimeout)
 		round()
-		p.schedule(quorumKey(troubled), healthy, 0)
+		p.schedule(quorumKey(troubled), healthy, "", 0)
 		if pass(20 * time.Millisecond); p.count(quorumKey(troubled)).Load() != 1 {
 			t.Error("the healthy quorum waits for those that are known to hang")
+		}
+		pass(statusTimeout)
+	})
+}
+
+func TestASilentBackupDelaysNoOtherQuorum(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		p := startPoller(t, 1)
+		p.schedule(quorumKey(0), healthy, "hangs", 0)
+		pass(2 * statusTimeout)
+		if state, polled := p.backup(quorumKey(0), "hangs"); state != nil || !polled {
+			t.Errorf("the silent backup has the state %v, and polled is %t", state, polled)
+		}
+		p.schedule(quorumKey(0), healthy, "hangs", 0)
+		synctest.Wait()
+		p.schedule(quorumKey(1), healthy, "10.0.0.9", 0)
+		pass(20 * time.Millisecond)
+		if state, _ := p.backup(quorumKey(1), "10.0.0.9"); state == nil {
+			t.Error("the healthy quorum waits for a backup that is known to hang")
+		}
+		if _, polled := p.backup(quorumKey(1), "10.0.0.10"); polled {
+			t.Error("the response of the previous Pod counts for a new one")
 		}
 		pass(statusTimeout)
 	})

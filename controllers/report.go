@@ -37,7 +37,9 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 	if equality.Semantic.DeepEqual(*old, next) {
 		return 0, nil
 	}
-	if left := quietPeriod - s.obs.Now.Sub(lastStatusWrite(s.mq)); left > 0 && equality.Semantic.DeepEqual(withoutOffsets(*old), withoutOffsets(next)) {
+	left := quietPeriod - s.obs.Now.Sub(lastStatusWrite(s.mq))
+	// The offsets of Pods that stop for a hibernation cannot be observed again, so write those at once.
+	if left > 0 && !plan.MembersStop(s.obs) && equality.Semantic.DeepEqual(withoutOffsets(*old), withoutOffsets(next)) {
 		return left, nil
 	}
 	mq := s.mq.DeepCopy()
@@ -74,6 +76,7 @@ func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStat
 	}
 	if c.Backup != nil {
 		c.Backup.Offset, c.Backup.Time = 0, nil
+		c.Backup.CommittedOffset = 0
 	}
 	if c.Membership != nil {
 		c.Membership.Committed = nil
@@ -387,6 +390,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 	m.Revision, m.Epoch = r.Revision, r.Epoch
 	m.LeaderChanges, m.LastLeaderChange = r.LeaderChanges, timeOf(r.LastLeaderChange)
 	m.HandoffFailures = r.HandoffFailures
+	m.HibernatedRevision = r.HibernatedRevision
 	if h := r.LastHandoff; h != nil {
 		m.LastHandoffID, m.LastHandoffEnd = h.ID, timeOf(h.At)
 	}
@@ -421,6 +425,7 @@ func rolloutStatus(s *scope, out outcome, old *v1alpha1.RolloutStatus) *v1alpha1
 	next.Revision, next.Epoch = m.Revision, m.Epoch
 	next.LeaderChanges, next.HandoffFailures = m.LeaderChanges, m.HandoffFailures
 	next.LastLeaderChange = timePointer(m.LastLeaderChange)
+	next.HibernatedRevision = m.HibernatedRevision
 	next.RestartedAt = timePointer(o.Want.RestartedAt)
 	outdated := false
 	for _, p := range o.Pods {

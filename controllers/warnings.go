@@ -60,6 +60,11 @@ func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope
 			p.Problem, p.Detail = why(p.UID, p.Created)
 		}
 	}
+	if p := s.backup.live; p != nil && p.Status.Phase == corev1.PodPending {
+		if word, _ := problem(p); word == "" {
+			s.backup.warning.word, s.backup.warning.sentence = why(p.UID, p.CreationTimestamp.Time)
+		}
+	}
 	r.warnings.Store(key, next)
 }
 

@@ -9,13 +9,18 @@ import (
 const BackupNodeID int32 = 9999
 
 // ConditionBackedUp is True while the newest restorable time is less than three minutes old and the
-// backup reports no problem. It is absent without spec.backup. Ready does not depend on it.
+// backup reports no problem, or while it has all records of a hibernated quorum. It is absent without
+// spec.backup. Ready does not depend on it.
 const ConditionBackedUp = "BackedUp"
 
 // Reasons of ConditionBackedUp. The backup's Pod reports the others: see status.Backup in quorum/status.
 const (
 	// ReasonBackupNotRunning means that the backup's Pod is missing, cannot start or does not respond.
 	ReasonBackupNotRunning = "NotRunning"
+	// ReasonBackupComplete means that the quorum is hibernated, and the backup has all its records.
+	ReasonBackupComplete = "Complete"
+	// ReasonBackupIncomplete means that the quorum is hibernated, and its last records are only on the PVCs.
+	ReasonBackupIncomplete = "Incomplete"
 )
 
 // Reasons of Ready, Reconciling and Stalled that concern spec.restore.
@@ -131,10 +136,16 @@ type RestoreSpec struct {
 
 // BackupStatus says what the backup can restore.
 type BackupStatus struct {
+	// Location is where the backup is stored.
+	// +optional
+	Location string `json:"location,omitempty"`
 	// History is the name of this quorum's history in the location.
 	History string `json:"history"`
 	// Offset is the end of the backup: all records before it are stored.
 	Offset int64 `json:"offset"`
+	// CommittedOffset is the end of the quorum's committed records.
+	// +optional
+	CommittedOffset int64 `json:"committedOffset,omitempty"`
 	// Time is when the backup reached that offset. It does not advance while nothing is appended.
 	// +optional
 	Time *metav1.Time `json:"time,omitempty"`

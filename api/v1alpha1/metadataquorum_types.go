@@ -19,6 +19,7 @@ import (
 // +kubebuilder:printcolumn:name="Updated",type=string,JSONPath=`.status.summary.updated`,description="Up-to-date members / all members"
 // +kubebuilder:printcolumn:name="Ready",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].status`
 // +kubebuilder:printcolumn:name="Reason",type=string,JSONPath=`.status.conditions[?(@.type=="Ready")].reason`,description="Reason of the Ready condition; kubectl describe shows its message"
+// +kubebuilder:printcolumn:name="Backup",type=string,JSONPath=`.status.conditions[?(@.type=="BackedUp")].reason`,description="Reason of the BackedUp condition; empty without a backup"
 // +kubebuilder:printcolumn:name="Age",type=date,JSONPath=`.metadata.creationTimestamp`
 // +kubebuilder:printcolumn:name="HW",type=integer,priority=1,JSONPath=`.status.quorum.highWatermark`,description="High watermark: every offset below it is committed"
 // +kubebuilder:printcolumn:name="Lag",type=integer,priority=1,JSONPath=`.status.quorum.maxLag`,description="Lag of the slowest voter, in offsets"
@@ -162,7 +163,7 @@ type MetadataQuorumSpec struct {
 	Paused *bool `json:"paused,omitempty"`
 
 	// Hibernated stops all members' Pods and keeps their PVCs, Services and Secrets. The quorum is
-	// unavailable until it is unset. Changes to the members take effect then. Default: false.
+	// unavailable until it is unset. Changes to the members roll out then. Default: false.
 	// +optional
 	Hibernated *bool `json:"hibernated,omitempty"`
 }

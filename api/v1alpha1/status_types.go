@@ -319,6 +319,9 @@ type RolloutStatus struct {
 	// off accordingly.
 	// +optional
 	HandoffFailures int32 `json:"handoffFailures,omitempty"`
+	// HibernatedRevision is the revision that ran before a hibernation. All members but one resume with it.
+	// +optional
+	HibernatedRevision string `json:"hibernatedRevision,omitempty"`
 	// LastHandoff is the most recently finished handoff, whether or not the operator requested it.
 	// +optional
 	LastHandoff *HandoffStatus `json:"lastHandoff,omitempty"`

@@ -87,6 +87,13 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Expect(err).NotTo(HaveOccurred())
 		Expect(step.Actions).NotTo(ContainElement(BeAssignableToTypeOf(plan.DeleteBackupPod{})))
 
+		By("explaining that a changed spec replaces the backup's Pod")
+		edited := refreshed(ctx, mq)
+		edited.Spec.Backup.Interval.Duration = time.Minute
+		_, step, err = plugin.Explain(ctx, edited)
+		Expect(err).NotTo(HaveOccurred())
+		Expect(step.Actions).To(ContainElement(BeAssignableToTypeOf(plan.DeleteBackupPod{})))
+
 		appendOne(ctx, mq, "good")
 		before := metav1.NewTime(time.Now().Add(3 * time.Second).Truncate(time.Second))
 		time.Sleep(time.Until(before.Time))

@@ -33,6 +33,7 @@ var _ = It("A quorum hibernates without a warning, and resumes with all its reco
 	Expect(claimsOf(ctx, mq)).To(HaveLen(len(claims)))
 	Expect(readAll(ctx, mq, "before")).To(ContainElement("before"))
 	Expect(eventsOf(ctx, mq, "QuorumLost")).To(BeEmpty())
+	Expect(eventsOf(ctx, mq, "HandoffFailed")).To(BeEmpty())
 }, SpecTimeout(4*time.Minute))
 
 var _ = It("Another StorageClass gives an event, and with storage.migrate all members move to it", long, func(ctx SpecContext) {

@@ -50,7 +50,8 @@ type cluster struct {
 	kubeconfig string
 	overrides  clientcmd.ConfigOverrides
 
-	members []corev1.Pod // Pods of the selected quorum
+	pods    []corev1.Pod // all Pods of the selected quorum
+	members []corev1.Pod // those of its members
 	mu      sync.Mutex
 	// tunnels holds a function for each "POD:PORT". It starts port forwarding on its first call, and
 	// returns the local port.
@@ -128,7 +129,8 @@ func (c *cluster) findMembers(ctx context.Context, mq *v1alpha1.MetadataQuorum) 
 	if err := c.List(ctx, &pods, client.InNamespace(mq.Namespace), client.MatchingLabels{v1alpha1.LabelQuorum: mq.Name}); err != nil {
 		return fmt.Errorf("list the members' Pods: %w", err)
 	}
-	c.members = slices.DeleteFunc(pods.Items, func(p corev1.Pod) bool {
+	c.pods = pods.Items
+	c.members = slices.DeleteFunc(slices.Clone(c.pods), func(p corev1.Pod) bool {
 		_, member := resources.NodeID(p.Labels) // the backup's Pod has no node ID
 		return !member || p.Labels[v1alpha1.LabelFormat] != ""
 	})
@@ -169,7 +171,7 @@ func (c *cluster) locate(cmd *cobra.Command, name, listener string) ([]string, e
 	return addresses, c.logIn(cmd, mq, listener)
 }
 
-// dial connects to a member by its Pod's IP address or its DNS name.
+// dial connects to a member or the backup by its Pod's IP address or its DNS name.
 func (c *cluster) dial(ctx context.Context, _, address string) (net.Conn, error) {
 	host, portText, err := net.SplitHostPort(address)
 	if err != nil {
@@ -180,9 +182,9 @@ func (c *cluster) dial(ctx context.Context, _, address string) (net.Conn, error)
 		return nil, err
 	}
 	name, _, _ := strings.Cut(host, ".")
-	for i := range c.members {
-		pod := &c.members[i]
-		if pod.Name != name && (pod.Status.PodIP == "" || pod.Status.PodIP != host) {
+	for i := range c.pods {
+		pod := &c.pods[i]
+		if pod.Labels[v1alpha1.LabelFormat] != "" || pod.Name != name && (pod.Status.PodIP == "" || pod.Status.PodIP != host) {
 			continue
 		}
 		if c.dialPod != nil {

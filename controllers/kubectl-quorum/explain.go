@@ -163,7 +163,9 @@ func (remoteMembers) ChangeVoters(context.Context, controllers.Target, status.Vo
 	return errNoAct
 }
 
-// Backup returns nil: no planned action depends on the backup's state.
-func (remoteMembers) Backup(context.Context, controllers.Target) *status.Backup { return nil }
+func (m remoteMembers) Backup(ctx context.Context, pod controllers.Target) *status.Backup {
+	state, _ := m.BackupStatus(ctx, net.JoinHostPort(pod.IP, strconv.Itoa(resources.HealthPort)))
+	return state
+}
 
 var errNoAct = errors.New("explain does not change the quorum")

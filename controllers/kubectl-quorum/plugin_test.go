@@ -115,7 +115,7 @@ func TestDeadNodeDoesNotBlockThePlugin(t *testing.T) {
 		t.Fatal(err)
 	}
 	pod := corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "orders-0"}}
-	c := &cluster{config: config, kube: kube, members: []corev1.Pod{pod}}
+	c := &cluster{config: config, kube: kube, pods: []corev1.Pod{pod}}
 	ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
 	if _, err := c.dial(ctx, "tcp", "orders-0.orders-peers:8080"); !errors.Is(err, context.DeadlineExceeded) {

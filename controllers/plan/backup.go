@@ -19,6 +19,12 @@ type Backup struct {
 	// owner.
 	Account Shared
 	Offset  int64 // the backup holds all records before this offset, as it last reported
+	// Committed is the end of the committed log, as a leader last reported it to the operator or to the backup.
+	Committed    int64
+	Responds     bool // the Pod has reported its state
+	StoreFailing bool // it reports that requests to the store fail
+	// MembersStopped is when the operator first saw the hibernated quorum without members' Pods. It is zero before that.
+	MembersStopped time.Time
 }
 
 // BackupPod is the Pod that runs `quorum backup run`.

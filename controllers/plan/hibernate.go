@@ -3,6 +3,7 @@ package plan
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"k8s.io/apimachinery/pkg/types"
 
@@ -31,12 +32,16 @@ func (o Observation) hibernates() bool { return o.Want.Hibernated && o.recoverin
 func stopMembers(o Observation) (Step, bool) {
 	var stop StopMembers
 	for _, p := range o.Pods {
+		votes := slices.ContainsFunc(voterSet(o), func(m member) bool { return m.id == p.NodeID })
+		if o.View == nil && len(o.Memory.Voters) == 0 { // the voter set is unknown
+			votes = p.NodeID < v1alpha1.FirstObserverID
+		}
 		switch c := o.claim(p.Claim); {
 		case p.Terminating:
-		case c == nil && p.Running && o.entry(p.NodeID) != nil:
+		case votes && c == nil && p.Running:
 			return stall(v1alpha1.ReasonClaimDeleting, "cannot hibernate: PVC %s is gone, so stopping Pod %s would lose its data. "+
 				"Delete the Pod yourself if you intend that", p.Claim, p.Name)
-		case c != nil && c.Deleting && !c.Parked:
+		case votes && c != nil && c.Deleting && !c.Parked:
 			return stall(v1alpha1.ReasonClaimDeleting, "cannot hibernate: PVC %s is being deleted, so stopping Pod %s would lose its data. "+
 				"Unset spec.hibernated until the member is replaced, or delete the Pod yourself", c.Name, p.Name)
 		case c != nil && c.Parked && p.NodeID < v1alpha1.FirstObserverID && o.Now.Sub(c.ParkedAt) < leaverGrace:
@@ -54,14 +59,50 @@ func stopMembers(o Observation) (Step, bool) {
 	if len(o.Pods) > 0 {
 		return wait(v1alpha1.ReasonHibernating, "waiting for the members' Pods to terminate")
 	}
-	if o.Backup.Pod != nil { // backupActions deletes this Pod
-		return wait(v1alpha1.ReasonHibernating, "waiting for the backup's Pod to terminate")
+	if o.Backup.Pod != nil && !BackupIsKept(o) { // backupActions deletes this Pod
+		return wait(v1alpha1.ReasonHibernating, "waiting for the backup to store the last records and exit")
 	}
 	return Step{}, false
 }
 
-// backupHibernates reports whether the backup should stop. It runs until no member can acknowledge an
-// append any more, so that it stores the last records.
-func (o Observation) backupHibernates() bool {
+// MembersStop reports whether the quorum hibernates, and every member's Pod is terminating or gone.
+func MembersStop(o Observation) bool {
+	return o.hibernates() && !slices.ContainsFunc(o.Pods, func(p Pod) bool { return !p.Terminating })
+}
+
+// membersStopped reports whether no member of a hibernating quorum can acknowledge an append any more.
+func (o Observation) membersStopped() bool {
 	return o.hibernates() && !slices.ContainsFunc(o.Pods, func(p Pod) bool { return !o.onLostNode(&p) })
+}
+
+// lastRecordsWait limits the wait for a backup that is behind but reports no failure of the store. It may never have
+// fetched the last records. The limit is longer than the longest backup.interval.
+const lastRecordsWait = 90 * time.Second
+
+// backupHibernates reports whether the backup should stop. It runs until the members have stopped and it has stored
+// their last records.
+func (o Observation) backupHibernates() bool {
+	b := o.Backup
+	overdue := !b.MembersStopped.IsZero() && o.Now.Sub(b.MembersStopped) > lastRecordsWait
+	return o.membersStopped() && (!b.behind() || overdue && !b.StoreFailing)
+}
+
+// BackupIsKept reports whether the backup outlives the members, because it holds records that the store does not
+// accept. Hibernation does not wait for that.
+func BackupIsKept(o Observation) bool {
+	return o.membersStopped() && o.Backup.behind() && o.Backup.StoreFailing
+}
+
+func (b Backup) behind() bool { return b.Responds && b.Offset < b.Committed }
+
+// hibernatedRevision returns the revision that the leader ran when the hibernation began, until every voter has a
+// Pod again. No member runs meanwhile, so nothing else shows which revision works.
+func hibernatedRevision(o Observation) string {
+	if !o.hibernates() && !slices.ContainsFunc(voterSet(o), func(m member) bool { return m.missing(o) }) {
+		return ""
+	}
+	if o.hibernates() && LeaderConfirmed(o) && o.pod(o.View.Leader) != nil {
+		return o.pod(o.View.Leader).Revision
+	}
+	return o.Memory.HibernatedRevision
 }

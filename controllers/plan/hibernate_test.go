@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"testing"
 	"time"
 
@@ -11,7 +12,29 @@ func TestHibernation(t *testing.T) {
 	hibernated := want(func(w *Want) { w.Hibernated = true })
 	stopped := func(o *Observation) { o.Pods, o.View = nil, nil }
 	backup := func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "h", Pod: &BackupPod{UID: "u", Hash: "h"}} }
+	behind := func(waited time.Duration, failing bool) change {
+		return func(o *Observation) {
+			o.Backup.Responds, o.Backup.StoreFailing = true, failing
+			o.Backup.Offset, o.Backup.Committed = 90, 100
+			o.Backup.MembersStopped = now.Add(-waited)
+		}
+	}
 	run(t, map[string]row{
+		"a voter's PVC is protected while no voter responds": {o: quiet(hibernated, noView, noClaim(2)), reason: v1alpha1.ReasonClaimDeleting, stalled: true},
+		"an observer's deleted PVC holds nothing up": {
+			o: build(1, 1, hibernated, deletingClaim(1000)), reason: v1alpha1.ReasonHibernating,
+			actions: []Action{StopMembers{[]PodRef{{"orders-0", "u-0"}, {"orders-1000", "u-1000"}}}},
+		},
+		"the backup gets time for the last records": {
+			o: quiet(hibernated, backup, stopped, behind(time.Minute, false)), reason: v1alpha1.ReasonHibernating,
+		},
+		"but not forever": {
+			o:      quiet(hibernated, backup, stopped, behind(2*time.Minute, false)),
+			reason: v1alpha1.ReasonHibernating, actions: []Action{DeleteBackupPod{UID: "u"}},
+		},
+		"a backup whose store fails is kept, and holds nothing up": {
+			o: quiet(hibernated, backup, stopped, behind(time.Hour, true)), reason: v1alpha1.ReasonHibernated,
+		},
 		"all Pods are deleted at once, even without a leader": {
 			o: build(3, 0, hibernated, noLeader, terminating(1)), reason: v1alpha1.ReasonHibernating,
 			actions: []Action{StopMembers{[]PodRef{{"orders-0", "u-0"}, {"orders-2", "u-2"}}}},
@@ -76,4 +99,35 @@ func TestANewQuorumCanStartHibernated(t *testing.T) {
 	}
 	m.want.Hibernated = false
 	m.settle(300)
+}
+
+func TestBadSpecsDuringHibernationBreakOneMember(t *testing.T) {
+	for _, works := range []int{1, 2, everything} { // how many Pods each reconcile creates
+		m := formed(t, 3)
+		m.want.Hibernated = true
+		m.untilReason(v1alpha1.ReasonHibernated)
+		for i := range keepRevisions + 2 {
+			m.revision = fmt.Sprint("bad-", i)
+			m.bad[m.revision] = true
+			m.reconcile(everything)
+		}
+		m.want.Hibernated = false
+		for range 60 {
+			m.reconcile(works)
+		}
+		if len(m.liveVoters()) != 2 || m.leader < 0 {
+			t.Fatalf("want a leader and one broken voter\n%s", m)
+		}
+		m.revision = "fixed"
+		m.endsWith(0, 0, 1, 2)
+	}
+}
+
+func TestAFixDuringHibernationReplacesARevisionThatNoLongerRuns(t *testing.T) {
+	m := formed(t, 3)
+	m.want.Hibernated = true
+	m.untilReason(v1alpha1.ReasonHibernated)
+	m.bad[m.revision] = true
+	m.revision, m.want.Hibernated = "fixed", false
+	m.endsWith(0, 0, 1, 2)
 }

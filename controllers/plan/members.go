@@ -196,9 +196,9 @@ func (o Observation) outdated(p *Pod) bool {
 // or "" while it is being stored.
 //
 // If the wanted revision is invalid or has not run successfully yet, the member gets an older revision
-// that a voter still runs. Otherwise a node drain could move a second voter to a spec that has already
-// broken the first. When several Pods are missing, only the first tries an unproven revision; tried is
-// true for the others.
+// that a voter still runs, or ran before a hibernation. Otherwise a node drain could move a second voter to
+// a spec that has already broken the first. When several Pods are missing, only the first tries an unproven
+// revision; tried is true for the others.
 func revisionForNewPod(o Observation, m member, tried bool) string {
 	wanted := o.Revision.Name
 	switch {
@@ -208,6 +208,10 @@ func revisionForNewPod(o Observation, m member, tried bool) string {
 		return ""
 	case !failing(o, m) && (!tried || runs(o)):
 		return wanted
+	}
+	last := o.Memory.HibernatedRevision
+	if slices.ContainsFunc(o.Revisions, func(r OldRevision) bool { return r.Name == last && r.Config != "" }) {
+		return last
 	}
 	for _, r := range slices.Backward(o.Revisions) {
 		if r.Config != "" && (wanted == "" || serves(o, r.Name)) {

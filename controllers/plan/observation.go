@@ -414,6 +414,8 @@ type Memory struct {
 	Epoch         int32  // the last epoch in which the operator saw a leader; 0 if none yet
 	// LastLeaderChange is when that epoch was seen first.
 	LastLeaderChange time.Time
+	// HibernatedRevision is the last revision that worked before a hibernation. It is "" once the voters have Pods again.
+	HibernatedRevision string
 	// HandoffFailures counts the failed handoffs since the last successful one. It determines the backoff.
 	HandoffFailures int32
 	// SpecVoters and SpecSize are spec.voters.replicas and spec.storage.size as the status last recorded

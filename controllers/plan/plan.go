@@ -187,7 +187,7 @@ func revisions(o Observation) []Action {
 	case !r.Newest:
 		acts = append(acts, RaiseRevision{r.Name})
 	}
-	inUse := map[string]bool{}
+	inUse := map[string]bool{o.Memory.HibernatedRevision: true}
 	for _, p := range o.Pods {
 		inUse[p.Revision] = true
 	}

@@ -319,6 +319,7 @@ func refused(r Refusal) (Step, bool) {
 // Remember returns the Memory to store in the status for the next reconcile.
 func Remember(o Observation) Memory {
 	m := o.Memory
+	m.HibernatedRevision = hibernatedRevision(o)
 	if v := o.View; v != nil && v.Leader >= 0 && v.Epoch != m.Epoch {
 		if m.Epoch > 0 {
 			m.LeaderChanges++

@@ -22,6 +22,9 @@ import (
 // AnnotationHash is on the Pods of a backup and of a restore. It changes when the Pod must be replaced.
 const AnnotationHash = "kraft-operator.io/hash"
 
+// annotationSpecHash is on the backup's Pod. Unlike AnnotationHash, it does not depend on the operator's release or flags.
+const annotationSpecHash = "kraft-operator.io/spec-hash"
+
 const (
 	componentBackup = "backup"
 	storeDir        = "/backups"
@@ -122,8 +125,29 @@ func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error
 	if o.Secret != "" {
 		MountSecret(pod, o.Secret)
 	}
-	pod.Annotations = with(t.Annotations, map[string]string{AnnotationHash: hashOf(t.ObjectMeta, s, b.ServiceAccountAnnotations)})
+	pod.Annotations = with(t.Annotations, map[string]string{
+		AnnotationHash:     hashOf(t.ObjectMeta, s, b.ServiceAccountAnnotations),
+		annotationSpecHash: hashOf(b, like.Spec.PodTemplate, o.Secret),
+	})
 	return pod, nil
+}
+
+// BackupSpecDiffers reports whether the backup's live Pod is known to come from another spec than the wanted one,
+// which may be nil.
+func BackupSpecDiffers(live, wanted *corev1.Pod) bool {
+	hash := live.Annotations[annotationSpecHash]
+	return wanted != nil && hash != "" && hash != wanted.Annotations[annotationSpecHash]
+}
+
+// DescribeLocation returns a text that differs between locations.
+func DescribeLocation(l *v1alpha1.BackupLocation) string {
+	switch {
+	case l.ClaimName != nil:
+		return l.URL + " on PVC " + *l.ClaimName
+	case l.Endpoint != nil:
+		return l.URL + " at " + *l.Endpoint
+	}
+	return l.URL
 }
 
 // backupTemplate returns the user's template for the backup. By default, the backup inherits from the
