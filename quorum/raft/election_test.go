@@ -1,10 +1,13 @@
 package raft
 
 import (
+	"flag"
 	"slices"
 	"testing"
 	"time"
 )
+
+var electionSeeds = flag.Int("election.seeds", 1000, "how many seeds TestElectionsEnd runs")
 
 // nodeOf starts voter 1 of three with a log of the given epochs and the given quorum-state.
 func nodeOf(t testing.TB, state ElectionState, epochs ...Epoch) (*member, *Node) {
@@ -363,14 +366,13 @@ func TestElectionsEnd(t *testing.T) {
 	draws := 0
 	for seed := range seeds {
 		voters := 3 + 2*(seed%2)
-		w := newWorld(uint64(seed))
-		w.faults, w.loss, w.delay, w.quiet, w.symmetric = false, 0, 50*time.Millisecond, true, true
+		w := newWorld(uint64(seed), 50*time.Millisecond)
+		w.symmetric = true
 		var ids []NodeID
 		for i := range voters {
 			ids = append(ids, NodeID(i))
 		}
 		set := testVoters(ids...)
-		w.members = nil
 		for i := range voters {
 			cfg := testConfig(NodeID(i), set)
 			cfg.Rand = newRand(uint64(seed), uint64(i))
@@ -441,10 +443,8 @@ func commonRun(a, b []time.Duration) (longest int) {
 // Covers PR-10 of the conformance index.
 func TestPreVotesDoNotResetTheElectionTimer(t *testing.T) {
 	for seed := range uint64(20) {
-		w := newWorld(seed)
-		w.faults, w.loss, w.delay, w.quiet = false, 0, time.Millisecond, true
+		w := newWorld(seed, time.Millisecond)
 		set := testVoters(0, 1, 2)
-		w.members = nil
 		for i := range NodeID(3) {
 			cfg := testConfig(i, set)
 			cfg.Rand = newRand(seed, uint64(i))

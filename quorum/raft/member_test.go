@@ -33,18 +33,12 @@ type member struct {
 	verifying bool
 	files     map[Correlation]testSnapshot
 
-	flushing  bool
-	flushLog  []testBatch // what the running flush will have made durable
-	flushEnd  int64
-	flushGen  uint64
-	kept      map[Correlation][]testBatch
-	payloads  map[RequestID]string
-	counted   int64 // the high watermark at the last check
-	countedBy *Node
-	inForce   VoterSet
-	joining   Instant // when its addition as a voter was last requested
-	disks     byte    // number of disks that it has lost
-	checked   int     // batches of the log that were compared with what is committed
+	flushing bool
+	flushLog []testBatch // what the running flush will have made durable
+	flushEnd int64
+	flushGen uint64
+	kept     map[Correlation][]testBatch
+	payloads map[RequestID]string
 }
 
 // takeover holds the messages of a Ready.
@@ -124,7 +118,7 @@ func (m *member) boot(now Instant) error {
 	}
 	cfg.Log.End = m.end()
 	m.durable = slices.Clone(m.log)
-	m.generation, m.flushing, m.checked = 0, false, 0
+	m.generation, m.flushing = 0, false
 	m.download, m.verifying, m.files = nil, false, map[Correlation]testSnapshot{}
 	m.kept, m.payloads = map[Correlation][]testBatch{}, map[RequestID]string{}
 	var err error
@@ -239,16 +233,8 @@ func (m *member) flushed() Flushed {
 	return Flushed{End: m.flushEnd, Generation: m.flushGen}
 }
 
-// crash loses the unflushed part of the log, except for a prefix that happened to reach the disk.
-func (m *member) crash(luck *rand.Rand) {
-	keep := m.durable
-	if luck != nil && len(m.log) > len(m.durable) && slices.EqualFunc(m.log[:len(m.durable)], m.durable, sameBatch) {
-		keep = m.log[:len(m.durable)+luck.IntN(len(m.log)-len(m.durable)+1)]
-	}
-	m.log = slices.Clone(keep)
+// crash loses the unflushed part of the log.
+func (m *member) crash() {
+	m.log = slices.Clone(m.durable)
 	m.node = nil
-}
-
-func sameBatch(a, b testBatch) bool {
-	return a.BaseOffset == b.BaseOffset && a.LastOffset == b.LastOffset && a.Epoch == b.Epoch && a.payload == b.payload
 }

@@ -161,7 +161,7 @@ func (s *script) run(t *testing.T, d *datadriven.TestData) string {
 		s.step(s.chosen(t, d)[0], ConnectionLost{Peer: NodeID(peer), Refused: true})
 	case "crash":
 		for _, m := range s.chosen(t, d) {
-			m.crash(nil)
+			m.crash()
 			s.down[m.cfg.Self.ID] = true
 		}
 	case "cut":

@@ -179,13 +179,12 @@ func TestOnlyTheLeaderServesFetches(t *testing.T) {
 func TestLoneAppend(t *testing.T) {
 	const linger, oneWay, flush = 25 * time.Millisecond, time.Millisecond, 20 * time.Millisecond
 	for _, voters := range []int{1, 3} {
-		w := newWorld(1)
-		w.faults, w.loss, w.delay, w.quiet, w.symmetric = false, 0, oneWay, true, true
+		w := newWorld(1, oneWay)
+		w.symmetric = true
 		var ids []NodeID
 		for i := range voters {
 			ids = append(ids, NodeID(i))
 		}
-		w.members = nil
 		for _, id := range ids {
 			cfg := testConfig(id, testVoters(ids...))
 			cfg.AppendLinger = linger
@@ -208,11 +207,11 @@ func TestLoneAppend(t *testing.T) {
 		for range 1000 {
 			id := w.newID()
 			leader.payloads[id] = "alone"
-			start, acked := w.now, w.stats.Acked
+			start, acked := w.now, w.acked
 			if err := w.step(leader, Propose{ID: id, Records: 1, Bytes: 10}); err != nil {
 				t.Fatal(err)
 			}
-			for w.stats.Acked == acked && w.now < start.Add(time.Minute) {
+			for w.acked == acked && w.now < start.Add(time.Minute) {
 				if err := w.until(w.now.Add(100 * time.Microsecond)); err != nil {
 					t.Fatal(err)
 				}

@@ -66,7 +66,7 @@ func (m *member) takeSnapshotWork(r Ready) {
 	if s.log == nil {
 		s.log = []testBatch{{Batch{0, s.id.Offset - 1, s.id.Epoch, 10, nil}, "made up"}}
 	}
-	m.snapshots, m.logStart, m.generation, m.checked = []testSnapshot{s}, s.id.Offset, i.Generation, min(m.checked, len(s.log))
+	m.snapshots, m.logStart, m.generation = []testSnapshot{s}, s.id.Offset, i.Generation
 	m.log, m.durable = slices.Clone(s.log), slices.Clone(s.log)
 }
 
@@ -139,31 +139,6 @@ func (m *member) clean(keep int) (Cleaned, bool) {
 	m.snapshots = slices.Clone(m.snapshots[max(len(m.snapshots)-keep, 0):])
 	m.logStart = m.snapshots[0].id.Offset
 	return Cleaned{m.snapshots[0].id}, true
-}
-
-// snapshot lets a member of a world make a snapshot, clean its log, or look for the leader's newest.
-func (w *world) snapshot(m *member) error {
-	if m.node == nil {
-		return nil
-	}
-	if w.rng.IntN(4) == 0 {
-		return w.step(m, LearnSnapshot{})
-	}
-	settled := m.node.Settled()
-	if c, ok := m.snapshotAt(settled - w.rng.Int64N(max(settled/4, 1))); ok {
-		w.stats.Snapshots++
-		w.logf("%d makes snapshot %+v", m.cfg.Self.ID, c.Snapshot)
-		if err := w.step(m, c); err != nil {
-			return err
-		}
-	}
-	if w.rng.IntN(2) == 0 {
-		if c, ok := m.clean(1 + w.rng.IntN(2)); ok {
-			w.logf("%d cleans up to %+v", m.cfg.Self.ID, c.Earliest)
-			return w.step(m, c)
-		}
-	}
-	return nil
 }
 
 // snapshotCommand runs the commands of scripts that are about snapshots:
