@@ -210,7 +210,7 @@ linters:
       - {path: '_test\.go', text: 'comparing with', linters: [errorlint]} # decoded error codes, and an unwrapped io.EOF
       - {path: 'quorum/(server/fatal|raft/ready)\.go', linters: [errname]} # Fatal reads better, and raft's is released
       # these may read the real clock; everything else takes the instant as an argument
-      - {path: '(^|/)(quorum/(server|internal/testing|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack)/', text: 'time\.', linters: [forbidigo]}
+      - {path: '(^|/)(quorum/(server|internal/testing|transport|client|cli|storage/vfs)|controllers/(podrunner|quorumtest|kubectl-quorum)|hack|internal/testing)/', text: 'time\.', linters: [forbidigo]}
       - {path: '(^|/)(main|controllers/(observe|metadataquorum_controller))\.go$', text: 'time\.', linters: [forbidigo]}
       - {path: '_test\.go$', text: 'time\.', linters: [forbidigo]}
     warn-unused: true

@@ -2,13 +2,14 @@ package envtest_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 
 	. "github.com/onsi/ginkgo/v2"
 	. "github.com/onsi/gomega"
@@ -16,18 +17,8 @@ import (
 
 const topic = "__cluster_metadata"
 
-// appender is a Kafka client with default settings that appends records one after another until the
-// spec ends.
-type appender struct {
-	client *kgo.Client
-	cancel context.CancelFunc
-	done   sync.WaitGroup
-
-	mu     sync.Mutex
-	acked  []string
-	failed error
-	gap    time.Duration // the longest time between two acknowledgements
-}
+// appender appends records one after another until the spec ends.
+type appender struct{ *load.Load }
 
 func kafkaClient(mq *v1alpha1.MetadataQuorum, opts ...kgo.Opt) *kgo.Client {
 	GinkgoHelper()
@@ -45,78 +36,30 @@ func kafkaClient(mq *v1alpha1.MetadataQuorum, opts ...kgo.Opt) *kgo.Client {
 	return cl
 }
 
+func fromStart() kgo.Opt {
+	return kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}})
+}
+
 func startAppender(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
 	GinkgoHelper()
-	return appendAfter(ctx, mq, nil)
-}
-
-// resume starts a new client that continues after one that has stopped.
-func (a *appender) resume(ctx context.Context, mq *v1alpha1.MetadataQuorum) *appender {
-	GinkgoHelper()
-	mark := fmt.Sprint("after ", a.count()) // the last append may have been cut off
-	appendOne(ctx, mq, mark)
-	return appendAfter(ctx, mq, readAll(ctx, mq, mark))
-}
-
-func appendAfter(ctx context.Context, mq *v1alpha1.MetadataQuorum, there []string) *appender {
-	GinkgoHelper()
-	a := &appender{client: kafkaClient(mq), acked: there}
-	ctx, a.cancel = context.WithCancel(context.WithoutCancel(ctx))
-	DeferCleanup(a.stop)
-	a.done.Go(func() {
-		last := time.Now()
-		for n := len(there); ctx.Err() == nil; n++ {
-			value := fmt.Sprintf("record %d", n)
-			err := a.client.ProduceSync(ctx, &kgo.Record{Key: []byte(value), Value: []byte(value)}).FirstErr()
-			a.mu.Lock()
-			switch {
-			case err == nil:
-				a.acked = append(a.acked, value)
-				a.gap = max(a.gap, time.Since(last))
-				last = time.Now()
-			case ctx.Err() == nil && a.failed == nil:
-				a.failed = err
-			}
-			a.mu.Unlock()
-			select {
-			case <-ctx.Done():
-			case <-time.After(10 * time.Millisecond):
-			}
-		}
-	})
-	Eventually(a.count).WithContext(ctx).Should(BeNumerically(">", len(there)))
+	a := &appender{&load.Load{Writers: 1, Pause: 10 * time.Millisecond, Prefix: rand.Text() + "-"}}
+	a.Start(context.WithoutCancel(ctx), kafkaClient(mq))
+	DeferCleanup(a.Close)
+	Eventually(a.Count).WithContext(ctx).Should(BeNumerically(">", 0))
 	return a
 }
 
-func (a *appender) count() int {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return len(a.acked)
-}
-
-func (a *appender) stop() {
-	a.cancel()
-	a.done.Wait()
-	a.client.Close()
-}
-
-func (a *appender) longestGap() time.Duration {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	return a.gap
-}
-
-// expectAllKept stops appending and reads everything back: each acknowledged
-// record is there, once, in order.
+// expectAllKept stops appending and reads everything back: each acknowledged record is there, once, in order.
 func (a *appender) expectAllKept(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 	GinkgoHelper()
-	a.stop()
-	Expect(a.failed).NotTo(HaveOccurred(), "an append was refused for good")
-	Expect(a.acked).NotTo(BeEmpty())
-	read := readAll(ctx, mq, a.acked[len(a.acked)-1])
-	// Our own stop may have interrupted the last append, so it may or may not be there.
-	Expect(read).To(HaveLen(len(a.acked)), "lost or doubled records")
-	Expect(read).To(Equal(a.acked))
+	a.Close()
+	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
+	defer cancel()
+	reader := kafkaClient(mq, fromStart())
+	defer reader.Close()
+	verdict, err := a.Check(ctx, reader)
+	Expect(err).NotTo(HaveOccurred())
+	Expect(verdict.Good()).To(BeTrue(), verdict.String())
 }
 
 // readAll reads from the beginning up to the record with that value.
@@ -124,7 +67,7 @@ func readAll(ctx context.Context, mq *v1alpha1.MetadataQuorum, last string) []st
 	GinkgoHelper()
 	ctx, cancel := context.WithTimeout(ctx, 20*time.Second)
 	defer cancel()
-	cl := kafkaClient(mq, kgo.ConsumePartitions(map[string]map[int32]kgo.Offset{topic: {0: kgo.NewOffset().AtStart()}}))
+	cl := kafkaClient(mq, fromStart())
 	defer cl.Close()
 	var read []string
 	for {

@@ -36,14 +36,14 @@ var _ = Describe("A backup", Label("backup"), func() {
 
 		By("deleting the resource and its PVCs while a client appends")
 		writes := startAppender(ctx, mq)
-		Eventually(writes.count).WithContext(ctx).Should(BeNumerically(">", 50))
+		Eventually(writes.Count).WithContext(ctx).Should(BeNumerically(">", 50))
 		Expect(c.Delete(ctx, mq)).To(Succeed())
 		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
 		Eventually(func(g Gomega) {
 			g.Expect(podsOf(ctx, mq)).To(BeEmpty())
 			g.Expect(claimsOf(ctx, mq)).To(BeEmpty())
 		}).WithContext(ctx).Should(Succeed())
-		writes.stop()
+		writes.Close()
 
 		By("applying the same manifest")
 		again := manifest.create(ctx)
@@ -53,9 +53,8 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Expect(live.Status.Restore.History).To(HavePrefix(first.Status.ClusterID))
 		Expect(eventsOf(ctx, again, "Restored")).To(HaveLen(1))
 		appendOne(ctx, again, "after")
-		read := readAll(ctx, again, "after")
-		Expect(len(read)).To(BeNumerically(">", len(writes.acked)), "acknowledged records are missing")
-		Expect(read[:len(writes.acked)]).To(Equal(writes.acked))
+		writes.ForgiveErrors() // appends may fail while the quorum is deleted
+		writes.expectAllKept(ctx, again)
 		Expect(expectBackedUp(ctx, again, status.BackupCurrent).Status.Backup.History).To(HavePrefix(live.Status.ClusterID))
 	}, SpecTimeout(4*time.Minute))
 

@@ -68,7 +68,7 @@ var _ = Describe("A disrupted quorum", func() {
 		Expect(after.Status.Leader.Epoch).To(Equal(before.Status.Leader.Epoch + 1))
 		Expect(after.Status.Leader.NodeID).NotTo(Equal(before.Status.Leader.NodeID))
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.longestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 
@@ -87,7 +87,7 @@ var _ = Describe("A disrupted quorum", func() {
 		expectCurrent(ctx, mq)
 		Expect(uidsOf(ctx, mq)).To(Equal(uids), "the container restarts in its Pod")
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.longestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
 		expectSteadyState(ctx, op, mq)
 	}, SpecTimeout(2*time.Minute))
 

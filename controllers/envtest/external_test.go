@@ -43,8 +43,8 @@ var _ = Describe("Clients outside the cluster", func() {
 		appendFromOutside(ctx, expectCurrent(ctx, mq))
 		Expect(externalServices(ctx, ns)).To(HaveLen(4))
 		Expect(externalServices(ctx, ns)[1].Annotations).To(HaveKeyWithValue("dns", "q-1"))
-		inside.stop()
-		Expect(inside.failed).NotTo(HaveOccurred())
+		inside.Close()
+		Expect(inside.Err()).NotTo(HaveOccurred())
 		pods := uidsOf(ctx, mq)
 
 		By("switching to load balancers, whose addresses arrive later and then change")

@@ -118,7 +118,7 @@ var _ = Describe("A rolling upgrade", func() {
 		}
 		expectUntouched()
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.longestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
 
 		By("checking the events")
 		Eventually(func() []string { return eventsOf(ctx, mq, "LeadershipTransferred") }).WithContext(ctx).

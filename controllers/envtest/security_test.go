@@ -89,7 +89,7 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Expect(expectCurrent(ctx, mq).Status.Leader.Epoch).To(Equal(epoch))
 		Expect(uidsOf(ctx, mq)).To(Equal(uids))
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("appends", fmt.Sprintf("%d, longest gap %s", writes.count(), writes.longestGap()))
+		AddReportEntry("appends", fmt.Sprintf("%d, longest gap %s", writes.Count(), writes.LongestGap()))
 		shown := string(said.Contents()) + allShown(ctx, mq)
 		Expect(strings.Contains(shown, "Changed a Secret") && strings.Contains(shown, "Reloaded access files")).To(BeTrue(), "the logs were not searched")
 		for _, secret := range secrets {
@@ -111,13 +111,14 @@ var _ = Describe("A quorum with certificates", Label("security"), func() {
 		Eventually(func() []string { return refreshed(ctx, mq).Status.Security.PlainAddresses }).WithContext(ctx).Should(ContainElement(HaveSuffix(".0.1")))
 		writes.expectAllKept(ctx, mq)
 
-		writes = writes.resume(ctx, mq) // by TLS
+		byTLS := startAppender(ctx, mq)
 		change(ctx, mq, setMode(v1alpha1.ModeTLS))
 		expectSecured(ctx, mq, v1alpha1.ReasonSecured)
 		Expect(ping(ctx, mq)).NotTo(Succeed(), "in plain")
 
 		change(ctx, mq, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Security = nil })
 		expectSecured(ctx, mq, v1alpha1.ReasonPlain)
+		byTLS.expectAllKept(ctx, plain)
 		writes.expectAllKept(ctx, plain)
 		for id := range 3 {
 			Expect(op.podsCreated(memberPod(mq, id))).To(Equal(2), "Pods of member %d", id)

@@ -117,7 +117,7 @@ var _ = Describe("The voters", func() {
 		one := expectVoters(ctx, mq, 0)
 		Expect(one.Status.Leader.Epoch-three.Status.Leader.Epoch).To(BeNumerically("<=", 1), "one election at most")
 		writes.expectAllKept(ctx, mq)
-		AddReportEntry("longest gap between two acknowledged appends", writes.longestGap())
+		AddReportEntry("longest gap between two acknowledged appends", writes.LongestGap())
 		var parked []string
 		for _, pvc := range claimsOf(ctx, mq) {
 			if pvc.Annotations[v1alpha1.AnnotationParked] != "" {

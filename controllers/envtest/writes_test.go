@@ -37,12 +37,12 @@ var _ = Describe("The operator's writes", func() {
 		}).WithContext(ctx).WithPolling(time.Second).Should(BeZero())
 		writes := startAppender(ctx, mq)
 		live := refreshed(ctx, mq)
-		before, appended := op.writeCount(), writes.count()
+		before, appended := op.writeCount(), writes.Count()
 		Consistently(func(g Gomega) {
 			g.Expect(refreshed(ctx, mq).ResourceVersion).To(Equal(live.ResourceVersion))
 			g.Expect(op.writeCount()).To(Equal(before))
 		}).WithContext(ctx).WithTimeout(2 * time.Second).Should(Succeed())
-		Expect(writes.count()).To(BeNumerically(">", appended))
+		Expect(writes.Count()).To(BeNumerically(">", appended))
 	}, SpecTimeout(time.Minute))
 
 	It("revert manual changes, and keep fields that others have added", func(ctx SpecContext) {

@@ -14,6 +14,7 @@ import (
 	apimeta "k8s.io/apimachinery/pkg/api/meta"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
 
 // The manifests take the namespace and the backup's location. The credentials are those of hack/localkube/s3.
@@ -49,7 +50,7 @@ spec:
 // backUpAndRestore deletes a namespace under load, applies the same manifest, and reads everything back. It then clones that
 // quorum to a time before a bad write. It has its own namespace and its own client.
 func (d *demo) backUpAndRestore(ctx context.Context) (string, error) {
-	b := &demo{options: d.options, kube: d.kube, out: d.out, started: d.started, load: &load{pause: d.pause}, name: "orders"}
+	b := &demo{options: d.options, kube: d.kube, out: d.out, started: d.started, load: &load.Load{Writers: writers, Pause: d.pause}, name: "orders"}
 	b.namespace += "-backup"
 	defer b.close()
 	location, err := b.emptyLocation(ctx)
@@ -95,14 +96,10 @@ func (d *demo) loseEverything(ctx context.Context, location string) error {
 	if err != nil {
 		return err
 	}
-	if err := d.load.start(context.WithoutCancel(ctx), connection); err != nil {
+	if err := d.startLoad(ctx, connection); err != nil {
 		return err
 	}
-	defer func() {
-		close(d.load.stop)
-		d.load.close()
-		d.load.group.Wait()
-	}()
+	defer d.load.Close()
 	if err := d.appending(ctx); err != nil {
 		return err
 	}
@@ -126,9 +123,9 @@ func (d *demo) restoreFrom(ctx context.Context, location string) (string, error)
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	d.load.failed = nil // appends may fail while the namespace is deleted
-	v, err := d.load.check(ctx, connection)
-	if err == nil && !v.good() {
+	d.load.ForgiveErrors() // appends may fail while the namespace is deleted
+	v, err := d.checkLoad(ctx, connection)
+	if err == nil && !v.Good() {
 		err = fmt.Errorf("after the restore: %s", v)
 	}
 	return "restored " + v.String(), err

@@ -71,7 +71,7 @@ func (d *demo) doChores(ctx context.Context) (string, error) {
 		}
 		order = order[len(turn):]
 		begun := time.Now()
-		d.load.mark()
+		d.load.Mark()
 		for _, i := range turn {
 			count++
 			if err := d.doChore(ctx, chores[i], mq, count); err != nil {
@@ -81,7 +81,7 @@ func (d *demo) doChores(ctx context.Context) (string, error) {
 		if mq, err = d.whole(ctx); err != nil {
 			return "", err
 		}
-		gap := d.load.longestGap()
+		gap := d.load.LongestGap()
 		d.printf("   healthy again; longest gap %d ms", gap.Milliseconds())
 		for _, i := range turn {
 			times[i]++
@@ -91,7 +91,7 @@ func (d *demo) doChores(ctx context.Context) (string, error) {
 	for i, r := range rows {
 		if times[i] > 0 {
 			d.rows = append(d.rows, r)
-			d.load.noteGap(r.gap)
+			d.load.NoteGap(r.gap)
 		}
 	}
 	return fmt.Sprintf("%d chores, %d elections", count, mq.Status.Leader.Epoch-first.Status.Leader.Epoch), nil

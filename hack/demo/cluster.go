@@ -21,6 +21,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/client/config"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
 
 // options holds the command-line flags.
@@ -43,7 +44,8 @@ type demo struct {
 	out     io.Writer
 	started time.Time
 	printed time.Time // when the last line was printed
-	load    *load
+	load    *load.Load
+	eager   bool // the load retries sooner than the manual recommends, because a handoff is shorter than its delay
 	readers readers
 
 	name      string            // of the MetadataQuorum that the sample holds
@@ -56,7 +58,7 @@ type demo struct {
 	rolls             int
 	rollElections     int
 	longestRollGap    time.Duration
-	verdict           verdict
+	verdict           load.Verdict
 }
 
 func newDemo(o options, out io.Writer) (*demo, error) {
@@ -73,12 +75,12 @@ func newDemo(o options, out io.Writer) (*demo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &demo{options: o, kube: kube, out: out, started: time.Now(), load: &load{pause: o.pause}}, nil
+	return &demo{options: o, kube: kube, out: out, started: time.Now(), load: &load.Load{Writers: writers, Pause: o.pause}}, nil
 }
 
 func (d *demo) close() {
 	d.readers.close()
-	d.load.close()
+	d.load.Close()
 }
 
 // printf prints one line after the time since the start.

@@ -157,11 +157,11 @@ func (d *demo) nodeFailure(ctx context.Context) (string, error) {
 	if err := syscall.Kill(box, syscall.SIGKILL); err != nil {
 		return "", err
 	}
-	d.load.mark()
+	d.load.Mark()
 	if err := d.appending(ctx); err != nil {
 		return "", err
 	}
-	gap := d.load.longestGap()
+	gap := d.load.LongestGap()
 	d.printf("     appends resumed after %d ms, without the node", gap.Milliseconds())
 	reconnect()
 	d.printf("   $ hack/localkube/up")

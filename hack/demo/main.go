@@ -86,18 +86,18 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 		return err
 	}
 	defer d.close()
-	d.load.eager = !*faultStory
+	d.eager = !*faultStory
 
 	for i, s := range steps {
 		d.printf("== step %d/%d: %s", i+1, len(steps), s.name)
 		begun := time.Now()
-		d.load.mark()
+		d.load.Mark()
 		result, err := s.do(d, ctx)
 		if err != nil {
 			d.diagnose(context.WithoutCancel(ctx))
 			return fmt.Errorf("%s FAILED in step %d/%d (%s) after %s: %w", title, i+1, len(steps), s.name, seconds(time.Since(begun)), err)
 		}
-		d.rows = append(d.rows, row{s.name, time.Since(begun), d.load.longestGap(), d.readers.source(), result})
+		d.rows = append(d.rows, row{s.name, time.Since(begun), d.load.LongestGap(), d.readers.source(), result})
 		d.printf("   %s", result)
 	}
 	if title == "demo" && d.encrypted {
@@ -138,12 +138,12 @@ func (d *demo) summary(title string) error {
 	}
 	v, outcome := d.verdict, "passed"
 	var err error
-	if !v.good() || d.rollElections != d.rolls {
+	if !v.Good() || d.rollElections != d.rolls {
 		outcome = "FAILED"
 		err = fmt.Errorf("%s FAILED: %s; %d elections in %d rolls", title, v, d.rollElections, d.rolls)
 	}
 	fmt.Fprintf(d.out, "\n%s %s: voters=%d observers=%d appended=%d lost=%d duplicated=%d rolls=%d rollElections=%d longestRollGapMs=%d\n",
-		title, outcome, d.voters, d.observers, v.appended, v.lost, v.duplicated, d.rolls, d.rollElections, d.longestRollGap.Milliseconds())
+		title, outcome, d.voters, d.observers, v.Appended, v.Lost, v.Duplicated, d.rolls, d.rollElections, d.longestRollGap.Milliseconds())
 	return err
 }
 

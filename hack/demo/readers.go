@@ -129,7 +129,7 @@ func (d *demo) formWithReaders(ctx context.Context) (string, error) {
 
 // checkReaders waits until every reader has every acknowledged record. The writers must have stopped.
 func (d *demo) checkReaders(ctx context.Context) (string, error) {
-	acknowledged := slices.Concat(d.load.acked[:]...)
+	acknowledged := slices.Concat(d.load.Offsets()...)
 	err := d.wait(ctx, time.Minute, func(context.Context) (string, error) { return d.readers.missing(acknowledged), nil })
 	if err != nil {
 		return "", err

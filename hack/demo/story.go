@@ -90,7 +90,7 @@ func (d *demo) formWith(ctx context.Context, patch string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	if err := d.load.start(context.WithoutCancel(ctx), way); err != nil {
+	if err := d.startLoad(ctx, way); err != nil {
 		return "", err
 	}
 	if err := d.appending(ctx); err != nil {
@@ -106,9 +106,9 @@ func (d *demo) formWith(ctx context.Context, patch string) (string, error) {
 
 // appending waits until appends are acknowledged again, a hundred more than now.
 func (d *demo) appending(ctx context.Context) error {
-	before, _ := d.load.count()
+	before := d.load.Count()
 	return d.wait(ctx, time.Minute, func(context.Context) (string, error) {
-		now, err := d.load.count()
+		now, err := d.load.Count(), d.load.Err()
 		if err == nil && now < before+100 {
 			return fmt.Sprintf("appends to be acknowledged: %d were, 100 more are wanted", now-before), nil
 		}
@@ -249,7 +249,7 @@ func (d *demo) roll(ctx context.Context, patch string, updated func(*corev1.Pod)
 	if err != nil {
 		return "", err
 	}
-	d.load.mark()
+	d.load.Mark()
 	if err := d.patch(ctx, patch); err != nil {
 		return "", err
 	}
@@ -272,7 +272,7 @@ func (d *demo) roll(ctx context.Context, patch string, updated func(*corev1.Pod)
 		}
 		return "", nil
 	})
-	gap := d.load.longestGap()
+	gap := d.load.LongestGap()
 	if err != nil {
 		return "", err
 	}
@@ -440,7 +440,7 @@ func (d *demo) deleteLeader(ctx context.Context) (string, error) {
 	if epochNow != epoch+1 {
 		return "", fmt.Errorf("deleting the leader caused %d elections, epoch %d to %d; a handoff causes one", epochNow-epoch, epoch, epochNow)
 	}
-	return fmt.Sprintf("%s handed over to %s, epoch %d → %d; gap %d ms", pod.Name, now.Name, epoch, epochNow, d.load.longestGap().Milliseconds()), nil
+	return fmt.Sprintf("%s handed over to %s, epoch %d → %d; gap %d ms", pod.Name, now.Name, epoch, epochNow, d.load.LongestGap().Milliseconds()), nil
 }
 
 // kill sends SIGKILL to the leader's process. The kubelet restarts it in the same Pod.
@@ -485,7 +485,7 @@ func (d *demo) kill(ctx context.Context) (string, error) {
 	if err := d.appending(ctx); err != nil {
 		return "", err
 	}
-	return fmt.Sprintf("%s took over from %s, epoch %d → %d; gap %d ms", now.Name, pod.Name, epoch, epochNow, d.load.longestGap().Milliseconds()), nil
+	return fmt.Sprintf("%s took over from %s, epoch %d → %d; gap %d ms", now.Name, pod.Name, epoch, epochNow, d.load.LongestGap().Milliseconds()), nil
 }
 
 // recreate deletes the resource, which deletes the Pods but keeps the PVCs. It then applies the
@@ -577,14 +577,14 @@ func (d *demo) sameClaims(ctx context.Context, want map[string]string) error {
 func (d *demo) readBack(ctx context.Context) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Minute)
 	defer cancel()
-	if err := d.load.finish(ctx); err != nil {
+	if err := d.load.Finish(ctx); err != nil {
 		return "", err
 	}
 	way, err := d.login(ctx)
 	if err != nil {
 		return "", err
 	}
-	if d.verdict, err = d.load.check(ctx, way); err != nil {
+	if d.verdict, err = d.checkLoad(ctx, way); err != nil {
 		return "", err
 	}
 	mq, err := d.settled(ctx, time.Minute)

@@ -145,7 +145,7 @@ func (d *demo) recoverQuorum(ctx context.Context) (*v1alpha1.Verdict, error) {
 		case apimeta.IsStatusConditionTrue(request.Status.Conditions, v1alpha1.ConditionComplete):
 			return "", nil
 		case accepted == nil || *accepted != v.ID:
-			d.load.giveUp(v.LogEndOffset)
+			d.load.GiveUp(v.LogEndOffset)
 			return "the recovery to begin", d.kubectl(ctx, "patch", "mqr", d.name, "-n", d.namespace, "--type=merge", "-p", fmt.Sprintf(`{"spec":{"acceptedVerdict":%q}}`, v.ID))
 		}
 		return "the recovery to end", nil

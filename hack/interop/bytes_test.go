@@ -38,12 +38,12 @@ func (c *cluster) equal(v view, least int) {
 	})
 	for _, m := range c.members {
 		select {
-		case <-m.process.done:
+		case <-m.process.Done:
 			c.t.Errorf("member %d (%s) has ended by itself", m.id, m.kind)
 		default:
 		}
-		if m.kind == ours && strings.Contains(m.process.text(), "level=ERROR") {
-			c.t.Errorf("member %d has logged an error:\n%s", m.id, m.process.text())
+		if m.kind == ours && strings.Contains(m.process.Text(), "level=ERROR") {
+			c.t.Errorf("member %d has logged an error:\n%s", m.id, m.process.Text())
 		}
 	}
 	if len(log) < least {

@@ -26,8 +26,8 @@ func startDev(t *testing.T, flags ...string) dev {
 	t.Helper()
 	d := dev{dir: filepath.Join(t.TempDir(), "dev")}
 	p := quorum().start(t, "dev", append([]string{"dev", "--voters", "3", "--observers", "1", "--dir", d.dir}, flags...)...)
-	d.bootstrap = strings.Fields(p.says(t, `(?m)^ *CLIENT +127\S+.*\n`))[1]
-	d.controller = strings.Fields(p.says(t, `(?m)^ *CONTROLLER +127\S+.*\n`))[1]
+	d.bootstrap = strings.Fields(p.Says(t, `(?m)^ *CLIENT +127\S+.*\n`))[1]
+	d.controller = strings.Fields(p.Says(t, `(?m)^ *CONTROLLER +127\S+.*\n`))[1]
 	return d
 }
 

@@ -21,8 +21,8 @@ import (
 var heardRecord = regexp.MustCompile(`(?m)^record (\d+)$`)
 
 // heard returns the offsets of the records that a member has printed.
-func (p *process) heard() (offsets []int64) {
-	for _, m := range heardRecord.FindAllStringSubmatch(p.text(), -1) {
+func heard(p *process) (offsets []int64) {
+	for _, m := range heardRecord.FindAllStringSubmatch(p.Text(), -1) {
 		offset, _ := strconv.ParseInt(m[1], 10, 64)
 		offsets = append(offsets, offset)
 	}
@@ -60,14 +60,14 @@ func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string)
 		t.Helper()
 		began := time.Now()
 		eventually(t, time.Minute, func() string {
-			if all := one.heard(); len(all) == 0 || all[len(all)-1] != offset {
-				return fmt.Sprintf("%s to read the record at offset %d; it has %v\n%s", one.name, offset, all[max(0, len(all)-5):], one.text())
+			if all := heard(one); len(all) == 0 || all[len(all)-1] != offset {
+				return fmt.Sprintf("%s to read the record at offset %d; it has %v\n%s", one.Name, offset, all[max(0, len(all)-5):], one.Text())
 			}
 			return ""
 		})
 		for _, other := range others {
-			if all := other.heard(); len(all) > 0 && all[len(all)-1] >= offset {
-				t.Errorf("%s has the record at offset %d, too", other.name, offset)
+			if all := heard(other); len(all) > 0 && all[len(all)-1] >= offset {
+				t.Errorf("%s has the record at offset %d, too", other.Name, offset)
 			}
 		}
 		return fmt.Sprintf("%d ms", time.Since(began).Milliseconds())
@@ -77,7 +77,7 @@ func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string)
 		m := p.start(t, name, d.bootstrap, "__cluster_metadata", "member", group)
 		eventually(t, time.Minute, func() string {
 			if n := membersOf(t, client, group); n != members {
-				return fmt.Sprintf("the group to have %d members; it has %d\n%s", members, n, m.text())
+				return fmt.Sprintf("the group to have %d members; it has %d\n%s", members, n, m.Text())
 			}
 			return ""
 		})
@@ -85,19 +85,19 @@ func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string)
 	}
 	closed := func(m *process) string {
 		t.Helper()
-		m.send(syscall.SIGTERM)
+		m.Send(syscall.SIGTERM)
 		select {
-		case <-m.done:
+		case <-m.Done:
 		case <-time.After(30 * time.Second):
-			t.Fatalf("%s has not ended 30 s after SIGTERM", m.name)
+			t.Fatalf("%s has not ended 30 s after SIGTERM", m.Name)
 		}
-		took := strings.TrimPrefix(m.says(t, `(?m)^closed \d+$`), "closed ")
+		took := strings.TrimPrefix(m.Says(t, `(?m)^closed \d+$`), "closed ")
 		most := 5000
 		if group == "kafkajs" {
 			most += 5000 // it sleeps this long for each idle broker before it closes
 		}
 		if ms, _ := strconv.Atoi(took); ms > most {
-			t.Errorf("%s took %q ms to close", m.name, took)
+			t.Errorf("%s took %q ms to close", m.Name, took)
 		}
 		return took + " ms"
 	}
@@ -110,14 +110,14 @@ func playGroup(t *testing.T, d dev, client *kgo.Client, p program, group string)
 	closing := closed(one)
 	next := appendOne(t, client)
 	row = append(row, expect(next, two))
-	if all := two.heard(); len(all) != 1 {
+	if all := heard(two); len(all) != 1 {
 		t.Errorf("the second member has the records %v, want %d alone: the others were committed", all, next)
 	}
 	committed(t, client, group, next+1)
 	row = append(row, "yes")
 	d.handOff(t)
 	row = append(row, expect(appendOne(t, client), two))
-	if all := two.heard(); len(all) != 2 {
+	if all := heard(two); len(all) != 2 {
 		t.Errorf("over a handoff the member has read %v", all)
 	}
 	closed(two)

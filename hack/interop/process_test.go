@@ -8,12 +8,12 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
-	"syscall"
 	"testing"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/runner"
 )
 
 // The programs that TestMain builds. Compiling during the tests would delay the members' elections.
@@ -110,68 +110,12 @@ func (p program) run(t *testing.T, args ...string) (stdout, stderr string, err e
 	return out.String(), bad.String(), err
 }
 
-// process is a background program whose output goes to a log file.
-type process struct {
-	name string
-	cmd  *exec.Cmd
-	log  string
-	done chan struct{}
-}
+type process = runner.Process
 
-// start starts the program. It is killed when the test ends, and a failed test shows the end of its
-// log.
+// start starts the program in the background.
 func (p program) start(t *testing.T, name string, args ...string) *process {
 	t.Helper()
-	log := filepath.Join(t.TempDir(), name+".log")
-	f, err := os.Create(log)
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer f.Close()
-	cmd := exec.Command(p[0], slices.Concat(p[1:], args)...)
-	cmd.Stdout, cmd.Stderr = f, f
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
-	started := &process{name: name, cmd: cmd, log: log, done: make(chan struct{})}
-	go func() {
-		_ = cmd.Wait() // a killed process has no error of interest
-		close(started.done)
-	}()
-	t.Cleanup(func() {
-		started.send(syscall.SIGKILL)
-		<-started.done
-		if t.Failed() {
-			text := started.text()
-			t.Logf("the end of %s's log:\n%s", name, text[max(0, len(text)-2000):])
-		}
-	})
-	return started
-}
-
-// send sends the signal; done is closed when the process has exited.
-func (p *process) send(s syscall.Signal) {
-	_ = p.cmd.Process.Signal(s) // it may have exited already
-}
-
-// text returns the process's output so far.
-func (p *process) text() string {
-	b, _ := os.ReadFile(p.log)
-	return string(b)
-}
-
-// says waits until the process has written something that matches, and returns that line.
-func (p *process) says(t *testing.T, pattern string) (line string) {
-	t.Helper()
-	want := regexp.MustCompile(".*(?:" + pattern + ").*")
-	eventually(t, time.Minute, func() string {
-		if line = want.FindString(p.text()); line == "" {
-			return p.name + " to say " + pattern
-		}
-		return ""
-	})
-	return line
+	return runner.Start(t, filepath.Join(t.TempDir(), name+".log"), exec.Command(p[0], slices.Concat(p[1:], args)...))
 }
 
 // eventually polls until the condition holds. Until then the condition returns what it is waiting for.

@@ -206,8 +206,8 @@ func (c *cluster) start(members ...*member) {
 // restart kills a member that is not the leader, and starts it again.
 func (c *cluster) restart(m *member) {
 	c.t.Helper()
-	m.process.send(syscall.SIGKILL)
-	<-m.process.done
+	m.process.Send(syscall.SIGKILL)
+	<-m.process.Done
 	c.start(m)
 }
 
@@ -377,14 +377,14 @@ func (c *cluster) lose(signal syscall.Signal) view {
 	m := c.get(lost.leader)
 	began := time.Now()
 	down := m.process
-	down.send(signal)
+	down.Send(signal)
 	if signal == syscall.SIGKILL {
 		m.process = nil
 	}
 	v := c.leader(lost.epoch)
 	gap := time.Since(began)
 	m.process = nil
-	<-down.done
+	<-down.Done
 	c.gaps = append(c.gaps, fmt.Sprintf("%s %s→%d %dms", map[syscall.Signal]string{syscall.SIGKILL: "kill", syscall.SIGTERM: "stop"}[signal],
 		m.kind, v.leader, gap.Milliseconds()))
 	c.start(m)
@@ -401,7 +401,7 @@ func (c *cluster) loseTail() {
 	var others []*member
 	for _, v := range c.members {
 		if v != m && !v.observer {
-			v.process.send(syscall.SIGSTOP)
+			v.process.Send(syscall.SIGSTOP)
 			others = append(others, v)
 		}
 	}
@@ -424,13 +424,13 @@ func (c *cluster) loseTail() {
 			return ""
 		})
 	}
-	m.process.send(syscall.SIGKILL)
-	<-m.process.done
+	m.process.Send(syscall.SIGKILL)
+	<-m.process.Done
 	m.process = nil
 	tail, _ := c.log(m, math.MaxInt64)
 	c.tails = append(c.tails, tail)
 	for _, v := range others {
-		v.process.send(syscall.SIGCONT)
+		v.process.Send(syscall.SIGCONT)
 	}
 	v := c.leader(lost.epoch)
 	c.gaps = append(c.gaps, fmt.Sprintf("kill %s with a tail→%d", m.kind, v.leader))

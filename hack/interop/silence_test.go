@@ -225,7 +225,7 @@ func (tr *trial) silence(t *testing.T) {
 		m = tr.cluster.get(1000)
 	}
 	program{"nft"}.output(t, fmt.Sprintf("add rule ip test input ip daddr %[1]s drop; add rule ip test input ip saddr %[1]s drop", m.address))
-	m.process.send(syscall.SIGSTOP)
+	m.process.Send(syscall.SIGSTOP)
 	tr.silenced = time.Now()
 	for _, p := range tr.progress {
 		p.mu.Lock()

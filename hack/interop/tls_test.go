@@ -60,8 +60,8 @@ func TestRealClients(t *testing.T) {
 			for _, version := range []string{"TLSv1.2", "TLSv1.3"} {
 				t.Run(version, func(t *testing.T) {
 					reader := start(t, d.login(t, "reader", version), "member", name+version)
-					start(t, d.login(t, "dev", version), "one").says(t, `(?m)^ok$`)
-					reader.says(t, heardRecord.String())
+					start(t, d.login(t, "dev", version), "one").Says(t, `(?m)^ok$`)
+					reader.Says(t, heardRecord.String())
 				})
 			}
 			for wrong, test := range map[string]struct {
@@ -72,7 +72,7 @@ func TestRealClients(t *testing.T) {
 				"role":      {d.login(t, "reader", "TLSv1.3"), `(?i)authoriz`},
 				"authority": {append(d.login(t, "dev", "TLSv1.3"), "LOGIN_CA="+filepath.Join(other, "ca.crt")), `(?i)certificate|SSL handshake failed`},
 			} {
-				t.Run("wrong "+wrong, func(t *testing.T) { t.Log(start(t, test.login, "one").says(t, test.says)) })
+				t.Run("wrong "+wrong, func(t *testing.T) { t.Log(start(t, test.login, "one").Says(t, test.says)) })
 			}
 		})
 	}

@@ -65,14 +65,14 @@ func runTools(t *testing.T, tests []toolCall) {
 	}
 	p := kafka(t, "Tools").start(t, "tools", commands...)
 	select {
-	case <-p.done:
+	case <-p.Done:
 	case <-time.After(5 * time.Minute):
-		t.Fatalf("Kafka's tools have not ended after 5 minutes:\n%s", p.text())
+		t.Fatalf("Kafka's tools have not ended after 5 minutes:\n%s", p.Text())
 	}
 	ends := regexp.MustCompile(`(?m)^exit (\d+) (\d+)\n`)
-	answers, codes := ends.Split(p.text(), -1), ends.FindAllStringSubmatch(p.text(), -1)
+	answers, codes := ends.Split(p.Text(), -1), ends.FindAllStringSubmatch(p.Text(), -1)
 	if len(codes) != len(tests) {
-		t.Fatalf("%d of %d tools have answered:\n%s", len(codes), len(tests), p.text())
+		t.Fatalf("%d of %d tools have answered:\n%s", len(codes), len(tests), p.Text())
 	}
 	for i, test := range tests {
 		if !regexp.MustCompile(test.says).MatchString(answers[i]) {

@@ -82,11 +82,7 @@ func TestChaos(t *testing.T) {
 // freeze pauses the process with SIGSTOP, and resumes it after d.
 func (p *process) freeze(d time.Duration) {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		p.t.Fatal(err)
-	}
+	p.send(syscall.SIGSTOP)
 	time.Sleep(d)
-	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		p.t.Fatal(err)
-	}
+	p.send(syscall.SIGCONT)
 }

@@ -174,11 +174,7 @@ func (p *process) drain() {
 func (q *quorum) livesOn() {
 	q.t.Helper()
 	for _, p := range q.members {
-		text, err := os.ReadFile(filepath.Join(p.dir, "log"))
-		if err != nil {
-			q.t.Fatal(err)
-		}
-		if strings.Contains(string(text), "DISK_FULL") {
+		if strings.Contains(p.said(), "DISK_FULL") {
 			q.t.Errorf("member %d has ended", p.id)
 		}
 		q.await("all members to be there", func() bool { return p.status() != nil })
@@ -284,7 +280,7 @@ func TestDiskFullEverywhere(t *testing.T) {
 		}
 		return epochs[0] == epochs[1] && epochs[1] == epochs[2] // an election may have started while the disks filled up
 	})
-	before := l.total.Load()
+	before := l.Count()
 	time.Sleep(10 * time.Second) // several election timeouts, in which nothing may happen
 	q.livesOn()
 	for _, p := range q.members {
@@ -292,7 +288,7 @@ func TestDiskFullEverywhere(t *testing.T) {
 			t.Errorf("without free space member %d is %s of epoch %d, was in %d: %+v", p.id, s.Role, s.Epoch, epochs[p.id], s.Disk)
 		}
 	}
-	if n := l.total.Load(); n != before {
+	if n := l.Count(); n != before {
 		t.Errorf("%d appends were acknowledged without space anywhere", n-before)
 	}
 	q.members[1].drain()

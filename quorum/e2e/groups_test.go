@@ -128,12 +128,11 @@ func TestGroupOverKills(t *testing.T) {
 	}
 	q.settled()
 	l.run(*steady)
-	close(l.stop)
-	l.group.Wait()
+	l.finish()
 	q.await("the group to have everything", func() bool {
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		return slices.Equal(r.next, l.acked) || t.Failed()
+		return slices.EqualFunc(r.next, l.Offsets(), func(n int, acked []int64) bool { return n == len(acked) }) || t.Failed()
 	})
 	r.end()
 	if len(r.owners) != 1 {
@@ -143,5 +142,5 @@ func TestGroupOverKills(t *testing.T) {
 		slices.Sort(all)
 		t.Logf("e2e: leader %s %d times: longest time without a record for the group: median %v, most %v", how, len(all), all[len(all)/2], all[len(all)-1])
 	}
-	t.Logf("e2e: %s, committed up to %d; %d came twice before their commit was acknowledged, none was skipped", fmt.Sprint(l.total.Load(), " records"), r.committed, r.again)
+	t.Logf("e2e: %s, committed up to %d; %d came twice before their commit was acknowledged, none was skipped", fmt.Sprint(l.Count(), " records"), r.committed, r.again)
 }

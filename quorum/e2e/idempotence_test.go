@@ -64,12 +64,12 @@ func TestIdempotentProducersWhileLeadersAreKilled(t *testing.T) {
 		t.Errorf("a member made %d snapshots, and all logs begin at %d: want snapshots and cleaning all the time", least(), logStart)
 	}
 	t.Logf("e2e: idempotence for %v: kills=%d epochs=%d records=%d lost=0 doubled=0 out-of-order=0; snapshots seen at least=%d, of %d bytes in the end, one log starts at %d of %d; read along %d offsets, %d compacted before they were read",
-		*idempotence, kills, view.Epoch, l.total.Load(), least(), view.Snapshot.Bytes, logStart, view.LogEndOffset, a.next-a.missed, a.missed)
+		*idempotence, kills, view.Epoch, l.Count(), least(), view.Snapshot.Bytes, logStart, view.LogEndOffset, a.next-a.missed, a.missed)
 }
 
 // audit tails the log during the writes, so it sees duplicates that compaction would remove later.
 type audit struct {
-	l      *load
+	l      *writing
 	client *kgo.Client
 	cancel context.CancelFunc
 	done   sync.WaitGroup
@@ -80,9 +80,9 @@ type audit struct {
 	seen   []int // by writer: its next number
 }
 
-func (l *load) audit() *audit {
+func (l *writing) audit() *audit {
 	l.t.Helper()
-	a := &audit{l: l, seen: make([]int, len(l.acked))}
+	a := &audit{l: l, seen: make([]int, l.Writers)}
 	a.client = dial(l.t, l.brokers, fromStart(), kgo.KeepControlRecords())
 	ctx, cancel := context.WithCancel(context.Background())
 	a.cancel = cancel

@@ -349,7 +349,7 @@ func (p *process) measureMemory() memory {
 func (m memory) growth() int64 { return m.p.kernel("VmHWM") - m.base }
 
 func (p *process) proc(file string) string {
-	return filepath.Join("/proc", strconv.Itoa(p.cmd.Process.Pid), file)
+	return filepath.Join("/proc", strconv.Itoa(p.running.PID), file)
 }
 
 // kernel returns a value from /proc/PID/status, in bytes.

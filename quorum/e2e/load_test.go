@@ -3,42 +3,28 @@
 package e2e
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"slices"
-	"sync"
-	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/internal/testing/load"
 )
 
-// load runs serial writers on one franz-go client. Each appends its next number once the previous one
-// is acknowledged. All keys are distinct, so compaction removes nothing.
-type load struct {
+// writing is a load within a test.
+type writing struct {
+	*load.Load
 	t       *testing.T
 	brokers []string
-	client  *kgo.Client
-	stop    chan struct{}
-	group   sync.WaitGroup
-	total   atomic.Int64
-
-	mu    sync.Mutex
-	acked []int       // by writer
-	at    []time.Time // of every acknowledgement
 }
 
-var value = bytes.Repeat([]byte("x"), 100)
-
-func begin(t *testing.T, brokers []string, writers int) *load {
+func begin(t *testing.T, brokers []string, writers int) *writing {
 	t.Helper()
-	l := &load{t: t, brokers: brokers, stop: make(chan struct{}), acked: make([]int, writers)}
-	l.client = dial(t, brokers)
-	for w := range writers {
-		l.group.Go(func() { l.write(w) })
-	}
+	l := &writing{Load: &load.Load{Writers: writers}, t: t, brokers: brokers}
+	l.Start(t.Context(), dial(t, brokers))
 	return l
 }
 
@@ -65,103 +51,52 @@ func dial(t *testing.T, brokers []string, opts ...kgo.Opt) *kgo.Client {
 	return client
 }
 
-func (l *load) write(w int) {
-	for n := 0; ; n++ {
-		select {
-		case <-l.stop:
-			return
-		default:
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
-		err := l.client.ProduceSync(ctx, &kgo.Record{Key: fmt.Appendf(nil, "%d/%d", w, n), Value: value}).FirstErr()
-		cancel()
-		if err != nil {
-			l.t.Errorf("writer %d, number %d: %v", w, n, err)
-			return
-		}
-		l.total.Add(1)
-		l.mu.Lock()
-		l.acked[w] = n + 1
-		l.at = append(l.at, time.Now())
-		l.mu.Unlock()
-	}
-}
-
 // run lets the writers work for a while, and in any case until an append is acknowledged.
-func (l *load) run(d time.Duration) {
+func (l *writing) run(d time.Duration) {
 	l.t.Helper()
-	before := l.total.Load()
+	before := l.Count()
 	time.Sleep(d) // let the load run
-	for deadline := time.Now().Add(time.Minute); l.total.Load() == before; time.Sleep(time.Millisecond) {
+	for deadline := time.Now().Add(time.Minute); l.Count() == before; time.Sleep(time.Millisecond) {
 		if time.Now().After(deadline) {
-			l.t.Fatal("no append was acknowledged for a minute")
+			l.t.Fatal("no append was acknowledged for a minute", l.Err())
 		}
 	}
 }
 
-// longestGap is the longest time without an acknowledgement between two instants.
-func (l *load) longestGap(from, to time.Time) time.Duration {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	last, gap := time.Time{}, time.Duration(0)
-	for _, at := range l.at {
-		if at.After(to) {
-			break
-		}
-		if !at.Before(from) && !last.IsZero() {
-			gap = max(gap, at.Sub(last))
-		}
-		last = at
-	}
-	return gap
-}
-
-// end stops the writers and reads everything back: every number of every writer once and in order.
-func (l *load) end() {
+// finish stops the writers, and waits for the results of their records.
+func (l *writing) finish() {
 	l.t.Helper()
-	close(l.stop)
-	l.group.Wait()
-	l.client.Close()
+	ctx, cancel := context.WithTimeout(l.t.Context(), 5*time.Minute)
+	defer cancel()
+	if err := l.Finish(ctx); err != nil {
+		l.t.Fatal(err)
+	}
+	l.Close()
+}
 
+// end stops the writers and reads everything back: every record once and in order.
+func (l *writing) end() {
+	l.t.Helper()
+	l.finish()
 	reader := dial(l.t, l.brokers, fromStart())
 	defer reader.Close()
-	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(l.t.Context(), 5*time.Minute)
 	defer cancel()
-	want, got := 0, 0
-	for _, n := range l.acked {
-		want += n
+	verdict, err := l.Check(ctx, reader)
+	if err != nil || !verdict.Good() {
+		l.t.Fatal(verdict, err)
 	}
-	next := make([]int, len(l.acked))
-	for got < want {
-		fetches := reader.PollFetches(ctx)
-		if ctx.Err() != nil {
-			l.t.Fatalf("read %d of %d records in 5 minutes: acknowledged records are lost", got, want)
-		}
-		if err := fetches.Err(); err != nil {
-			l.t.Fatal(err)
-		}
-		fetches.EachRecord(func(r *kgo.Record) {
-			w, n := numbers(l.t, r)
-			if n != next[w] {
-				l.t.Fatalf("writer %d: number %d at offset %d, expected %d: lost, doubled or out of order", w, n, r.Offset, next[w])
-			}
-			next[w]++
-			got++
-		})
-	}
-	if !slices.Equal(next, l.acked) {
-		l.t.Errorf("acknowledged %v, in the log %v", l.acked, next)
-	}
-	l.t.Logf("%d records acknowledged, lost=0 doubled=0 out of order=0", want)
+	l.t.Log(verdict)
 }
 
 // numbers are a record's writer and its number.
-func numbers(t *testing.T, r *kgo.Record) (w, n int) {
+func numbers(t *testing.T, r *kgo.Record) (writer, n int) {
 	t.Helper()
-	if _, err := fmt.Sscanf(string(r.Key), "%d/%d", &w, &n); err != nil {
-		t.Fatalf("a key %q at offset %d that no writer wrote: %v", r.Key, r.Offset, err)
+	writer, n, err := load.Numbers(r)
+	if err != nil {
+		t.Fatal(err)
 	}
-	return w, n
+	return writer, n
 }
 
 // distribution prints sorted durations as minimum, median, 90th percentile and maximum, and returns the median.

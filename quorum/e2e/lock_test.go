@@ -32,9 +32,7 @@ func TestFrozenProcessHoldsItsDirectory(t *testing.T) {
 	}
 	write()
 
-	if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
+	p.send(syscall.SIGSTOP)
 	q.await("all its threads to have stopped", func() bool {
 		threads, _ := filepath.Glob(p.proc("task/*/stat"))
 		return len(threads) > 0 && !slices.ContainsFunc(threads, func(name string) bool {
@@ -70,9 +68,7 @@ func TestFrozenProcessHoldsItsDirectory(t *testing.T) {
 		t.Errorf("%d files before, %d after", len(held), len(now))
 	}
 
-	if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-		t.Fatal(err)
-	}
+	p.send(syscall.SIGCONT)
 	write()
 	if _, after := q.settled(); after.Epoch != before.Epoch {
 		t.Errorf("epoch %d before, %d after", before.Epoch, after.Epoch)

@@ -19,6 +19,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/internal/testing/runner"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -58,12 +59,11 @@ type process struct {
 	id      int
 	address string
 	dir     string
-	joining bool   // begins without a vote
-	volume  string // the mount point in dir, if the member has its own file system
-	env     string // one more variable of its environment, NAME=value; "": none
-	program string // what it runs; "": the program under test
-	cmd     *exec.Cmd
-	log     *os.File
+	joining bool            // begins without a vote
+	volume  string          // the mount point in dir, if the member has its own file system
+	env     string          // one more variable of its environment, NAME=value; "": none
+	program string          // what it runs; "": the program under test
+	running *runner.Process // its latest start
 }
 
 func (p *process) controller() string { return p.address + ":9093" }
@@ -103,12 +103,8 @@ func startOn(t *testing.T, voters int, prepare func(*process), extra ...string) 
 	t.Cleanup(func() {
 		for _, p := range q.members {
 			p.kill()
-			if text, err := os.ReadFile(p.log.Name()); err != nil || strings.Contains(string(text), "Two processes") {
-				t.Errorf("member %d took one process for two, or left no log: %v", p.id, err)
-			}
-			if t.Failed() {
-				tail, _ := exec.Command("tail", "-n", "15", p.log.Name()).Output()
-				t.Logf("last words of member %d:\n%s", p.id, tail)
+			if strings.Contains(p.said(), "Two processes") {
+				t.Errorf("member %d took one process for two", p.id)
 			}
 		}
 	})
@@ -159,49 +155,35 @@ func (p *process) data() string   { return filepath.Join(p.dir, p.volume, "data"
 
 func (p *process) start() {
 	p.t.Helper()
-	var err error
-	if p.log, err = os.OpenFile(filepath.Join(p.dir, "log"), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644); err != nil {
-		p.t.Fatal(err)
-	}
-	defer p.log.Close()
-	p.cmd = exec.Command(cmp.Or(p.program, binary), "run", "--config", p.config())
-	p.cmd.Stdout, p.cmd.Stderr = p.log, p.log
+	cmd := exec.Command(cmp.Or(p.program, binary), "run", "--config", p.config())
 	if p.env != "" {
-		p.cmd.Env = append(os.Environ(), p.env)
+		cmd.Env = append(os.Environ(), p.env)
 	}
-	if err := p.cmd.Start(); err != nil {
-		p.t.Fatal(err)
-	}
+	p.running = runner.Start(p.t, filepath.Join(p.dir, fmt.Sprintf("member-%d.log", p.id)), cmd)
 }
 
-// kill sends SIGKILL and waits for the process to exit.
-func (p *process) kill() {
-	if p.cmd != nil {
-		_ = p.cmd.Process.Kill()
-		_ = p.cmd.Wait()
-		p.cmd = nil
+func (p *process) kill() { p.running.Kill() }
+
+// send sends a signal. The process must be running.
+func (p *process) send(s syscall.Signal) {
+	p.t.Helper()
+	select {
+	case <-p.running.Done:
+		p.t.Fatalf("member %d has exited before the signal %v: %v", p.id, s, p.running.Err)
+	default:
+		p.running.Send(s)
 	}
 }
 
 // terminate sends SIGTERM. The process must exit with code 0 in time.
 func (p *process) terminate() {
 	p.t.Helper()
-	if err := p.cmd.Process.Signal(syscall.SIGTERM); err != nil {
-		p.t.Fatal(err)
+	p.send(syscall.SIGTERM)
+	defer time.AfterFunc(15*time.Second, p.running.Kill).Stop()
+	<-p.running.Done
+	if p.running.Err != nil {
+		p.t.Errorf("member %d, given 15 s after SIGTERM: %v", p.id, p.running.Err)
 	}
-	done := make(chan error, 1)
-	go func() { done <- p.cmd.Wait() }()
-	select {
-	case err := <-done:
-		if err != nil {
-			p.t.Errorf("member %d after SIGTERM: %v", p.id, err)
-		}
-	case <-time.After(15 * time.Second):
-		p.t.Errorf("member %d has not ended 15 s after SIGTERM", p.id)
-		_ = p.cmd.Process.Kill()
-		p.t.Logf("member %d was killed: %v", p.id, <-done)
-	}
-	p.cmd = nil
 }
 
 // status asks for /v1/status; nil if there is no answer.
@@ -262,14 +244,7 @@ func (q *quorum) settled() (*process, *status.Member) {
 }
 
 // said returns the member's whole log.
-func (p *process) said() string {
-	p.t.Helper()
-	text, err := os.ReadFile(filepath.Join(p.dir, "log"))
-	if err != nil {
-		p.t.Fatal(err)
-	}
-	return string(text)
-}
+func (p *process) said() string { return p.running.Text() }
 
 // explain prints the members' logs since from, if the gap was long.
 func (q *quorum) explain(gap time.Duration, from time.Time) {

@@ -56,11 +56,11 @@ func TestRollFromTheFirstRelease(t *testing.T) {
 	r := readAlong(t, q.bootstrap(), 2, 2)
 	caughtUp := func(when string) {
 		t.Helper()
-		before := l.total.Load()
+		before := l.Count()
 		q.await("the group "+when, func() bool {
 			r.mu.Lock()
 			defer r.mu.Unlock()
-			return int64(r.next[0]+r.next[1]) >= before || t.Failed()
+			return r.next[0]+r.next[1] >= before || t.Failed()
 		})
 	}
 	caughtUp("after the roll")
@@ -74,7 +74,7 @@ func TestRollFromTheFirstRelease(t *testing.T) {
 	}
 	r.end()
 	l.end()
-	t.Logf("e2e: %d records over 9 restarts with another release, committed up to %d, %d came twice before their commit was acknowledged", l.total.Load(), r.committed, r.again)
+	t.Logf("e2e: %d records over 9 restarts with another release, committed up to %d, %d came twice before their commit was acknowledged", l.Count(), r.committed, r.again)
 }
 
 // The operator passes the access file in two ways (controllers/resources/secret.go). Release 0.1.0

@@ -94,15 +94,9 @@ func freezeFollowers(ctx context.Context, t *testing.T, members []*process) {
 			time.Sleep(50 * time.Millisecond)
 			continue
 		}
-		if err := p.cmd.Process.Signal(syscall.SIGSTOP); err != nil {
-			t.Errorf("stop member %d: %v", p.id, err)
-			return
-		}
+		p.running.Send(syscall.SIGSTOP)
 		time.Sleep(time.Second)
-		if err := p.cmd.Process.Signal(syscall.SIGCONT); err != nil {
-			t.Errorf("continue member %d: %v", p.id, err)
-			return
-		}
+		p.running.Send(syscall.SIGCONT)
 		time.Sleep(2 * time.Second)
 	}
 }

@@ -32,8 +32,8 @@ func TestStarvedProcesses(t *testing.T) {
 			both.Go(func() { follower.freeze(pause) })
 			both.Wait()
 		}
-		total := l.total.Load()
-		q.awaitFor(10*time.Second, "an append after it", func() bool { return l.total.Load() > total })
+		total := l.Count()
+		q.awaitFor(10*time.Second, "an append after it", func() bool { return l.Count() > total })
 		_, after := q.settled()
 		for i, p := range []*process{leader, follower} {
 			late[i] = p.metric("quorum_late_ticks_total") - late[i]
