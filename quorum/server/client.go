@@ -299,6 +299,12 @@ func (s *server) offsetForLeaderEpoch(r *request, o *wire.OffsetForLeaderEpochRe
 // metadata returns the leader and all members that clients can connect to.
 func (s *server) metadata() *wire.MetadataResponse {
 	v := s.view.Load()
+	// A client keeps the first response that names a leader for minutes. If that listed only the leader, the client
+	// could not find the next one.
+	for v.AwaitsVoters(s.now()) {
+		time.Sleep(10 * time.Millisecond)
+		v = s.view.Load()
+	}
 	m := &wire.MetadataResponse{
 		Brokers:    v.Nodes(config.Client),
 		Controller: v.LeaderForClients(),

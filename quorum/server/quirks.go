@@ -2,13 +2,15 @@ package server
 
 import (
 	"slices"
+	"strings"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// This file has workarounds for two clients that keep using a preferred read replica after it has
-// gone. franz-go keeps it for 30 minutes unless the leader changes, and kafkajs for 5 minutes. kafkajs
-// also stalls if its metadata lacks the replica.
+// This file has workarounds for clients that mishandle a preferred read replica. Some stall if their metadata
+// lacks the replica. Two keep using it after it has gone: franz-go for 30 minutes unless the leader changes,
+// and kafkajs for 5 minutes.
 
 func (r *request) isFranzGo() bool { return r.conn.Software == "kgo" }
 
@@ -16,6 +18,29 @@ func (r *request) isFranzGo() bool { return r.conn.Software == "kgo" }
 // harm to another client that matches.
 func (r *request) maybeKafkaJS() bool {
 	return r.conn.Software == "" && (r.Key == wire.Metadata && r.Version == 6 || r.Key == wire.Fetch && r.Version == 11)
+}
+
+// backgroundRefreshTime is how long franz-go may need to refresh its metadata while it continues to fetch. It
+// covers its default timeouts at two silent members.
+const backgroundRefreshTime = 30 * time.Second
+
+// sightedClients are prefixes of the software names of clients that look up an unknown preferred read replica.
+var sightedClients = []string{"kraft-operator", "apache-kafka-java", "librdkafka", "confluent-kafka", "sarama", "kafka-python"}
+
+// blindness reports whether the client may stall on a redirect to a member that its metadata lacks, and how long it
+// needs for a refresh. franz-go 1.20.4 to 1.21.3 never fetches again. Applications can change its software name and
+// version, so an unfamiliar one counts as blind too, which only delays its move.
+func (r *request) blindness() (blind bool, refreshTime time.Duration) {
+	name, version := r.conn.Software, r.conn.SoftwareVersion
+	switch {
+	case name == "":
+		return r.maybeKafkaJS(), 0
+	case r.isFranzGo():
+		blind = !strings.HasPrefix(version, "v1.") || strings.HasPrefix(version, "v1.20.") || strings.HasPrefix(version, "v1.21.")
+	default:
+		blind = !slices.ContainsFunc(sightedClients, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
+	}
+	return blind, backgroundRefreshTime
 }
 
 // addStandIns frees franz-go and kafkajs from a preferred read replica that no longer serves readers.

@@ -29,10 +29,14 @@ func readerCapacity(connections int) int { return max(connections*3/4, 1) }
 
 // routeReader decides whether this member serves a consumer's Fetch. If not, it returns the response to send.
 func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *wire.ClientFetchResponse {
+	// The leader keeps a client whose offset is out of range, because only the leader can tell it so.
+	inRange := v.Role != raft.Leader || f.Offset >= 0 && f.Offset <= v.Committed
+	// A client of an earlier epoch may not know the leader, and must refresh its metadata anyway.
+	current := f.LeaderEpoch < 0 || f.LeaderEpoch >= v.Election.Epoch
+	blind, refreshTime := r.blindness()
 	d := s.readers.Route(s.now(), readers.Fetch{
-		Conn: r.conn, Rack: f.Rack, Reaches: r.route.reaches, Blind: r.maybeKafkaJS(),
-		// The leader keeps a client whose offset is out of range, because only the leader can tell it so.
-		Movable: r.Version >= preferredReadReplicaSince && (v.Role != raft.Leader || f.Offset >= 0 && f.Offset <= v.Committed),
+		Conn: r.conn, Rack: f.Rack, Offset: f.Offset, Reaches: r.route.reaches, Blind: blind, RefreshTime: refreshTime,
+		Movable: r.Version >= preferredReadReplicaSince && inRange && current,
 	})
 	r.conn.SetExpendable(d.Action == readers.Refuse)
 	retry := &wire.ClientFetchResponse{Error: raft.NotLeaderOrFollower, HighWatermark: -1, LogStart: -1, ReadReplica: raft.None, Hint: noHint}

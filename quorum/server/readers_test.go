@@ -3,6 +3,7 @@ package server_test
 import (
 	"maps"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -10,6 +11,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -26,6 +28,7 @@ type audience struct {
 	running sync.WaitGroup
 	written atomic.Int64
 	read    []*atomic.Int64
+	slack   time.Duration // added to each wait
 }
 
 func newAudience(t *testing.T, q *memquorum.Quorum) *audience {
@@ -35,6 +38,8 @@ func newAudience(t *testing.T, q *memquorum.Quorum) *audience {
 }
 
 func (a *audience) client(opts ...kgo.Opt) *kgo.Client {
+	// In a test binary franz-go does not know its version.
+	opts = append([]kgo.Opt{kgo.SoftwareNameAndVersion("kgo", "v1.22.3")}, opts...)
 	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(a.q.Addresses(config.Client)[0]), kgo.Dialer(a.q.Net.Dial))...)
 	if err != nil {
 		a.t.Fatal(err)
@@ -112,7 +117,7 @@ func (a *audience) addOwnReaders(n int) {
 // expect waits until the members have these numbers of readers, and that many readers have all records written so far.
 func (a *audience) expect(within time.Duration, want map[raft.NodeID]int32) {
 	a.t.Helper()
-	written, deadline := a.written.Load()+5, time.Now().Add(within)
+	written, deadline := a.written.Load()+5, time.Now().Add(within+a.slack)
 	for {
 		got, missing := map[raft.NodeID]int32{}, int32(0)
 		for _, m := range a.q.Members {
@@ -140,6 +145,12 @@ type spread = map[raft.NodeID]int32
 
 func TestReadersFollowThePool(t *testing.T) {
 	t.Run("franz-go", func(t *testing.T) { followThePool(t, func(a *audience) { a.addReaders(6) }) })
+	t.Run("blind franz-go", func(t *testing.T) {
+		followThePool(t, func(a *audience) {
+			a.slack = 40 * time.Second
+			a.addReaders(6, kgo.SoftwareNameAndVersion("kgo", "v1.21.3"))
+		})
+	})
 	t.Run("package client", func(t *testing.T) { followThePool(t, func(a *audience) { a.addOwnReaders(6) }) })
 }
 
@@ -215,4 +226,71 @@ func TestReadersCannotLockOutWriters(t *testing.T) {
 			t.Errorf("%d appends in 10 s with %d of %d readers, want 40 or more with 15 of 15", a.written.Load(), *s.Readers, *s.MaxReaders)
 		}
 	})
+}
+
+// unknownTargets counts the redirects of a franz-go client to a member that its metadata lacks.
+type unknownTargets struct{ atomic.Int32 }
+
+func (*unknownTargets) Level() kgo.LogLevel { return kgo.LogLevelInfo }
+
+func (u *unknownTargets) Log(_ kgo.LogLevel, _ string, pairs ...any) {
+	for _, value := range pairs {
+		if why, ok := value.(string); ok && strings.Contains(why, "broker that is not yet known") {
+			u.Add(1)
+		}
+	}
+}
+
+// franz-go 1.20.4 to 1.21.3 would never fetch again after such a redirect.
+func TestBlindReadersAreNeverSentToAnUnknownMember(t *testing.T) {
+	for _, c := range []struct {
+		name, version string
+		blind         bool
+	}{{"kgo", "v1.21.3", true}, {"kgo", "unknown", true}, {"checkout", "v1.0.0", true}, {"kgo", "v1.22.3", false}} {
+		t.Run(c.name+" "+c.version, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				q := memquorum.Start(t, memquorum.Options{Voters: 1})
+				a, unknown := newAudience(t, q), new(unknownTargets)
+				a.write()
+				a.addReaders(1, kgo.SoftwareNameAndVersion(c.name, c.version), kgo.WithLogger(unknown))
+				a.expect(5*time.Second, spread{0: 1})
+				q.Add(1000).Start()
+				a.expect(45*time.Second, spread{1000: 1})
+				if n := unknown.Load(); (n == 0) != c.blind {
+					t.Errorf("%d redirects to an unknown member, and blind is %t", n, c.blind)
+				}
+			})
+		})
+	}
+}
+
+func TestFirstMetadataWithALeaderListsAllRunningVoters(t *testing.T) {
+	for _, running := range []int{3, 2} {
+		synctest.Test(t, func(t *testing.T) {
+			q := memquorum.New(t, memquorum.Options{Voters: 3})
+			var asking sync.WaitGroup
+			for _, m := range q.Members[:running] {
+				m.Start()
+				c, err := kgo.NewClient(kgo.SeedBrokers(m.Address(config.Client)), kgo.Dialer(q.Net.Dial))
+				if err != nil {
+					t.Fatal(err)
+				}
+				asking.Go(func() {
+					defer c.Close()
+					for deadline := time.Now().Add(time.Minute); time.Now().Before(deadline); time.Sleep(time.Millisecond) {
+						got, err := kmsg.NewPtrMetadataRequest().RequestWith(t.Context(), c.SeedBrokers()[0])
+						if err != nil || got.ControllerID < 0 {
+							continue
+						}
+						if len(got.Brokers) != running {
+							t.Errorf("member %d names a leader and lists %d brokers, want %d", m.ID, len(got.Brokers), running)
+						}
+						return
+					}
+					t.Errorf("member %d names no leader", m.ID)
+				})
+			}
+			asking.Wait()
+		})
+	}
 }

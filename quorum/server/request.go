@@ -65,6 +65,7 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		return err
 	case decoded.Answer != nil:
 		conn.Software = cmp.Or(decoded.Software, conn.Software)
+		conn.SoftwareVersion = cmp.Or(decoded.SoftwareVersion, conn.SoftwareVersion)
 		in.Reply(decoded.Answer)
 		return nil
 	case decoded.Body == nil:

@@ -30,6 +30,7 @@ func (l *Loop) Publish() {
 		DiskLow:        l.replica.BelowReserve(),
 		LeaderContact:  l.leaderContact,
 		LastLeaderSeen: l.lastLeaderSeen,
+		FirstLeader:    -1,
 		CaughtUp:       l.caughtUp,
 		Readers:        l.pool.counts,
 		Foreign:        int64(now) < l.foreignUntil.Load(),
@@ -44,6 +45,12 @@ func (l *Loop) Publish() {
 		v.Table = before.Table
 	} else {
 		v.Table = l.members.table(v.Voters)
+	}
+	switch {
+	case before != nil && before.FirstLeader >= 0:
+		v.FirstLeader = before.FirstLeader
+	case v.Leader != raft.None:
+		v.FirstLeader = now
 	}
 	v.Recent = published.RecentEvents(before, v, l.Wall())
 	l.logChanges(before, v)

@@ -109,8 +109,8 @@ type Conn struct {
 	TLS *tls.ConnectionState
 	// Session is per-connection state that belongs to Handle.
 	Session any
-	// Software is the name of the client library. Like Session, it belongs to Handle.
-	Software string
+	// Software and SoftwareVersion identify the client library. Like Session, they belong to Handle.
+	Software, SoftwareVersion string
 	// Authenticated is set by Handle once the client of a TLS connection has authenticated. Until then
 	// frames are limited to Uncounted bytes, so that unauthenticated clients cannot use up
 	// Limits.QueuedBytes.

@@ -112,7 +112,7 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	if err := read(r.Header, body, req); err != nil {
 		return err
 	}
-	r.Software = req.ClientSoftwareName
+	r.Software, r.SoftwareVersion = req.ClientSoftwareName, req.ClientSoftwareVersion
 	resp := kmsg.NewPtrApiVersionsResponse()
 	if r.Version >= 3 && !(software.MatchString(req.ClientSoftwareName) && software.MatchString(req.ClientSoftwareVersion)) {
 		resp.ErrorCode = int16(raft.InvalidRequest)

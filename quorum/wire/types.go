@@ -104,8 +104,8 @@ type Request struct {
 	// From is the introduction in an ApiVersions request, if any. It identifies the sender of all later
 	// requests on the connection.
 	From *Introduction
-	// Software is the client software name in an ApiVersions request, if any.
-	Software string
+	// Software and SoftwareVersion identify the client library in an ApiVersions request, if any.
+	Software, SoftwareVersion string
 	// Answer is the complete response if decoding was enough to produce it, as for ApiVersions or a
 	// request for another topic. If Body and Answer are both nil, the request was a Produce with acks=0
 	// for another topic, and the connection must be closed.

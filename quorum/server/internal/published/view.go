@@ -2,6 +2,7 @@ package published
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
@@ -33,6 +34,7 @@ type View struct {
 
 	LeaderContact  raft.Instant   // time of the last successful Fetch response from the leader; -1 for never
 	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
+	FirstLeader    raft.Instant   // when this process first published a view with a leader; -1 for never
 	CaughtUp       bool           // this member has reached the leader's high watermark at least once
 	Foreign        bool           // it recently refused a peer whose committed log contradicts its own
 	Draining       bool           // a graceful stop has begun
@@ -72,6 +74,23 @@ func (v *View) LeaderForClients() raft.NodeID {
 		return raft.None
 	}
 	return v.Leader
+}
+
+// votersWait is how long after the first election a running voter may need to fetch from the leader. It is below the
+// request timeouts that the manual recommends.
+const votersWait = time.Second
+
+// AwaitsVoters reports whether the quorum has just formed, and a voter has not reported its CLIENT listener yet. The
+// voter set has only the address for peers.
+func (v *View) AwaitsVoters(now raft.Instant) bool {
+	if v.FirstLeader < 0 || now >= v.FirstLeader.Add(votersWait) {
+		return false
+	}
+	return slices.ContainsFunc(v.Table.Members, func(m wire.Member) bool {
+		_, listens := raft.Find(m.Listeners, config.Client)
+		_, votes := v.Voters.ByID(m.Key.ID)
+		return votes && !listens
+	})
 }
 
 // Hint returns the leader's address on the given listener.

@@ -20,9 +20,9 @@ const (
 	// counts in the pool do not fall far behind.
 	movesPerSecond = 100
 
-	// A client that fetches here again within returnWindow of a redirect cannot follow redirects, or could
-	// not reach the target. This member then serves it for a while before it redirects it again. That time
-	// starts at holdMin and doubles with each return, up to holdMax.
+	// A client that fetches the same offset here again within returnWindow of a redirect cannot follow redirects,
+	// or could not reach the target. This member then serves it for a while before it redirects it again. That
+	// time starts at holdMin and doubles with each return, up to holdMax.
 	returnWindow = 12 * time.Second // longer than the Java client's connection timeout
 	holdMin      = 3 * time.Second
 	holdMax      = 4 * time.Minute
@@ -44,13 +44,15 @@ type Balancer struct {
 }
 
 type reader struct {
-	served     bool
-	redirected bool        // the last Fetch was redirected
-	to         raft.NodeID // target of the last redirect
-	refreshed  bool        // the last Fetch was answered with the action Refresh
-	lastFetch  raft.Instant
-	nextCheck  raft.Instant
-	hold       time.Duration
+	served      bool
+	redirected  bool        // the last Fetch was redirected
+	to          raft.NodeID // target of the last redirect
+	refreshed   bool        // the last Fetch was answered with the action Refresh
+	offset      int64       // of the last Fetch
+	lastFetch   raft.Instant
+	lastRefresh raft.Instant // when a Fetch was last answered with the action Refresh; 0 for never
+	nextCheck   raft.Instant
+	hold        time.Duration
 }
 
 // New returns the Balancer of a member that can serve capacity readers.
@@ -62,10 +64,14 @@ func New(self raft.NodeID, mode config.ReadReplicas, capacity int) *Balancer {
 type Fetch struct {
 	Conn    any    // identifies the connection; must be comparable
 	Rack    string // the consumer's client.rack
-	Movable bool   // the response may name a preferred read replica
-	// Blind is set if the client would stall on a redirect to a member that is missing from its cached metadata.
-	Blind   bool
-	Reaches func(raft.NodeID) bool // whether the client has an address for a member
+	Offset  int64
+	Movable bool // the response may name a preferred read replica
+	// Blind is set if the client may stall on a redirect to a member that is missing from its cached metadata.
+	Blind bool
+	// RefreshTime is how long a blind client may need to refresh its metadata. It is 0 if the client does so
+	// before its next Fetch.
+	RefreshTime time.Duration
+	Reaches     func(raft.NodeID) bool // whether the client has an address for a member
 }
 
 // Action is what to do with a Fetch.
@@ -75,7 +81,7 @@ type Action uint8
 const (
 	Serve    Action = iota
 	Redirect        // send the client to the member Decision.To
-	Refresh         // make the client refresh its metadata; its next Fetch is redirected
+	Refresh         // make the client refresh its metadata; it is redirected after Fetch.RefreshTime
 	Refuse          // this member is full, and the reader cannot go elsewhere
 )
 
@@ -96,11 +102,16 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 		r = &reader{}
 		b.conns[f.Conn] = r
 	}
-	d := Decision{To: raft.None, Returned: r.redirected && now < r.lastFetch.Add(returnWindow) && b.pool.index(r.to) >= 0}
+	// A client whose offset has advanced has read at the target. kafkajs, for one, asks the leader again whenever
+	// its metadata expires.
+	followed := f.Offset > r.offset || now >= r.lastFetch.Add(returnWindow)
+	d := Decision{To: raft.None, Returned: r.redirected && !followed && b.pool.index(r.to) >= 0}
 	switch {
 	case d.Returned:
 		r.hold = min(max(2*r.hold, holdMin), holdMax)
 		r.nextCheck = now.Add(r.hold)
+	case r.redirected && b.self == b.pool.leader:
+		r.hold, r.nextCheck = 0, now
 	case r.redirected:
 		r.hold = 0
 	// The client came back because its target had failed, as the pool now shows. Allow another redirect at
@@ -108,13 +119,17 @@ func (b *Balancer) Route(now raft.Instant, f Fetch) Decision {
 	case r.hold > 0 && b.pool.index(r.to) < 0:
 		r.hold, r.nextCheck = 0, now
 	}
-	r.lastFetch = now
+	r.lastFetch, r.offset = now, f.Offset
+	if b.isFull(r) {
+		f.RefreshTime = min(f.RefreshTime, refreshTimeWhenFull)
+	}
 	if f.Movable {
 		d.To = b.target(now, r, f)
 	}
 	switch {
-	case d.To != raft.None && f.Blind && !r.refreshed && b.pool.isNew(now, d.To):
-		d.Action, r.nextCheck = Refresh, now
+	case d.To != raft.None && b.knowledge(now, r, f, d.To) == unknown:
+		d.Action = Refresh
+		r.lastRefresh, r.nextCheck = now, now
 	case d.To != raft.None:
 		d.Action, r.to = Redirect, d.To
 		b.pool.addSent(now, d.To)
@@ -152,7 +167,7 @@ func (b *Balancer) target(now raft.Instant, r *reader, f Fetch) raft.NodeID {
 	if arrived && !leads && !mustLeave {
 		return raft.None // another member has just sent the reader here, so keep it
 	}
-	best, ok := b.best(now, f)
+	best, ok := b.best(now, r, f)
 	if !ok {
 		return raft.None
 	}
@@ -196,13 +211,13 @@ func (c choice) isDueFrom(readers int) bool {
 	return float64(readers) > mean && readers-c.readers >= 2+int(mean/10)
 }
 
-func (b *Balancer) best(now raft.Instant, f Fetch) (best choice, ok bool) {
+func (b *Balancer) best(now raft.Instant, r *reader, f Fetch) (best choice, ok bool) {
 	for _, m := range b.pool.members {
 		readers, rank := m.readers(now), b.rank(m.Member, f.Rack)
 		if m.ID == b.self || readers >= m.Capacity || rank == never || ok && rank > best.rank || !f.Reaches(m.ID) {
 			continue
 		}
-		if f.Blind && m.ID != b.pool.leader && now < m.since.Add(listedAfter) {
+		if b.knowledge(now, r, f, m.ID) == pending {
 			continue
 		}
 		if !ok || rank < best.rank {

@@ -226,3 +226,51 @@ func TestIdleAndClosedConnectionsAreNoReaders(t *testing.T) {
 		t.Errorf("%d readers, want 1", n)
 	}
 }
+
+// blindReader fetches twice a second at a member, and returns when it was first told to refresh and to move.
+func (w *world) blindReader(at raft.NodeID) (refreshed, redirected time.Duration, to raft.NodeID) {
+	refreshed = -1
+	for d := time.Duration(0); d < time.Minute; d += time.Second / 2 {
+		f := Fetch{Conn: "blind", Movable: true, Blind: true, RefreshTime: 30 * time.Second, Reaches: everywhere}
+		switch decision := w.balancers[at].Route(w.now.Add(d), f); {
+		case decision.Action == Redirect:
+			return refreshed, d, decision.To
+		case decision.Action == Refresh && refreshed < 0:
+			refreshed = d
+		}
+	}
+	return refreshed, -1, raft.None
+}
+
+func TestBlindClientGetsTimeToRefreshUnlessItWouldStarve(t *testing.T) {
+	for _, c := range []struct {
+		name     string
+		prepare  func(*world)
+		at, to   raft.NodeID
+		from, by time.Duration
+	}{
+		{"served", func(*world) {}, leader, 1000, 30 * time.Second, 34 * time.Second},
+		{"the leader is full", func(w *world) { w.balancers[leader].capacity = 0 }, leader, 1000, 2 * time.Second, 3 * time.Second},
+		{"its member has left the pool", func(w *world) { w.members = w.members[:4] }, 1001, leader, 0, time.Second},
+	} {
+		w := newWorld(config.ReadAuto, 100)
+		w.addObservers(100, "", "")
+		c.prepare(w)
+		w.run(listedAfter)
+		if refreshed, redirected, to := w.blindReader(c.at); refreshed != 0 || redirected < c.from || redirected > c.by || to != c.to {
+			t.Errorf("%s: refreshed after %v, and sent to %d after %v; want %d after %v to %v", c.name, refreshed, to, redirected, c.to, c.from, c.by)
+		}
+	}
+}
+
+func TestClientThatReadAtTheTargetIsRedirectedAgain(t *testing.T) {
+	w := newWorld(config.ReadAuto, 100)
+	w.addObservers(100, "")
+	w.run(time.Second)
+	for second := range int64(30) {
+		f := Fetch{Conn: 1, Offset: second, Movable: true, Reaches: everywhere}
+		if d := w.balancers[leader].Route(w.now.Add(time.Duration(second)*time.Second), f); d.Action != Redirect {
+			t.Fatalf("after %d s the decision is %+v, want a redirect", second, d)
+		}
+	}
+}

@@ -9,6 +9,7 @@
 //   - A member with more than its share moves readers to one with less, which fills new observers.
 //   - A member that is missing from the pool, because it lags or is stopping, moves all its readers away.
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
+//   - A client that may stall on a redirect to a new member first refreshes its metadata (see blind.go).
 //
 // The package does no I/O and reads no clock. See docs/adr/0025-readers.md for the alternatives.
 //

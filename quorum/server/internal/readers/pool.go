@@ -19,12 +19,6 @@ type Member struct {
 const (
 	// reportDelay is the longest time until a redirected reader shows in its new member's count.
 	reportDelay = 3 * time.Second
-	// listedAfter is how long it takes until a new member appears in the Metadata responses of all
-	// members.
-	listedAfter = 2 * time.Second
-	// newFor is how long after joining the pool a member may be missing from a client's cached metadata.
-	// It is twice the time for which clients cache metadata by default.
-	newFor = 10 * time.Minute
 	// departedFor is how long Departed lists a member that has left the pool. It exceeds the 30 minutes
 	// for which franz-go keeps a preferred read replica.
 	departedFor = 35 * time.Minute
@@ -62,11 +56,6 @@ func (p *pool) find(id raft.NodeID) (Member, bool) {
 		return p.members[i].Member, true
 	}
 	return Member{ID: id}, false
-}
-
-// isNew reports whether a member may be missing from a client's cached metadata.
-func (p *pool) isNew(now raft.Instant, id raft.NodeID) bool {
-	return id != p.leader && now < p.members[p.index(id)].since.Add(newFor)
 }
 
 func (p *pool) addSent(now raft.Instant, id raft.NodeID) {

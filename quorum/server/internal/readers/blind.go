@@ -1,0 +1,49 @@
+package readers
+
+import (
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+)
+
+// A blind client may only be redirected to a member that is in its cached metadata. The balancer cannot see that cache:
+// the client refreshes it on another connection, and from any member. So it provokes a refresh, and waits.
+
+const (
+	// listedAfter is how long it takes until a new member appears in the Metadata responses of all members.
+	listedAfter = 2 * time.Second
+	// newFor is how long after joining the pool a member may be missing from a client's cached metadata.
+	// franz-go can be configured to cache it for an hour.
+	newFor = 65 * time.Minute
+	// refreshTimeWhenFull limits Fetch.RefreshTime for a reader that gets no records while it waits.
+	refreshTimeWhenFull = 2 * time.Second
+)
+
+// knowledge says whether a client can follow a redirect to a member.
+type knowledge uint8
+
+const (
+	known   knowledge = iota
+	unknown           // the client must refresh its metadata first
+	pending           // the member is too new for a refresh to find it, or the refresh may not have finished
+)
+
+// knowledge returns what the client of r knows about a member of the pool.
+func (b *Balancer) knowledge(now raft.Instant, r *reader, f Fetch, id raft.NodeID) knowledge {
+	if !f.Blind || id == b.pool.leader {
+		return known
+	}
+	since := b.pool.members[b.pool.index(id)].since
+	listed := since.Add(listedAfter)
+	switch {
+	case now >= since.Add(newFor):
+		return known
+	case now < listed:
+		return pending
+	case r.lastRefresh < listed:
+		return unknown
+	case now < r.lastRefresh.Add(f.RefreshTime):
+		return pending
+	}
+	return known
+}
