@@ -115,8 +115,7 @@ func statusOf(s *scope, step plan.Step, actErr error) v1alpha1.MetadataQuorumSta
 	next.Leader = leaderStatus(o)
 	next.Quorum = quorumStatus(o)
 	next.Members = memberStatuses(o, members, s.results)
-	reportReaders(next.Members, s.answers)
-	addVersions(next.Members, s.answers)
+	addReported(next.Members, s.answers)
 	next.Membership = membershipStatus(o, next.Membership)
 	next.External = s.outside.status
 	next.Observers = observersStatus(o)
@@ -262,20 +261,11 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 	return list
 }
 
-// addVersions fills in the version of each member that responded.
-func addVersions(members []v1alpha1.MemberStatus, responses []*status.Member) {
+// addReported fills in the version and the number of readers of each member that responded.
+func addReported(members []v1alpha1.MemberStatus, responses []*status.Member) {
 	for i, m := range members {
 		if at := slices.IndexFunc(responses, func(r *status.Member) bool { return r.NodeID == m.NodeID }); at >= 0 {
-			members[i].Version = responses[at].Version
-		}
-	}
-}
-
-// reportReaders copies each member's number of readers to the status.
-func reportReaders(members []v1alpha1.MemberStatus, answers []*status.Member) {
-	for i := range members {
-		if at := slices.IndexFunc(answers, func(a *status.Member) bool { return a.NodeID == members[i].NodeID }); at >= 0 {
-			members[i].Readers = answers[at].Readers
+			members[i].Version, members[i].Readers = responses[at].Version, responses[at].Readers
 		}
 	}
 }
