@@ -31,9 +31,9 @@ func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 				}
 				says = env.Stderr.(*bytes.Buffer).String()
 			}
-			want := fmt.Sprintf("quorum: append: nothing was acknowledged within 2s: %s answers KAFKA_STORAGE_ERROR: "+
-				"its free disk space is below log.reserve.bytes=1000000, or its disk refused a write; other files fill its volume: free some space or expand the volume "+
-				"(0 records were appended; the outcome of 1 more is unknown)\n", c.clients)
+			want := fmt.Sprintf("quorum: append: %s answers KAFKA_STORAGE_ERROR: "+
+				"its free disk space is below log.reserve.bytes=1000000, or its disk refused a write; other files fill its volume: free some space or expand the volume; "+
+				"nothing was acknowledged within 2s (0 records were appended; the outcome of 1 more is unknown)\n", c.clients)
 			if says != want {
 				t.Errorf("\n got %swant %s", says, want)
 			}

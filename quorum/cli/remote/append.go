@@ -38,8 +38,9 @@ const appendName = "append"
 func newAppend(e *Env) *cobra.Command {
 	var f appendFlags
 	cmd := &cobra.Command{
-		Use:   appendName + " [KEY VALUE]",
-		Short: "Append one record, or lines of standard input",
+		Use:        appendName + " [KEY VALUE]",
+		Short:      "Append one record, or lines of standard input",
+		SuggestFor: []string{"import", "produce"},
 		Long: `Append one record, or each line of standard input: KEY, a tab, VALUE. A line without a tab deletes its key, and empty lines
 are skipped. If no line has a tab and the lines look like another format (k=v, CSV, JSON), the command refuses them. With
 --input keys each line is a key to delete, whatever it looks like.
@@ -70,7 +71,7 @@ the command runs as long as it makes progress.` + conditionHelp,
 		if c.isSet() && len(args) == 0 {
 			return errors.New("the --if flags need a KEY: they do not apply to standard input")
 		}
-		return f.check(args)
+		return f.check(e, args)
 	}
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if c.isSet() {
@@ -85,8 +86,8 @@ the command runs as long as it makes progress.` + conditionHelp,
 	return cmd
 }
 
-// check validates the number of arguments against the flags.
-func (f appendFlags) check(args []string) error {
+// check validates the arguments against the flags.
+func (f appendFlags) check(e *Env, args []string) error {
 	alone := f.tombstone || f.valueFile != ""
 	switch {
 	case f.input != "text" && f.input != "json" && f.input != "keys":
@@ -101,6 +102,8 @@ func (f appendFlags) check(args []string) error {
 		return fmt.Errorf("%d arguments: expected KEY and VALUE; a text with spaces needs quotes", len(args))
 	case len(args) > 0 && args[0] == "":
 		return errEmptyKey
+	case len(args) == 2 && args[1] == "-" && e.HasPipedInput():
+		return errDashValue
 	}
 	return nil
 }
@@ -124,6 +127,7 @@ func recordOfArgs(e *Env, f appendFlags, args []string) (r client.Record, err er
 		r.Value, err = e.ReadFile(f.valueFile, client.MaxRecordBytes)
 	} else if !f.tombstone {
 		r.Value = []byte(args[1])
+		warn(e, valueHint(e, args[1]))
 	}
 	return r, err
 }
@@ -152,7 +156,7 @@ func runAppend(ctx context.Context, e *Env, r *remote, records iter.Seq2[input, 
 	work, cancel := log.WithSilence(context.WithoutCancel(ctx), r.timeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { time.AfterFunc(program.InterruptGrace/2, cancel) })()
-	a := &appender{ctx: ctx, work: work, log: log, progress: e.ProgressLine(), result: appended{FirstOffset: -1, LastOffset: -1}}
+	a := &appender{ctx: ctx, work: work, log: log, progress: e.ProgressLine(), result: nothingAppended}
 	ended := a.all(records)
 	err = cmp.Or(a.wait(), ended)
 	a.progress.End()
@@ -319,7 +323,7 @@ func (a *appender) abortReason() error {
 	if silence, ok := errors.AsType[*client.SilenceError](err); ok {
 		err = fmt.Errorf("nothing was acknowledged within %s", silence.Limit)
 		if trouble := a.log.Trouble(); trouble != nil {
-			err = fmt.Errorf("%w: %w", err, trouble)
+			err = fmt.Errorf("%w; %w", trouble, err)
 		}
 	}
 	return err

@@ -2,12 +2,12 @@ package remote
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -82,21 +82,31 @@ With -o json it prints the record's offset too, for "quorum put --if-offset".`,
 		found, ok := t.Get(args[0])
 		switch {
 		case !ok:
+			warn(e, missingKeyHint(t, args[0], "list"))
 			return program.WithExitCode(fmt.Errorf("key %q does not exist", args[0]), program.NoSuchKey)
 		case *o == program.AsJSON:
-			return program.PrintJSON(e.Stdout, entryOf(found))
+			return program.PrintJSON(program.Screen(e.Stdout), entryOf(found))
 		}
 		value := string(found.Value)
-		if program.IsTerminal(e.Stdout) && !program.PlainText(string(bytes.Join(bytes.Fields(found.Value), nil)), false) {
-			value = program.DollarQuote(value) // control characters could change the terminal's state
+		if program.IsTerminal(e.Stdout) {
+			value = readable(value)
 		}
 		if !noNewline {
 			value += "\n"
 		}
-		_, err = io.WriteString(e.Stdout, value)
+		_, err = io.WriteString(program.Screen(e.Stdout), value)
 		return err
 	}
 	return cmd
+}
+
+// readable returns a value for a terminal: lines of text as they are, and anything else quoted.
+func readable(value string) string {
+	lines := strings.ReplaceAll(value, "\r\n", "\n")
+	if program.PlainText(strings.ReplaceAll(lines, "\n", ""), false) {
+		return lines
+	}
+	return program.DollarQuote(value)
 }
 
 func oneKey(cmd *cobra.Command, args []string) error {
@@ -122,10 +132,19 @@ func prefixOf(args []string) string {
 	return args[0]
 }
 
+// keyEntry is an entry without its value. It has no field "value", because null would mean a deletion.
+type keyEntry struct {
+	Offset    int64   `json:"offset"`
+	Key       *string `json:"key"`
+	KeyBase64 []byte  `json:"keyBase64,omitempty"`
+}
+
 func newList(e *Env) *cobra.Command {
+	var keysOnly bool
 	cmd := &cobra.Command{
-		Use:   "list [PREFIX]",
-		Short: "Print the current keys and values",
+		Use:        "list [PREFIX]",
+		Short:      "Print the current keys and values",
+		SuggestFor: []string{"ls", "keys", "export"},
 		Long: `Print the keys that start with PREFIX and their current values, sorted by key: KEY, a tab, VALUE. They are one consistent
 state, which includes every write that was acknowledged before the command started.
 
@@ -135,6 +154,7 @@ Lines are quoted as by "quorum read", so "quorum append" can read them. With -o 
 		Args: optionalPrefix,
 	}
 	r := readerFlags(e, cmd)
+	cmd.Flags().BoolVar(&keysOnly, "keys-only", false, "omit the values")
 	o := program.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		t, err := r.openTable(cmd.Context(), prefixOf(args))
@@ -142,12 +162,20 @@ Lines are quoted as by "quorum read", so "quorum append" can read them. With -o 
 			return err
 		}
 		t.Close()
-		out := bufio.NewWriter(e.Stdout)
+		warn(e, emptyTableHint(t, prefixOf(args), "list"))
+		out := bufio.NewWriter(program.Screen(e.Stdout))
 		encoder := jsonLines(out)
 		for found := range t.List("") {
-			if *o == program.AsJSON {
+			if keysOnly {
+				found.Value = nil
+			}
+			switch {
+			case *o == program.AsJSON && keysOnly:
+				key := entryOf(found)
+				err = encoder.Encode(keyEntry{key.Offset, key.Key, key.KeyBase64})
+			case *o == program.AsJSON:
 				err = encoder.Encode(entryOf(found))
-			} else {
+			default:
 				_, err = out.WriteString(lineOfEntry(found))
 			}
 			if err != nil {

@@ -3,6 +3,7 @@ package remote
 import (
 	"bufio"
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -145,7 +146,7 @@ func recordOfJSON(raw []byte) (r client.Record, err error) {
 	strict := json.NewDecoder(bytes.NewReader(raw))
 	strict.DisallowUnknownFields()
 	if err := strict.Decode(&v); err != nil {
-		return r, explainJSONError(err)
+		return r, cmp.Or(exportError(raw), explainJSONError(err))
 	}
 	switch {
 	case !v.Key.given && v.KeyBase64 == nil:

@@ -64,6 +64,9 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 
 func recordOfLine(line []byte) (client.Record, error) {
 	key, value, hasValue := bytes.Cut(line, []byte{'\t'})
+	if len(key) == 0 && string(bytes.TrimSpace(value)) == "{" {
+		return client.Record{}, errors.New("the key is empty: use --input json for JSON")
+	}
 	if len(key) == 0 {
 		return client.Record{}, errors.New("the key is empty: expected KEY, a tab, VALUE")
 	}

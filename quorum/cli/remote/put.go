@@ -67,9 +67,10 @@ func (c *condition) check(key string, current client.Entry, exists bool) error {
 func newPut(e *Env) *cobra.Command {
 	f := appendFlags{input: "text"}
 	cmd := &cobra.Command{
-		Use:   "put KEY VALUE",
-		Short: "Set the value of a key",
-		Long:  `Set the value of a key. When the command succeeds, the value is on the disks of a majority of the voters.` + conditionHelp,
+		Use:        "put KEY VALUE",
+		Short:      "Set the value of a key",
+		SuggestFor: []string{"set", "create", "update"},
+		Long:       `Set the value of a key. When the command succeeds, the value is on the disks of a majority of the voters.` + conditionHelp,
 		Example: `  quorum put flags/beta off --if-absent --bootstrap-server 127.0.0.1:9092
   quorum put flags/beta on --if-value off --bootstrap-server 127.0.0.1:9092
   quorum put schema --value-file schema.json --bootstrap-server 127.0.0.1:9092`,
@@ -77,40 +78,13 @@ func newPut(e *Env) *cobra.Command {
 			if len(args) == 0 || len(args) == 1 && f.valueFile == "" {
 				return fmt.Errorf("%s: expected KEY and VALUE, or KEY and --value-file FILE", program.Plural(len(args), "argument"))
 			}
-			return f.check(args)
+			return f.check(e, args)
 		},
 	}
 	r := remoteFlags(e, cmd, "bootstrap-server", clientAddresses)
 	cmd.Flags().StringVar(&f.valueFile, "value-file", "", "file with the value of KEY; -: standard input")
 	c, o := conditionFlags(cmd), program.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error { return runPut(cmd.Context(), e, r, f, args, c, *o) }
-	return cmd
-}
-
-func newDelete(e *Env) *cobra.Command {
-	cmd := &cobra.Command{
-		Use:   "delete KEY",
-		Short: "Delete a key",
-		Long: `Delete a key, by appending a tombstone. If the key does not exist, the command says so and succeeds. Earlier values stay
-in the log until it is compacted.` + conditionHelp,
-		Example: `  quorum delete flags/old --bootstrap-server 127.0.0.1:9092`,
-		Args:    oneKey,
-	}
-	r := remoteFlags(e, cmd, "bootstrap-server", clientAddresses)
-	c, o := conditionFlags(cmd), program.OutputFlag(cmd)
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if !c.isSet() {
-			t, err := r.openTable(cmd.Context(), args[0])
-			if err != nil {
-				return err
-			}
-			t.Close()
-			if _, exists := t.Get(args[0]); !exists {
-				return printResult(e, *o, appended{FirstOffset: -1, LastOffset: -1}, fmt.Sprintf("key %q does not exist: nothing was deleted", args[0]))
-			}
-		}
-		return runPut(cmd.Context(), e, r, appendFlags{tombstone: true}, args, c, *o)
-	}
 	return cmd
 }
 

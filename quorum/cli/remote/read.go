@@ -17,8 +17,9 @@ func newRead(e *Env) *cobra.Command {
 	var from string
 	var what client.ReadOptions
 	cmd := &cobra.Command{
-		Use:   "read",
-		Short: "Print the records of the log",
+		Use:        "read",
+		Short:      "Print the records of the log",
+		SuggestFor: []string{"history", "consume"},
 		Long: `Print the history of the log in order, including overwritten values until they are compacted. For current values use
 "quorum get", "list" or "watch". A line is KEY, a tab, VALUE, or only KEY for a tombstone. A key or value that would break the
 line or a terminal is quoted as in a shell: $'line 1\nline 2'. "quorum append" reads these lines.
@@ -59,28 +60,33 @@ func parseFrom(from string) (int64, error) {
 }
 
 func runRead(ctx context.Context, e *Env, r *remote, what client.ReadOptions, o program.Output) error {
+	if what.Follow {
+		var stop func()
+		ctx, stop = e.EndWithOutput(ctx)
+		defer stop()
+	}
 	log, err := r.openLog(ctx, what.From)
 	if err != nil {
 		return err
 	}
 	defer log.Close()
-	out := bufio.NewWriter(e.Stdout)
+	out := bufio.NewWriter(program.Screen(e.Stdout))
 	encoder := jsonLines(out)
 	ctx, cancel := log.WithSilence(ctx, r.timeout)
 	defer cancel()
 	// A reader that starts at the beginning needs no warning: it has no older values that a missed
 	// tombstone should delete.
 	warned := what.From <= 0
-	warn := func() {
+	warnOnce := func() {
 		if !warned && log.Compacted() {
 			warned = true
 			fmt.Fprintf(e.Stderr, "warning: the log is compacted from offset %d on, so tombstones older than delete.retention.ms "+
 				"may be missing; for the current values use quorum list\n", what.From)
 		}
 	}
-	defer warn()
+	defer warnOnce()
 	for rec, err := range log.Records(ctx, what) {
-		warn()
+		warnOnce()
 		if err != nil {
 			err = errors.Join(out.Flush(), err)
 			if what.Follow && errors.Is(err, context.Canceled) {

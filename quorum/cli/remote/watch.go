@@ -21,7 +21,14 @@ type watchEvent struct {
 	*entry
 }
 
+// watchFlags holds the flags that select what a watch prints.
+type watchFlags struct {
+	changesOnly bool
+	count       uint
+}
+
 func newWatch(e *Env) *cobra.Command {
+	var f watchFlags
 	cmd := &cobra.Command{
 		Use:   "watch [PREFIX]",
 		Short: "Print the current keys and values, and then each change",
@@ -32,13 +39,16 @@ current values.
 The command waits out any outage, and warns on standard error after --timeout without contact. If it cannot see every change,
 because it was disconnected or its output was blocked for long, it prints the difference to the current state.`,
 		Example: `  quorum watch flags/ --bootstrap-server 127.0.0.1:9092
+  quorum watch flags/ --changes-only --count 1 --bootstrap-server 127.0.0.1:9092
   quorum watch -o json --bootstrap-server 127.0.0.1:9092`,
 		Args: optionalPrefix,
 	}
 	r := readerFlags(e, cmd)
+	cmd.Flags().BoolVar(&f.changesOnly, "changes-only", false, "skip the current values")
+	cmd.Flags().UintVar(&f.count, "count", 0, "exit after this many changes; the current values do not count")
 	o := program.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		err := runWatch(cmd.Context(), e, r, prefixOf(args), *o)
+		err := runWatch(cmd.Context(), e, r, prefixOf(args), f, *o)
 		if errors.Is(err, context.Canceled) {
 			return nil // an interrupt is the normal way to end a watch
 		}
@@ -47,30 +57,42 @@ because it was disconnected or its output was blocked for long, it prints the di
 	return cmd
 }
 
-func runWatch(ctx context.Context, e *Env, r *remote, prefix string, o program.Output) error {
+func runWatch(ctx context.Context, e *Env, r *remote, prefix string, f watchFlags, o program.Output) error {
+	ctx, stop := e.EndWithOutput(ctx)
+	defer stop()
 	t, err := r.openTable(ctx, prefix)
 	if err != nil {
 		return err
 	}
 	defer t.Close()
+	warn(e, emptyTableHint(t, prefix, "watch"))
 	var warner sync.WaitGroup
 	defer warner.Wait()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	warner.Go(func() { warnWithoutContact(ctx, e, t, max(r.timeout, 3*time.Second)) })
-	encoder := jsonLines(e.Stdout)
+	out := program.Screen(e.Stdout)
+	encoder := jsonLines(out)
+	loaded, changes := false, uint(0)
 	for event, err := range t.Watch(ctx) {
+		if loaded && event.Kind != client.EventLoaded {
+			changes++
+		}
+		loaded = loaded || event.Kind == client.EventLoaded
 		switch {
-		case err != nil:
+		case err != nil, f.changesOnly && !loaded:
 		case o == program.AsJSON && event.Kind == client.EventLoaded:
 			err = encoder.Encode(watchEvent{event.Kind, event.Offset, nil})
 		case o == program.AsJSON:
 			err = encoder.Encode(watchEvent{event.Kind, event.Offset, new(entryOf(event.Entry))})
 		case event.Kind != client.EventLoaded:
-			_, err = io.WriteString(e.Stdout, lineOfEntry(event.Entry))
+			_, err = io.WriteString(out, lineOfEntry(event.Entry))
 		}
 		if err != nil {
 			return fmt.Errorf("watch: %w", err)
+		}
+		if f.count > 0 && changes == f.count {
+			break
 		}
 	}
 	return nil

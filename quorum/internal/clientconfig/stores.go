@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strings"
 
 	"github.com/pavlo-v-chernykh/keystore-go/v4"
 	"github.com/youmark/pkcs8"
@@ -116,6 +117,10 @@ func (f *file) fromPKCS12(name string, data []byte) ([]byte, error) {
 	key, first, others, err := pkcs12.DecodeChain(data, password) // a keystore can serve as truststore too
 	if errors.Is(err, pkcs12.ErrIncorrectPassword) {
 		return nil, fmt.Errorf("%s.password is wrong or missing", name)
+	}
+	if err != nil && name == trustStore && strings.Contains(err.Error(), "private key missing") {
+		return nil, errors.New("its certificates are not marked as trusted, as after openssl pkcs12 -export -nokeys, and Java ignores them too: " +
+			"use the CA's PEM file instead, or create the truststore with keytool -importcert")
 	}
 	if err != nil {
 		return nil, fmt.Errorf("it is not PEM, DER or JKS, and cannot be read as PKCS12: %w", err)

@@ -6,6 +6,7 @@ import (
 	"crypto/x509"
 	"encoding/pem"
 	"io/fs"
+	"os/exec"
 	"slices"
 	"strings"
 	"testing"
@@ -97,5 +98,28 @@ func TestStoresAsKafkaUsersHaveThem(t *testing.T) {
 		case !must(s.TLS.GetClientCertificate(nil)).Leaf.Equal(own):
 			t.Errorf("%s: another certificate", lines)
 		}
+	}
+}
+
+func TestTruststoreFromOpenSSLNamesTheWayOut(t *testing.T) {
+	ca := identity.CertificatePEM(must(identity.NewAuthority("c", time.Now())).Certificate.Raw)
+	export := exec.CommandContext(t.Context(), "openssl", "pkcs12", "-export", "-nokeys", "-passout", "pass:secret")
+	export.Stdin = bytes.NewReader(ca)
+	store, err := export.Output()
+	if err != nil {
+		t.Skip("openssl cannot export: ", err)
+	}
+	read := func(truststore []byte) error {
+		files := map[string][]byte{
+			"client": []byte("security.protocol=SSL\nssl.truststore.location=store\nssl.truststore.password=secret"), "store": truststore,
+		}
+		_, err := Read("client", func(name string) ([]byte, error) { return files[name], nil })
+		return err
+	}
+	if err := read(store); err == nil || !strings.Contains(err.Error(), "use the CA's PEM file") {
+		t.Errorf("got %v, want advice", err)
+	}
+	if err := read(ca); err != nil {
+		t.Errorf("with the PEM file: %v", err)
 	}
 }

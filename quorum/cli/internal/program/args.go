@@ -78,10 +78,25 @@ func FlagError(cmd *cobra.Command, err error) error {
 	if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
 		return cobra.NoArgs(cmd, args) // report the unknown subcommand instead of its flag
 	}
+	if takesValues(cmd) && strings.HasSuffix(err.Error(), "unknown flag: --prefix") {
+		return fmt.Errorf("%w (list and watch take a PREFIX as their argument)", err)
+	}
 	if takesValues(cmd) {
 		return fmt.Errorf("%w (see %s --help; put values that start with a dash at the end, after --)", err, cmd.CommandPath())
 	}
 	return fmt.Errorf("%w (see %s --help)", err, cmd.CommandPath())
+}
+
+// withSuggestion adds to the error about an unknown subcommand which one the user may have meant.
+func withSuggestion(cmd *cobra.Command, err error) error {
+	args := cmd.Flags().Args()
+	if len(args) == 0 || args[0] == "" {
+		return err
+	}
+	if names := cmd.SuggestionsFor(args[0]); len(names) > 0 {
+		return fmt.Errorf("%w; did you mean %s?", err, strings.Join(names, " or "))
+	}
+	return err
 }
 
 // OneArg requires exactly one argument.

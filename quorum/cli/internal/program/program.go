@@ -65,8 +65,9 @@ func Run(ctx context.Context, env *Env, root *cobra.Command) int {
 		}
 	} else if !begun {
 		code = BadUsage // the command never started, so its flags or arguments were rejected
+		err = withSuggestion(cmd, err)
 	}
-	fmt.Fprintf(env.Stderr, "%s: %s\n", root.DisplayName(), FitConfigHint(cmd, OneLine(err)))
+	fmt.Fprintf(Screen(env.Stderr), "%s: %s\n", root.DisplayName(), FitConfigHint(cmd, OneLine(err)))
 	return code
 }
 

@@ -1,0 +1,170 @@
+package cli
+
+import (
+	"bufio"
+	"fmt"
+	"os"
+	"os/exec"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+)
+
+// These tests do what users of etcdctl, Consul and NATS are used to.
+
+func TestHabitsFromOtherStoresWorkOrGetAHint(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+		s.want("f/a\t1\nf/b\t2\n$'f/x\\ny'\t3\nf\t4\ng/*\t5\n", "append", 0, "5 records")
+		for _, step := range []struct {
+			line string
+			code int
+			text string
+		}{
+			{"list f/*", 0, `not as a pattern; for all keys with a prefix use list "f/"`},
+			{"get f/", 4, `a prefix of keys such as "f/a"; for all of them use list "f/"`},
+			{"get f/ --prefix", 2, "list and watch take a PREFIX"},
+			{"delete f/", 0, `use delete --prefix "f/"`},
+			{"delete f/*", 0, `use delete --prefix "f/"`},
+			{"delete --prefix f/*", 0, "not as a pattern"},
+			{"delete --prefix ", 2, "the prefix is empty"},
+			{"delete --prefix f/ --if-value 1", 2, "cannot be combined"},
+			{"ls f/", 2, "did you mean list?"},
+			{"rm f/a --bootstrap-server q:1", 2, "did you mean delete?"},
+			{"del f/a", 2, "did you mean delete?"},
+			{"set f/a 2", 2, "did you mean put?"},
+			{"list f/ --keys-only", 0, "f/a\nf/b\n$'f/x\\ny'\n"},
+			{"list f/a --keys-only -o json", 0, `{"offset":3,"key":"f/a"}` + "\n"},
+			{"delete f/ --prefix -o json", 0, `"deletions": 3,` + "\n" + `  "firstOffset": 8,` + "\n" + `  "lastOffset": 10`},
+			{"delete --prefix f/", 0, "nothing was deleted"},
+		} {
+			s.want("", step.line, step.code, step.text)
+		}
+		env, stdout, stderr := s.env("", "list", "g/*")
+		if Run(s.t.Context(), env); stdout.String() != "g/*\t5\n" || stderr.Len() > 0 {
+			s.t.Errorf("a key with an asterisk: %q %q", stdout, stderr)
+		}
+		if left := s.want("", "list --keys-only", 0, ""); left != "f\ng/*\n" {
+			s.t.Errorf("the keys %q are left", left)
+		}
+	})
+}
+
+func TestPutNeverSilentlyDropsAValue(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+		s.want("piped", "put k -", 2, "use --value-file -")
+		s.want("piped", "append k -", 2, "use --value-file -")
+		s.want("piped", "put k --value-file -", 0, "")
+		s.want("", "get k", 0, "piped\n")
+
+		null, err := os.Open(os.DevNull)
+		if err != nil {
+			s.t.Fatal(err)
+		}
+		defer null.Close()
+		env, _, stderr := s.env("", "put", "k", "-")
+		env.Stdin = null
+		if code := Run(s.t.Context(), env); code != 0 {
+			s.t.Errorf("without input: exit code %d: %s", code, stderr)
+		}
+		s.want("", "get k", 0, "-\n")
+
+		s.want("", "put k @/etc/q", 0, "use --value-file")
+	})
+}
+
+func TestDeleteOfAPrefixIsRefusedBeyondOneBatch(t *testing.T) {
+	withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+		var lines strings.Builder
+		for i := range 9 {
+			fmt.Fprintf(&lines, "f/%d%s\t1\n", i, strings.Repeat("x", 1<<20))
+		}
+		s.want(lines.String(), "append", 0, "9 records")
+		s.want("", "delete --prefix f/", 1, "quorum list --keys-only [PREFIX] | quorum append --input keys")
+		s.want(s.want("", "list --keys-only f/", 0, ""), "append --input keys", 0, "9 records")
+		if left := s.want("", "list", 0, ""); left != "" {
+			s.t.Errorf("%d keys are left", strings.Count(left, "\n"))
+		}
+	})
+}
+
+func TestWatchEndsAfterACountOfChanges(t *testing.T) {
+	for flags, want := range map[string]string{
+		"--count 2":                "f/a\t1\nf/b\t2\nf/a\n",
+		"--count 1 --changes-only": "f/b\t2\n",
+	} {
+		withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+			s.want("", "put f/a 1", 0, "")
+			got := make(chan string, 1)
+			go func() { got <- s.want("", "watch f/ "+flags, 0, "") }()
+			time.Sleep(time.Second)
+			s.want("other\t1\nf/b\t2\nf/a\nf/c\t3\n", "append", 0, "")
+			if got := <-got; got != want {
+				s.t.Errorf("%s: got %q, want %q", flags, got, want)
+			}
+		})
+	}
+}
+
+// As in `quorum watch | grep -m1`, the reader exits, and no further change comes.
+func TestFollowingEndsWhenItsPipeCloses(t *testing.T) {
+	q := startDev(t)
+	if out, err := process(t, "put", "k", "v", "--bootstrap", q.clients).Output(); err != nil {
+		t.Fatal(err, out)
+	}
+	for _, command := range [][]string{{"watch"}, {"read", "--follow"}} {
+		cmd := process(t, append(command, "--bootstrap", q.clients)...)
+		stdout, err := cmd.StdoutPipe()
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := cmd.Start(); err != nil {
+			t.Fatal(err)
+		}
+		if line, err := bufio.NewReader(stdout).ReadString('\n'); line != "k\tv\n" {
+			t.Fatalf("%s prints %q, %v: %s", command, line, err, cmd.Stderr)
+		}
+		stdout.Close()
+		ends(t, cmd)
+		if status := cmd.ProcessState.Sys().(syscall.WaitStatus); status.Signal() != syscall.SIGPIPE {
+			t.Errorf("%s ends with %v, want SIGPIPE: %s", command, cmd.ProcessState, cmd.Stderr)
+		}
+	}
+}
+
+// Each export is refused, and arrives exactly after the conversion that the error gives.
+func TestExportsOfOtherProgramsNameTheirConversion(t *testing.T) {
+	if _, err := exec.LookPath("jq"); err != nil {
+		t.Skip("no jq here")
+	}
+	const consul = "[\n\t{\n\t\t\"key\": \"app/\",\n\t\t\"flags\": 0,\n\t\t\"value\": \"\"\n\t},\n" +
+		`{"key":"app/mode","flags":0,"value":"ZmFzdA=="}]`
+	for _, export := range []string{
+		consul,
+		`{"header":{"revision":7},"kvs":[{"key":"YXBwLw==","mod_revision":6},{"key":"YXBwL21vZGU=","mod_revision":7,"value":"ZmFzdA=="}]}`,
+		`{"topic":"t","offset":3,"key":"app/","payload":""}` + "\n" + `{"topic":"t","offset":4,"key":"app/mode","payload":"fast"}`,
+	} {
+		withShell(t, memquorum.Options{Voters: 1}, func(s shell) {
+			s.want(export, "append", 1, "use --input json")
+			env, _, stderr := s.env(export, "append", "--input", "json")
+			code := Run(s.t.Context(), env)
+			filter := regexp.MustCompile(`jq '(.*)'`).FindStringSubmatch(stderr.String())
+			if code != 1 || filter == nil {
+				s.t.Fatalf("%s: exit code %d: %s", export, code, stderr)
+			}
+			jq := exec.Command("jq", filter[1])
+			jq.Stdin = strings.NewReader(export)
+			converted, err := jq.Output()
+			if err != nil {
+				s.t.Fatal(err)
+			}
+			s.want(string(converted), "append --input json", 0, "")
+			if got := s.want("", "read", 0, ""); got != "app/\t\napp/mode\tfast\n" {
+				s.t.Errorf("%s arrives as %q", export, got)
+			}
+		})
+	}
+}
