@@ -72,7 +72,7 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 		return
 	}
 	if g == nil {
-		if g = c.group(r.Group); g == nil {
+		if g = c.group(r.Group, r.UserPrefix); g == nil {
 			refuse(GroupMaxSizeReached)
 			return
 		}

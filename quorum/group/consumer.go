@@ -57,7 +57,7 @@ func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) 
 		}
 	}
 	if g == nil && r.Epoch == JoinEpoch {
-		if g = c.group(r.Group); g == nil {
+		if g = c.group(r.Group, r.UserPrefix); g == nil {
 			refuse(GroupMaxSizeReached, "A limit has been reached: there are %d groups, and their offsets take %d bytes.", len(c.groups), c.size)
 			return
 		}

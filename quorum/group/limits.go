@@ -30,13 +30,14 @@ func (c *Coordinator) Usage() float64 {
 // Evicted returns how many groups were deleted before their retention time to admit new ones.
 func (c *Coordinator) Evicted() int { return c.evicted }
 
-// group returns a group, creating it if needed. It returns nil if the limits allow no more groups.
-func (c *Coordinator) group(name string) *state {
+// group returns a group, creating it if needed. It returns nil if the limits allow no more groups. To make room, it
+// evicts only groups whose ids start with userPrefix, so that a confined user cannot delete the offsets of others.
+func (c *Coordinator) group(name, userPrefix string) *state {
 	if g := c.groups[name]; g != nil {
 		return g
 	}
 	for c.Usage() >= 1 {
-		if !c.evict() {
+		if !c.evict(userPrefix) {
 			return nil
 		}
 	}
@@ -72,7 +73,7 @@ func (c *Coordinator) expireGroup(g *state) {
 // An application that generates a group id at each start leaves one group behind each time. Those must
 // not lock out new groups, but evicting the oldest of all groups would lose the offset of, say, a
 // weekly job.
-func (c *Coordinator) evict() bool {
+func (c *Coordinator) evict(userPrefix string) bool {
 	size := map[string]int{}
 	for name := range c.groups {
 		size[family(name)]++
@@ -80,7 +81,7 @@ func (c *Coordinator) evict() bool {
 	var oldest *state
 	for _, g := range c.groups {
 		n := size[family(g.name)]
-		if n < minFamily || c.idleFor(g) < minIdle.Milliseconds() {
+		if n < minFamily || !strings.HasPrefix(g.name, userPrefix) || c.idleFor(g) < minIdle.Milliseconds() {
 			continue
 		}
 		if oldest == nil || cmp.Or(

@@ -23,7 +23,7 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 		return
 	}
 	if g == nil {
-		if g = c.group(r.Group); g == nil {
+		if g = c.group(r.Group, r.UserPrefix); g == nil {
 			refuse(InvalidCommitOffsetSize)
 			return
 		}

@@ -45,6 +45,7 @@ type (
 		// WantsMemberIDOnly means that the client joins in two steps (KIP-394): a new member first gets only an
 		// id, and then joins again with it.
 		WantsMemberIDOnly bool
+		UserPrefix        string // the group prefix that confines the sender; empty if there is none
 	}
 	// Joined tells a member its generation. The group leader also gets the list of members.
 	Joined struct {
@@ -131,6 +132,7 @@ type (
 		Regex            *string       // pattern of subscribed topics; nil if omitted
 		Assignor         string        // the server-side assignor that the member asks for; empty means any
 		Has              *bool         // whether the member has the partition; nil if omitted
+		UserPrefix       string        // as in Join
 	}
 	// ConsumerBeat is the response to ConsumerHeartbeat.
 	ConsumerBeat struct {
@@ -167,7 +169,8 @@ type (
 		Instance   string
 		Generation int32 // generation or member epoch; negative if the client is not a member
 		Position   Position
-		OldVersion bool // the request's version predates GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
+		OldVersion bool   // the request's version predates GROUP_ID_NOT_FOUND and STALE_MEMBER_EPOCH
+		UserPrefix string // as in Join
 	}
 	// Committed is the response to Commit.
 	Committed struct{ Error raft.ErrorCode }

@@ -1,11 +1,13 @@
 package server
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -82,4 +84,58 @@ func groupRequest(key int16, id string) kmsg.Request {
 		reflect.ValueOf(r).Elem().FieldByName("Group").SetString(id)
 	}
 	return request
+}
+
+func TestAConfinedUserEvictsOnlyItsOwnGroups(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		c, k := newSecureCluster(t, 1, 0)
+		m := c.leader()
+		account := k.access.Users["read"]
+		account.GroupPrefix = "billing-"
+		k.access.Users["read"] = account
+		k.reload(c, m)
+		connect := func(user string) *kafkaConn {
+			return requester{name: user, tls: k.tls(identity.Name{}), user: user}.open(c, m.listeners[config.Client])
+		}
+		commit := func(conn *kafkaConn, id string) int16 {
+			response := kmsg.NewPtrOffsetCommitResponse()
+			conn.send(groupRequest(wire.OffsetCommit, id), response)
+			return response.Topics[0].Partitions[0].ErrorCode
+		}
+		// The other user's family of generated ids is the larger one, so an unconfined eviction would take from it.
+		free := connect("append")
+		for i := range 900 {
+			commit(free, fmt.Sprint("shipping-shard-", i))
+		}
+		for i := range 100 {
+			commit(free, fmt.Sprint("billing-run-", i))
+		}
+		time.Sleep(2 * time.Minute)
+		confined := connect("read")
+		if code := commit(confined, "billing-new"); code != 0 {
+			t.Errorf("a new group in place of one of the user's own: error %d", code)
+		}
+		if code := commit(confined, "billing-newer"); code == 0 {
+			t.Error("a second new group was admitted, although the user has no family left to evict from")
+		}
+		join := &kmsg.JoinGroupRequest{
+			Group: "billing-classic", SessionTimeoutMillis: 10_000, RebalanceTimeoutMillis: 10_000,
+			ProtocolType: "consumer", Protocols: []kmsg.JoinGroupRequestProtocol{{Name: "range"}},
+		}
+		confined.send(join, kmsg.NewPtrJoinGroupResponse())
+		beat := &kmsg.ConsumerGroupHeartbeatRequest{
+			Group: "billing-consumer", MemberID: "m", RebalanceTimeoutMillis: 10_000, SubscribedTopicNames: []string{topic},
+			Topics: []kmsg.ConsumerGroupHeartbeatRequestTopic{},
+		}
+		confined.send(beat, kmsg.NewPtrConsumerGroupHeartbeatResponse())
+		if got := c.metric(m, "quorum_refused_groups_total"); got != 3 {
+			t.Errorf("%v requests were refused at the limit, want the commit and both joins", got)
+		}
+		listed := kmsg.NewPtrListGroupsResponse()
+		connect("append").send(kmsg.NewPtrListGroupsRequest(), listed)
+		others := slices.DeleteFunc(listed.Groups, func(g kmsg.ListGroupsResponseGroup) bool { return !strings.HasPrefix(g.Group, "shipping-") })
+		if len(others) != 900 {
+			t.Errorf("%d of the other user's 900 groups are left", len(others))
+		}
+	})
 }

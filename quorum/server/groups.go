@@ -45,14 +45,18 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 		s.refuseGroup(r, asked)
 		return nil
 	}
-	switch joins := asked.(type) {
+	from := access.PrincipalOf(r.conn)
+	switch q := asked.(type) {
 	case group.Join:
-		joins.Client = r.client()
-		asked = joins
+		q.Client, q.UserPrefix = r.client(), from.GroupPrefix()
+		asked = q
 	case group.ConsumerHeartbeat:
-		joins.Client = r.client()
-		asked = joins
-	default: // other requests identify their sender by its group member ID
+		q.Client, q.UserPrefix = r.client(), from.GroupPrefix()
+		asked = q
+	case group.Commit:
+		q.UserPrefix = from.GroupPrefix()
+		asked = q
+	default: // other requests create no group, and identify their sender by its group member ID
 	}
 	if group.Oversized(asked) {
 		if s.groupLog.Allow(s.now()) {
@@ -61,7 +65,6 @@ func (s *server) askGroup(r *request, asked group.Request) error {
 		r.reply(group.RefuseTooLarge(asked))
 		return nil
 	}
-	from := access.PrincipalOf(r.conn)
 	return s.host.Post(func(l *Loop) {
 		ask(l, r, replica.Group{ID: r.id, Request: asked}, func(done group.Response) {
 			if listed, ok := done.(group.Listed); ok && listed.Error == group.NotCoordinator {

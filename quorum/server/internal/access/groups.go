@@ -7,6 +7,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/group"
 )
 
+// GroupPrefix returns the prefix of the groups that the user is confined to, or "" if it may use all groups.
+func (p Principal) GroupPrefix() string { return p.groupPrefix }
+
 // mayUseGroups reports whether all groups that a request names have the user's prefix.
 func (p Principal) mayUseGroups(body any) bool {
 	r, ok := body.(group.Request)
