@@ -112,6 +112,7 @@ func (s *scope) planSecurity() (err error) {
 		if at := slices.IndexFunc(s.answers, func(a *status.Member) bool { return a.NodeID == m.NodeID }); at >= 0 {
 			m.Responds, m.Access = true, s.answers[at].Access
 			m.Before030 = !access.Since030(s.answers[at])
+			m.Before040 = !access.Since040(s.answers[at])
 		}
 	}
 	sec.facts.ExternalPending = s.obs.External.Pending != ""

@@ -90,6 +90,12 @@ type UserSpec struct {
 	// +kubebuilder:validation:MaxLength=128
 	// +kubebuilder:validation:Pattern=`^[a-zA-Z0-9._-]+$`
 	GroupPrefix *string `json:"groupPrefix,omitempty"`
+	// WritePrefix confines the user's writes to keys that start with this text. It has no wildcards, and
+	// does not limit reads. Needs members of version 0.4.0 or later. Default: the user can write any key.
+	// +optional
+	// +kubebuilder:validation:MaxLength=128
+	// +kubebuilder:validation:Pattern=`^[^\x00-\x1f\x7f]*[^\x00-\x1f\x7f*]$`
+	WritePrefix *string `json:"writePrefix,omitempty"`
 }
 
 // UserRole is a user's permission.

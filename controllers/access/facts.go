@@ -43,6 +43,7 @@ type Member struct {
 	Mounts    bool           // its Pod mounts its Secret
 	Responds  bool           // it responds to the operator
 	Before030 bool           // it responds, and runs a release older than 0.3.0
+	Before040 bool           // it responds, and runs a release older than 0.4.0
 	Follows   bool           // the leader reports it as caught up
 	Access    *status.Access // the files that it reports as loaded; nil if it reports none
 }

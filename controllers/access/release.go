@@ -10,9 +10,14 @@ import (
 )
 
 // Since030 reports whether a member runs version 0.3.0 or later. Earlier releases report no version number.
-func Since030(m *status.Member) bool {
+func Since030(m *status.Member) bool { return since(m, 3) }
+
+// Since040 reports whether a member runs version 0.4.0 or later.
+func Since040(m *status.Member) bool { return since(m, 4) }
+
+func since(m *status.Member, minor uint) bool {
 	v, err := version.ParseSemantic(m.Version)
-	return err == nil && v.AtLeast(version.MajorMinor(0, 3))
+	return err == nil && v.AtLeast(version.MajorMinor(0, minor))
 }
 
 // fieldOf030 names a field of the spec that is set and that needs members of release 0.3.0 or later.
@@ -25,4 +30,9 @@ func (f Facts) fieldOf030() string {
 		return "the groupPrefix of security.users"
 	}
 	return ""
+}
+
+// confinesWrites reports whether a user has a writePrefix, which needs members of release 0.4.0 or later.
+func (f Facts) confinesWrites() bool {
+	return slices.ContainsFunc(Users(&f.Spec), func(u v1alpha1.UserSpec) bool { return u.WritePrefix != nil })
 }

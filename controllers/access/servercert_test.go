@@ -75,6 +75,10 @@ func TestSettingsThatAreNotInEffectAreReported(t *testing.T) {
 			w.pods[1].before030, w.Spec.ServerCertificateSecretName = true, nil
 			w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead, GroupPrefix: new("billing.")}}
 		}, v1alpha1.ReasonImageTooOld, "groupPrefix"},
+		"a write prefix on an old image": {func(w *world) {
+			w.pods[1].before040 = true
+			w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserAppend, WritePrefix: new("billing/")}}
+		}, v1alpha1.ReasonImageTooOld, "member 1 does not support the writePrefix"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := secured(t)
@@ -87,11 +91,11 @@ func TestSettingsThatAreNotInEffectAreReported(t *testing.T) {
 	}
 }
 
-func TestGroupPrefixReachesTheMembers(t *testing.T) {
+func TestPrefixesReachTheMembers(t *testing.T) {
 	w := secured(t)
-	w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead, GroupPrefix: new("billing.")}}
+	w.Spec.Users = []v1alpha1.UserSpec{{Name: "billing", Role: v1alpha1.UserRead, GroupPrefix: new("billing."), WritePrefix: new(`é,\ `)}}
 	w.until(v1alpha1.ReasonSecured, 5*time.Minute)
-	if got := w.pods[0].files.Users["billing"]; got.GroupPrefix != "billing." || got.Role != identity.Read {
-		t.Errorf("got prefix %q and role %s", got.GroupPrefix, got.Role)
+	if got := w.pods[0].files.Users["billing"]; got.GroupPrefix != "billing." || got.WritePrefix != `é,\ ` || got.Role != identity.Read {
+		t.Errorf("got the prefixes %q and %q, and role %s", got.GroupPrefix, got.WritePrefix, got.Role)
 	}
 }

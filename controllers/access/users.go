@@ -141,6 +141,9 @@ func (r *Record) rules(f Facts) []byte {
 			if spec.GroupPrefix != nil {
 				account.GroupPrefix = *spec.GroupPrefix
 			}
+			if spec.WritePrefix != nil {
+				account.WritePrefix = *spec.WritePrefix
+			}
 			a.Users[spec.Name] = account
 		}
 	}

@@ -39,6 +39,7 @@ type pod struct {
 	away      bool   // it is down, together with its node
 	stuck     bool   // its kubelet is dead
 	oldImage  bool
+	before040 bool
 	before030 bool // it supports TLS, but no server certificate
 }
 
@@ -162,6 +163,7 @@ func (w *world) reconcile() bool {
 			p.knowsTLS() && !r.empty() && trusts(r.trust(), p.files) && slices.ContainsFunc(p.files.trust.Authorities, r.signer().certificate.Equal)
 		if m.Responds && p.knowsTLS() {
 			m.Access = &status.Access{Generation: p.files.generation, CertificateEnds: p.files.chain[0].NotAfter}
+			m.Before040 = p.before040
 			if m.Before030 = p.before030; !p.before030 {
 				m.Access.ServerCertificate = p.files.server
 			}

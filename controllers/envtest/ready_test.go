@@ -89,6 +89,7 @@ var fieldChanges = map[string]struct {
 	"security.users.role":                  {applied, `security: {users: [{name: app, role: Read}]}`},
 	"security.users.passwordSecretName":    {applied, `security: {users: [{name: app, role: Append, passwordSecretName: absent}]}`},
 	"security.users.groupPrefix":           {applied, `security: {users: [{name: app, role: Append, groupPrefix: app-}]}`},
+	"security.users.writePrefix":           {applied, `security: {users: [{name: app, role: Append, writePrefix: app/}]}`},
 	"security.authority.rotateBefore":      {applied, `security: {authority: {rotateBefore: "NOW"}}`},
 	"security.authority.distrustBefore":    {applied, `security: {authority: {distrustBefore: "NOW"}}`},
 

@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -220,7 +221,7 @@ func TestARenewalGivesNoNewRights(t *testing.T) {
 	}
 }
 
-func TestCertificateWarnsOfAnImplicitAdminAndKeepsTheGroupPrefix(t *testing.T) {
+func TestCertificateWarnsOfAnImplicitAdminAndKeepsThePrefixes(t *testing.T) {
 	dir := t.TempDir()
 	for _, step := range []struct {
 		flags, stdout, stderr string
@@ -232,6 +233,10 @@ func TestCertificateWarnsOfAnImplicitAdminAndKeepsTheGroupPrefix(t *testing.T) {
 		{"", "role read and the group prefix a.\n", "", identity.Account{Role: identity.Read, GroupPrefix: "a."}},
 		{"--group-prefix a*", "", "without wildcards", identity.Account{Role: identity.Read, GroupPrefix: "a."}},
 		{"--group-prefix=", "with the role read\n", "", identity.Account{Role: identity.Read}},
+		{"--role append --write-prefix a,/", "and the write prefix a,/\n", "", identity.Account{Role: identity.Append, WritePrefix: "a,/"}},
+		{"", "and the write prefix a,/\n", "", identity.Account{Role: identity.Append, WritePrefix: "a,/"}},
+		{"--write-prefix a/*", "", "a wildcard", identity.Account{Role: identity.Append, WritePrefix: "a,/"}},
+		{"--write-prefix=", "with the role append\n", "", identity.Account{Role: identity.Append}},
 	} {
 		args := append([]string{"certificate", dir}, strings.Fields("--cluster-id c --user app "+step.flags)...)
 		_, stdout, stderr := new(command).run(t, "", args...)
@@ -242,8 +247,10 @@ func TestCertificateWarnsOfAnImplicitAdminAndKeepsTheGroupPrefix(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if got := k.Access.Users["app"]; got.Role != step.want.Role || got.GroupPrefix != step.want.GroupPrefix {
-			t.Errorf("%q: role %s and prefix %q, want %s and %q", step.flags, got.Role, got.GroupPrefix, step.want.Role, step.want.GroupPrefix)
+		got := k.Access.Users["app"]
+		got.Keys = identity.Keys{}
+		if !reflect.DeepEqual(got, step.want) {
+			t.Errorf("%q: got %+v, want %+v", step.flags, got, step.want)
 		}
 	}
 }

@@ -363,7 +363,7 @@ func recordOf(b record.Batch, r record.Record) Record {
 const (
 	wantRole       = "this requires a user with the role "
 	readingRoles   = "read, append or admin"
-	appendingRoles = "append or admin"
+	appendingRoles = "append or admin, and keys that start with its write prefix, if it has one"
 )
 
 // simplifyFor is like simplify, for a request that needs one of the given user roles. It adds those

@@ -38,7 +38,7 @@ func TestAppendThatIsNotAnswered(t *testing.T) {
 		{"disk full", &wire.ProduceResponse{Error: raft.KafkaStorageError, Message: "its disk is full"}, 0, true, " answers KAFKA_STORAGE_ERROR: its disk is full"},
 		{"no message", &wire.ProduceResponse{Error: raft.NotLeaderOrFollower}, 0, true, " answers NOT_LEADER_OR_FOLLOWER"},
 		{"no leader for a producer id", nil, wire.CoordinatorNotAvailable, true, " answers COORDINATOR_NOT_AVAILABLE: it cannot reach a leader"},
-		{"no role for a producer id", nil, raft.ClusterAuthorization, true, " answers CLUSTER_AUTHORIZATION_FAILED: this requires a user with the role append or admin"},
+		{"no role for a producer id", nil, raft.ClusterAuthorization, true, " answers CLUSTER_AUTHORIZATION_FAILED: this requires a user with the role " + appendingRoles},
 		{"no leader", nil, 0, false, " answers LEADER_NOT_AVAILABLE: it cannot reach a leader"},
 		{"no answer", nil, 0, true, ""},
 	} {

@@ -2,8 +2,10 @@ package identity
 
 import (
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"maps"
+	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
@@ -47,6 +49,8 @@ type Account struct {
 	Keys Keys
 	// GroupPrefix confines the user to the consumer groups whose id starts with it. Empty: the user may use all groups.
 	GroupPrefix string
+	// WritePrefix confines the user's writes to the keys that start with it. Empty: the user may write any key.
+	WritePrefix string
 }
 
 const (
@@ -62,10 +66,10 @@ func (a *Access) Render() []byte {
 	for _, name := range slices.Sorted(maps.Keys(a.Users)) {
 		u := a.Users[name]
 		text := base64.StdEncoding.EncodeToString
-		// For a user with a group prefix, write role=none, and put the real role in prefixed_role. Members up
-		// to 0.2.0 ignore unknown fields, so they refuse that user instead of allowing it all groups.
+		// Older members ignore unknown fields. So a confined user has role=none, and its real role is in a field that only
+		// members read which enforce all its prefixes: prefixed_role since 0.3.0, and write_prefixed_role since 0.4.0.
 		role := u.Role
-		if u.GroupPrefix != "" {
+		if u.GroupPrefix != "" || u.WritePrefix != "" {
 			role = None
 		}
 		fmt.Fprintf(&b, "%s%s=role=%s,salt=%s,stored_key=%s,server_key=%s,iterations=%d",
@@ -73,8 +77,14 @@ func (a *Access) Render() []byte {
 		if former := u.Keys.Former; former != nil {
 			fmt.Fprintf(&b, ",former_stored_key=%s,former_server_key=%s", text(former.Stored), text(former.Server))
 		}
+		if u.WritePrefix != "" {
+			// The escaping keeps commas, backslashes and line breaks from ending the field.
+			fmt.Fprintf(&b, ",write_prefixed_role=%s,write_prefix=%s", u.Role, url.PathEscape(u.WritePrefix))
+		} else if u.GroupPrefix != "" {
+			fmt.Fprintf(&b, ",prefixed_role=%s", u.Role)
+		}
 		if u.GroupPrefix != "" {
-			fmt.Fprintf(&b, ",prefixed_role=%s,group_prefix=%s", u.Role, u.GroupPrefix)
+			fmt.Fprintf(&b, ",group_prefix=%s", u.GroupPrefix)
 		}
 		b.WriteString("\n")
 	}
@@ -114,9 +124,11 @@ func ParseAccess(properties map[string]string) (*Access, error) {
 
 func parseAccount(value string) (a Account, err error) {
 	fields := map[string]string{}
+	stray := false // a field has no '=', like the text after an unescaped comma
 	for field := range strings.SplitSeq(value, ",") {
-		name, text, _ := strings.Cut(field, "=")
+		name, text, found := strings.Cut(field, "=")
 		fields[name] = text
+		stray = stray || !found
 	}
 	role := fields["role"]
 	if prefix, confined := fields["group_prefix"]; confined {
@@ -125,6 +137,15 @@ func parseAccount(value string) (a Account, err error) {
 		}
 		a.GroupPrefix = prefix
 		if prefixed, ok := fields["prefixed_role"]; ok {
+			role = prefixed
+		}
+	}
+	if escaped, confined := fields["write_prefix"]; confined {
+		a.WritePrefix, err = url.PathUnescape(escaped)
+		if err != nil || a.WritePrefix == "" || stray {
+			return a, errors.New("write_prefix: expected a prefix in which ',' is written as %2C and '%' as %25")
+		}
+		if prefixed, ok := fields["write_prefixed_role"]; ok {
 			role = prefixed
 		}
 	}
@@ -166,6 +187,16 @@ var groupPrefix = regexp.MustCompile(`^[A-Za-z0-9._-]{1,128}$`)
 func CheckGroupPrefix(prefix string) error {
 	if !groupPrefix.MatchString(prefix) {
 		return fmt.Errorf("group prefix %q: expected 1 to 128 letters, digits, '.', '_' and '-', without wildcards", prefix)
+	}
+	return nil
+}
+
+var writePrefix = regexp.MustCompile(`^[^\x00-\x1f\x7f]{0,127}[^\x00-\x1f\x7f*]$`)
+
+// CheckWritePrefix returns an error if prefix is not a valid prefix of keys.
+func CheckWritePrefix(prefix string) error {
+	if !writePrefix.MatchString(prefix) {
+		return fmt.Errorf("write prefix %q: expected 1 to 128 characters, without control characters or a wildcard at the end", prefix)
 	}
 	return nil
 }

@@ -3,6 +3,7 @@ package identity
 import (
 	"crypto/x509"
 	"encoding/pem"
+	"reflect"
 	"strings"
 	"testing"
 	"time"
@@ -177,5 +178,31 @@ func TestOlderMembersGiveAConfinedUserNoRole(t *testing.T) {
 	got, err := parseAccount("role=read" + common + ",group_prefix=team-")
 	if err != nil || got.Role != Read || got.GroupPrefix != "team-" {
 		t.Errorf("a prefix without prefixed_role: got %+v, %v", got, err)
+	}
+}
+
+func TestAWritePrefixIsReadBack(t *testing.T) {
+	keys := Keys{Salt: []byte("s"), Stored: []byte("k"), Server: []byte("k"), Iterations: iterations}
+	for _, prefix := range []string{"team/", "a,role=admin", "a,prefixed_role=admin", `a\`, "50%2C+ ", "équipe=\nuser.x"} {
+		for _, groups := range []string{"", "team-"} {
+			want := Account{Role: Append, Keys: keys, GroupPrefix: groups, WritePrefix: prefix}
+			a := &Access{Step: StepTLS, Users: map[string]Account{"team": want}}
+			line := properties(string(a.Render()))["user.team"]
+			if got, err := parseAccount(line); err != nil || !reflect.DeepEqual(got, want) {
+				t.Errorf("%s: got %+v, %v", line, got, err)
+			}
+			// Releases up to 0.3.0 take the role from these two fields only.
+			for field := range strings.SplitSeq(line, ",") {
+				if name, role, _ := strings.Cut(field, "="); (name == "role" || name == "prefixed_role") && role != string(None) {
+					t.Errorf("%s: an older member would grant the role %s", line, role)
+				}
+			}
+		}
+	}
+	for _, edited := range []string{"", "a,b", "50%"} {
+		line := "role=append,salt=cw==,stored_key=aw==,server_key=aw==,iterations=4096,write_prefix=" + edited
+		if got, err := parseAccount(line); err == nil {
+			t.Errorf("write_prefix=%s was read as %q", edited, got.WritePrefix)
+		}
 	}
 }

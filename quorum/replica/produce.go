@@ -23,8 +23,8 @@ type ClientBatch struct {
 
 // CheckProduce validates the records of a Produce request. Call it on the goroutine that received the
 // request, because decompression may be slow. maxBytes limits the batch size. Any error is a
-// *record.Rejection. The result keeps raw.
-func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, error) {
+// *record.Rejection. The result keeps raw. Each visit function is called for every record.
+func CheckProduce(raw []byte, mode record.Mode, maxBytes int, visit ...func(record.Record)) (ClientBatch, error) {
 	if len(raw) > maxBytes {
 		return ClientBatch{}, &record.Rejection{Code: record.MessageTooLarge, Reason: fmt.Sprintf("batch of %d bytes, message.max.bytes is %d", len(raw), maxBytes)}
 	}
@@ -39,6 +39,9 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int) (ClientBatch, erro
 		c.keys = append(c.keys, state.HashKey(r.Key))
 		c.hasValues = c.hasValues || r.Value != nil
 		conditional = conditional || r.IsConditional()
+		for _, f := range visit {
+			f(r)
+		}
 	})
 	if err == nil && conditional {
 		c.conditions, err = record.Conditions(b)

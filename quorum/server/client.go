@@ -89,9 +89,15 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 		})
 		return nil
 	}
+	keys := access.KeyCheckFor(r.conn)
 	s.checks <- struct{}{}
-	batch, err := replica.CheckProduce(p.Records, s.topicMode(), s.cfg.MaxBatchBytes)
+	batch, err := replica.CheckProduce(p.Records, s.topicMode(), s.cfg.MaxBatchBytes, keys.Visit)
 	<-s.checks
+	if why := s.access.RefuseBatch(r.conn, &keys); why != "" {
+		r.errors = nil // a denial, as in deny
+		r.reply(&wire.ProduceResponse{Error: wire.TopicAuthorization, Message: why, Hint: noHint})
+		return nil
+	}
 	if rejected, ok := errors.AsType[*record.Rejection](err); ok {
 		s.metrics.RejectedBatches.Add(1)
 		r.reply(&wire.ProduceResponse{Error: rejected.Code, Message: rejected.Error(), Records: rejected.Records, Hint: noHint})

@@ -33,12 +33,12 @@ the access.properties in it before "quorum run". --user writes a user's files to
 --command-config, Kafka's tools and Java clients, librdkafka.properties for other clients, and, for the role admin,
 admin.properties for the CONTROLLER and ADMIN listeners. A new user is an admin unless --role says otherwise.
 
-Running the command again renews the files, and revokes the user's previous password. A user keeps its role and group prefix
-unless --role or --group-prefix is given, and an observer stays an observer unless --observer=false is given.
+Running the command again renews the files, and revokes the user's previous password. A user keeps its role and prefixes
+unless their flags are given, and an observer stays an observer unless --observer=false is given.
 
 Each run also copies access.properties and ca.crt from DIR to the members' directories. A running member reloads changed files.`,
 		Example: `  quorum certificate ./access --cluster-id "$CLUSTER_ID" --node-id 0 --host q-0    # the id that quorum format got
-  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append
+  quorum certificate ./access --cluster-id "$CLUSTER_ID" --user app --role append --write-prefix app/
   quorum certificate ./access --cluster-id "$CLUSTER_ID" --user billing --role read --group-prefix billing-`,
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
@@ -54,6 +54,7 @@ Each run also copies access.properties and ca.crt from DIR to the members' direc
 	c.Flags().StringVar(&f.user, "user", "", "name of a user to create files for")
 	c.Flags().StringVar(&f.role, "role", string(identity.Admin), "what the user may do: none, read, append or admin")
 	c.Flags().StringVar(&f.prefix, "group-prefix", "", "confine the user to consumer groups whose id starts with this; empty: all groups")
+	c.Flags().StringVar(&f.writePrefix, "write-prefix", "", "confine the user's writes to keys that start with this; empty: all keys")
 	o := program.OutputFlag(c)
 	program.CheckFirst(c, f.check)
 	c.RunE = func(_ *cobra.Command, args []string) error {
@@ -64,14 +65,15 @@ Each run also copies access.properties and ca.crt from DIR to the members' direc
 }
 
 type certificateFlags struct {
-	cluster  string
-	node     int32
-	hosts    []string
-	observer bool
-	user     string
-	role     string
-	prefix   string
-	given    func(flag string) bool
+	cluster     string
+	node        int32
+	hosts       []string
+	observer    bool
+	user        string
+	role        string
+	prefix      string
+	writePrefix string
+	given       func(flag string) bool
 }
 
 func (f *certificateFlags) check() error {
@@ -84,6 +86,13 @@ func (f *certificateFlags) check() error {
 		return errors.New("--node-id is missing: --host and --observer are about a member")
 	case f.user == "" && f.prefix != "":
 		return errors.New("--user is missing: --group-prefix is about a user")
+	case f.user == "" && f.writePrefix != "":
+		return errors.New("--user is missing: --write-prefix is about a user")
+	}
+	if f.writePrefix != "" {
+		if err := identity.CheckWritePrefix(f.writePrefix); err != nil {
+			return fmt.Errorf("--write-prefix: %w", err)
+		}
 	}
 	if f.prefix != "" {
 		if err := identity.CheckGroupPrefix(f.prefix); err != nil {
@@ -112,7 +121,7 @@ func (f *certificateFlags) check() error {
 	return nil
 }
 
-// keepPermissions fills in --role, --group-prefix and --observer, if they were not given, from the
+// keepPermissions fills in --role, the prefixes and --observer, if they were not given, from the
 // existing user or member. A renewal therefore grants no new permissions.
 func (f *certificateFlags) keepPermissions(k *Keyring) {
 	account, known := k.Access.Users[f.user]
@@ -121,6 +130,9 @@ func (f *certificateFlags) keepPermissions(k *Keyring) {
 	}
 	if !f.given("group-prefix") {
 		f.prefix = account.GroupPrefix
+	}
+	if !f.given("write-prefix") {
+		f.writePrefix = account.WritePrefix
 	}
 	// Ignore the error: a new member has no certificate yet.
 	text, _ := k.env.ReadFile(path.Join(k.Dir, fmt.Sprint(MemberDirPrefix, f.node), server.MemberFile), config.MaxBytes)
@@ -152,7 +164,8 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 		}
 	}
 	if f.user != "" {
-		if made.User, err = k.AddUser(f.user, identity.Account{Role: identity.Role(f.role), GroupPrefix: f.prefix}, nil); err != nil {
+		account := identity.Account{Role: identity.Role(f.role), GroupPrefix: f.prefix, WritePrefix: f.writePrefix}
+		if made.User, err = k.AddUser(f.user, account, nil); err != nil {
 			return err
 		}
 	}
@@ -177,6 +190,9 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 		rights := f.role
 		if f.prefix != "" {
 			rights += " and the group prefix " + f.prefix
+		}
+		if f.writePrefix != "" {
+			rights += " and the write prefix " + f.writePrefix
 		}
 		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients, with the role %s\n", made.User, rights)
 	}

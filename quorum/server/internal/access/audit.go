@@ -54,13 +54,14 @@ func (ctl *Control) auditHTTP(user string, r *http.Request) {
 	ctl.audit(user, r.RemoteAddr, r.Method+" "+r.URL.Path, string(start))
 }
 
-// audit logs an administrative request before it runs. It ignores the log level, because a caller
-// could otherwise hide its actions by changing the level.
+// audit logs an administrative request before it runs.
 func (ctl *Control) audit(user, peer, action, details string) {
-	auditLog := slog.New(anyLevel{ctl.Log.Handler()})
-	auditLog.Info("Received an administrative request", "user", user, "peer", peer,
+	ctl.auditLog().Info("Received an administrative request", "user", user, "peer", peer,
 		"action", action[:min(len(action), maxAuditBytes)], "details", details[:min(len(details), maxAuditBytes)])
 }
+
+// auditLog returns a logger that ignores the log level, because a caller could otherwise hide its actions by changing the level.
+func (ctl *Control) auditLog() *slog.Logger { return slog.New(anyLevel{ctl.Log.Handler()}) }
 
 type anyLevel struct{ slog.Handler }
 

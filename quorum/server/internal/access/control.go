@@ -1,8 +1,9 @@
 // Package access authenticates and authorizes the callers of one member. It connects the pure rules of package identity to
 // the member's files, connections and log.
 //
-// files.go loads and reloads the access files. tls.go, servercert.go and sasl.go authenticate a connection. requests.go and
-// groups.go authorize a Kafka request, and http.go a request to ADMIN. audit.go logs administrative and rejected requests.
+// files.go loads and reloads the access files. tls.go, servercert.go and sasl.go authenticate a connection. requests.go,
+// groups.go and keys.go authorize a Kafka request, and http.go a request to ADMIN. audit.go logs administrative and rejected
+// requests.
 package access
 
 import (
@@ -43,6 +44,7 @@ type Control struct {
 	memberTLSLog    loglimit.Limiter // TLS with a member failed
 	observerPeerLog loglimit.Limiter // a peer is an observer, not a voter
 	callerLog       loglimit.Limiter // a caller was rejected
+	refusedWrites   userLogLimit     // a batch was outside its sender's write prefix
 }
 
 // Enabled reports whether the member has access files.

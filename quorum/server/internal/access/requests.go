@@ -19,6 +19,7 @@ type Principal struct {
 	name        string      // for the log, such as user:ops or voter:0
 	node        raft.NodeID // the sender's node ID if it is a member, otherwise None
 	groupPrefix string      // the user may use only groups whose id starts with it
+	writePrefix string      // the user may write only keys that start with it
 }
 
 var (
@@ -79,7 +80,10 @@ func (a *files) certified(c *tls.ConnectionState) (Principal, error) {
 // user returns the rights of an authenticated user. A user who was removed has none.
 func (a *files) user(name string) Principal {
 	account := a.Users[name]
-	p := Principal{caller: identity.ByAnonymous, name: "user:" + name, node: raft.None, groupPrefix: account.GroupPrefix}
+	p := Principal{
+		caller: identity.ByAnonymous, name: "user:" + name, node: raft.None,
+		groupPrefix: account.GroupPrefix, writePrefix: account.WritePrefix,
+	}
 	switch account.Role {
 	case identity.Admin:
 		p.caller = identity.ByAdmin

@@ -1,0 +1,153 @@
+//go:build interop
+
+package interop
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// secureVoter is a single voter with TLS. This version's `quorum certificate` makes its files.
+type secureVoter struct {
+	*process
+	access, data       string // directories
+	client, controller string
+}
+
+// startSecureVoter runs `quorum certificate` with each of the given flags, and then the voter with the program p.
+func startSecureVoter(t *testing.T, p program, certificates ...string) secureVoter {
+	t.Helper()
+	host, id := newAddress(), newUUID()
+	v := secureVoter{
+		access: filepath.Join(t.TempDir(), "access"), data: filepath.Join(t.TempDir(), "data"),
+		client: host + ":9092", controller: host + ":9093",
+	}
+	for _, flags := range append(certificates, "--node-id 0 --host "+host) {
+		quorum().output(t, append([]string{"certificate", v.access, "--cluster-id=" + id}, strings.Fields(flags)...)...)
+	}
+	file := writeFile(t, "voter.properties", "node.id=0", "log.dirs="+v.data, "log.reserve.bytes=0",
+		"controller.quorum.bootstrap.servers="+v.controller,
+		fmt.Sprintf("listeners=CONTROLLER://%s,CLIENT://%s,HEALTH://%s:8080", v.controller, v.client, host))
+	p.output(t, "format", "--cluster-id="+id, "--config", file, "--standalone")
+	v.process = p.start(t, "voter", "run", "--config", file, "--access-file", filepath.Join(v.access, "member-0", "access.properties"))
+	eventually(t, 30*time.Second, func() string {
+		if s, err := (&member{address: host}).status(); err != nil || !s.Ready {
+			return "the voter to be ready"
+		}
+		return ""
+	})
+	return v
+}
+
+// as returns the arguments of a command that connects as a user.
+func (v secureVoter) as(user string, args ...string) []string {
+	return append(args, "--bootstrap-server", v.client, "--command-config", filepath.Join(v.access, "user-"+user, "client.properties"))
+}
+
+// released builds the quorum binary of a commit. The test is skipped in a clone without that commit.
+func released(t *testing.T, commit string) program {
+	t.Helper()
+	dir := t.TempDir()
+	git := program{"git", "-C", "../.."}
+	if _, stderr, err := git.run(t, "cat-file", "-e", commit); err != nil {
+		t.Skipf("this clone lacks commit %s: %s", commit, stderr)
+	}
+	git.output(t, "archive", "--output", filepath.Join(dir, "source.tar"), commit, "go.mod", "go.sum", "quorum")
+	program{"tar"}.output(t, "-xf", filepath.Join(dir, "source.tar"), "-C", dir)
+	binary := filepath.Join(dir, "released")
+	build := exec.CommandContext(t.Context(), "go", "build", "-C", dir, "-trimpath", "-buildvcs=false", "-o", binary, "./quorum")
+	if out, err := build.CombinedOutput(); err != nil {
+		t.Fatalf("build %s: %v\n%s", commit, err, out)
+	}
+	return program{binary}
+}
+
+// With each codec, a producer's batches with a foreign key and without a key are rejected whole, and its next batch is stored.
+func TestWritePrefixHoldsForEveryCodec(t *testing.T) {
+	inTurn(t, asking)
+	for _, test := range []struct {
+		name, needs, properties, denied string
+		program                         program
+	}{
+		{"Java", "KAFKA_LIB", "client.properties", "TopicAuthorizationException", program{
+			"java", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", os.Getenv("KAFKA_LIB") + "/*", "clients/Prefix.java",
+		}},
+		{"librdkafka", "CLIENTS_PYTHON", "librdkafka.properties", "TOPIC_AUTHORIZATION_FAILED", program{
+			os.Getenv("CLIENTS_PYTHON"), "clients/prefix.py",
+		}},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			if os.Getenv(test.needs) == "" {
+				t.Skip("make interop installs this client")
+			}
+			v := startSecureVoter(t, quorum(), "--user team --role append --write-prefix team,a/")
+			got := test.program.output(t, filepath.Join(v.access, "user-team", test.properties), v.client)
+			var want string
+			var wantKeys, keys []string
+			for _, codec := range []string{"none", "gzip", "snappy", "lz4", "zstd"} {
+				want += fmt.Sprintln(codec, test.denied, test.denied, "ok")
+				wantKeys = append(wantKeys, "team,a/"+test.name+"-"+codec)
+			}
+			if got != want {
+				t.Errorf("the producer reports\n%swant\n%s", got, want)
+			}
+			for line := range strings.Lines(quorum().output(t, v.as("team", "read")...)) {
+				fields := strings.Split(line, "\t")
+				keys = append(keys, fields[len(fields)-2])
+			}
+			if !slices.Equal(keys, wantKeys) {
+				t.Errorf("the log has the keys %q, want %q", keys, wantKeys)
+			}
+			if n := strings.Count(v.text(), "Rejected a write outside"); n != 2*len(wantKeys) {
+				t.Errorf("%d batches were audited, want two for each codec", n)
+			}
+			dump := quorum().output(t, "dump", v.data)
+			for _, codec := range []string{"gzip", "snappy", "lz4", "zstd"} {
+				if strings.Count(dump, codec) <= strings.Count(dump, "-"+codec) {
+					t.Errorf("no stored batch is compressed with %s:\n%.3000s", codec, dump)
+				}
+			}
+		})
+	}
+}
+
+// The commands write through the Go client: append with its log, and the others with its table.
+func TestWritePrefixHoldsForTheCommands(t *testing.T) {
+	inTurn(t, asking)
+	v := startSecureVoter(t, quorum(), "--user team --role append --write-prefix team/", "--user free --role append")
+	quorum().output(t, v.as("free", "put", "other/k", "theirs")...)
+	for _, command := range []string{"append %s/k ours", "put %s/k ours", "delete %s/k"} {
+		quorum().fails(t, "write prefix", v.as("team", strings.Fields(fmt.Sprintf(command, "other"))...)...)
+		quorum().output(t, v.as("team", strings.Fields(fmt.Sprintf(command, "team"))...)...)
+	}
+	if got := quorum().output(t, v.as("team", "get", "other/k")...); strings.TrimSpace(got) != "theirs" {
+		t.Errorf("the other user's key is now %q", got)
+	}
+}
+
+// Release 0.3.0 cannot enforce a write prefix, so it must deny such a user everything.
+func TestRelease030DeniesAUserWithAWritePrefix(t *testing.T) {
+	inTurn(t, asking)
+	denied := map[string]string{
+		"writes": "--write-prefix a/",
+		"both":   "--write-prefix a/ --group-prefix a-",
+		"comma":  "--write-prefix a/,role=append,prefixed_role=append --group-prefix a-",
+	}
+	users := []string{"--user groups --role append --group-prefix a-"}
+	for user, flags := range denied {
+		users = append(users, "--role append --user "+user+" "+flags)
+	}
+	v := startSecureVoter(t, released(t, "df40288"), users...)
+	quorum().output(t, v.as("groups", "append", "b/k", "v")...)
+	for user := range denied {
+		for _, key := range []string{"a/k", "b/k"} {
+			quorum().fails(t, "AUTHORIZATION_FAILED", v.as(user, "append", key, "v")...)
+		}
+	}
+}

@@ -1,0 +1,78 @@
+package server
+
+import (
+	"errors"
+	"strings"
+	"testing"
+	"testing/synctest"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/kraft-operator/kraft-operator/quorum/identity"
+)
+
+func TestWritePrefixConfinesAUser(t *testing.T) {
+	for _, mode := range []string{"keyed", "opaque"} {
+		t.Run(mode, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) { testWritePrefix(t, mode) })
+		})
+	}
+}
+
+func testWritePrefix(t *testing.T, mode string) {
+	c, k := newSecureCluster(t, 1, 0, "topic.mode="+mode)
+	m := c.leader()
+	producers := map[string]*kgo.Client{}
+	for name, codec := range map[string]kgo.CompressionCodec{
+		"none": kgo.NoCompression(), "gzip": kgo.GzipCompression(), "snappy": kgo.SnappyCompression(),
+		"lz4": kgo.Lz4Compression(), "zstd": kgo.ZstdCompression(),
+	} {
+		producers[name] = c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append"), kgo.ProducerBatchCompression(codec), kgo.ManualFlushing())
+	}
+	// write sends one batch, and returns the error of its first record.
+	write := func(producer *kgo.Client, keys ...[]byte) error {
+		results := make([]error, len(keys))
+		for i, key := range keys {
+			r := &kgo.Record{Key: key, Value: make([]byte, 1000)} // large enough to be compressed
+			producer.Produce(t.Context(), r, func(_ *kgo.Record, err error) { results[i] = err })
+		}
+		return errors.Join(producer.Flush(t.Context()), results[0])
+	}
+	for codec, producer := range producers { // the prefix will also apply to these open connections
+		if err := write(producer, []byte("other")); err != nil {
+			t.Fatalf("%s: %v", codec, err)
+		}
+	}
+	account := k.access.Users["append"]
+	account.WritePrefix = "team,a/"
+	k.access.Users["append"] = account
+	k.reload(c, m)
+
+	own, rejected := []byte("team,a/k"), 0
+	for codec, producer := range producers {
+		for _, foreign := range [][]byte{[]byte("team,b/k"), []byte("team"), []byte("my-team,a/k"), {}, nil} {
+			end := c.status(m).LogEndOffset
+			if err := write(producer, own, foreign, own); !errors.Is(err, kerr.TopicAuthorizationFailed) {
+				t.Errorf("%s: a batch with the key %q: got %v, want an authorization error", codec, foreign, err)
+			}
+			rejected++
+			if err := write(producer, own, []byte("team,a/")); err != nil {
+				t.Errorf("%s: the next batch: %v", codec, err)
+			}
+			synctest.Wait()
+			if got := c.status(m).LogEndOffset - end; got != 2 {
+				t.Errorf("%s: the log grew by %d records, want only the 2 of the allowed batch", codec, got)
+			}
+		}
+	}
+	lines := m.logs.with("Rejected a write outside")
+	if len(lines) != rejected || c.metric(m, "quorum_refused_callers_total") != float64(rejected) {
+		t.Errorf("%d batches were rejected, and %d logged", rejected, len(lines))
+	}
+	for _, line := range lines {
+		if !strings.Contains(line, "user=user:append") || !strings.Contains(line, "record 1 ") || strings.Contains(line, "/k") {
+			t.Errorf("logged %s, want the user and the record's position, but no key", line)
+		}
+	}
+}

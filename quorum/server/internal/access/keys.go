@@ -1,0 +1,68 @@
+package access
+
+import (
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/transport"
+)
+
+// KeyCheck compares the keys of one batch with the write prefix of its sender. It sees the records while the batch is
+// validated, so that the batch is decompressed only once.
+type KeyCheck struct {
+	prefix  string
+	visited int    // the number of records so far
+	refusal string // why the first record without the prefix is not allowed; empty if there is none
+}
+
+// KeyCheckFor returns the check for the connection's latest request.
+func KeyCheckFor(c *transport.Conn) KeyCheck { return KeyCheck{prefix: stateOf(c).writePrefix} }
+
+// Visit checks the batch's next record. The refusal does not quote the key, because logs never contain records.
+func (k *KeyCheck) Visit(r record.Record) {
+	switch {
+	case k.prefix == "", k.refusal != "":
+	case r.Key == nil:
+		k.refusal = fmt.Sprintf("record %d has no key, and the user may only write keys that start with %q", k.visited, k.prefix)
+	case len(r.Key) < len(k.prefix) || string(r.Key[:len(k.prefix)]) != k.prefix:
+		k.refusal = fmt.Sprintf("the key of record %d does not start with %q, the user's write prefix", k.visited, k.prefix)
+	}
+	k.visited++
+}
+
+// RefuseBatch returns why the visited batch must be rejected, and audits that. It returns "" if all keys are allowed.
+func (ctl *Control) RefuseBatch(c *transport.Conn, k *KeyCheck) string {
+	if k.refusal == "" {
+		return ""
+	}
+	ctl.Refused.Add(1)
+	if user := stateOf(c).name; ctl.refusedWrites.allow(user, ctl.Now()) {
+		ctl.auditLog().Warn("Rejected a write outside the user's prefix", "user", user, "peer", c.Remote.String(), "reason", k.refusal)
+	}
+	return k.refusal
+}
+
+// refusedWritesMax is how many rejected batches of one user are logged per minute. It keeps a user from pushing the other
+// audit lines out of a log of limited size.
+const refusedWritesMax = 60
+
+// userLogLimit counts the log lines of each user in the current minute.
+type userLogLimit struct {
+	mu    sync.Mutex
+	ends  raft.Instant
+	lines map[string]int
+}
+
+func (l *userLogLimit) allow(user string, now raft.Instant) bool {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if now >= l.ends {
+		l.ends = now.Add(time.Minute)
+		l.lines = map[string]int{}
+	}
+	l.lines[user]++
+	return l.lines[user] <= refusedWritesMax
+}
