@@ -3,16 +3,24 @@ package main
 import (
 	"archive/tar"
 	"bytes"
-	"compress/gzip"
-	"crypto/sha256"
-	"encoding/hex"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
 	"path"
 	"slices"
 	"strings"
 	"time"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/empty"
+	"github.com/google/go-containerregistry/pkg/v1/layout"
+	"github.com/google/go-containerregistry/pkg/v1/mutate"
+	"github.com/google/go-containerregistry/pkg/v1/static"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
 // Image is a container image with a single layer and no base image.
@@ -38,221 +46,121 @@ type File struct {
 	Content []byte
 }
 
-// Media types of the OCI image format specification, version 1.
-const (
-	typeIndex    = "application/vnd.oci.image.index.v1+json"
-	typeManifest = "application/vnd.oci.image.manifest.v1+json"
-	typeConfig   = "application/vnd.oci.image.config.v1+json"
-	typeLayer    = "application/vnd.oci.image.layer.v1.tar"
-	typeGzipped  = typeLayer + "+gzip"
-)
-
-// descriptor refers to a blob in the archive.
-type descriptor struct {
-	MediaType   string            `json:"mediaType"`
-	Digest      string            `json:"digest"`
-	Size        int               `json:"size"`
-	Platform    *platform         `json:"platform,omitempty"`
-	Annotations map[string]string `json:"annotations,omitempty"`
-}
-
-type platform struct {
-	Architecture string `json:"architecture"`
-	OS           string `json:"os"`
-}
-
-type runConfig struct {
-	User       string            `json:"User,omitempty"`
-	Entrypoint []string          `json:"Entrypoint,omitempty"`
-	Labels     map[string]string `json:"Labels,omitempty"`
-}
-
-type rootFS struct {
-	Type    string   `json:"type"`
-	DiffIDs []string `json:"diff_ids"`
-}
-
-type imageConfig struct {
-	Created      time.Time `json:"created"`
-	Architecture string    `json:"architecture"`
-	OS           string    `json:"os"`
-	Config       runConfig `json:"config"`
-	RootFS       rootFS    `json:"rootfs"`
-}
-
-type manifest struct {
-	SchemaVersion int          `json:"schemaVersion"`
-	MediaType     string       `json:"mediaType"`
-	Config        descriptor   `json:"config"`
-	Layers        []descriptor `json:"layers"`
-}
-
-type index struct {
-	SchemaVersion int          `json:"schemaVersion"`
-	MediaType     string       `json:"mediaType"`
-	Manifests     []descriptor `json:"manifests"`
-}
-
-// dockerManifest is the manifest that docker load reads. Its paths point to the OCI blobs.
-type dockerManifest struct {
-	Config   string
-	RepoTags []string
-	Layers   []string
-}
-
-// Write writes the image as a tar file with an OCI image layout, and returns the image's digest. Like
-// docker save since version 25, it adds the manifest.json that docker load needs. An image for several
-// architectures is an index with one manifest for each; docker load gets the first.
+// Write writes the image as a tar file with an OCI image layout, and returns the image's digest. Like docker save since version
+// 25, it adds the manifest.json that docker load needs. An image for several architectures is an index with one manifest for
+// each; docker load gets the first.
 func (i *Image) Write(w io.Writer) (digest string, err error) {
-	a := archive{tar: tar.NewWriter(w), time: i.Created}
-	var manifests []descriptor
-	var docker dockerManifest
-	for n, p := range i.Platforms {
-		manifestAt, configAt, layerAt, err := i.platform(&a, p)
+	var images []v1.Image
+	var index v1.ImageIndex = empty.Index
+	for _, p := range i.Platforms {
+		image, err := i.platform(p)
 		if err != nil {
 			return "", err
 		}
-		manifests = append(manifests, manifestAt)
-		if n == 0 {
-			docker = dockerManifest{Config: blobPath(configAt), RepoTags: i.Names, Layers: []string{blobPath(layerAt)}}
-		}
+		images = append(images, image)
+		platform := &v1.Platform{OS: "linux", Architecture: p.Architecture}
+		index = mutate.AppendManifests(index, mutate.IndexAddendum{Add: image, Descriptor: v1.Descriptor{Platform: platform}})
 	}
-	image := manifests[0]
-	if len(manifests) > 1 {
-		image = a.json(typeIndex, index{SchemaVersion: 2, MediaType: typeIndex, Manifests: manifests})
+	var whole mutate.Appendable = index
+	if len(images) == 1 {
+		whole = images[0]
 	}
-
-	x := index{SchemaVersion: 2, MediaType: typeIndex}
+	var named v1.ImageIndex = empty.Index
 	for _, name := range i.Names {
-		named := image
 		_, tag, _ := strings.Cut(path.Base(name), ":")
-		named.Annotations = map[string]string{
+		named = mutate.AppendManifests(named, mutate.IndexAddendum{Add: whole, Descriptor: v1.Descriptor{Annotations: map[string]string{
 			"io.containerd.image.name":          name, // ctr images import and kind take the name from here
 			"org.opencontainers.image.ref.name": tag,
-		}
-		x.Manifests = append(x.Manifests, named)
+		}}})
 	}
-	a.file("index.json", encode(x))
-	a.file("manifest.json", encode([]dockerManifest{docker}))
-	a.file("oci-layout", []byte(`{"imageLayoutVersion":"1.0.0"}`))
-	return image.Digest, a.close()
-}
 
-// platform writes the layer, the configuration and the manifest for one architecture.
-func (i *Image) platform(a *archive, p Platform) (manifestAt, configAt, layerAt descriptor, err error) {
-	layer, err := i.layer(p.Files)
+	dir, err := os.MkdirTemp("", "image-")
 	if err != nil {
-		return
+		return "", err
 	}
-	plain := digestOf(layer)
-	if i.Compress {
-		layerAt = a.blob(typeGzipped, compress(layer))
-	} else {
-		layerAt = a.blob(typeLayer, layer)
+	defer os.RemoveAll(dir)
+	written, err := layout.Write(dir, named)
+	if err != nil {
+		return "", err
 	}
-	configAt = a.json(typeConfig, imageConfig{
-		Created: i.Created, Architecture: p.Architecture, OS: "linux",
-		Config: runConfig{User: i.User, Entrypoint: i.Entrypoint, Labels: i.Labels},
-		RootFS: rootFS{Type: "layers", DiffIDs: []string{plain}},
-	})
-	manifestAt = a.json(typeManifest, manifest{
-		SchemaVersion: 2, MediaType: typeManifest, Config: configAt, Layers: []descriptor{layerAt},
-	})
-	manifestAt.Platform = &platform{Architecture: p.Architecture, OS: "linux"}
-	return
+	if err := i.writeDockerManifest(written, images[0]); err != nil {
+		return "", err
+	}
+	hash, err := whole.Digest()
+	return hash.String(), errors.Join(err, i.pack(w, os.DirFS(dir)))
 }
 
-func compress(content []byte) []byte {
-	var b bytes.Buffer
-	w := gzip.NewWriter(&b) // the header has no time or name, so the output is reproducible
-	if _, err := w.Write(content); err != nil {
-		panic(err) // writing to a buffer cannot fail
-	}
-	if err := w.Close(); err != nil {
-		panic(err)
-	}
-	return b.Bytes()
-}
-
-// layer returns a tar file of the files, sorted by path.
-func (i *Image) layer(files []File) ([]byte, error) {
-	files = slices.Clone(files)
-	slices.SortFunc(files, func(a, b File) int { return strings.Compare(a.Path, b.Path) })
-	var b bytes.Buffer
-	w := tar.NewWriter(&b)
+// platform builds the image for one architecture.
+func (i *Image) platform(p Platform) (v1.Image, error) {
+	files := slices.SortedFunc(slices.Values(p.Files), func(a, b File) int { return strings.Compare(a.Path, b.Path) })
+	var content bytes.Buffer
+	w := tar.NewWriter(&content)
 	for _, f := range files {
 		if path.Dir(f.Path) != "/" || path.Clean(f.Path) != f.Path {
 			return nil, fmt.Errorf("%q: only files right below / are supported", f.Path)
 		}
-		header := &tar.Header{
-			Typeflag: tar.TypeReg, Name: f.Path[1:], Size: int64(len(f.Content)), Mode: 0o755,
-			ModTime: i.Created, Format: tar.FormatUSTAR,
-		}
-		if err := w.WriteHeader(header); err != nil {
-			return nil, err
-		}
-		if _, err := w.Write(f.Content); err != nil {
+		if err := i.add(w, f.Path[1:], 0o755, f.Content); err != nil {
 			return nil, err
 		}
 	}
 	if err := w.Close(); err != nil {
 		return nil, err
 	}
-	return b.Bytes(), nil
-}
-
-// archive writes files into a tar file and keeps the first error.
-type archive struct {
-	tar  *tar.Writer
-	time time.Time
-	err  error
-}
-
-func (a *archive) file(name string, content []byte) {
-	if a.err != nil {
-		return
+	layer := static.NewLayer(content.Bytes(), types.OCIUncompressedLayer)
+	if i.Compress {
+		var err error
+		layer, err = tarball.LayerFromOpener(layer.Uncompressed,
+			tarball.WithMediaType(types.OCILayer), tarball.WithCompressionLevel(6), tarball.WithCompressedCaching)
+		if err != nil {
+			return nil, err
+		}
 	}
-	header := &tar.Header{
-		Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: 0o644,
-		ModTime: a.time, Format: tar.FormatUSTAR,
-	}
-	if a.err = a.tar.WriteHeader(header); a.err == nil {
-		_, a.err = a.tar.Write(content)
-	}
-}
-
-// blob writes content to a file that is named after its digest.
-func (a *archive) blob(mediaType string, content []byte) descriptor {
-	d := descriptor{MediaType: mediaType, Digest: digestOf(content), Size: len(content)}
-	a.file(blobPath(d), content)
-	return d
-}
-
-func digestOf(content []byte) string {
-	sum := sha256.Sum256(content)
-	return "sha256:" + hex.EncodeToString(sum[:])
-}
-
-func (a *archive) json(mediaType string, value any) descriptor {
-	return a.blob(mediaType, encode(value))
-}
-
-func (a *archive) close() error {
-	if a.err != nil {
-		return a.err
-	}
-	return a.tar.Close()
-}
-
-func blobPath(d descriptor) string {
-	return "blobs/" + strings.Replace(d.Digest, ":", "/", 1)
-}
-
-// encode returns deterministic JSON: struct fields in declaration order, and maps sorted by key.
-func encode(value any) []byte {
-	b, err := json.Marshal(value)
+	base := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
+	base, err := mutate.ConfigFile(base, &v1.ConfigFile{
+		Created: v1.Time{Time: i.Created}, OS: "linux", Architecture: p.Architecture, RootFS: v1.RootFS{Type: "layers"},
+		Config: v1.Config{User: i.User, Entrypoint: i.Entrypoint, Labels: i.Labels},
+	})
 	if err != nil {
-		panic(fmt.Sprintf("encode %T: %v", value, err)) // only this package's types are encoded
+		return nil, err
 	}
-	return b
+	return mutate.AppendLayers(base, layer)
 }
+
+func (i *Image) writeDockerManifest(dir layout.Path, image v1.Image) error {
+	m, err := image.Manifest()
+	if err != nil {
+		return err
+	}
+	text, err := json.Marshal(tarball.Manifest{{Config: blobPath(m.Config), RepoTags: i.Names, Layers: []string{blobPath(m.Layers[0])}}})
+	if err != nil {
+		return err
+	}
+	return dir.WriteFile("manifest.json", text, 0o644)
+}
+
+// pack writes a directory as a tar file. Unlike tar.Writer.AddFS, it records no owner or time of this machine.
+func (i *Image) pack(to io.Writer, dir fs.FS) error {
+	w := tar.NewWriter(to)
+	err := fs.WalkDir(dir, ".", func(name string, entry fs.DirEntry, err error) error {
+		if err != nil || entry.IsDir() {
+			return err
+		}
+		content, err := fs.ReadFile(dir, name)
+		if err != nil {
+			return err
+		}
+		return i.add(w, name, 0o644, content)
+	})
+	return errors.Join(err, w.Close())
+}
+
+func (i *Image) add(w *tar.Writer, name string, mode int64, content []byte) error {
+	header := &tar.Header{Typeflag: tar.TypeReg, Name: name, Size: int64(len(content)), Mode: mode, ModTime: i.Created, Format: tar.FormatUSTAR}
+	if err := w.WriteHeader(header); err != nil {
+		return err
+	}
+	_, err := w.Write(content)
+	return err
+}
+
+func blobPath(d v1.Descriptor) string { return path.Join("blobs", d.Digest.Algorithm, d.Digest.Hex) }

@@ -14,6 +14,10 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
+	"github.com/google/go-containerregistry/pkg/v1/tarball"
+	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
 func testImage() *Image {
@@ -95,23 +99,23 @@ func TestArchiveHoldsAnImageForContainerdAndForDocker(t *testing.T) {
 		}
 	}
 
-	x := decode[index](t, files["index.json"])
+	x := decode[v1.IndexManifest](t, files["index.json"])
 	if len(x.Manifests) != 2 {
 		t.Fatalf("the index has %d manifests, want one a name", len(x.Manifests))
 	}
 	for i, want := range []string{"one", "two"} { // the second name has a port
 		m := x.Manifests[i]
-		if m.Digest != digest || m.Annotations["org.opencontainers.image.ref.name"] != want ||
+		if m.Digest.String() != digest || m.Annotations["org.opencontainers.image.ref.name"] != want ||
 			m.Annotations["io.containerd.image.name"] != testImage().Names[i] {
 			t.Errorf("manifest %d of the index: %+v", i, m)
 		}
 	}
-	m := decode[manifest](t, files[blobPath(x.Manifests[0])])
-	config := decode[imageConfig](t, files[blobPath(m.Config)])
+	m := decode[v1.Manifest](t, files[blobPath(x.Manifests[0])])
+	config := decode[v1.ConfigFile](t, files[blobPath(m.Config)])
 	if config.Config.User != "65532:65532" || config.RootFS.DiffIDs[0] != m.Layers[0].Digest || config.OS != "linux" {
 		t.Errorf("configuration: %+v", config)
 	}
-	docker := decode[[]dockerManifest](t, files["manifest.json"])
+	docker := decode[tarball.Manifest](t, files["manifest.json"])
 	if len(docker) != 1 || len(docker[0].RepoTags) != 2 || files[docker[0].Config] == nil || files[docker[0].Layers[0]] == nil {
 		t.Errorf("manifest.json: %+v", docker)
 	}
@@ -137,19 +141,19 @@ func TestImageForTwoArchitecturesIsOneIndex(t *testing.T) {
 		t.Fatal(err)
 	}
 	files, _ := read(t, b.Bytes())
-	top := decode[index](t, files["index.json"])
-	if len(top.Manifests) != 1 || top.Manifests[0].Digest != digest || top.Manifests[0].MediaType != typeIndex {
+	top := decode[v1.IndexManifest](t, files["index.json"])
+	if len(top.Manifests) != 1 || top.Manifests[0].Digest.String() != digest || top.Manifests[0].MediaType != types.OCIImageIndex {
 		t.Fatalf("index.json: %+v, want the index %s alone", top, digest)
 	}
-	both := decode[index](t, files[blobPath(top.Manifests[0])])
+	both := decode[v1.IndexManifest](t, files[blobPath(top.Manifests[0])])
 	if len(both.Manifests) != 2 {
 		t.Fatalf("the image has %d manifests, want one for each architecture", len(both.Manifests))
 	}
 	for i, arch := range []string{"amd64", "arm64"} {
 		at := both.Manifests[i]
-		m := decode[manifest](t, files[blobPath(at)])
-		config := decode[imageConfig](t, files[blobPath(m.Config)])
-		if at.Platform == nil || *at.Platform != (platform{arch, "linux"}) || config.Architecture != arch {
+		m := decode[v1.Manifest](t, files[blobPath(at)])
+		config := decode[v1.ConfigFile](t, files[blobPath(m.Config)])
+		if at.Platform == nil || at.Platform.String() != "linux/"+arch || config.Architecture != arch {
 			t.Errorf("manifest %d is for %+v and its configuration for %s, want %s", i, at.Platform, config.Architecture, arch)
 		}
 		unzip, err := gzip.NewReader(bytes.NewReader(files[blobPath(m.Layers[0])]))
@@ -160,8 +164,9 @@ func TestImageForTwoArchitecturesIsOneIndex(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if config.RootFS.DiffIDs[0] != digestOf(layer) || m.Layers[0].MediaType != typeGzipped {
-			t.Errorf("%s: the layer is %s with digest %s unpacked, the configuration says %s", arch, m.Layers[0].MediaType, digestOf(layer), config.RootFS.DiffIDs[0])
+		plain, _, _ := v1.SHA256(bytes.NewReader(layer))
+		if config.RootFS.DiffIDs[0] != plain || m.Layers[0].MediaType != types.OCILayer {
+			t.Errorf("%s: the layer is %s with digest %s unpacked, the configuration says %s", arch, m.Layers[0].MediaType, plain, config.RootFS.DiffIDs[0])
 		}
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	v1 "github.com/google/go-containerregistry/pkg/v1"
 )
 
 // TestPushedImageIsOneForAllArchitectures pushes to a registry on loopback, which crane also serves.
@@ -62,7 +64,7 @@ func TestPushedImageIsOneForAllArchitectures(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer response.Body.Close()
-	var pushed index
+	var pushed v1.IndexManifest
 	if err := json.NewDecoder(response.Body).Decode(&pushed); err != nil {
 		t.Fatal(err)
 	}
