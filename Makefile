@@ -107,6 +107,7 @@ undeploy: ## Remove the operator; the CRDs and the quorums stay
 .PHONY: test
 test: ## Run all fast tests, including envtest; KUBERNETES=1.32 selects the API server's version
 	@$(MAKE) --no-print-directory test-unit test-envtest test-realtime
+	@hack/tools/skipped
 
 WITH_ENVTEST = assets=$$(hack/localkube/programs) && KUBEBUILDER_ASSETS=$$assets
 # With this tag franz-go uses mutexes on which testing/synctest can wait without stopping its clock.

@@ -69,7 +69,8 @@ func quorum(t *testing.T) (string, addresses) {
 func chromium(t *testing.T) context.Context {
 	t.Helper()
 	var path string
-	for _, name := range []string{"chromium-headless-shell", "chromium", "google-chrome", "chrome"} {
+	// Ubuntu's AppArmor rules let Google Chrome create its sandbox without root, but not a Chromium outside Snap.
+	for _, name := range []string{"google-chrome", "chromium-headless-shell", "chromium", "chrome"} {
 		if found, err := exec.LookPath(name); err == nil {
 			path = found
 			break
