@@ -11,7 +11,23 @@ permissions:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+        - phases: verify lint
+        - phases: test flux
+        - phases: test-long
+        - phases: race sim sim-bugs
+        - phases: interop browser
+          packages: kcat
+        - phases: e2e demo # they mount file systems, and run kubelets
+          root: true
+    name: ${{ matrix.phases }}
+    env:
+      PHASES: ${{ matrix.phases }}
+      CLUSTER: localkube # the runner has Docker, but the demo is not tested with kind
     steps:
     - uses: actions/checkout@v4
       with:
@@ -25,7 +41,14 @@ jobs:
         distribution: temurin
         java-version: "21"
     - uses: mamba-org/setup-micromamba@v2
-    - run: .ci/run
+    - if: matrix.packages
+      env:
+        PACKAGES: ${{ matrix.packages }}
+      run: sudo apt-get update && xargs sudo apt-get install --yes <<<"$PACKAGES"
+    - if: ${{ !matrix.root }}
+      run: xargs .ci/run <<<"$PHASES"
+    - if: matrix.root
+      run: xargs sudo --preserve-env env "PATH=$PATH" .ci/run <<<"$PHASES"
   govulncheck:
     runs-on: ubuntu-24.04
     steps:

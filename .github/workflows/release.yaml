@@ -39,7 +39,7 @@ jobs:
         hack/release/publish | xargs cosign sign --yes
     - name: Sign the checksums
       working-directory: dist/release
-      run: cosign sign-blob --yes --bundle checksums.txt.sigstore.json checksums.txt
+      run: cosign sign-blob --yes --new-bundle-format --bundle checksums.txt.sigstore.json checksums.txt
     - name: Publish the files
       run: |
         awk -v version="${GITHUB_REF_NAME#v}" '/^## / {on = ($2 == version); next} on' CHANGELOG.md >dist/notes.md
