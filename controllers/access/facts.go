@@ -16,6 +16,7 @@ type Facts struct {
 	Quorum    string // name of the MetadataQuorum
 	Cluster   string // cluster ID
 	Bootstrap string // bootstrap address for clients
+	Topic     string // name of the quorum's topic
 	Spec      v1alpha1.SecuritySpec
 	Retain    bool // the CA's and the users' Secrets outlive the resource, like its PVCs
 	Formatted bool // at least one PVC is formatted

@@ -37,6 +37,19 @@ func TestSlowFirstStart(t *testing.T) {
 	}
 }
 
+// A Secret that an earlier release wrote has no topic. Adding it must not touch the members' Secrets.
+func TestUserSecretGainsTheTopic(t *testing.T) {
+	w := newWorld(t, v1alpha1.ModeTLS)
+	w.Topic = "_schemas"
+	w.until(isSecured, time.Hour)
+	delete(w.Secrets["q-user-app"].Data, topicKey)
+	before := w.writes
+	w.run(time.Minute)
+	if got := string(w.Secrets["q-user-app"].Data[topicKey]); got != "_schemas" || w.writes != before+1 {
+		t.Errorf("the topic is %q after %d writes, want one write", got, w.writes-before)
+	}
+}
+
 func (w *world) moveToTLSAndBack() {
 	w.Helper()
 	for _, to := range []struct {

@@ -150,6 +150,9 @@ func (r *Record) rules(f Facts) []byte {
 	return a.Render()
 }
 
+// topicKey is the key of a user's Secret that names the topic.
+const topicKey = "topic"
+
 // userData returns the desired content of a user's Secret.
 func (r *Record) userData(f Facts, spec v1alpha1.UserSpec) (map[string][]byte, error) {
 	files := identity.UserFiles{
@@ -164,5 +167,7 @@ func (r *Record) userData(f Facts, spec v1alpha1.UserSpec) (map[string][]byte, e
 			return nil, err
 		}
 	}
-	return files.Render(), nil
+	data := files.Render()
+	data[topicKey] = []byte(f.Topic)
+	return data, nil
 }
