@@ -109,6 +109,7 @@ func TestBadInput(t *testing.T) {
 		{[]string{"certificate", "/new", "--user", "Ops"}, `quorum: --user: user "Ops": expected 1 to 63 lower-case letters…`},
 		{[]string{"certificate", "/new", "--role", "king"}, `quorum: --role: role "king": expected none, read, append or admin`},
 		{[]string{"read", "--bootstrap", closed, "--command-config", "/etc/none"}, "quorum: /etc/none: file does not exist"},
+		{[]string{"dev", "--topic", "../x"}, `quorum: --topic is "../x": expected 1 to 249…`},
 		{[]string{"dev", "--voters", "0"}, "quorum: --voters is 0: expected 1 to 9"},
 	} {
 		t.Run(strings.Join(test.args, " "), func(t *testing.T) {

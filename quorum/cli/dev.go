@@ -44,6 +44,7 @@ quorum dev with the same --dir continues with it, on the same ports.`,
 	c.Flags().IntVar(&o.observers, "observers", 1, "number of observers, 0 to 16")
 	c.Flags().StringVar(&o.dir, "dir", "", "directory in which to keep the data (default: a temporary directory)")
 	c.Flags().IntVar(&o.portBase, "port-base", 0, "first of the ports to use, four for each member (default: any free ports)")
+	c.Flags().StringVar(&o.topic, "topic", "", "name of the topic (default: __cluster_metadata)")
 	c.Flags().BoolVar(&o.tls, "tls", false, "use TLS, and require the credentials of a generated user")
 	c.Flags().StringVar(&o.level, "log-level", "warn", "the members' log level: debug, info, warn or error")
 	return c
@@ -52,6 +53,7 @@ quorum dev with the same --dir continues with it, on the same ports.`,
 type devOptions struct {
 	voters, observers int
 	dir               string
+	topic             string
 	portBase          int
 	tls               bool
 	level             string
@@ -65,6 +67,8 @@ func (o *devOptions) check() error {
 		return fmt.Errorf("--voters is %d: expected 1 to 9", o.voters)
 	case o.observers < 0 || o.observers > 16:
 		return fmt.Errorf("--observers is %d: expected 0 to 16", o.observers)
+	case o.topic != "" && !config.ValidTopicName(o.topic):
+		return fmt.Errorf("--topic is %q: expected 1 to 249 characters of a-z A-Z 0-9 . _ -", o.topic)
 	case o.portBase != 0 && (o.portBase < 1024 || o.portBase+members*len(devListeners) > 65536):
 		return fmt.Errorf("--port-base is %d: expected 1024 to %d for %d members", o.portBase, 65536-members*len(devListeners), members)
 	}
@@ -83,7 +87,7 @@ func runDev(ctx context.Context, env *Env, o devOptions) (err error) {
 		}
 		dir = filepath.ToSlash(dir)
 	}
-	q, err := openDevQuorum(ctx, env, dir, o.voters, o.observers, o.portBase)
+	q, err := openDevQuorum(ctx, env, dir, o)
 	if err != nil {
 		return err
 	}
@@ -110,7 +114,7 @@ func (q *devQuorum) printUsage(kept bool, form program.Output) error {
 	if form == program.AsJSON {
 		return program.PrintJSON(q.env.Stdout, devAddresses{
 			Client: q.addresses(config.Client), Controller: q.addresses(config.Controller),
-			Admin: q.addresses(config.Admin), Health: q.addresses(config.Health), Dir: q.dir,
+			Admin: q.addresses(config.Admin), Health: q.addresses(config.Health), Dir: q.dir, Topic: q.topic,
 			ClientProperties: q.userFile(identity.ClientFile), AdminProperties: q.userFile(identity.AdminFile),
 		})
 	}
@@ -151,7 +155,7 @@ The same with a Kafka client:
   %[3]s -b %[1]s -t %[2]s -p 0 -C -o beginning -e
 
 Ctrl-C ends it.
-`, q.address(first, config.Client), first.cfg.TopicName, kcat)
+`, q.address(first, config.Client), q.topic, kcat)
 	_, err := io.WriteString(q.env.Stdout, b.String())
 	return err
 }
@@ -171,6 +175,7 @@ type devAddresses struct {
 	Admin      []string `json:"admin"`
 	Health     []string `json:"health"`
 	Dir        string   `json:"dir"`
+	Topic      string   `json:"topic"`
 	// These are set only with --tls. They name the files to pass as --command-config: ClientProperties for
 	// CLIENT listeners, and AdminProperties for CONTROLLER and ADMIN.
 	ClientProperties string `json:"clientProperties,omitempty"`

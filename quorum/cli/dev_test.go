@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -141,6 +142,24 @@ func TestDevAppendsAndReadsHundredThousandRecords(t *testing.T) {
 	}
 }
 
+func TestDevKeepsItsTopic(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		args := []string{"dev", "-o", "json", "--voters", "1", "--dir", t.TempDir()}
+		for _, flags := range [][]string{{"--topic", "_cache"}, {"--observers", "2"}} {
+			c := start(t, append(args, flags...)...)
+			a := c.addresses(t)
+			mustRun(t, "put", "k", "v", "--topic", "_cache", "--bootstrap", a.Client[0])
+			if a.Topic != "_cache" {
+				t.Errorf("%v: the topic is %q", flags, a.Topic)
+			}
+			c.stop(t)
+		}
+		if code, _, stderr := onDisk(t, append(args, "--topic", "other")...); code != 1 || !strings.Contains(stderr, "the topic _cache") {
+			t.Errorf("another --topic: code %d, %s", code, stderr)
+		}
+	})
+}
+
 func TestDevResumesFromItsDirectory(t *testing.T) {
 	dir := t.TempDir()
 	var first devAddresses
@@ -226,7 +245,7 @@ func TestDevRefusesBadNumbers(t *testing.T) {
 func TestDevListensBeforeItPrintsAddresses(t *testing.T) {
 	dir := t.TempDir()
 	for _, run := range []string{"first", "second"} {
-		q, err := openDevQuorum(t.Context(), &Env{FS: vfs.OS, LookupEnv: os.LookupEnv, Listen: testport.Listen}, dir, 1, 1, 0)
+		q, err := openDevQuorum(t.Context(), &Env{FS: vfs.OS, LookupEnv: os.LookupEnv, Listen: testport.Listen}, dir, devOptions{voters: 1, observers: 1})
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"crypto/rand"
 	"fmt"
@@ -31,6 +32,7 @@ import (
 type devQuorum struct {
 	env     *Env
 	dir     string
+	topic   string
 	members []*devMember
 	// held are the members' listeners, by address. They are bound before the addresses are printed, so a
 	// script that reads the addresses can connect at once.
@@ -52,8 +54,8 @@ var devListeners = []string{config.Client, config.Controller, config.Admin, conf
 
 // openDevQuorum loads the members in dir and creates the missing ones. If the quorum exists, the
 // number of voters must match; observers may be added.
-func openDevQuorum(ctx context.Context, env *Env, dir string, voters, observers, portBase int) (_ *devQuorum, err error) {
-	q := &devQuorum{env: env, dir: dir, held: map[string]net.Listener{}}
+func openDevQuorum(ctx context.Context, env *Env, dir string, o devOptions) (_ *devQuorum, err error) {
+	q := &devQuorum{env: env, dir: dir, topic: cmp.Or(o.topic, storage.DefaultTopic), held: map[string]net.Listener{}}
 	defer func() {
 		if err != nil {
 			q.release()
@@ -68,17 +70,22 @@ func openDevQuorum(ctx context.Context, env *Env, dir string, voters, observers,
 	if err := q.holdPorts(ctx); err != nil {
 		return nil, err
 	}
+	if len(q.members) > 0 {
+		q.topic = q.members[0].cfg.TopicName
+	}
 	had := q.count(false)
 	switch {
-	case len(q.members) > 0 && had != voters:
+	case o.topic != "" && o.topic != q.topic:
+		return nil, fmt.Errorf("%s holds a quorum with the topic %s: omit --topic, or use another --dir", dir, q.topic)
+	case len(q.members) > 0 && had != o.voters:
 		return nil, fmt.Errorf("%s holds a quorum of %d voters: use --voters %d, or another --dir", dir, had, had)
 	case len(q.members) == 0:
-		if err := q.create(ctx, voters, portBase); err != nil {
+		if err := q.create(ctx, o.voters, o.portBase); err != nil {
 			return nil, err
 		}
 	}
-	for n := q.count(true); n < observers; n++ {
-		if err := q.addObserver(ctx, n, voters, portBase); err != nil {
+	for n := q.count(true); n < o.observers; n++ {
+		if err := q.addObserver(ctx, n, o.voters, o.portBase); err != nil {
 			return nil, err
 		}
 	}
@@ -252,7 +259,8 @@ func (q *devQuorum) choosePorts(ctx context.Context, place, portBase int) (map[s
 // complete.
 func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string, bootstrap []string, initial raft.VoterSet) error {
 	dir := path.Join(q.dir, fmt.Sprint(id))
-	if err := storage.Format(q.env.FS, dir, storage.FormatOptions{ClusterID: cluster, NodeID: id, InitialVoters: initial, KRaftVersion: 1}); err != nil {
+	options := storage.FormatOptions{ClusterID: cluster, NodeID: id, InitialVoters: initial, KRaftVersion: 1, Topic: q.topic}
+	if err := storage.Format(q.env.FS, dir, options); err != nil {
 		return err
 	}
 	var listeners []string
@@ -266,6 +274,7 @@ func (q *devQuorum) add(id raft.NodeID, cluster string, ports map[string]string,
 		"controller.listener.names":             config.Controller,
 		"listeners":                             strings.Join(listeners, ","),
 		"log.dirs":                              dir,
+		"topic.name":                            q.topic,
 		"controller.quorum.bootstrap.servers":   strings.Join(bootstrap, ","),
 		"controller.quorum.election.timeout.ms": "200", // elect the first leader quickly; loopback has no delay
 		"log.reserve.bytes":                     "0",   // the disk is shared with the user's other files

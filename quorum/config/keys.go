@@ -130,7 +130,7 @@ var keys = []Key{
 
 	enum("topic.mode", "keyed", []string{"keyed", "opaque"}, func(c *Config, v string) { c.TopicMode = TopicMode(v) },
 		"keyed: every record has a key, and a null value (a tombstone) deletes it. opaque: records are stored unchanged and never compacted, as Kafka's controllers require. Must be the same on every member."),
-	text("topic.name", "__cluster_metadata", "1 to 249 characters of a-z A-Z 0-9 . _ -", topicName, func(c *Config, v string) { c.TopicName = v },
+	text("topic.name", "__cluster_metadata", "1 to 249 characters of a-z A-Z 0-9 . _ -", ValidTopicName, func(c *Config, v string) { c.TopicName = v },
 		"Name of the only topic, in the protocol and on disk. Must be the same on every member."),
 	custom("topic.id", "AAAAAAAAAAAAAAAAAAAAAQ", "22 characters of base64url, not all zero", func(c *Config, v string) (err error) {
 		if c.TopicID, err = raft.ParseUUID(v); err == nil && c.TopicID.IsZero() {

@@ -288,7 +288,8 @@ var (
 	topicChars   = regexp.MustCompile(`^[a-zA-Z0-9._-]{1,249}$`).MatchString
 )
 
-func topicName(s string) bool { return topicChars(s) && s != "." && s != ".." }
+// ValidTopicName reports whether s is allowed as topic.name.
+func ValidTopicName(s string) bool { return topicChars(s) && s != "." && s != ".." }
 
 func oneDir(s string) bool { return filepath.IsAbs(s) && !strings.Contains(s, ",") }
 
