@@ -52,12 +52,15 @@ func TestExamplesRun(t *testing.T) {
 		for line := range strings.Lines(strings.ReplaceAll(cmd.Example, "\\\n", "")) {
 			line = strings.TrimSpace(line)
 			if cmd.Name() == "dev" || cmd.Name() == "run" || strings.Contains(line, "--follow") || strings.Contains(line, "--accept") ||
-				strings.Contains(line, "s3://") || cmd.Name() == "watch" {
+				strings.Contains(line, "s3://") || cmd.Name() == "watch" || cmd.Name() == "sync" && !strings.Contains(line, "--once") {
 				continue
 			}
 			t.Run(line, func(t *testing.T) {
 				cwd := t.TempDir()
-				for name, text := range map[string]string{"schema.json": "{}", "quorum.properties": strings.NewReplacer("=/data", "="+cwd+"/data", "node.id=1", "node.id=0").Replace(properties)} {
+				if err := os.Mkdir(filepath.Join(cwd, "flags"), 0o700); err != nil {
+					t.Fatal(err)
+				}
+				for name, text := range map[string]string{"schema.json": "{}", "flags/beta": "on", "quorum.properties": strings.NewReplacer("=/data", "="+cwd+"/data", "node.id=1", "node.id=0").Replace(properties)} {
 					if err := os.WriteFile(filepath.Join(cwd, name), []byte(text), 0o600); err != nil {
 						t.Fatal(err)
 					}

@@ -76,7 +76,7 @@ This page shows what ` + "`quorum COMMAND --help`" + ` prints. To complete comma
 | 0 | success; also when a signal stops ` + "`watch`, `read --follow`, `run` or `dev`" + ` |
 | 1 | failure; standard error has the reason, in one line |
 | 2 | the command line is wrong, and nothing was done |
-| 3 | the outcome is unknown: the change may have been made. Only ` + "`put`, `delete`, `append --if-…`, `voter add` and `voter remove`" + ` |
+| 3 | the outcome is unknown: the change may have been made. Only ` + "`put`, `delete`, `apply`, `append --if-…`, `voter add` and `voter remove`" + ` |
 | 4 | ` + "`get`" + `: the key does not exist |
 | 5 | the condition of a write does not hold, and nothing was written |
 | 128 + n | signal n ended the command: 130 for Ctrl-C, 141 for a closed pipe |

@@ -1,0 +1,7 @@
+// Package keyfiles maps the keys below a prefix to files, for `quorum sync` and `quorum apply`. paths.go decides which keys
+// are paths, dir.go and version.go write a directory in the kubelet's layout, and read.go reads any directory.
+//
+// All file access goes through an os.Root, so neither a key nor a link can lead out of the directory.
+//
+// Do not rely on this package: it may change with any release.
+package keyfiles

@@ -1,0 +1,300 @@
+//go:build unix
+
+package keyfiles
+
+import (
+	"fmt"
+	"io/fs"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+func must(t testing.TB, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func open(t testing.TB, dir string) *Dir {
+	t.Helper()
+	d, err := Open(dir)
+	must(t, err)
+	t.Cleanup(d.Close)
+	return d
+}
+
+// filesOf parses PATH=DATA.
+func filesOf(pairs ...string) (files []File) {
+	for _, pair := range pairs {
+		name, data, _ := strings.Cut(pair, "=")
+		files = append(files, File{name, []byte(data)})
+	}
+	return files
+}
+
+// wantFiles reads the directory through ..data and through the top-level links, and expects no leftovers.
+func wantFiles(t *testing.T, dir string, pairs ...string) {
+	t.Helper()
+	got, err := Read(dir)
+	must(t, err)
+	if diff := cmp.Diff(filesOf(pairs...), got); diff != "" {
+		t.Errorf("(-want +got)\n%s", diff)
+	}
+	version, err := os.Readlink(filepath.Join(dir, dataLink))
+	must(t, err)
+	expected := map[string]bool{dataLink: true, version: true, lockFile: true, originFile: true, spareDir: len(pairs) > recycleAbove}
+	for _, f := range got {
+		top, _, _ := strings.Cut(f.Path, "/")
+		expected[top] = true
+		if data, err := os.ReadFile(filepath.Join(dir, f.Path)); err != nil || string(data) != string(f.Data) {
+			t.Errorf("%s has %q, %v", f.Path, data, err)
+		}
+	}
+	entries, err := os.ReadDir(dir)
+	must(t, err)
+	for _, e := range entries {
+		if !expected[e.Name()] {
+			t.Errorf("%s is left over", e.Name())
+		}
+	}
+}
+
+func write(t testing.TB, d *Dir, offset int64, pairs ...string) bool {
+	t.Helper()
+	changed, err := d.Write(filesOf(pairs...), Origin{"c", offset})
+	must(t, err)
+	return changed
+}
+
+func TestKeysThatAreNoPathsAreSkipped(t *testing.T) {
+	good := []string{".hidden", "a..b", "dir.txt", "dir/sub/x", "with space", "zürich"}
+	bad := []string{
+		"", "/abs", "../up", "x/../y", "x/./y", "x//y", "folder/", "..data", "..sync.lock", "x/..data", ".git/config", "lost+found",
+		"nul\x00", "line\n", `back\slash`, "\xff", strings.Repeat("n", 256), strings.Repeat("n/", 512) + "n", "dir", "dir/sub",
+	}
+	var entries []client.Entry
+	for _, name := range slices.Sorted(slices.Values(slices.Concat(good, bad))) {
+		entries = append(entries, client.Entry{Key: "p/" + name, Value: []byte{}})
+	}
+	files, skipped := FromEntries("p/", slices.Values(entries))
+	if diff := cmp.Diff(filesOf(good...), files); diff != "" || len(skipped) != len(bad) {
+		t.Errorf("skipped %q (-want +got)\n%s", slices.Collect(maps.Keys(skipped)), diff)
+	}
+}
+
+func TestPrefix(t *testing.T) {
+	for given, want := range map[string]string{"flags": "flags/", "v2": "v2/", "flags/": "flags/", "flags.": "flags.", "": ""} {
+		if got := Prefix(given); got != want {
+			t.Errorf("Prefix(%q) = %q, want %q", given, got, want)
+		}
+	}
+}
+
+func TestWriteReplacesAllFiles(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	for i, pairs := range [][]string{nil, {"a=1", "b=2"}, {"a/x=1", "b=2", "c="}, {"a=3"}, nil} {
+		if !write(t, d, int64(i), pairs...) || write(t, d, int64(i), pairs...) {
+			t.Errorf("%q: want a change by the first write only", pairs)
+		}
+		wantFiles(t, dir, pairs...)
+	}
+}
+
+func TestLargeDirectoriesAreRecycled(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	var many []string
+	for i := range recycleAbove {
+		many = append(many, fmt.Sprintf("z/%04d=", i))
+	}
+	write(t, d, 0, append([]string{"a=0"}, many...)...)
+	for i, few := range [][]string{{"a=1"}, {"a/b/c=2"}, {"a/b/d=3", "b=3"}, {"a=1"}, {"b=1"}} {
+		spare, err := os.Stat(filepath.Join(dir, spareDir))
+		must(t, err)
+		old := filepath.Join(dir, d.current.name)
+		pairs := slices.Concat(few, many)
+		write(t, d, int64(i), pairs...)
+		wantFiles(t, dir, pairs...)
+		now, err := os.Stat(filepath.Join(dir, dataLink))
+		must(t, err)
+		if _, err := os.Stat(old); err == nil || !os.SameFile(spare, now) {
+			t.Errorf("%q: the old version has its name: %t; the spare was used: %t", few, err == nil, os.SameFile(spare, now))
+		}
+		if left, err := os.ReadDir(filepath.Join(dir, spareDir)); err != nil || len(left) != 1 {
+			t.Errorf("%q: the spare has %v, %v; want no outdated file or empty directory", few, left, err)
+		}
+	}
+	write(t, d, 9, "a=1")
+	wantFiles(t, dir, "a=1")
+}
+
+// A reader that has a file open must not see it change, and a watch on an unchanged file must stay valid.
+func TestOnlyUnchangedFilesKeepTheirInode(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "changes=1", "stays=1")
+	held, err := os.Open(filepath.Join(dir, "changes"))
+	must(t, err)
+	defer held.Close()
+	before, err := os.Stat(filepath.Join(dir, "stays"))
+	must(t, err)
+	write(t, d, 2, "changes=2", "stays=1")
+	after, err := os.Stat(filepath.Join(dir, "stays"))
+	must(t, err)
+	old, err := held.Stat()
+	must(t, err)
+	if links := old.Sys().(*syscall.Stat_t).Nlink; !os.SameFile(before, after) || links != 0 {
+		t.Errorf("the unchanged file is the same: %t; the replaced file has %d links", os.SameFile(before, after), links)
+	}
+}
+
+func TestAllUsersCanRead(t *testing.T) {
+	dir := t.TempDir()
+	defer syscall.Umask(syscall.Umask(0o077))
+	write(t, open(t, dir), 1, "a/b/c=1")
+	for name, want := range map[string]fs.FileMode{dataLink: 0o755, "a": 0o755, "a/b": 0o755, "a/b/c": 0o644} {
+		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm() != want {
+			t.Errorf("%s: %v, %v", name, info, err)
+		}
+	}
+}
+
+func TestOpenContinuesAfterAKill(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 7, "a=1", "b/c=2")
+	if _, err := Open(dir); err == nil || !strings.Contains(err.Error(), "another quorum sync") {
+		t.Errorf("a second Open: %v", err)
+	}
+	d.Close()
+	must(t, os.MkdirAll(filepath.Join(dir, versionPrefix+"1_0/half"), 0o755))
+	must(t, os.Symlink(versionPrefix+"1_0", filepath.Join(dir, tempFile)))
+	must(t, os.Symlink(dataLink+"/deleted", filepath.Join(dir, "deleted")))
+	must(t, os.Remove(filepath.Join(dir, "a")))
+	d = open(t, dir)
+	if _, err := os.Stat(filepath.Join(dir, "a")); err != nil || !d.Written() || d.Origin() != (Origin{"c", 7}) {
+		t.Errorf("%v, written %t, origin %v", err, d.Written(), d.Origin())
+	}
+	if write(t, d, 8, "a=1", "b/c=2") {
+		t.Error("the same files were written again")
+	}
+	wantFiles(t, dir, "a=1", "b/c=2")
+}
+
+func TestDamagedFilesAreReplaced(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "a=1")
+	d.Close()
+	must(t, os.Truncate(filepath.Join(dir, "a"), 0))
+	d = open(t, dir)
+	if d.Written() {
+		t.Error("the damage was not noticed")
+	}
+	write(t, d, 1, "a=1")
+	wantFiles(t, dir, "a=1")
+}
+
+func TestForeignDirectoriesAreRefused(t *testing.T) {
+	for name, target := range map[string]string{"notes.txt": "", dataLink: "..2026_01_01", "link": "elsewhere", lockFile: "../outside"} {
+		dir := t.TempDir()
+		if target == "" {
+			must(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
+		} else {
+			must(t, os.Symlink(target, filepath.Join(dir, name)))
+		}
+		_, err := Open(dir)
+		if entries, _ := os.ReadDir(dir); err == nil || !strings.Contains(err.Error(), name) || len(entries) != 1 {
+			t.Errorf("%s: %v; the directory has %v", name, err, entries)
+		}
+	}
+}
+
+func TestAFailedWriteLeavesTheOldFiles(t *testing.T) {
+	dir := t.TempDir()
+	d := open(t, dir)
+	write(t, d, 1, "a=1", "b=1")
+	var limit syscall.Rlimit
+	must(t, syscall.Getrlimit(syscall.RLIMIT_FSIZE, &limit))
+	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &syscall.Rlimit{Cur: 1 << 20, Max: limit.Max}))
+	_, full := d.Write(filesOf("a=2", "b="+strings.Repeat("x", 2<<20)), Origin{"c", 2})
+	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
+	_, tooMany := d.Write(make([]File, MaxFiles+1), Origin{"c", 2})
+	if full == nil || !strings.Contains(fmt.Sprint(tooMany), "more than 20000 files") || d.Origin().Offset != 1 {
+		t.Errorf("errors %v and %v, origin %v", full, tooMany, d.Origin())
+	}
+	wantFiles(t, dir, "a=1", "b=1")
+}
+
+func TestRead(t *testing.T) {
+	for name, test := range map[string]struct {
+		entries string // PATH=DATA or PATH>TARGET
+		want    string // the files, or a part of the error
+	}{
+		"a checkout":            {".git/HEAD=x sub/.git=x .env=1 a/b=2 a.txt=3", ".env=1 a.txt=3 a/b=2"},
+		"links within":          {"d/f=1 g>d/f e>d", "d/f=1 e/f=1 g=1"},
+		"a ConfigMap":           {"..2026_1/a=old ..2026_2/a=new ..data>..2026_2 a>..data/a", "a=new"},
+		"a ConfigMap below":     {"eu/..2026/a=1 eu/..data>..2026 eu/a>..data/a", "eu/a=1"},
+		"a link out":            {"../secret=1 a>../secret", `"a" links to "../secret"`},
+		"..data leads out":      {"../other/a=1 ..data>../other", "escapes"},
+		"a broken link":         {"a>none", `"a" links to "none"`},
+		"a loop":                {"d/up>..", `"d/up" links to a directory above itself`},
+		"a name that is no key": {"..x=1", "reserved"},
+	} {
+		dir := filepath.Join(t.TempDir(), "dir")
+		for entry := range strings.FieldsSeq(test.entries) {
+			i := strings.IndexAny(entry, "=>")
+			file := filepath.Join(dir, entry[:i])
+			must(t, os.MkdirAll(filepath.Dir(file), 0o700))
+			if entry[i] == '=' {
+				must(t, os.WriteFile(file, []byte(entry[i+1:]), 0o600))
+			} else {
+				must(t, os.Symlink(entry[i+1:], file))
+			}
+		}
+		files, err := Read(dir)
+		if err != nil && !strings.Contains(err.Error(), test.want) || err == nil && !cmp.Equal(files, filesOf(strings.Fields(test.want)...)) {
+			t.Errorf("%s: got %q and %v, want %s", name, files, err, test.want)
+		}
+	}
+}
+
+// BenchmarkOneChange changes one of 10,000 files of 1 KiB. The time includes the disposal of the old version.
+func BenchmarkOneChange(b *testing.B) {
+	for name, pattern := range map[string]string{"flat": "%02d-%02d", "nested": "%02d/%02d"} {
+		b.Run(name, func(b *testing.B) {
+			d := open(b, b.TempDir())
+			var files []File
+			for i := range 10_000 {
+				files = append(files, File{fmt.Sprintf(pattern, i/100, i%100), make([]byte, 1024)})
+			}
+			_, err := d.Write(files, Origin{})
+			must(b, err)
+			before := cpuTime(b)
+			for i := int64(0); b.Loop(); i++ {
+				files[0].Data = fmt.Append(nil, i)
+				_, err := d.Write(files, Origin{"c", i})
+				must(b, err)
+			}
+			b.ReportMetric(float64((cpuTime(b)-before).Milliseconds())/float64(b.N), "cpu-ms/op")
+		})
+	}
+}
+
+func cpuTime(b *testing.B) time.Duration {
+	var usage syscall.Rusage
+	must(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
+	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
+}

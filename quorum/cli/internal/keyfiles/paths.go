@@ -1,0 +1,100 @@
+package keyfiles
+
+import (
+	"errors"
+	"fmt"
+	"iter"
+	"path"
+	"path/filepath"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+// The limits of a directory. Each change compares all files, which are in memory.
+const (
+	MaxFiles = 20_000
+	MaxBytes = 64 << 20
+
+	maxName = 255
+	maxPath = 1024
+)
+
+// File is a key without its prefix, and its value.
+type File struct {
+	Path string // with slashes on every system
+	Data []byte
+}
+
+// Prefix completes a prefix that names a folder: "flags" means "flags/", and so does not match "flags-old/x". A prefix that
+// ends in another separator, such as "flags.", stays as it is.
+func Prefix(given string) string {
+	last, _ := utf8.DecodeLastRuneInString(given)
+	if unicode.IsLetter(last) || unicode.IsDigit(last) {
+		return given + "/"
+	}
+	return given
+}
+
+// FromEntries returns the files that represent the entries, in the same order. For each key that no file can represent,
+// skipped has the reason.
+func FromEntries(prefix string, entries iter.Seq[client.Entry]) (files []File, skipped map[string]error) {
+	skipped = map[string]error{}
+	var valid []File
+	directories := map[string]bool{}
+	for e := range entries {
+		name := strings.TrimPrefix(e.Key, prefix)
+		if err := checkPath(name); err != nil {
+			skipped[e.Key] = err
+			continue
+		}
+		valid = append(valid, File{name, e.Value})
+		for dir := path.Dir(name); dir != "." && !directories[dir]; dir = path.Dir(dir) {
+			directories[dir] = true
+		}
+	}
+	files = valid[:0]
+	for _, f := range valid {
+		if directories[f.Path] {
+			skipped[prefix+f.Path] = errors.New("other keys need a directory of this name")
+			continue
+		}
+		files = append(files, f)
+	}
+	return files, skipped
+}
+
+func checkPath(name string) error {
+	switch {
+	case len(name) > maxPath:
+		return fmt.Errorf("the path is longer than %d bytes", maxPath)
+	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl) || strings.Contains(name, `\`):
+		return errors.New("the path has a control character or a backslash, or is not UTF-8")
+	}
+	for part := range strings.SplitSeq(name, "/") {
+		switch {
+		case part == "":
+			return errors.New("the path is empty, starts or ends with a slash, or has two in a row")
+		case len(part) > maxName:
+			return fmt.Errorf("a name is longer than %d bytes", maxName)
+		case part == "." || strings.HasPrefix(part, "..") || ignored(part) || !filepath.IsLocal(part):
+			return fmt.Errorf("the name %q is reserved", part)
+		}
+	}
+	return nil
+}
+
+// ignored reports whether a name belongs to Git or the file system.
+func ignored(name string) bool { return name == ".git" || name == "lost+found" }
+
+func checkLimits(files, bytes int) error {
+	switch {
+	case files > MaxFiles:
+		return fmt.Errorf("there are more than %d files: split them over several prefixes", MaxFiles)
+	case bytes > MaxBytes:
+		return fmt.Errorf("the files have more than %d MiB: split them over several prefixes", MaxBytes>>20)
+	}
+	return nil
+}

@@ -1,0 +1,145 @@
+package keyfiles
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"hash/crc32"
+	"io/fs"
+	"os"
+	"path"
+)
+
+// version is a directory with one state of the files. After an error of a method its content is unknown, and it must be
+// removed.
+type version struct {
+	root  *os.Root
+	name  string
+	files contents
+}
+
+// contents has the data of files by path.
+type contents map[string][]byte
+
+func contentsOf(files []File) contents {
+	c := make(contents, len(files))
+	for _, f := range files {
+		c[f.Path] = f.Data
+	}
+	return c
+}
+
+func (c contents) has(name string, data []byte) bool {
+	own, exists := c[name]
+	return exists && bytes.Equal(own, data)
+}
+
+// lacks counts the wanted files that c does not have, or has with other data.
+func (c contents) lacks(wanted contents) int {
+	n := 0
+	for name, data := range wanted {
+		if !c.has(name, data) {
+			n++
+		}
+	}
+	return n
+}
+
+func newVersion(root *os.Root, name string) (*version, error) {
+	return &version{root: root, name: name, files: contents{}}, makeDirectory(root, name)
+}
+
+func (v *version) rename(name string) error {
+	old := v.name
+	v.name = name
+	return v.root.Rename(old, name)
+}
+
+// strip removes the files that differ from the wanted ones, and the directories that become empty.
+func (v *version) strip(wanted contents) error {
+	for name, data := range v.files {
+		if wanted.has(name, data) {
+			continue
+		}
+		delete(v.files, name)
+		if err := v.root.Remove(path.Join(v.name, name)); err != nil {
+			return err
+		}
+		for dir := path.Dir(name); dir != "."; dir = path.Dir(dir) {
+			if v.root.Remove(path.Join(v.name, dir)) != nil {
+				break // it is not empty
+			}
+		}
+	}
+	return nil
+}
+
+// fill makes the version hold exactly the wanted files. It links those that the source has, which needs no space and keeps
+// a watch on the file valid. The source may be nil.
+func (v *version) fill(wanted contents, source *version) error {
+	if err := v.strip(wanted); err != nil {
+		return err
+	}
+	directories := map[string]bool{".": true}
+	for name, data := range wanted {
+		if _, exists := v.files[name]; exists {
+			v.files[name] = data // the same bytes, but the old copy can now be freed
+			continue
+		}
+		if err := v.makeParents(name, directories); err != nil {
+			return err
+		}
+		v.files[name] = data
+		file := path.Join(v.name, name)
+		if source != nil && source.files.has(name, data) && v.root.Link(path.Join(source.name, name), file) == nil {
+			continue
+		}
+		if err := createFile(v.root, file, data); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (v *version) makeParents(name string, made map[string]bool) error {
+	dir := path.Dir(name)
+	if made[dir] {
+		return nil
+	}
+	made[dir] = true
+	if err := v.makeParents(dir, made); err != nil {
+		return err
+	}
+	if err := makeDirectory(v.root, path.Join(v.name, dir)); !errors.Is(err, fs.ErrExist) {
+		return err
+	}
+	return nil
+}
+
+// makeDirectory creates a directory that all users can read. Like the kubelet, it ignores the umask.
+func makeDirectory(root *os.Root, name string) error {
+	if err := root.Mkdir(name, 0o755); err != nil {
+		return err
+	}
+	return root.Chmod(name, 0o755)
+}
+
+// createFile creates a file that all users can read. It never writes to an existing file, which another version may share.
+func createFile(root *os.Root, name string, data []byte) error {
+	f, err := root.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return err
+	}
+	_, err = f.Write(data)
+	return errors.Join(err, f.Chmod(0o644), f.Close())
+}
+
+// checksum returns the end of a version's name. The files must be sorted.
+func checksum(files []File) string {
+	sum := crc32.New(crc32.MakeTable(crc32.Castagnoli))
+	for _, f := range files {
+		fmt.Fprintf(sum, "%s\x00%d\x00", f.Path, len(f.Data))
+		_, _ = sum.Write(f.Data)
+	}
+	return fmt.Sprintf("_%08x", sum.Sum32())
+}
