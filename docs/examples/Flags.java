@@ -48,6 +48,9 @@ public class Flags implements AutoCloseable {
                 if (record.value() == null) values.remove(record.key()); // a tombstone
                 else values.put(record.key(), record.value());
             }
+            // A compaction during the read can move a key past the end, but not past the high watermark of the last fetch.
+            var lag = consumer.currentLag(LOG);
+            if (lag.isPresent()) end = Math.max(end, consumer.position(LOG) + lag.getAsLong());
         }
         return consumer.position(LOG);
     }

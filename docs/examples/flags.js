@@ -17,6 +17,7 @@ const timeouts = { requestTimeout: 1500, retry: { retries: 10, maxRetryTime: 300
 class Flags extends EventEmitter {
   values = new Map();
   position = 0; // the map reflects all records before it
+  highWatermark = 0; // the highest of any fetch
 
   async start(kafka) {
     this.producer = kafka.producer({
@@ -27,7 +28,13 @@ class Flags extends EventEmitter {
     this.consumer.on(this.consumer.events.CRASH, ({ payload }) => payload.restart || this.emit("error", payload.error));
     await Promise.all([this.producer.connect(), this.consumer.connect()]);
     await this.consumer.subscribe({ topic, fromBeginning: true });
-    await this.consumer.run({ autoCommit: false, eachMessage: async ({ message }) => this.apply(message) });
+    await this.consumer.run({ autoCommit: false, eachBatch: async ({ batch }) => this.applyBatch(batch) });
+  }
+
+  applyBatch({ messages, highWatermark }) {
+    for (const message of messages) this.apply(message);
+    this.highWatermark = Math.max(this.highWatermark, Number(highWatermark));
+    this.emit("change");
   }
 
   apply({ key, value, offset }) {
@@ -35,15 +42,15 @@ class Flags extends EventEmitter {
     if (value === null) this.values.delete(key.toString()); // a tombstone
     else this.values.set(key.toString(), value.toString());
     this.position = Number(offset) + 1;
-    this.emit("change");
   }
 
   // Reads all that is committed now. kafkajs does not report its position, and the last records may have been compacted away,
-  // so this appends a tombstone for an unused key and waits for it.
+  // so this appends a tombstone for an unused key and waits for it. A compaction during the read can move a key past that
+  // marker, but not past the high watermark of the last fetch.
   async sync() {
     const [marker] = await this.producer.send({ topic, messages: [{ key: "_sync", value: null }] });
     const signal = AbortSignal.timeout(60_000);
-    while (this.position <= Number(marker.baseOffset)) await once(this, "change", { signal });
+    while (this.position <= Number(marker.baseOffset) || this.position < this.highWatermark) await once(this, "change", { signal });
   }
 
   // Returns false if the key may have changed since the position. After an exception the outcome is unknown.

@@ -45,6 +45,9 @@ class Flags:
                 self.position = message.offset()  # also passes records that were compacted away
             else:
                 raise KafkaException(message.error())
+            # A compaction during the read can move a key past the end, but not past the high watermark of the last fetch.
+            _, high_watermark = self.consumer.get_watermark_offsets(TopicPartition(TOPIC, 0), cached=True)
+            end = max(end, high_watermark)
 
     def put_if_unchanged(self, key: bytes, value: bytes) -> bool:
         """Returns False if the key may have changed since the last sync. After an exception the outcome is unknown."""
