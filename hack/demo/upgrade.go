@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -12,7 +13,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	corev1 "k8s.io/api/core/v1"
+	apimeta "k8s.io/apimachinery/pkg/api/meta"
 
+	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/quorum/version"
 )
 
@@ -26,34 +29,64 @@ const (
 // dir holds that release's source tree and a kustomization that installs its operator.
 func upgrade(dir, image string) []step {
 	release := filepath.Base(dir)
-	hasGroups := release != "0.1.0"
-	steps := []step{
+	reports := "" // the status.operatorVersion of that operator
+	var setUp, check []step
+	if release != "0.1.0" {
+		setUp = append(setUp, step{"commit an offset of a consumer group", (*demo).commitOffset})
+		check = append(check, step{"read the group's offset", (*demo).checkOffset})
+	}
+	if release != "0.1.0" && release != "0.2.0" {
+		reports = release
+		setUp = append(setUp, step{"start a backup", (*demo).startBackup})
+		check = append(check, step{"the backup goes on", (*demo).backupAdvances})
+	}
+	return slices.Concat([]step{
 		{"install the operator of " + release, func(d *demo, ctx context.Context) (string, error) { return d.installFrom(ctx, dir) }},
 		{"apply its sample: the quorum forms", func(d *demo, ctx context.Context) (string, error) {
 			d.sample = filepath.Join(dir, "config", "samples")
 			return d.formInHaste(ctx)
 		}},
-	}
-	if hasGroups {
-		steps = append(steps, step{"commit an offset of a consumer group", (*demo).commitOffset})
-	}
-	steps = append(steps,
-		step{"upgrade the operator to " + version.Number, func(d *demo, ctx context.Context) (string, error) {
+	}, setUp, []step{
+		{"upgrade the operator to " + version.Number, func(d *demo, ctx context.Context) (string, error) {
 			return d.switchOperator(ctx, d.operator, version.Number)
 		}},
-		step{"upgrade the quorum", (*demo).rollImage},
-	)
-	if hasGroups {
-		steps = append(steps, step{"read the group's offset", (*demo).checkOffset})
+	}, check, []step{
+		{"upgrade the quorum", (*demo).rollImage},
+	}, check, []step{
+		{"downgrade the quorum", func(d *demo, ctx context.Context) (string, error) { return d.rollTo(ctx, image) }},
+		{"downgrade the operator", func(d *demo, ctx context.Context) (string, error) { return d.switchOperator(ctx, dir, reports) }},
+	}, check, []step{
+		{"read everything back", (*demo).readBack},
+	})
+}
+
+// startBackup backs the quorum up to a PVC.
+func (d *demo) startBackup(ctx context.Context) (string, error) {
+	const claim = `{apiVersion: v1, kind: PersistentVolumeClaim, metadata: {name: backups, namespace: %s},
+  spec: {accessModes: [ReadWriteOnce], resources: {requests: {storage: 1Gi}}}}`
+	if err := d.apply(ctx, "---\n"+fmt.Sprintf(claim, d.namespace)); err != nil {
+		return "", err
 	}
-	steps = append(steps,
-		step{"downgrade the quorum", func(d *demo, ctx context.Context) (string, error) { return d.rollTo(ctx, image) }},
-		step{"downgrade the operator", func(d *demo, ctx context.Context) (string, error) { return d.switchOperator(ctx, dir, "") }},
-	)
-	if hasGroups {
-		steps = append(steps, step{"read the group's offset", (*demo).checkOffset})
+	if err := d.patch(ctx, `{"spec":{"backup":{"url":"file:///orders","claimName":"backups"}}}`); err != nil {
+		return "", err
 	}
-	return append(steps, step{"read everything back", (*demo).readBack})
+	return d.backupAdvances(ctx)
+}
+
+// backupAdvances waits until the backup has all records that are acknowledged now.
+func (d *demo) backupAdvances(ctx context.Context) (string, error) {
+	last := slices.Max(slices.Concat(d.load.Offsets()...))
+	return fmt.Sprintf("it has offset %d", last), d.wait(ctx, 5*time.Minute, func(ctx context.Context) (string, error) {
+		mq, err := d.quorum(ctx)
+		if err != nil {
+			return "", err
+		}
+		backedUp := apimeta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBackedUp)
+		if !backedUp || mq.Status.Backup == nil || mq.Status.Backup.Offset <= last {
+			return fmt.Sprintf("BackedUp=True beyond offset %d: %+v", last, mq.Status.Backup), nil
+		}
+		return "", nil
+	})
 }
 
 // switchOperator installs another operator over the running one, and checks that no member restarts.
