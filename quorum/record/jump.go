@@ -2,6 +2,7 @@ package record
 
 import (
 	"math"
+	"slices"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
@@ -28,4 +29,18 @@ func Jump(from, to int64, epoch raft.Epoch, timestamp int64) [][]byte {
 		from = h.NextOffset()
 	}
 	return batches
+}
+
+// CopyLast returns a batch at the given position with a copy of the last record of b, which must have one.
+// The copy keeps the timestamp and the headers, but has no producer ID and no condition.
+func CopyLast(b Batch, offset int64, epoch raft.Epoch) ([]byte, error) {
+	var last Record
+	for r, err := range b.Records() {
+		if err != nil {
+			return nil, err
+		}
+		last = r
+	}
+	headers := slices.DeleteFunc(last.Headers(), func(h RecordHeader) bool { return h.Key == IfUnchangedSince || h.Key == AlsoUnchanged })
+	return NewBuilder(last.Timestamp, b.Codec()).Append(last.Timestamp, last.Key, last.Value, headers...).Build(offset, epoch)
 }

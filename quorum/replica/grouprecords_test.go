@@ -7,6 +7,8 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // writeGroupRecord makes a leader write one group record.
@@ -106,20 +108,30 @@ func TestTopicEndsAfterTheLastDataRecord(t *testing.T) {
 		t.Fatal(err)
 	}
 	last = answer[ProduceResult](d, d.produce(batch, 0)).BaseOffset + 1
-	for range 3 { // the first snapshot keeps the tombstone
+	for range 3 {
 		d.writeGroupRecord("a", "3")
 		d.wall += 2 * time.Hour
 		d.pass(2 * time.Hour)
 		check("after a snapshot")
 	}
-	if s := d.r.Snapshots().Newest; s.Records != 0 || s.ID.Offset <= last {
-		t.Fatalf("the last records are still there: %+v", s)
+	if s := d.r.Snapshots().Newest; s.Records != 1 || s.ID.Offset <= last {
+		t.Fatalf("the snapshot is %+v, want only the expired tombstone, which is the last record", s)
 	}
 	d.reopen()
 	d.pass(10 * time.Second)
 	check("after a start from a snapshot")
 	if got := string(d.r.groupState.Value("a")); got != "3" {
 		t.Errorf("the note is %q, want 3", got)
+	}
+}
+
+func TestTheDirectoryRecordsOpaqueMode(t *testing.T) {
+	d := newDriver(t, 1)
+	for _, opaque := range []bool{true, false} {
+		d.reopenWith(0, Snapshots{Opaque: opaque})
+		if got, err := vfs.Exists(d.fs, "/data/"+storage.DefaultTopic+"-0/"+storage.OpaqueFile); err != nil || got != opaque {
+			t.Errorf("the file exists: %v, %v; want %v", got, err, opaque)
+		}
 	}
 }
 

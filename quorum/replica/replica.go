@@ -153,7 +153,7 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 	r.cfg.Raft.Log.Committed = r.highWatermark
 	r.nextBallast = now.Add(spaceEvery) // opening the directory has just tried to create the ballast file
 	r.cfg.Raft.Reserve = r.measureSpace()
-	if err := r.rollIfLowOnSpace(); err != nil {
+	if err := cmp.Or(r.recordMode(), r.rollIfLowOnSpace()); err != nil {
 		dir.Abandon()
 		return nil, err
 	}
@@ -165,6 +165,18 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 	r.countSnapshots()
 	r.snapshotsChanged()
 	return r, nil
+}
+
+// recordMode stores the topic's mode in the directory. On a full disk it leaves that to the next start.
+func (r *Replica) recordMode() error {
+	mode := record.Keyed
+	if r.cfg.Snapshots.Opaque {
+		mode = record.Opaque
+	}
+	if err := r.dir.RecordMode(mode); !errors.Is(err, storage.ErrDiskFull) {
+		return err
+	}
+	return nil
 }
 
 // Start returns a new replica's initial work. Call it once, before the first Step.

@@ -161,11 +161,14 @@ func (c *client) beginAppend() {
 		op.values = append(op.values, fmt.Sprintf("c%d.%d.%d", c.id, c.next, i))
 		b.Append(1_700_000_000_000+c.w.now.Milliseconds(), []byte(op.keys[i]), []byte(op.values[i]))
 	}
+	if c.w.plan.deletes && c.dice.chance(0.5) {
+		b.Append(1_700_000_000_000+c.w.now.Milliseconds(), []byte(deletedKey), nil)
+	}
 	if c.idempotent {
 		op.sequence = c.sequence
 		op.previous, c.lastValue = c.lastValue, op.values[0]
 		b.Producer(c.producer, 0, c.sequence)
-		c.sequence += int32(len(op.keys))
+		c.sequence += int32(b.Count())
 	}
 	raw, err := b.Build(0, 0)
 	if err != nil {

@@ -494,6 +494,9 @@ func (o *oracle) checkCommit(m *member, earlier raft.VoterSet, n int, b *batch) 
 		o.conditionsHold(b)
 	}
 	for offset, r := range records(b.raw) {
+		if r.key == deletedKey {
+			continue
+		}
 		if first, ok := o.values[r.value]; ok {
 			o.w.violate("AckedOnce", "%q stands at offset %d and again at %d", r.value, first.offset, b.base+int64(offset))
 		}

@@ -17,6 +17,7 @@ type plan struct {
 	spares    int
 	clients   int
 	updaters  bool // each client also makes conditional writes; set only by TestUpdatesUnderFaults
+	deletes   bool // appends may end with a tombstone, which expires at once; set only by TestDeletesUnderFaults
 	consumers int  // size of the consumer group, or 0 for none; set only by TestGroupsUnderFaults
 	newer     bool // the consumers use the newer protocol (KIP-848)
 	// busy lets the consumer that owns the partition stay silent for longer than its session, and then commit.

@@ -8,7 +8,7 @@ import (
 )
 
 // coreBugs are patches to the code under test.
-var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, []planted{
+var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecordBugs, []planted{
 	{
 		name: "what is on a majority is committed, whatever its epoch", within: 100, finds: []string{"LeaderHasAllAckedValues", "NoLogDivergence", "NoTruncationBelowHW", "Linearizable"},
 		ignored: []string{"EpochStartFirst", "OneChangeAtATime"},

@@ -35,6 +35,7 @@ type snapshotPlan struct {
 	bytes    int64 // log bytes between snapshots; 0: no snapshots
 	retained int64
 	interval time.Duration // time between snapshots; 0: only the log's growth triggers one
+	expire   bool          // tombstones expire at once
 	maxBytes int           // size limit of one FetchSnapshot response
 	job      time.Duration // how long it takes to create, verify or delete a snapshot
 }
@@ -56,7 +57,11 @@ func (p snapshotPlan) String() string {
 }
 
 func (p snapshotPlan) options() replica.Snapshots {
-	return replica.Snapshots{Bytes: p.bytes, Interval: p.interval, DeleteRetention: 24 * time.Hour, RetentionBytes: p.retained}
+	o := replica.Snapshots{Bytes: p.bytes, Interval: p.interval, DeleteRetention: 24 * time.Hour, RetentionBytes: p.retained}
+	if p.expire {
+		o.DeleteRetention = 0
+	}
+	return o
 }
 
 // run runs a background job of the replica after a delay, and reports the result to the replica after
@@ -177,7 +182,7 @@ func (o *oracle) checkCheckpoint(m *member, name string) {
 		bad("%v", err)
 		return
 	}
-	held := map[string]int64{}
+	held, lastRecord := map[string]int64{}, int64(-1)
 	for b, err := range record.All(content) {
 		if err != nil {
 			bad("%v", err)
@@ -192,8 +197,10 @@ func (o *oracle) checkCheckpoint(m *member, name string) {
 		}
 		for delta, r := range records(b.Raw) {
 			held[r.key] = b.BaseOffset + int64(delta)
+			lastRecord = held[r.key]
 		}
 	}
+	o.checkLastRecord(m, id.Offset, lastRecord)
 	for key := range o.offsets {
 		if newest := o.newestBelow(key, id.Offset); newest >= 0 && held[key] != newest {
 			bad("of %s it holds offset %d as the newest, committed is %d", key, held[key], newest)

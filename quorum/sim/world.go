@@ -121,6 +121,7 @@ func (w *world) run() *violation {
 	w.heal()
 	if w.failure == nil {
 		w.history.check(w)
+		w.checkRecovery()
 	}
 	return w.failure
 }

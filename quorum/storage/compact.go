@@ -53,6 +53,7 @@ type Compaction struct {
 	voters       *raft.Voters
 	keys         offsets
 	keyless      bool                          // the log has a record without a key
+	recordEnd    int64                         // offset after the last data batch
 	producers    map[int64]*[keptBatches]int64 // base offsets of each producer's last batches, ascending
 }
 
@@ -191,7 +192,11 @@ func (c *Compaction) survey() error {
 			c.id = raft.OffsetAndEpoch{Offset: b.NextOffset(), Epoch: b.Epoch}
 			c.timestamp = b.MaxTimestamp
 		}
-		if b.ProducerID >= 0 && !b.IsControl() {
+		if b.IsControl() {
+			return nil
+		}
+		c.recordEnd = b.NextOffset()
+		if b.ProducerID >= 0 {
 			c.lastOf(b.Header)
 		}
 		return nil
@@ -290,7 +295,9 @@ func (c *Compaction) write(w *compactWriter) error {
 				return true
 			}
 			newest, ok := c.keys.get(r.Key)
-			return (!ok || newest <= r.Offset) && (r.Value != nil || !expired)
+			// The last record stays even if it is an expired tombstone, because many applications count as
+			// loaded only once they have received it.
+			return (!ok || newest <= r.Offset) && (r.Value != nil || !expired || r.Offset == c.recordEnd-1)
 		})
 		if err != nil {
 			return fault(LogCorrupt, "%s: batch at offset %d: %v", c.d.Log.dir, b.BaseOffset, err)

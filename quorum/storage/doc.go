@@ -1,5 +1,5 @@
 // Package storage is a member's data directory: its identity, its vote and its log. All formats are Kafka's,
-// so Kafka's tools can read our files and we can read Kafka's. Only "committed" and "lacks" are our own.
+// so Kafka's tools can read our files and we can read Kafka's. Only "committed", "lacks" and "opaque" are our own.
 //
 //	<dir>/meta.properties                         cluster, node and directory id; its presence means "formatted"
 //	<dir>/.lock                                   held while a process has the directory open
@@ -12,6 +12,7 @@
 //	<dir>/<topic>-0/<offset>-<epoch>.checkpoint   snapshots; 0-0 is the bootstrap checkpoint that Format writes
 //	<dir>/<topic>-0/committed                     a position that is known to be committed and on disk
 //	<dir>/<topic>-0/lacks                         a position that the log must reach before the member votes freely
+//	<dir>/<topic>-0/opaque                        present if the member runs with topic.mode=opaque
 //	<dir>/<topic>-0.damaged-<n>/                  corrupt files that were set aside (quarantine.go)
 //
 // # Durability
@@ -60,7 +61,7 @@
 //
 // A checkpoint keeps the last five batches of each idempotent producer, without records if necessary, so a member
 // that starts from it detects the same duplicates as the others. A tombstone stays until its delete horizon, which
-// is set when it first enters a checkpoint (see record.Compact).
+// is set when it first enters a checkpoint (see record.Compact). The last record stays even then.
 //
 // # Concurrency
 //

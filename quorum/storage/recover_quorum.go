@@ -38,7 +38,7 @@ var ErrLogMoved = errors.New("the end of the log has changed")
 // epoch and then stopped. The normal rules do the rest: the member elects itself when it starts, and
 // other members follow its higher epoch.
 //
-// One control batch commits the recovery. Until that batch is on disk the old voter set applies, so
+// One new segment commits the recovery. Until that segment is on disk the old voter set applies, so
 // after a crash the user can start the member as before or repeat the recovery. Afterwards, repeating
 // the recovery changes nothing.
 func RecoverQuorum(fsys vfs.FS, dir string, o QuorumRecovery) (Recovered, error) {
@@ -73,8 +73,12 @@ func (d *Dir) recoverQuorum(o QuorumRecovery) (Recovered, error) {
 	if s := d.logState.Snapshot; s != nil {
 		last.Epoch = max(last.Epoch, s.Epoch)
 	}
+	mode, err := d.recordedMode()
+	if err != nil {
+		return Recovered{}, err
+	}
 	if set := latestVoters(d.logState.Control); len(set) == 1 && set[0].Key == key {
-		return Recovered{Voter: key, Epoch: last.Epoch, Already: true}, d.completeJump(o.Timestamp)
+		return Recovered{Voter: key, Epoch: last.Epoch, Already: true}, d.completeJump(mode, o.Timestamp)
 	}
 	if last != o.Last {
 		return Recovered{}, fmt.Errorf("%w: at offset %d of epoch %d, not %d of epoch %d", ErrLogMoved, last.Offset, last.Epoch, o.Last.Offset, o.Last.Epoch)
@@ -91,6 +95,6 @@ func (d *Dir) recoverQuorum(o QuorumRecovery) (Recovered, error) {
 	}
 	// Clients may have read records beyond the end of this log. Jump ahead, so that their offsets are not
 	// reused.
-	err = d.BecomeSoleVoter(raft.OffsetAndEpoch{Offset: record.JumpTarget(last.Offset), Epoch: epoch}, o.Timestamp)
+	err = d.BecomeSoleVoter(raft.OffsetAndEpoch{Offset: record.JumpTarget(last.Offset), Epoch: epoch}, mode, o.Timestamp)
 	return Recovered{Voter: key, Epoch: epoch}, err
 }

@@ -6,6 +6,9 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -59,6 +62,9 @@ func soleVoter(fsys vfs.FS, key raft.ReplicaKey, before []byte) error {
 	if end := d.Log.End(); end != 2*record.JumpUnit {
 		return fmt.Errorf("the log ends at %d, want a jump to %d", end, 2*record.JumpUnit)
 	}
+	if last, err := lastRecord(d); err != nil || last.Offset != d.Log.End()-1 || string(last.Key) != "key-9" {
+		return errors.Join(err, fmt.Errorf("the last record is %q at offset %d, want a copy of key-9 before the end", last.Key, last.Offset))
+	}
 	var all []byte
 	err = d.Log.Walk(0, 10, func(b record.Batch) error {
 		all = append(all, b.Raw...)
@@ -86,6 +92,15 @@ func TestRecoveryKilledAtEveryWrite(t *testing.T) {
 			recovery := storage.QuorumRecovery{Last: last, NodeID: test.new, Timestamp: 2000}
 			points := 0
 			again := func(disk *vfs.Mem) error {
+				crashed, err := storage.Open(disk, dataDir, storage.Options{NodeID: raft.None})
+				if err != nil {
+					return err
+				}
+				end := crashed.Log.End()
+				crashed.Abandon()
+				if end != last.Offset && end != 2*record.JumpUnit {
+					return fmt.Errorf("the log ends at %d, want all of the recovery or nothing", end)
+				}
 				if _, err := storage.RecoverQuorum(disk, dataDir, recovery); err != nil {
 					return err
 				}
@@ -127,5 +142,124 @@ func TestRecoveryOfALogThatWentOn(t *testing.T) {
 	defer d.Abandon()
 	if d.Log.End() != 10 || d.ElectionState().Epoch != 3 {
 		t.Errorf("the log ends at %d, state %+v", d.Log.End(), d.ElectionState())
+	}
+}
+
+// lastRecord returns the topic's last record. Its offset is -1 if there is none.
+func lastRecord(d *storage.Dir) (record.Record, error) {
+	last := record.Record{Offset: -1}
+	err := d.Walk(0, d.Log.End(), func(b record.Batch) error {
+		b.Raw = bytes.Clone(b.Raw)
+		for r, err := range b.Records() {
+			if err != nil || b.IsControl() {
+				return err
+			}
+			last = r
+		}
+		return nil
+	})
+	return last, err
+}
+
+func built(t *testing.T, b *record.Builder, base int64) []byte {
+	t.Helper()
+	raw, err := b.Build(base, 3)
+	must(t, err)
+	return raw
+}
+
+func TestRecoveryCopiesTheLastRecordOfAKeyedTopic(t *testing.T) {
+	trace := record.RecordHeader{Key: "trace", Value: []byte("t")}
+	conditions := []record.RecordHeader{{Key: record.IfUnchangedSince, Value: []byte("3")}, trace, {Key: record.AlsoUnchanged, Value: []byte("a")}}
+	tail := func(firstKey, value []byte) []byte {
+		b := record.NewBuilder(5, record.Gzip).Producer(7, 0, 0)
+		return built(t, b.Append(5, firstKey, []byte("v")).Append(6, []byte("last"), value, conditions...), 10)
+	}
+	for _, test := range []struct {
+		name   string
+		tail   []byte
+		mode   record.Mode
+		value  []byte
+		copied bool
+	}{
+		{name: "a value", tail: tail([]byte("k"), []byte("v")), value: []byte("v"), copied: true},
+		{name: "a tombstone", tail: tail([]byte("k"), nil), copied: true},
+		{name: "opaque mode", tail: tail([]byte("k"), nil), mode: record.Opaque},
+		{name: "a record without a key", tail: tail(nil, nil)},
+	} {
+		t.Run(test.name, func(t *testing.T) {
+			disk, _ := survivor(t, 1)
+			d := open(t, disk, storage.Options{NodeID: 1})
+			mustAppend(t, d, test.tail)
+			must(t, errors.Join(d.RecordMode(record.Opaque), d.RecordMode(test.mode)))
+			mustClose(t, d)
+			_, err := storage.RecoverQuorum(disk, dataDir, storage.QuorumRecovery{Last: at(12, 3), NodeID: raft.None})
+			must(t, err)
+
+			d = open(t, disk, storage.Options{NodeID: 1})
+			defer d.Abandon()
+			last, err := lastRecord(d)
+			must(t, err)
+			if end := d.Log.End(); end != 2*record.JumpUnit || (last.Offset == end-1) != test.copied {
+				t.Fatalf("the last record is at offset %d, and the log ends at %d", last.Offset, end)
+			}
+			if !test.copied {
+				return
+			}
+			want := []any{"last", test.value, int64(6), []record.RecordHeader{trace}}
+			if diff := cmp.Diff(want, []any{string(last.Key), last.Value, last.Timestamp, last.Headers()}); diff != "" {
+				t.Errorf("the copy (-want +got):\n%s", diff)
+			}
+			must(t, d.Walk(last.Offset, d.Log.End(), func(b record.Batch) error {
+				if b.ProducerID != -1 {
+					t.Errorf("the copy has producer ID %d", b.ProducerID)
+				}
+				return nil
+			}))
+		})
+	}
+}
+
+// Release 0.3.0 could crash after the control batch.
+func TestRecoveryCompletesAMissingJump(t *testing.T) {
+	disk, last := survivor(t, 1)
+	key, epoch := raft.ReplicaKey{ID: 1, DirectoryID: dir1}, last.Epoch+storage.EpochStep
+	d := open(t, disk, storage.Options{NodeID: 1})
+	before := content(t, d, last.Offset)
+	must(t, d.WriteElectionState(raft.ElectionState{Epoch: epoch, Leader: 1, Voted: key}, 1, nil))
+	sole := raft.Voters{Set: raft.VoterSet{{Key: key, KRaft: raft.VersionRange{Max: 1}}}}
+	mustAppend(t, d, record.EncodeControl(last.Offset, epoch, 1000, raft.LeaderChange{Leader: 1}, raft.KRaftVersion{Version: 1}, sole))
+	mustClose(t, d)
+	_, err := storage.RecoverQuorum(disk, dataDir, storage.QuorumRecovery{Last: last, NodeID: raft.None})
+	must(t, errors.Join(err, soleVoter(disk, key, before)))
+}
+
+func TestAnExpiredTombstoneStaysWhileItIsTheLastRecord(t *testing.T) {
+	disk, _ := survivor(t, 1)
+	d := open(t, disk, storage.Options{NodeID: 1})
+	defer d.Abandon()
+	now := int64(0)
+	keysAfter := func(next []byte) map[string]bool {
+		mustAppend(t, d, next)
+		now += time.Hour.Milliseconds()
+		c, err := d.BeginCompaction(storage.CompactOptions{UpTo: mustFlush(t, d), Now: now, DeleteRetention: time.Minute})
+		must(t, err)
+		_, err = c.Run()
+		must(t, err)
+		keys := map[string]bool{}
+		must(t, d.Walk(10, 12, func(b record.Batch) error {
+			for r := range b.Records() {
+				keys[string(r.Key)] = true
+			}
+			return nil
+		}))
+		return keys
+	}
+	keysAfter(built(t, record.NewBuilder(5, record.None).Append(5, []byte("a"), nil).Append(5, []byte("b"), nil), 10))
+	if keys := keysAfter(record.EncodeControl(12, 3, 1000, raft.LeaderChange{Leader: 2})); keys["a"] || !keys["b"] {
+		t.Errorf("after they expired, the tombstones are %v, want only b", keys)
+	}
+	if keys := keysAfter(batch(13, 3, 1)); keys["b"] {
+		t.Errorf("after a later record, the tombstones are %v, want none", keys)
 	}
 }

@@ -1,12 +1,14 @@
 package storage
 
 import (
+	"errors"
 	"fmt"
 	"math"
 	"slices"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // EpochAfter returns the epoch in which a recovered or restored quorum continues, given the highest one that is known.
@@ -19,8 +21,9 @@ func EpochAfter(used raft.Epoch) (raft.Epoch, error) {
 
 // BecomeSoleVoter leaves the directory as if its member had elected itself in next.Epoch and then
 // stopped. It appends one control batch, which makes the member the only voter and carries the given
-// group records. It then appends empty batches that advance the log to next.Offset (see record.Jump).
-func (d *Dir) BecomeSoleVoter(next raft.OffsetAndEpoch, timestamp int64, records ...record.GroupRecord) error {
+// group records, and then the batches of a jump to next.Offset. A crash leaves all of them or none.
+// No other goroutine may use the Dir meanwhile, and after an error the caller must abandon it.
+func (d *Dir) BecomeSoleVoter(next raft.OffsetAndEpoch, mode record.Mode, timestamp int64, records ...record.GroupRecord) error {
 	key := raft.ReplicaKey{ID: d.meta.NodeID, DirectoryID: d.meta.DirectoryID}
 	// The voter has no endpoints yet. The member writes its own when it leads, and until then no peer looks for it.
 	set := raft.VoterSet{{Key: key, KRaft: raft.VersionRange{Max: 1}}}
@@ -34,26 +37,106 @@ func (d *Dir) BecomeSoleVoter(next raft.OffsetAndEpoch, timestamp int64, records
 		{Type: record.TypeVoters, Record: raft.Voters{Set: set}},
 	}
 	end := d.Log.End()
-	batches := [][]byte{record.EncodeControls(end, next.Epoch, timestamp, controls...)}
-	return d.appendSynced(slices.Concat(batches, record.Jump(end+int64(len(controls)), next.Offset, next.Epoch, timestamp)))
-}
-
-// completeJump finishes a BecomeSoleVoter that crashed after it wrote the control batch, by appending
-// the empty batches that advance the offset. It recognises that case by a log that ends with a voter
-// set without endpoints, which a running member never writes last.
-func (d *Dir) completeJump(timestamp int64) error {
-	last := d.logState.Control[len(d.logState.Control)-1]
-	voters, ok := last.Record.(raft.Voters)
-	if end := d.Log.End(); ok && last.Offset == end-1 && len(voters.Set[0].Endpoints) == 0 {
-		return d.appendSynced(record.Jump(end, record.JumpTarget(end), d.Log.LastEpoch(), timestamp))
-	}
-	return nil
-}
-
-func (d *Dir) appendSynced(batches [][]byte) error {
-	if err := d.Log.Append(0, batches...); err != nil {
+	jump, err := d.jump(end+int64(len(controls)), next, mode, timestamp)
+	if err != nil {
 		return err
 	}
-	_, err := d.Log.Flush()
-	return err
+	return d.Log.appendAtomically(append(record.EncodeControls(end, next.Epoch, timestamp, controls...), jump...))
+}
+
+// completeJump finishes a BecomeSoleVoter of release 0.3.0, which could crash between the control batch
+// and the jump. It recognises that case by a log that ends with a voter set without endpoints, which a
+// running member never writes last.
+func (d *Dir) completeJump(mode record.Mode, timestamp int64) error {
+	last, end := d.logState.Control[len(d.logState.Control)-1], d.Log.End()
+	voters, ok := last.Record.(raft.Voters)
+	if !ok || last.Offset != end-1 || len(voters.Set[0].Endpoints) > 0 {
+		return nil
+	}
+	jump, err := d.jump(end, raft.OffsetAndEpoch{Offset: record.JumpTarget(end), Epoch: d.Log.LastEpoch()}, mode, timestamp)
+	if err != nil {
+		return err
+	}
+	return d.Log.appendAtomically(jump)
+}
+
+// jump returns the batches that advance the log from an offset to next (see record.Jump). In keyed mode,
+// the last offset holds a copy of the topic's last record, because many applications count as loaded only
+// once they have received the record before the topic's end.
+func (d *Dir) jump(from int64, next raft.OffsetAndEpoch, mode record.Mode, timestamp int64) ([]byte, error) {
+	var last []byte
+	if mode == record.Keyed {
+		var err error
+		if last, err = d.copyLastRecord(next.Offset-1, next.Epoch); err != nil {
+			return nil, err
+		}
+	}
+	if last != nil {
+		next.Offset--
+	}
+	return slices.Concat(append(record.Jump(from, next.Offset, next.Epoch, timestamp), last)...), nil
+}
+
+// copyLastRecord returns a batch at the given position with a copy of the topic's last record. It returns
+// nil if there is no record, or if any record has no key. Such a log was written in opaque mode, perhaps
+// by Kafka's controllers, and applying one of its records twice may do harm.
+func (d *Dir) copyLastRecord(offset int64, epoch raft.Epoch) ([]byte, error) {
+	var last record.Batch
+	keyless := false
+	err := d.Walk(0, d.Log.End(), func(b record.Batch) error {
+		if b.IsControl() || b.Count == 0 || keyless {
+			return nil
+		}
+		for r, err := range b.Records() {
+			if err != nil {
+				return fault(LogCorrupt, "%s: batch at offset %d: %v", d.Log.dir, b.BaseOffset, err)
+			}
+			keyless = keyless || r.Key == nil
+		}
+		last = record.Batch{Header: b.Header, Raw: append(last.Raw[:0], b.Raw...)}
+		return nil
+	})
+	if err != nil || keyless || last.Raw == nil {
+		return nil, err
+	}
+	raw, err := record.CopyLast(last, offset, epoch)
+	if errors.Is(err, record.ErrTooLarge) {
+		return nil, nil // the producer compressed it better than we can, which must not prevent a restore
+	}
+	return raw, err
+}
+
+// appendAtomically appends batches as a new segment, and returns once they are durable.
+func (l *Log) appendAtomically(data []byte) error {
+	headers, err := l.continues(data, l.End(), l.LastEpoch())
+	if err != nil {
+		panic(fmt.Sprintf("append at offset %d: %v", l.End(), err))
+	}
+	if err := l.Roll(); err != nil {
+		return err
+	}
+	if _, err := l.Flush(); err != nil {
+		return err
+	}
+	s := l.active()
+	s.file.release() // some file systems refuse to replace an open file
+	s.file = nil
+	if err := vfs.WriteFileAtomic(l.fs, s.name, data); err != nil {
+		return l.fail(err)
+	}
+	f, err := l.fs.OpenReadWrite(s.name)
+	if err != nil {
+		return l.fail(err)
+	}
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	s.file = share(f)
+	for _, h := range headers {
+		if h.Epoch > l.lastEpoch() {
+			l.assignEpoch(raft.OffsetAndEpoch{Offset: h.BaseOffset, Epoch: h.Epoch})
+		}
+		s.grow(h)
+	}
+	l.flushed = s.next
+	return nil
 }

@@ -32,6 +32,7 @@ const (
 	KindPartition  Kind = storage.PartitionFile
 	KindCommitted  Kind = storage.CommittedFile
 	KindLacks      Kind = storage.LacksFile
+	KindOpaque     Kind = storage.OpaqueFile
 	KindSegment    Kind = "segment"
 	KindCheckpoint Kind = "checkpoint"
 	KindProducers  Kind = "producer snapshot" // Kafka's <20 digits>.snapshot
@@ -48,6 +49,8 @@ func KindOf(name string) Kind {
 	switch name {
 	case storage.MetaFile, storage.StateFile, storage.EpochFile, storage.PartitionFile, storage.CommittedFile, storage.LacksFile:
 		return Kind(name)
+	case storage.OpaqueFile:
+		return KindOpaque
 	case storage.SpareFile:
 		return KindSpare
 	case storage.BallastFile:
@@ -110,7 +113,7 @@ type State struct {
 // Readable reports whether Inspect can decode a file with this name. Inspect ignores other files.
 func Readable(name string) bool {
 	switch content(path.Base(name)) {
-	case KindSpare, KindBallast, KindLock, KindLeftover, KindKafka, KindUnknown:
+	case KindOpaque, KindSpare, KindBallast, KindLock, KindLeftover, KindKafka, KindUnknown:
 		return false
 	default:
 		return true

@@ -271,7 +271,11 @@ func (c *Catalog) build(ctx context.Context, r *replayer, p Point, restored stat
 	if err == nil {
 		value, _ := json.Marshal(restored) // cannot fail: strings, numbers and a time
 		next := raft.OffsetAndEpoch{Offset: restored.NextOffset, Epoch: epoch}
-		err = dir.BecomeSoleVoter(next, now, record.GroupRecord{Key: []byte(status.RestoredKey), Value: value})
+		mode := record.Opaque
+		if r.compact {
+			mode = record.Keyed
+		}
+		err = dir.BecomeSoleVoter(next, mode, now, record.GroupRecord{Key: []byte(status.RestoredKey), Value: value})
 	}
 	if err != nil {
 		dir.Abandon()

@@ -83,8 +83,8 @@ func TestARestoredQuorumGrowsAndItsReadersMissNothing(t *testing.T) {
 		if offset := clone.put("new", "record"); offset < result.NextOffset || result.NextOffset != 2*record.JumpUnit {
 			w.Errorf("the first new record has offset %d; %+v", offset, result)
 		}
-		if keys := clone.keysFrom(w.end()); len(keys) != 1 || keys[0] != "new" {
-			w.Errorf("a reader that was further on gets %v", keys)
+		if keys := clone.keysFrom(w.end()); len(keys) != 2 || keys[1] != "new" {
+			w.Errorf("a reader that was further on gets %v, want the copy of the last record and the new one", keys)
 		}
 		joiner := clone.q.Add(1)
 		joiner.Start()
@@ -297,8 +297,8 @@ func TestTheBackupFollowsARecoveredQuorum(t *testing.T) {
 		must(w, err)
 		w.q.Members[0].Start()
 		w.put("after", "the recovery")
-		if keys := w.keysFrom(lost); len(keys) != 1 || keys[0] != "after" {
-			w.Errorf("a reader that was further on gets %v", keys)
+		if keys := w.keysFrom(lost); len(keys) != 2 || keys[1] != "after" {
+			w.Errorf("a reader that was further on gets %v, want the copy of the last record and the new one", keys)
 		}
 		time.Sleep(2 * time.Minute)
 		b.current()
