@@ -109,7 +109,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 		change(ctx, clone, func(mq *v1alpha1.MetadataQuorum) { mq.Spec.Restore.ToTime = &before })
 		expectCurrent(ctx, clone)
 		appendOne(ctx, clone, "cloned")
-		Expect(readAll(ctx, clone, "cloned")).To(Equal([]string{"good", "cloned"}))
+		Expect(readAll(ctx, clone, "cloned")).To(Equal([]string{"good", "good", "cloned"}))
 		Expect(readAll(ctx, mq, "bad")).To(Equal([]string{"good", "bad"}))
 
 		By("never replacing existing data")

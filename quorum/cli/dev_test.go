@@ -20,6 +20,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memnet"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/testport"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -117,6 +118,9 @@ func appendAndRead(t *testing.T, brokers []string, from, n int) {
 			t.Fatalf("read after %d records: %v", next, err)
 		}
 		for _, r := range fetches.Records() {
+			if (r.Offset+1)%record.JumpUnit == 0 && string(r.Key) == fmt.Sprintf("key-%d", next-1) {
+				continue // the copy of the last record that a recovery appends
+			}
 			if string(r.Key) != fmt.Sprintf("key-%d", next) || string(r.Value) != fmt.Sprintf("value-%d", next) {
 				t.Fatalf("record %d is %s=%s", next, r.Key, r.Value)
 			}

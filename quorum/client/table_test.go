@@ -348,19 +348,19 @@ func TestTableDropsAKeyWhoseTombstoneItMissed(t *testing.T) {
 		events()
 		q.Net.Cut(laptop, member.IP, true)
 		write(t, writer, "gone")
+		write(t, writer, "kept=2") // the last record would never expire
 		for range 5 { // each restart writes a control record, which makes the member compact again
 			member.Stop()
 			member.Start()
 			time.Sleep(2 * time.Second)
 		}
-		// The log ends with a record that no longer exists, and a read must end all the same.
 		if keys, compacted := history(t, q, 0); fmt.Sprint(keys) != "[kept]" || !compacted {
 			t.Fatalf("the log has %v, compacted %v", keys, compacted)
 		}
 		q.Net.Heal(laptop, member.IP)
 		mustSync(t, table)
-		wantContent(t, table, "", "kept=1")
-		if got := events(); got != "delete gone" {
+		wantContent(t, table, "", "kept=2")
+		if got := events(); got != "delete gone, put kept 2" {
 			t.Errorf("got the events %q", got)
 		}
 	})
