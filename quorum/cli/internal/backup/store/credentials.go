@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7/pkg/credentials"
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -21,10 +23,13 @@ const (
 	sessionTokenName = "AWS_SESSION_TOKEN"     //nolint:gosec // the name of a variable
 )
 
+// ErrNoCredentials means that no source of S3 credentials is configured.
+var ErrNoCredentials = errors.New("no S3 credentials")
+
 // credentials chooses exactly one source of credentials. It does not fall back to others, because that
 // would hide the error of the source that the user configured. The S3 client's own fallbacks would
 // also end up asking the machine's metadata address.
-func (o Options) credentials(client *http.Client) (*credentials.Credentials, error) {
+func (o Options) credentials(client *http.Client, sent *secrets) (*credentials.Credentials, error) {
 	if o.CredentialsDir != "" {
 		if _, err := o.FS.Stat(o.CredentialsDir); err != nil {
 			return nil, fmt.Errorf("credentials directory: %w", err)
@@ -45,7 +50,9 @@ func (o Options) credentials(client *http.Client) (*credentials.Credentials, err
 			Client: client, STSEndpoint: o.stsEndpoint(), RoleARN: o.env("AWS_ROLE_ARN"),
 			GetWebIDTokenExpiry: func() (*credentials.WebIdentityToken, error) {
 				token, err := vfs.ReadFile(o.FS, tokenFile)
-				return &credentials.WebIdentityToken{Token: strings.TrimSpace(string(token))}, err
+				text := strings.TrimSpace(string(token))
+				sent.add("web identity", text)
+				return &credentials.WebIdentityToken{Token: text}, err
 			},
 		}), nil
 	}
@@ -57,16 +64,50 @@ func (o Options) credentials(client *http.Client) (*credentials.Credentials, err
 	if iam.Container.CredentialsFullURI != "" || iam.Container.CredentialsRelativeURI != "" || o.InstanceRole {
 		return credentials.New(iam), nil
 	}
-	return nil, fmt.Errorf("no S3 credentials: provide %s and %s as environment variables or as files in the credentials "+
-		"directory (on Kubernetes, the Secret), set up workload identity, or pass --instance-role", accessKeyID, secretAccessKey)
+	if profile := o.profile(); profile != nil {
+		return profileCredentials(profile, client)
+	}
+	const keys = accessKeyID + " and " + secretAccessKey
+	if o.env("KUBERNETES_SERVICE_HOST") != "" {
+		return nil, fmt.Errorf("%w: put %s into the Secret that secretName names, or give the Pod's ServiceAccount an AWS role "+
+			"(IRSA or EKS Pod Identity); Google Cloud Storage needs HMAC keys", ErrNoCredentials, keys)
+	}
+	return nil, fmt.Errorf("%w: provide %s as environment variables or as files in --credentials-dir, set AWS_PROFILE, "+
+		"or pass --instance-role", ErrNoCredentials, keys)
 }
 
+// profile returns the profile of AWS's shared files, or nil if the user has neither named one nor such a file.
+func (o Options) profile() *credentials.FileAWSCredentials {
+	name, file := o.env("AWS_PROFILE"), o.env("AWS_SHARED_CREDENTIALS_FILE")
+	if name == "" && file == "" {
+		file = path.Join(o.env("HOME"), ".aws", "credentials")
+		if there, _ := vfs.Exists(o.FS, file); !there || o.env("HOME") == "" {
+			return nil
+		}
+	}
+	return &credentials.FileAWSCredentials{Filename: file, Profile: cmp.Or(name, "default")}
+}
+
+func profileCredentials(profile *credentials.FileAWSCredentials, client *http.Client) (*credentials.Credentials, error) {
+	creds := credentials.New(profile)
+	value, err := creds.GetWithContext(&credentials.CredContext{Client: client})
+	if _, unreadable := errors.AsType[*fs.PathError](err); unreadable {
+		return nil, fmt.Errorf("AWS profile %q: %w", profile.Profile, err)
+	}
+	if err != nil || value.AccessKeyID == "" { // do not quote the error: it may contain a line of the file
+		return nil, fmt.Errorf("AWS profile %[1]q is missing or gives no keys: check it, or export its keys with "+
+			"`aws configure export-credentials --profile %[1]s --format env`", profile.Profile)
+	}
+	return creds, nil
+}
+
+// stsEndpoint prefers the region in which this process runs to that of the bucket.
 func (o Options) stsEndpoint() string {
-	endpoint := credentials.DefaultSTSRoleEndpoint
-	if strings.HasPrefix(o.Region, "cn-") {
-		endpoint = "https://sts." + o.Region + ".amazonaws.com.cn"
-	} else if o.Region != "" {
-		endpoint = "https://sts." + o.Region + ".amazonaws.com"
+	endpoint, region := credentials.DefaultSTSRoleEndpoint, cmp.Or(o.env("AWS_REGION"), o.env("AWS_DEFAULT_REGION"), o.Region)
+	if strings.HasPrefix(region, "cn-") {
+		endpoint = "https://sts." + region + ".amazonaws.com.cn"
+	} else if region != "" {
+		endpoint = "https://sts." + region + ".amazonaws.com"
 	}
 	return cmp.Or(o.env("AWS_ENDPOINT_URL_STS"), endpoint)
 }
@@ -89,7 +130,9 @@ func (d *directoryCredentials) Retrieve() (credentials.Value, error) {
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return credentials.Value{}, err
 		}
-		if values[name] = strings.TrimSpace(string(data)); values[name] == "" && name != sessionTokenName {
+		text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), data) // Windows writes a byte order mark, or UTF-16
+		values[name] = unquote(string(text))
+		if values[name] == "" && name != sessionTokenName {
 			return credentials.Value{}, fmt.Errorf("%s is missing or empty", path.Join(d.dir, name))
 		}
 	}
@@ -98,4 +141,13 @@ func (d *directoryCredentials) Retrieve() (credentials.Value, error) {
 		AccessKeyID: values[accessKeyID], SecretAccessKey: values[secretAccessKey], SessionToken: values[sessionTokenName],
 		SignerType: credentials.SignatureV4,
 	}, nil
+}
+
+// unquote removes what surrounds a pasted value. Docker's --env-file and kubectl's --from-env-file keep quotes.
+func unquote(value string) string {
+	value = strings.TrimSpace(strings.TrimPrefix(value, "\ufeff"))
+	if n := len(value); n >= 2 && value[0] == value[n-1] && (value[0] == '"' || value[0] == '\'') {
+		return value[1 : n-1]
+	}
+	return value
 }

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"io/fs"
 	"path"
+	"strings"
+	"syscall"
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -15,6 +17,19 @@ import (
 type directory struct {
 	fs   vfs.FS
 	root string
+}
+
+// maxDepth limits how far a listing descends. A backup's objects are at depth 4, and links among foreign files may form loops.
+const maxDepth = 6
+
+// shareFS accepts a file system that cannot sync directories, such as some SMB shares. Its server decides when a name is durable.
+type shareFS struct{ vfs.FS }
+
+func (s shareFS) SyncDir(dir string) error {
+	if err := s.FS.SyncDir(dir); !errors.Is(err, syscall.EINVAL) && !errors.Is(err, errors.ErrUnsupported) {
+		return err
+	}
+	return nil
 }
 
 func (d *directory) checkRoot() error {
@@ -87,13 +102,16 @@ func (d *directory) walk(ctx context.Context, dir string, visit func(string, int
 		}
 		info, err := d.fs.Stat(path.Join(d.root, name))
 		switch {
-		case err == nil && info.Dir:
+		case err == nil && info.Dir && strings.Count(name, "/")+1 < maxDepth:
 			err = d.walk(ctx, name, visit)
 		case err == nil:
 			visit(name, info.Size)
 		}
+		if ctx.Err() != nil {
+			break
+		}
 		if err != nil && !errors.Is(err, fs.ErrNotExist) { // a running backup renames and deletes files meanwhile
-			return err
+			visit(name, Unlistable)
 		}
 	}
 	return ctx.Err()

@@ -18,6 +18,7 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
+	"github.com/minio/minio-go/v7/pkg/encrypt"
 	"github.com/minio/minio-go/v7/pkg/s3utils"
 
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
@@ -25,15 +26,37 @@ import (
 
 // s3 uses only plain PUT, GET, DELETE and LIST, which every S3-compatible server supports.
 type s3 struct {
+	bucket    string
+	prefix    string // empty, or ends with a slash
+	host      string
+	dualStack bool
+	sse       encrypt.ServerSide // may be nil
+	options   minio.Options
+	transport *transport
+	current   atomic.Pointer[regional]
+}
+
+// regional is a client, and the region for which it signs requests. If that is empty, the client asks the server.
+type regional struct {
 	client *minio.Client
-	bucket string
-	prefix string // empty, or ends with a slash
-	clock  *clockWatch
+	region string
+}
+
+var addressings = map[string]minio.BucketLookupType{
+	"": minio.BucketLookupAuto, "auto": minio.BucketLookupAuto, "path": minio.BucketLookupPath, "virtual-hosted": minio.BucketLookupDNS,
 }
 
 func openS3(bucket, prefix string, o Options) (Store, error) {
 	if err := s3utils.CheckValidBucketName(bucket); err != nil {
-		return nil, fmt.Errorf("bucket %q: %w", bucket, err)
+		return nil, fmt.Errorf("the bucket in s3://BUCKET/PREFIX: %w", err)
+	}
+	lookup, known := addressings[o.Addressing]
+	if !known {
+		return nil, fmt.Errorf("addressing %q: expected auto, path or virtual-hosted", o.Addressing)
+	}
+	sse, err := o.serverSideEncryption()
+	if err != nil {
+		return nil, err
 	}
 	if prefix = strings.Trim(path.Clean("/"+prefix), "/"); prefix != "" {
 		prefix += "/" // or "orders" would also list "orders-test"
@@ -48,7 +71,7 @@ func openS3(bucket, prefix string, o Options) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{
+	network := &http.Transport{
 		Proxy:                 http.ProxyFromEnvironment,
 		DialContext:           o.Dial,
 		TLSClientConfig:       &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
@@ -58,21 +81,34 @@ func openS3(bucket, prefix string, o Options) (Store, error) {
 		MaxIdleConnsPerHost:   16,
 		DisableCompression:    true,
 	}
-	o.Region = cmp.Or(o.Region, o.env("AWS_REGION"), o.env("AWS_DEFAULT_REGION"))
-	creds, err := o.credentials(&http.Client{Transport: transport, Timeout: 30 * time.Second})
+	t := &transport{next: network, bucket: bucket, secrets: &secrets{}}
+	creds, err := o.credentials(&http.Client{Transport: network, Timeout: 30 * time.Second}, t.secrets)
 	if err != nil {
 		return nil, err
 	}
-	s := &s3{bucket: bucket, prefix: prefix, clock: &clockWatch{next: transport}}
-	s.client, err = minio.New(endpoint.Host, &minio.Options{
-		Creds: creds, Secure: endpoint.Scheme == "https", Region: o.Region, Transport: s.clock, MaxRetries: 4,
-	})
-	return s, err
+	s := &s3{
+		bucket: bucket, prefix: prefix, host: endpoint.Host, sse: sse, transport: t,
+		dualStack: strings.Contains(endpoint.Host, ".dualstack.") || strings.EqualFold(o.env("AWS_USE_DUALSTACK_ENDPOINT"), "true"),
+		options:   minio.Options{Creds: creds, Secure: endpoint.Scheme == "https", Transport: t, BucketLookup: lookup, MaxRetries: 4},
+	}
+	return s, s.useRegion(cmp.Or(o.Region, o.env("AWS_REGION"), o.env("AWS_DEFAULT_REGION")))
+}
+
+func (o Options) serverSideEncryption() (encrypt.ServerSide, error) {
+	switch {
+	case o.SSE == "aws:kms", o.SSE == "" && o.SSEKeyID != "":
+		return encrypt.NewSSEKMS(o.SSEKeyID, nil)
+	case o.SSE == "AES256" && o.SSEKeyID == "":
+		return encrypt.NewSSE(), nil
+	case o.SSE == "":
+		return nil, nil
+	}
+	return nil, fmt.Errorf("server-side encryption %q: expected AES256 without a key id, or aws:kms", o.SSE)
 }
 
 func (o Options) env(name string) string {
 	value, _ := o.LookupEnv(name)
-	return value
+	return unquote(value)
 }
 
 // roots returns the system's CA certificates plus the user's, or nil if the user has none.
@@ -97,72 +133,92 @@ func (o Options) roots() (*x509.CertPool, error) {
 	return roots, nil
 }
 
+// do makes a request. If the server responds that the bucket is in another region, do changes to that region and tries again.
+// AWS_REGION is often wrong for a bucket, because EKS sets it to the cluster's region.
+func (s *s3) do(request func(*minio.Client) error) error {
+	used := s.current.Load()
+	err := request(used.client)
+	region := minio.ToErrorResponse(err).Region
+	if region == "" || region == used.region {
+		return err
+	}
+	if err := s.useRegion(region); err != nil {
+		return err
+	}
+	return request(s.current.Load().client)
+}
+
+func (s *s3) useRegion(region string) error {
+	options := s.options
+	options.Region = region
+	client, err := minio.New(s.host, &options)
+	if err != nil {
+		return err
+	}
+	// By default the client rewrites Amazon's names to dual-stack ones, which VPC endpoints and allow-lists often lack.
+	client.SetS3EnableDualstack(s.dualStack)
+	s.current.Store(&regional{client, region})
+	return nil
+}
+
 func (s *s3) Put(ctx context.Context, name string, data []byte) error {
 	// Content-MD5 is the one checksum that all servers accept, and buckets with object lock require one.
-	o := minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true}
-	_, err := s.client.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), o)
-	return explain(err)
+	o := minio.PutObjectOptions{DisableMultipart: true, SendContentMd5: true, DisableContentSha256: true, ServerSideEncryption: s.sse}
+	return s.explain(s.do(func(c *minio.Client) error {
+		_, err := c.PutObject(ctx, s.bucket, s.prefix+name, bytes.NewReader(data), int64(len(data)), o)
+		return err
+	}))
 }
 
 func (s *s3) Get(ctx context.Context, name string) ([]byte, error) {
-	body, info, _, err := minio.Core{Client: s.client}.GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
-	if err != nil {
-		return nil, explain(err)
+	var data bytes.Buffer
+	err := s.do(func(c *minio.Client) error {
+		body, info, _, err := minio.Core{Client: c}.GetObject(ctx, s.bucket, s.prefix+name, minio.GetObjectOptions{})
+		if err != nil {
+			return err
+		}
+		defer body.Close()
+		data.Grow(int(min(max(info.Size, 0), MaxObjectBytes)) + bytes.MinRead)
+		_, err = data.ReadFrom(io.LimitReader(body, MaxObjectBytes))
+		return err
+	})
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
+		return nil, fs.ErrNotExist
 	}
-	defer body.Close()
-	data := bytes.NewBuffer(make([]byte, 0, min(max(info.Size, 0), MaxObjectBytes)+bytes.MinRead))
-	_, err = data.ReadFrom(io.LimitReader(body, MaxObjectBytes))
-	return data.Bytes(), err
+	return data.Bytes(), s.explain(err)
 }
 
 func (s *s3) List(ctx context.Context, visit func(name string, size int64)) error {
-	for object := range s.client.ListObjectsIter(ctx, s.bucket, minio.ListObjectsOptions{Prefix: s.prefix, Recursive: true}) {
-		if object.Err != nil {
-			return explain(object.Err)
+	o, last := minio.ListObjectsOptions{Prefix: s.prefix, Recursive: true}, ""
+	list := func(c *minio.Client) error {
+		o.StartAfter = last // a second call continues the first
+		for object := range c.ListObjectsIter(ctx, s.bucket, o) {
+			if object.Err != nil {
+				return object.Err
+			}
+			last = object.Key
+			if !strings.HasSuffix(object.Key, "/") { // some servers and consoles list folders as objects
+				visit(strings.TrimPrefix(object.Key, s.prefix), max(object.Size, 0))
+			}
 		}
-		if !strings.HasSuffix(object.Key, "/") { // some servers and consoles list folders as objects
-			visit(strings.TrimPrefix(object.Key, s.prefix), object.Size)
-		}
+		return ctx.Err() // the client ends a canceled listing without an error
 	}
-	return ctx.Err() // the client ends a canceled listing without an error
+	err := s.do(list)
+	if minio.ToErrorResponse(err).Code == minio.NotImplemented { // the server has only the first version of ListObjects
+		o.UseV1 = true
+		err = s.do(list)
+	}
+	return s.explain(err)
 }
 
 func (s *s3) Delete(ctx context.Context, name string) error {
-	err := explain(s.client.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{}))
-	if errors.Is(err, fs.ErrNotExist) {
+	err := s.do(func(c *minio.Client) error {
+		return c.RemoveObject(ctx, s.bucket, s.prefix+name, minio.RemoveObjectOptions{})
+	})
+	if minio.ToErrorResponse(err).Code == minio.NoSuchKey {
 		return nil
 	}
-	return err
+	return s.explain(err)
 }
 
-func (s *s3) ClockSkew() time.Duration { return time.Duration(s.clock.skew.Load()) }
-
-// explain adds the server's error code to an error, because the S3 client's message omits it. A
-// missing object becomes fs.ErrNotExist.
-func explain(err error) error {
-	switch response := minio.ToErrorResponse(err); response.Code {
-	case "":
-		return err
-	case "NoSuchKey":
-		return fs.ErrNotExist
-	default:
-		return fmt.Errorf("%s (HTTP %d): %w", response.Code, response.StatusCode, err)
-	}
-}
-
-// clockWatch compares the Date header of each response with the local clock.
-type clockWatch struct {
-	next http.RoundTripper
-	skew atomic.Int64
-}
-
-func (c *clockWatch) RoundTrip(r *http.Request) (*http.Response, error) {
-	response, err := c.next.RoundTrip(r)
-	if err != nil {
-		return nil, err
-	}
-	if date, err := http.ParseTime(response.Header.Get("Date")); err == nil {
-		c.skew.Store(int64(time.Since(date)))
-	}
-	return response, nil
-}
+func (s *s3) ClockSkew() time.Duration { return time.Duration(s.transport.skew.Load()) }
