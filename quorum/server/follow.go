@@ -1,6 +1,8 @@
 package server
 
 import (
+	"time"
+
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
@@ -13,11 +15,12 @@ type Fetched struct {
 	Dir                 *storage.Dir // may be read on any goroutine until Run returns
 	HighWatermark       int64        // this member's high watermark; Dir has the log below it
 	LeaderHighWatermark int64        // the leader's high watermark; negative if the response has none
+	Sent                time.Time    // when the request was sent
 }
 
 // reportFetch calls Options.OnFetch for a response that the replica has already processed. Redirects to another leader and
 // responses that make the log truncate are not reported.
-func (l *Loop) reportFetch(response raft.Response) {
+func (l *Loop) reportFetch(response raft.Response, sent time.Time) {
 	if l.OnFetch == nil {
 		return
 	}
@@ -37,6 +40,6 @@ func (l *Loop) reportFetch(response raft.Response) {
 	if header.TopError != raft.NoError {
 		l.OnFetch(Fetched{Refused: header.TopError})
 	} else if header.Error == raft.NoError && header.Epoch == l.epoch {
-		l.OnFetch(Fetched{Dir: l.dir, HighWatermark: l.replica.HighWatermark(), LeaderHighWatermark: leader})
+		l.OnFetch(Fetched{Dir: l.dir, HighWatermark: l.replica.HighWatermark(), LeaderHighWatermark: leader, Sent: sent})
 	}
 }

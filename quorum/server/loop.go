@@ -240,7 +240,7 @@ func (l *Loop) Lost(lost raft.ConnectionLost) { l.step(replica.Core{Event: lost}
 // Replied handles a peer's response, or the failure of a request.
 func (l *Loop) Replied(r transport.Reply) {
 	defer r.Recycle() // the replica keeps no reference to the frame
-	defer l.reportFetch(r.Outcome.Response)
+	defer l.reportFetch(r.Outcome.Response, r.Sent)
 	l.guard.OnOutcome(l.now(), r.To.ID, r.Outcome)
 	// Deferred so that the core sees the response first, which may make an election unnecessary.
 	defer l.applyFencing()

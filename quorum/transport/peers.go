@@ -20,6 +20,7 @@ import (
 type Reply struct {
 	Outcome raft.Outcome
 	To      raft.Destination
+	Sent    time.Time         // when the request was sent; zero if it failed
 	Records []byte            // the unvalidated records of a Fetch response; owned by the receiver
 	Pool    []wire.ReaderLoad // the members that can serve readers, if a Fetch response listed them
 	Table   *wire.MemberTable // the member table, if a Fetch response included it
@@ -486,7 +487,9 @@ func (c *conn) responses() error {
 		c.inFlight = c.inFlight[1:]
 		c.mu.Unlock()
 		outcome := raft.Outcome{Correlation: p.correlation, Response: reply.Response, From: c.from()}
-		c.peer.reportReply(Reply{Outcome: outcome, To: c.peer.to, Records: reply.Records, Table: reply.Table, Pool: reply.Pool, frame: frame})
+		c.peer.reportReply(Reply{
+			Outcome: outcome, To: c.peer.to, Sent: p.sent, Records: reply.Records, Table: reply.Table, Pool: reply.Pool, frame: frame,
+		})
 		if outcome.Stranger() {
 			return ErrMisdirected // a new connection may reach the intended member
 		}
