@@ -8,28 +8,32 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strconv"
+	"strings"
 	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 )
 
 func newBackup(e *Env) *cobra.Command {
 	cmd := &cobra.Command{
-		Use:   "backup run|list|verify",
-		Short: "Back up a quorum continuously, and inspect its backups",
+		Use:   "backup run|list|verify|delete",
+		Short: "Back up a quorum continuously, and manage its backups",
 		Example: `  quorum backup run /mnt/backups/orders --bootstrap-controller 127.0.0.1:9093
   quorum backup list /mnt/backups/orders`,
 		Args: cobra.NoArgs,
 		RunE: func(cmd *cobra.Command, _ []string) error { return cmd.Help() },
 	}
-	cmd.AddCommand(newBackupRun(e), newBackupList(e), newBackupVerify(e))
+	cmd.AddCommand(newBackupRun(e), newBackupList(e), newBackupVerify(e), newBackupDelete(e))
 	return cmd
 }
 
@@ -70,7 +74,10 @@ and pass DIR/member-9999/access.properties as --access-file.
 	f.StringSliceVar(&o.Bootstrap, "bootstrap-controller", nil, "CONTROLLER addresses of some members: HOST:PORT,… [$"+program.EnvController+"]")
 	f.BoolVar(&r.once, "once", false, "store and check one complete copy, and exit")
 	f.DurationVar(&o.Interval, "interval", 5*time.Second, "how often new records are stored, from 1s to 1m")
-	f.DurationVar(&o.Retention, "retention", 14*24*time.Hour, "how far back restores must reach; 0s deletes nothing")
+	o.Retention = 14 * day
+	f.Var((*days)(&o.Retention), "retention", "how far back restores must reach, such as 30d or 12h; 0s deletes nothing")
+	f.StringVar(&r.location.options.SSE, "sse", "", "server-side encryption to request for uploads: AES256 or aws:kms")
+	f.StringVar(&r.location.options.SSEKeyID, "sse-kms-key-id", "", "KMS key for --sse=aws:kms")
 	f.StringVar(&o.Writer, "writer", "", "identifies this backup's history; keep it the same across restarts (default: the host name)")
 	f.StringVar(&o.Owner, "name", "", "name of the quorum, shown by quorum backup list and checked by quorum restore --own")
 	f.StringVar(&o.Topic, "topic", storage.DefaultTopic, "name of the quorum's topic (topic.name)")
@@ -85,7 +92,9 @@ and pass DIR/member-9999/access.properties as --access-file.
 		case o.Interval < time.Second || o.Interval > time.Minute:
 			return fmt.Errorf("--interval %s: expected 1s to 1m", o.Interval)
 		case o.Retention < 0:
-			return fmt.Errorf("--retention %s: expected a duration such as 336h, or 0s", o.Retention)
+			return fmt.Errorf("--retention %s: expected a duration such as 14d, or 0s", o.Retention)
+		case len(o.Owner) > backup.MaxNameBytes:
+			return fmt.Errorf("--name has %d bytes: expected at most %d", len(o.Owner), backup.MaxNameBytes)
 		case notInWriter.MatchString(o.Writer):
 			return fmt.Errorf("--writer %q: expected only letters, digits, - and _", o.Writer)
 		}
@@ -161,7 +170,7 @@ func (r *backupRun) runOnce(cmd *cobra.Command, o backup.Options) error {
 	o.Progress = func(doing string, bytes int64) { progress.Show("%s: %d MiB", doing, bytes>>20) }
 	history, chain, err := backup.Once(cmd.Context(), o)
 	if progress.End(); err != nil {
-		return fmt.Errorf("back up to %s: %w", r.url, err)
+		return fmt.Errorf("back up to %s: %w", r.location, err)
 	}
 	if *r.out == program.AsJSON {
 		return program.PrintJSON(r.env.Stdout, checkedChain{History: history, Chain: chain})
@@ -173,5 +182,36 @@ func (r *backupRun) runOnce(cmd *cobra.Command, o backup.Options) error {
 
 // reportFailure writes an error to the termination log, from which the operator copies it into a condition.
 func reportFailure(e *Env, token raft.FatalReason, err error) {
+	if errors.Is(err, store.ErrNoCredentials) {
+		token = status.NoCredentials
+	}
 	writeTerminationLog(e, &server.Fatal{Token: token, Message: program.OneLine(err)})
+}
+
+const day = 24 * time.Hour
+
+// days is a duration flag that also accepts a number of days in front, as in 30d or 1d12h.
+type days time.Duration
+
+func (*days) Type() string { return "duration" }
+
+func (d *days) String() string {
+	if time.Duration(*d)%day == 0 {
+		return fmt.Sprintf("%dd", time.Duration(*d)/day)
+	}
+	return time.Duration(*d).String()
+}
+
+func (d *days) Set(text string) error {
+	count, rest, hasDays := strings.Cut(text, "d")
+	if !hasDays {
+		count, rest = "0", cmp.Or(text, "empty")
+	}
+	n, errDays := strconv.ParseFloat(count, 64)
+	more, errRest := time.ParseDuration(cmp.Or(rest, "0"))
+	if valid := errDays == nil && errRest == nil && n >= 0 && n <= 36500; !valid {
+		return errors.New("expected a duration such as 30d, 12h or 0s")
+	}
+	*d = days(time.Duration(n*float64(day)) + more)
+	return nil
 }

@@ -5,6 +5,7 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
+	"io/fs"
 	"path"
 	"strings"
 	"text/tabwriter"
@@ -54,10 +55,10 @@ A chain is a full copy and the changes after it; it can restore any second from 
 		for _, h := range catalog.Histories {
 			listing.Histories = append(listing.Histories, listedHistory{h, h.Holes()})
 		}
-		if points, err := catalog.Choose(cmd.Context(), backup.Request{}, keys); err != nil {
+		if p, err := catalog.Latest(cmd.Context(), keys); err != nil {
 			listing.Problem = err.Error()
 		} else {
-			listing.Latest = &listedPoint{points[0].Chain.History(), backup.FormatTime(points[0].Time), points[0].Offset}
+			listing.Latest = &listedPoint{p.Chain.History(), backup.FormatTime(p.Time), p.Offset}
 		}
 		if *o == program.AsJSON {
 			return program.PrintJSON(e.Stdout, listing)
@@ -75,7 +76,10 @@ func (l *location) catalog(cmd *cobra.Command) (*backup.Catalog, backup.Keys, er
 	}
 	catalog, err := backup.List(cmd.Context(), s)
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", l.url, err)
+		return nil, nil, fmt.Errorf("%s: %w", l, err)
+	}
+	if skipped := catalog.Skipped(); skipped != "" {
+		fmt.Fprintln(l.env.Stderr, "warning:", skipped)
 	}
 	return catalog, keys, nil
 }
@@ -83,17 +87,7 @@ func (l *location) catalog(cmd *cobra.Command) (*backup.Catalog, backup.Keys, er
 func (l backupListing) String() string {
 	var b strings.Builder
 	for _, h := range l.Histories {
-		fmt.Fprintf(&b, "history %s", h.Name)
-		if h.Owner != "" {
-			fmt.Fprintf(&b, " of %q", h.Owner)
-		}
-		t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-		fmt.Fprint(t, "\nCHAIN\tFROM\tTO\tOFFSETS\tSIZE\tKEY\n")
-		for _, c := range h.Chains {
-			fmt.Fprintf(t, "%s\t%s\t%s\t%d-%d\t%s\t%s\n", c.Name, backup.FormatTime(c.From), backup.FormatTime(c.To),
-				c.FromOffset, c.ToOffset, sizeText(c.Bytes), cmp.Or(c.Key, "none"))
-		}
-		_ = t.Flush() // cannot fail: it writes to memory
+		fmt.Fprintf(&b, "%s\n%s", historyTitle(h.Name, h.Owner), chainTable(h.Chains))
 		for _, hole := range h.Holes {
 			fmt.Fprintf(&b, "hole: from %s to %s\n", backup.FormatTime(hole.From), backup.FormatTime(hole.To))
 		}
@@ -108,6 +102,25 @@ func (l backupListing) String() string {
 		return b.String() + "no latest point: " + l.Problem + "\n"
 	}
 	return b.String() + fmt.Sprintf("latest point: %s, offset %d, in history %s\n", l.Latest.Time, l.Latest.Offset, l.Latest.History)
+}
+
+func historyTitle(name, owner string) string {
+	if owner == "" {
+		return "history " + name
+	}
+	return fmt.Sprintf("history %s of %q", name, owner)
+}
+
+func chainTable(chains []*backup.Chain) string {
+	var b strings.Builder
+	t := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
+	fmt.Fprint(t, "CHAIN\tFROM\tTO\tOFFSETS\tSIZE\tKEY\n")
+	for _, c := range chains {
+		fmt.Fprintf(t, "%s\t%s\t%s\t%d-%d\t%s\t%s\n", c.Name, backup.FormatTime(c.From), backup.FormatTime(c.To),
+			c.FromOffset, c.ToOffset, sizeText(c.Bytes), cmp.Or(c.Key, "none"))
+	}
+	_ = t.Flush() // cannot fail: it writes to memory
+	return b.String()
 }
 
 func sizeText(bytes int64) string {
@@ -184,7 +197,7 @@ func (l *location) verify(cmd *cobra.Command, history string, all bool) ([]check
 	if len(results) == 0 {
 		points, err := catalog.Choose(cmd.Context(), backup.Request{History: history}, keys)
 		if err != nil {
-			return nil, fmt.Errorf("%s: %w", l.url, err)
+			return nil, fmt.Errorf("%s: %w", l, err)
 		}
 		results = []checkedChain{{History: points[0].Chain.History(), Chain: points[0].Chain}}
 	}
@@ -198,7 +211,7 @@ func (l *location) verify(cmd *cobra.Command, history string, all bool) ([]check
 		err := catalog.Verify(cmd.Context(), r.Chain, keys, l.env.FS, path.Join(scratch, "verify-"+rand.Text()), func(done, total int64) {
 			progress.Show("chain %d of %d: read %d of %d MiB", i+1, len(results), done>>20, total>>20)
 		})
-		if _, damage := errors.AsType[*backup.DamageError](err); damage {
+		if _, damage := errors.AsType[*backup.DamageError](err); damage || errors.Is(err, fs.ErrPermission) {
 			results[i].Error = program.OneLine(err)
 		} else if err != nil {
 			return nil, fmt.Errorf("verify %s/%s: %w", r.History, r.Name, err)

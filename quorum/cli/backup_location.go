@@ -15,13 +15,13 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 )
 
-const locationHelp = `URL is a directory that exists, or s3://BUCKET/PREFIX. S3 credentials come from --credentials-dir or from the usual AWS_
-environment variables, including those of workload identity.`
+const locationHelp = `URL is a directory that exists, or s3://BUCKET/PREFIX. S3 credentials come from --credentials-dir, from the AWS_ environment
+variables, including those of AWS's workload identity, or from an AWS profile.`
 
 // location holds the argument and the flags that all backup commands share.
 type location struct {
 	env     *Env
-	url     string
+	url     string // may contain credentials by mistake: print the location itself instead
 	options store.Options
 	keyFile string
 	scratch string
@@ -31,7 +31,8 @@ func locationFlags(e *Env, cmd *cobra.Command) *location {
 	l := &location{env: e, options: store.Options{FS: e.FS, Dial: e.Dial, LookupEnv: e.LookupEnv}}
 	f := cmd.Flags()
 	f.StringVar(&l.options.Endpoint, "endpoint", "", "URL of the S3 server (default: AWS_ENDPOINT_URL, or Amazon's)")
-	f.StringVar(&l.options.Region, "region", "", "S3 region (default: AWS_REGION, or the bucket's)")
+	f.StringVar(&l.options.Region, "region", "", "region of the bucket (default: found automatically)")
+	f.StringVar(&l.options.Addressing, "addressing", "auto", "auto, path (HOST/BUCKET) or virtual-hosted (BUCKET.HOST)")
 	f.StringVar(&l.options.CAFile, "ca-file", "", "CA certificates to trust for the endpoint (default: ca.crt in --credentials-dir)")
 	f.StringVar(&l.options.CredentialsDir, "credentials-dir", "",
 		"directory with the files AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and optionally AWS_SESSION_TOKEN; reread every minute")
@@ -46,6 +47,8 @@ func locationFlags(e *Env, cmd *cobra.Command) *location {
 	}
 	return l
 }
+
+func (l *location) String() string { return store.Redact(l.url) }
 
 func (l *location) scratchFlag(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&l.scratch, "scratch", "", "directory for temporary copies of the data (default: below ~/.cache/quorum)")

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
@@ -121,6 +122,11 @@ func TestBackupCommandsRefuseBadInput(t *testing.T) {
 		"--config is missing":         {"restore", archive},
 		"expected 1s to 1m":           append(run, "--interval", "1h"),
 		"expected only letters":       append(run, "--writer", "../x"),
+		"such as 30d":                 append(run, "--retention", "2 weeks"),
+		"expected auto, path or":      {"backup", "list", "s3://bucket", "--endpoint", "http://127.0.0.1:1", "--addressing", "dns"},
+		"s3://REDACTED@bucket: the":   {"restore", "s3://id:secret@bucket", "--dry-run"},
+		"--history is missing":        {"backup", "delete", archive},
+		"--backup-url), whose":        append(restore, "--backup-url", filepath.Join(t.TempDir(), "missing")),
 		"--key-file is empty":         append(run, "--key-file", ""),
 		"is not a key":                append(run, "--key-file", file),
 		"expected a time with a zone": append(restore, "--to-time", "2026-12-26T10:00:00"),
@@ -134,5 +140,38 @@ func TestBackupCommandsRefuseBadInput(t *testing.T) {
 		if code, _, stderr := onDisk(t, args...); code == 0 || !strings.Contains(stderr, want) {
 			t.Errorf("%v: code %d, %s; want %q", args, code, stderr, want)
 		}
+	}
+}
+
+func TestRetentionTakesDays(t *testing.T) {
+	for text, want := range map[string]time.Duration{"30d": 30 * day, "1d12h": 36 * time.Hour, "0.5d": 12 * time.Hour, "336h": 14 * day, "0": 0} {
+		var got days
+		if err := got.Set(text); err != nil || time.Duration(got) != want {
+			t.Errorf("%s: %v, %v", text, time.Duration(got), err)
+		}
+	}
+	for _, text := range []string{"", "d", "30", "-1d", "NaNd", "1e9d", "30days"} {
+		if err := new(days).Set(text); err == nil {
+			t.Errorf("%q was accepted", text)
+		}
+	}
+}
+
+func TestDeleteNeedsAConfirmation(t *testing.T) {
+	dir := t.TempDir()
+	if err := os.CopyFS(dir, os.DirFS(archive+"/encrypted")); err != nil {
+		t.Fatal(err)
+	}
+	histories, _ := os.ReadDir(dir)
+	args := []string{"backup", "delete", dir, "--history", histories[0].Name() + "/"}
+	if text := mustRun(t, args...); !strings.Contains(text, "20000101T000048Z-c0beb6bd") || !strings.Contains(text, "add --confirm") {
+		t.Errorf("printed:\n%s", text)
+	}
+	if text := mustRun(t, "backup", "list", dir); strings.Contains(text, "no latest point") {
+		t.Errorf("without --confirm:\n%s", text)
+	}
+	mustRun(t, append(args, "--confirm")...)
+	if left, _ := os.ReadDir(dir); len(left) > 0 {
+		t.Errorf("left %v", left)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/offline"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -20,6 +21,8 @@ type restoreRun struct {
 	*location
 	options                            backup.RestoreOptions
 	file, toTime, ifEmpty, directoryID string
+	destinationURL                     string
+	destination                        store.Options
 	out                                *program.Output
 }
 
@@ -49,12 +52,20 @@ point is damaged, not covered or ambiguous, the command fails and names the alte
 	f.StringVarP(&o.ClusterID, "cluster-id", "t", "", "id of the new quorum (default: cluster.id of the configuration, or random)")
 	f.StringVar(&r.directoryID, "directory-id", "", "id of the new directory (default: random)")
 	f.StringVar(&r.ifEmpty, "if-empty", "fail", "what to do if the location holds no object at all: fail, or start an empty quorum (start)")
-	f.BoolVar(&o.DryRun, "dry-run", false, "only print which point would be restored")
+	f.BoolVar(&o.DryRun, "dry-run", false, "only check the key, and print which point would be restored")
+	r.destination = r.location.options
+	f.StringVar(&r.destinationURL, "backup-url", "", "where the new quorum will be backed up, if not at URL; its offsets are not reused")
+	for name, value := range map[string]*string{
+		"endpoint": &r.destination.Endpoint, "region": &r.destination.Region, "addressing": &r.destination.Addressing,
+		"ca-file": &r.destination.CAFile, "credentials-dir": &r.destination.CredentialsDir,
+	} {
+		f.StringVar(value, "backup-"+name, "", "--"+name+" for --backup-url")
+	}
 	program.CheckFirst(cmd, func() error { return r.check(f.Changed("to-time"), f.Changed("to-offset")) })
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		err := r.run(cmd)
 		if err != nil {
-			err = fmt.Errorf("restore %s: %w", r.url, err)
+			err = fmt.Errorf("restore %s: %w", r.location, err)
 			reportFailure(e, "RESTORE_FAILED", err)
 		}
 		return err
@@ -105,6 +116,12 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 	if o.Store, o.Keys, err = r.open(cmd); err != nil {
 		return err
 	}
+	if r.destinationURL != "" {
+		r.destination.InstanceRole = r.location.options.InstanceRole
+		if o.Destination, err = store.Open(r.destinationURL, r.destination); err != nil {
+			return fmt.Errorf("--backup-url: %w", err)
+		}
+	}
 	if !o.DryRun {
 		if err := r.readMember(&o); err != nil {
 			return err
@@ -113,6 +130,7 @@ func (r *restoreRun) run(cmd *cobra.Command) (err error) {
 	progress := e.ProgressLine()
 	o.Progress = func(done, total int64) { progress.Show("restored %d of %d MiB", done>>20, total>>20) }
 	o.Waiting = func(reason string) { fmt.Fprintln(e.Stderr, "waiting:", reason) }
+	o.Warn = func(text string) { fmt.Fprintln(e.Stderr, "warning:", text) }
 	result, err := backup.Restore(cmd.Context(), o)
 	progress.End()
 	switch {
@@ -160,7 +178,7 @@ func (r *restoreRun) readMember(o *backup.RestoreOptions) error {
 
 func (r *restoreRun) startEmpty(o backup.RestoreOptions, formatted bool) error {
 	if !formatted {
-		fmt.Fprintf(r.env.Stderr, "%s is empty, so the quorum starts empty\n", r.url)
+		fmt.Fprintf(r.env.Stderr, "%s is empty, so the quorum starts empty\n", r.location)
 	}
 	id, err := storage.NewDirectoryID(nil)
 	if err != nil {

@@ -1,4 +1,6 @@
 // Package sleep waits in a way that a context can interrupt.
+//
+// Do not rely on this package: it may change with any release.
 package sleep
 
 import (

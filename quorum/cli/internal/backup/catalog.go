@@ -3,14 +3,16 @@ package backup
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
+
+	"golang.org/x/sync/errgroup"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -25,13 +27,17 @@ type Catalog struct {
 	chains  []*Chain // all chains, including those whose base was never completed
 	objects int      // number of objects listed, including unrelated ones
 	example string   // the name of one listed object, for error messages
+
+	unreadable []string        // the folders that cannot be listed, and the chains whose manifest the store did not return
+	hidden     []hiddenFolder  // those of the folders that may hide objects of a backup
+	hasRecords map[string]bool // the results of originHasRecords
 }
 
 // History is the chains that one writer stored for one cluster.
 type History struct {
 	Name   string   `json:"name"`
 	Owner  string   `json:"owner,omitempty"`
-	Origin string   `json:"origin"`
+	Origin string   `json:"origin"` // empty if no manifest is readable
 	Chains []*Chain `json:"chains"` // oldest first
 }
 
@@ -50,13 +56,15 @@ type Chain struct {
 	Damage string `json:"damage,omitempty"`
 
 	history  string
-	manifest *manifest  // nil if it is missing or damaged
+	manifest *manifest  // without its pieces, and not authenticated; nil if it is missing, damaged or unreadable
 	log      []logEntry // the objects in the folder log/, in order; the first is the manifest
 	intact   int        // how many entries at the start of the field log are usable
 	damage   error      // why the entry after those is not usable
-	// others names the remaining objects, relative to the chain: the base, and leftovers of interrupted
-	// writes.
-	others []string
+	// firstFetch is the fetchOutcome of the first log object.
+	firstFetch string
+	// others has the sizes of the remaining objects, by their names within the chain: the base, and leftovers of
+	// interrupted writes.
+	others map[string]int64
 }
 
 // logEntry is the parsed name of an object in a chain's folder log/. The name itself is not kept, to
@@ -96,19 +104,57 @@ func parseLogName(name string) (logEntry, bool) {
 	return e, e.name() == name
 }
 
-// List reads the catalog of a location.
+// List reads the catalog of a location. A manifest that cannot be read only makes its own chain unusable.
 func List(ctx context.Context, s store.Store) (*Catalog, error) {
-	c := &Catalog{store: s, Histories: []*History{}}
+	c, err := listNames(ctx, s)
+	if err != nil {
+		return nil, err
+	}
+	c.eachChain(func(chain *Chain) { chain.load(ctx, s) })
+	for _, chain := range c.chains {
+		if isStoreError(chain.damage) {
+			c.unreadable = append(c.unreadable, chain.path())
+		}
+		if len(chain.log) > 0 {
+			c.addToHistory(chain)
+		}
+	}
+	return c, context.Cause(ctx)
+}
+
+// eachChain visits the chains that have log objects, several at a time.
+func (c *Catalog) eachChain(visit func(*Chain)) {
+	var visits errgroup.Group
+	visits.SetLimit(parallelRequests)
+	for _, chain := range c.chains {
+		if len(chain.log) > 0 {
+			visits.Go(func() error {
+				visit(chain)
+				return nil
+			})
+		}
+	}
+	_ = visits.Wait() // no visit returns an error
+}
+
+// listNames returns a catalog without histories, whose chains have only what the names of their objects say.
+func listNames(ctx context.Context, s store.Store) (*Catalog, error) {
+	c := &Catalog{store: s, Histories: []*History{}, hasRecords: map[string]bool{}}
 	chains := map[string]*Chain{}
+	var unlistable []string
 	err := s.List(ctx, func(name string, size int64) {
 		c.objects, c.example = c.objects+1, name
+		if size == store.Unlistable {
+			unlistable = append(unlistable, name)
+			return
+		}
 		prefix := chainPattern.FindString(name)
 		if prefix == "" {
 			return
 		}
 		chain := chains[prefix]
 		if chain == nil {
-			chain = &Chain{}
+			chain = &Chain{others: map[string]int64{}}
 			chain.history, chain.Name, _ = strings.Cut(strings.TrimSuffix(prefix, "/"), "/")
 			chains[prefix] = chain
 		}
@@ -117,24 +163,20 @@ func List(ctx context.Context, s store.Store) (*Catalog, error) {
 			entry.size = size
 			chain.log = append(chain.log, entry)
 		} else {
-			chain.others = append(chain.others, name[len(prefix):])
+			chain.others[name[len(prefix):]] = size
 		}
 	})
 	if err != nil {
-		return nil, &StoreError{"list", err}
+		return nil, &StoreError{Operation: "list", Err: err}
 	}
 	for _, chain := range chains {
-		if err := chain.load(ctx, s); err != nil {
-			return nil, err
-		}
+		chain.setRange()
 	}
 	c.chains = slices.SortedFunc(maps.Values(chains), func(a, b *Chain) int {
 		return cmp.Or(a.From.Compare(b.From), strings.Compare(a.path(), b.path()))
 	})
-	for _, chain := range c.chains {
-		if len(chain.log) > 0 {
-			c.addToHistory(chain)
-		}
+	for _, name := range unlistable {
+		c.addUnlistable(name)
 	}
 	return c, nil
 }
@@ -161,30 +203,44 @@ func (c *Catalog) history(name string) *History {
 // Empty reports whether the location holds no object at all.
 func (c *Catalog) Empty() bool { return c.objects == 0 }
 
-// highest returns the highest offset and the highest epoch in the location.
-func (c *Catalog) highest() (top raft.OffsetAndEpoch) {
-	for _, chain := range c.chains {
-		top.Offset, top.Epoch = max(top.Offset, chain.ToOffset), max(top.Epoch, chain.Epoch)
-	}
-	return top
+// changed reports whether a manifest has vanished or become readable since the listing. It takes far fewer requests than List.
+func (c *Catalog) changed(ctx context.Context) bool {
+	var changed atomic.Bool
+	c.eachChain(func(chain *Chain) {
+		if chain.firstFetch == "" {
+			return // too large to fetch
+		}
+		if _, err := fetch(ctx, c.store, chain.logName(0)); fetchOutcome(err) != chain.firstFetch {
+			changed.Store(true)
+		}
+	})
+	return changed.Load()
 }
 
-// load reads the manifest and looks for missing objects. Damage is recorded in the chain; only store errors are returned.
-func (c *Chain) load(ctx context.Context, s store.Store) error {
+// fetchOutcome returns a text that is the same for two fetches of an unchanged object.
+func fetchOutcome(err error) string {
+	if isStoreError(err) {
+		return "unreadable"
+	}
+	return fmt.Sprint(err)
+}
+
+// setRange sorts the log, and sets the times and offsets that the chain covers.
+func (c *Chain) setRange() {
 	if len(c.log) == 0 {
 		c.From, _ = time.Parse(chainTimeLayout, c.Name[:len(chainTimeLayout)])
 		c.To = c.From
-		return nil
+		return
 	}
 	slices.SortFunc(c.log, func(a, b logEntry) int { return cmp.Compare(a.number, b.number) })
 	first, last := c.log[0], c.log[len(c.log)-1]
 	c.From, c.FromOffset = unixMilli(first.time), first.end
 	c.To, c.ToOffset, c.Epoch = unixMilli(last.time), last.end, last.epoch
+}
 
+// load reads the manifest and looks for missing objects. It records damage and store errors in the chain.
+func (c *Chain) load(ctx context.Context, s store.Store) {
 	c.damage = c.loadManifest(ctx, s)
-	if _, failed := errors.AsType[*StoreError](c.damage); failed {
-		return c.damage
-	}
 	for c.damage == nil && c.intact < len(c.log) {
 		switch number := int(c.log[c.intact].number); {
 		case number > c.intact:
@@ -199,24 +255,27 @@ func (c *Chain) load(ctx context.Context, s store.Store) error {
 	if c.damage != nil {
 		c.Damage = c.damage.Error()
 	}
-	return nil
 }
 
 func (c *Chain) loadManifest(ctx context.Context, s store.Store) error {
-	if c.log[0].number != 0 {
-		return damaged(c.path()+"/log/000000-* (the manifest)", "is missing")
+	if size := c.log[0].size; c.log[0].number == 0 && size > maxHeaderBytes {
+		return damaged(c.logName(0), "has %d bytes, and a manifest may have at most %d", size, maxHeaderBytes)
 	}
 	o, err := fetch(ctx, s, c.logName(0))
-	if err != nil {
+	c.firstFetch = fetchOutcome(err)
+	switch {
+	case c.log[0].number != 0:
+		return damaged(c.path()+"/log/000000-* (the manifest)", "is missing")
+	case err != nil:
 		return err
-	}
-	if o.Manifest == nil || len(o.Marks) == 0 {
+	case o.Manifest == nil:
 		return damaged(o.Name, "is not a manifest")
 	}
+	pieces := len(o.Manifest.Pieces)
+	o.Manifest.Pieces = nil
 	c.manifest, c.Key = o.Manifest, o.Key
-	slices.Sort(c.others)
-	for i := range c.manifest.Pieces {
-		if _, listed := slices.BinarySearch(c.others, baseName(i)); listed {
+	for i := range pieces {
+		if _, listed := c.others[baseName(i)]; listed {
 			continue
 		}
 		// A listing is not atomic. It may have read the folder base/ before a running backup stored this
@@ -259,6 +318,12 @@ func (h *History) Span() Span {
 	return Span{h.Chains[0].From, last.To}
 }
 
+// oldestReadable returns the start of the first chain that has a readable manifest.
+func (h *History) oldestReadable() time.Time {
+	first := slices.IndexFunc(h.Chains, func(c *Chain) bool { return c.manifest != nil })
+	return h.Chains[max(first, 0)].From
+}
+
 // Holes returns the intervals between the history's chains, to which it cannot be restored.
 func (h *History) Holes() []Span {
 	holes, covered := []Span{}, h.Chains[0].From
@@ -273,9 +338,10 @@ func (h *History) Holes() []Span {
 	return holes
 }
 
-// clusterID returns the first part of the history's name, CLUSTERID.WRITER. Only the cluster id may
-// contain dots.
-func (h *History) clusterID() string { return h.Name[:strings.LastIndexByte(h.Name, '.')] }
+func (h *History) clusterID() string { return clusterIDOf(h.Name) }
+
+// clusterIDOf returns the first part of a history's name, CLUSTERID.WRITER. Only the cluster id may contain dots.
+func clusterIDOf(history string) string { return history[:strings.LastIndexByte(history, '.')] }
 
 func unixMilli(ms int64) time.Time { return time.UnixMilli(ms).UTC() }
 

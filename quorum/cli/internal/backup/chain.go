@@ -229,7 +229,7 @@ func (w *chainWriter) put(ctx context.Context, name string, h header, body []byt
 			w.health.report(putFailing, nil)
 			return encoded, nil
 		}
-		err = &StoreError{"put", err}
+		err = &StoreError{Operation: "put", Err: err}
 		if w.health.report(putFailing, err); attempt == w.putAttempts {
 			return encoded, err
 		}

@@ -17,11 +17,12 @@ import (
 )
 
 const (
-	// recheckInterval is the time between checks while a problem persists. It is also how old a damaged
+	// recheckInterval is the time between looks at a problem that persists. It is also how old a damaged
 	// chain must be before a new chain replaces it.
 	recheckInterval = 10 * time.Minute
-	keptChains      = 3 // retention never deletes this many of the newest chains
-	checkQueue      = 4
+	// checkGrace is how long a check may take before it counts as overdue.
+	checkGrace = time.Hour
+	checkQueue = 4
 )
 
 // checker holds the state of the goroutine that checks chains and deletes expired ones.
@@ -29,6 +30,18 @@ type checker struct {
 	queue   chan *chainWriter
 	newest  atomic.Pointer[chainWriter]
 	damaged map[string]error // the errors of the chains that failed their check, by chain path
+	last    lastCheck
+}
+
+// lastCheck is the last check of a chain that was the newest one.
+type lastCheck struct {
+	writer *chainWriter
+	at     time.Time
+	// If the check passed, catalog and chain are set. Otherwise err is, and failures counts the failures in a row.
+	catalog  *Catalog
+	chain    *Chain
+	err      error
+	failures int
 }
 
 // adopt makes a chain the one that is checked regularly, and checks it now.
@@ -52,25 +65,59 @@ func (p *process) runChecks(ctx context.Context) {
 	timer := time.NewTimer(p.limits.checkInterval)
 	defer timer.Stop()
 	for {
-		var w *chainWriter
 		select {
-		case w = <-p.checker.queue:
+		case w := <-p.checker.queue:
+			p.maintain(ctx, w)
 		case <-timer.C:
-			w = p.checker.newest.Load()
+			p.recheck(ctx)
 		case <-ctx.Done():
 			return
 		}
-		next := p.limits.checkInterval
-		if w != nil {
-			next = p.maintain(ctx, w)
-		}
-		timer.Reset(next)
+		timer.Reset(p.untilRecheck())
 	}
 }
 
-// maintain checks a chain. If it is the newest chain and passes, maintain also deletes expired chains
-// and calls audit. It returns the time until the next regular check.
-func (p *process) maintain(ctx context.Context, w *chainWriter) time.Duration {
+func (p *process) untilRecheck() time.Duration {
+	last := p.checker.last
+	regular := p.limits.checkInterval
+	if last.writer != nil {
+		regular -= time.Since(last.at)
+	}
+	switch failed, _ := errors.AsType[*StoreError](last.err); {
+	case failed != nil && (failed.Object != "" || last.failures == 1):
+		return min(regular, time.Minute)
+	case last.err != nil: // the whole check is repeated, so back off
+		return min(regular, time.Minute<<min(last.failures, 10))
+	case p.health.hasFinding():
+		return min(regular, recheckInterval)
+	}
+	return regular
+}
+
+// recheck runs the regular check if it is due. Otherwise it repeats only the step that failed, because a listing and a test
+// restore take thousands of requests.
+func (p *process) recheck(ctx context.Context) {
+	w, last := p.checker.newest.Load(), &p.checker.last
+	failed, _ := errors.AsType[*StoreError](last.err)
+	switch {
+	case w == nil:
+	case w != last.writer || time.Since(last.at) >= p.limits.checkInterval:
+		p.maintain(ctx, w)
+	case failed != nil && failed.Object != "" && p.stillUnreadable(ctx, failed.Object):
+	case last.err != nil || last.catalog.changed(ctx):
+		p.maintain(ctx, w)
+	default:
+		p.review(ctx, last.catalog, last.chain)
+	}
+}
+
+func (p *process) stillUnreadable(ctx context.Context, name string) bool {
+	_, err := fetchOnce(ctx, p.Store, name)
+	return isStoreError(err)
+}
+
+// maintain checks a chain. If it is the newest chain and passes, maintain also calls review.
+func (p *process) maintain(ctx context.Context, w *chainWriter) {
 	catalog, chain, err := p.check(ctx, w)
 	if isDamage(err) {
 		w.damaged.Store(true)
@@ -80,28 +127,37 @@ func (p *process) maintain(ctx context.Context, w *chainWriter) time.Duration {
 		delete(p.checker.damaged, w.path())
 	}
 	newest := w == p.checker.newest.Load()
+	if newest {
+		last := lastCheck{writer: w, at: time.Now(), catalog: catalog, chain: chain}
+		if err != nil {
+			last = lastCheck{writer: w, at: time.Now(), err: err, failures: p.checker.last.failures + 1}
+		}
+		p.checker.last = last
+	}
 	switch {
 	case ctx.Err() != nil:
-		return p.limits.checkInterval
 	case isStoreError(err):
 		p.health.report(readFailing, err)
-		return time.Minute
 	case err != nil:
 		p.health.report(readFailing, nil)
 		p.health.report(checkFailed, fmt.Errorf("chain %s cannot be restored: %w", w.path(), err))
 	case newest:
 		p.Log.Info("Checked a chain", "chain", w.path(), "offset", chain.ToOffset)
-		p.health.report(readFailing, nil)
-		clock := p.checkClock()
-		if p.health.report(clockWrong, clock); clock == nil {
-			p.health.report(cannotDelete, p.deleteExpired(ctx, catalog, chain))
-		}
-		p.audit(ctx, catalog, chain)
+		p.warnOfLeftovers(catalog, w.history)
+		p.review(ctx, catalog, chain)
+		p.health.verified()
 	}
-	if p.health.hasFinding() {
-		return min(recheckInterval, p.limits.checkInterval)
+}
+
+// review does what follows a passed check: it deletes expired chains, and reports the state of the rest of the location.
+func (p *process) review(ctx context.Context, catalog *Catalog, checked *Chain) {
+	p.health.report(readFailing, nil)
+	clock := p.checkClock()
+	p.health.report(clockWrong, clock)
+	if clock == nil {
+		p.health.report(cannotDelete, p.deleteExpired(ctx, catalog, checked))
 	}
-	return p.limits.checkInterval
+	p.audit(ctx, catalog, checked)
 }
 
 // check restores what a writer has stored so far, and compares it with what the writer read from the observer.
@@ -122,6 +178,7 @@ func (p *process) check(ctx context.Context, w *chainWriter) (*Catalog, *Chain, 
 	}
 	chain := catalog.chains[i]
 	asWritten := *chain // a copy, limited below to the objects that existed when the check began
+	asWritten.log = chain.log[:objects]
 	asWritten.intact, asWritten.ToOffset, asWritten.damage = objects, want.last.end, nil
 	progress := func(done, _ int64) { p.Progress("checking", done) }
 	digest, err := catalog.verify(ctx, &asWritten, p.currentKeys(), p.FS, path.Join(p.scratch, "check"), progress)
@@ -146,8 +203,12 @@ func (c *Catalog) verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.
 	}
 	// The topic's mode is not known here, so the log is not compacted.
 	r := &replayer{store: c.store, keys: keys, progress: progress, digest: sha256.New()}
-	p := Point{chain, chain.To, chain.ToOffset}
-	err := c.build(ctx, r, p, c.restored(p, Request{}), target{fs: fsys, dir: dir, format: storage.FormatOptions{}})
+	p := chain.lastPoint()
+	next, err := jump(p, []*Chain{chain})
+	if err != nil {
+		return nil, err
+	}
+	err = c.build(ctx, r, p, p.restored(Request{}, next), next.Epoch, target{fs: fsys, dir: dir, format: storage.FormatOptions{}})
 	return r.digest.Sum(nil), errors.Join(err, vfs.RemoveAll(fsys, dir))
 }
 
@@ -155,64 +216,45 @@ func (c *Catalog) verify(ctx context.Context, chain *Chain, keys Keys, fsys vfs.
 // are still usable. It reports the results to p.health.
 func (p *process) audit(ctx context.Context, catalog *Catalog, checked *Chain) {
 	keys, own := p.currentKeys(), catalog.history(checked.history)
-	var finding, ambiguity error
+	var finding error
 	for _, c := range own.Chains {
 		problem := cmp.Or(c.damage, p.checker.damaged[c.path()])
 		if _, err := keys.find(c.Key); problem == nil && err != nil && c.Key != "" {
 			problem = fmt.Errorf("it %w", err)
 		}
-		if problem != nil && !p.expired(c) { // an expired chain may be partly deleted, which is no problem
+		// An expired chain may be partly deleted, and a lifecycle rule may archive a chain. Neither is a problem.
+		if problem != nil && !p.expired(c) && !isStoreError(problem) {
 			finding = fmt.Errorf("the older chain %s cannot be restored: %w; repair it, or delete its directory", c.path(), problem)
 		}
 	}
-	points, err := catalog.Choose(ctx, Request{}, keys)
-	if _, ok := errors.AsType[*AmbiguousError](err); ok {
-		ambiguity = err
-	} else if err == nil && points[0].Chain.history != own.Name {
-		ambiguity = fmt.Errorf("a restore would choose history %s, not this one", points[0].Chain.history)
-	} else if !isStoreError(err) {
-		finding = cmp.Or(finding, err)
+	points, err := catalog.Choose(ctx, Request{owner: p.Owner}, keys)
+	if err == nil {
+		_, err = jump(points[0], catalog.chains)
 	}
+	var ambiguity error
+	earlier, first := catalog.earlierHistory(ctx, own, keys), catalog.Histories[0]
+	switch _, isAmbiguous := errors.AsType[*AmbiguousError](err); {
+	case earlier != nil:
+		ambiguity = fmt.Errorf("an earlier backup exists, and this quorum is unrelated to it: restore the history %s, "+
+			"or remove it with quorum backup delete if its data is not needed", describe(earlier))
+	case isAmbiguous:
+		ambiguity = err
+	case err != nil && !isStoreError(err):
+		finding = cmp.Or(finding, err)
+	case err == nil && points[0].Chain.history != own.Name:
+		ambiguity = fmt.Errorf("a restore would choose history %s, not this one", points[0].Chain.history)
+	case first.Owner != own.Owner && first.Origin != "" && first.Origin != own.Origin:
+		ambiguity = fmt.Errorf("another quorum used this location first, with the history %s: give each quorum its own URL", describe(first))
+	}
+	p.health.audited(own.oldestReadable(), earlier)
 	p.health.report(checkFailed, finding)
 	p.health.report(ambiguousHistory, ambiguity)
-	p.health.verified(own.Span().From)
 }
 
 func (p *process) checkClock() error {
 	if skew := p.Store.ClockSkew(); skew.Abs() > maxClockSkew {
 		return fmt.Errorf("the backup's clock differs from the store's by about %v, so restore times are wrong and nothing is deleted",
 			skew.Abs().Round(time.Minute))
-	}
-	return nil
-}
-
-func (p *process) expired(c *Chain) bool { return p.Retention > 0 && p.wall().Sub(c.To) > p.Retention }
-
-// deleteExpired deletes old chains of the same history, after a newer chain has passed its check, and drops them from the catalog.
-func (p *process) deleteExpired(ctx context.Context, catalog *Catalog, checked *Chain) error {
-	own := catalog.history(checked.history)
-	usable := slices.DeleteFunc(slices.Clone(own.Chains), func(c *Chain) bool { return c.manifest == nil })
-	kept := usable[max(0, len(usable)-keptChains):]
-	for _, c := range catalog.chains {
-		// Keep a chain that ends at a higher position than the checked one. The quorum was rolled back since,
-		// and that chain may hold the only copy of the lost records.
-		if c.history != own.Name || !p.expired(c) || !c.From.Before(checked.From) || slices.Contains(kept, c) ||
-			c.end().Compare(checked.end()) > 0 {
-			continue
-		}
-		var names []string // the manifest first, so that a partly deleted chain is never used
-		for _, entry := range c.log {
-			names = append(names, entry.name())
-		}
-		for _, name := range append(names, c.others...) {
-			attempt, cancel := context.WithTimeout(ctx, requestTimeout)
-			err := p.Store.Delete(attempt, c.path()+"/"+name)
-			if cancel(); err != nil {
-				return &StoreError{"delete", err}
-			}
-		}
-		own.Chains = slices.DeleteFunc(own.Chains, func(other *Chain) bool { return other == c })
-		p.Log.Info("Deleted an expired chain", "chain", c.path(), "bytes", c.Bytes)
 	}
 	return nil
 }

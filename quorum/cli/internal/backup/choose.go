@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"slices"
 	"sort"
 	"strings"
@@ -24,6 +25,8 @@ type Request struct {
 	Chain    string
 	ToTime   time.Time // restore to the last mark at or before this time
 	ToOffset int64     // restore all records before this offset
+
+	owner string // if set, the histories that an unattended restore of this owner does not need are ignored
 }
 
 func (r Request) String() string { return status.RestoreRequest(r.ToTime, r.ToOffset) }
@@ -33,6 +36,8 @@ type Point struct {
 	Chain  *Chain
 	Time   time.Time // the time of the last mark at or before Offset
 	Offset int64
+
+	source int // the number of the log object that has that mark
 }
 
 // AmbiguousError reports a request that has more than one possible result.
@@ -48,7 +53,18 @@ func ambiguous(reason string, args ...any) error {
 // chains, so the caller can try the next if a chain turns out to be damaged. Choose never guesses, and
 // never falls back to an older state.
 func (c *Catalog) Choose(ctx context.Context, r Request, keys Keys) ([]Point, error) {
-	chains, err := c.candidates(r)
+	points, err := c.choose(ctx, r, keys)
+	if err != nil {
+		return nil, cmp.Or(c.checkHidden(r, nil), err)
+	}
+	if err := c.checkHidden(r, points[0].Chain); err != nil {
+		return nil, err
+	}
+	return points, nil
+}
+
+func (c *Catalog) choose(ctx context.Context, r Request, keys Keys) ([]Point, error) {
+	chains, err := c.candidates(ctx, r, keys)
 	if err != nil {
 		return nil, err
 	}
@@ -80,48 +96,6 @@ func (c *Catalog) Choose(ctx context.Context, r Request, keys Keys) ([]Point, er
 	return slices.DeleteFunc(points, func(p Point) bool { return p.Offset != best.Offset }), nil
 }
 
-// candidates returns the chains to choose from. They may come from several histories only if each
-// continues the one before: the histories have the same origin and do not overlap in time.
-func (c *Catalog) candidates(r Request) ([]*Chain, error) {
-	if c.Empty() {
-		return nil, ErrEmpty
-	} else if len(c.Histories) == 0 {
-		return nil, fmt.Errorf("the location holds no complete backup, only objects such as %s: check the URL", c.example)
-	}
-	var histories []*History
-	var chains []*Chain
-	for _, h := range c.Histories {
-		matching := slices.DeleteFunc(slices.Clone(h.Chains), func(c *Chain) bool { return r.Chain != "" && c.Name != r.Chain })
-		if (r.History == "" || h.Name == r.History) && len(matching) > 0 {
-			histories, chains = append(histories, h), append(chains, matching...)
-		}
-	}
-	if len(chains) == 0 {
-		return nil, fmt.Errorf("%s not found: the location holds %s", strings.Trim(r.History+"/"+r.Chain, "/"), describe(c.Histories...))
-	}
-	for i, h := range histories {
-		for _, earlier := range histories[:i] {
-			switch {
-			case h.Origin != earlier.Origin:
-				return nil, ambiguous("the location holds unrelated histories, so name one: %s", describe(earlier, h))
-			case h.Span().From.Before(earlier.Span().To):
-				return nil, ambiguous("two histories were written at the same time, so name one: %s", describe(earlier, h))
-			}
-		}
-	}
-	return chains, nil
-}
-
-// describe lists histories for an error message. It omits their end times, so that the text stays the
-// same while a backup runs.
-func describe(histories ...*History) string {
-	var parts []string
-	for _, h := range histories {
-		parts = append(parts, fmt.Sprintf("%s (%s)", h.Name, strings.TrimSpace(h.Owner+" since "+FormatTime(h.Span().From))))
-	}
-	return strings.Join(parts, " and ")
-}
-
 type chooser struct {
 	catalog *Catalog
 	keys    Keys
@@ -137,7 +111,7 @@ func (ch *chooser) latest() ([]Point, error) {
 			return nil, ambiguous("the quorum was rolled back, so name a time, an offset or a chain: %s ends at offset %d at %s, "+
 				"but the later %s ends at offset %d", top.path(), top.ToOffset, FormatTime(top.To), c.path(), c.ToOffset)
 		case c.end() == top.end() && c.damage == nil:
-			points = append(points, Point{c, c.To, c.ToOffset})
+			points = append(points, c.lastPoint())
 		}
 	}
 	if len(points) == 0 {
@@ -145,6 +119,8 @@ func (ch *chooser) latest() ([]Point, error) {
 	}
 	return points, nil
 }
+
+func (c *Chain) lastPoint() Point { return Point{c, c.To, c.ToOffset, len(c.log) - 1} }
 
 func (ch *chooser) atTime(ctx context.Context, t time.Time) ([]Point, error) {
 	var points []Point
@@ -201,7 +177,7 @@ func (ch *chooser) marksAround(ctx context.Context, c *Chain, t time.Time) (p Po
 		}
 		for _, m := range o.Marks {
 			if at := unixMilli(m.Time); !at.After(t) {
-				p = Point{c, at, m.Offset}
+				p = Point{c, at, m.Offset, i}
 			} else if next.IsZero() {
 				next = at
 			}
@@ -225,7 +201,7 @@ func (ch *chooser) atOffset(ctx context.Context, offset int64) ([]Point, error) 
 		case b.end != offset:
 			return nil, fmt.Errorf("offset %d is inside a batch of %s: restore to offset %d or %d", offset, c.path(), b.base, b.end)
 		default:
-			points = append(points, Point{c, b.marked, offset})
+			points = append(points, Point{c, b.marked, offset, b.source})
 		}
 	}
 	if len(points) > 0 {
@@ -238,16 +214,16 @@ func (ch *chooser) atOffset(ctx context.Context, offset int64) ([]Point, error) 
 // It compares the last batch that both chains have.
 func (ch *chooser) compare(ctx context.Context, p Point, other *Chain) error {
 	offset := min(p.Offset, other.ToOffset)
-	if offset < max(p.Chain.FromOffset, other.FromOffset) {
-		return nil // they have no batch in common
+	if offset < max(p.Chain.FromOffset, other.FromOffset) || other.intact == 0 {
+		return nil // they have no readable batch in common
 	}
 	a, errA := ch.batchBefore(ctx, p.Chain, offset)
 	b, errB := ch.batchBefore(ctx, other, offset)
-	if failed, ok := errors.AsType[*StoreError](errors.Join(errA, errB)); ok {
+	if failed, ok := errors.AsType[*StoreError](errors.Join(errA, errB)); ok && !errors.Is(failed, fs.ErrPermission) {
 		return failed
 	}
 	if errA != nil || errB != nil {
-		return nil //nolint:nilerr // a damaged chain proves nothing; the restore reports the damage if it needs that object
+		return nil //nolint:nilerr // a damaged or archived chain proves nothing; the restore reports it if it needs that object
 	}
 	if a.end != b.end || a.epoch != b.epoch || a.crc != b.crc && a.crc != 0 && b.crc != 0 {
 		return ambiguous("two chains have different records before offset %d, so name a time or a chain: %s (from %s) and %s (from %s)",
@@ -262,6 +238,7 @@ type batchID struct {
 	epoch     raft.Epoch
 	crc       uint32    // 0 if unknown
 	marked    time.Time // the time of the last mark at or before the batch's end
+	source    int       // the number of the log object that has that mark
 }
 
 // batchBefore finds the batch that contains offset-1. The offset must be within the chain's range.
@@ -274,10 +251,10 @@ func (ch *chooser) batchBefore(ctx context.Context, c *Chain, offset int64) (bat
 	if i == 0 {
 		return batchID{end: offset, epoch: c.log[0].epoch, crc: c.manifest.LastCRC, marked: c.From}, nil
 	}
-	id := batchID{marked: unixMilli(c.log[i-1].time)}
+	id := batchID{marked: unixMilli(c.log[i-1].time), source: i - 1}
 	for _, m := range o.Marks {
 		if m.Offset <= offset {
-			id.marked = unixMilli(m.Time)
+			id.marked, id.source = unixMilli(m.Time), i
 		}
 	}
 	body, err := newDecoder().decode(o)
@@ -310,10 +287,10 @@ func (ch *chooser) read(ctx context.Context, c *Chain, i int) (*object, error) {
 }
 
 // withLastGoodPoint extends a DamageError with the last point before the damage that can still be
-// restored. good is how many of the chain's log objects are usable. Other errors are returned
-// unchanged.
+// restored. good is how many of the chain's log objects are usable. Other errors, and that of a
+// wrong key, are returned unchanged.
 func (c *Catalog) withLastGoodPoint(chain *Chain, good int, err error) error {
-	if _, ok := errors.AsType[*DamageError](err); !ok {
+	if damage, ok := errors.AsType[*DamageError](err); !ok || damage.WrongKey {
 		return err
 	}
 	var last logEntry

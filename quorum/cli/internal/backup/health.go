@@ -48,11 +48,14 @@ var problems = [problemCount]struct{ reason, operation string }{
 type health struct {
 	log  *slog.Logger
 	wall func() time.Time
+	// overdueAfter is how long the backup may go without passing a check.
+	overdueAfter time.Duration
 
 	mu      sync.Mutex
 	state   status.Backup // Reason and Message are not set here: the method status computes them
 	current [problemCount]error
 	counts  [problemCount]int64
+	checked time.Time // when the last check passed, or else when the first object was stored
 }
 
 // report sets or clears a problem, and logs changes.
@@ -84,6 +87,9 @@ func (h *health) hasFinding() bool {
 func (h *health) stored(history string, last logEntry) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.checked.IsZero() {
+		h.checked = time.Now()
+	}
 	// While two chains are being written, the older one may report after the newer one. So ignore an
 	// earlier time, unless the history has changed or the recorded time is in the future.
 	if at := unixMilli(last.time); history != h.state.History || !at.Before(h.state.Time) || h.state.Time.After(h.wall().Add(maxClockSkew)) {
@@ -91,10 +97,29 @@ func (h *health) stored(history string, last logEntry) {
 	}
 }
 
-func (h *health) verified(oldest time.Time) {
+func (h *health) verified() {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	h.state.OldestTime, h.state.VerifiedTime = oldest, h.wall().UTC()
+	h.state.VerifiedTime, h.checked = h.wall().UTC(), time.Now()
+}
+
+// audited records how far back the history goes, and the result of Catalog.earlierHistory, which may be nil.
+func (h *health) audited(oldest time.Time, earlier *History) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	h.state.OldestTime, h.state.EarlierHistory = oldest, ""
+	if earlier != nil {
+		h.state.EarlierHistory = earlier.Name
+	}
+}
+
+// heard records the leader's high watermark. It can fall, because a recovery may roll the quorum back.
+func (h *health) heard(highWatermark int64) {
+	h.mu.Lock()
+	defer h.mu.Unlock()
+	if highWatermark > 0 {
+		h.state.CommittedOffset = highWatermark
+	}
 }
 
 func (h *health) status() status.Backup {
@@ -109,6 +134,9 @@ func (h *health) status() status.Backup {
 		s.Reason, s.Message = status.BackupStarting, "the backup is copying the quorum's data"
 	case stale:
 		s.Reason, s.Message = status.BackupNotFollowing, "the backup is more than three minutes behind the quorum"
+	case time.Since(h.checked) > h.overdueAfter:
+		s.Reason = status.BackupCheckFailed
+		s.Message = fmt.Sprintf("no check has finished for more than %v: the store or the scratch directory may hang", h.overdueAfter)
 	case s.VerifiedTime.IsZero():
 		s.Reason, s.Message = status.BackupStarting, "the backup is checking its first chain"
 	default:

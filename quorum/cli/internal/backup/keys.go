@@ -71,7 +71,7 @@ func (k Keys) find(id string) (Key, error) {
 	case id == "":
 		return Key{}, errors.New("is not encrypted, but a key was given; to trust it anyway, give no key")
 	case len(k) == 0:
-		return Key{}, fmt.Errorf("is encrypted with key %s, but no key was given", id)
+		return Key{}, fmt.Errorf("is encrypted with key %s, but no key was given: pass --key-file, or set encryptionSecretName", id)
 	}
 	var given []string
 	for _, key := range k {

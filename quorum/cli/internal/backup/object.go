@@ -14,6 +14,7 @@ import (
 	"github.com/klauspost/compress/zstd"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
@@ -28,8 +29,15 @@ const (
 	// pieceBytes is the target size of an object's body before compression. A single batch may exceed it.
 	pieceBytes   = 4 << 20
 	maxBodyBytes = record.MaxSize
+	// maxHeaderBytes limits a header. It is enough for the manifest of a base of about 90 GiB.
+	maxHeaderBytes = 2 << 20
+	// MaxNameBytes limits each name in a manifest.
+	MaxNameBytes = 1024
+
 	// requestTimeout limits one attempt to put, get or delete an object.
-	requestTimeout = time.Minute
+	requestTimeout   = time.Minute
+	getAttempts      = 3
+	parallelRequests = 16
 )
 
 type header struct {
@@ -62,6 +70,12 @@ type manifest struct {
 	LastCRC uint32 `json:"lastCRC,omitempty"`
 }
 
+func (m *manifest) valid() bool {
+	return m.Origin != "" && max(len(m.Owner), len(m.Origin), len(m.Topic)) <= MaxNameBytes &&
+		m.SnapshotOffset >= 0 && m.SnapshotEpoch >= 0 && m.SnapshotPieces >= 0 && m.SnapshotPieces <= len(m.Pieces) &&
+		(m.SnapshotPieces > 0) == (m.SnapshotOffset > 0)
+}
+
 // piece describes one of the objects that make up a chain's base.
 type piece struct {
 	Size int64  `json:"size"`
@@ -69,17 +83,21 @@ type piece struct {
 }
 
 // DamageError reports an object that is missing, or whose content cannot be used.
-type DamageError struct{ Object, Problem string }
+type DamageError struct {
+	Object, Problem string
+	WrongKey        bool // the object may be intact, but the given keys do not fit it
+}
 
 func (e *DamageError) Error() string { return e.Object + " " + e.Problem }
 
 func damaged(name, problem string, args ...any) error {
-	return &DamageError{name, fmt.Sprintf(problem, args...)}
+	return &DamageError{Object: name, Problem: fmt.Sprintf(problem, args...)}
 }
 
 // StoreError reports a failed request to the store. It says nothing about the backup's content.
 type StoreError struct {
 	Operation string // put, get, list or delete
+	Object    string // set for get
 	Err       error
 }
 
@@ -132,13 +150,22 @@ type object struct {
 
 // fetch gets and checks an object. It needs no key. The error is a *DamageError or a *StoreError.
 func fetch(ctx context.Context, s store.Store, name string) (*object, error) {
+	for attempt := 1; ; attempt++ {
+		o, err := fetchOnce(ctx, s, name)
+		if !isStoreError(err) || errors.Is(err, fs.ErrPermission) || attempt == getAttempts || !sleep.For(ctx, time.Second) {
+			return o, err
+		}
+	}
+}
+
+func fetchOnce(ctx context.Context, s store.Store, name string) (*object, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
 	data, err := s.Get(ctx, name)
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, damaged(name, "is missing")
 	} else if err != nil {
-		return nil, &StoreError{"get", fmt.Errorf("%s: %w", name, err)}
+		return nil, &StoreError{Operation: "get", Object: name, Err: fmt.Errorf("%s: %w", name, err)}
 	}
 	return parseObject(name, data)
 }
@@ -147,6 +174,9 @@ func parseObject(name string, data []byte) (*object, error) {
 	content := data[:max(0, len(data)-sha256.Size)]
 	o := &object{}
 	o.line, o.body, _ = bytes.Cut(content, []byte("\n"))
+	if len(o.line) > maxHeaderBytes {
+		return nil, damaged(name, "has no header of at most %d bytes", maxHeaderBytes)
+	}
 	err := json.Unmarshal(o.line, &o.header)
 	switch sum := sha256.Sum256(content); {
 	// Check this before the checksum, which a later format may compute differently.
@@ -154,10 +184,10 @@ func parseObject(name string, data []byte) (*object, error) {
 		return nil, damaged(name, "has format %d, and this release reads format %d: use a newer one", o.Format, format)
 	case !bytes.Equal(sum[:], data[len(content):]):
 		return nil, damaged(name, "is damaged or truncated: its checksum is wrong")
-	case err != nil || o.Format != format:
+	case err != nil || o.Format != format || len(o.Key) > MaxNameBytes || o.Manifest != nil && !o.Manifest.valid():
 		return nil, damaged(name, "has no valid header")
 	case o.Name != name:
-		return nil, damaged(name, "is misplaced: it was written as %s", o.Name)
+		return nil, damaged(name, "is misplaced: it was written as %.200q", o.Name)
 	}
 	o.sum = sumOf(data)
 	return o, nil
@@ -167,7 +197,7 @@ func parseObject(name string, data []byte) (*object, error) {
 func (o *object) decrypt(keys Keys) error {
 	key, err := keys.find(o.Key)
 	if err != nil {
-		return damaged(o.Name, "%v", err)
+		return &DamageError{Object: o.Name, Problem: err.Error(), WrongKey: true}
 	}
 	if key.aead != nil {
 		if o.body, err = key.aead.Open(o.body[:0], nil, o.body, o.line); err != nil {

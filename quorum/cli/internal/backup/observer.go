@@ -15,6 +15,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/identity"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
@@ -25,6 +26,18 @@ import (
 // maxMarks limits the marks that are kept in memory until they are stored. At one mark per second, it
 // is enough for a store outage of a day and a half.
 const maxMarks = 1 << 17
+
+const (
+	// maxResponseTime is how long a Fetch may take if its response is to become a mark. A later response may have waited in
+	// the socket while the process was suspended, and then says nothing about the present.
+	maxResponseTime = 2 * time.Second
+
+	// A stopping backup fetches until the leader has reported nothing new for drainQuiet, or no leader has responded for
+	// drainSilence, but at most for drainMax. That outlasts the members' default shutdown timeout.
+	drainQuiet   = time.Second
+	drainSilence = 3 * time.Second
+	drainMax     = 7 * time.Second
+)
 
 // observer is the backup's own member of the quorum. It cannot vote, serves no clients and compacts
 // nothing. It runs package server like any member, which takes care of finding the leader, truncation,
@@ -40,6 +53,8 @@ type observer struct {
 	mu        sync.Mutex
 	dir       *storage.Dir // the observer's data directory; nil until the first Fetch response
 	committed int64
+	leader    int64          // the highest high watermark that a leader has reported; at least committed
+	busy      time.Time      // when a response last advanced committed, or showed that more is to come
 	marks     []observedMark // oldest first; one per second, from the last Fetch response in that second
 	contact   time.Time      // when the last successful response arrived, or else when the observer started
 	refused   raft.ErrorCode // the error code of the last response; NoError if it succeeded
@@ -145,12 +160,19 @@ func (o *observer) onFetch(f server.Fetched) {
 	if o.refused = f.Refused; f.Refused != raft.NoError {
 		return
 	}
-	o.dir, o.committed, o.contact = f.Dir, max(o.committed, f.HighWatermark), time.Now()
-	if f.LeaderHighWatermark <= 0 {
+	o.dir, o.contact = f.Dir, time.Now()
+	if f.LeaderHighWatermark != o.committed {
+		o.busy = o.contact
+	}
+	o.committed = max(o.committed, f.HighWatermark)
+	o.leader = max(o.leader, o.committed, f.LeaderHighWatermark)
+	now := o.wall()
+	// Round(0) selects the wall clock. The monotonic clock stands still while the machine is suspended.
+	if f.LeaderHighWatermark <= 0 || time.Since(f.Sent.Round(0)) > maxResponseTime {
 		return
 	}
 	// Round the time up, so that every record below the mark's offset was committed by the mark's time.
-	m := observedMark{mark: mark{Time: o.wall().UnixMilli() + 1, Offset: max(f.LeaderHighWatermark, o.committed)}}
+	m := observedMark{mark: mark{Time: now.UnixMilli() + 1, Offset: max(f.LeaderHighWatermark, o.committed)}}
 	if all := f.Dir.Checkpoints(); len(all) > 0 {
 		m.snapshot = all[len(all)-1].ID
 	}
@@ -174,6 +196,28 @@ func (o *observer) position() (*storage.Dir, int64) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return o.dir, o.committed
+}
+
+func (o *observer) leaderHighWatermark() int64 {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.leader
+}
+
+// drain waits for the last records before the backup stops. If the members stop at the same time, they still acknowledge
+// appends for a moment, and the leader may change.
+func (o *observer) drain(ctx context.Context) {
+	began := time.Now()
+	for sleep.For(ctx, pollInterval) {
+		o.mu.Lock()
+		waited := time.Since(began)
+		quiet := min(o.contact.Sub(o.busy), o.contact.Sub(began))
+		silence := min(time.Since(o.contact), waited)
+		o.mu.Unlock()
+		if quiet >= drainQuiet || silence >= drainSilence || waited >= drainMax {
+			return
+		}
+	}
 }
 
 // reached returns the marks at or below an offset. The caller holds the lock.

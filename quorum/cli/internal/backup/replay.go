@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -19,9 +18,8 @@ import (
 // A replay downloads objects ahead of the one that it is writing, up to prefetchObjects and
 // prefetchBytes.
 const (
-	prefetchObjects = 16
+	prefetchObjects = parallelRequests
 	prefetchBytes   = 4 * (pieceBytes + 4096)
-	getAttempts     = 3
 )
 
 // replayer writes a chain into an empty, open directory.
@@ -55,13 +53,10 @@ type part struct {
 // replay writes the chain into dir, up to the point p. If it fails, good is how many of the chain's
 // log objects are known to be usable.
 func (r *replayer) replay(ctx context.Context, dir *storage.Dir, p Point) (good int, err error) {
-	// Fetch the manifest again, this time with the keys. The catalog read it without them, so its copy is
-	// not authenticated.
-	o, err := r.get(ctx, part{name: p.Chain.logName(0)})
+	m, err := r.manifest(ctx, p.Chain)
 	if err != nil {
 		return 0, err
 	}
-	m := o.Manifest
 	r.dir, r.groups, r.epoch = dir, state.NewGroups(), m.SnapshotEpoch
 	if m.SnapshotPieces > 0 {
 		if r.download, err = dir.BeginDownload(raft.OffsetAndEpoch{Offset: m.SnapshotOffset, Epoch: m.SnapshotEpoch}); err != nil {
@@ -95,13 +90,29 @@ func (r *replayer) replay(ctx context.Context, dir *storage.Dir, p Point) (good 
 	if err == nil && dir.Log.End() != p.Offset {
 		err = damaged(p.Chain.path(), "has a log that ends at offset %d, not %d", dir.Log.End(), p.Offset)
 	}
+	if err == nil && r.epoch > p.Chain.Epoch {
+		err = damaged(p.Chain.path(), "has a log that ends in epoch %d, not %d", r.epoch, p.Chain.Epoch)
+	}
 	return good, err
+}
+
+// manifest fetches a chain's manifest again, this time with the keys. The catalog's copy is not authenticated.
+func (r *replayer) manifest(ctx context.Context, c *Chain) (*manifest, error) {
+	o, err := r.get(ctx, part{name: c.logName(0)})
+	if err != nil {
+		return nil, err
+	}
+	if o.Manifest == nil {
+		return nil, damaged(o.Name, "is not a manifest")
+	}
+	return o.Manifest, nil
 }
 
 func (r *replayer) parts(p Point, m *manifest) (parts []part, total int64) {
 	c := p.Chain
 	for i, piece := range m.Pieces {
-		parts = append(parts, part{name: c.path() + "/" + baseName(i), size: piece.Size, sum: piece.Sum})
+		size := max(piece.Size, c.others[baseName(i)]) // a false size must not let the downloads exceed prefetchBytes
+		parts = append(parts, part{name: c.path() + "/" + baseName(i), size: size, sum: piece.Sum})
 	}
 	for i := 1; i < c.intact; i++ {
 		if before := c.log[i-1].end; r.digest != nil || before < p.Offset && before < c.log[i].end {
@@ -152,9 +163,6 @@ func (r *replayer) each(ctx context.Context, parts []part, visit func(i int, o *
 
 func (r *replayer) get(ctx context.Context, p part) (*object, error) {
 	o, err := fetch(ctx, r.store, p.name)
-	for attempt := 1; isStoreError(err) && attempt < getAttempts && sleep.For(ctx, time.Second); attempt++ {
-		o, err = fetch(ctx, r.store, p.name)
-	}
 	if err != nil {
 		return nil, err
 	}

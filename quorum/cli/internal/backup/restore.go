@@ -16,7 +16,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
-	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 	"github.com/kraft-operator/kraft-operator/quorum/state"
@@ -30,12 +29,6 @@ const (
 	workDir  = "restore.tmp"
 	metaFile = "meta.properties"
 	lockFile = ".lock"
-
-	// A restore with RestoreOptions.Owner waits until the history's last mark has a minimum age. That age
-	// is quietAfterShutdown if the backup ended its chain cleanly, and quietAfterCrash otherwise. The
-	// latter is longer than the minute between the objects of a running but idle backup.
-	quietAfterCrash    = 2 * time.Minute
-	quietAfterShutdown = 10 * time.Second
 )
 
 var (
@@ -53,9 +46,11 @@ type RestoreOptions struct {
 	// Owner, if set, makes the restore safe to run unattended. The history must have this owner, and the
 	// restore waits until no backup writes to the history. As a result, a copied Kubernetes manifest does
 	// not clone a running quorum, and the restore includes the last object of a backup that is just
-	// stopping.
+	// stopping. It ignores the histories of other owners and origins, and origins without records.
 	Owner  string
-	DryRun bool // only choose the point
+	DryRun bool // only choose and confirm the point
+	// Destination is where the new quorum will be backed up, if that is not Store. The offsets jump past those in it too.
+	Destination store.Store
 
 	FS          vfs.FS
 	Config      *config.Config // the configuration of the member that becomes the only voter
@@ -64,6 +59,7 @@ type RestoreOptions struct {
 
 	Progress func(done, total int64) // reports bytes of objects restored and in total; may be nil
 	Waiting  func(reason string)     // called while the restore waits for a backup to stop; may be nil
+	Warn     func(text string)       // may be nil
 }
 
 // Result is the outcome of a restore.
@@ -80,11 +76,11 @@ type Result struct {
 // unfinished restore, and running Restore again starts over.
 func Restore(ctx context.Context, o RestoreOptions) (Result, error) {
 	if o.DryRun {
-		catalog, points, err := o.choose(ctx)
+		c, err := o.choose(ctx)
 		if err != nil {
 			return Result{}, err
 		}
-		return Result{Restored: catalog.restored(points[0], o.Request)}, nil
+		return Result{Restored: c.points[0].restored(o.Request, c.next)}, nil
 	}
 	dir := o.Config.LogDir
 	if formatted, err := vfs.Exists(o.FS, path.Join(dir, metaFile)); err != nil {
@@ -97,22 +93,23 @@ func Restore(ctx context.Context, o RestoreOptions) (Result, error) {
 		return Result{}, err
 	}
 	defer lock.Close()
-	catalog, points, err := o.choose(ctx)
+	c, err := o.choose(ctx)
 	if errors.Is(err, ErrEmpty) && resumed {
 		return Result{}, fmt.Errorf("the location is empty now, but %s holds an unfinished restore: check the URL", dir)
 	} else if err != nil {
 		return Result{}, err
 	}
-	if slices.ContainsFunc(catalog.Histories, func(h *History) bool { return h.clusterID() == o.ClusterID }) {
+	if slices.ContainsFunc(c.catalog.Histories, func(h *History) bool { return h.clusterID() == o.ClusterID }) {
 		return Result{}, fmt.Errorf("cluster id %s already has a history in this location: a restore needs a new one", o.ClusterID)
 	}
 	var first error
-	for _, p := range points {
-		restored, err := o.restorePoint(ctx, catalog, p)
+	for _, p := range c.points {
+		restored, err := o.restorePoint(ctx, c, p)
 		if err == nil {
 			return o.result(restored)
 		}
-		if first = cmp.Or(first, err); !isDamage(err) {
+		first = cmp.Or(first, err)
+		if !isDamage(err) && !errors.Is(err, fs.ErrPermission) { // another chain may be intact, or not archived
 			break
 		}
 	}
@@ -153,62 +150,15 @@ func (o RestoreOptions) hasRun() bool {
 	return err != nil || len(names) > 1 || len(names) == 1 && !strings.HasPrefix(names[0], "00000000000000000000-0000000000.checkpoint")
 }
 
-func (o RestoreOptions) choose(ctx context.Context) (*Catalog, []Point, error) {
-	for {
-		catalog, err := List(ctx, o.Store)
-		if err != nil {
-			return nil, nil, err
-		}
-		points, err := catalog.Choose(ctx, o.Request, o.Keys)
-		if err != nil || o.Owner == "" {
-			return catalog, points, err
-		}
-		h := catalog.history(points[0].Chain.history)
-		if h.Owner != o.Owner {
-			return nil, nil, fmt.Errorf("history %s belongs to %q, not to %q: to clone it, name the history", h.Name, h.Owner, o.Owner)
-		}
-		wait := catalog.untilQuiet(ctx, points[0].Chain)
-		if wait <= 0 {
-			return catalog, points, nil
-		}
-		if o.Waiting != nil {
-			o.Waiting(fmt.Sprintf("history %s was written at %s, and its quorum may still run; to clone it, name the history",
-				h.Name, FormatTime(h.Span().To)))
-		}
-		if !sleep.For(ctx, min(wait, quietAfterShutdown)) {
-			return nil, nil, context.Cause(ctx)
-		}
-	}
-}
-
-// untilQuiet returns how much longer to wait before assuming that no backup writes to the chosen
-// chain's history.
-func (c *Catalog) untilQuiet(ctx context.Context, chosen *Chain) time.Duration {
-	var wait time.Duration
-	for _, chain := range c.chains {
-		remaining := quietAfterCrash - time.Since(chain.To)
-		if chain.history != chosen.history || remaining <= 0 || chain != chosen && chain.fromWrongClock() {
-			continue
-		}
-		if len(chain.log) > 0 {
-			if o, err := fetch(ctx, c.store, chain.logName(len(chain.log)-1)); err == nil && o.Final {
-				remaining = quietAfterShutdown - time.Since(chain.To)
-			}
-		}
-		wait = max(wait, remaining)
-	}
-	return wait
-}
-
-func (c *Catalog) restored(p Point, r Request) status.Restored {
+func (p Point) restored(r Request, next raft.OffsetAndEpoch) status.Restored {
 	return status.Restored{
 		Origin: p.Chain.manifest.Origin, History: p.Chain.history, Chain: p.Chain.Name, Request: r.String(),
-		Time: p.Time, Offset: p.Offset, NextOffset: record.JumpTarget(c.highest().Offset),
+		Time: p.Time, Offset: p.Offset, NextOffset: next.Offset,
 	}
 }
 
-func (o RestoreOptions) restorePoint(ctx context.Context, catalog *Catalog, p Point) (status.Restored, error) {
-	c, restored := o.Config, catalog.restored(p, o.Request)
+func (o RestoreOptions) restorePoint(ctx context.Context, chosen choice, p Point) (status.Restored, error) {
+	c, restored := o.Config, p.restored(o.Request, chosen.next)
 	work, logDir := path.Join(c.LogDir, workDir), path.Join(c.LogDir, o.logDirName())
 	if err := errors.Join(emptyDirectory(o.FS, work), syncDirs(o.FS, path.Dir(c.LogDir), c.LogDir), vfs.RemoveAll(o.FS, logDir)); err != nil {
 		return restored, err
@@ -218,7 +168,7 @@ func (o RestoreOptions) restorePoint(ctx context.Context, catalog *Catalog, p Po
 	}
 	format := storage.FormatOptions{ClusterID: o.ClusterID, NodeID: c.NodeID, DirectoryID: o.DirectoryID, Topic: c.TopicName}
 	options := storage.Options{TopicID: c.TopicID, SegmentBytes: min(c.SegmentBytes, 64<<20), Reserve: c.ReserveBytes}
-	if err := catalog.build(ctx, r, p, restored, target{o.FS, work, format, options}); err != nil {
+	if err := chosen.catalog.build(ctx, r, p, restored, chosen.next.Epoch, target{o.FS, work, format, options}); err != nil {
 		return restored, err
 	}
 	if err := o.FS.Rename(path.Join(work, o.logDirName()), logDir); err != nil {
@@ -245,11 +195,7 @@ type target struct {
 }
 
 // build writes a complete, verified member directory. Restores and checks share it.
-func (c *Catalog) build(ctx context.Context, r *replayer, p Point, restored status.Restored, t target) error {
-	epoch, err := storage.EpochAfter(c.highest().Epoch)
-	if err != nil {
-		return err
-	}
+func (c *Catalog) build(ctx context.Context, r *replayer, p Point, restored status.Restored, epoch raft.Epoch, t target) error {
 	if t.format.ClusterID == "" {
 		id, err := storage.NewDirectoryID(nil)
 		if err != nil {

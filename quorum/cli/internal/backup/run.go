@@ -97,6 +97,7 @@ func newProcess(o Options) (p *process, release func(), err error) {
 		o.Progress = func(string, int64) {}
 	}
 	p = &process{Options: o, scratch: path.Join(o.Scratch, "quorum-backup"), health: &health{log: o.Log, wall: o.wall}}
+	p.health.overdueAfter = o.limits.checkInterval + checkGrace
 	p.checker = checker{queue: make(chan *chainWriter, checkQueue), damaged: map[string]error{}}
 	if err := p.loadKeys(); err != nil {
 		return nil, nil, err
@@ -132,7 +133,7 @@ func (p *process) loadKeys() (err error) {
 
 func (p *process) currentKeys() Keys { return *p.keys.Load() }
 
-// Run backs up continuously. When ctx ends, it stores what remains and returns. It does not return on
+// Run backs up continuously. When ctx ends, it stores what remains, and fails if it cannot. It does not return on
 // trouble with the quorum or the store, but reports that on the health listener and in the log.
 func Run(ctx context.Context, o Options) error {
 	p, release, err := newProcess(o)
@@ -176,9 +177,19 @@ func Run(ctx context.Context, o Options) error {
 			p.health.report(notFollowing, err)
 		}
 		if !sleep.For(ctx, restartPause) {
-			return context.Cause(writing)
+			return p.unstored(context.Cause(writing))
 		}
 	}
+}
+
+// unstored names the committed records that a stopped backup has not stored. cause is why it stopped writing, and may be nil.
+func (p *process) unstored(cause error) error {
+	s := p.health.status()
+	if s.Offset >= s.CommittedOffset {
+		return cause
+	}
+	cause = cmp.Or(cause, errors.New("the backup stopped before it had fetched them"))
+	return fmt.Errorf("offsets %d to %d are committed, but not stored: %w", s.Offset, s.CommittedOffset-1, cause)
 }
 
 // session lasts as long as one observer, and tracks the chains that are written from that observer's
@@ -205,10 +216,9 @@ func (p *process) follow(ctx, writing context.Context) error {
 	for err == nil && sleep.For(ctx, pollInterval) {
 		err = s.step(writing)
 	}
-	if silence, _ := o.silence(); err == nil && silence < noContactAfter {
-		// Before shutting down, wait for one more Fetch response. The leader responds within a second, with
-		// everything that was acknowledged before the shutdown.
-		sleep.For(writing, time.Second)
+	if err == nil {
+		o.drain(writing)
+		p.health.heard(o.leaderHighWatermark())
 	}
 	if err == nil && s.current == nil {
 		_ = s.rotate(writing) // start a chain now, so that even a short-lived backup stores what it has
@@ -222,6 +232,7 @@ func (s *session) step(writing context.Context) error {
 		return s.observer.err
 	default:
 	}
+	s.health.heard(s.observer.leaderHighWatermark())
 	if err := s.rotate(writing); err != nil {
 		return err
 	}
@@ -330,6 +341,7 @@ func Once(ctx context.Context, o Options) (history string, chain *Chain, err err
 	if err != nil {
 		return "", nil, fmt.Errorf("check %s: %w", w.path(), err)
 	}
+	p.warnOfLeftovers(catalog, w.history)
 	if err := p.checkClock(); err != nil {
 		return "", nil, err
 	}

@@ -18,7 +18,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/server"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
+	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
@@ -73,9 +75,105 @@ func TestShutdownStoresTheLastRecords(t *testing.T) {
 
 		b = w.startBackup().current()
 		b.store.fail("", "down")
-		w.put("lost", "word")
-		wantError(w, b.sigterm(), "did not accept the last records")
+		lost := w.put("lost", "word")
+		wantError(w, b.sigterm(), fmt.Sprintf("offsets %d to %[1]d are committed, but not stored", lost), "did not accept the last records")
 	})
+}
+
+func TestAStoppingBackupFetchesWhileTheMembersStillAcknowledge(t *testing.T) {
+	inWorld(t, threeVoters, func(w *world) {
+		b := w.startBackup().current()
+		b.cancel()
+		for i := range 12 {
+			w.put("key", fmt.Sprint(i))
+			if i == 6 {
+				w.q.Leader().Stop()
+			}
+			time.Sleep(300 * time.Millisecond)
+		}
+		must(w, b.sigterm())
+		w.restoreAll()
+	})
+}
+
+func TestABackupStopsWhileTheWritersGoOn(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup().current()
+		b.cancel()
+		for began := time.Now(); time.Since(began) < drainMax+time.Second; time.Sleep(300 * time.Millisecond) {
+			w.put("key", "value")
+		}
+		began := time.Now()
+		must(w, b.sigterm())
+		if time.Since(began) > 0 {
+			w.Errorf("the backup ran for another %v", time.Since(began))
+		}
+	})
+}
+
+func TestTheStatusNamesWhatIsCommittedButNotStored(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup().current()
+		b.store.fail("put", "down")
+		first := w.put("first", "value")
+		w.putEverySecond(2)
+		if s := b.status(); s.Offset != first || s.CommittedOffset != w.end() {
+			w.Errorf("status %+v, want the offsets %d and %d", s, first, w.end())
+		}
+	})
+}
+
+func TestAResponseThatWaitedInTheSocketIsNoMark(t *testing.T) {
+	dir := vfs.NewMem()
+	must(t, storage.Format(dir, "/d", storage.FormatOptions{ClusterID: memquorum.ClusterID, KRaftVersion: 1}))
+	opened, err := storage.Open(dir, "/d", storage.Options{})
+	must(t, err)
+	defer opened.Abandon()
+	for age, marks := range map[time.Duration]int{12 * time.Second: 0, -time.Hour: 1} {
+		o := &observer{wall: time.Now}
+		o.onFetch(server.Fetched{Dir: opened, HighWatermark: 5, LeaderHighWatermark: 5, Sent: time.Now().Add(-age)})
+		if len(o.marks) != marks || o.committed != 5 {
+			t.Errorf("after %v: marks %v, committed %d", age, o.marks, o.committed)
+		}
+	}
+}
+
+func TestAnOverdueCheckIsReported(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup(checkEveryMinute).current()
+		b.store.intercept(func(ctx context.Context, op, _ string, do func() error) error {
+			if op == "list" && !sleep.For(ctx, checkGrace+2*time.Minute) {
+				return ctx.Err()
+			}
+			return do()
+		})
+		time.Sleep(checkGrace + 90*time.Second)
+		b.await(0, status.BackupCheckFailed, "no check has finished")
+		b.await(2*time.Minute, status.BackupCurrent, "")
+	})
+}
+
+func TestAStandingProblemRepeatsOnlyTheFailedStep(t *testing.T) {
+	for op, reason := range map[string]string{"delete": status.BackupCannotDelete, "get": status.BackupStoreFailing} {
+		t.Run(op, func(t *testing.T) {
+			inWorld(t, oneVoter, func(w *world) {
+				w.storeChains(3)
+				b := w.startBackup(func(o *Options) { o.Retention = time.Second })
+				b.store.fail(op, "AccessDenied")
+				b.await(20*time.Second, reason, "AccessDenied")
+				b.store.intercept(func(_ context.Context, called, name string, do func() error) error {
+					if called == op {
+						return errors.New("AccessDenied")
+					} else if called == "list" || called == "get" && strings.Contains(name, "/base/") {
+						w.Errorf("repeated %s %s", called, name)
+					}
+					return do()
+				})
+				time.Sleep(recheckInterval + time.Minute)
+				b.await(0, reason, "AccessDenied")
+			})
+		})
+	}
 }
 
 func TestUncommittedRecordsAreNeverStored(t *testing.T) {
