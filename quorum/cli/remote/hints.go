@@ -62,7 +62,7 @@ var exports = []struct{ field, source, filter string }{
 	{"flags", "consul kv export", `.[] | {key, valueBase64: .value}`},
 	{"header", "etcdctl get -w json", `.kvs[] | {keyBase64: .key, valueBase64: (.value // "")}`},
 	{"mod_revision", "etcdctl get -w json", `.kvs[] | {keyBase64: .key, valueBase64: (.value // "")}`},
-	{"payload", "kcat -J", `{key, value: .payload}`},
+	{"payload", "kcat -J", `{"key": .key, "value": .payload}`},
 }
 
 // exportError returns how to convert a JSON object that another program has written, or nil if it is not recognized.
