@@ -83,7 +83,7 @@ func accessFacts(s *scope) access.Facts {
 	}
 	ids := slices.Clone(pods)
 	if mq.Spec.Backup != nil {
-		// The backup gets a Secret like a member's, but a certificate rotation does not wait for its Pod.
+		// The backup gets a Secret with a member's name, but a certificate rotation does not wait for its Pod.
 		ids = append(ids, v1alpha1.BackupNodeID)
 	}
 	for _, c := range s.obs.Claims {

@@ -181,25 +181,43 @@ func generation(data map[string][]byte) string {
 }
 
 func (r *Record) memberSecrets(f Facts) ([]Write, error) {
-	rules, believed := r.rules(f), r.caBundle()
+	rules := r.rules(f)
+	memberRules, believed := rules.Render(), r.caBundle()
+	var server []byte
+	if r.Server != nil {
+		server = []byte(r.Server.PEM)
+	}
 	var all []Write
 	for _, m := range f.Members {
-		name := identity.Name{Cluster: f.Cluster, Kind: identity.Voter, Node: m.NodeID}
-		if m.NodeID >= v1alpha1.FirstObserverID {
-			name.Kind = identity.Observer
+		name := identity.Name{Cluster: f.Cluster, Kind: kindOf(m.NodeID), Node: m.NodeID}
+		hosts := m.Hosts
+		files := map[string][]byte{identity.AccessFile: memberRules, identity.AuthorityFile: believed}
+		switch {
+		case name.Kind == identity.Backup: // it serves no clients, so it gets neither users nor the server certificate
+			hosts = []string{identity.BackupHost}
+			files[identity.AccessFile] = rules.ForBackup().Render()
+		case server != nil:
+			files[identity.ServerFile] = server
 		}
 		secret := MemberSecret(f.Quorum, m.NodeID)
-		own, err := r.certify(f.Secrets[secret].Data[identity.MemberFile], name, m.Hosts, f.Now)
+		own, err := r.certify(f.Secrets[secret].Data[identity.MemberFile], name, hosts, f.Now)
 		if err != nil {
 			return nil, err
 		}
-		files := map[string][]byte{identity.AccessFile: rules, identity.MemberFile: own, identity.AuthorityFile: believed}
-		if r.Server != nil {
-			files[identity.ServerFile] = []byte(r.Server.PEM)
-		}
+		files[identity.MemberFile] = own
 		all = append(all, Write{secret, files, true})
 	}
 	return all, nil
+}
+
+func kindOf(nodeID int32) identity.Kind {
+	switch {
+	case nodeID == v1alpha1.BackupNodeID:
+		return identity.Backup
+	case nodeID >= v1alpha1.FirstObserverID:
+		return identity.Observer
+	}
+	return identity.Voter
 }
 
 // userSecrets withholds a new password until the members have loaded it, because clients do not retry

@@ -2,6 +2,9 @@ package access
 
 import (
 	"bytes"
+	"crypto/x509"
+	"maps"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -98,4 +101,42 @@ func TestPrefixesReachTheMembers(t *testing.T) {
 	if got := w.pods[0].files.Users["billing"]; got.GroupPrefix != "billing." || got.WritePrefix != `é,\ ` || got.Role != identity.Read {
 		t.Errorf("got the prefixes %q and %q, and role %s", got.GroupPrefix, got.WritePrefix, got.Role)
 	}
+}
+
+// The backup's Secret starts as an older operator wrote it: like an observer's.
+func TestTheBackupsSecretHoldsOnlyItsOwnIdentity(t *testing.T) {
+	w := secured(t)
+	w.Spec.ServerCertificateSecretName, w.ServerSecret = new("company"), tlsSecret("q", w.Now)
+	w.until(v1alpha1.ReasonSecured, 3*time.Minute)
+	name := MemberSecret("q", v1alpha1.BackupNodeID)
+	old := w.Secrets[MemberSecret("q", 1000)]
+	old.Data = maps.Clone(old.Data)
+	observer := identity.Name{Cluster: w.Cluster, Kind: identity.Observer, Node: v1alpha1.BackupNodeID}
+	old.Data[identity.MemberFile] = must(must(ReadRecord(w.Facts)).certify(nil, observer, []string{"q"}, w.Now))
+	w.Secrets[name] = old
+	w.backup = true
+
+	check := func() {
+		t.Helper()
+		w.until(v1alpha1.ReasonSecured, 15*time.Minute)
+		keys := slices.Sorted(maps.Keys(w.Secrets[name].Data))
+		if want := []string{identity.AccessFile, identity.AuthorityFile, identity.MemberFile}; !slices.Equal(keys, want) {
+			t.Errorf("the Secret has the keys %q, want %q", keys, want)
+		}
+		got := w.read(w.Secrets[name])
+		if len(got.Users) > 0 || got.Step != identity.StepTLS {
+			t.Errorf("its access.properties has %d users and the step %s", len(got.Users), got.Step)
+		}
+		if id, err := w.pods[0].files.trust.Verify(got.chain, w.Now); err != nil || id.Principal() != "backup:9999" {
+			t.Errorf("a member takes its certificate for that of %s: %v", id, err)
+		}
+		roots := x509.NewCertPool()
+		roots.AppendCertsFromPEM(w.user("app")[identity.AuthorityFile])
+		if _, err := got.chain[0].Verify(x509.VerifyOptions{CurrentTime: w.Now, Roots: roots}); err == nil {
+			t.Error("a client accepts its certificate as a server's")
+		}
+	}
+	check()
+	w.rotate()
+	check()
 }

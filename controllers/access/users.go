@@ -132,9 +132,9 @@ func (r *Record) recoverUsers(f Facts) error {
 	return nil
 }
 
-// rules renders the access.properties file that all members share.
-func (r *Record) rules(f Facts) []byte {
-	a := identity.Access{Step: r.Step, PlainClients: f.Spec.ModeOrDefault() != v1alpha1.ModeTLS, Users: map[string]identity.Account{}}
+// rules returns the content of the access.properties file that all members share.
+func (r *Record) rules(f Facts) *identity.Access {
+	a := &identity.Access{Step: r.Step, PlainClients: f.Spec.ModeOrDefault() != v1alpha1.ModeTLS, Users: map[string]identity.Account{}}
 	for _, spec := range Users(&f.Spec) {
 		if u := r.Users[spec.Name]; u != nil {
 			account := identity.Account{Role: identity.Role(strings.ToLower(string(spec.Role))), Keys: u.Keys}
@@ -147,7 +147,7 @@ func (r *Record) rules(f Facts) []byte {
 			a.Users[spec.Name] = account
 		}
 	}
-	return a.Render()
+	return a
 }
 
 // topicKey is the key of a user's Secret that names the topic.

@@ -25,6 +25,7 @@ type world struct {
 	pods []*pod
 	plan Plan
 
+	backup   bool   // spec.backup is set
 	dies     bool   // the operator crashes after each write
 	cutOff   bool   // members or clients are currently allowed to be cut off
 	clientCA []byte // ca.crt of a client that never rereads its Secret; nil if there is no such client
@@ -149,6 +150,9 @@ func (w *world) reconcile() bool {
 	f.Secrets, f.Confirmed = maps.Clone(w.Secrets), w.plan.Status.UpToDate
 	for _, p := range w.pods {
 		f.Members = append(f.Members, Member{NodeID: p.id, Hosts: append([]string{"q"}, w.Spec.DNSNames...), HasPod: p.exists, Mounts: p.files != nil})
+	}
+	if w.backup {
+		f.Members = append(f.Members, Member{NodeID: v1alpha1.BackupNodeID, Hosts: []string{"q"}})
 	}
 	r := must(ReadRecord(f))
 	read := append(SecretNames(f, r), AuthoritySecret("q"))

@@ -59,8 +59,8 @@ Problems with the quorum or the store do not end the command: it logs them, repo
 
 With --once it stores everything that is committed now, checks it, and exits. It then deletes only if --retention is given.
 
-With TLS the backup needs an observer's certificate. Create it with "quorum certificate DIR --node-id 9999 --observer --host HOST",
-and pass DIR/member-9999/access.properties as --access-file.
+With TLS the backup needs a certificate. Create it with "quorum certificate DIR --backup",
+and pass DIR/backup-9999/access.properties as --access-file.
 
 ` + locationHelp,
 		Example: `  quorum backup run /mnt/backups/orders --bootstrap-controller 127.0.0.1:9093

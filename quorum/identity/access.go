@@ -91,6 +91,9 @@ func (a *Access) Render() []byte {
 	return []byte(b.String())
 }
 
+// ForBackup returns the part that a backup needs. It has no users, because no user logs in at a backup.
+func (a *Access) ForBackup() *Access { return &Access{Step: a.Step} }
+
 // ParseAccess parses the properties of the file. It ignores unknown keys, which later releases may
 // add. Errors never quote SCRAM keys.
 func ParseAccess(properties map[string]string) (*Access, error) {

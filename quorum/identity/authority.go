@@ -83,11 +83,11 @@ func (a *Authority) PEM() ([]byte, error) { return keyPairPEM(a.key, a.Certifica
 // Sign issues a new key and certificate for name, and returns both as one PEM text. For a member,
 // hosts are the DNS names and IP addresses that it is reached at.
 func (a *Authority) Sign(name Name, hosts []string, now time.Time) ([]byte, error) {
-	uri, err := url.Parse(name.String())
+	uri, err := url.Parse(name.uri())
 	if err != nil {
 		return nil, err
 	}
-	if _, err := ParseName(name.String()); err != nil {
+	if _, err := ParseName(name.uri()); err != nil {
 		return nil, err
 	}
 	template := &x509.Certificate{

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/url"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -14,19 +15,26 @@ import (
 type Kind string
 
 // A member with a Voter certificate may vote if it is in the voter set. One with an Observer
-// certificate never may.
+// certificate never may. A Backup may only fetch.
+//
+// A backup's certificate has the URI of an observer, so that members up to 0.3.0 accept it. It differs from an observer's in
+// that it is valid only as a TLS client, so Kafka clients reject it even if such a member sends them there.
 const (
 	Voter    Kind = "voter"
 	Observer Kind = "observer"
+	Backup   Kind = "backup"
 	Operator Kind = "operator"
 	User     Kind = "user"
 )
+
+// BackupHost is the only host in a backup's certificate. It never resolves. A backup of release 0.3.0 needs one to start.
+const BackupHost = "backup.invalid"
 
 // Name is the identity in a certificate.
 type Name struct {
 	Cluster string
 	Kind    Kind
-	Node    int32  // the node id, if Kind is Voter or Observer
+	Node    int32  // the node id, if Kind is Voter, Observer or Backup
 	User    string // the user name, if Kind is User
 }
 
@@ -35,18 +43,26 @@ func (n Name) IsMember() bool { return n.Kind == Voter || n.Kind == Observer }
 
 const scheme = "urn:kraft:"
 
-// String returns the certificate's URI: urn:kraft:CLUSTERID:voter:0, …:observer:1000, …:operator or
+// String returns the name as a URI: urn:kraft:CLUSTERID:voter:0, …:observer:1000, …:backup:9999, …:operator or
 // …:user:ops.
 func (n Name) String() string {
 	s := scheme + n.Cluster + ":" + string(n.Kind)
 	switch n.Kind {
-	case Voter, Observer:
+	case Voter, Observer, Backup:
 		return s + ":" + strconv.Itoa(int(n.Node))
 	case User:
 		return s + ":" + n.User
 	case Operator:
 	}
 	return s
+}
+
+// uri returns the URI in the name's certificate.
+func (n Name) uri() string {
+	if n.Kind == Backup {
+		n.Kind = Observer
+	}
+	return n.String()
 }
 
 // Principal returns the name without scheme and cluster id, such as user:ops, voter:0 or operator.
@@ -73,7 +89,7 @@ func CheckUser(name string) error {
 	return nil
 }
 
-// ParseName parses the output of String. It accepts no other spelling.
+// ParseName parses the URI of a certificate. It accepts no other spelling.
 func ParseName(uri string) (Name, error) {
 	parts := strings.Split(strings.TrimPrefix(uri, scheme), ":")
 	n := Name{Cluster: parts[0]}
@@ -90,7 +106,7 @@ func ParseName(uri string) (Name, error) {
 			n.Node = int32(node)
 		case User:
 			n.User = parts[2]
-		case Operator:
+		case Operator, Backup:
 		}
 	}
 	known := n.IsMember() || n.Kind == Operator || n.Kind == User && userName.MatchString(n.User)
@@ -111,5 +127,9 @@ func NameOf(certificate *x509.Certificate) (Name, error) {
 	if len(found) != 1 {
 		return Name{}, errors.New("the certificate has no quorum identity: expected one URI that begins with " + scheme)
 	}
-	return ParseName(found[0].String())
+	name, err := ParseName(found[0].String())
+	if name.Kind == Observer && slices.Equal(certificate.ExtKeyUsage, []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth}) {
+		name.Kind = Backup
+	}
+	return name, err
 }

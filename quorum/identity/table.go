@@ -14,6 +14,7 @@ const (
 	ByReader                  // a user with the role read
 	ByAnonymous               // a TLS client that has not logged in, or a user with the role none
 	ByPlain                   // a client without TLS that Access.PlainClients admits at StepTLS
+	ByBackup                  // the backup, which may only fetch
 	callerCount = iota
 )
 
@@ -69,7 +70,7 @@ func decideClient(request int16, by Caller) Verdict {
 }
 
 var senderOf = [callerCount]wire.Senders{
-	ByVoter: wire.Members, ByObserver: wire.Members, ByAnonymous: wire.Anonymous,
+	ByVoter: wire.Members, ByObserver: wire.Members, ByAnonymous: wire.Anonymous, ByBackup: wire.Anonymous,
 	ByAdmin: wire.Admins, ByAppender: wire.Appenders, ByReader: wire.Readers,
 }
 
@@ -77,21 +78,21 @@ var senderOf = [callerCount]wire.Senders{
 // apply to plaintext connections before StepTLS: those may send anything.
 var table = [...]map[int16][callerCount]Verdict{
 	Controller: {
-		// voter, observer, admin, append, read, anonymous, plain
-		wire.ApiVersions:      {Self, Self, Allow, Allow, Allow, Allow, NonVoter},
-		wire.DescribeCluster:  {Allow, Allow, Allow, Deny, Deny, Deny, Allow},
-		wire.DescribeQuorum:   {Allow, Allow, Allow, Deny, Deny, Deny, Allow},
-		wire.Fetch:            {Self, Self, Close, Close, Close, Close, NonVoter},
-		wire.FetchSnapshot:    {Self, Self, Close, Close, Close, Close, NonVoter},
-		wire.Vote:             {Self, Close, Close, Close, Close, Close, Close},
-		wire.BeginQuorumEpoch: {Self, Close, Close, Close, Close, Close, Close},
-		wire.EndQuorumEpoch:   {Self, Close, Close, Close, Close, Close, Close},
-		wire.UpdateRaftVoter:  {Self, Close, Close, Close, Close, Close, Close},
-		wire.AddRaftVoter:     {Self, Close, Allow, Deny, Deny, Deny, Allow}, // a member adds itself with auto.join
-		wire.RemoveRaftVoter:  {Self, Close, Allow, Deny, Deny, Deny, Allow},
-		wire.UpdateFeatures:   {Close, Close, Allow, Deny, Deny, Deny, Allow},
+		// voter, observer, admin, append, read, anonymous, plain, backup
+		wire.ApiVersions:      {Self, Self, Allow, Allow, Allow, Allow, NonVoter, Self},
+		wire.DescribeCluster:  {Allow, Allow, Allow, Deny, Deny, Deny, Allow, Deny},
+		wire.DescribeQuorum:   {Allow, Allow, Allow, Deny, Deny, Deny, Allow, Deny},
+		wire.Fetch:            {Self, Self, Close, Close, Close, Close, NonVoter, Self},
+		wire.FetchSnapshot:    {Self, Self, Close, Close, Close, Close, NonVoter, Self},
+		wire.Vote:             {Self, Close, Close, Close, Close, Close, Close, Close},
+		wire.BeginQuorumEpoch: {Self, Close, Close, Close, Close, Close, Close, Close},
+		wire.EndQuorumEpoch:   {Self, Close, Close, Close, Close, Close, Close, Close},
+		wire.UpdateRaftVoter:  {Self, Close, Close, Close, Close, Close, Close, Close},
+		wire.AddRaftVoter:     {Self, Close, Allow, Deny, Deny, Deny, Allow, Close}, // a member adds itself with auto.join
+		wire.RemoveRaftVoter:  {Self, Close, Allow, Deny, Deny, Deny, Allow, Close},
+		wire.UpdateFeatures:   {Close, Close, Allow, Deny, Deny, Deny, Allow, Close},
 	},
 	Administration: {
-		HTTP: {Deny, Deny, Allow, Deny, Deny, Deny, Allow},
+		HTTP: {Deny, Deny, Allow, Deny, Deny, Deny, Allow, Deny},
 	},
 }

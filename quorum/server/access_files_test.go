@@ -94,6 +94,7 @@ func TestWrongAccessFiles(t *testing.T) {
 		c.await("the member to complain", func() bool { return len(m.logs.with("Kept the access files")) > 0 })
 		c.append(c.client(c.withTLS(k.tls(identity.Name{})), login("append", "append")), keyed("k", "v"))
 		c.stop(m)
+		backups, _ := k.signed(identity.Name{Cluster: testCluster, Kind: identity.Backup, Node: int32(m.id)})
 		other, _ := k.signed(k.member(3))
 		elsewhere, _ := k.signed(identity.Name{Cluster: "another", Kind: identity.Voter})
 		nowhere, err := k.authority.Sign(k.member(0), []string{"q-0"}, time.Now())
@@ -105,6 +106,7 @@ func TestWrongAccessFiles(t *testing.T) {
 			"member.pem: it is the certificate of urn:kraft:CLU5TE": func() { damage(MemberFile, string(other)) },
 			"expected one of cluster " + testCluster:                func() { damage(MemberFile, string(elsewhere)) },
 			"does not name 127.0.0.1":                               func() { damage(MemberFile, string(nowhere)) },
+			"only quorum backup run can use":                        func() { damage(MemberFile, string(backups)) },
 			"ca.crt: it holds no certificate":                       func() { damage(AuthorityFile, "") },
 			"access.properties: step=: expected plain, both or tls": func() { damage("access.properties", "") },
 			"ca.crt: file does not exist":                           func() { _ = c.disk.Remove(file(AuthorityFile)) },

@@ -289,6 +289,7 @@ func TestAccessTable(t *testing.T) {
 			{name: "read by password", by: identity.ByReader, tls: k.tls(identity.Name{}), user: "read"},
 			{name: "none by password", by: identity.ByAnonymous, tls: k.tls(identity.Name{}), user: "none"},
 			{name: "no login", by: identity.ByAnonymous, tls: k.tls(identity.Name{})},
+			{name: "backup", by: identity.ByBackup, tls: k.tls(identity.Name{Kind: identity.Backup, Node: 9999}), member: 9999},
 		}
 		open := map[string]*kafkaConn{}
 		for name, at := range map[string]identity.Listener{config.Controller: identity.Controller, config.Client: identity.Client} {
@@ -318,7 +319,7 @@ func TestAccessTable(t *testing.T) {
 						t.Errorf("%s: %s from %s was %s, want %s", name, kmsg.NameForKey(key), by.name, got, want)
 					}
 					speaks := identity.Decide(at, key, by.by) == identity.Self
-					if other := 1000 - by.member; speaks && key != wire.ApiVersions {
+					if other := max(1000-by.member, 0); speaks && key != wire.ApiVersions {
 						if got := by.ask(c, open, m.listeners[name], sampleRequest(key, other)); got != closed {
 							t.Errorf("%s: %s from %s in the name of node %d was %s", name, kmsg.NameForKey(key), by.name, other, got)
 						}
@@ -392,15 +393,15 @@ func served(route string, code int) bool {
 // row, fails the test.
 func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Caller) bool {
 	t.Helper()
-	const all = "voter observer admin append read anonymous plain"
+	const all = "voter observer admin append read anonymous plain backup"
 	for callers, keys := range map[identity.Listener]map[string][]int16{
 		identity.Controller: {
-			all:                          {wire.ApiVersions},
-			"voter observer admin plain": {wire.DescribeCluster, wire.DescribeQuorum},
-			"voter observer plain":       {wire.Fetch, wire.FetchSnapshot},
-			"voter":                      {wire.Vote, wire.BeginQuorumEpoch, wire.EndQuorumEpoch, wire.UpdateRaftVoter},
-			"voter admin plain":          {wire.AddRaftVoter, wire.RemoveRaftVoter},
-			"admin plain":                {wire.UpdateFeatures},
+			all:                           {wire.ApiVersions},
+			"voter observer admin plain":  {wire.DescribeCluster, wire.DescribeQuorum},
+			"voter observer plain backup": {wire.Fetch, wire.FetchSnapshot},
+			"voter":                       {wire.Vote, wire.BeginQuorumEpoch, wire.EndQuorumEpoch, wire.UpdateRaftVoter},
+			"voter admin plain":           {wire.AddRaftVoter, wire.RemoveRaftVoter},
+			"admin plain":                 {wire.UpdateFeatures},
 		},
 		identity.Client: {
 			all: {
@@ -412,11 +413,11 @@ func mayRequest(t *testing.T, at identity.Listener, key int16, by identity.Calle
 				wire.OffsetForLeaderEpoch, wire.FindCoordinator, wire.JoinGroup, wire.SyncGroup, wire.Heartbeat, wire.LeaveGroup,
 				wire.ConsumerGroupHeartbeat, wire.OffsetCommit, wire.OffsetFetch, wire.ListGroups, wire.DescribeGroups, wire.ConsumerGroupDescribe,
 			},
-			"voter observer admin append read anonymous": {wire.SaslHandshake, wire.SaslAuthenticate},
-			"voter observer admin append read plain":     {wire.DescribeQuorum},
-			"voter observer admin append plain":          {wire.InitProducerID},
-			"admin append plain":                         {wire.Produce},
-			"admin plain":                                {wire.DeleteGroups, wire.OffsetDelete},
+			"voter observer admin append read anonymous backup": {wire.SaslHandshake, wire.SaslAuthenticate},
+			"voter observer admin append read plain":            {wire.DescribeQuorum},
+			"voter observer admin append plain":                 {wire.InitProducerID},
+			"admin append plain":                                {wire.Produce},
+			"admin plain":                                       {wire.DeleteGroups, wire.OffsetDelete},
 		},
 	}[at] {
 		if slices.Contains(keys, key) {

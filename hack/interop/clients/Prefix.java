@@ -10,7 +10,7 @@ import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.clients.producer.RecordMetadata;
 import org.apache.kafka.common.serialization.StringSerializer;
 
-/** Writes as a user with a write prefix: Prefix.java PROPERTIES SERVERS. See prefix_test.go. */
+/** Writes as a user with a write prefix: Prefix.java PROPERTIES SERVERS. See access_test.go. */
 public class Prefix {
     public static void main(String[] args) throws Exception {
         Properties p = new Properties();

@@ -1,4 +1,4 @@
-"""Writes with librdkafka as a user with a write prefix: prefix.py PROPERTIES SERVERS. See prefix_test.go."""
+"""Writes with librdkafka as a user with a write prefix: prefix.py PROPERTIES SERVERS. See access_test.go."""
 import sys
 from pathlib import Path
 

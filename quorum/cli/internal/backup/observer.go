@@ -123,7 +123,7 @@ func (p *process) identify(ctx context.Context) (clusterID, host string, err err
 		if err != nil {
 			return "", "", err
 		}
-		return q.ClusterID, "backup.invalid", nil
+		return q.ClusterID, identity.BackupHost, nil
 	}
 	file := path.Join(path.Dir(p.AccessFile), identity.MemberFile)
 	invalid := func(err error) error {
@@ -145,7 +145,7 @@ func (p *process) identify(ctx context.Context) (clusterID, host string, err err
 	for _, ip := range chain[0].IPAddresses {
 		hosts = append(hosts, ip.String())
 	}
-	return name.Cluster, append(hosts, "backup.invalid")[0], nil
+	return name.Cluster, append(hosts, identity.BackupHost)[0], nil
 }
 
 // stop discards the observer. Its directory is never used again, so it needs no clean shutdown.

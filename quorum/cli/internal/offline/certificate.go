@@ -32,6 +32,7 @@ quorum, so keep it secret: its key gives full access. DIR is created if it does 
 the access.properties in it before "quorum run". --user writes a user's files to DIR/user-NAME: client.properties for
 --command-config, Kafka's tools and Java clients, librdkafka.properties for other clients, and, for the role admin,
 admin.properties for the CONTROLLER and ADMIN listeners. A new user is an admin unless --role says otherwise.
+--backup writes the files for "quorum backup run" to DIR/backup-9999. They allow only fetching, and hold nothing about users.
 
 Running the command again renews the files, and revokes the user's previous password. A user keeps its role and prefixes
 unless their flags are given, and an observer stays an observer unless --observer=false is given.
@@ -51,6 +52,7 @@ Each run also copies access.properties and ca.crt from DIR to the members' direc
 	c.Flags().Int32Var(&f.node, "node-id", -1, "node id of a member to create files for")
 	c.Flags().StringSliceVar(&f.hosts, "host", nil, "host names and addresses of the member, as in advertised.listeners")
 	c.Flags().BoolVar(&f.observer, "observer", false, "the member may never vote")
+	c.Flags().BoolVar(&f.backup, "backup", false, "create files for a backup, with node id 9999 unless --node-id is given")
 	c.Flags().StringVar(&f.user, "user", "", "name of a user to create files for")
 	c.Flags().StringVar(&f.role, "role", string(identity.Admin), "what the user may do: none, read, append or admin")
 	c.Flags().StringVar(&f.prefix, "group-prefix", "", "confine the user to consumer groups whose id starts with this; empty: all groups")
@@ -69,6 +71,7 @@ type certificateFlags struct {
 	node        int32
 	hosts       []string
 	observer    bool
+	backup      bool
 	user        string
 	role        string
 	prefix      string
@@ -80,7 +83,9 @@ func (f *certificateFlags) check() error {
 	switch {
 	case f.node < -1:
 		return fmt.Errorf("--node-id %d: expected at least 0", f.node)
-	case f.node >= 0 && len(f.hosts) == 0:
+	case f.backup && (len(f.hosts) > 0 || f.observer):
+		return errors.New("--host and --observer are about a member: a backup needs neither")
+	case f.node >= 0 && len(f.hosts) == 0 && !f.backup:
 		return errors.New("--host is missing: give the member's host names or addresses")
 	case f.node < 0 && (len(f.hosts) > 0 || f.observer):
 		return errors.New("--node-id is missing: --host and --observer are about a member")
@@ -147,6 +152,7 @@ type certified struct {
 	Dir    string `json:"dir"`
 	Member string `json:"member,omitempty"` // the directory with the member's files
 	User   string `json:"user,omitempty"`
+	Backup string `json:"backup,omitempty"`
 }
 
 func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) error {
@@ -158,10 +164,16 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 	f.keepPermissions(k)
 	_, renewed := k.Access.Users[f.user]
 	made := certified{Dir: dir}
-	if f.node >= 0 {
-		if made.Member, err = k.AddMember(f.node, f.observer, f.hosts); err != nil {
-			return err
-		}
+	switch {
+	case f.backup && f.node < 0:
+		made.Backup, err = k.addBackup(backupNodeID)
+	case f.backup:
+		made.Backup, err = k.addBackup(f.node)
+	case f.node >= 0:
+		made.Member, err = k.AddMember(f.node, f.observer, f.hosts)
+	}
+	if err != nil {
+		return err
 	}
 	if f.user != "" {
 		account := identity.Account{Role: identity.Role(f.role), GroupPrefix: f.prefix, WritePrefix: f.writePrefix}
@@ -196,7 +208,10 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 		}
 		fmt.Fprintf(env.Stdout, "%s: for --command-config and for clients, with the role %s\n", made.User, rights)
 	}
-	if made.Member == "" && made.User == "" {
+	if made.Backup != "" {
+		fmt.Fprintf(env.Stdout, "%s: for a backup. Copy it to its machine, and run quorum backup run with --access-file=…/%s\n", made.Backup, accessFile)
+	}
+	if made == (certified{Dir: dir}) {
 		fmt.Fprintf(env.Stdout, "%s: the CA exists, and the members' directories are up to date\n", dir)
 	}
 	return nil
@@ -208,6 +223,7 @@ func runCertificate(env *Env, dir string, f certificateFlags, o program.Output) 
 //	ca.crt              the CAs that members and clients trust: this one, and any that were added by hand
 //	access.properties   the TLS mode and the users; the same on every member
 //	member-ID/          the access files of a member
+//	backup-ID/          the access files of a backup
 //	user-NAME/          the credentials of a user
 type Keyring struct {
 	env       *Env
@@ -223,6 +239,8 @@ const (
 	accessFile      = identity.AccessFile
 	keyFile         = "ca.key"
 	MemberDirPrefix = "member-"
+	backupDirPrefix = "backup-"
+	backupNodeID    = 9999 // the default of quorum backup run --node-id
 	UserDirPrefix   = "user-"
 )
 
@@ -295,11 +313,21 @@ func (k *Keyring) AddMember(node int32, observer bool, hosts []string) (folder s
 	if observer {
 		name.Kind = identity.Observer
 	}
+	return k.addCertificate(MemberDirPrefix, name, hosts)
+}
+
+// addBackup creates a backup's key and certificate.
+func (k *Keyring) addBackup(node int32) (folder string, err error) {
+	name := identity.Name{Cluster: k.cluster, Kind: identity.Backup, Node: node}
+	return k.addCertificate(backupDirPrefix, name, []string{identity.BackupHost})
+}
+
+func (k *Keyring) addCertificate(dirPrefix string, name identity.Name, hosts []string) (folder string, err error) {
 	text, err := k.authority.Sign(name, hosts, k.now)
 	if err != nil {
 		return "", err
 	}
-	folder = k.Path(fmt.Sprint(MemberDirPrefix, node))
+	folder = k.Path(fmt.Sprint(dirPrefix, name.Node))
 	if err := k.env.FS.MkdirAll(folder); err != nil {
 		return "", err
 	}
@@ -335,18 +363,20 @@ func (k *Keyring) AddUser(name string, account identity.Account, bootstrap []str
 	return folder, nil
 }
 
-// Save writes access.properties and ca.crt, and copies them into all members' directories.
+// Save writes access.properties and ca.crt, and copies them into the directories of all members and backups.
 func (k *Keyring) Save() error {
 	names, err := k.env.FS.List(k.Dir)
 	if err != nil {
 		return err
 	}
-	access := k.Access.Render()
 	for _, name := range append([]string{"."}, names...) {
-		if name != "." && !strings.HasPrefix(name, MemberDirPrefix) {
+		access := k.Access
+		if strings.HasPrefix(name, backupDirPrefix) {
+			access = access.ForBackup()
+		} else if name != "." && !strings.HasPrefix(name, MemberDirPrefix) {
 			continue
 		}
-		for file, text := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: access} {
+		for file, text := range map[string][]byte{server.AuthorityFile: k.trusted, accessFile: access.Render()} {
 			file = path.Join(k.Dir, name, file)
 			if before, err := vfs.ReadFile(k.env.FS, file); err == nil && bytes.Equal(before, text) {
 				continue

@@ -126,7 +126,8 @@ func (ctl *Control) parseFiles(raw [3][]byte) (*files, error) {
 
 // checkCertificate checks that the certificate is valid for this member.
 func (ctl *Control) checkCertificate(a *files) error {
-	if !a.name.IsMember() || raft.NodeID(a.name.Node) != ctl.Config.NodeID {
+	isBackup := a.name.Kind == identity.Backup
+	if !a.name.IsMember() && !isBackup || raft.NodeID(a.name.Node) != ctl.Config.NodeID {
 		return fmt.Errorf("it is the certificate of %s: expected that of a member with node.id=%d", a.name, ctl.Config.NodeID)
 	}
 	if ctl.clusterID != "" && ctl.clusterID != a.name.Cluster {
@@ -134,6 +135,13 @@ func (ctl *Control) checkCertificate(a *files) error {
 	}
 	if _, err := a.trust.Verify([]*x509.Certificate{a.own.Leaf}, ctl.Wall()); err != nil {
 		return err
+	}
+	if isBackup {
+		// A backup runs with observer.only and no listener but CONTROLLER, to which no peer connects.
+		if !ctl.Config.ObserverOnly || len(ctl.Config.Advertised) > 1 {
+			return fmt.Errorf("it is the certificate of %s, which only quorum backup run can use", a.name)
+		}
+		return nil
 	}
 	for _, e := range ctl.Config.Advertised {
 		if e.Name != config.Health && a.own.Leaf.VerifyHostname(e.Host) != nil {

@@ -70,6 +70,8 @@ func (a *files) certified(c *tls.ConnectionState) (Principal, error) {
 		return Principal{caller: identity.ByVoter, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
 	case identity.Observer:
 		return Principal{caller: identity.ByObserver, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
+	case identity.Backup:
+		return Principal{caller: identity.ByBackup, name: name.Principal(), node: raft.NodeID(name.Node)}, nil
 	case identity.Operator:
 		return Principal{caller: identity.ByAdmin, name: name.Principal(), node: raft.None}, nil
 	default:
@@ -145,11 +147,13 @@ func (ctl *Control) authorize(a *files, at identity.Listener, c *transport.Conn,
 	c.Authenticated = from.caller != identity.ByAnonymous
 	claimed, claims := claimedNode(r)
 	votes := ctl.IsVoter(claimed)
+	isMember := from.caller == identity.ByVoter || from.caller == identity.ByObserver
+	neverVotes := from.caller == identity.ByObserver || from.caller == identity.ByBackup
 	switch verdict := identity.Decide(at, r.Key, from.caller); {
-	case r.Key == wire.UpdateRaftVoter && claimed == ctl.Config.NodeID && from.node != raft.None:
+	case r.Key == wire.UpdateRaftVoter && claimed == ctl.Config.NodeID && isMember:
 		// The request names this leader itself as the voter. Any member may send that, to tell the leader at
 		// which address it has reached it. The request has no other effect.
-	case from.caller == identity.ByObserver && claimed == from.node && votes && (r.Key == wire.Fetch || r.Key == wire.FetchSnapshot):
+	case neverVotes && claimed == from.node && votes && (r.Key == wire.Fetch || r.Key == wire.FetchSnapshot):
 		return false, fmt.Errorf("%w: node %d is a voter but has an observer certificate: use one made with --observer=false", errAccess, claimed)
 	case verdict == identity.Deny:
 		ctl.rejectCaller(c, fmt.Sprintf("%v: %s", r.Header, noRole))
@@ -172,7 +176,11 @@ func (ctl *Control) authorize(a *files, at identity.Listener, c *transport.Conn,
 		// Ignore the introduction, so that a client or an admin cannot pose as a member.
 		r.From = nil
 	}
-	if r.Tag != nil {
+	switch {
+	case r.Tag == nil:
+	case from.caller == identity.ByBackup: // whatever it offers, no client is sent to it
+		r.Tag.Listeners, r.Tag.Load = nil, nil
+	default:
 		r.Tag.Listeners = a.certifiedHosts(c.TLS, r.Tag.Listeners)
 	}
 	return false, nil

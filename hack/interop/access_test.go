@@ -151,3 +151,26 @@ func TestRelease030DeniesAUserWithAWritePrefix(t *testing.T) {
 		}
 	}
 }
+
+// A backup's certificate works at the members of every release with TLS, and in the backup of release 0.3.0.
+func TestABackupCertificateWorksWithEveryRelease(t *testing.T) {
+	inTurn(t, asking)
+	v030 := released(t, "df40288")
+	for name, test := range map[string]struct{ voter, backup program }{
+		"this version": {quorum(), quorum()},
+		"0.2.0 voter":  {released(t, "406963f"), quorum()},
+		"0.3.0 voter":  {v030, quorum()},
+		"0.3.0 backup": {quorum(), v030},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := startSecureVoter(t, test.voter, "--backup", "--user app --role append")
+			quorum().output(t, v.as("app", "append", "k", "backed-up")...)
+			file, location := filepath.Join(v.access, "backup-9999", "access.properties"), t.TempDir()
+			if text := readFile(t, file); strings.Contains(text, "user.") {
+				t.Errorf("the backup's files hold users:\n%s", text)
+			}
+			test.backup.output(t, "backup", "run", location, "--once", "--bootstrap-controller", v.controller, "--access-file", file)
+			quorum().output(t, "backup", "verify", location)
+		})
+	}
+}
