@@ -91,12 +91,33 @@ func (r *MetadataQuorumReconciler) readSecret(ctx context.Context, s *scope, nam
 		case err != nil:
 			return fmt.Errorf("get Secret %s: %w", name, err)
 		}
+		if secret != nil {
+			dropUnneeded(s, secret)
+		}
 		s.security.live[name] = secret
 	}
-	if secret != nil && ownership(s.mq, secret) == ours {
+	if secret == nil {
+		return nil
+	}
+	s.security.secretBytes += secret.Size()
+	if s.security.secretBytes > access.SecretsBytesMax {
+		return &refusal{Reason: v1alpha1.ReasonInvalidSecret, Stalled: true, Message: fmt.Sprintf(
+			"the quorum's Secrets exceed the limit of %d MiB at Secret %s: remove labels, annotations or keys that were added to them",
+			access.SecretsBytesMax>>20, name)}
+	}
+	if ownership(s.mq, secret) == ours {
 		s.security.facts.Secrets[name] = resources.ReadSecret(s.mq, secret)
 	}
 	return nil
+}
+
+// dropUnneeded removes from a Secret what the operator need not keep in memory.
+func dropUnneeded(s *scope, secret *corev1.Secret) {
+	own := ownership(s.mq, secret) == ours
+	secret.Data = s.security.facts.NeededData(secret.Name, own, secret.Data)
+	if !own { // it is never written
+		secret.Annotations, secret.ManagedFields = nil, nil
+	}
 }
 
 // writeSecrets carries out the plan's writes. Each one is conditional on the version that was read.

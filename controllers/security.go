@@ -30,6 +30,8 @@ type security struct {
 	live    map[string]*corev1.Secret // every Secret that was read, whoever owns it; nil if it was not found
 	plan    access.Plan               // after writeSecrets, plan.Writes holds the writes that failed
 	problem *refusal                  // why Secrets cannot be read or written
+
+	secretBytes int // the size of the Secrets that this reconcile has read
 }
 
 // observeSecurity reads the Secrets and sets the TLS configuration for requests to the members.

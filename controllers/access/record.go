@@ -39,6 +39,9 @@ func ReadRecord(f Facts) (*Record, error) {
 	if json.Unmarshal(secret.Data[recordKey], r) != nil || !r.valid() {
 		return nil, fmt.Errorf("Secret %s was modified: restore its content, or delete it to create a new CA", AuthoritySecret(f.Quorum))
 	}
+	if err := r.enforceLimits(); err != nil {
+		return nil, fmt.Errorf("Secret %s is too large (%w): restore its content, or delete it to create a new CA", AuthoritySecret(f.Quorum), err)
+	}
 	if r.Cluster != f.Cluster { // left behind by an earlier quorum with this name whose PVCs were deleted
 		return &Record{Secrets: r.Secrets}, nil
 	}

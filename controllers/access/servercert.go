@@ -30,6 +30,12 @@ func parseServerCertificate(data map[string][]byte) (*serverCertificate, *x509.C
 	if data == nil {
 		return nil, nil, errors.New("it does not exist, or is empty")
 	}
+	for _, name := range []string{corev1.TLSCertKey, corev1.TLSPrivateKeyKey, identity.AuthorityFile} {
+		if size := len(data[name]); size > serverKeyBytesMax {
+			return nil, nil, fmt.Errorf("%s has %d bytes, and the limit is %d: keep only this certificate's chain and its CA",
+				name, size, serverKeyBytesMax)
+		}
+	}
 	key, chain := data[corev1.TLSPrivateKeyKey], data[corev1.TLSCertKey]
 	pair, err := tls.X509KeyPair(chain, key)
 	if err != nil {
