@@ -31,6 +31,7 @@ type request struct {
 	// has responded. If it has not, the connection is closed.
 	onStop func(*request) bool
 	errors *admin.RequestCounts // counts error responses to clients; nil for peers
+	audit  *access.Audit        // logs the outcome of an administrative request; nil for all others
 }
 
 // handle processes a request frame of the given size from a listener. The frame is truncated if it is an oversized
@@ -72,14 +73,19 @@ func (s *server) handle(listener string, conn *transport.Conn, frame []byte, siz
 		return fmt.Errorf("%v with acks=0 names a partition that does not exist: expected partition 0 of topic %s", decoded.Header, codec.Topic)
 	}
 	s.metrics.Requests.Count(listener, decoded.Key)
-	if denied {
-		handle = s.deny
-	}
 	r := &request{Request: decoded, id: s.newID(), conn: conn, codec: codec, in: in, errors: told}
 	if listener == config.External && s.cfg.ServesExternal() {
 		r.route = s.fromOutside
 	}
-	return handle(r)
+	if denied {
+		return s.deny(r)
+	}
+	r.audit = s.access.Audit(listener, conn, decoded)
+	if err := handle(r); err != nil {
+		r.audit.Abandoned()
+		return err
+	}
+	return nil
 }
 
 // deny responds to a request that its sender is not authorized for.
@@ -112,6 +118,7 @@ func (s *server) newID() raft.RequestID { return raft.RequestID(s.lastID.Add(1))
 func (r *request) reply(response any) { r.replyWith(response, wire.Extra{}) }
 
 func (r *request) replyWith(response any, extra wire.Extra) {
+	r.audit.Responded(response)
 	if r.route != nil {
 		r.route.apply(response)
 	}
@@ -154,6 +161,7 @@ func (r *request) recycle() {
 
 // drop abandons the request because the loop has ended.
 func (r *request) drop() {
+	r.audit.Abandoned()
 	switch {
 	case r.noAck:
 		r.in.Drop()

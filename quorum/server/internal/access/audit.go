@@ -1,63 +1,132 @@
 package access
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
-	"net/http"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/group"
-	"github.com/kraft-operator/kraft-operator/quorum/identity"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// maxAuditBytes limits each caller-supplied string in an audit line.
-const maxAuditBytes = 512
+// auditLineBytes is the size at which a list of groups continues on another line. Log collectors drop very long lines.
+const auditLineBytes = 4 << 10
 
-// auditRequest logs a Kafka request if it is an administrative action.
-func (ctl *Control) auditRequest(at identity.Listener, c *transport.Conn, r *wire.Request) {
-	var details string
+// Audit is an administrative request that has been logged, and whose outcome is still to be logged. Its methods do nothing if
+// it is nil.
+type Audit struct {
+	log    *slog.Logger // adds the keys that all lines of the request share
+	groups []string     // the groups that the request deletes, quoted
+}
+
+// Audit logs a permitted Kafka request before it runs. It returns nil if the request is not an administrative action.
+func (ctl *Control) Audit(listener string, c *transport.Conn, r *wire.Request) *Audit {
+	var details, groups []string
 	switch body := r.Body.(type) {
 	case raft.AddRaftVoterRequest:
-		details = "voter " + body.Voter.String()
+		details = []string{fmt.Sprintf("voter %s, endpoints %v", body.Voter, body.Endpoints)}
 	case raft.RemoveRaftVoterRequest:
-		details = "voter " + body.Voter.String()
+		details = []string{"voter " + body.Voter.String()}
 	case *wire.UpdateFeaturesRequest:
-		details = fmt.Sprint("kraft.version ", body.KRaftVersion)
+		details = []string{fmt.Sprint("kraft.version ", body.KRaftVersion)}
 	case group.Delete:
-		details = "groups " + strings.Join(body.Groups, ", ")
+		for _, id := range body.Groups {
+			groups = append(groups, quoteIfNeeded(id))
+		}
+		details = lines("groups ", groups)
 	default:
-		return
+		return nil
 	}
 	// Only group deletion is logged on CLIENT, because that listener refuses the other requests above.
-	if _, deletes := r.Body.(group.Delete); deletes || at == identity.Controller {
-		ctl.audit(stateOf(c).name, c.Remote.String(), wire.KeyName(r.Key), details)
+	if _, deletes := r.Body.(group.Delete); !deletes && listener != ctl.Config.ControllerListener {
+		return nil
 	}
+	a := ctl.received(stateOf(c).name, c.Remote.String(), wire.KeyName(r.Key), details...)
+	a.groups = groups
+	return a
 }
 
-// auditHTTP logs a request to ADMIN, with the start of its body, unless it only reads.
-func (ctl *Control) auditHTTP(user string, r *http.Request) {
-	if r.Method == http.MethodGet || r.Method == http.MethodHead {
+// Responded logs the outcome that the response to a Kafka request reports.
+func (a *Audit) Responded(response any) {
+	if a == nil {
 		return
 	}
-	start, _ := io.ReadAll(io.LimitReader(r.Body, maxAuditBytes)) // after a read error, the handler gets the same error
-	r.Body = struct {
-		io.Reader
-		io.Closer
-	}{io.MultiReader(bytes.NewReader(start), r.Body), r.Body}
-	ctl.audit(user, r.RemoteAddr, r.Method+" "+r.URL.Path, string(start))
+	switch r := response.(type) {
+	case raft.AddRaftVoterResponse:
+		a.finished(outcome(r.Error, r.Message))
+	case raft.RemoveRaftVoterResponse:
+		a.finished(outcome(r.Error, r.Message))
+	case *wire.UpdateFeaturesResponse:
+		a.finished(outcome(r.Error, r.Message))
+	case group.Deleted:
+		var each []string
+		for i, code := range r.Errors {
+			each = append(each, a.groups[i]+": "+outcome(code, ""))
+		}
+		a.finished(lines("", each)...)
+	default:
+		a.finished(outcome(wire.ErrorOf(response), ""))
+	}
 }
 
-// audit logs an administrative request before it runs.
-func (ctl *Control) audit(user, peer, action, details string) {
-	ctl.auditLog().Info("Received an administrative request", "user", user, "peer", peer,
-		"action", action[:min(len(action), maxAuditBytes)], "details", details[:min(len(details), maxAuditBytes)])
+// Abandoned logs that the member stopped before the request had a result.
+func (a *Audit) Abandoned() {
+	if a != nil {
+		a.finished("unknown: the member stopped")
+	}
+}
+
+// received logs a request, on one line for each element of details.
+func (ctl *Control) received(user, peer, action string, details ...string) *Audit {
+	a := &Audit{log: ctl.auditLog().With("id", ctl.lastAudit.Add(1), "user", user, "peer", peer, "action", action)}
+	for _, line := range details {
+		a.log.Info("Received an administrative request", "details", line)
+	}
+	return a
+}
+
+func (a *Audit) finished(outcomes ...string) {
+	for _, line := range outcomes {
+		a.log.Info("Finished an administrative request", "outcome", line)
+	}
+}
+
+func outcome(code raft.ErrorCode, message string) string {
+	if code == raft.NoError {
+		return "OK"
+	}
+	return strings.TrimSuffix(wire.ErrorName(code)+": "+message, ": ")
+}
+
+var plainID = regexp.MustCompile(`^[\w.-]+$`)
+
+// quoteIfNeeded quotes a group id that could otherwise pass for several ids, or for an outcome.
+func quoteIfNeeded(id string) string {
+	if plainID.MatchString(id) {
+		return id
+	}
+	return strconv.Quote(id)
+}
+
+// lines joins the items with commas, and starts a new line before one would exceed auditLineBytes. It cuts no item, and returns at
+// least one line.
+func lines(prefix string, items []string) []string {
+	var all []string
+	start, size := 0, 0
+	for i, item := range items {
+		if i > start && size+len(item) > auditLineBytes {
+			all = append(all, prefix+strings.Join(items[start:i], ", "))
+			start, size = i, 0
+		}
+		size += len(item) + len(", ")
+	}
+	return append(all, prefix+strings.Join(items[start:], ", "))
 }
 
 // auditLog returns a logger that ignores the log level, because a caller could otherwise hide its actions by changing the level.
@@ -66,6 +135,10 @@ func (ctl *Control) auditLog() *slog.Logger { return slog.New(anyLevel{ctl.Log.H
 type anyLevel struct{ slog.Handler }
 
 func (anyLevel) Enabled(context.Context, slog.Level) bool { return true }
+
+func (h anyLevel) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return anyLevel{h.Handler.WithAttrs(attrs)}
+}
 
 // Closed counts and logs a connection that was closed because its caller is not authorized. It ignores other reasons.
 func (ctl *Control) Closed(listener string, c *transport.Conn, why error) {

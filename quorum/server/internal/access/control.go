@@ -2,8 +2,8 @@
 // the member's files, connections and log.
 //
 // files.go loads and reloads the access files. tls.go, servercert.go and sasl.go authenticate a connection. requests.go,
-// groups.go and keys.go authorize a Kafka request, and http.go a request to ADMIN. audit.go logs administrative and rejected
-// requests.
+// groups.go and keys.go authorize a Kafka request, and http.go a request to ADMIN. audit.go and audit_http.go log
+// administrative and rejected requests.
 package access
 
 import (
@@ -40,6 +40,7 @@ type Control struct {
 	clusterID         string                            // empty until RequireCluster
 	files             atomic.Pointer[files]             // always nil if the member has no access files
 	serverCertificate atomic.Pointer[serverCertificate] // nil without identity.ServerFile
+	lastAudit         atomic.Uint64                     // the id of the latest administrative request
 
 	memberTLSLog    loglimit.Limiter // TLS with a member failed
 	observerPeerLog loglimit.Limiter // a peer is an observer, not a voter

@@ -20,20 +20,17 @@ import (
 // the listener, where pending limits the connections that have not authenticated yet.
 func (ctl *Control) GuardHTTP(h *http.Server, l net.Listener, pending *transport.Unauthenticated) net.Listener {
 	inner := h.Handler
-	// A web page must not be able to reach a plaintext ADMIN through the browser, for example over a port-forward.
-	origins := http.NewCrossOriginProtection()
 	h.Handler = http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		from, err := ctl.authorizeHTTP(r)
-		if err == nil {
-			err = origins.Check(r)
+		if err == nil && isFromBrowser(r) && !onlyReads(r) {
+			err = errBrowser
 		}
 		if err != nil {
 			ctl.reject(from.name, r.RemoteAddr, err.Error(), "listener", config.Admin)
 			admin.WriteProblem(w, http.StatusForbidden, status.Problem{Code: status.Forbidden, Message: err.Error()})
 			return
 		}
-		ctl.auditHTTP(from.name, r)
-		inner.ServeHTTP(w, r)
+		ctl.serveAudited(from.name, inner, w, r)
 	})
 	secure := ctl.SecureListener(config.Admin)
 	if secure == nil {
@@ -43,7 +40,16 @@ func (ctl *Control) GuardHTTP(h *http.Server, l net.Listener, pending *transport
 	return &optionalTLSListener{l, secure, pending}
 }
 
-var errNotAdmin = errors.New("this request requires the certificate of a user with the role admin")
+var (
+	errNotAdmin = errors.New("this request requires the certificate of a user with the role admin")
+	errBrowser  = errors.New("requests from web pages are not allowed: send no Origin or Sec-Fetch-Site header")
+)
+
+// isFromBrowser reports whether a web page sent the request, for example to a plaintext ADMIN over a port-forward. ADMIN serves
+// no page, so even a matching origin is foreign: it results from DNS rebinding.
+func isFromBrowser(r *http.Request) bool {
+	return r.Header.Get("Origin") != "" || r.Header.Get("Sec-Fetch-Site") != ""
+}
 
 // authorizeHTTP identifies the sender of a request to ADMIN and checks its role. It sets r.TLS.
 func (ctl *Control) authorizeHTTP(r *http.Request) (Principal, error) {

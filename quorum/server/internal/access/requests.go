@@ -126,17 +126,15 @@ func (a *files) refresh(c *transport.Conn) error {
 
 // Permit authorizes a request. If denied is true, the request gets an authorization error. An error closes the connection.
 func (ctl *Control) Permit(listener string, c *transport.Conn, r *wire.Request) (denied bool, err error) {
+	a := ctl.files.Load()
+	if a == nil || c.TLS == nil && a.Step != identity.StepTLS {
+		return false, nil
+	}
 	at := identity.Client
 	if listener == ctl.Config.ControllerListener {
 		at = identity.Controller
 	}
-	if a := ctl.files.Load(); a != nil && (c.TLS != nil || a.Step == identity.StepTLS) {
-		if denied, err = ctl.authorize(a, at, c, r); denied || err != nil {
-			return denied, err
-		}
-	}
-	ctl.auditRequest(at, c, r)
-	return false, nil
+	return ctl.authorize(a, at, c, r)
 }
 
 func (ctl *Control) authorize(a *files, at identity.Listener, c *transport.Conn, r *wire.Request) (denied bool, err error) {

@@ -22,8 +22,8 @@ import (
 // HungAfter is how long the loop may be stuck before /livez fails.
 const HungAfter = 20 * time.Second
 
-// maxBody limits the size of a request body on ADMIN.
-const maxBody = 64 << 10
+// MaxBody limits the size of a request body on ADMIN.
+const MaxBody = 64 << 10
 
 // Member is the running member, as the handlers see it. All methods are safe for concurrent use.
 type Member interface {
@@ -144,7 +144,7 @@ func (s *Handlers) serveLogLevel(w http.ResponseWriter, r *http.Request) {
 
 // decode reads a JSON request body. An empty body leaves all fields at their defaults.
 func decode(w http.ResponseWriter, r *http.Request, into any) error {
-	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBody))
+	decoder := json.NewDecoder(http.MaxBytesReader(w, r.Body, MaxBody))
 	decoder.DisallowUnknownFields()
 	if err := decoder.Decode(into); err != nil && !errors.Is(err, io.EOF) {
 		return fmt.Errorf("body: %w", err)
