@@ -4,6 +4,8 @@
 // files.go loads and reloads the access files. tls.go, servercert.go and sasl.go authenticate a connection. requests.go,
 // groups.go and keys.go authorize a Kafka request, and http.go a request to ADMIN. audit.go and audit_http.go log
 // administrative and rejected requests.
+//
+// Do not rely on this package: it may change with any release.
 package access
 
 import (

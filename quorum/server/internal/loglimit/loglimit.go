@@ -1,4 +1,6 @@
 // Package loglimit keeps frequent messages from flooding the log.
+//
+// Do not rely on this package: it may change with any release.
 package loglimit
 
 import (
