@@ -104,7 +104,7 @@ func TestWritePrefixHoldsForEveryCodec(t *testing.T) {
 			if !slices.Equal(keys, wantKeys) {
 				t.Errorf("the log has the keys %q, want %q", keys, wantKeys)
 			}
-			if n := strings.Count(v.text(), "Rejected a write outside"); n != 2*len(wantKeys) {
+			if n := strings.Count(v.Text(), "Rejected a write outside"); n != 2*len(wantKeys) {
 				t.Errorf("%d batches were audited, want two for each codec", n)
 			}
 			dump := quorum().output(t, "dump", v.data)
@@ -126,6 +126,9 @@ func TestWritePrefixHoldsForTheCommands(t *testing.T) {
 		quorum().fails(t, "write prefix", v.as("team", strings.Fields(fmt.Sprintf(command, "other"))...)...)
 		quorum().output(t, v.as("team", strings.Fields(fmt.Sprintf(command, "team"))...)...)
 	}
+	dir := filepath.Dir(writeFile(t, "k", "ours"))
+	quorum().fails(t, "write prefix", v.as("team", "apply", dir, "--prefix", "other/")...)
+	quorum().output(t, v.as("team", "apply", dir, "--prefix", "team/", "--prune")...)
 	if got := quorum().output(t, v.as("team", "get", "other/k")...); strings.TrimSpace(got) != "theirs" {
 		t.Errorf("the other user's key is now %q", got)
 	}
