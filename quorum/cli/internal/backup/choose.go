@@ -150,6 +150,9 @@ func (ch *chooser) atTime(ctx context.Context, t time.Time) ([]Point, error) {
 	} else if failure != nil {
 		return nil, failure
 	}
+	if p, unchanged := ch.acrossHole(ctx, t); unchanged {
+		return []Point{p}, nil
+	}
 	var nearest []string
 	for _, m := range []time.Time{before, after} {
 		if !m.IsZero() {

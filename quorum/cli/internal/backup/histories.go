@@ -2,7 +2,6 @@ package backup
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -133,16 +132,13 @@ func (c *Catalog) onlyControl(ctx context.Context, chain *Chain, keys Keys) bool
 		return false
 	}
 	parts, _ := r.parts(Point{Chain: chain, Offset: chain.ToOffset}, m)
-	decoder := newDecoder()
-	return nil == r.each(ctx, parts, func(_ int, o *object) error {
-		body, err := decoder.decode(o)
-		for h, invalid := range record.Headers(body) {
-			if invalid != nil || !h.IsControl() {
-				return errors.New("found records")
-			}
+	err = r.eachBatch(ctx, parts, func(b record.Batch) error {
+		if !b.IsControl() {
+			return errChanged
 		}
-		return err
+		return nil
 	})
+	return err == nil
 }
 
 // untilQuiet returns how much longer to wait before assuming that no backup writes to a history. It ignores chains from a

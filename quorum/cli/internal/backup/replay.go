@@ -161,6 +161,26 @@ func (r *replayer) each(ctx context.Context, parts []part, visit func(i int, o *
 	return nil
 }
 
+// eachBatch visits the batches of parts in order. It fails at a piece of a snapshot that ends inside a batch.
+func (r *replayer) eachBatch(ctx context.Context, parts []part, visit func(record.Batch) error) error {
+	decoder := newDecoder()
+	return r.each(ctx, parts, func(_ int, o *object) error {
+		body, err := decoder.decode(o)
+		if err != nil {
+			return err
+		}
+		for b, err := range record.All(body) {
+			if err != nil {
+				return err
+			}
+			if err := visit(b); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
 func (r *replayer) get(ctx context.Context, p part) (*object, error) {
 	o, err := fetch(ctx, r.store, p.name)
 	if err != nil {
