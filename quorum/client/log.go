@@ -51,12 +51,12 @@ const MaxRecordBytes = 8 << 20
 // Log appends to and reads the log through CLIENT listeners, like any Kafka client. Its methods are
 // safe for concurrent use, except that only one read may run at a time. Call Close when done.
 type Log struct {
-	kafka   *kgo.Client // for ordinary appends, which it batches and pipelines
-	session *session    // for reads, and for records that need their own batch
-	barrier *barrier
-	topic   string
-	from    int64
-	monitor *monitor
+	kafka     *kgo.Client // for ordinary appends, which it batches and pipelines
+	requester *requester  // for reads, and for records that need their own batch
+	order     *appendOrder
+	topic     string
+	from      int64
+	monitor   *monitor
 
 	compacted *atomic.Bool
 }
@@ -65,8 +65,8 @@ type Log struct {
 // FromLatest.
 func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 	bootstrap = c.servers(bootstrap)
-	s := c.newSession(bootstrap)
-	l := &Log{session: s, topic: c.topic(), from: from, monitor: s.monitor, barrier: &barrier{}, compacted: new(atomic.Bool)}
+	q := c.newRequester(bootstrap)
+	l := &Log{requester: q, topic: c.topic(), from: from, monitor: q.monitor, order: &appendOrder{}, compacted: new(atomic.Bool)}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(bootstrap...),
 		kgo.ClientID(clientID),
@@ -86,7 +86,7 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.ProduceRequestTimeout(produceTimeout),
 		kgo.RequestTimeoutOverhead(3 * time.Second),
 		kgo.MetadataMinAge(100 * time.Millisecond), // look for a new leader at once, not only after 2.5 s
-		kgo.Dialer(s.dialMonitored),
+		kgo.Dialer(q.dialMonitored),
 	}
 	options = append(options, c.saslOptions()...)
 	var err error
@@ -109,7 +109,7 @@ const (
 // Close closes all connections.
 func (l *Log) Close() {
 	l.kafka.Close()
-	l.session.close()
+	l.requester.close()
 }
 
 // Ping checks that a bootstrap server responds, so that a wrong address is reported at once instead of
@@ -121,7 +121,7 @@ func (l *Log) Ping(ctx context.Context) error {
 			return nil
 		}
 		if _, closed := errors.AsType[*kgo.ErrFirstReadEOF](err); closed {
-			wantsTLS := func(address string) bool { return l.session.client.wantsTLS(ctx, address) }
+			wantsTLS := func(address string) bool { return l.requester.client.wantsTLS(ctx, address) }
 			if slices.ContainsFunc(l.monitor.failover.bootstrap, wantsTLS) {
 				return errWantsTLS
 			}
@@ -190,9 +190,9 @@ func (l *Log) AppendRecord(ctx context.Context, r Record, done func(offset int64
 	for _, h := range r.Headers {
 		batched.Headers = append(batched.Headers, kgo.RecordHeader(h))
 	}
-	generation := l.barrier.begin()
+	generation := l.order.begin()
 	l.kafka.Produce(ctx, batched, func(appended *kgo.Record, err error) {
-		defer l.barrier.end(generation)
+		defer l.order.end(generation)
 		finished(appended.Offset, err)
 	})
 }
@@ -203,10 +203,10 @@ func (l *Log) AppendBatch(ctx context.Context, records ...Record) (int64, error)
 	if len(records) == 0 {
 		return -1, errors.New("a batch needs at least one record")
 	}
-	if err := l.barrier.wait(ctx); err != nil {
+	if err := l.order.wait(ctx); err != nil {
 		return -1, err
 	}
-	at, err := l.session.write(ctx, &batchWrite{records: records})
+	at, err := l.requester.write(ctx, &batchWrite{records: records})
 	if err != nil {
 		return -1, err
 	}
@@ -252,7 +252,7 @@ func (l *Log) Flush(ctx context.Context) error { return l.kafka.Flush(ctx) }
 // End returns the offset after the last committed record. It waits for an election to finish, and for
 // the new leader to commit its first record: before that, the leader does not know what is committed.
 func (l *Log) End(ctx context.Context) (int64, error) {
-	end, err := l.session.end(ctx)
+	end, err := l.requester.end(ctx)
 	if err != nil {
 		return -1, err
 	}
@@ -316,7 +316,7 @@ func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error)
 			return err
 		}
 	}
-	r := l.session.newReader(max(from, 0))
+	r := l.requester.newReader(max(from, 0))
 	defer r.close()
 	r.wanted.Store(until)
 	l.compacted.Store(false)

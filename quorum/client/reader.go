@@ -40,8 +40,8 @@ const (
 // reader fetches the log in order. It follows the leader's redirect to an observer, and returns to the leader when that
 // observer fails or lags.
 type reader struct {
-	session  *session
-	position cursor
+	requester *requester
+	position  cursor
 
 	conn         *conn
 	replica      string // address of the member that the reader was redirected to; empty: the leader
@@ -64,14 +64,14 @@ type fetched struct {
 	gap       bool // compaction has removed records, so the batches are from a snapshot
 }
 
-func (s *session) newReader(from int64) *reader {
-	r := &reader{session: s}
+func (q *requester) newReader(from int64) *reader {
+	r := &reader{requester: q}
 	r.seek(from)
 	return r
 }
 
 func (r *reader) seek(offset int64) {
-	r.position = cursor{mark{epoch: -1, offset: offset}, -1}
+	r.position = cursor{logOffset{epoch: -1, offset: offset}, -1}
 }
 
 func (r *reader) close() {
@@ -88,7 +88,7 @@ func (r *reader) preferLeader() { r.leaderUntil.Store(new(time.Now().Add(stayOnL
 // within fetchWait. It may also be empty right after a leader change: if the reader has reached the
 // offset in the field wanted, next only verifies the position and does not wait for records.
 func (r *reader) next(ctx context.Context) (f fetched, err error) {
-	err = r.session.retry(ctx, func() (err error) {
+	err = r.requester.retry(ctx, func() (err error) {
 		requested := time.Now()
 		f, err = r.attempt(ctx)
 		f.requested = requested
@@ -98,7 +98,7 @@ func (r *reader) next(ctx context.Context) (f fetched, err error) {
 }
 
 func (r *reader) attempt(ctx context.Context) (fetched, error) {
-	t, err := r.session.leader(ctx)
+	t, err := r.requester.leader(ctx)
 	if err != nil {
 		return fetched{}, err
 	}
@@ -120,7 +120,7 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 	var p kmsg.FetchResponseTopicPartition
 	err = r.on(ctx, t, func(k *conn) (err error) {
 		if !verified {
-			if err := r.session.verify(k, r.position, t.epoch); err != nil {
+			if err := r.requester.verify(k, r.position, t.epoch); err != nil {
 				return err
 			}
 			r.position.cluster, r.position.epoch = t.cluster, t.epoch
@@ -151,8 +151,8 @@ func (r *reader) redirect(ctx context.Context, t topology, node int32) (err erro
 		r.preferLeader()
 	}
 	if t.members[node] == "" { // the node has joined since the last Metadata response
-		r.session.monitor.failover.forget(t)
-		if t, err = r.session.leader(ctx); err != nil {
+		r.requester.monitor.failover.forget(t)
+		if t, err = r.requester.leader(ctx); err != nil {
 			return err
 		}
 	}
@@ -175,7 +175,7 @@ func (r *reader) on(ctx context.Context, t topology, f func(*conn) error) (err e
 		r.close()
 	}
 	if r.conn == nil {
-		if r.conn, err = r.session.acquire(ctx, address); err != nil {
+		if r.conn, err = r.requester.acquire(ctx, address); err != nil {
 			return err
 		}
 	}
@@ -197,20 +197,20 @@ func (r *reader) failed(t topology, err error) {
 		r.leaderUntil.Store(nil) // the leader may be at its limit of readers, so let it name another member
 	}
 	r.replica = ""
-	r.session.monitor.failover.forget(t)
+	r.requester.monitor.failover.forget(t)
 }
 
 // cursor is how far a log has been read.
 type cursor struct {
-	// The mark holds the next offset to read, and the cluster id and leader epoch in which the records
-	// before it were last verified (see session.verify).
-	mark
+	// The logOffset holds the next offset to read, and the cluster id and leader epoch in which the records
+	// before it were last verified (see requester.verify).
+	logOffset
 	lastEpoch int32 // the epoch of the last batch that was read; -1: nothing was read
 }
 
 // verify checks that the leader's log has all that was read up to the cursor (KIP-320). Committed records are missing only after
 // a recovery or restore. epoch is the leader's expected epoch, or -1 for any.
-func (s *session) verify(k *conn, c cursor, epoch int32) error {
+func (q *requester) verify(k *conn, c cursor, epoch int32) error {
 	if c.lastEpoch < 0 {
 		return nil
 	}
@@ -219,7 +219,7 @@ func (s *session) verify(k *conn, c cursor, epoch int32) error {
 	}
 	req, resp := kmsg.NewPtrOffsetForLeaderEpochRequest(), kmsg.NewPtrOffsetForLeaderEpochResponse()
 	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
-		Topic:      s.client.topic(),
+		Topic:      q.client.topic(),
 		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: epoch, LeaderEpoch: c.lastEpoch}},
 	}}
 	if err := k.request(req, 2, resp); err != nil {
@@ -244,8 +244,8 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 	p := kmsg.NewFetchRequestTopicPartition()
 	p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = r.position.epoch, r.position.offset, fetchMaxBytes
 	req, resp := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.Rack = int32(wait.Milliseconds()), 1, fetchMaxBytes, r.session.client.Rack
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.session.client.topic(), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.Rack = int32(wait.Milliseconds()), 1, fetchMaxBytes, r.requester.client.Rack
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.requester.client.topic(), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	extra := wait
 	if r.replica != "" {
 		// Time out sooner on a replica, because the leader can serve the read instead. A silent leader causes

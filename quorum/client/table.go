@@ -24,12 +24,12 @@ var ErrClosed = errors.New("the client is closed")
 //
 // All methods are safe for concurrent use. Call Close when done.
 type Table struct {
-	options TableOptions
-	session *session
-	reader  *reader
-	state   atomic.Pointer[tableState]
-	stop    context.CancelFunc
-	stopped chan struct{}
+	options   TableOptions
+	requester *requester
+	reader    *reader
+	state     atomic.Pointer[tableState]
+	stop      context.CancelFunc
+	stopped   chan struct{}
 
 	// ends has capacity 1, and holds the last result of Table.end. Taking the value out acts as a lock, so
 	// that only one request for the end of the log is in flight.
@@ -90,19 +90,19 @@ type tableState struct {
 // all addresses refuse the connection. The context limits only the load.
 func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptions) (*Table, error) {
 	t := &Table{
-		options: o, session: c.newSession(c.servers(bootstrap)),
+		options: o, requester: c.newRequester(c.servers(bootstrap)),
 		stopped: make(chan struct{}), ends: make(chan sharedEnd, 1), watchers: map[*watcher]struct{}{},
 	}
 	t.ends <- sharedEnd{}
-	t.reader = t.session.newReader(0)
+	t.reader = t.requester.newReader(0)
 	t.state.Store(&tableState{replaced: make(chan struct{})})
 	ctx, cancel := t.limit(ctx)
 	defer cancel()
-	m := t.session.monitor
+	m := t.requester.monitor
 	m.addPending(1)
 	defer m.addPending(-1)
-	if _, err := t.session.leader(ctx); err != nil && !m.served.Load() && !m.anySilent() {
-		t.session.close()
+	if _, err := t.requester.leader(ctx); err != nil && !m.served.Load() && !m.anySilent() {
+		t.requester.close()
 		return nil, fmt.Errorf("load the table: %w", err)
 	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -118,7 +118,7 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 // Close stops following the log, and closes all connections. Get and List keep returning the last state.
 func (t *Table) Close() {
 	t.stop()
-	t.session.close()
+	t.requester.close()
 	<-t.stopped
 }
 
@@ -158,18 +158,18 @@ func (t *Table) sync(ctx context.Context) error {
 	}
 }
 
-// reach waits until the table has read the log up to mark m, and reports whether it has. If the table
+// reach waits until the table has read the log up to m, and reports whether it has. If the table
 // follows another leader than the one that m came from, m may be outdated and unreachable, so reach
 // gives up after a short wait.
-func (t *Table) reach(ctx context.Context, m mark) (bool, error) {
+func (t *Table) reach(ctx context.Context, m logOffset) (bool, error) {
 	sameLeader := func(s *tableState) bool { return s.position.cluster == m.cluster && s.position.epoch == m.epoch }
 	reached := func(s *tableState) bool { return sameLeader(s) && s.position.offset >= m.offset }
 	if reached(t.state.Load()) {
 		return true, nil
 	}
 	t.reader.wanted.Store(m.offset)
-	t.session.monitor.addPending(1)
-	defer t.session.monitor.addPending(-1)
+	t.requester.monitor.addPending(1)
+	defer t.requester.monitor.addPending(-1)
 	if err := t.waitFor(ctx, func(s *tableState) bool { return reached(s) || !sameLeader(s) }); err != nil {
 		return false, err
 	}
@@ -179,25 +179,25 @@ func (t *Table) reach(ctx context.Context, m mark) (bool, error) {
 // sharedEnd is the result of the n-th request for the end of the log.
 type sharedEnd struct {
 	n   uint64
-	end mark
+	end logOffset
 }
 
-// end returns the end of the log, like session.end, but lets concurrent callers share one request. A
+// end returns the end of the log, like requester.end, but lets concurrent callers share one request. A
 // caller accepts only the result of a request that was sent after its call began.
-func (t *Table) end(ctx context.Context) (mark, error) {
+func (t *Table) end(ctx context.Context) (logOffset, error) {
 	before := t.endsIssued.Load()
 	var last sharedEnd
 	select {
 	case last = <-t.ends:
 		defer func() { t.ends <- last }()
 	case <-ctx.Done():
-		return mark{}, t.session.interrupted(ctx, nil)
+		return logOffset{}, t.requester.interrupted(ctx, nil)
 	}
 	if last.n <= before {
 		n := t.endsIssued.Add(1)
-		end, err := t.session.end(ctx)
+		end, err := t.requester.end(ctx)
 		if err != nil {
-			return mark{}, err
+			return logOffset{}, err
 		}
 		last = sharedEnd{n, end}
 	}
@@ -229,7 +229,7 @@ func (t *Table) waitUntil(ctx context.Context, timeout <-chan time.Time, ok func
 		case <-timeout:
 			return false, nil
 		case <-ctx.Done():
-			return false, t.session.interrupted(ctx, nil)
+			return false, t.requester.interrupted(ctx, nil)
 		}
 	}
 }
@@ -239,5 +239,5 @@ func (t *Table) limit(ctx context.Context) (context.Context, context.CancelFunc)
 	if t.options.IdleTimeout <= 0 {
 		return ctx, func() {}
 	}
-	return t.session.monitor.withSilence(ctx, t.options.IdleTimeout)
+	return t.requester.monitor.withSilence(ctx, t.options.IdleTimeout)
 }

@@ -89,7 +89,7 @@ func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
 	// Read from the leader. An observer's lag would delay every write, and cause conflicts.
 	t.reader.preferLeader()
 	w := tx.batch()
-	at, err := t.session.write(ctx, w)
+	at, err := t.requester.write(ctx, w)
 	// If the leader rejects a retry, an earlier attempt with an unknown outcome may still have been
 	// committed. Look for that attempt in the log. The log is conclusive only once the write that caused
 	// the rejection is committed, so try a few times.
@@ -98,7 +98,7 @@ func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
 			return -1, errConflict
 		}
 		pause(ctx, retryAfter)
-		at, err = t.session.write(ctx, w)
+		at, err = t.requester.write(ctx, w)
 	}
 	switch {
 	case (hasCode(err, record.ConditionFailed) || errors.Is(err, ErrLogChanged)) && !w.uncertain:
@@ -119,11 +119,11 @@ func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
 // leader reject w: a record with a key that the transaction read or wrote, and a record from before
 // that leader's election.
 func (t *Table) attemptFailed(ctx context.Context, tx *Tx, w *batchWrite) bool {
-	end, err := t.session.end(ctx)
+	end, err := t.requester.end(ctx)
 	if err != nil {
 		return false
 	}
-	r := t.session.newReader(0)
+	r := t.requester.newReader(0)
 	defer r.close()
 	r.position = tx.state.position
 	r.wanted.Store(end.offset)

@@ -41,25 +41,25 @@ type batchWrite struct {
 
 // write appends the records as one batch, and returns the offset of the first. It may be called again with the same
 // batchWrite after an error: the leader recognizes the retry.
-func (s *session) write(ctx context.Context, w *batchWrite) (mark, error) {
+func (q *requester) write(ctx context.Context, w *batchWrite) (logOffset, error) {
 	if !w.uncertain {
-		w.producer = s.takeProducer()
+		w.producer = q.takeProducer()
 	}
-	var at mark
-	err := s.onLeader(ctx, func(k *conn, t topology) (err error) {
+	var at logOffset
+	err := q.onLeader(ctx, func(k *conn, t topology) (err error) {
 		if !k.versions.Conditions && slices.ContainsFunc(w.records, Record.conditional) {
 			return ErrNoConditions
 		}
 		// The conditions refer to offsets of the log that the writer has read. Verify that the leader still
 		// has that log: after a recovery or restore, the conditions could hold by chance.
 		if b := w.basis; b != nil && (b.cluster != k.cluster || b.epoch != k.epoch) {
-			if err := s.verify(k, *b, -1); err != nil {
+			if err := q.verify(k, *b, -1); err != nil {
 				return err
 			}
 			k.epoch = b.epoch
 		}
-		at = mark{cluster: k.cluster, epoch: t.epoch}
-		at.offset, err = s.produce(k, w)
+		at = logOffset{cluster: k.cluster, epoch: t.epoch}
+		at.offset, err = q.produce(k, w)
 		return err
 	})
 	switch {
@@ -69,27 +69,27 @@ func (s *session) write(ctx context.Context, w *batchWrite) (mark, error) {
 	case w.uncertain:
 		return at, fmt.Errorf("%w: %w", ErrUnknownOutcome, err)
 	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	if w.producer.id >= 0 {
-		s.producers = append(s.producers, w.producer)
+		q.producers = append(q.producers, w.producer)
 	}
 	return at, err
 }
 
-func (s *session) takeProducer() producer {
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (q *requester) takeProducer() producer {
+	q.mu.Lock()
+	defer q.mu.Unlock()
 	p := producer{id: -1}
-	if n := len(s.producers); n > 0 {
-		p, s.producers = s.producers[n-1], s.producers[:n-1]
+	if n := len(q.producers); n > 0 {
+		p, q.producers = q.producers[n-1], q.producers[:n-1]
 	}
 	return p
 }
 
 // produce sends the batch in one Produce request, and returns its first offset. If the producer has no
 // id yet, it requests one first.
-func (s *session) produce(k *conn, w *batchWrite) (int64, error) {
+func (q *requester) produce(k *conn, w *batchWrite) (int64, error) {
 	if w.producer.id < 0 {
 		req, resp := kmsg.NewPtrInitProducerIDRequest(), kmsg.NewPtrInitProducerIDResponse()
 		if err := k.request(req, 0, resp); err != nil {
@@ -106,7 +106,7 @@ func (s *session) produce(k *conn, w *batchWrite) (int64, error) {
 	}
 	req, resp := kmsg.NewPtrProduceRequest(), kmsg.NewPtrProduceResponse()
 	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout.Milliseconds())
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: s.client.topic(), Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}}}}
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: q.client.topic(), Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}}}}
 	const lastWithTopicName = 12
 	err = k.requestBetween(req, 3, lastWithTopicName, produceTimeout, resp)
 	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {

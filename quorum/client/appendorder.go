@@ -6,15 +6,15 @@ import (
 	"sync"
 )
 
-// barrier keeps the order of appends when a batch bypasses franz-go (see Log.AppendBatch): the batch
+// appendOrder keeps the order of appends when a batch bypasses franz-go (see Log.AppendBatch): the batch
 // waits for all appends that started before it. It does not wait for later appends, because a steady
 // stream of them could block it forever.
-type barrier struct {
+type appendOrder struct {
 	mu   sync.Mutex
 	open []*generation // generations with unfinished appends; new appends join only the last
 }
 
-// generation is the group of appends that started between two calls of barrier.wait.
+// generation is the group of appends that started between two calls of appendOrder.wait.
 type generation struct {
 	open   int           // unfinished appends
 	sealed bool          // wait was called, so new appends join the next generation
@@ -22,44 +22,44 @@ type generation struct {
 }
 
 // begin registers an append.
-func (b *barrier) begin() *generation {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	if n := len(b.open); n == 0 || b.open[n-1].sealed {
-		b.open = append(b.open, &generation{done: make(chan struct{})})
+func (o *appendOrder) begin() *generation {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if n := len(o.open); n == 0 || o.open[n-1].sealed {
+		o.open = append(o.open, &generation{done: make(chan struct{})})
 	}
-	g := b.open[len(b.open)-1]
+	g := o.open[len(o.open)-1]
 	g.open++
 	return g
 }
 
 // end records that an append of that generation has finished.
-func (b *barrier) end(g *generation) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
+func (o *appendOrder) end(g *generation) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
 	g.open--
-	b.releaseIfDone(g)
+	o.releaseIfDone(g)
 }
 
 // releaseIfDone wakes the waiters of a sealed generation whose appends have all finished. Call it with
 // mu held.
-func (b *barrier) releaseIfDone(g *generation) {
+func (o *appendOrder) releaseIfDone(g *generation) {
 	if g.sealed && g.open == 0 {
 		close(g.done)
-		b.open = slices.DeleteFunc(b.open, func(each *generation) bool { return each == g })
+		o.open = slices.DeleteFunc(o.open, func(each *generation) bool { return each == g })
 	}
 }
 
 // wait blocks until all appends that started before it have finished.
-func (b *barrier) wait(ctx context.Context) error {
-	b.mu.Lock()
-	if n := len(b.open); n > 0 && !b.open[n-1].sealed {
-		last := b.open[n-1]
+func (o *appendOrder) wait(ctx context.Context) error {
+	o.mu.Lock()
+	if n := len(o.open); n > 0 && !o.open[n-1].sealed {
+		last := o.open[n-1]
 		last.sealed = true
-		b.releaseIfDone(last)
+		o.releaseIfDone(last)
 	}
-	before := slices.Clone(b.open)
-	b.mu.Unlock()
+	before := slices.Clone(o.open)
+	o.mu.Unlock()
 	for _, each := range before {
 		select {
 		case <-each.done:

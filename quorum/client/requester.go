@@ -19,10 +19,10 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
-// session sends requests to CLIENT listeners directly, without the Kafka client franz-go. It is for
+// requester sends requests to CLIENT listeners directly, without the Kafka client franz-go. It is for
 // operations that must control what franz-go hides or decides by itself: the position of a reader, the
 // boundaries of a batch, and which leader receives a retry.
-type session struct {
+type requester struct {
 	client  Client
 	monitor *monitor
 	slots   chan struct{} // limits the requests in flight to the leader; each uses its own connection
@@ -46,38 +46,38 @@ const (
 	keepIdleFor = 10 * time.Second
 )
 
-func (c *Client) newSession(bootstrap []string) *session {
-	s := &session{client: *c, monitor: &monitor{}, slots: make(chan struct{}, maxInFlight)}
-	s.monitor.failover.bootstrap, s.monitor.failover.probe = slices.Clone(bootstrap), s.probe
-	return s
+func (c *Client) newRequester(bootstrap []string) *requester {
+	q := &requester{client: *c, monitor: &monitor{}, slots: make(chan struct{}, maxInFlight)}
+	q.monitor.failover.bootstrap, q.monitor.failover.probe = slices.Clone(bootstrap), q.probe
+	return q
 }
 
-func (s *session) dialMonitored(ctx context.Context, network, address string) (net.Conn, error) {
-	return s.monitor.watch(s.dial)(ctx, network, address)
+func (q *requester) dialMonitored(ctx context.Context, network, address string) (net.Conn, error) {
+	return q.monitor.watch(q.dial)(ctx, network, address)
 }
 
-func (s *session) dial(ctx context.Context, _, address string) (net.Conn, error) {
-	return s.client.connect(ctx, address)
+func (q *requester) dial(ctx context.Context, _, address string) (net.Conn, error) {
+	return q.client.connect(ctx, address)
 }
 
 // connect opens an authenticated connection. It also fetches the topology, so that the connection's cluster id is known.
-func (s *session) connect(ctx context.Context, dial DialFunc, address string) (*conn, topology, error) {
+func (q *requester) connect(ctx context.Context, dial DialFunc, address string) (*conn, topology, error) {
 	nc, err := dial(ctx, "tcp", address)
 	if err != nil {
 		return nil, topology{}, withAddress(address, err)
 	}
 	k := newConn(nc, address)
-	k.timeout = s.client.timeout()
+	k.timeout = q.client.timeout()
 	var t topology
 	err = k.during(ctx, func() (err error) {
-		if err = s.client.handshake(ctx, k); err != nil {
+		if err = q.client.handshake(ctx, k); err != nil {
 			return err
 		}
 		if _, ok := k.versions.Of(wire.Metadata); !ok {
 			return errNotClientListener
 		}
-		if err = s.client.authenticate(ctx, k); err == nil {
-			t, err = s.metadata(k)
+		if err = q.client.authenticate(ctx, k); err == nil {
+			t, err = q.metadata(k)
 		}
 		return err
 	})
@@ -91,9 +91,9 @@ func (s *session) connect(ctx context.Context, dial DialFunc, address string) (*
 
 var errNotClientListener = errors.New("is a CONTROLLER listener: use the CLIENT address of a member")
 
-func (s *session) metadata(k *conn) (topology, error) {
+func (q *requester) metadata(k *conn) (topology, error) {
 	req, resp := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrMetadataResponse()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(s.client.topic())}}
+	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(q.client.topic())}}
 	if err := k.request(req, 7, resp); err != nil {
 		return topology{}, err
 	}
@@ -102,7 +102,7 @@ func (s *session) metadata(k *conn) (topology, error) {
 	}
 	code := resp.Topics[0].ErrorCode
 	if raft.ErrorCode(code) == raft.UnknownTopicOrPartition {
-		return topology{}, check(code, new("the quorum's topic is not "+s.client.topic()))
+		return topology{}, check(code, new("the quorum's topic is not "+q.client.topic()))
 	}
 	return topologyOf(resp), checkFor(readingRoles, code, nil)
 }
@@ -112,16 +112,16 @@ var errNoPartition = errors.New("the response is not for exactly one partition")
 // probe polls the member at the address for the topology until the context ends, and passes each
 // result to report. It implements failover.probe. Its connections bypass the monitor, so that their
 // errors are not reported as those of the user's request.
-func (s *session) probe(ctx context.Context, address string, report func(topology)) {
+func (q *requester) probe(ctx context.Context, address string, report func(topology)) {
 	for began := time.Now(); ; {
-		if k, t, err := s.connect(ctx, s.dial, address); err == nil {
+		if k, t, err := q.connect(ctx, q.dial, address); err == nil {
 			for err == nil {
 				report(t)
 				err = k.during(ctx, func() (err error) {
 					if !pause(ctx, probeInterval) {
 						return ctx.Err()
 					}
-					t, err = s.metadata(k)
+					t, err = q.metadata(k)
 					return err
 				})
 			}
@@ -135,8 +135,8 @@ func (s *session) probe(ctx context.Context, address string, report func(topolog
 
 // leader returns the known topology, or else asks the members until one names a leader. It moves on to the next member when
 // one has failed or is slow, without giving up the slow one.
-func (s *session) leader(ctx context.Context) (topology, error) {
-	f := &s.monitor.failover
+func (q *requester) leader(ctx context.Context) (topology, error) {
+	f := &q.monitor.failover
 	if t := f.topology(); t.leader != "" {
 		return t, nil
 	}
@@ -148,7 +148,7 @@ func (s *session) leader(ctx context.Context) (topology, error) {
 	for started := 0; len(failures) < len(candidates); {
 		var slow <-chan time.Time
 		if started < len(candidates) {
-			go func(address string) { results <- s.askForLeader(ctx, address) }(candidates[started])
+			go func(address string) { results <- q.askForLeader(ctx, address) }(candidates[started])
 			started++
 			slow = time.After(probeInterval)
 		}
@@ -176,48 +176,48 @@ func (s *session) leader(ctx context.Context) (topology, error) {
 
 var errNoLeader = errors.New("knows no leader")
 
-func (s *session) askForLeader(ctx context.Context, address string) error {
+func (q *requester) askForLeader(ctx context.Context, address string) error {
 	// The monitor reads the Metadata response on this connection, and stores the topology.
-	k, t, err := s.connect(ctx, s.dialMonitored, address)
+	k, t, err := q.connect(ctx, q.dialMonitored, address)
 	if err != nil {
 		return err
 	}
-	if s.release(k); t.leader == "" {
+	if q.release(k); t.leader == "" {
 		return withAddress(address, errNoLeader)
 	}
 	return nil
 }
 
 // acquire returns an idle connection to the address, or a new one.
-func (s *session) acquire(ctx context.Context, address string) (*conn, error) {
-	s.mu.Lock()
-	for i, idle := range slices.Backward(s.idle) {
+func (q *requester) acquire(ctx context.Context, address string) (*conn, error) {
+	q.mu.Lock()
+	for i, idle := range slices.Backward(q.idle) {
 		if idle.address == address && idle.timer.Stop() {
-			s.idle = slices.Delete(s.idle, i, i+1)
-			s.mu.Unlock()
+			q.idle = slices.Delete(q.idle, i, i+1)
+			q.mu.Unlock()
 			return idle.conn, nil
 		}
 	}
-	s.mu.Unlock()
-	k, _, err := s.connect(ctx, s.dialMonitored, address)
+	q.mu.Unlock()
+	k, _, err := q.connect(ctx, q.dialMonitored, address)
 	return k, err
 }
 
 // release keeps a working connection to the leader for a while, and closes any other.
-func (s *session) release(k *conn) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.closed || k.broken || k.address != s.monitor.failover.topology().leader {
+func (q *requester) release(k *conn) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.closed || k.broken || k.address != q.monitor.failover.topology().leader {
 		_ = k.Close()
 		return
 	}
-	s.idle = append(s.idle, idleConn{k, time.AfterFunc(keepIdleFor, func() { s.closeIdle(func(c *conn) bool { return c == k }) })})
+	q.idle = append(q.idle, idleConn{k, time.AfterFunc(keepIdleFor, func() { q.closeIdle(func(c *conn) bool { return c == k }) })})
 }
 
-func (s *session) closeIdle(matches func(*conn) bool) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.idle = slices.DeleteFunc(s.idle, func(idle idleConn) bool {
+func (q *requester) closeIdle(matches func(*conn) bool) {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.idle = slices.DeleteFunc(q.idle, func(idle idleConn) bool {
 		if !matches(idle.conn) {
 			return false
 		}
@@ -227,50 +227,50 @@ func (s *session) closeIdle(matches func(*conn) bool) {
 	})
 }
 
-func (s *session) close() {
-	s.mu.Lock()
-	s.closed = true
-	s.mu.Unlock()
-	s.closeIdle(func(*conn) bool { return true })
+func (q *requester) close() {
+	q.mu.Lock()
+	q.closed = true
+	q.mu.Unlock()
+	q.closeIdle(func(*conn) bool { return true })
 }
 
 // onLeader calls f with a connection to the leader, and retries until it succeeds or fails permanently.
-func (s *session) onLeader(ctx context.Context, f func(*conn, topology) error) error {
-	s.monitor.addPending(1)
-	defer s.monitor.addPending(-1)
+func (q *requester) onLeader(ctx context.Context, f func(*conn, topology) error) error {
+	q.monitor.addPending(1)
+	defer q.monitor.addPending(-1)
 	select {
-	case s.slots <- struct{}{}:
-		defer func() { <-s.slots }()
+	case q.slots <- struct{}{}:
+		defer func() { <-q.slots }()
 	case <-ctx.Done():
-		return s.interrupted(ctx, nil)
+		return q.interrupted(ctx, nil)
 	}
-	return s.retry(ctx, func() error {
-		t, err := s.leader(ctx)
+	return q.retry(ctx, func() error {
+		t, err := q.leader(ctx)
 		if err != nil {
 			return err
 		}
-		k, err := s.acquire(ctx, t.leader)
+		k, err := q.acquire(ctx, t.leader)
 		if err == nil {
 			err = k.during(ctx, func() error { return f(k, t) })
 			if k.broken { // the other connections to that member are probably broken too
-				s.closeIdle(func(c *conn) bool { return c.address == k.address })
+				q.closeIdle(func(c *conn) bool { return c.address == k.address })
 			}
-			s.release(k) // from here on, another goroutine may use k
+			q.release(k) // from here on, another goroutine may use k
 		}
 		if err != nil && !permanent(err) {
-			s.monitor.failover.forget(t)
+			q.monitor.failover.forget(t)
 		}
 		return err
 	})
 }
 
 // retry calls attempt until it succeeds or fails permanently, or the context ends.
-func (s *session) retry(ctx context.Context, attempt func() error) error {
+func (q *requester) retry(ctx context.Context, attempt func() error) error {
 	var last error
 	for began := time.Now(); ; {
-		s.mu.Lock()
-		closed := s.closed
-		s.mu.Unlock()
+		q.mu.Lock()
+		closed := q.closed
+		q.mu.Unlock()
 		if closed {
 			return ErrClosed
 		}
@@ -282,7 +282,7 @@ func (s *session) retry(ctx context.Context, attempt func() error) error {
 			last = err
 		}
 		if !pause(ctx, backoff(began)) {
-			return s.interrupted(ctx, last)
+			return q.interrupted(ctx, last)
 		}
 	}
 }
@@ -296,14 +296,14 @@ func backoff(began time.Time) time.Duration {
 }
 
 // interrupted is the error for a context that has ended, with the best explanation available.
-func (s *session) interrupted(ctx context.Context, last error) error {
+func (q *requester) interrupted(ctx context.Context, last error) error {
 	err := ctx.Err()
 	if silence, ok := errors.AsType[*SilenceError](context.Cause(ctx)); ok {
 		err = silence
 	} else if errors.Is(err, context.Canceled) {
 		return err
 	}
-	if why := cmp.Or(s.monitor.lastError(), last); why != nil {
+	if why := cmp.Or(q.monitor.lastError(), last); why != nil {
 		return fmt.Errorf("%w: %w", err, why)
 	}
 	return err
@@ -321,22 +321,22 @@ func permanent(err error) bool {
 		func(target error) bool { return errors.Is(err, target) })
 }
 
-// mark is an offset, together with the cluster id and leader epoch in which it is known to be part of
+// logOffset is an offset, together with the cluster id and leader epoch in which it is known to be part of
 // the log. The offset alone is ambiguous: after a recovery or restore, it may name another record.
-type mark struct {
+type logOffset struct {
 	cluster string
 	epoch   int32
 	offset  int64
 }
 
 // end returns the offset after the last committed record. The leader proves that it still leads before it responds.
-func (s *session) end(ctx context.Context) (mark, error) {
-	var end mark
-	err := s.onLeader(ctx, func(k *conn, _ topology) error {
+func (q *requester) end(ctx context.Context) (logOffset, error) {
+	var end logOffset
+	err := q.onLeader(ctx, func(k *conn, _ topology) error {
 		req, resp := kmsg.NewPtrListOffsetsRequest(), kmsg.NewPtrListOffsetsResponse()
 		p := kmsg.NewListOffsetsRequestTopicPartition()
 		p.Timestamp = wire.TimestampLatest
-		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: s.client.topic(), Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: q.client.topic(), Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
 		if err := k.request(req, 4, resp); err != nil {
 			return err
 		}
@@ -344,7 +344,7 @@ func (s *session) end(ctx context.Context) (mark, error) {
 			return errNoPartition
 		}
 		got := resp.Topics[0].Partitions[0]
-		end = mark{k.cluster, got.LeaderEpoch, got.Offset}
+		end = logOffset{k.cluster, got.LeaderEpoch, got.Offset}
 		return checkFor(readingRoles, got.ErrorCode, nil)
 	})
 	return end, err

@@ -26,8 +26,8 @@ const (
 	gapHarmlessLoading = 30 * time.Second
 )
 
-// follower is the goroutine that applies the log to a Table.
-type follower struct {
+// loader is the goroutine that applies the log to a Table.
+type loader struct {
 	*Table
 	working *entries // the entries that will be published next; nil: a load must start
 	loading bool
@@ -45,15 +45,15 @@ type follower struct {
 func (t *Table) follow(ctx context.Context) {
 	defer close(t.stopped)
 	defer t.reader.close()
-	f := &follower{Table: t}
+	l := &loader{Table: t}
 	for ctx.Err() == nil {
-		switch err := f.step(ctx); {
+		switch err := l.step(ctx); {
 		case err == nil || ctx.Err() != nil:
 		case errors.Is(err, ErrLogChanged), hasCode(err, raft.OffsetOutOfRange):
-			f.working = nil
+			l.working = nil
 		default:
 			if errors.Is(err, errUnreadable) {
-				f.working = nil // the entries may contain only part of a batch, so load again
+				l.working = nil // the entries may contain only part of a batch, so load again
 			}
 			t.publish(func(s *tableState) { s.err = err }, nil)
 			pause(ctx, time.Second)
@@ -64,17 +64,17 @@ func (t *Table) follow(ctx context.Context) {
 
 // step fetches once and applies the records. It publishes the entries once the reader has reached
 // publishAt.
-func (f *follower) step(ctx context.Context) error {
-	if f.working == nil {
-		end, err := f.session.end(ctx)
+func (l *loader) step(ctx context.Context) error {
+	if l.working == nil {
+		end, err := l.requester.end(ctx)
 		if err != nil {
 			return err
 		}
-		f.working, f.loading, f.events, f.publishAt, f.currentAt = new(entries), true, nil, end.offset, time.Now()
-		f.reader.seek(0)
-		f.reader.wanted.Store(end.offset)
+		l.working, l.loading, l.events, l.publishAt, l.currentAt = new(entries), true, nil, end.offset, time.Now()
+		l.reader.seek(0)
+		l.reader.wanted.Store(end.offset)
 	}
-	got, err := f.reader.next(ctx)
+	got, err := l.reader.next(ctx)
 	if got.logStart > 0 {
 		return fmt.Errorf("the log starts at offset %d, so current values may be missing: a table needs topic.mode=keyed", got.logStart)
 	}
@@ -82,74 +82,74 @@ func (f *follower) step(ctx context.Context) error {
 		return err
 	}
 	if len(got.batches) > 0 {
-		f.mixed, f.member = f.working.Len() > 0 && (f.mixed || got.member != f.member), got.member
+		l.mixed, l.member = l.working.Len() > 0 && (l.mixed || got.member != l.member), got.member
 	}
-	if got.gap && f.mayHaveMissedTombstone() {
-		f.working = nil
+	if got.gap && l.mayHaveMissedTombstone() {
+		l.working = nil
 		return nil
 	}
 	if got.gap {
-		f.publishAt = max(f.publishAt, got.end)
+		l.publishAt = max(l.publishAt, got.end)
 	}
-	if err := got.each(f.apply); err != nil {
+	if err := got.each(l.apply); err != nil {
 		return err
 	}
-	position := f.reader.position
+	position := l.reader.position
 	caughtUp := position.offset >= got.end
-	if caughtUp || f.loading {
-		f.currentAt = got.requested
+	if caughtUp || l.loading {
+		l.currentAt = got.requested
 	}
-	if position.offset >= f.publishAt {
-		f.publishWorking(caughtUp)
-	} else if f.options.Progress != nil && f.state.Load().entries == nil {
-		f.options.Progress(position.offset, f.publishAt)
+	if position.offset >= l.publishAt {
+		l.publishWorking(caughtUp)
+	} else if l.options.Progress != nil && l.state.Load().entries == nil {
+		l.options.Progress(position.offset, l.publishAt)
 	}
 	return nil
 }
 
-func (f *follower) mayHaveMissedTombstone() bool {
+func (l *loader) mayHaveMissedTombstone() bool {
 	// Use the larger age of two clocks, because each can report too little: the monotonic clock stops
 	// while the machine is suspended, and the wall clock can be set back.
-	age := max(time.Since(f.currentAt), time.Since(f.currentAt.Round(0)))
-	if f.loading {
-		return (age > gapHarmlessLoading || f.mixed) && f.working.Len() > 0
+	age := max(time.Since(l.currentAt), time.Since(l.currentAt.Round(0)))
+	if l.loading {
+		return (age > gapHarmlessLoading || l.mixed) && l.working.Len() > 0
 	}
 	// currentAt is when the fetch was sent, and the member may have held that fetch for fetchWait.
 	return age > gapHarmlessFor+fetchWait
 }
 
-func (f *follower) apply(_ record.Batch, r record.Record) error {
-	if prefix := f.options.Prefix; r.Key == nil || len(r.Key) < len(prefix) || string(r.Key[:len(prefix)]) != prefix {
+func (l *loader) apply(_ record.Batch, r record.Record) error {
+	if prefix := l.options.Prefix; r.Key == nil || len(r.Key) < len(prefix) || string(r.Key[:len(prefix)]) != prefix {
 		return nil
 	}
 	e := Event{Kind: EventPut, Entry: Entry{Key: string(r.Key), Value: bytes.Clone(r.Value), Offset: r.Offset, Timestamp: time.UnixMilli(r.Timestamp)}}
 	if r.Value != nil {
-		f.working.Set(e.Key, e.Entry)
-	} else if _, existed := f.working.Delete(e.Key); existed {
+		l.working.Set(e.Key, e.Entry)
+	} else if _, existed := l.working.Delete(e.Key); existed {
 		e.Kind = EventDelete
 	} else {
 		return nil
 	}
-	if !f.loading {
-		f.events = append(f.events, e)
+	if !l.loading {
+		l.events = append(l.events, e)
 	}
 	return nil
 }
 
-func (f *follower) publishWorking(caughtUp bool) {
-	if old := f.state.Load().entries; f.loading && old != nil {
-		f.events = difference(old, f.working)
+func (l *loader) publishWorking(caughtUp bool) {
+	if old := l.state.Load().entries; l.loading && old != nil {
+		l.events = difference(old, l.working)
 	}
-	f.publish(func(s *tableState) {
-		if f.loading || len(f.events) > 0 {
-			s.entries = f.working.Copy() // cheap, because the tree is copy-on-write
+	l.publish(func(s *tableState) {
+		if l.loading || len(l.events) > 0 {
+			s.entries = l.working.Copy() // cheap, because the tree is copy-on-write
 		}
 		if caughtUp || s.lastContact.IsZero() {
 			s.lastContact = time.Now()
 		}
-		s.position, s.err = f.reader.position, nil
-	}, f.events)
-	f.loading, f.events = false, nil
+		s.position, s.err = l.reader.position, nil
+	}, l.events)
+	l.loading, l.events = false, nil
 }
 
 // publish replaces the table's state by a modified copy, and passes the events of that change to the
