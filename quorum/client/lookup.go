@@ -1,0 +1,88 @@
+package client
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"time"
+)
+
+// probe polls the member at the address for the topology until the context ends, and passes each
+// result to report. It implements failover.probe. Its connections bypass the monitor, so that their
+// errors are not reported as those of the user's request.
+func (q *requester) probe(ctx context.Context, address string, report func(topology)) {
+	for began := time.Now(); ; {
+		if k, t, err := q.connect(ctx, q.dial, address); err == nil {
+			for err == nil {
+				report(t)
+				err = k.during(ctx, func() (err error) {
+					if !pause(ctx, probeInterval) {
+						return ctx.Err()
+					}
+					t, err = q.metadata(k)
+					return err
+				})
+			}
+			_ = k.Close()
+		}
+		if !pause(ctx, max(probeInterval, backoff(began))) {
+			return
+		}
+	}
+}
+
+// leader returns the known topology, or else asks the members until one names a leader. It moves on to the next member when
+// one has failed or is slow, without giving up the slow one.
+func (q *requester) leader(ctx context.Context) (topology, error) {
+	f := &q.monitor.failover
+	if t := f.topology(); t.leader != "" {
+		return t, nil
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	candidates := f.candidates()
+	results := make(chan error, len(candidates)) // buffered, so that no goroutine blocks after leader returns
+	var failures []error
+	for started := 0; len(failures) < len(candidates); {
+		var slow <-chan time.Time
+		if started < len(candidates) {
+			go func(address string) { results <- q.askForLeader(ctx, address) }(candidates[started])
+			started++
+			slow = time.After(probeInterval)
+		}
+		select {
+		case <-slow:
+		case err := <-results:
+			if t := f.topology(); t.leader != "" {
+				return t, nil
+			}
+			failures = append(failures, cmp.Or(err, errNoLeader))
+			if errors.Is(err, errNoLeader) && started == len(candidates) {
+				// An election is in progress. Retrying is faster than waiting for the remaining members, which may
+				// include the failed leader.
+				return topology{}, err
+			}
+		}
+	}
+	// Prefer an error that can be retried, so that one misconfigured member does not make the whole lookup
+	// fail permanently.
+	if i := slices.IndexFunc(failures, func(err error) bool { return !permanent(err) }); i >= 0 {
+		return topology{}, failures[i]
+	}
+	return topology{}, cmp.Or(append(failures, errors.New("there is no bootstrap server"))...)
+}
+
+var errNoLeader = errors.New("knows no leader")
+
+func (q *requester) askForLeader(ctx context.Context, address string) error {
+	// The monitor reads the Metadata response on this connection, and stores the topology.
+	k, t, err := q.connect(ctx, q.dialMonitored, address)
+	if err != nil {
+		return err
+	}
+	if q.release(k); t.leader == "" {
+		return withAddress(address, errNoLeader)
+	}
+	return nil
+}
