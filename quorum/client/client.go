@@ -24,9 +24,14 @@ type DialFunc = transport.DialFunc
 type Client struct {
 	Dial    DialFunc      // nil: a net.Dialer
 	Timeout time.Duration // for one attempt at one member; 0: 3 s
-	Topic   string        // empty: __cluster_metadata
+	// Topic is the name of the quorum's topic. If it is empty, a Log or Table asks the members, and requests to
+	// CONTROLLER listeners use __cluster_metadata.
+	Topic string
 	// Security is for quorums whose listeners use TLS. nil: plaintext.
 	Security *Security
+	// GetSecurity, if not nil, is called for each new connection, so that a Log or Table survives a rotated password or
+	// CA. It must be safe for concurrent use. If it returns nil, Security applies. Load sets it.
+	GetSecurity func() *Security
 	// Bootstrap lists the CLIENT addresses that OpenLog and OpenTable use if they are given none. Load
 	// sets it.
 	Bootstrap []string
@@ -78,6 +83,7 @@ type conn struct {
 	next     int32
 	address  string
 	cluster  string        // the member's cluster id; known only on CLIENT listeners
+	topic    string        // the name of its topic; likewise
 	epoch    int32         // an epoch that is known to be in this member's log; saves a verification
 	timeout  time.Duration // for each request; 0: none
 	broken   bool          // a request ended without its response, so the connection cannot be used again

@@ -25,6 +25,7 @@ const (
 // topology is the content of a Metadata response.
 type topology struct {
 	cluster string
+	topic   string
 	epoch   int32
 	leader  string           // the leader's address; empty: not known
 	members map[int32]string // addresses by node id
@@ -40,6 +41,9 @@ func topologyOf(resp *kmsg.MetadataResponse) topology {
 		t.members[b.NodeID] = net.JoinHostPort(b.Host, strconv.Itoa(int(b.Port)))
 	}
 	for _, topic := range resp.Topics {
+		if topic.Topic != nil {
+			t.topic = *topic.Topic
+		}
 		for _, p := range topic.Partitions {
 			t.leader, t.epoch = t.members[p.Leader], p.LeaderEpoch
 			for _, id := range p.ISR {

@@ -27,7 +27,7 @@ func followSilentLeader(t *testing.T, q *memquorum.Quorum, delay time.Duration) 
 	defer cancel()
 	old := q.Leader()
 	c := &client.Client{Dial: q.Net.Dial, Bootstrap: append([]string{old.Address(config.Client)}, q.Addresses(config.Client)...)}
-	openLog := func() *client.Log {
+	newLog := func() *client.Log {
 		log, err := c.OpenLog(nil, client.FromEarliest)
 		if err != nil {
 			t.Fatal(err)
@@ -35,7 +35,7 @@ func followSilentLeader(t *testing.T, q *memquorum.Quorum, delay time.Duration) 
 		t.Cleanup(log.Close)
 		return log
 	}
-	appender, follower := openLog(), openLog()
+	appender, follower := newLog(), newLog()
 	if _, err := appender.Append(ctx, []byte("before"), []byte("1")); err != nil {
 		t.Fatal(err)
 	}
@@ -86,7 +86,7 @@ func followSilentLeader(t *testing.T, q *memquorum.Quorum, delay time.Duration) 
 		return err
 	})
 	run("a new log", delay, func() error { // as quorum append uses it
-		log := openLog()
+		log := newLog()
 		if err := log.Ping(ctx); err != nil {
 			return err
 		}

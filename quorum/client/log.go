@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"iter"
 	"math"
 	"net"
 	"slices"
@@ -54,11 +53,12 @@ type Log struct {
 	kafka     *kgo.Client // for ordinary appends, which it batches and pipelines
 	requester *requester  // for reads, and for records that need their own batch
 	order     *appendOrder
-	topic     string
+	topic     *atomic.Pointer[string] // nil until a member has told the name
 	from      int64
 	monitor   *monitor
 
 	compacted *atomic.Bool
+	stale     *atomic.Pointer[memberCopy] // the source of the current or last read, if that was stale
 }
 
 // OpenLog returns a Log without connecting yet. from is where Read starts: an offset, FromEarliest or
@@ -66,11 +66,13 @@ type Log struct {
 func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 	bootstrap = c.servers(bootstrap)
 	q := c.newRequester(bootstrap)
-	l := &Log{requester: q, topic: c.topic(), from: from, monitor: q.monitor, order: &appendOrder{}, compacted: new(atomic.Bool)}
+	l := &Log{
+		requester: q, from: from, monitor: q.monitor, order: &appendOrder{},
+		topic: new(atomic.Pointer[string]), compacted: new(atomic.Bool), stale: new(atomic.Pointer[memberCopy]),
+	}
 	options := []kgo.Opt{
 		kgo.SeedBrokers(bootstrap...),
 		kgo.ClientID(clientID),
-		kgo.DefaultProduceTopic(c.topic()),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ProducerLinger(0),
 		// kafkajs and kafka-python cannot read franz-go's default compression, Snappy.
@@ -88,7 +90,7 @@ func (c *Client) OpenLog(bootstrap []string, from int64) (*Log, error) {
 		kgo.MetadataMinAge(100 * time.Millisecond), // look for a new leader at once, not only after 2.5 s
 		kgo.Dialer(q.dialMonitored),
 	}
-	options = append(options, c.saslOptions()...)
+	options = append(options, q.client.saslOptions()...)
 	var err error
 	if l.kafka, err = kgo.NewClient(options...); err != nil {
 		return nil, err
@@ -162,7 +164,8 @@ func (l *Log) Append(ctx context.Context, key, value []byte) (int64, error) {
 }
 
 // AppendAsync appends a record, and calls done when it is committed or has failed. The calls are in
-// the order of the appends. AppendAsync blocks while too many appends are in flight.
+// the order of the appends. AppendAsync blocks until the Log has first reached a leader, and while too
+// many appends are in flight.
 func (l *Log) AppendAsync(ctx context.Context, key, value []byte, done func(offset int64, err error)) {
 	l.AppendRecord(ctx, Record{Key: key, Value: value}, done)
 }
@@ -186,7 +189,12 @@ func (l *Log) AppendRecord(ctx context.Context, r Record, done func(offset int64
 		finished(l.AppendBatch(ctx, r))
 		return
 	}
-	batched := &kgo.Record{Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}
+	topic, err := l.topicName(ctx)
+	if err != nil {
+		finished(-1, err)
+		return
+	}
+	batched := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Timestamp: r.Timestamp}
 	for _, h := range r.Headers {
 		batched.Headers = append(batched.Headers, kgo.RecordHeader(h))
 	}
@@ -195,6 +203,20 @@ func (l *Log) AppendRecord(ctx context.Context, r Record, done func(offset int64
 		defer l.order.end(generation)
 		finished(appended.Offset, err)
 	})
+}
+
+// topicName returns the name of the topic, which franz-go needs. The first call asks the leader.
+func (l *Log) topicName(ctx context.Context) (string, error) {
+	if l.topic.Load() == nil {
+		err := l.requester.onLeader(ctx, func(k *conn, _ topology) error {
+			l.topic.Store(new(k.topic))
+			return nil
+		})
+		if err != nil {
+			return "", err
+		}
+	}
+	return *l.topic.Load(), nil
 }
 
 // AppendBatch appends the records atomically, after all appends that started before it, and returns the offset of the first. If
@@ -248,117 +270,6 @@ const (
 
 // Flush waits until all appends have ended.
 func (l *Log) Flush(ctx context.Context) error { return l.kafka.Flush(ctx) }
-
-// End returns the offset after the last committed record. It waits for an election to finish, and for
-// the new leader to commit its first record: before that, the leader does not know what is committed.
-func (l *Log) End(ctx context.Context) (int64, error) {
-	end, err := l.requester.end(ctx)
-	if err != nil {
-		return -1, err
-	}
-	return end.offset, nil
-}
-
-// ReadOptions select what Records yields. The zero value selects everything that is committed now.
-type ReadOptions struct {
-	From   int64 // first offset, or FromLatest; 0: from the beginning
-	Follow bool  // wait for new records, until the context ends
-}
-
-// Records yields the records of the log in order. It stops after an error.
-func (l *Log) Records(ctx context.Context, o ReadOptions) iter.Seq2[Record, error] {
-	return func(yield func(Record, error) bool) {
-		until := int64(-1)
-		if !o.Follow {
-			var err error
-			if until, err = l.End(ctx); err != nil {
-				yield(Record{}, err)
-				return
-			}
-			if o.From == FromLatest || o.From == until || until == 0 {
-				return
-			}
-			if o.From > until {
-				yield(Record{}, &Error{Code: raft.OffsetOutOfRange, Message: fmt.Sprintf("the log ends at offset %d", until)})
-				return
-			}
-		}
-		if o.From == 0 {
-			o.From = FromEarliest
-		}
-		enough := errors.New("enough")
-		err := l.read(ctx, o.From, until, func(r Record) error {
-			if !yield(r, nil) {
-				return enough
-			}
-			return nil
-		})
-		if err != nil && !errors.Is(err, enough) {
-			yield(Record{}, err)
-		}
-	}
-}
-
-// Read calls f for each record in order. It starts at the offset given to OpenLog, and stops before
-// the offset until, or never if until is negative. If f returns an error, Read stops and returns it.
-// The method Records offers the same as an iterator.
-func (l *Log) Read(ctx context.Context, until int64, f func(Record) error) error {
-	return l.read(ctx, l.from, until, f)
-}
-
-// Compacted reports whether the current or last read has skipped offsets that compaction removed. A reader that resumed from an
-// offset may then have missed tombstones, which are kept only for delete.retention.ms.
-func (l *Log) Compacted() bool { return l.compacted.Load() }
-
-func (l *Log) read(ctx context.Context, from, until int64, f func(Record) error) (err error) {
-	if from == FromLatest {
-		if from, err = l.End(ctx); err != nil {
-			return err
-		}
-	}
-	r := l.requester.newReader(max(from, 0))
-	defer r.close()
-	r.wanted.Store(until)
-	l.compacted.Store(false)
-	pending := 1
-	if until < 0 {
-		pending = 0 // a read that follows the log may wait forever, so it is exempt from the idle timeout
-	}
-	// End by the reader's position, not by the offset of the last record: compaction may have removed the
-	// records just before the offset until.
-	for until < 0 || r.position.offset < until {
-		l.monitor.addPending(pending)
-		got, err := r.next(ctx)
-		l.monitor.addPending(-pending)
-		switch {
-		case from == FromEarliest && r.position.lastEpoch < 0 && r.position.offset < got.logStart:
-			r.seek(got.logStart) // with topic.mode=opaque, old records are deleted
-			continue
-		case err != nil:
-			return err
-		case got.gap:
-			l.compacted.Store(true)
-		}
-		err = got.each(func(b record.Batch, rec record.Record) error {
-			if until >= 0 && rec.Offset >= until {
-				return nil
-			}
-			return f(recordOf(b, rec))
-		})
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-func recordOf(b record.Batch, r record.Record) Record {
-	out := Record{Offset: r.Offset, Epoch: int32(b.Epoch), Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
-	for _, h := range r.Headers() {
-		out.Headers = append(out.Headers, Header(h))
-	}
-	return out
-}
 
 const (
 	wantRole       = "this requires a user with the role "

@@ -32,9 +32,71 @@ func (q *requester) probe(ctx context.Context, address string, report func(topol
 	}
 }
 
-// leader returns the known topology, or else asks the members until one names a leader. It moves on to the next member when
-// one has failed or is slow, without giving up the slow one.
+// lookup is one search for the leader. All calls that need the leader share it, and it goes on when they give up. So the
+// number of connections that it opens does not depend on the number or the deadlines of the callers.
+type lookup struct {
+	cancel context.CancelFunc
+	done   chan struct{} // closed when found and err are set
+	found  topology
+	err    error
+}
+
+// leader returns the known topology, or else the result of a lookup.
 func (q *requester) leader(ctx context.Context) (topology, error) {
+	if t := q.monitor.failover.topology(); t.leader != "" {
+		return t, nil
+	}
+	l := q.joinLookup(ctx)
+	select {
+	case <-l.done:
+		return l.found, l.err
+	case <-ctx.Done():
+		return topology{}, ctx.Err()
+	}
+}
+
+// joinLookup returns the running lookup, or starts one. Lookups back off for as long as no request succeeds.
+func (q *requester) joinLookup(ctx context.Context) *lookup {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	if q.lookup != nil {
+		return q.lookup
+	}
+	var wait time.Duration
+	if q.failingSince.IsZero() {
+		q.failingSince = time.Now()
+	} else {
+		wait = time.Until(q.lookupEnded.Add(backoff(q.failingSince)))
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	if q.closed {
+		cancel()
+	}
+	l := &lookup{cancel: cancel, done: make(chan struct{}), err: ErrClosed}
+	q.lookup = l
+	go func() {
+		defer close(l.done)
+		defer cancel()
+		if pause(ctx, wait) {
+			l.found, l.err = q.findLeader(ctx)
+		}
+		q.mu.Lock()
+		defer q.mu.Unlock()
+		q.lookup, q.lookupEnded = nil, time.Now()
+	}()
+	return l
+}
+
+// resetLookups ends the backoff of lookups, after a request has succeeded.
+func (q *requester) resetLookups() {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	q.failingSince = time.Time{}
+}
+
+// findLeader asks the members until one names a leader. It moves on to the next member when one has failed or is slow,
+// without giving up the slow one.
+func (q *requester) findLeader(ctx context.Context) (topology, error) {
 	f := &q.monitor.failover
 	if t := f.topology(); t.leader != "" {
 		return t, nil
@@ -57,8 +119,8 @@ func (q *requester) leader(ctx context.Context) (topology, error) {
 			if t := f.topology(); t.leader != "" {
 				return t, nil
 			}
-			failures = append(failures, cmp.Or(err, errNoLeader))
-			if errors.Is(err, errNoLeader) && started == len(candidates) {
+			failures = append(failures, cmp.Or(err, errKnowsNoLeader))
+			if errors.Is(err, errKnowsNoLeader) && started == len(candidates) {
 				// An election is in progress. Retrying is faster than waiting for the remaining members, which may
 				// include the failed leader.
 				return topology{}, err
@@ -73,7 +135,7 @@ func (q *requester) leader(ctx context.Context) (topology, error) {
 	return topology{}, cmp.Or(append(failures, errors.New("there is no bootstrap server"))...)
 }
 
-var errNoLeader = errors.New("knows no leader")
+var errKnowsNoLeader = errors.New("knows no leader")
 
 func (q *requester) askForLeader(ctx context.Context, address string) error {
 	// The monitor reads the Metadata response on this connection, and stores the topology.
@@ -82,7 +144,7 @@ func (q *requester) askForLeader(ctx context.Context, address string) error {
 		return err
 	}
 	if q.release(k); t.leader == "" {
-		return withAddress(address, errNoLeader)
+		return withAddress(address, errKnowsNoLeader)
 	}
 	return nil
 }

@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,15 +13,29 @@ import (
 	"time"
 )
 
-// monitor observes the connections of one Log or Table, and records the last error and the time of the
-// last progress. It is needed because the Kafka client franz-go retries internally and exposes
-// neither.
+// monitor observes the connections of one Log or Table. It records the last error and the time of the last progress,
+// which the Kafka client franz-go does not expose, and it paces all dials.
+//
+// Invariants:
+//   - pending counts the calls that wait for a member. While it is 0, no idle timeout runs.
+//   - lastProgress belongs to all calls, because they wait for each other's requests. But an idle timeout counts from the
+//     later of lastProgress and its own start, so an outage never shortens a later call.
+//   - lastProgress is in the future only while written bytes may still be in transit. The end of any attempt takes it back
+//     to the present, and a failed attempt never advances it.
+//   - While retrying is set, only a successful attempt, or a call that finds no other pending, advances lastProgress.
+//   - An address is dialed at most dialBurst times, plus once for each dialEvery that passes, whatever the callers do.
+//     Only the probes of failover are exempt: they start after stallAfter, and back off by themselves.
+//   - mu is never held during I/O, or together with the mutex of failover.
 type monitor struct {
 	mu          sync.Mutex
-	responseErr error              // the last error that a member returned
-	responseKey int16              // API key of the request that got responseErr
-	dialErr     error              // the last failure to reach a member
-	silent      map[string]silence // addresses that timed out
+	copyErr     error                // why the last search for a member's copy has failed
+	responseErr error                // the last error that a member returned
+	responseKey int16                // API key of the request that got responseErr
+	dialErr     error                // the last failure to reach a member
+	silent      map[string]silence   // addresses that timed out
+	nextDial    map[string]time.Time // when each address may be dialed again
+	// leaderless is set when a member knows no leader or the leader cannot be dialed, and cleared when a leader responds.
+	leaderless bool
 
 	served atomic.Bool // a member has responded to Metadata, so the connection settings are correct
 
@@ -38,10 +53,34 @@ type monitor struct {
 func (m *monitor) lastError() error {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.responseErr != nil {
-		return m.responseErr
-	}
-	return m.dialErr
+	return cmp.Or(m.copyErr, m.responseErr, m.dialErr)
+}
+
+func (m *monitor) setCopyError(err error) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.copyErr = err
+}
+
+func (m *monitor) lacksLeader() bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return m.leaderless
+}
+
+func (m *monitor) setLeaderless(leaderless bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.leaderless = leaderless
+}
+
+// unreachable records that a new connection has failed before its first response.
+func (m *monitor) unreachable(address string, err error) {
+	leads := address == m.failover.topology().leader
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.dialErr = err
+	m.leaderless = m.leaderless || leads
 }
 
 // addPending adds n, which may be negative, to the number of pending appends and reads.
@@ -99,15 +138,16 @@ func (m *monitor) idleTime() time.Duration {
 	return time.Since(m.lastProgress)
 }
 
-// withSilence implements Log.WithSilence.
+// withSilence implements Log.WithSilence and TableOptions.IdleTimeout. The context lasts for at least the limit.
 func (m *monitor) withSilence(parent context.Context, limit time.Duration) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancelCause(parent)
 	go func() {
-		for pause(ctx, max(limit-m.idleTime(), time.Millisecond)) {
-			if m.idleTime() >= limit {
-				cancel(&SilenceError{limit})
+		for left := limit; left > 0; left = limit - m.idleTime() {
+			if !pause(ctx, left) {
+				return
 			}
 		}
+		cancel(&SilenceError{limit})
 	}()
 	return ctx, func() { cancel(nil) }
 }
@@ -141,6 +181,9 @@ func (m *monitor) responseTimeout(address string) time.Duration {
 
 // recordResponse records whether a member responded on a new connection in time.
 func (m *monitor) recordResponse(address string, inTime bool) {
+	if !inTime {
+		m.unreachable(address, withAddress(address, errSilent))
+	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if inTime {
@@ -151,7 +194,6 @@ func (m *monitor) recordResponse(address string, inTime bool) {
 		m.silent = map[string]silence{}
 	}
 	m.silent[address] = silence{min(m.silent[address].times+1, 4), time.Now()}
-	m.dialErr = fmt.Errorf("%s: %w", address, errSilent)
 }
 
 // anySilent reports whether an address has timed out. That member may only be slow.
@@ -161,11 +203,42 @@ func (m *monitor) anySilent() bool {
 	return len(m.silent) > 0
 }
 
+// A caller that gives up closes its connection, so impatient callers could use up a member's max.connection.creation.rate.
+// The burst is enough to find a new leader and to open maxInFlight connections to it.
+const (
+	dialBurst = 3 * maxInFlight
+	dialEvery = 50 * time.Millisecond
+)
+
+// awaitDial waits until the address may be dialed. It returns false if the context ends first.
+func (m *monitor) awaitDial(ctx context.Context, address string) bool {
+	for wait := m.takeDial(address); wait > 0; wait = m.takeDial(address) {
+		if !pause(ctx, wait) {
+			return false
+		}
+	}
+	return true
+}
+
+// takeDial counts a dial and returns 0, or returns how long it is too early for one.
+func (m *monitor) takeDial(address string) time.Duration {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if wait := time.Until(m.nextDial[address]); wait > 0 {
+		return wait
+	}
+	if m.nextDial == nil {
+		m.nextDial = map[string]time.Time{}
+	}
+	m.nextDial[address] = later(m.nextDial[address], time.Now().Add(-(dialBurst-1)*dialEvery)).Add(dialEvery)
+	return 0
+}
+
 // watch wraps dial so that its connections are monitored.
 func (m *monitor) watch(dial DialFunc) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
 		timeout := m.responseTimeout(address)
-		if timeout == 0 || m.failover.avoids(address) {
+		if timeout == 0 || m.failover.avoids(address) || !m.awaitDial(ctx, address) {
 			return nil, &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded}
 		}
 		within, cancel := context.WithTimeout(ctx, timeout)
@@ -182,9 +255,7 @@ func (m *monitor) watch(dial DialFunc) DialFunc {
 			m.recordResponse(address, false)
 			err = &net.OpError{Op: "dial", Net: network, Err: os.ErrDeadlineExceeded} // franz-go would not retry a cancellation
 		default:
-			m.mu.Lock()
-			m.dialErr = withAddress(address, err)
-			m.mu.Unlock()
+			m.unreachable(address, withAddress(address, err))
 		}
 		return nil, m.retriable(address, err)
 	}

@@ -160,9 +160,8 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 		if n > 0 {
 			c.firstTimeout = 0
 		} else if errors.Is(err, io.EOF) {
-			c.monitor.mu.Lock()
-			c.monitor.dialErr = fmt.Errorf("%s closed the connection before its first response: it may have stopped, or require TLS", c.address)
-			c.monitor.mu.Unlock()
+			c.monitor.unreachable(c.address,
+				fmt.Errorf("%s closed the connection before its first response: it may have stopped, or require TLS", c.address))
 		}
 	}
 	if n > 0 {
@@ -268,6 +267,7 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 			code = 0
 		}
 		c.monitor.attempted(code == 0)
+		c.monitor.setLeaderless(raft.ErrorCode(code) == raft.NotLeaderOrFollower)
 	case *kmsg.InitProducerIDResponse:
 		// Explain an authorization failure here, because franz-go may retry it without reporting it.
 		if code = r.ErrorCode; raft.ErrorCode(code) == raft.ClusterAuthorization {
@@ -275,11 +275,15 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 		}
 	case *kmsg.MetadataResponse:
 		c.monitor.served.Store(true)
-		c.monitor.failover.learn(topologyOf(r))
+		named := topologyOf(r)
+		c.monitor.failover.learn(named)
 		for _, t := range r.Topics {
 			code = t.ErrorCode
 			for _, p := range t.Partitions {
 				code = p.ErrorCode
+				if named.leader == "" || named.leader == c.address { // a follower may name a leader that is gone
+					c.monitor.setLeaderless(named.leader == "")
+				}
 			}
 		}
 	}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // ErrLogChanged means that records which a reader has seen are no longer in the log: the quorum was recovered, restored or
@@ -46,7 +47,8 @@ type reader struct {
 	conn         *conn
 	replica      string // address of the member that the reader was redirected to; empty: the leader
 	replicaSince time.Time
-	redirects    int // consecutive redirects
+	redirects    int  // consecutive redirects
+	pinned       bool // conn is that of a memberCopy; see pin
 
 	// Other goroutines may set these.
 	wanted      atomic.Int64              // a caller waits for the reader to reach this committed offset
@@ -74,7 +76,17 @@ func (r *reader) seek(offset int64) {
 	r.position = cursor{logOffset{epoch: -1, offset: offset}, -1}
 }
 
+// pin makes the reader fetch from one member's copy, without a leader and without retries. That lasts until the reader has
+// reached the end of the copy, or is closed.
+func (r *reader) pin(c *memberCopy) {
+	r.close()
+	r.conn, r.pinned = c.conn, true
+	r.replica = ""
+	r.position.cluster = c.conn.cluster
+}
+
 func (r *reader) close() {
+	r.pinned = false
 	if r.conn != nil {
 		_ = r.conn.Close()
 		r.conn = nil
@@ -88,12 +100,36 @@ func (r *reader) preferLeader() { r.leaderUntil.Store(new(time.Now().Add(stayOnL
 // within fetchWait. It may also be empty right after a leader change: if the reader has reached the
 // offset in the field wanted, next only verifies the position and does not wait for records.
 func (r *reader) next(ctx context.Context) (f fetched, err error) {
+	if r.pinned {
+		return r.nextOfCopy(ctx)
+	}
 	err = r.requester.retry(ctx, func() (err error) {
 		requested := time.Now()
 		f, err = r.attempt(ctx)
 		f.requested = requested
 		return err
 	})
+	return f, err
+}
+
+func (r *reader) nextOfCopy(ctx context.Context) (fetched, error) {
+	requested := time.Now()
+	var p kmsg.FetchResponseTopicPartition
+	err := r.conn.during(ctx, func() (err error) {
+		p, err = r.fetch(r.conn, fetchVersion, 0)
+		return err
+	})
+	if err != nil && ctx.Err() != nil {
+		err = r.requester.interrupted(ctx, nil)
+	}
+	if err != nil {
+		return fetched{logStart: p.LogStartOffset}, err
+	}
+	f, err := r.parse(p)
+	f.requested = requested
+	if r.position.offset >= f.end {
+		r.close()
+	}
 	return f, err
 }
 
@@ -219,7 +255,7 @@ func (q *requester) verify(k *conn, c cursor, epoch int32) error {
 	}
 	req, resp := kmsg.NewPtrOffsetForLeaderEpochRequest(), kmsg.NewPtrOffsetForLeaderEpochResponse()
 	req.Topics = []kmsg.OffsetForLeaderEpochRequestTopic{{
-		Topic:      q.client.topic(),
+		Topic:      k.topic,
 		Partitions: []kmsg.OffsetForLeaderEpochRequestTopicPartition{{CurrentLeaderEpoch: epoch, LeaderEpoch: c.lastEpoch}},
 	}}
 	if err := k.request(req, 2, resp); err != nil {
@@ -245,7 +281,10 @@ func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchRe
 	p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = r.position.epoch, r.position.offset, fetchMaxBytes
 	req, resp := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
 	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.Rack = int32(wait.Milliseconds()), 1, fetchMaxBytes, r.requester.client.Rack
-	req.Topics = []kmsg.FetchRequestTopic{{Topic: r.requester.client.topic(), Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	req.Topics = []kmsg.FetchRequestTopic{{Topic: k.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
+	if r.pinned {
+		wire.MarkStale(&req.UnknownTags)
+	}
 	extra := wait
 	if r.replica != "" {
 		// Time out sooner on a replica, because the leader can serve the read instead. A silent leader causes

@@ -31,6 +31,10 @@ type requester struct {
 	idle      []idleConn
 	producers []producer // idle producers, for later writes to reuse
 	closed    bool
+
+	lookup       *lookup // the running search for the leader, or nil
+	lookupEnded  time.Time
+	failingSince time.Time // when the first lookup since the last successful request began; zero: there was none
 }
 
 // idleConn is a connection to the leader that is not in use. The timer closes it.
@@ -86,25 +90,26 @@ func (q *requester) connect(ctx context.Context, dial DialFunc, address string) 
 		return nil, topology{}, err
 	}
 	k.cluster, k.epoch = t.cluster, t.epoch
+	k.topic = t.topic
 	return k, t, nil
 }
 
 var errNotClientListener = errors.New("is a CONTROLLER listener: use the CLIENT address of a member")
 
+// metadata asks for all topics, because a quorum has only one.
 func (q *requester) metadata(k *conn) (topology, error) {
-	req, resp := kmsg.NewPtrMetadataRequest(), kmsg.NewPtrMetadataResponse()
-	req.Topics = []kmsg.MetadataRequestTopic{{Topic: new(q.client.topic())}}
-	if err := k.request(req, 7, resp); err != nil {
+	resp := kmsg.NewPtrMetadataResponse()
+	if err := k.request(kmsg.NewPtrMetadataRequest(), 7, resp); err != nil {
 		return topology{}, err
 	}
 	if len(resp.Topics) != 1 {
 		return topology{}, errNoPartition
 	}
-	code := resp.Topics[0].ErrorCode
-	if raft.ErrorCode(code) == raft.UnknownTopicOrPartition {
-		return topology{}, check(code, new("the quorum's topic is not "+q.client.topic()))
+	t := topologyOf(resp)
+	if want := q.client.Topic; want != "" && want != t.topic {
+		return topology{}, &Error{Code: raft.UnknownTopicOrPartition, Message: fmt.Sprintf("the quorum's topic is %s, not %s", t.topic, want)}
 	}
-	return topologyOf(resp), checkFor(readingRoles, code, nil)
+	return t, checkFor(readingRoles, resp.Topics[0].ErrorCode, nil)
 }
 
 var errNoPartition = errors.New("the response is not for exactly one partition")
@@ -151,6 +156,9 @@ func (q *requester) closeIdle(matches func(*conn) bool) {
 func (q *requester) close() {
 	q.mu.Lock()
 	q.closed = true
+	if q.lookup != nil {
+		q.lookup.cancel()
+	}
 	q.mu.Unlock()
 	q.closeIdle(func(*conn) bool { return true })
 }
@@ -196,7 +204,11 @@ func (q *requester) retry(ctx context.Context, attempt func() error) error {
 			return ErrClosed
 		}
 		err := attempt()
-		if err == nil || permanent(err) {
+		if err == nil {
+			q.resetLookups()
+			return nil
+		}
+		if permanent(err) {
 			return err
 		}
 		if !expired(ctx) {
@@ -216,6 +228,10 @@ func backoff(began time.Time) time.Duration {
 	return d/2 + rand.N(d/2)
 }
 
+// ErrNoLeader is part of the error of a call that timed out because the members know no leader, or name one that cannot be
+// reached. Reads are still possible with TableOptions.AllowStale or ReadOptions.AllowStale.
+var ErrNoLeader = errors.New("the quorum has no leader that can be reached")
+
 // interrupted is the error for a context that has ended, with the best explanation available.
 func (q *requester) interrupted(ctx context.Context, last error) error {
 	err := ctx.Err()
@@ -223,6 +239,9 @@ func (q *requester) interrupted(ctx context.Context, last error) error {
 		err = silence
 	} else if errors.Is(err, context.Canceled) {
 		return err
+	}
+	if q.monitor.lacksLeader() {
+		err = fmt.Errorf("%w: %w", err, ErrNoLeader)
 	}
 	if why := cmp.Or(q.monitor.lastError(), last); why != nil {
 		return fmt.Errorf("%w: %w", err, why)
@@ -238,7 +257,7 @@ func permanent(err error) bool {
 	if _, ok := errors.AsType[*tls.CertificateVerificationError](err); ok {
 		return true
 	}
-	return slices.ContainsFunc([]error{errWantsTLS, errNotClientListener, ErrNoConditions, ErrLogChanged, errUnreadable},
+	return slices.ContainsFunc([]error{errWantsTLS, errNotClientListener, ErrNoConditions, ErrLogChanged, errUnreadable, errNotKeyed},
 		func(target error) bool { return errors.Is(err, target) })
 }
 
@@ -254,11 +273,8 @@ type logOffset struct {
 func (q *requester) end(ctx context.Context) (logOffset, error) {
 	var end logOffset
 	err := q.onLeader(ctx, func(k *conn, _ topology) error {
-		req, resp := kmsg.NewPtrListOffsetsRequest(), kmsg.NewPtrListOffsetsResponse()
-		p := kmsg.NewListOffsetsRequestTopicPartition()
-		p.Timestamp = wire.TimestampLatest
-		req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: q.client.topic(), Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
-		if err := k.request(req, 4, resp); err != nil {
+		resp := kmsg.NewPtrListOffsetsResponse()
+		if err := k.request(latestOffsetRequest(k.topic), 4, resp); err != nil {
 			return err
 		}
 		if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
@@ -269,4 +285,12 @@ func (q *requester) end(ctx context.Context) (logOffset, error) {
 		return checkFor(readingRoles, got.ErrorCode, nil)
 	})
 	return end, err
+}
+
+func latestOffsetRequest(topic string) *kmsg.ListOffsetsRequest {
+	p := kmsg.NewListOffsetsRequestTopicPartition()
+	p.Timestamp = wire.TimestampLatest
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{p}}}
+	return req
 }

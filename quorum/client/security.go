@@ -1,6 +1,7 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -8,7 +9,6 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
 	"github.com/kraft-operator/kraft-operator/quorum/transport"
@@ -24,13 +24,25 @@ type Security struct {
 	User, Password string
 }
 
+// security returns the settings for a new connection, or nil for plaintext.
+func (c *Client) security() *Security {
+	if c.GetSecurity == nil {
+		return c.Security
+	}
+	return cmp.Or(c.GetSecurity(), c.Security)
+}
+
 // connect dials, and starts TLS if it is configured.
 func (c *Client) connect(ctx context.Context, address string) (net.Conn, error) {
 	conn, err := c.dial(ctx, address)
-	if err != nil || c.Security == nil {
-		return conn, err
+	if err != nil {
+		return nil, err
 	}
-	config := c.Security.TLS.Clone()
+	security := c.security()
+	if security == nil {
+		return conn, nil
+	}
+	config := security.TLS.Clone()
 	if config == nil {
 		config = new(tls.Config)
 	}
@@ -46,22 +58,26 @@ func (c *Client) connect(ctx context.Context, address string) (net.Conn, error) 
 
 // saslOptions returns the Kafka client's options for authentication.
 func (c *Client) saslOptions() []kgo.Opt {
-	if c.Security == nil || c.Security.User == "" {
+	if c.credentials().User == "" {
 		return nil
 	}
-	return []kgo.Opt{kgo.SASL(c.Security.mechanism())}
+	return []kgo.Opt{kgo.SASL(scram.Sha512(func(context.Context) (scram.Auth, error) { return c.credentials(), nil }))}
 }
 
-func (s *Security) mechanism() sasl.Mechanism {
-	return scram.Auth{User: s.User, Pass: s.Password}.AsSha512Mechanism()
+func (c *Client) credentials() scram.Auth {
+	if s := c.security(); s != nil {
+		return scram.Auth{User: s.User, Pass: s.Password}
+	}
+	return scram.Auth{}
 }
 
 // authenticate runs the SASL exchange on a new connection, if a user is configured.
 func (c *Client) authenticate(ctx context.Context, k *conn) error {
-	if c.Security == nil || c.Security.User == "" {
+	credentials := c.credentials()
+	if credentials.User == "" {
 		return nil
 	}
-	mechanism := c.Security.mechanism()
+	mechanism := credentials.AsSha512Mechanism()
 	accepted := kmsg.NewPtrSASLHandshakeResponse()
 	if err := k.request(&kmsg.SASLHandshakeRequest{Mechanism: mechanism.Name()}, 1, accepted); err != nil {
 		return err
@@ -85,7 +101,7 @@ func (c *Client) authenticate(ctx context.Context, k *conn) error {
 // wantsTLS checks whether a listener that closed a plaintext connection uses TLS. It aborts the
 // handshake as soon as it knows.
 func (c *Client) wantsTLS(ctx context.Context, address string) (seen bool) {
-	if c.Security != nil {
+	if c.security() != nil {
 		return false
 	}
 	conn, err := c.dial(ctx, address)

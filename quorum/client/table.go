@@ -5,12 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"iter"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/tidwall/btree"
 )
 
 // ErrClosed is returned by the methods of a Table after Close.
@@ -51,6 +48,13 @@ type TableOptions struct {
 	IdleTimeout time.Duration
 	// Progress, if not nil, is called during the first load with the offset reached and the offset to reach.
 	Progress func(offset, end int64)
+	// AllowStale lets OpenTable succeed without a leader. If it makes no progress for a third of Client.Timeout, it loads
+	// the newest committed state that it finds on a member, and sets TableStatus.Stale. It skips members that are under
+	// repair or have never caught up. Once there is a leader, the table loads again. Sync and writes always need the leader.
+	AllowStale bool
+	// NotBefore, if set, is a position that an earlier table had reached. A stale load skips members that are behind it or
+	// belong to another cluster. A leader's state is always accepted, so that the table follows a restore.
+	NotBefore Position
 }
 
 // Entry is a key with its current value.
@@ -63,8 +67,12 @@ type Entry struct {
 
 // TableStatus tells how current a Table is.
 type TableStatus struct {
-	Offset int64 // the table reflects all records before this offset
-	Keys   int
+	ClusterID string // changes if the quorum was restored or replaced
+	Offset    int64  // the table reflects all records before this offset
+	Keys      int
+	// Stale is set while the entries are those of one member without a leader (see TableOptions.AllowStale). LastContact
+	// is then when that member was last up to date, or zero if that is unknown.
+	Stale bool
 	// LastContact is when the table was last caught up with the member that it reads from. It advances
 	// about every second. It also stops if that member has lost its leader, because the member then stops
 	// serving readers within a few seconds.
@@ -74,12 +82,11 @@ type TableStatus struct {
 	Err error
 }
 
-type entries = btree.Map[string, Entry]
-
 // tableState is an immutable state of a Table.
 type tableState struct {
 	entries     *entries // nil until the first load is complete
 	position    cursor
+	stale       bool
 	lastContact time.Time
 	err         error
 	replaced    chan struct{} // closed when there is a newer state
@@ -89,8 +96,12 @@ type tableState struct {
 // none. It returns when the table has all that was committed before the call. It waits for an election, but fails at once if
 // all addresses refuse the connection. The context limits only the load.
 func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptions) (*Table, error) {
+	bootstrap = c.servers(bootstrap)
+	if o.AllowStale {
+		bootstrap = withPeersService(bootstrap)
+	}
 	t := &Table{
-		options: o, requester: c.newRequester(c.servers(bootstrap)),
+		options: o, requester: c.newRequester(bootstrap),
 		stopped: make(chan struct{}), ends: make(chan sharedEnd, 1), watchers: map[*watcher]struct{}{},
 	}
 	t.ends <- sharedEnd{}
@@ -101,7 +112,7 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	m := t.requester.monitor
 	m.addPending(1)
 	defer m.addPending(-1)
-	if _, err := t.requester.leader(ctx); err != nil && !m.served.Load() && !m.anySilent() {
+	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !m.served.Load() && !m.anySilent() {
 		t.requester.close()
 		return nil, fmt.Errorf("load the table: %w", err)
 	}
@@ -123,21 +134,13 @@ func (t *Table) Close() {
 }
 
 // Get returns the entry of a key, from memory.
-func (t *Table) Get(key string) (Entry, bool) { return t.state.Load().entries.Get(key) }
+func (t *Table) Get(key string) (Entry, bool) { return getEntry(t.state.Load().entries, key) }
 
 // List yields the entries whose keys start with the prefix, sorted by key. They are all from the state at the time of the call.
-func (t *Table) List(prefix string) iter.Seq[Entry] {
-	state := t.state.Load()
-	return func(yield func(Entry) bool) {
-		state.entries.Ascend(prefix, func(key string, e Entry) bool { return strings.HasPrefix(key, prefix) && yield(e) })
-	}
-}
+func (t *Table) List(prefix string) iter.Seq[Entry] { return t.View().List(prefix) }
 
 // Status tells how current the table is.
-func (t *Table) Status() TableStatus {
-	s := t.state.Load()
-	return TableStatus{Offset: s.position.offset, Keys: s.entries.Len(), LastContact: s.lastContact, Err: s.err}
-}
+func (t *Table) Status() TableStatus { return t.View().Status }
 
 // Sync waits until the table has all that was committed before the call. A Get or List after it is linearizable.
 func (t *Table) Sync(ctx context.Context) error {

@@ -1,7 +1,6 @@
 package client
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -26,7 +25,23 @@ const (
 	gapHarmlessLoading = 30 * time.Second
 )
 
-// loader is the goroutine that applies the log to a Table.
+var errNotKeyed = errors.New("a table needs topic.mode=keyed")
+
+// loader is the goroutine that applies the log to a Table. It is in one of three modes:
+//
+//	idle       working is nil. The next step asks the leader for the end of the log, and starts a load from offset 0.
+//	loading    working is filled from offset 0, while the table keeps its old state. No events are collected.
+//	following  working is the published entries plus events.
+//
+// A load ends at publishAt. Any mode returns to idle if a tombstone may be missing or the log has changed. A stale load,
+// which only an unpublished table does, ends in idle too.
+//
+// Invariants:
+//   - working reflects exactly the records that the reader has returned since the load began.
+//   - working is published only at or after publishAt, which never decreases within a load or after it.
+//   - Unless the log has changed, the published offset never decreases: a load's publishAt is the leader's end of the log,
+//     requested after the last publication.
+//   - Published entries are never modified, and only this goroutine publishes.
 type loader struct {
 	*Table
 	working *entries // the entries that will be published next; nil: a load must start
@@ -39,7 +54,8 @@ type loader struct {
 	currentAt time.Time // when a fetch last showed that no tombstone was missed
 	member    string    // the member that sent the last batches
 	// mixed means that the working entries come from more than one member. It matters only during a load.
-	mixed bool
+	mixed  bool
+	source *memberCopy // set during a stale load
 }
 
 func (t *Table) follow(ctx context.Context) {
@@ -47,7 +63,11 @@ func (t *Table) follow(ctx context.Context) {
 	defer t.reader.close()
 	l := &loader{Table: t}
 	for ctx.Err() == nil {
-		switch err := l.step(ctx); {
+		step := l.step
+		if t.options.AllowStale && !l.published() {
+			step = l.loadAllowingStale
+		}
+		switch err := step(ctx); {
 		case err == nil || ctx.Err() != nil:
 		case errors.Is(err, ErrLogChanged), hasCode(err, raft.OffsetOutOfRange):
 			l.working = nil
@@ -55,11 +75,51 @@ func (t *Table) follow(ctx context.Context) {
 			if errors.Is(err, errUnreadable) {
 				l.working = nil // the entries may contain only part of a batch, so load again
 			}
-			t.publish(func(s *tableState) { s.err = err }, nil)
+			t.publish(func(s *tableState) { s.err = err })
 			pause(ctx, time.Second)
 		}
 	}
-	t.publish(func(s *tableState) { s.err = ErrClosed }, nil)
+	t.publish(func(s *tableState) { s.err = ErrClosed })
+}
+
+func (l *loader) published() bool { return l.state.Load().entries != nil }
+
+// loadAllowingStale does the first load from the leader, or else from a member's copy.
+func (l *loader) loadAllowingStale(ctx context.Context) error {
+	limit := l.requester.client.timeout()
+	if idle := l.options.IdleTimeout; idle > 0 {
+		limit = min(limit, idle)
+	}
+	source, err := l.requester.leaderOrCopy(ctx, limit/3, l.options.NotBefore, func(ctx context.Context) (err error) {
+		for err == nil && !l.published() {
+			err = l.step(ctx)
+		}
+		return err
+	})
+	if source == nil {
+		return err
+	}
+	l.startLoad(source.end)
+	l.source = source
+	l.reader.pin(source)
+	for err == nil && l.working != nil && !l.published() {
+		err = l.step(ctx)
+	}
+	l.reader.close()
+	l.source, l.working = nil, nil
+	if err != nil && !permanent(err) {
+		l.requester.monitor.setCopyError(err)
+		return nil // the member has failed, so try the leader and the other members again
+	}
+	return err
+}
+
+func (l *loader) startLoad(end int64) {
+	l.working, l.loading = newEntries(), true
+	l.events = nil
+	l.publishAt, l.currentAt = end, time.Now()
+	l.reader.seek(0)
+	l.reader.wanted.Store(end)
 }
 
 // step fetches once and applies the records. It publishes the entries once the reader has reached
@@ -70,13 +130,11 @@ func (l *loader) step(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		l.working, l.loading, l.events, l.publishAt, l.currentAt = new(entries), true, nil, end.offset, time.Now()
-		l.reader.seek(0)
-		l.reader.wanted.Store(end.offset)
+		l.startLoad(end.offset)
 	}
 	got, err := l.reader.next(ctx)
 	if got.logStart > 0 {
-		return fmt.Errorf("the log starts at offset %d, so current values may be missing: a table needs topic.mode=keyed", got.logStart)
+		return fmt.Errorf("the log starts at offset %d, so current values may be missing: %w", got.logStart, errNotKeyed)
 	}
 	if err != nil {
 		return err
@@ -101,7 +159,7 @@ func (l *loader) step(ctx context.Context) error {
 	}
 	if position.offset >= l.publishAt {
 		l.publishWorking(caughtUp)
-	} else if l.options.Progress != nil && l.state.Load().entries == nil {
+	} else if l.options.Progress != nil && !l.published() {
 		l.options.Progress(position.offset, l.publishAt)
 	}
 	return nil
@@ -122,13 +180,16 @@ func (l *loader) apply(_ record.Batch, r record.Record) error {
 	if prefix := l.options.Prefix; r.Key == nil || len(r.Key) < len(prefix) || string(r.Key[:len(prefix)]) != prefix {
 		return nil
 	}
-	e := Event{Kind: EventPut, Entry: Entry{Key: string(r.Key), Value: bytes.Clone(r.Value), Offset: r.Offset, Timestamp: time.UnixMilli(r.Timestamp)}}
+	var e Event
 	if r.Value != nil {
-		l.working.Set(e.Key, e.Entry)
-	} else if _, existed := l.working.Delete(e.Key); existed {
-		e.Kind = EventDelete
+		packed := pack(r)
+		l.working.Set(packed)
+		e = Event{Kind: EventPut, Entry: packed.unpack()}
 	} else {
-		return nil
+		e = Event{Kind: EventDelete, Entry: Entry{Key: string(r.Key), Offset: r.Offset, Timestamp: time.UnixMilli(r.Timestamp)}}
+		if _, existed := l.working.Delete(searchKey(e.Key)); !existed {
+			return nil
+		}
 	}
 	if !l.loading {
 		l.events = append(l.events, e)
@@ -137,33 +198,37 @@ func (l *loader) apply(_ record.Batch, r record.Record) error {
 }
 
 func (l *loader) publishWorking(caughtUp bool) {
-	if old := l.state.Load().entries; l.loading && old != nil {
-		l.events = difference(old, l.working)
-	}
 	l.publish(func(s *tableState) {
 		if l.loading || len(l.events) > 0 {
 			s.entries = l.working.Copy() // cheap, because the tree is copy-on-write
 		}
-		if caughtUp || s.lastContact.IsZero() {
+		for w := range l.watchers {
+			if l.loading {
+				w.skip()
+			} else {
+				w.add(l.events)
+			}
+		}
+		switch {
+		case l.source != nil:
+			s.lastContact = l.source.currentAt
+		case caughtUp || s.stale || s.lastContact.IsZero():
 			s.lastContact = time.Now()
 		}
+		s.stale = l.source != nil
 		s.position, s.err = l.reader.position, nil
-	}, l.events)
+	})
 	l.loading, l.events = false, nil
 }
 
-// publish replaces the table's state by a modified copy, and passes the events of that change to the
-// watchers.
-func (t *Table) publish(modify func(*tableState), events []Event) {
+// publish replaces the table's state by a modified copy. It calls modify with the table's mutex held.
+func (t *Table) publish(modify func(*tableState)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	old := t.state.Load()
 	next := *old
 	next.replaced = make(chan struct{})
 	modify(&next)
-	for w := range t.watchers {
-		w.add(events)
-	}
 	t.state.Store(&next)
 	close(old.replaced)
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"iter"
+	"slices"
 )
 
 // Event is what Watch yields.
@@ -44,9 +45,14 @@ func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
 			defer t.mu.Unlock()
 			delete(t.watchers, w)
 		}()
-		events := append(difference(new(entries), state.entries), Event{Kind: EventLoaded, Entry: Entry{Offset: state.position.offset}})
+		for e := range listEntries(state.entries, "") {
+			if !yield(Event{Kind: EventPut, Entry: e}, nil) {
+				return
+			}
+		}
+		events := slices.Values([]Event{{Kind: EventLoaded, Entry: Entry{Offset: state.position.offset}}})
 		for {
-			for _, e := range events {
+			for e := range events {
 				if !yield(e, nil) {
 					return
 				}
@@ -60,8 +66,10 @@ func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
 			queued := *w
 			*w, state = watcher{}, t.state.Load()
 			t.mu.Unlock()
-			if events = queued.events; queued.bytes > maxQueuedBytes {
+			if queued.skipped {
 				events = difference(seen.entries, state.entries)
+			} else {
+				events = slices.Values(queued.events)
 			}
 		}
 	}
@@ -69,8 +77,9 @@ func (t *Table) Watch(ctx context.Context) iter.Seq2[Event, error] {
 
 // watcher holds the events that one Watch has not taken yet. It is guarded by the table's mutex.
 type watcher struct {
-	events []Event // nil once bytes exceeds maxQueuedBytes
-	bytes  int
+	events  []Event
+	bytes   int
+	skipped bool // events were dropped, so the Watch must compare two states instead
 }
 
 const (
@@ -82,30 +91,14 @@ func (w *watcher) add(events []Event) {
 	for _, e := range events {
 		w.bytes += len(e.Key) + len(e.Value) + eventOverhead
 	}
-	if w.bytes > maxQueuedBytes {
-		w.events = nil
+	if w.skipped || w.bytes > maxQueuedBytes {
+		w.skip()
 	} else {
 		w.events = append(w.events, events...)
 	}
 }
 
-// difference returns the events that turn one state into another.
-func difference(from, to *entries) []Event {
-	var events []Event
-	from.Scan(func(key string, _ Entry) bool {
-		if _, kept := to.Get(key); !kept {
-			events = append(events, Event{Kind: EventDelete, Entry: Entry{Key: key, Offset: -1}})
-		}
-		return true
-	})
-	to.Scan(func(key string, e Entry) bool {
-		if old, existed := from.Get(key); !existed || !old.equal(e) {
-			events = append(events, Event{Kind: EventPut, Entry: e})
-		}
-		return true
-	})
-	return events
-}
+func (w *watcher) skip() { *w = watcher{skipped: true} }
 
 // equal reports whether two entries of a key are the same. Comparing offsets is not enough: after a
 // recovery or restore, the same offset may hold another value.

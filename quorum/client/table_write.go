@@ -180,7 +180,7 @@ func (tx *Tx) Get(key string) (Entry, bool) {
 		return Entry{Key: key, Value: value, Offset: -1}, value != nil
 	}
 	tx.read[key] = true
-	return tx.state.entries.Get(key)
+	return getEntry(tx.state.entries, key)
 }
 
 // Put sets a key. A nil value is stored as an empty one: only Delete removes a key.
@@ -209,8 +209,8 @@ func (tx *Tx) checkKey(key string) {
 
 func (tx *Tx) unchangedIn(s *tableState) bool {
 	for key := range tx.read {
-		before, existed := tx.state.entries.Get(key)
-		if now, exists := s.entries.Get(key); exists != existed || !now.equal(before) {
+		before, existed := getEntry(tx.state.entries, key)
+		if now, exists := getEntry(s.entries, key); exists != existed || !now.equal(before) {
 			return false
 		}
 	}

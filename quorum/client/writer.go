@@ -12,6 +12,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // ErrUnknownOutcome means that a write was sent, and that it is not known whether it was committed. It may still be committed
@@ -106,7 +107,7 @@ func (q *requester) produce(k *conn, w *batchWrite) (int64, error) {
 	}
 	req, resp := kmsg.NewPtrProduceRequest(), kmsg.NewPtrProduceResponse()
 	req.Acks, req.TimeoutMillis = -1, int32(produceTimeout.Milliseconds())
-	req.Topics = []kmsg.ProduceRequestTopic{{Topic: q.client.topic(), Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}}}}
+	req.Topics = []kmsg.ProduceRequestTopic{{Topic: k.topic, Partitions: []kmsg.ProduceRequestTopicPartition{{Records: raw}}}}
 	const lastWithTopicName = 12
 	err = k.requestBetween(req, 3, lastWithTopicName, produceTimeout, resp)
 	if err == nil && (len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1) {
@@ -118,7 +119,9 @@ func (q *requester) produce(k *conn, w *batchWrite) (int64, error) {
 	}
 	p := resp.Topics[0].Partitions[0]
 	switch raft.ErrorCode(p.ErrorCode) {
-	case raft.NotLeaderOrFollower, raft.RequestTimedOut: // a deposed leader may have appended it
+	case raft.NotLeaderOrFollower: // a deposed leader may have appended it, unless it says otherwise
+		w.uncertain = w.uncertain || p.ErrorMessage == nil || *p.ErrorMessage != wire.NotAppended
+	case raft.RequestTimedOut:
 		w.uncertain = true
 	case raft.OutOfOrderSequence: // the producer's earlier batches were lost in a recovery
 		if !w.uncertain {

@@ -55,6 +55,8 @@ type (
 		BaseOffset int64
 		LogStart   int64
 		Message    string // human-readable reason of a rejection
+		// NotAppended is set if this request has put nothing into the log. Without it, NotLeaderOrFollower leaves that open.
+		NotAppended bool
 	}
 
 	// InitProducerResult is the response to InitProducer.

@@ -121,7 +121,7 @@ func (r *Replica) proposed(id raft.RequestID, result raft.ProposeResult) {
 	} else {
 		r.producers.Refused(r.now, id, p.producerID)
 	}
-	answer := ProduceResult{Header: result.Header, BaseOffset: result.BaseOffset, LogStart: r.topicStart()}
+	answer := ProduceResult{Header: result.Header, BaseOffset: result.BaseOffset, LogStart: r.topicStart(), NotAppended: p.bytes != nil}
 	for _, w := range p.waiting {
 		r.answer(w.id, answer)
 	}

@@ -39,5 +39,7 @@ func (r *Replica) finishRejection(id raft.RequestID, b raft.BarrierResult) bool 
 }
 
 func (r *Replica) rejectProduce(id raft.RequestID, code raft.ErrorCode, message string) {
-	r.answer(id, ProduceResult{Header: r.header(code), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: message})
+	r.answer(id, ProduceResult{
+		Header: r.header(code), BaseOffset: raft.Unknown, LogStart: r.topicStart(), Message: message, NotAppended: true,
+	})
 }

@@ -112,7 +112,7 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 				l.metrics.CommitLatency.Add(float64(took.Microseconds()) / 1000)
 			}
 			r.reply(&wire.ProduceResponse{
-				Error: done.Error, Message: cmp.Or(done.Message, l.refusal(done.Error)), BaseOffset: done.BaseOffset, LogStart: done.LogStart,
+				Error: done.Error, Message: cmp.Or(done.Message, l.refusal(done)), BaseOffset: done.BaseOffset, LogStart: done.LogStart,
 				Hint: l.hintFor(done.Header),
 			})
 			if done.Error == raft.NoError {
@@ -126,8 +126,13 @@ func (s *server) produce(r *request, p *wire.ProduceRequest) error {
 }
 
 // refusal returns the error message that accompanies the error code of a rejected append.
-func (l *Loop) refusal(code raft.ErrorCode) string {
-	switch code {
+func (l *Loop) refusal(result replica.ProduceResult) string {
+	switch result.Error {
+	case raft.NotLeaderOrFollower:
+		if result.NotAppended {
+			return wire.NotAppended
+		}
+		return ""
 	case raft.KafkaStorageError:
 		return fmt.Sprintf("its free disk space is below log.reserve.bytes=%d, or its disk refused a write; %s", l.dir.Reserve(), l.diskAdvice())
 	case raft.NotEnoughReplicas:
@@ -156,6 +161,9 @@ func (l *Loop) hintFor(h raft.Header) wire.LeaderHint {
 
 // clientFetch serves records below the high watermark, or redirects the consumer to another member.
 func (s *server) clientFetch(r *request, f *wire.ClientFetchRequest) error {
+	if f.Stale { // it never waits for records, so it does not count as a reader
+		return s.serveRead(r, replica.Read{ID: r.id, LeaderEpoch: -1, Offset: f.Offset, MaxBytes: min(f.MaxBytes, maxReadBytes)})
+	}
 	v := s.view.Load()
 	if r.Version < preferredReadReplicaSince && v.Role != raft.Leader || f.Offset >= v.TopicEnd && v.Stalled() {
 		// Send the consumer to the leader, in two cases: it predates preferred replicas and would otherwise
@@ -267,6 +275,10 @@ const (
 )
 
 func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
+	if q.Stale {
+		r.reply(s.describeCopy())
+		return nil
+	}
 	timestamp := q.Timestamp
 	switch timestamp {
 	case wire.TimestampEarliestHere:
@@ -291,6 +303,15 @@ func (s *server) listOffsets(r *request, q *wire.ListOffsetsRequest) error {
 			})
 		})
 	})
+}
+
+// describeCopy returns the end and the age of this member's committed records, for a stale read.
+func (s *server) describeCopy() *wire.ListOffsetsResponse {
+	v := s.view.Load().At(s.now())
+	if !v.ServesStaleReads(s.cfg.ObserverOnly) {
+		return &wire.ListOffsetsResponse{Error: raft.OffsetNotAvailable}
+	}
+	return &wire.ListOffsetsResponse{Timestamp: -1, Offset: v.TopicEnd, LeaderEpoch: -1, Age: v.Age(s.now())}
 }
 
 func (s *server) offsetForLeaderEpoch(r *request, o *wire.OffsetForLeaderEpochRequest) error {

@@ -46,6 +46,7 @@ type Loop struct {
 	epoch          raft.Epoch
 	leaderContact  raft.Instant
 	lastLeaderSeen raft.Instant // when this member last heard from a leader of any epoch, or was the leader
+	currentAt      raft.Instant // when this member last knew that it had all committed records; -1 for never
 	caughtUp       bool
 	nextPrune      raft.Instant
 	late           raft.Instant // the last deadline counted as missed, so that it is counted only once
@@ -66,6 +67,7 @@ func newLoop(s *server, r *replica.Replica) *Loop {
 		waiting:        map[raft.RequestID]waiter{},
 		jobs:           map[*replica.Job]struct{}{},
 		leaderContact:  -1,
+		currentAt:      -1,
 		lastLeaderSeen: s.now(),
 	}
 }
@@ -267,7 +269,7 @@ func (l *Loop) Replied(r transport.Reply) {
 	if fetch.TopError == raft.NoError && fetch.Error == raft.NoError && fetch.Diverging == nil && fetch.Epoch == l.epoch {
 		l.leaderContact, l.lastLeaderSeen = l.now(), l.now()
 		if fetch.HighWatermark >= 0 && l.dir.Log.End() >= fetch.HighWatermark {
-			l.caughtUp = true
+			l.caughtUp, l.currentAt = true, l.now()
 		}
 	}
 }

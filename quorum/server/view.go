@@ -41,6 +41,10 @@ func (l *Loop) Publish() {
 		v.DiskAdvice = l.diskAdvice()
 	}
 	before := l.view.Load()
+	if before != nil && before.EpochCommitted() && !v.EpochCommitted() {
+		l.currentAt = max(l.currentAt, before.LastCurrent())
+	}
+	v.CurrentAt = l.currentAt
 	if before != nil && before.Table.Version == l.members.version && before.VotersOffset == v.VotersOffset {
 		v.Table = before.Table
 	} else {

@@ -103,7 +103,7 @@ func (c *Codec) decodeListOffsets(r *Request, req *kmsg.ListOffsetsRequest) {
 		for _, p := range t.Partitions {
 			ours := r.Body == nil && c.named(t.Topic, p.Partition)
 			if ours {
-				r.Body = &ListOffsetsRequest{LeaderEpoch: raft.Epoch(p.CurrentLeaderEpoch), Timestamp: p.Timestamp}
+				r.Body = &ListOffsetsRequest{LeaderEpoch: raft.Epoch(p.CurrentLeaderEpoch), Timestamp: p.Timestamp, Stale: isStale(&req.UnknownTags)}
 			}
 			e.partitions = append(e.partitions, partitionEcho{p.Partition, ours})
 		}
@@ -116,6 +116,9 @@ func (c *Codec) decodeListOffsets(r *Request, req *kmsg.ListOffsetsRequest) {
 
 func (c *Codec) listOffsetsResponse(r *Request, l *ListOffsetsResponse) kmsg.Response {
 	resp := kmsg.NewPtrListOffsetsResponse()
+	if req, ok := r.Body.(*ListOffsetsRequest); ok && req.Stale {
+		setAge(&resp.UnknownTags, l.Age)
+	}
 	for _, t := range r.echo.([]topicEcho) {
 		topic := kmsg.ListOffsetsResponseTopic{Topic: t.name}
 		for _, e := range t.partitions {

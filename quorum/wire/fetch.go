@@ -47,6 +47,7 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 			LeaderEpoch:      raft.Epoch(ours.CurrentLeaderEpoch),
 			Offset:           ours.FetchOffset,
 			LastFetchedEpoch: raft.Epoch(ours.LastFetchedEpoch),
+			Stale:            isStale(&req.UnknownTags),
 		}
 	}
 }

@@ -178,3 +178,7 @@ func (r *reader) tags(flexible bool) {
 		r.skipTags()
 	}
 }
+
+// NotAppended is the message of a NOT_LEADER_OR_FOLLOWER for a batch that never entered the member's log. Without it, the
+// next leader may still commit the batch. Clients compare the text, so it must not change.
+const NotAppended = "the batch was not appended"

@@ -229,6 +229,7 @@ type (
 		LeaderEpoch      raft.Epoch // the epoch that the client believes is current; -1 skips the check
 		Offset           int64
 		LastFetchedEpoch raft.Epoch // the epoch of the last record that the client read; -1 if not given
+		Stale            bool       // part of a stale read: this member serves it, or fails
 	}
 	// ClientFetchResponse is the result for the quorum's partition. Its records are in Extra.Records.
 	ClientFetchResponse struct {
@@ -245,6 +246,7 @@ type (
 	ListOffsetsRequest struct {
 		LeaderEpoch raft.Epoch // the epoch that the client believes is current; -1 skips the check
 		Timestamp   int64      // Unix milliseconds, or a special value such as TimestampLatest
+		Stale       bool       // asks for the end of this member's own copy, for a stale read
 	}
 	// ListOffsetsResponse is the result for the quorum's partition.
 	ListOffsetsResponse struct {
@@ -252,6 +254,7 @@ type (
 		Timestamp   int64 // -1 if there is none
 		Offset      int64 // -1 if there is none
 		LeaderEpoch raft.Epoch
+		Age         time.Duration // of the member's copy, or UnknownAge; sent only if the request was Stale
 	}
 
 	// MetadataRequest asks for the leader of topics. Ours is true if it includes the quorum's topic.

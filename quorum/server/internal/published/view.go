@@ -35,6 +35,7 @@ type View struct {
 	LeaderContact  raft.Instant   // time of the last successful Fetch response from the leader; -1 for never
 	LastLeaderSeen raft.Instant   // when this member last heard from any leader, or was the leader
 	FirstLeader    raft.Instant   // when this process first published a view with a leader; -1 for never
+	CurrentAt      raft.Instant   // see LastCurrent, which also covers the time as the leader
 	CaughtUp       bool           // this member has reached the leader's high watermark at least once
 	Foreign        bool           // it recently refused a peer whose committed log contradicts its own
 	Draining       bool           // a graceful stop has begun

@@ -1,0 +1,185 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// End returns the offset after the last committed record. It waits for an election to finish, and for
+// the new leader to commit its first record: before that, the leader does not know what is committed.
+func (l *Log) End(ctx context.Context) (int64, error) {
+	end, err := l.requester.end(ctx)
+	if err != nil {
+		return -1, err
+	}
+	return end.offset, nil
+}
+
+// ReadOptions select what Records yields. The zero value selects everything that is committed now.
+type ReadOptions struct {
+	From   int64 // first offset, or FromLatest; 0: from the beginning
+	Follow bool  // wait for new records, until the context ends
+	// AllowStale lets the read begin without a leader. It then reads the committed records of one member, chosen as for
+	// TableOptions.AllowStale, and fails if that member does. With Follow it waits for a leader after them. See Log.Stale.
+	AllowStale bool
+}
+
+// Records yields the records of the log in order. It stops after an error.
+//
+// Without Follow, it ends at what was committed when it began. But if compaction has removed records, their replacements may
+// be beyond that end, so Records goes on until it has them: it never omits a key.
+func (l *Log) Records(ctx context.Context, o ReadOptions) iter.Seq2[Record, error] {
+	return func(yield func(Record, error) bool) {
+		enough := errors.New("enough")
+		err := l.records(ctx, o, func(r Record) error {
+			if !yield(r, nil) {
+				return enough
+			}
+			return nil
+		})
+		if err != nil && !errors.Is(err, enough) {
+			yield(Record{}, err)
+		}
+	}
+}
+
+func (l *Log) records(ctx context.Context, o ReadOptions, f func(Record) error) error {
+	s := span{from: o.From, until: -1, complete: true}
+	if o.From == 0 {
+		s.from = FromEarliest
+	}
+	if o.Follow && !o.AllowStale {
+		return l.read(ctx, s, f)
+	}
+	end, source, err := l.endOrCopy(ctx, o.AllowStale)
+	if err != nil {
+		return err
+	}
+	if source != nil {
+		defer source.conn.Close()
+	}
+	if s.from == FromLatest {
+		s.from = end
+	}
+	if !o.Follow {
+		s.until = end
+	}
+	if !o.Follow && s.from > end {
+		return &Error{Code: raft.OffsetOutOfRange, Message: fmt.Sprintf("the log ends at offset %d", end)}
+	}
+	s.source = source
+	return l.read(ctx, s, f)
+}
+
+// endOrCopy returns the end of the log. It also returns a member's copy if the end is that of the copy.
+func (l *Log) endOrCopy(ctx context.Context, allowStale bool) (end int64, source *memberCopy, err error) {
+	fromLeader := func(ctx context.Context) (err error) {
+		end, err = l.End(ctx)
+		return err
+	}
+	if !allowStale {
+		err = fromLeader(ctx)
+		return end, nil, err
+	}
+	l.monitor.addPending(1)
+	defer l.monitor.addPending(-1)
+	source, err = l.requester.leaderOrCopy(ctx, l.requester.client.timeout()/3, Position{}, fromLeader)
+	if source != nil {
+		end = source.end
+	}
+	return end, source, err
+}
+
+// Read calls f for each record in order. It starts at the offset given to OpenLog, and stops before
+// the offset until, or never if until is negative. If f returns an error, Read stops and returns it.
+//
+// Compaction may replace a record before until by one after it, and Read then misses that key. To get all keys, use Records.
+func (l *Log) Read(ctx context.Context, until int64, f func(Record) error) error {
+	return l.read(ctx, span{from: l.from, until: until}, f)
+}
+
+// Compacted reports whether the current or last read has skipped offsets that compaction removed. A reader that resumed from an
+// offset may then have missed tombstones, which are kept only for delete.retention.ms.
+func (l *Log) Compacted() bool { return l.compacted.Load() }
+
+// Stale reports whether the current or last read began without a leader (see ReadOptions.AllowStale). If so, lastContact is when
+// the member that served it was last up to date, or zero if that is unknown.
+func (l *Log) Stale() (lastContact time.Time, stale bool) {
+	if source := l.stale.Load(); source != nil {
+		return source.currentAt, true
+	}
+	return time.Time{}, false
+}
+
+// span is the part of the log that a read covers.
+type span struct {
+	from     int64       // an offset, FromEarliest or FromLatest
+	until    int64       // negative: no end
+	complete bool        // until moves on to include the records that have replaced compacted ones
+	source   *memberCopy // set for a stale read
+}
+
+func (l *Log) read(ctx context.Context, s span, f func(Record) error) (err error) {
+	if s.from == FromLatest {
+		if s.from, err = l.End(ctx); err != nil {
+			return err
+		}
+	}
+	r := l.requester.newReader(max(s.from, 0))
+	defer r.close()
+	r.wanted.Store(s.until)
+	if s.source != nil && s.from < s.source.end {
+		r.pin(s.source)
+	}
+	l.stale.Store(s.source)
+	l.compacted.Store(false)
+	pending := 1
+	if s.until < 0 {
+		pending = 0 // a read that follows the log may wait forever, so it is exempt from the idle timeout
+	}
+	// End by the reader's position, not by the offset of the last record: compaction may have removed the
+	// records just before the offset until.
+	for s.until < 0 || r.position.offset < s.until {
+		l.monitor.addPending(pending)
+		got, err := r.next(ctx)
+		l.monitor.addPending(-pending)
+		switch {
+		case s.from == FromEarliest && r.position.lastEpoch < 0 && r.position.offset < got.logStart:
+			r.position.offset = got.logStart // with topic.mode=opaque, old records are deleted
+			continue
+		case err != nil:
+			return err
+		case got.gap:
+			l.compacted.Store(true)
+		}
+		if got.gap && s.complete && s.until >= 0 {
+			// The member's snapshot, and so every replacement, ends before its high watermark.
+			s.until = max(s.until, got.end)
+			r.wanted.Store(s.until)
+		}
+		err = got.each(func(b record.Batch, rec record.Record) error {
+			if s.until >= 0 && rec.Offset >= s.until {
+				return nil
+			}
+			return f(recordOf(b, rec))
+		})
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func recordOf(b record.Batch, r record.Record) Record {
+	out := Record{Offset: r.Offset, Epoch: int32(b.Epoch), Timestamp: time.UnixMilli(r.Timestamp), Key: r.Key, Value: r.Value}
+	for _, h := range r.Headers() {
+		out.Headers = append(out.Headers, Header(h))
+	}
+	return out
+}

@@ -1,0 +1,169 @@
+package client
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/kraft-operator/kraft-operator/quorum/raft"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
+)
+
+// Position is a point in the log of one cluster.
+type Position struct {
+	ClusterID string
+	Offset    int64
+}
+
+// memberCopy is the committed log of one member, for a stale read.
+type memberCopy struct {
+	conn      *conn // the member's response holds only for this connection: a restarted member may be under repair
+	end       int64
+	currentAt time.Time // when the member last had all committed records; zero: unknown
+}
+
+// leaderOrCopy calls fromLeader, and returns its error. But whenever fromLeader makes no progress for a while, at first
+// for the given time, leaderOrCopy interrupts it and looks for a member's copy. It returns the first one that it finds.
+func (q *requester) leaderOrCopy(
+	ctx context.Context, limit time.Duration, notBefore Position, fromLeader func(context.Context) error,
+) (*memberCopy, error) {
+	for ; ; limit = q.client.timeout() {
+		limited, cancel := q.monitor.withSilence(ctx, limit)
+		err := fromLeader(limited)
+		cancel()
+		if _, silent := errors.AsType[*SilenceError](err); !silent || ctx.Err() != nil {
+			q.monitor.setCopyError(nil)
+			return nil, err
+		}
+		found, err := q.newestCopy(ctx, notBefore)
+		if !expired(ctx) {
+			q.monitor.setCopyError(err)
+		}
+		if err == nil {
+			return found, nil
+		}
+	}
+}
+
+// newestCopy asks the bootstrap servers, and the members that they name, and returns the longest usable copy. Once it has
+// one, it waits only briefly for the others.
+func (q *requester) newestCopy(ctx context.Context, notBefore Position) (*memberCopy, error) {
+	type result struct {
+		found   *memberCopy
+		members map[int32]string
+		err     error
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	results, asked := make(chan result), map[string]bool{}
+	ask := func(address string) {
+		if asked[address] {
+			return
+		}
+		asked[address] = true
+		go func() {
+			found, t, err := q.askForCopy(ctx, address, notBefore)
+			results <- result{found, t.members, err}
+		}()
+	}
+	for _, address := range withPeersService(q.monitor.failover.candidates()) {
+		ask(address)
+	}
+	var newest *memberCopy
+	var failures attempts
+	for done := 0; done < len(asked); done++ {
+		r := <-results
+		for _, address := range r.members {
+			ask(address)
+		}
+		switch {
+		case r.err != nil:
+			failures.add(r.err)
+		case newest == nil:
+			newest = r.found
+			time.AfterFunc(stallAfter, cancel)
+		case r.found.end > newest.end:
+			_ = newest.conn.Close()
+			newest = r.found
+		default:
+			_ = r.found.conn.Close()
+		}
+	}
+	if newest == nil {
+		slices.Sort(failures)
+		return nil, failures.error("no member has a usable copy")
+	}
+	return newest, nil
+}
+
+func (q *requester) askForCopy(ctx context.Context, address string, notBefore Position) (*memberCopy, topology, error) {
+	k, t, err := q.connect(ctx, q.dialMonitored, address)
+	if err != nil {
+		return nil, t, err
+	}
+	var found *memberCopy
+	err = k.during(ctx, func() (err error) {
+		found, err = describeCopy(k)
+		switch {
+		case err != nil:
+			return err
+		case notBefore.ClusterID != "" && k.cluster != notBefore.ClusterID:
+			return errors.New("belongs to another cluster than the state that was read before")
+		case found.end < notBefore.Offset:
+			return errors.New("is behind the state that was read before")
+		}
+		return ctx.Err()
+	})
+	if err == nil && k.broken {
+		err = withAddress(address, errSilent)
+	}
+	if err != nil {
+		_ = k.Close()
+		return nil, t, err
+	}
+	return found, t, nil
+}
+
+func describeCopy(k *conn) (*memberCopy, error) {
+	const firstWithTags = 6
+	req, resp := latestOffsetRequest(k.topic), kmsg.NewPtrListOffsetsResponse()
+	wire.MarkStale(&req.UnknownTags)
+	requested := time.Now()
+	if err := k.request(req, firstWithTags, resp); err != nil {
+		return nil, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return nil, errNoPartition
+	}
+	p := resp.Topics[0].Partitions[0]
+	age, served := wire.AgeOf(resp)
+	switch {
+	case !served:
+		return nil, errors.New("does not serve stale reads: upgrade it to 0.4.0 or later")
+	case raft.ErrorCode(p.ErrorCode) == raft.OffsetNotAvailable:
+		return nil, errors.New("is under repair, or has not caught up yet")
+	}
+	found := &memberCopy{conn: k, end: p.Offset}
+	if age != wire.UnknownAge {
+		found.currentAt = requested.Add(-age)
+	}
+	return found, checkFor(readingRoles, p.ErrorCode, nil)
+}
+
+var bootstrapService = regexp.MustCompile(`^([^.]+)-bootstrap((\.[^.]+\.svc(\..+)?)?:\d+)$`)
+
+// withPeersService adds the operator's Service NAME-peers for each address of a Service NAME-bootstrap. Members without a
+// leader are not ready, so only the former still routes to them.
+func withPeersService(addresses []string) []string {
+	all := slices.Clone(addresses)
+	for _, address := range addresses {
+		if peers := bootstrapService.ReplaceAllString(address, "${1}-peers${2}"); !slices.Contains(all, peers) {
+			all = append(all, peers)
+		}
+	}
+	return all
+}

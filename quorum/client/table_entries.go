@@ -1,0 +1,81 @@
+package client
+
+import (
+	"encoding/binary"
+	"iter"
+	"strings"
+	"time"
+	"unsafe"
+
+	"github.com/tidwall/btree"
+
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+// entries holds a table's entries, sorted by key. Its copies share their memory until one is modified.
+type entries = btree.BTreeG[packedEntry]
+
+func newEntries() *entries {
+	return btree.NewBTreeGOptions(func(a, b packedEntry) bool { return a.key() < b.key() }, btree.Options{NoLocks: true})
+}
+
+// packedEntry is an Entry in one allocation. The tree's nodes are often half empty, so each byte of this struct costs two.
+type packedEntry struct {
+	data    string // key, offset, timestamp and value
+	keySize int
+}
+
+func pack(r record.Record) packedEntry {
+	var numbers [16]byte
+	binary.BigEndian.PutUint64(numbers[:], uint64(r.Offset))
+	binary.BigEndian.PutUint64(numbers[8:], uint64(r.Timestamp))
+	return packedEntry{string(r.Key) + string(numbers[:]) + string(r.Value), len(r.Key)}
+}
+
+// searchKey returns the item by which the tree finds a key.
+func searchKey(key string) packedEntry { return packedEntry{key, len(key)} }
+
+func (p packedEntry) key() string { return p.data[:p.keySize] }
+
+func (p packedEntry) unpack() Entry {
+	rest := unsafe.Slice(unsafe.StringData(p.data), len(p.data))[p.keySize:] //nolint:gosec // Entry.Value must not be modified
+	return Entry{
+		Key:       p.key(),
+		Offset:    int64(binary.BigEndian.Uint64(rest)),
+		Timestamp: time.UnixMilli(int64(binary.BigEndian.Uint64(rest[8:]))),
+		Value:     rest[16:],
+	}
+}
+
+func getEntry(all *entries, key string) (Entry, bool) {
+	p, found := all.Get(searchKey(key))
+	if !found {
+		return Entry{}, false
+	}
+	return p.unpack(), true
+}
+
+func listEntries(all *entries, prefix string) iter.Seq[Entry] {
+	return func(yield func(Entry) bool) {
+		all.Ascend(searchKey(prefix), func(p packedEntry) bool { return strings.HasPrefix(p.key(), prefix) && yield(p.unpack()) })
+	}
+}
+
+// difference yields the events that turn one state into another: first the deletions, then the puts.
+func difference(from, to *entries) iter.Seq[Event] {
+	return func(yield func(Event) bool) {
+		if from == to {
+			return
+		}
+		for e := range listEntries(from, "") {
+			if _, kept := to.Get(searchKey(e.Key)); !kept && !yield(Event{Kind: EventDelete, Entry: Entry{Key: e.Key, Offset: -1}}) {
+				return
+			}
+		}
+		for e := range listEntries(to, "") {
+			if old, existed := getEntry(from, e.Key); (!existed || !old.equal(e)) && !yield(Event{Kind: EventPut, Entry: e}) {
+				return
+			}
+		}
+	}
+}
