@@ -276,15 +276,3 @@ func (a *attempts) add(err error) {
 func (a attempts) error(what string) error {
 	return fmt.Errorf("%s: %s", what, strings.Join(a, "; "))
 }
-
-// pause waits for d. It returns false if the context ends first.
-func pause(ctx context.Context, d time.Duration) bool {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-t.C:
-		return true
-	case <-ctx.Done():
-		return false
-	}
-}

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
@@ -132,7 +133,7 @@ func (l *Log) Ping(ctx context.Context) error {
 		if !expired(ctx) && !l.monitor.anySilent() {
 			return simplify(err)
 		}
-		if !pause(ctx, retryAfter) {
+		if !sleep.For(ctx, retryAfter) {
 			return errors.New("the time is up: use the CLIENT address of a member")
 		}
 	}

@@ -4,8 +4,11 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"regexp"
 	"slices"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
 
 // probe polls the member at the address for the topology until the context ends, and passes each
@@ -17,7 +20,7 @@ func (q *requester) probe(ctx context.Context, address string, report func(topol
 			for err == nil {
 				report(t)
 				err = k.during(ctx, func() (err error) {
-					if !pause(ctx, probeInterval) {
+					if !sleep.For(ctx, probeInterval) {
 						return ctx.Err()
 					}
 					t, err = q.metadata(k)
@@ -26,7 +29,7 @@ func (q *requester) probe(ctx context.Context, address string, report func(topol
 			}
 			_ = k.Close()
 		}
-		if !pause(ctx, max(probeInterval, backoff(began))) {
+		if !sleep.For(ctx, max(probeInterval, backoff(began))) {
 			return
 		}
 	}
@@ -77,7 +80,7 @@ func (q *requester) joinLookup(ctx context.Context) *lookup {
 	go func() {
 		defer close(l.done)
 		defer cancel()
-		if pause(ctx, wait) {
+		if sleep.For(ctx, wait) {
 			l.found, l.err = q.findLeader(ctx)
 		}
 		q.mu.Lock()
@@ -147,4 +150,18 @@ func (q *requester) askForLeader(ctx context.Context, address string) error {
 		return withAddress(address, errKnowsNoLeader)
 	}
 	return nil
+}
+
+var bootstrapService = regexp.MustCompile(`^([^.]+)-bootstrap((\.[^.]+\.svc(\..+)?)?:\d+)$`)
+
+// withPeersService adds the operator's Service NAME-peers for each address of a Service NAME-bootstrap. Members without a
+// leader are not ready, so only the former still routes to them.
+func withPeersService(addresses []string) []string {
+	all := slices.Clone(addresses)
+	for _, address := range addresses {
+		if peers := bootstrapService.ReplaceAllString(address, "${1}-peers${2}"); !slices.Contains(all, peers) {
+			all = append(all, peers)
+		}
+	}
+	return all
 }

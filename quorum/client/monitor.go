@@ -11,6 +11,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 )
 
 // monitor observes the connections of one Log or Table. It records the last error and the time of the last progress,
@@ -143,7 +145,7 @@ func (m *monitor) withSilence(parent context.Context, limit time.Duration) (cont
 	ctx, cancel := context.WithCancelCause(parent)
 	go func() {
 		for left := limit; left > 0; left = limit - m.idleTime() {
-			if !pause(ctx, left) {
+			if !sleep.For(ctx, left) {
 				return
 			}
 		}
@@ -213,7 +215,7 @@ const (
 // awaitDial waits until the address may be dialed. It returns false if the context ends first.
 func (m *monitor) awaitDial(ctx context.Context, address string) bool {
 	for wait := m.takeDial(address); wait > 0; wait = m.takeDial(address) {
-		if !pause(ctx, wait) {
+		if !sleep.For(ctx, wait) {
 			return false
 		}
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
@@ -52,7 +53,7 @@ const (
 
 func (c *Client) newRequester(bootstrap []string) *requester {
 	q := &requester{client: *c, monitor: &monitor{}, slots: make(chan struct{}, maxInFlight)}
-	q.monitor.failover.bootstrap, q.monitor.failover.probe = slices.Clone(bootstrap), q.probe
+	q.monitor.failover.bootstrap, q.monitor.failover.probe = withPeersService(bootstrap), q.probe
 	return q
 }
 
@@ -214,7 +215,7 @@ func (q *requester) retry(ctx context.Context, attempt func() error) error {
 		if !expired(ctx) {
 			last = err
 		}
-		if !pause(ctx, backoff(began)) {
+		if !sleep.For(ctx, backoff(began)) {
 			return q.interrupted(ctx, last)
 		}
 	}
@@ -240,10 +241,13 @@ func (q *requester) interrupted(ctx context.Context, last error) error {
 	} else if errors.Is(err, context.Canceled) {
 		return err
 	}
+	why := cmp.Or(q.monitor.lastError(), last)
 	if q.monitor.lacksLeader() {
 		err = fmt.Errorf("%w: %w", err, ErrNoLeader)
+	} else if _, rejected := errors.AsType[*Error](why); rejected {
+		return fmt.Errorf("%w; gave up: %w", why, err) // the member's reason matters more than the timeout
 	}
-	if why := cmp.Or(q.monitor.lastError(), last); why != nil {
+	if why != nil {
 		return fmt.Errorf("%w: %w", err, why)
 	}
 	return err

@@ -3,7 +3,6 @@ package client
 import (
 	"context"
 	"errors"
-	"regexp"
 	"slices"
 	"time"
 
@@ -70,7 +69,7 @@ func (q *requester) newestCopy(ctx context.Context, notBefore Position) (*member
 			results <- result{found, t.members, err}
 		}()
 	}
-	for _, address := range withPeersService(q.monitor.failover.candidates()) {
+	for _, address := range q.monitor.failover.candidates() {
 		ask(address)
 	}
 	var newest *memberCopy
@@ -152,18 +151,4 @@ func describeCopy(k *conn) (*memberCopy, error) {
 		found.currentAt = requested.Add(-age)
 	}
 	return found, checkFor(readingRoles, p.ErrorCode, nil)
-}
-
-var bootstrapService = regexp.MustCompile(`^([^.]+)-bootstrap((\.[^.]+\.svc(\..+)?)?:\d+)$`)
-
-// withPeersService adds the operator's Service NAME-peers for each address of a Service NAME-bootstrap. Members without a
-// leader are not ready, so only the former still routes to them.
-func withPeersService(addresses []string) []string {
-	all := slices.Clone(addresses)
-	for _, address := range addresses {
-		if peers := bootstrapService.ReplaceAllString(address, "${1}-peers${2}"); !slices.Contains(all, peers) {
-			all = append(all, peers)
-		}
-	}
-	return all
 }

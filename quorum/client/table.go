@@ -96,12 +96,8 @@ type tableState struct {
 // none. It returns when the table has all that was committed before the call. It waits for an election, but fails at once if
 // all addresses refuse the connection. The context limits only the load.
 func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptions) (*Table, error) {
-	bootstrap = c.servers(bootstrap)
-	if o.AllowStale {
-		bootstrap = withPeersService(bootstrap)
-	}
 	t := &Table{
-		options: o, requester: c.newRequester(bootstrap),
+		options: o, requester: c.newRequester(c.servers(bootstrap)),
 		stopped: make(chan struct{}), ends: make(chan sharedEnd, 1), watchers: map[*watcher]struct{}{},
 	}
 	t.ends <- sharedEnd{}

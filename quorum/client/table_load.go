@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
@@ -76,7 +77,7 @@ func (t *Table) follow(ctx context.Context) {
 				l.working = nil // the entries may contain only part of a batch, so load again
 			}
 			t.publish(func(s *tableState) { s.err = err })
-			pause(ctx, time.Second)
+			sleep.For(ctx, time.Second)
 		}
 	}
 	t.publish(func(s *tableState) { s.err = ErrClosed })

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
@@ -97,7 +98,7 @@ func (t *Table) commit(ctx context.Context, tx *Tx) (int64, error) {
 		if t.attemptFailed(ctx, tx, w) {
 			return -1, errConflict
 		}
-		pause(ctx, retryAfter)
+		sleep.For(ctx, retryAfter)
 		at, err = t.requester.write(ctx, w)
 	}
 	switch {
@@ -153,7 +154,7 @@ func (t *Table) awaitConflict(ctx context.Context, rejected cursor, earlierConfl
 	// Pause for a random time. Otherwise all writers of a contended key retry together, and all but one
 	// fail again.
 	if earlierConflicts > 0 {
-		pause(ctx, rand.N(time.Millisecond<<min(earlierConflicts, 5)))
+		sleep.For(ctx, rand.N(time.Millisecond<<min(earlierConflicts, 5)))
 	}
 	moved, err := t.waitBriefly(ctx, func(s *tableState) bool { return s.position != rejected && ctx.Err() == nil })
 	if moved || err != nil {

@@ -13,6 +13,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 )
 
@@ -129,7 +130,7 @@ func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 			told = wait.Error()
 			tell(told)
 		}
-		if !pause(ctx, changeRetryInterval) {
+		if !sleep.For(ctx, changeRetryInterval) {
 			return nil, w.failed(ctx, wait)
 		}
 		why = nil

@@ -198,8 +198,8 @@ func (a appended) String() string {
 // openLog opens the log and checks that a member responds.
 func (r *remote) openLog(ctx context.Context, from int64) (*client.Log, error) {
 	log, err := r.client().OpenLog(r.bootstrap, from)
-	if err != nil {
-		return nil, err
+	if err != nil || r.allowsStale() { // a stale read looks for members beyond the bootstrap servers
+		return log, err
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.timeout)
 	defer cancel()

@@ -19,6 +19,7 @@ type remote struct {
 	bootstrap []string
 	topic     string
 	rack      string
+	stale     *bool // nil if the command has no --stale
 	timeout   time.Duration
 	settings  clientconfig.Settings // read from the file that --command-config names
 }
@@ -40,7 +41,11 @@ func remoteFlags(e *Env, cmd *cobra.Command, flag, usage string) *remote {
 		})
 	}
 	cmd.Flags().StringSliceVar(&r.bootstrap, flag, nil, usage+" [$"+variables[flag][0]+"]")
-	cmd.Flags().StringVar(&r.topic, "topic", "__cluster_metadata", "name of the quorum's topic (topic.name)")
+	if forClients {
+		cmd.Flags().StringVar(&r.topic, "topic", "", "fail unless the quorum's topic has this name")
+	} else {
+		cmd.Flags().StringVar(&r.topic, "topic", "__cluster_metadata", "name of the quorum's topic (topic.name)")
+	}
 	cmd.Flags().DurationVar(&r.timeout, "timeout", 10*time.Second, "fail after this long without a response")
 	var file string
 	cmd.Flags().StringVar(&file, "command-config", "", "properties file with certificates and credentials, as for Kafka's tools (default: plaintext)")
@@ -72,6 +77,7 @@ func remoteFlags(e *Env, cmd *cobra.Command, flag, usage string) *remote {
 func readerFlags(e *Env, cmd *cobra.Command) *remote {
 	r := remoteFlags(e, cmd, "bootstrap-server", clientAddresses)
 	cmd.Flags().StringVar(&r.rack, "rack", "", "zone of this client, to read from a member in it (default: client.rack of --command-config)")
+	r.stale = cmd.Flags().Bool("stale", false, "if no leader responds, read one member's copy")
 	return r
 }
 

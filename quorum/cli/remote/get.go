@@ -46,14 +46,20 @@ func jsonLines(w io.Writer) *json.Encoder {
 	return encoder
 }
 
-// openTable loads the keys with a prefix. The result includes all that was committed before the call.
+// openTable loads the keys with a prefix. Without --stale, the result includes all that was committed before the call.
 func (r *remote) openTable(ctx context.Context, prefix string) (*client.Table, error) {
 	progress := r.env.ProgressLine()
-	defer progress.End()
-	return r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{
-		Prefix: prefix, IdleTimeout: r.timeout,
+	t, err := r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{
+		Prefix: prefix, IdleTimeout: r.timeout, AllowStale: r.allowsStale(),
 		Progress: func(offset, end int64) { progress.Show("loaded up to offset %d of %d", offset, end) },
 	})
+	progress.End()
+	if err != nil {
+		return nil, r.suggestStale(err)
+	}
+	status := t.Status()
+	r.warnIfStale(status.LastContact, status.Stale)
+	return t, nil
 }
 
 func newGet(e *Env) *cobra.Command {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"sync"
 
 	"github.com/spf13/cobra"
 
@@ -27,7 +28,8 @@ line or a terminal is quoted as in a shell: $'line 1\nline 2'. "quorum append" r
 With -o json each record is one line of JSON, with offset, epoch, timestamp and headers. Bytes that are not UTF-8 are also given
 in base64.
 
-The command stops at the end of what was committed when it started. With --follow it waits for more until it is interrupted.`,
+The command stops at the end of what was committed when it started, or later if compaction has replaced records: it never omits
+a key. With --follow it waits for more until it is interrupted.`,
 		Example: `  quorum read --bootstrap-server 127.0.0.1:9092
   quorum read --from latest --follow -o json --bootstrap-server 127.0.0.1:9092
   quorum read -o json --bootstrap-server 127.0.0.1:9092 | jq 'select(.key == "greeting")'   # the history of one key`,
@@ -77,7 +79,9 @@ func runRead(ctx context.Context, e *Env, r *remote, what client.ReadOptions, o 
 	// A reader that starts at the beginning needs no warning: it has no older values that a missed
 	// tombstone should delete.
 	warned := what.From <= 0
+	warnIfStale := sync.OnceFunc(func() { r.warnIfStale(log.Stale()) })
 	warnOnce := func() {
+		warnIfStale()
 		if !warned && log.Compacted() {
 			warned = true
 			fmt.Fprintf(e.Stderr, "warning: the log is compacted from offset %d on, so tombstones older than delete.retention.ms "+
@@ -85,6 +89,7 @@ func runRead(ctx context.Context, e *Env, r *remote, what client.ReadOptions, o 
 		}
 	}
 	defer warnOnce()
+	what.AllowStale = r.allowsStale()
 	for rec, err := range log.Records(ctx, what) {
 		warnOnce()
 		if err != nil {
@@ -92,7 +97,7 @@ func runRead(ctx context.Context, e *Env, r *remote, what client.ReadOptions, o 
 			if what.Follow && errors.Is(err, context.Canceled) {
 				return nil // an interrupt is the normal way to end --follow
 			}
-			return fmt.Errorf("read: %w", err)
+			return fmt.Errorf("read: %w", r.suggestStale(err))
 		}
 		if o == program.AsJSON {
 			err = encoder.Encode(jsonOf(rec))
