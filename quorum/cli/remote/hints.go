@@ -37,8 +37,9 @@ func emptyTableHint(t *client.Table, prefix, command string) string {
 
 // missingKeyHint is for a key that does not exist. The table has the keys that start with it.
 func missingKeyHint(t *client.Table, key, command string) string {
-	for found := range t.List(key) {
-		return fmt.Sprintf("%q is a prefix of keys such as %q; for all of them use %s %q", key, found.Key, command, key)
+	folder := strings.TrimSuffix(key, "/") + "/" // "user1" must not lead to the deletion of "user10"
+	for found := range t.List(folder) {
+		return fmt.Sprintf("%q is a prefix of keys such as %q; for all of them use %s %q", key, found.Key, command, folder)
 	}
 	return patternHint(key, command)
 }
