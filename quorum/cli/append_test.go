@@ -37,6 +37,12 @@ func TestAppendSaysThatTheDiskIsFull(t *testing.T) {
 			if says != want {
 				t.Errorf("\n got %swant %s", says, want)
 			}
+			env := c.env("put", "greeting", "hello", "--bootstrap", c.clients, "--timeout", "2s")
+			Run(t.Context(), env)
+			says = env.Stderr.(*bytes.Buffer).String()
+			if reason, _, _ := strings.Cut(says, "no response"); !strings.Contains(reason, "its free disk space is below") {
+				t.Errorf("put does not give the reason first: %s", says)
+			}
 		})
 	})
 }
