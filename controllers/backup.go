@@ -20,6 +20,7 @@ import (
 // Reasons of the events about the backup, and about where a new quorum's data came from.
 const (
 	eventBackupFailing = "BackupFailing"
+	eventEarlierBackup = "EarlierBackupFound"
 	eventRestored      = "Restored"
 	eventStartedEmpty  = "StartedEmpty"
 	eventNotRestored   = "NotRestored"
@@ -63,7 +64,8 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 	}
 	fact.Pod = &plan.BackupPod{
 		UID: pod.UID, Hash: pod.Annotations[resources.AnnotationHash], Deadline: timeOf(pod.DeletionTimestamp),
-		Ended: pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded,
+		Ended:   pod.Status.Phase == corev1.PodFailed || pod.Status.Phase == corev1.PodSucceeded,
+		Created: pod.CreationTimestamp.Time, NoCredentials: token(pod) == status.NoCredentials,
 	}
 	if c := containerStatus(pod); c != nil && c.State.Running != nil && pod.Status.PodIP != "" {
 		b.ip = pod.Status.PodIP
@@ -144,7 +146,8 @@ func (b *backup) whyNotRunning() string {
 
 // exitMessage returns the last termination message without its error code.
 func exitMessage(pod *corev1.Pod) string {
-	return shortNote(strings.TrimPrefix(strings.TrimSpace(terminationMessage(pod)), token(pod)+": "))
+	message := strings.TrimPrefix(strings.TrimSpace(terminationMessage(pod)), token(pod)+": ")
+	return shortNote(resources.HideCredentials(message))
 }
 
 // restoredFrom returns what the members report about a restore. known is false if no member has that

@@ -3,6 +3,7 @@ package controllers
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -87,12 +88,28 @@ func backedUp(s *scope) metav1.Condition {
 		c := not(v1alpha1.ReasonBackupNotRunning, fmt.Sprintf("Pod %s does not respond to the operator", b.live.Name))
 		c.Status = metav1.ConditionUnknown
 		return c
+	case b.foundEarlier():
+		return not(status.BackupAmbiguous, earlierBackup(s))
 	case b.state.Reason != status.BackupCurrent:
 		return not(knownBackupReason(b.state.Reason), b.state.Message)
 	case fact.Hash != "" && fact.Pod.Hash != fact.Hash: // the outdated Pod may still write to the previous location
 		return not(status.BackupStarting, "replacing the backup's Pod")
 	}
 	return metav1.Condition{Status: metav1.ConditionTrue, Reason: b.state.Reason, Message: b.state.Message}
+}
+
+// foundEarlier reports whether the location holds a backup of an earlier quorum with this name, which was not restored.
+func (b *backup) foundEarlier() bool {
+	return b.state != nil && b.state.Reason == status.BackupAmbiguous && b.state.EarlierHistory != ""
+}
+
+func earlierBackup(s *scope) string {
+	history := s.backup.state.EarlierHistory
+	return fmt.Sprintf("the location holds an earlier backup with this name, history %s, and this quorum was not restored from it. "+
+		"If this quorum has no records yet, %s. Otherwise clone the history into another MetadataQuorum, with restore.from and restore.history. "+
+		"Once you no longer need it: kubectl exec -n %s %s -- /quorum backup delete %s --history=%s",
+		history, plan.HowToRestore(s.obs), s.mq.Namespace, s.backup.live.Name,
+		strings.Join(resources.LocationArgs(&s.mq.Spec.Backup.BackupLocation), " "), history)
 }
 
 // backedUpInHibernation says whether the backup has all records of a quorum whose members stop. running is the
@@ -149,14 +166,18 @@ func observeBackedUp(mq *v1alpha1.MetadataQuorum, s *v1alpha1.MetadataQuorumStat
 }
 
 // announceBackup warns when the backup gets a new problem.
-func (r *MetadataQuorumReconciler) announceBackup(mq *v1alpha1.MetadataQuorum, old, next *v1alpha1.MetadataQuorumStatus) {
+func (r *MetadataQuorumReconciler) announceBackup(s *scope, old, next *v1alpha1.MetadataQuorumStatus) {
 	was := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionBackedUp)
 	is := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionBackedUp)
 	if is == nil || is.Status != metav1.ConditionFalse || is.Reason == status.BackupStarting {
 		return
 	}
-	if was == nil || was.Status != is.Status || was.Reason != is.Reason {
-		r.event(mq, nil, corev1.EventTypeWarning, eventBackupFailing, actionObserve, "%s: %s", is.Reason, is.Message)
+	switch {
+	case was != nil && was.Status == is.Status && was.Reason == is.Reason:
+	case is.Reason == status.BackupAmbiguous && s.backup.foundEarlier():
+		r.event(s.mq, nil, corev1.EventTypeWarning, eventEarlierBackup, actionObserve, "%s", is.Message)
+	default:
+		r.event(s.mq, nil, corev1.EventTypeWarning, eventBackupFailing, actionObserve, "%s: %s", is.Reason, is.Message)
 	}
 }
 
@@ -167,8 +188,12 @@ func (r *MetadataQuorumReconciler) announceRestore(s *scope) {
 	case !plan.RanRestore(s.obs):
 		r.event(s.mq, nil, corev1.EventTypeWarning, eventNotRestored, actionFormat, "spec.restore was not used, because the quorum has PVCs")
 	case restored != nil:
-		r.event(s.mq, nil, corev1.EventTypeNormal, eventRestored, actionFormat, "restored history %s as of %s, up to offset %d",
-			restored.History, restored.Time.Format(time.RFC3339), restored.Offset)
+		advice := ""
+		if s.mq.Spec.Backup != nil && (s.mq.Spec.Restore.From != nil || s.obs.Want.Restore.Specific) {
+			advice = ". Once BackedUp is True, set spec.restore to {}, so that the next restore takes this quorum's latest backup"
+		}
+		r.event(s.mq, nil, corev1.EventTypeNormal, eventRestored, actionFormat, "restored history %s as of %s, up to offset %d%s",
+			restored.History, restored.Time.Format(time.RFC3339), restored.Offset, advice)
 	case known:
 		r.event(s.mq, nil, corev1.EventTypeWarning, eventStartedEmpty, actionFormat, "the backup location is empty, so the quorum started empty")
 	}

@@ -51,7 +51,7 @@ func (q *backedUpQuorum) reconcile(highWatermark int64, state *status.Backup) {
 		q.t.Fatal(err)
 	}
 	q.status = statusOf(s, plan.Step{Reason: v1alpha1.ReasonUpToDate}, nil)
-	r.announceBackup(s.mq, &s.mq.Status, &q.status)
+	r.announceBackup(s, &s.mq.Status, &q.status)
 	if len(recorder.Events) > 0 {
 		q.warnings = append(q.warnings, <-recorder.Events)
 	}

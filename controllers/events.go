@@ -75,7 +75,7 @@ func (r *MetadataQuorumReconciler) announce(s *scope, old, next *v1alpha1.Metada
 
 	r.announceAvailability(s, old, next)
 	r.announceStorage(s, old.Effective, next.Effective)
-	r.announceBackup(mq, old, next)
+	r.announceBackup(s, old, next)
 
 	stalledWas := meta.FindStatusCondition(old.Conditions, v1alpha1.ConditionStalled)
 	stalledIs := meta.FindStatusCondition(next.Conditions, v1alpha1.ConditionStalled)

@@ -33,12 +33,13 @@ const (
 
 // BackupLocation says where backups are stored, and how to access them.
 // +kubebuilder:validation:XValidation:rule="self.url.startsWith('file:') == has(self.claimName)",message="a file:/// URL needs claimName, and an s3:// URL must not have it"
-// +kubebuilder:validation:XValidation:rule="self.url.startsWith('s3:') || !(has(self.endpoint) || has(self.region) || has(self.secretName))",message="endpoint, region and secretName need an s3:// URL"
+// +kubebuilder:validation:XValidation:rule="self.url.startsWith('s3:') || !(has(self.endpoint) || has(self.region) || has(self.addressing) || has(self.secretName))",message="endpoint, region, addressing and secretName need an s3:// URL"
 // +kubebuilder:validation:XValidation:rule="!self.url.contains('..')",message="the URL must not contain .."
 type BackupLocation struct {
 	// URL is s3://BUCKET/PREFIX, or file:///PATH within the PVC claimName. Give each quorum its own.
 	// +kubebuilder:validation:MaxLength=512
 	// +kubebuilder:validation:Pattern=`^(s3://[^/\s$]+(/[^\s$]*)?|file:///[^\s$]*)$`
+	// +kubebuilder:validation:XValidation:rule="!self.matches('^s3://([^/]*|[^/]*:.*)@') || oldSelf.hasValue() && oldSelf.value() == self",optionalOldSelf=true,message="must not contain credentials: put them in the Secret that secretName names"
 	URL string `json:"url"`
 	// Endpoint is the S3 server, such as https://s3.example.com. Default: Amazon S3.
 	// +optional
@@ -49,6 +50,9 @@ type BackupLocation struct {
 	// +optional
 	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9_-]{1,64}$`
 	Region *string `json:"region,omitempty"`
+	// Addressing is Path for HOST/BUCKET, or VirtualHosted for BUCKET.HOST. Default: Auto.
+	// +optional
+	Addressing *Addressing `json:"addressing,omitempty"`
 	// SecretName names a Secret with the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and optionally
 	// AWS_SESSION_TOKEN and ca.crt (the endpoint's CA). Changed credentials are read without a restart.
 	// With workload identity, omit it or give only ca.crt.
@@ -62,7 +66,7 @@ type BackupLocation struct {
 	// +kubebuilder:validation:MinLength=1
 	// +kubebuilder:validation:MaxLength=253
 	EncryptionSecretName *string `json:"encryptionSecretName,omitempty"`
-	// ServiceAccountAnnotations configure workload identity. The operator puts them on the ServiceAccount
+	// ServiceAccountAnnotations configure AWS workload identity. The operator puts them on the ServiceAccount
 	// NAME-backup, or for restore.from on NAME-restore.
 	// +optional
 	// +kubebuilder:validation:MaxProperties=16
@@ -74,7 +78,20 @@ type BackupLocation struct {
 	ClaimName *string `json:"claimName,omitempty"`
 }
 
+// Addressing says how a request to an S3 server names the bucket.
+// +kubebuilder:validation:Enum=Auto;Path;VirtualHosted
+type Addressing string
+
+// The values of addressing.
+const (
+	AddressingAuto          Addressing = "Auto"
+	AddressingPath          Addressing = "Path"
+	AddressingVirtualHosted Addressing = "VirtualHosted"
+)
+
 // BackupSpec configures a continuous backup. A change restarts only the backup's Pod.
+// +kubebuilder:validation:XValidation:rule="!has(self.serverSideEncryption) || self.url.startsWith('s3:')",message="serverSideEncryption needs an s3:// URL"
+// +kubebuilder:validation:XValidation:rule="!has(self.kmsKeyID) || has(self.serverSideEncryption) && self.serverSideEncryption == 'aws:kms'",message="kmsKeyID needs serverSideEncryption: aws:kms"
 type BackupSpec struct {
 	BackupLocation `json:",inline"`
 	// Interval is how often new records are stored, from 1s to 1m. Default: 5s.
@@ -83,8 +100,16 @@ type BackupSpec struct {
 	Interval *Duration `json:"interval,omitempty"`
 	// Retention is how far back a restore must be able to reach. 0s deletes nothing. Default: 336h.
 	// +optional
-	// +kubebuilder:validation:XValidation:rule="duration(self) >= duration('0s')",message="must be a duration such as 336h, or 0s"
+	// +kubebuilder:validation:XValidation:rule="!self.contains('d') && !self.contains('w') && duration(self) >= duration('0s')",message="must be in hours, such as 720h for 30 days, or 0s"
 	Retention *Duration `json:"retention,omitempty"`
+	// ServerSideEncryption is requested with every upload.
+	// +optional
+	// +kubebuilder:validation:Enum=AES256;"aws:kms"
+	ServerSideEncryption *string `json:"serverSideEncryption,omitempty"`
+	// KMSKeyID is the key for aws:kms.
+	// +optional
+	// +kubebuilder:validation:Pattern=`^[A-Za-z0-9:/_-]{1,256}$`
+	KMSKeyID *string `json:"kmsKeyID,omitempty"`
 	// PodTemplate is a partial template for the backup's Pod, in the same form as spec.podTemplate.
 	// Default: the imagePullSecrets, nodeSelector, tolerations and securityContext of spec.podTemplate.
 	// +optional

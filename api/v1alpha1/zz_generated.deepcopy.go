@@ -66,6 +66,11 @@ func (in *BackupLocation) DeepCopyInto(out *BackupLocation) {
 		*out = new(string)
 		**out = **in
 	}
+	if in.Addressing != nil {
+		in, out := &in.Addressing, &out.Addressing
+		*out = new(Addressing)
+		**out = **in
+	}
 	if in.SecretName != nil {
 		in, out := &in.SecretName, &out.SecretName
 		*out = new(string)
@@ -112,6 +117,16 @@ func (in *BackupSpec) DeepCopyInto(out *BackupSpec) {
 	if in.Retention != nil {
 		in, out := &in.Retention, &out.Retention
 		*out = new(Duration)
+		**out = **in
+	}
+	if in.ServerSideEncryption != nil {
+		in, out := &in.ServerSideEncryption, &out.ServerSideEncryption
+		*out = new(string)
+		**out = **in
+	}
+	if in.KMSKeyID != nil {
+		in, out := &in.KMSKeyID, &out.KMSKeyID
+		*out = new(string)
 		**out = **in
 	}
 	if in.PodTemplate != nil {

@@ -8,6 +8,7 @@ import (
 	"k8s.io/apimachinery/pkg/api/meta"
 	"k8s.io/apimachinery/pkg/api/resource"
 	metav1 "k8s.io/apimachinery/pkg/apis/meta/v1"
+	"k8s.io/apimachinery/pkg/apis/meta/v1/unstructured"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/yaml"
 
@@ -123,9 +124,13 @@ var _ = Describe("A backup", Label("backup"), func() {
 	}, SpecTimeout(4*time.Minute))
 
 	DescribeTable("is validated by the API server", func(ctx SpecContext, spec, want string) {
-		mq := &v1alpha1.MetadataQuorum{ObjectMeta: metav1.ObjectMeta{Namespace: "default", Name: "q"}}
-		Expect(yaml.UnmarshalStrict([]byte(spec), &mq.Spec)).To(Succeed())
-		if err := c.Create(ctx, mq, client.DryRunAll); want == "" {
+		var fields map[string]any
+		Expect(yaml.Unmarshal([]byte(spec), &fields)).To(Succeed())
+		mq := &unstructured.Unstructured{Object: map[string]any{"spec": fields}}
+		mq.SetGroupVersionKind(v1alpha1.GroupVersion.WithKind("MetadataQuorum"))
+		mq.SetNamespace("default")
+		mq.SetName("q")
+		if err := c.Create(ctx, mq, client.DryRunAll, client.FieldValidation(metav1.FieldValidationStrict)); want == "" {
 			Expect(err).NotTo(HaveOccurred())
 		} else {
 			Expect(err).To(MatchError(ContainSubstring(want)))
@@ -136,6 +141,11 @@ var _ = Describe("A backup", Label("backup"), func() {
 		Entry("a file without a PVC", `backup: {url: "file:///orders"}`, "needs claimName"),
 		Entry("a path that leaves the PVC", `backup: {url: "file:///../x", claimName: c}`, "must not contain .."),
 		Entry("a long interval", `backup: {url: "s3://b", interval: 5m}`, "from 1s to 1m"),
+		Entry("a retention in days", `backup: {url: "s3://b", retention: 30d}`, "720h for 30 days"),
+		Entry("credentials in the URL", `backup: {url: "s3://KEY:SE/CRET@b"}`, "must not contain credentials"),
+		Entry("an @ in the prefix", `backup: {url: "s3://b/a@example.com", addressing: VirtualHosted}`, ""),
+		Entry("a KMS key", `backup: {url: "s3://b", serverSideEncryption: "aws:kms", kmsKeyID: alias/k}`, ""),
+		Entry("a KMS key alone", `backup: {url: "s3://b", kmsKeyID: k}`, "needs serverSideEncryption"),
 		Entry("no location", `restore: {}`, "needs a location"),
 		Entry("two points", `restore: {from: {url: "s3://b"}, toOffset: 1, toTime: "2026-12-26T10:00:00Z"}`, "only one of"),
 		Entry("a point that may be empty", `restore: {from: {url: "s3://b"}, toOffset: 1, ifEmpty: StartEmpty}`, "cannot be combined"),

@@ -44,18 +44,23 @@ func (r *report) backup(ctx context.Context, mq *v1alpha1.MetadataQuorum) {
 		return
 	}
 	pod := &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Namespace: mq.Namespace, Name: plan.BackupPodName(mq.Name)}}
-	r.add(pod.Name+"/log.txt", func() ([]byte, error) { return r.log(ctx, pod, resources.ContainerName, false) })
+	r.add(pod.Name+"/log.txt", func() ([]byte, error) {
+		log, err := r.log(ctx, pod, resources.ContainerName, false)
+		return []byte(resources.HideCredentials(string(log))), err
+	})
 }
 
 // redactBackup removes the potentially secret values from spec.backup and spec.restore.
 func redactBackup(spec *v1alpha1.MetadataQuorumSpec) {
 	if b := spec.Backup; b != nil {
+		b.URL = resources.HideCredentials(b.URL)
 		redact(b.ServiceAccountAnnotations)
 		if b.PodTemplate != nil {
 			b.PodTemplate = visibleTemplate(b.PodTemplate)
 		}
 	}
 	if spec.Restore != nil && spec.Restore.From != nil {
+		spec.Restore.From.URL = resources.HideCredentials(spec.Restore.From.URL)
 		redact(spec.Restore.From.ServiceAccountAnnotations)
 	}
 }

@@ -25,3 +25,13 @@ func TestStatusShowsTheAgeAndReachOfTheBackup(t *testing.T) {
 		t.Errorf("\n got %s\nwant %s", &out, want)
 	}
 }
+
+func TestAReportHidesCredentialsInStoredURLs(t *testing.T) {
+	location := v1alpha1.BackupLocation{URL: "s3://KEY:SECRET@bucket/orders"}
+	spec := visibleQuorum(&v1alpha1.MetadataQuorum{Spec: v1alpha1.MetadataQuorumSpec{
+		Backup: &v1alpha1.BackupSpec{BackupLocation: location}, Restore: &v1alpha1.RestoreSpec{From: &location},
+	}}).Spec
+	if want := "s3://hidden@bucket/orders"; spec.Backup.URL != want || spec.Restore.From.URL != want {
+		t.Errorf("got %s and %s, want %s", spec.Backup.URL, spec.Restore.From.URL, want)
+	}
+}

@@ -33,7 +33,9 @@ type BackupPod struct {
 	Hash  string
 	Ended bool // it has terminated and will not run again, for example after an eviction by the kubelet
 	// Deadline is when the grace period of a terminating Pod ends. It is zero for other Pods.
-	Deadline time.Time
+	Deadline      time.Time
+	Created       time.Time
+	NoCredentials bool // its container has exited because it found no credentials for the store
 }
 
 // Actions for the backup. Their failures are reported by the condition BackedUp only.
@@ -64,6 +66,10 @@ func BackupPodName(quorum string) string { return quorum + "-backup" }
 // a Pod that still runs there is harmless, because two backups never write the same object.
 const forceDeleteAfter = time.Minute
 
+// credentialsRetry is how often a Pod without credentials is recreated. Restarting its container does not help, because
+// workload identity adds credentials only to a new Pod.
+const credentialsRetry = 2 * time.Minute
+
 // backupActions keeps the backup's ServiceAccount and Pod as the spec describes them.
 func backupActions(o Observation) []Action {
 	b := o.Backup
@@ -79,7 +85,7 @@ func backupActions(o Observation) []Action {
 	case !b.Wanted || BackupWaitsFor(o) != "" || b.Hash == "":
 	case pod == nil:
 		return []Action{CreateBackupPod{}}
-	case pod.Hash != b.Hash:
+	case pod.Hash != b.Hash, pod.NoCredentials && o.Now.Sub(pod.Created) >= credentialsRetry:
 		return []Action{DeleteBackupPod{UID: pod.UID}}
 	}
 	return nil
@@ -108,4 +114,13 @@ func (v Verdict) backupAdvice() string {
 		return ""
 	}
 	return fmt.Sprintf(". The backup has more, up to offset %d: consider a restore instead (docs/backup.md)", v.BackupEnd)
+}
+
+// howToRestoreInstead is the way out for a quorum that has a backup, and no log left.
+func (o Observation) howToRestoreInstead() string {
+	first := ""
+	if o.Backup.behind() && o.Backup.StoreFailing {
+		first = "The backup's Pod has records that it cannot store, so first fix what the condition BackedUp reports. "
+	}
+	return fmt.Sprintf("%sTo restore the backup, %s", first, HowToRestore(o))
 }

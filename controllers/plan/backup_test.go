@@ -21,6 +21,9 @@ func TestBackupPod(t *testing.T) {
 	deleted := func(overdue time.Duration) *BackupPod {
 		return &BackupPod{UID: "b", Hash: "old", Deadline: quiet().Now.Add(-overdue)}
 	}
+	unidentified := func(age time.Duration) *BackupPod {
+		return &BackupPod{UID: "b", Hash: "new", NoCredentials: true, Created: now.Add(-age)}
+	}
 	account := func(state SharedState) change { return func(o *Observation) { o.Backup.Account.State = state } }
 	apply := []Action{ApplyBackupAccount{}}
 	create, remove := []Action{CreateBackupPod{}}, []Action{DeleteBackupPod{UID: "b"}}
@@ -32,6 +35,8 @@ func TestBackupPod(t *testing.T) {
 		"is left alone":                       {[]change{backup(current)}, nil},
 		"is replaced when the spec changes":   {[]change{backup(outdated)}, remove},
 		"is replaced after an eviction":       {[]change{backup(&BackupPod{UID: "b", Hash: "new", Ended: true})}, remove},
+		"is recreated to get credentials":     {[]change{backup(unidentified(3 * time.Minute))}, remove},
+		"but not at once":                     {[]change{backup(unidentified(time.Minute))}, nil},
 		"is deleted with spec.backup":         {[]change{backup(current), func(o *Observation) { o.Backup.Wanted = false }}, remove},
 		"gets its grace period":               {[]change{backup(deleted(0))}, nil},
 		"is force-deleted on a lost node":     {[]change{backup(deleted(2 * time.Minute))}, []Action{DeleteBackupPod{"b", true}}},
@@ -132,5 +137,12 @@ func TestAVerdictSaysIfTheBackupHasMore(t *testing.T) {
 		if strings.Contains(sentence, "The backup has more") != want {
 			t.Errorf("with a backup up to offset %d: %s", offset, sentence)
 		}
+	}
+}
+
+func TestALostMajorityNamesTheRecoveryBeforeTheDeletion(t *testing.T) {
+	message := Next(mostLost()).Message
+	if before, _, _ := strings.Cut(message, "kubectl delete"); !strings.Contains(before, "QuorumRecovery") {
+		t.Errorf("got %q", message)
 	}
 }

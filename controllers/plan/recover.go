@@ -214,7 +214,7 @@ func recoverQuorum(o Observation) (Step, bool) {
 	case !anyLogLeft(o):
 		return stall(lost.Reason, "%s. %s", lost.Message, o.noLogLeft())
 	case o.Request == nil || o.Request.Complete:
-		return stall(lost.Reason, "%s. %s. %s", lost.Message, o.howToStartOver(), o.howToRecover())
+		return stall(lost.Reason, "%s. %s (nothing changes until you accept a verdict). %s", lost.Message, o.howToRecover(), o.howToStartOver())
 	}
 	v := Judge(o)
 	switch {
@@ -244,14 +244,22 @@ func anyLogLeft(o Observation) bool {
 }
 
 func (o Observation) noLogLeft() string {
-	return "No member with a log responds, so only a backup helps. " + o.howToStartOver()
+	const lost = "No member with a log responds, so only a backup helps. "
+	if o.Backup.Wanted && o.Backup.Offset > 0 {
+		return lost + o.howToRestoreInstead()
+	}
+	return lost + o.howToStartOver()
 }
 
-// howToStartOver returns the commands that discard all data. They delete the MetadataQuorum before its
-// PVCs, because the operator replaces PVCs that are deleted while the resource exists.
 func (o Observation) howToStartOver() string {
-	return fmt.Sprintf("To discard all data and start over, run kubectl delete mq -n %[1]s %[2]s && "+
-		"kubectl delete pvc -n %[1]s -l %[3]s=%[2]s, then apply the resource again", o.Want.Namespace, o.Want.Name, v1alpha1.LabelQuorum)
+	return fmt.Sprintf("To discard all data on the PVCs and start over, run %s, then apply the resource again", o.deleteCommands())
+}
+
+// deleteCommands returns the commands that delete the quorum's data. They delete the MetadataQuorum before its
+// PVCs, because the operator replaces PVCs that are deleted while the resource exists.
+func (o Observation) deleteCommands() string {
+	return fmt.Sprintf("kubectl delete mq -n %[1]s %[2]s && kubectl delete pvc -n %[1]s -l %[3]s=%[2]s",
+		o.Want.Namespace, o.Want.Name, v1alpha1.LabelQuorum)
 }
 
 // howToRecover returns the command that requests a verdict.

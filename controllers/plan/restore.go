@@ -2,6 +2,7 @@ package plan
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -30,6 +31,14 @@ type Restored struct {
 
 // restoreRetry is the delay between attempts. Each one may download the whole backup.
 const restoreRetry = 30 * time.Second
+
+// setLatest is the advice that makes a manifest restore the latest point of its own backup.
+const setLatest = "set spec.restore to {}"
+
+// HowToRestore returns the steps that replace a quorum with the latest point of its own backup.
+func HowToRestore(o Observation) string {
+	return fmt.Sprintf("run %s, %s in the manifest, and apply it again", o.deleteCommands(), setLatest)
+}
 
 func (r *Restore) expired(now time.Time) bool {
 	return !r.ValidUntil.IsZero() && now.After(r.ValidUntil)
@@ -65,7 +74,11 @@ func accountsCurrent(o Observation) bool {
 
 // planRestore turns a new identity record into that of a restore.
 func planRestore(o Observation, id Identity) (Step, bool) {
-	if r := o.Want.Restore; r.expired(o.Now) {
+	switch r := o.Want.Restore; {
+	case r.expired(o.Now) && o.Backup.Wanted:
+		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, and the location of spec.backup may hold newer data. "+
+			"To restore its latest point, %s. Set a later time only if you want the older data", r.ValidUntil.UTC().Format(time.RFC3339), setLatest)
+	case r.expired(o.Now):
 		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, so the point that it names may be outdated; "+
 			"choose the point again and set a later time, or remove spec.restore to start empty", r.ValidUntil.UTC().Format(time.RFC3339))
 	}
@@ -118,6 +131,10 @@ func notRestored(o Observation) (Step, bool) {
 		got.Request == want.Request && cmp.Or(want.History, got.History) == got.History {
 		return Step{}, false
 	}
+	keep := "remove spec.restore"
+	if o.Backup.Wanted { // without spec.restore, the manifest would start empty after a disaster
+		keep = setLatest
+	}
 	return stall(v1alpha1.ReasonNotRestored, "the quorum runs on existing PVCs, which are not from the point in spec.restore; "+
-		"remove spec.restore to keep this data, or restore into a new MetadataQuorum")
+		"%s to keep this data, or restore into a new MetadataQuorum", keep)
 }

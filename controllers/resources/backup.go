@@ -5,11 +5,11 @@ import (
 	"encoding/hex"
 	"errors"
 	"fmt"
-	"path"
 	"slices"
 	"strings"
 
 	corev1 "k8s.io/api/core/v1"
+	"k8s.io/apimachinery/pkg/api/resource"
 	"k8s.io/apimachinery/pkg/runtime"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -24,9 +24,9 @@ const annotationSpecHash = "kraft-operator.io/spec-hash"
 
 const (
 	componentBackup = "backup"
-	storeDir        = "/backups"
-	credentialsDir  = "/run/kraft-operator/s3"
-	keysDir         = "/run/kraft-operator/encryption"
+
+	// backupScratch is the space for the backup's copy of the log, and for the restore with which it checks a chain.
+	backupScratch = "2Gi"
 
 	// backupOutlivesMembers is the length of the backup's preStop sleep. It is longer than the members'
 	// preStop sleep and shutdown together, so that the backup gets their last records when all Pods are
@@ -75,8 +75,6 @@ func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error
 	s, c := &pod.Spec, &pod.Spec.Containers[0]
 	s.Subdomain, s.ServiceAccountName = "", name
 	s.Affinity, s.TopologySpreadConstraints, s.Tolerations = user.Spec.Affinity, user.Spec.TopologySpreadConstraints, user.Spec.Tolerations
-	// A PVC of backups has very many files, so do not let the kubelet change their ownership at every mount.
-	s.SecurityContext.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch)
 	if len(s.ImagePullSecrets) == 0 {
 		s.ImagePullSecrets = o.PullSecrets
 	}
@@ -85,13 +83,16 @@ func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error
 	c.VolumeMounts = slices.DeleteFunc(c.VolumeMounts, func(m corev1.VolumeMount) bool { return m.Name == "config" })
 	c.Ports = []corev1.ContainerPort{{Name: "health", ContainerPort: HealthPort, Protocol: corev1.ProtocolTCP}}
 	c.ReadinessProbe = nil
+	if own := mainContainer(user).Resources; len(own.Requests)+len(own.Limits) == 0 {
+		c.Resources.Requests[corev1.ResourceEphemeralStorage] = resource.MustParse(backupScratch)
+	}
 	setDefault(&c.Lifecycle, corev1.Lifecycle{})
 	sleep := min(backupOutlivesMembers, *s.TerminationGracePeriodSeconds/2)
 	setDefault(&c.Lifecycle.PreStop, corev1.LifecycleHandler{Sleep: &corev1.SleepAction{Seconds: sleep}})
 	UnsetAssignedIDs(like, pod, o.AssignedIDs)
 
 	writer, _, _ := strings.Cut(string(mq.UID), "-")
-	c.Args = slices.Concat([]string{"backup", "run"}, mountLocation(pod, &b.BackupLocation), []string{
+	c.Args = slices.Concat([]string{"backup", "run"}, locationOf(&b.BackupLocation).mount(pod), []string{
 		fmt.Sprintf("--bootstrap-controller=%s.%s.svc:%d", PeersService(mq.Name), mq.Namespace, ControllerPort),
 		"--writer=" + writer, "--name=" + backupOwner(mq), fmt.Sprint("--node-id=", v1alpha1.BackupNodeID),
 		"--scratch=" + dataDir, fmt.Sprint("--health=:", HealthPort),
@@ -104,6 +105,12 @@ func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error
 	}
 	if b.Retention != nil {
 		c.Args = append(c.Args, "--retention="+b.Retention.Duration.String())
+	}
+	if b.ServerSideEncryption != nil {
+		c.Args = append(c.Args, "--sse="+*b.ServerSideEncryption)
+	}
+	if b.KMSKeyID != nil {
+		c.Args = append(c.Args, "--sse-kms-key-id="+*b.KMSKeyID)
 	}
 	if o.Secret != "" {
 		MountSecret(pod, o.Secret)
@@ -122,17 +129,6 @@ func BackupSpecDiffers(live, wanted *corev1.Pod) bool {
 	return wanted != nil && hash != "" && hash != wanted.Annotations[annotationSpecHash]
 }
 
-// DescribeLocation returns a text that differs between locations.
-func DescribeLocation(l *v1alpha1.BackupLocation) string {
-	switch {
-	case l.ClaimName != nil:
-		return l.URL + " on PVC " + *l.ClaimName
-	case l.Endpoint != nil:
-		return l.URL + " at " + *l.Endpoint
-	}
-	return l.URL
-}
-
 // backupTemplate returns the user's template for the backup. By default, the backup inherits from the
 // members what a cluster may require of every Pod, but not their resources, sidecars or affinities.
 func backupTemplate(mq *v1alpha1.MetadataQuorum) *runtime.RawExtension {
@@ -149,46 +145,17 @@ func backupTemplate(mq *v1alpha1.MetadataQuorum) *runtime.RawExtension {
 	}}))}
 }
 
-func backupOwner(mq *v1alpha1.MetadataQuorum) string { return mq.Namespace + "/" + mq.Name }
-
-// mountLocation mounts the volumes and Secrets that a backup location needs, and returns the
-// command-line arguments that refer to the location.
-func mountLocation(pod *corev1.Pod, l *v1alpha1.BackupLocation) []string {
-	mount := func(m corev1.VolumeMount, source corev1.VolumeSource) {
-		pod.Spec.Volumes = append(pod.Spec.Volumes, corev1.Volume{Name: m.Name, VolumeSource: source})
-		pod.Spec.Containers[0].VolumeMounts = append(pod.Spec.Containers[0].VolumeMounts, m)
-	}
-	mountSecret := func(volume, dir, secret string) {
-		source := &corev1.SecretVolumeSource{SecretName: secret}
-		if pod.Spec.SecurityContext.FSGroup != nil {
-			// Restrict the mode only with fsGroup. Without it the files belong to root, and must stay readable by all.
-			source.DefaultMode = new(int32(0o440))
+// mainContainer returns what a user's template says about the container that runs the quorum binary.
+func mainContainer(t corev1.PodTemplateSpec) corev1.Container {
+	for _, c := range t.Spec.Containers {
+		if c.Name == ContainerName {
+			return c
 		}
-		mount(corev1.VolumeMount{Name: volume, MountPath: dir, ReadOnly: true}, corev1.VolumeSource{Secret: source})
 	}
-	args := []string{l.URL}
-	if l.ClaimName != nil { // the directory is mounted as a subPath, which the kubelet creates
-		within := strings.Trim(path.Clean(strings.TrimPrefix(l.URL, "file://")), "/")
-		args[0] = path.Join(storeDir, within)
-		mount(corev1.VolumeMount{Name: "kraft-operator-backups", MountPath: args[0], SubPath: within},
-			corev1.VolumeSource{PersistentVolumeClaim: &corev1.PersistentVolumeClaimVolumeSource{ClaimName: *l.ClaimName}})
-	}
-	if l.Endpoint != nil {
-		args = append(args, "--endpoint="+*l.Endpoint)
-	}
-	if l.Region != nil {
-		args = append(args, "--region="+*l.Region)
-	}
-	if l.SecretName != nil {
-		mountSecret("kraft-operator-s3", credentialsDir, *l.SecretName)
-		args = append(args, "--credentials-dir="+credentialsDir)
-	}
-	if l.EncryptionSecretName != nil {
-		mountSecret("kraft-operator-encryption", keysDir, *l.EncryptionSecretName)
-		args = append(args, "--key-file="+keysDir+"/keys")
-	}
-	return args
+	return corev1.Container{}
 }
+
+func backupOwner(mq *v1alpha1.MetadataQuorum) string { return mq.Namespace + "/" + mq.Name }
 
 func hashOf(values ...any) string {
 	sum := sha256.Sum256([]byte(encode(values)))

@@ -1,6 +1,7 @@
 package resources
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -91,6 +92,98 @@ func TestRestorePod(t *testing.T) {
 		}
 		if RestoreAccount(mq).GetName() != pod.Spec.ServiceAccountName {
 			t.Errorf("%s: the ServiceAccount is not created", spec)
+		}
+	}
+}
+
+func restorePod(t *testing.T, spec string) *corev1.Pod {
+	t.Helper()
+	mq := orders(spec)
+	return RestorePod(mq, render(t, mq), plan.CreateFormatPod{Cluster: "new", Initial: []plan.InitialVoter{{DirectoryID: "d"}}}, "operator:2", false)
+}
+
+func TestTheRestoreReachesTheStoreAsTheBackupDoes(t *testing.T) {
+	const members = `
+restore: {}
+podTemplate:
+  spec:
+    nodeSelector: {pool: members}
+    volumes: [{name: token, emptyDir: {}}]
+    containers: [{name: quorum, env: [{name: HTTPS_PROXY, value: none}], volumeMounts: [{name: token, mountPath: /token}]}]
+`
+	const backup = `
+backup:
+  url: s3://b
+  podTemplate:
+    metadata: {labels: {egress: s3}}
+    spec:
+      nodeSelector: {pool: backups}
+      volumes: [{name: token, secret: {secretName: token}}]
+      containers:
+      - name: quorum
+        env: [{name: HTTPS_PROXY, value: proxy}]
+        envFrom: [{secretRef: {name: s3}}]
+        volumeMounts: [{name: token, mountPath: /token}]
+`
+	pod := restorePod(t, members+backup)
+	c := pod.Spec.Containers[0]
+	env, mounts := encode(c.Env), encode(c.VolumeMounts)
+	if pod.Labels["egress"] != "s3" || len(c.EnvFrom) != 1 || strings.Contains(env, `"none"`) || !strings.Contains(env, `"proxy"`) ||
+		!slices.Equal(secretsOf(pod), []string{"token"}) || len(pod.Spec.Volumes) != 3 || strings.Count(mounts, "/token") != 1 {
+		t.Errorf("the Pod lacks a part of the backup's template, or has it twice: %s", encode(pod))
+	}
+	if pod.Spec.NodeSelector["pool"] != "members" {
+		t.Errorf("the Pod, which binds a voter's PVC, has the node selector %v", pod.Spec.NodeSelector)
+	}
+	if RestoreWanted(orders(members+backup)).Hash == RestoreWanted(orders(members+`backup: {url: "s3://b"}`)).Hash {
+		t.Error("a corrected template does not restart the restore")
+	}
+	invalid := restorePod(t, `{restore: {}, backup: {url: "s3://b", podTemplate: {spec: {volumes: [{name: data, emptyDir: {}}]}}}}`)
+	if invalid.Spec.Volumes[0].PersistentVolumeClaim == nil {
+		t.Errorf("an invalid template has replaced the voter's PVC: %s", encode(invalid.Spec.Volumes))
+	}
+}
+
+func TestARestoreFromAnotherLocationAlsoListsItsOwn(t *testing.T) {
+	for _, c := range []struct {
+		backup, from, want string
+		volumes            int
+	}{
+		{
+			`url: "s3://new", secretName: new, addressing: VirtualHosted, encryptionSecretName: key`, `url: "s3://old", secretName: old`,
+			" --backup-url=s3://new --backup-addressing=virtual-hosted --backup-credentials-dir=/run/kraft-operator/backup-s3", 4,
+		},
+		{`url: "file:///new", claimName: c`, `url: "file:///old", claimName: c`, " --backup-url=/backup-backups/new", 3},
+		{`url: "s3://old"`, `url: "s3://old"`, "", 2},
+		{`url: "s3://new", serviceAccountAnnotations: {role: new}`, `url: "s3://old", serviceAccountAnnotations: {role: old}`, "", 2},
+	} {
+		s := restorePod(t, fmt.Sprintf(`{backup: {%s}, restore: {from: {%s}}}`, c.backup, c.from)).Spec
+		_, got, _ := strings.Cut(strings.Join(s.Containers[0].Args, " "), "--directory-id=d")
+		if got != c.want || len(s.Volumes) != c.volumes {
+			t.Errorf("%s: got %q and %d volumes, want %q and %d", c.backup, got, len(s.Volumes), c.want, c.volumes)
+		}
+	}
+}
+
+func TestCredentialsInAStoredURLReachNoPod(t *testing.T) {
+	for _, url := range []string{"s3://KEY:SECRET@b/orders", "s3://KEY:SE/CRET@b", "s3://KEY@b"} {
+		spec := fmt.Sprintf(`{backup: {url: %[1]q}, restore: {from: {url: %[1]q}}}`, url)
+		for _, pod := range []*corev1.Pod{backupPod(t, spec), restorePod(t, spec)} {
+			if args := strings.Join(pod.Spec.Containers[0].Args, " "); strings.Contains(args, "KEY") || strings.Contains(args, "CRET") {
+				t.Errorf("%s: %s", url, args)
+			}
+		}
+	}
+	if url := "s3://b/team@example.com"; HideCredentials(url) != url {
+		t.Errorf("%s becomes %s", url, HideCredentials(url))
+	}
+}
+
+func TestTheBackupRequestsItsScratchSpaceByDefault(t *testing.T) {
+	for template, want := range map[string]string{`{}`: "2Gi", `{spec: {containers: [{name: quorum, resources: {limits: {cpu: 1}}}]}}`: "0"} {
+		pod := backupPod(t, `backup: {url: "s3://b", podTemplate: `+template+`}`)
+		if got := pod.Spec.Containers[0].Resources.Requests.StorageEphemeral().String(); got != want {
+			t.Errorf("%s: requests %s, want %s", template, got, want)
 		}
 	}
 }

@@ -1,6 +1,8 @@
 package resources
 
 import (
+	"cmp"
+	"maps"
 	"slices"
 	"strconv"
 	"time"
@@ -33,7 +35,10 @@ func RestoreWanted(mq *v1alpha1.MetadataQuorum) *plan.Restore {
 		return nil
 	}
 	_, location := restoreLocation(mq)
-	want := &plan.Restore{Hash: hashOf(location, restoreArgs(mq)), Specific: r.History != nil || r.ToTime != nil || r.ToOffset != nil}
+	want := &plan.Restore{
+		Hash:     hashOf(location, restoreArgs(mq), ownLocation(mq), storeAccess(mq)),
+		Specific: r.History != nil || r.ToTime != nil || r.ToOffset != nil,
+	}
 	var toTime time.Time
 	var toOffset int64
 	if r.ToTime != nil {
@@ -80,12 +85,65 @@ func RestorePod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod, 
 	account, location := restoreLocation(mq)
 	pod.Spec.ServiceAccountName = account
 	pod.Annotations[AnnotationHash] = RestoreWanted(mq).Hash
-	if location.ClaimName != nil {
-		pod.Spec.SecurityContext.FSGroupChangePolicy = new(corev1.FSGroupChangeOnRootMismatch)
-	}
-	args := slices.Concat([]string{"restore"}, mountLocation(pod, location), restoreArgs(mq), []string{
+	addStoreAccess(pod, storeAccess(mq))
+	args := slices.Concat([]string{"restore"}, locationOf(location).mount(pod), restoreArgs(mq), []string{
 		"--config=" + configDir + "/" + configFile, "--cluster-id=" + a.Cluster, "--directory-id=" + a.Initial[0].DirectoryID,
 	})
+	if own := ownLocation(mq); own != nil {
+		args = append(args, podLocation{own, "backup-"}.mount(pod)...)
+	}
 	pod.Spec.Containers[0].Image, pod.Spec.Containers[0].Args = image, args
 	return pod
+}
+
+// ownLocation returns spec.backup's location if a restore from another one must list it, so that the new quorum reuses
+// none of its offsets. It returns nil if the location needs another cloud identity, because a Pod has only one.
+func ownLocation(mq *v1alpha1.MetadataQuorum) *v1alpha1.BackupLocation {
+	from, backup := mq.Spec.Restore.From, mq.Spec.Backup
+	if from == nil || backup == nil || DescribeLocation(from) == DescribeLocation(&backup.BackupLocation) {
+		return nil
+	}
+	if identity := backup.ServiceAccountAnnotations; len(identity) > 0 && !maps.Equal(identity, from.ServiceAccountAnnotations) {
+		return nil
+	}
+	own := backup.BackupLocation
+	own.EncryptionSecretName = nil // a listing needs no key
+	return &own
+}
+
+// storeAccess returns spec.backup.podTemplate. It is empty if that is not set, or is invalid, which BackedUp reports.
+func storeAccess(mq *v1alpha1.MetadataQuorum) corev1.PodTemplateSpec {
+	if mq.Spec.Backup == nil {
+		return corev1.PodTemplateSpec{}
+	}
+	like := &v1alpha1.MetadataQuorum{ObjectMeta: mq.ObjectMeta, Spec: v1alpha1.MetadataQuorumSpec{PodTemplate: mq.Spec.Backup.PodTemplate}}
+	t, _ := userTemplate(like, v1alpha1.PoolVoters) // the next call reports the same errors, and more
+	if _, err := template(like, mainContainer(t).Image, v1alpha1.PoolVoters, ""); err != nil {
+		return corev1.PodTemplateSpec{}
+	}
+	return t
+}
+
+// addStoreAccess gives the restore's Pod those parts of the backup's template on which access to a store can depend. The Pod
+// keeps the members' placement and user, because it binds and writes a member's PVC.
+func addStoreAccess(pod *corev1.Pod, t corev1.PodTemplateSpec) {
+	s, c, main := &pod.Spec, &pod.Spec.Containers[0], mainContainer(t)
+	pod.Labels = with(pod.Labels, t.Labels)
+	pod.Annotations = with(pod.Annotations, t.Annotations)
+	s.InitContainers = t.Spec.InitContainers
+	s.HostAliases = append(s.HostAliases, t.Spec.HostAliases...)
+	s.DNSPolicy = cmp.Or(t.Spec.DNSPolicy, s.DNSPolicy)
+	s.DNSConfig = cmp.Or(t.Spec.DNSConfig, s.DNSConfig)
+	s.Volumes = override(s.Volumes, t.Spec.Volumes, func(v corev1.Volume) string { return v.Name })
+	c.VolumeMounts = override(c.VolumeMounts, main.VolumeMounts, func(m corev1.VolumeMount) string { return m.MountPath })
+	c.Env = override(c.Env, main.Env, func(e corev1.EnvVar) string { return e.Name })
+	c.EnvFrom = append(c.EnvFrom, main.EnvFrom...)
+}
+
+// override appends more to base, and drops the elements of base that have the same key as one of them.
+func override[T any](base, more []T, key func(T) string) []T {
+	base = slices.DeleteFunc(base, func(old T) bool {
+		return slices.ContainsFunc(more, func(m T) bool { return key(m) == key(old) })
+	})
+	return append(base, more...)
 }

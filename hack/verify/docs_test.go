@@ -139,6 +139,9 @@ func TestResourcesInDocumentsAreValid(t *testing.T) {
 					t.Errorf("%s: spec.podTemplate: %v", name, err)
 				}
 			}
+			if mq.Spec.Backup != nil && mq.Spec.Restore == nil {
+				t.Errorf("%s: an example has backup but no restore, so it would start empty after a disaster", name)
+			}
 		}
 	}
 	if found == 0 {
