@@ -47,6 +47,7 @@ type model struct {
 
 	plan        func(Observation) Step // Next, or Next with a bug
 	refuses     func(Action) bool      // simulates a ResourceQuota; nil if there is none
+	intercept   func(Action) bool      // executes an action in the model's place, if it returns true; may be nil
 	noImage     map[int32]bool         // members whose nodes cannot pull images
 	old         string                 // a revision whose leaders cannot change voters
 	request     *Request
@@ -390,6 +391,9 @@ func (m *model) replicate() {
 
 // apply executes actions, with the precondition checks of the API server and the leader.
 func (m *model) apply(a Action) {
+	if m.intercept != nil && m.intercept(a) {
+		return
+	}
 	if add, ok := a.(AddVoter); ok && m.claims[m.pods[add.NodeID].Claim].Parked {
 		m.fail("voter %d is asked to join on a claim that is parked", add.NodeID)
 	}
