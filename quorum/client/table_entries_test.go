@@ -1,0 +1,40 @@
+package client
+
+import (
+	"fmt"
+	"runtime"
+	"testing"
+
+	"github.com/kraft-operator/kraft-operator/quorum/record"
+)
+
+func TestAppendingToAValueDoesNotChangeTheTable(t *testing.T) {
+	for _, value := range []string{"", "value"} {
+		e := pack(record.Record{Key: []byte("key"), Value: []byte(value), Offset: 7, Timestamp: -1}).unpack()
+		if e.Key != "key" || e.Value == nil || string(e.Value) != value || e.Offset != 7 || e.Timestamp.UnixMilli() != -1 {
+			t.Errorf("packed %q, unpacked %+v", value, e)
+		}
+		if cap(e.Value) != len(e.Value) {
+			t.Errorf("the value %q has the capacity %d", value, cap(e.Value))
+		}
+	}
+}
+
+// BenchmarkKeyOverhead reports the heap that a table needs for an entry, beyond its key of 20 bytes and its value of 100.
+func BenchmarkKeyOverhead(b *testing.B) {
+	const keys = 100_000
+	heap := func() float64 {
+		var m runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&m)
+		return float64(m.HeapAlloc)
+	}
+	for b.Loop() {
+		before, all := heap(), newEntries()
+		for i := range keys {
+			all.Set(pack(record.Record{Key: fmt.Appendf(nil, "%020d", i), Value: make([]byte, 100)}))
+		}
+		b.ReportMetric((heap()-before)/keys-120, "bytes/key")
+		runtime.KeepAlive(all)
+	}
+}
