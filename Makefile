@@ -178,7 +178,7 @@ sim-handoff: ## Simulate 10,000 handoffs each with 3, 5 and 7 voters, and show t
 HISTORIES ?= 100000
 .PHONY: histories
 histories: ## Run the operator's planner through HISTORIES=n random fault histories, and check that injected bugs are found
-	GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'TestHistories|TestPlantedBugs|TestKilledAnywhere' -exhaustive -histories=$(HISTORIES)
+	GOGC=2000 go test ./controllers/plan -count=1 -timeout=0 -v -run 'Histories|TestPlantedBugs|TestKilledAnywhere' -exhaustive -histories=$(HISTORIES)
 
 FUZZTIME ?= 30s
 .PHONY: fuzz

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	appsv1 "k8s.io/api/apps/v1"
@@ -96,7 +97,11 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 	case plan.CreateIdentity:
 		return r.create(ctx, mq, resources.Identity(mq, a.Identity))
 	case plan.SealIdentity:
-		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationSeal, resources.Seal(a.Voters))
+		return r.writeSeal(ctx, mq, a.UID, a.ResourceVersion, strconv.Quote(resources.Seal(a.Voters)))
+	case plan.UnsealIdentity:
+		return r.writeSeal(ctx, mq, a.UID, a.ResourceVersion, "null")
+	case plan.DeleteIdentity:
+		return r.deleteUnchanged(ctx, identityOf(mq), a.UID, a.ResourceVersion)
 	case plan.RecordBaseline:
 		return r.annotate(ctx, identityOf(mq), a.UID, v1alpha1.AnnotationFound, resources.EncodeBaseline(a.Baseline))
 	case plan.RecordReplacement:
@@ -145,6 +150,8 @@ func (r *MetadataQuorumReconciler) execute(ctx context.Context, s *scope, a plan
 		return r.unpark(ctx, claimOf(mq, a.Name), a.UID)
 	case plan.DeleteClaim:
 		return r.delete(ctx, claimOf(mq, a.Name), a.UID)
+	case plan.DiscardClaim:
+		return r.discardClaim(ctx, mq, a)
 	case plan.RecordFormatted:
 		if err := r.annotate(ctx, claimOf(mq, a.Claim), a.UID, v1alpha1.AnnotationFormatted, string(a.UID)); err != nil {
 			return err

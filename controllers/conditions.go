@@ -41,7 +41,7 @@ type conditionFacts struct {
 	obs       plan.Observation
 	out       outcome
 	available condition // QuorumAvailable
-	formed    bool      // an earlier reconcile has set Bootstrapped, and that quorum still exists
+	formed    bool      // an earlier reconcile has set Bootstrapped
 	done      bool      // the operator has nothing left to do
 	unready   string    // names a member that should be ready and caught up but is not, or is ""
 }
@@ -66,7 +66,7 @@ func setConditions(next *v1alpha1.MetadataQuorumStatus, s *scope, out outcome) {
 func conditionFactsOf(o plan.Observation, out outcome, previous []metav1.Condition) conditionFacts {
 	f := conditionFacts{
 		obs: o, out: out,
-		formed: meta.IsStatusConditionTrue(previous, v1alpha1.ConditionBootstrapped) && (o.Identity != nil || plan.Lived(o)),
+		formed: meta.IsStatusConditionTrue(previous, v1alpha1.ConditionBootstrapped),
 		done:   plan.Done(out.reason) || o.Want.Paused && nothingHeldBack(o),
 	}
 	if !o.Want.Hibernated {
@@ -80,7 +80,7 @@ func availableCondition(f conditionFacts, last *metav1.Condition) condition {
 	o := f.obs
 	available, why := quorumAvailable(o)
 	c := condition{available, why.Reason, why.Message}
-	if o.Identity == nil && o.Unreadable == "" && f.formed && last != nil {
+	if o.Identity == nil && o.Unreadable == "" && f.formed && plan.Lived(o) && last != nil {
 		// The identity record was deleted and is being recreated. Keep the previous condition meanwhile.
 		c = condition{last.Status, last.Reason, last.Message}
 	}

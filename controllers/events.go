@@ -34,6 +34,7 @@ const (
 	eventMemberRemoved         = "MemberRemoved"
 	eventDiskCorrupt           = "DiskCorrupt"
 	eventClaimFormatted        = "ClaimFormatted"
+	eventClaimDiscarded        = "ClaimDiscarded"
 	eventRestoredClaimAccepted = "RestoredClaimAccepted"
 	eventStorageResized        = "StorageResized"
 	eventStorageDiffers        = "StorageDiffers"

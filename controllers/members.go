@@ -14,7 +14,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/controllers/resources"
 )
 
-// This file has the writes that replace members and stop them.
+// This file has the writes that give members their PVCs, replace members and stop them.
 
 // markLeaving sets or removes the label of a voter that is being replaced.
 func (r *MetadataQuorumReconciler) markLeaving(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.MarkLeaving) error {
@@ -33,6 +33,8 @@ func (r *MetadataQuorumReconciler) markLeaving(ctx context.Context, mq *v1alpha1
 // changes the StorageClass, because the migration would then replace PVCs forever.
 func (r *MetadataQuorumReconciler) createClaim(ctx context.Context, s *scope, a plan.CreateClaim) error {
 	pvc, want := resources.Claim(s.mq, a, plan.ClaimSize(s.obs)), s.obs.Want
+	pvc.Annotations[v1alpha1.AnnotationStorageRequest] = want.StorageRequest()
+	pvc.Annotations[v1alpha1.AnnotationRevision] = s.obs.Revision.Name
 	if want.Migrate {
 		admitted := pvc.DeepCopy()
 		if err := r.create(ctx, s.mq, admitted, client.DryRunAll); err != nil {
@@ -45,6 +47,33 @@ func (r *MetadataQuorumReconciler) createClaim(ctx context.Context, s *scope, a 
 		}
 	}
 	return r.create(ctx, s.mq, pvc)
+}
+
+// discardClaim deletes a PVC on which no member has run.
+func (r *MetadataQuorumReconciler) discardClaim(ctx context.Context, mq *v1alpha1.MetadataQuorum, a plan.DiscardClaim) error {
+	if err := r.deleteUnchanged(ctx, claimOf(mq, a.Name), a.UID, a.ResourceVersion); err != nil {
+		return err
+	}
+	r.event(mq, claimOf(mq, a.Name), corev1.EventTypeNormal, eventClaimDiscarded, actionScale,
+		"PVC %s was deleted: no member has used it, and it does not fit the spec", a.Name)
+	return nil
+}
+
+// deleteUnchanged deletes an object, provided that it still has this UID and resource version.
+func (r *MetadataQuorumReconciler) deleteUnchanged(ctx context.Context, obj client.Object, uid types.UID, version string) error {
+	if err := r.Delete(ctx, obj, client.Preconditions{UID: &uid, ResourceVersion: &version}); client.IgnoreNotFound(err) != nil {
+		return fmt.Errorf("delete %s: %w", obj.GetName(), err)
+	}
+	return nil
+}
+
+// writeSeal sets the seal of an unchanged identity record to a JSON value. null removes the seal.
+func (r *MetadataQuorumReconciler) writeSeal(ctx context.Context, mq *v1alpha1.MetadataQuorum, uid types.UID, version, value string) error {
+	patch := fmt.Appendf(nil, `{"metadata":{"uid":%q,"resourceVersion":%q,"annotations":{%q:%s}}}`, uid, version, v1alpha1.AnnotationSeal, value)
+	if err := r.Patch(ctx, identityOf(mq), client.RawPatch(types.MergePatchType, patch), fieldOwner); err != nil {
+		return fmt.Errorf("write the seal of the identity record: %w", err)
+	}
+	return nil
 }
 
 // stopMembers deletes the Pods directly. The PDB would not allow evicting a majority.

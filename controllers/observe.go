@@ -494,6 +494,9 @@ func (s *scope) resolveImage() error {
 	if spec.Image != nil || *spec.UpgradePolicy == v1alpha1.UpgradeFollow {
 		return nil
 	}
+	if plan.NeverStarted(s.obs) { // nothing is pinned yet, so that removing a wrong spec.image takes effect
+		return nil
+	}
 	if s.obs.Identity != nil {
 		s.image = s.obs.Identity.Image
 	}

@@ -361,6 +361,7 @@ func memoryOf(mq *v1alpha1.MetadataQuorum) plan.Memory {
 		}
 	}
 	m := plan.Memory{Voters: voters, WithoutPod: withoutPod, OverQuota: overQuota, SpecVoters: *v1alpha1.Resolve(&mq.Spec).Voters.Replicas}
+	m.Bootstrapped = meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionBootstrapped)
 	if c := meta.FindStatusCondition(mq.Status.Conditions, v1alpha1.ConditionReady); c != nil {
 		m.Ready = c.Status == metav1.ConditionTrue && c.ObservedGeneration == mq.Generation
 	}

@@ -10,27 +10,32 @@ import (
 	eventsv1 "k8s.io/api/events/v1"
 	"k8s.io/apimachinery/pkg/types"
 	"sigs.k8s.io/controller-runtime/pkg/client"
+
+	"github.com/kraft-operator/kraft-operator/controllers/plan"
 )
 
 const (
 	// warningPeriod is how long a Pod may be pending before its events are read, and how long the result
 	// is cached. Each such request makes the API server scan all events of the namespace.
 	warningPeriod = time.Minute
+	// claimWarningAge is how long a PVC may be pending before its events are first read. It is shorter,
+	// because a wrong StorageClass is a common mistake that only an event names.
+	claimWarningAge = 15 * time.Second
 	// warningTimeout limits the requests for events. It is short, because they only improve a message.
 	warningTimeout = 2 * time.Second
 )
 
-// warning is the result of reading a Pod's events. It may be empty.
+// warning is the result of reading the events of a Pod or PVC. It may be empty.
 type warning struct {
 	word, sentence string
 	read           time.Time
 }
 
-// cachedWarnings holds the warnings of one quorum's Pods. It is not modified after it is stored.
+// cachedWarnings holds the warnings of one quorum's Pods and PVCs. It is not modified after it is stored.
 type cachedWarnings map[types.UID]warning
 
-// observeWarnings finds out why a Pod is pending when its status does not say. Failures to attach or
-// mount a volume appear only in events.
+// observeWarnings finds out why a Pod is pending when its status does not say. Failures to provision,
+// attach or mount a volume appear only in events.
 func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope) {
 	ctx, cancel := context.WithTimeout(ctx, warningTimeout)
 	defer cancel()
@@ -38,56 +43,88 @@ func (r *MetadataQuorumReconciler) observeWarnings(ctx context.Context, s *scope
 	stored, _ := r.warnings.Load(key)
 	kept, _ := stored.(cachedWarnings)
 	next := cachedWarnings{}
-	why := func(pod types.UID, created time.Time) (word, sentence string) {
-		if s.obs.Now.Sub(created) < warningPeriod {
+	read := func(uid types.UID, choose func([]eventsv1.Event) *eventsv1.Event) warning {
+		w, ok := kept[uid]
+		if !ok || s.obs.Now.Sub(w.read) >= warningPeriod {
+			w = warning{read: s.obs.Now}
+			if e := choose(r.eventsOf(ctx, key.Namespace, uid)); e != nil {
+				w.word, w.sentence = e.Reason, shortNote(e.Note)
+			}
+		}
+		next[uid] = w
+		return w
+	}
+	unbound := map[string]bool{} // the PVCs that report a problem
+	for i := range s.obs.Claims {
+		c := &s.obs.Claims[i]
+		if !c.Pending || s.obs.Now.Sub(c.Created) < claimWarningAge {
+			continue
+		}
+		if w := read(c.UID, claimWarning); w.word != "" {
+			c.Problem = w.word + ": " + w.sentence
+			unbound[c.Name] = true
+		}
+	}
+	why := func(pod types.UID, claim string, created time.Time) (word, sentence string) {
+		switch {
+		case unbound[claim]:
+			return plan.ProblemVolumeNotBound, ""
+		case s.obs.Now.Sub(created) < warningPeriod:
 			return "", ""
 		}
-		w, ok := kept[pod]
-		if !ok || s.obs.Now.Sub(w.read) >= warningPeriod {
-			w.word, w.sentence = r.lastWarning(ctx, key.Namespace, pod)
-			w.read = s.obs.Now
-		}
-		next[pod] = w
+		w := read(pod, podWarning)
 		return w.word, w.sentence
 	}
 	for i := range s.obs.Pods {
 		if p := &s.obs.Pods[i]; p.Phase == corev1.PodPending && p.Problem == "" {
-			p.Problem, p.Detail = why(p.UID, p.Created)
+			p.Problem, p.Detail = why(p.UID, p.Claim, p.Created)
 		}
 	}
 	for i := range s.obs.FormatPods {
 		if p := &s.obs.FormatPods[i]; p.Phase == corev1.PodPending && p.Problem == "" {
-			p.Problem, p.Detail = why(p.UID, p.Created)
+			p.Problem, p.Detail = why(p.UID, p.Claim, p.Created)
 		}
 	}
 	if p := s.backup.live; p != nil && p.Status.Phase == corev1.PodPending {
 		if word, _ := problem(p); word == "" {
-			s.backup.warning.word, s.backup.warning.sentence = why(p.UID, p.CreationTimestamp.Time)
+			s.backup.warning.word, s.backup.warning.sentence = why(p.UID, "", p.CreationTimestamp.Time)
 		}
 	}
 	r.warnings.Store(key, next)
 }
 
-// lastWarning returns the Pod's newest event if that is a warning. A later normal event means that the
-// Pod has made progress. Errors are ignored.
-func (r *MetadataQuorumReconciler) lastWarning(ctx context.Context, namespace string, pod types.UID) (word, sentence string) {
+// eventsOf returns an object's events, newest first. Errors are ignored.
+func (r *MetadataQuorumReconciler) eventsOf(ctx context.Context, namespace string, uid types.UID) []eventsv1.Event {
 	var list eventsv1.EventList
-	if err := r.APIReader.List(ctx, &list, client.InNamespace(namespace), client.MatchingFields{"regarding.uid": string(pod)}); err != nil {
-		return "", ""
+	if err := r.APIReader.List(ctx, &list, client.InNamespace(namespace), client.MatchingFields{"regarding.uid": string(uid)}); err != nil {
+		return nil
 	}
+	slices.SortFunc(list.Items, func(a, b eventsv1.Event) int {
+		return cmp.Or(lastSeen(&b).Compare(lastSeen(&a)), cmp.Compare(b.Name, a.Name))
+	})
+	return list.Items
+}
+
+// podWarning returns a Pod's newest event if that is a warning. A later normal event means that the
+// Pod has made progress.
+func podWarning(events []eventsv1.Event) *eventsv1.Event {
 	// Skip the scheduler's events. The Pod's status has the same information, and their finer timestamps
 	// would sort them after kubelet events of the same second.
-	told := slices.DeleteFunc(list.Items, func(e eventsv1.Event) bool { return e.Reason == "Scheduled" || e.Reason == "FailedScheduling" })
-	if len(told) == 0 {
-		return "", ""
+	i := slices.IndexFunc(events, func(e eventsv1.Event) bool { return e.Reason != "Scheduled" && e.Reason != "FailedScheduling" })
+	if i < 0 || events[i].Type != corev1.EventTypeWarning {
+		return nil
 	}
-	last := slices.MaxFunc(told, func(a, b eventsv1.Event) int {
-		return cmp.Or(lastSeen(&a).Compare(lastSeen(&b)), cmp.Compare(a.Name, b.Name))
-	})
-	if last.Type != corev1.EventTypeWarning {
-		return "", ""
+	return &events[i]
+}
+
+// claimWarning returns a pending PVC's newest failure. Later normal events only announce the next
+// attempt. Kubernetes reports the lack of a matching volume as the normal event FailedBinding.
+func claimWarning(events []eventsv1.Event) *eventsv1.Event {
+	i := slices.IndexFunc(events, func(e eventsv1.Event) bool { return e.Type == corev1.EventTypeWarning || e.Reason == "FailedBinding" })
+	if i < 0 {
+		return nil
 	}
-	return last.Reason, shortNote(last.Note)
+	return &events[i]
 }
 
 // lastSeen returns when an event last occurred. The kubelet still writes the deprecated fields.

@@ -253,7 +253,8 @@ const (
 	// Pod were gone.
 	LabelLeaving = "kraft-operator.io/leaving"
 
-	// AnnotationRevision on a Pod names the ControllerRevision that it was created from.
+	// AnnotationRevision on a Pod names the ControllerRevision that it was created from. On a PVC it names
+	// the revision that was wanted when the PVC was created.
 	AnnotationRevision = "kraft-operator.io/revision"
 	// AnnotationVotersRevision is on ControllerRevisions with settings that apply only to observers. It is
 	// the name that the revision would have without them. Revisions with the same value are equivalent for
@@ -275,6 +276,9 @@ const (
 	AnnotationInitialVoters = "kraft-operator.io/initial-voters"
 	// AnnotationImage on a PVC is the image that the identity ConfigMap pins.
 	AnnotationImage = "kraft-operator.io/image"
+	// AnnotationStorageRequest on a PVC is the StorageClass, access mode and size that the spec had when the
+	// PVC was created.
+	AnnotationStorageRequest = "kraft-operator.io/storage-request"
 	// AnnotationFormatted on a voter's PVC is the PVC's own UID. A copy of the PVC has a different UID,
 	// which reveals it.
 	AnnotationFormatted = "kraft-operator.io/formatted"
@@ -286,8 +290,8 @@ const (
 	// storage.whenScaled, and an observer's is reused on scale-up. The operator never deletes a "replaced"
 	// PVC. Version 0.1.0 wrote "true" on the PVCs of removed observers.
 	AnnotationParked = "kraft-operator.io/parked"
-	// AnnotationSeal on the identity ConfigMap lists the UIDs of the initial PVCs, as JSON. It is set once
-	// all of them exist.
+	// AnnotationSeal on the identity ConfigMap lists the UIDs of the initial PVCs, as JSON. It is set
+	// before the first member starts.
 	AnnotationSeal = "kraft-operator.io/seal"
 	// AnnotationFound on the identity ConfigMap records the specified and the actual number of voters when
 	// an operator of version 0.2.0 or later first saw the quorum.

@@ -8,7 +8,7 @@ import (
 
 // Action is one write to the API server or request to the quorum. Each carries a precondition, such
 // as a UID or an epoch, so that it is rejected if the state that it was planned for has changed.
-// A field named UID is always such a precondition.
+// A field named UID or ResourceVersion is always such a precondition.
 //
 // To add an action, declare it here, give it a traits method (traits.go), and add a case to execute
 // in package controllers.
@@ -29,8 +29,19 @@ type (
 	}
 	// SealIdentity records the UIDs of the initial PVCs.
 	SealIdentity struct {
-		UID    types.UID
-		Voters []InitialVoter // the initial voters, with their ClaimUID filled in
+		UID             types.UID
+		ResourceVersion string
+		Voters          []InitialVoter // the initial voters, with their ClaimUID filled in
+	}
+	// UnsealIdentity removes the seal of a quorum in which no member has started.
+	UnsealIdentity struct {
+		UID             types.UID
+		ResourceVersion string
+	}
+	// DeleteIdentity deletes an unsealed identity record.
+	DeleteIdentity struct {
+		UID             types.UID
+		ResourceVersion string
 	}
 	// RecordBaseline stores the Baseline.
 	RecordBaseline struct {
@@ -132,6 +143,13 @@ type (
 		Name   string
 		UID    types.UID
 		NodeID int32
+	}
+	// DiscardClaim deletes a PVC on which no member has run. Binding or marking the PVC changes its
+	// ResourceVersion, so a delayed request cannot delete data.
+	DiscardClaim struct {
+		Name            string
+		UID             types.UID
+		ResourceVersion string
 	}
 	// RecordFormatted annotates a PVC with its own UID, to record that it holds a voter's disk and
 	// must never be formatted again.

@@ -75,7 +75,7 @@ func TestRestore(t *testing.T) {
 			o.Identity.Voters[0].Restore = true
 			o.Claims[0].Initial = withoutClaimUIDs(o.Identity.Voters)
 		}
-		return build(1, 0, append([]change{noPod(0), noView, unformatted(0), marked}, changes...)...)
+		return build(1, 0, append([]change{noPod(0), noView, unformatted(0), unsealed, marked}, changes...)...)
 	}
 	pod := func(phase corev1.PodPhase, hash string, finished time.Duration) change {
 		return func(o *Observation) {
@@ -120,7 +120,7 @@ func TestRestore(t *testing.T) {
 			o: quiet(restore(Restore{Request: "offset 7", Specific: true, ValidUntil: now.Add(-time.Second)}), restored(Restored{})), reason: v1alpha1.ReasonUpToDate,
 		},
 		"counts once its Pod has succeeded": {
-			o: pending(pod(corev1.PodSucceeded, "h", 0)), reason: v1alpha1.ReasonBootstrapping, actions: append([]Action{RecordFormatted{"c0", "u-c0"}}, deletePod...),
+			o: pending(pod(corev1.PodSucceeded, "h", 0), sealedRecord), reason: v1alpha1.ReasonBootstrapping, actions: append([]Action{RecordFormatted{"c0", "u-c0"}}, deletePod...),
 		},
 	})
 	if !RestorePending(pending(latest)) || RestorePending(pending(latest, claims(func(c *Claim) { c.FormattedFor = c.UID }, 0))) {

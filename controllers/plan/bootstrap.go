@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"time"
@@ -14,15 +15,33 @@ import (
 const formatRetry = 10 * time.Second
 
 // bootstrap takes a quorum from nothing, or from existing PVCs, to the state in which every initial
-// PVC is formatted. The order makes a crash at any point harmless: create the identity record, create
-// all PVCs, seal the record, and only then format. A PVC that is missing after the seal was therefore
-// lost, and is never recreated with the same directory ID.
+// PVC is formatted. The order makes a crash at any point harmless:
+//
+//  1. Create the identity record, and then the PVCs.
+//  2. Run a format Pod on each PVC, and keep the Pods that have succeeded.
+//  3. Seal the record.
+//  4. Mark each PVC as formatted. Only then may its member start.
+//
+// So no member of an unsealed quorum has voted, and its PVCs may be recreated. A PVC that is missing
+// after the seal was lost, and is never recreated with the same directory ID. Older operators seal
+// earlier, but also before step 4, so this holds after a downgrade too.
 func bootstrap(o Observation) (Step, bool) {
-	if o.Identity == nil {
+	switch {
+	case o.Identity == nil:
 		return createIdentity(o)
+	case !o.Identity.Sealed && mayHaveRun(o, *o.Identity):
+		// A user has removed the seal. Seal only the PVCs that remain.
+		return seal(o)
+	case o.Identity.Sealed && sealedEarly(o):
+		return do(v1alpha1.ReasonBootstrapping, "unsealing the identity record, because no member has started",
+			UnsealIdentity{o.Identity.UID, o.Identity.ResourceVersion})
 	}
 	if !o.Identity.Sealed {
-		return initialClaims(o)
+		for _, rule := range []func(Observation) (Step, bool){replan, sealFormatted, correctClaims, initialClaims} {
+			if step, ok := rule(o); ok {
+				return step, true
+			}
+		}
 	}
 	if step, ok := restoring(o); ok {
 		return step, true
@@ -33,6 +52,11 @@ func bootstrap(o Observation) (Step, bool) {
 // createIdentity writes the identity record. It is new, or rebuilt from the annotations of existing
 // PVCs.
 func createIdentity(o Observation) (Step, bool) {
+	for _, p := range o.FormatPods {
+		if c := o.claim(p.Claim); !p.Terminating && (c == nil || c.Deleting) {
+			return do(v1alpha1.ReasonBootstrapping, "deleting the format Pod of a deleted PVC", DeleteFormatPod{p.Name, p.UID})
+		}
+	}
 	var claims []Claim
 	for _, c := range o.Claims {
 		if c.Parked {
@@ -57,6 +81,10 @@ func createIdentity(o Observation) (Step, bool) {
 			DirectoryID: deriveUUID(o.Want.UID, fmt.Sprintf("directory/%d", n)),
 		})
 	}
+	if mayHaveRun(o, id) {
+		return stall(v1alpha1.ReasonClaimsMissing, "the quorum has run, but its PVCs and ConfigMap %s are gone; restore the PVCs, "+
+			"or delete this MetadataQuorum and apply it again to create a new cluster", IdentityName(o.Want.Name))
+	}
 	if o.Want.Restore != nil {
 		return planRestore(o, id)
 	}
@@ -72,18 +100,72 @@ func adopt(o Observation, claims []Claim) (Step, bool) {
 		// voter for the wanted size.
 		id.Baseline = &Baseline{Spec: o.Want.Voters, Set: o.Want.Voters}
 	}
-	if id.Sealed = mayHaveLog(id.Voters, claims); id.Sealed {
+	id.Sealed = mayHaveRun(o, id)
+	if !id.Sealed && !o.planned(id.ClusterID) {
+		if o.Want.ClusterID == "" && !slices.ContainsFunc(claims, func(c Claim) bool { return !c.Pending }) {
+			return do(v1alpha1.ReasonBootstrapping, "deleting the unbound PVCs of an earlier quorum of this name", discard(claims)...)
+		}
+		// The earlier resource's status is gone, so nothing shows that no member ran on a missing PVC.
+		id.Sealed = len(claims) < len(id.Voters)
+	}
+	if id.Sealed {
 		id.Voters = sealed(id.Voters, claims)
 	}
 	return do(v1alpha1.ReasonBootstrapping, fmt.Sprintf("adopting the PVCs of cluster %s", id.ClusterID), CreateIdentity{id})
 }
 
-// mayHaveLog reports whether the quorum may already have a log. It has none if only initial PVCs exist
-// and none is formatted; then a missing PVC can still be created. Otherwise a missing PVC was lost.
-func mayHaveLog(voters []InitialVoter, claims []Claim) bool {
-	return slices.ContainsFunc(claims, func(c Claim) bool {
-		return c.FormattedFor != "" || !slices.ContainsFunc(voters, func(v InitialVoter) bool { return v.Claim == c.Name })
+// planned reports whether a cluster ID was derived from this resource, and not adopted from PVCs.
+func (o Observation) planned(clusterID string) bool {
+	return clusterID == deriveUUID(o.Want.UID, "cluster")
+}
+
+// mayHaveRun reports whether anything besides the seal suggests that a member of this cluster has
+// started: the status, a member's Pod, a PVC that is marked as formatted, or a later member's PVC.
+func mayHaveRun(o Observation, id Identity) bool {
+	return o.Memory.Bootstrapped || len(o.Pods) > 0 || slices.ContainsFunc(o.Claims, func(c Claim) bool {
+		return c.ClusterID == id.ClusterID && (c.FormattedFor != "" || c.Parked || !isInitial(id.Voters, c))
 	})
+}
+
+// NeverStarted reports whether the quorum has an identity record, and none of its members has ever started.
+func NeverStarted(o Observation) bool {
+	return o.Identity != nil && !o.Identity.Sealed && !mayHaveRun(o, *o.Identity)
+}
+
+func isInitial(voters []InitialVoter, c Claim) bool {
+	return slices.ContainsFunc(voters, func(v InitialVoter) bool { return v.Claim == c.Name })
+}
+
+// sealedEarly reports whether the record is sealed although no member can start yet, as older operators
+// leave it. All sealed PVCs must exist, because only they show that no member has started.
+func sealedEarly(o Observation) bool {
+	lost := slices.ContainsFunc(o.Identity.Voters, func(v InitialVoter) bool {
+		c := o.claim(v.Claim)
+		return c == nil || c.UID != v.ClaimUID
+	})
+	return !lost && !mayHaveRun(o, *o.Identity) && !allFormatted(o)
+}
+
+// allFormatted reports whether a format Pod has succeeded on each initial PVC.
+func allFormatted(o Observation) bool {
+	return !slices.ContainsFunc(o.Identity.Voters, func(v InitialVoter) bool {
+		c, p := o.claim(v.Claim), o.formatPod(v.NodeID)
+		return c == nil || c.Deleting || p == nil || p.Terminating || p.ClaimUID != c.UID || p.Phase != corev1.PodSucceeded
+	})
+}
+
+// sealFormatted seals the record once all PVCs are formatted. It precedes the rule correctClaims, so
+// that a finished restore is kept even if the spec has just changed.
+func sealFormatted(o Observation) (Step, bool) {
+	if !allFormatted(o) {
+		return Step{}, false
+	}
+	return seal(o)
+}
+
+func seal(o Observation) (Step, bool) {
+	id := o.Identity
+	return do(v1alpha1.ReasonBootstrapping, "sealing the identity record", SealIdentity{id.UID, id.ResourceVersion, sealed(id.Voters, o.Claims)})
 }
 
 // Lived reports whether the PVCs show that the quorum has been started. It does not need the identity
@@ -105,32 +187,37 @@ func sealed(voters []InitialVoter, claims []Claim) []InitialVoter {
 	return voters
 }
 
-// initialClaims creates all initial PVCs, then seals the identity record. If a user has removed the
-// seal of an existing quorum, the record is sealed again with only the PVCs that remain. A lost PVC is
-// not recreated, because the new disk would get the directory ID of one that has voted.
+// initialClaims creates the missing PVCs of an unsealed quorum. It first deletes the format Pod of a
+// deleted PVC: that Pod keeps the PVC from going, and would mount the next PVC of that name.
 func initialClaims(o Observation) (Step, bool) {
 	var acts []Action
+	var deleting []string
 	for _, v := range o.Identity.Voters {
-		c := o.claim(v.Claim)
+		c, p := o.claim(v.Claim), o.formatPod(v.NodeID)
 		switch {
-		case c == nil && mayHaveLog(o.Identity.Voters, o.Claims): // the PVC was lost, and must not be recreated
-		case c == nil:
+		case c != nil && !c.Deleting:
+		case c == nil && p == nil:
 			acts = append(acts, CreateClaim{v.Claim, v.NodeID, o.Identity.ClusterID, o.Identity.Image, o.Identity.Voters})
-		case c.Deleting:
-			return wait(v1alpha1.ReasonClaimDeleting, "PVC %s is being deleted; waiting until it is gone", c.Name)
+		case p != nil && !p.Terminating:
+			acts = append(acts, DeleteFormatPod{p.Name, p.UID})
+		default:
+			deleting = append(deleting, v.Claim)
 		}
 	}
-	if len(acts) > 0 {
+	switch {
+	case len(acts) > 0:
 		return do(v1alpha1.ReasonBootstrapping, "creating the voters' PVCs", acts...)
+	case len(deleting) > 0:
+		return wait(v1alpha1.ReasonClaimDeleting, "waiting until these deleted PVCs and their Pods are gone: %s", list(deleting))
 	}
-	return do(v1alpha1.ReasonBootstrapping, "all PVCs exist; sealing the identity record", SealIdentity{o.Identity.UID, sealed(o.Identity.Voters, o.Claims)})
+	return Step{}, false
 }
 
 // format formats each initial PVC that has not been formatted yet.
 func format(o Observation) (Step, bool) {
 	var acts []Action
 	var waits []string
-	var failed, stuck string
+	var failed, stuck, cause string
 	for _, m := range membersOf(o, initialIDs(o)) {
 		fp := o.formatPod(m.id)
 		c := m.claim
@@ -140,11 +227,12 @@ func format(o Observation) (Step, bool) {
 			waits = append(waits, fp.Name)
 		case fp != nil && (!due || fp.ClaimUID != c.UID): // the Pod is no longer needed, or its PVC is gone
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
-		case fp != nil && fp.Phase == corev1.PodSucceeded:
+		case fp != nil && fp.Phase == corev1.PodSucceeded && o.Identity.Sealed:
 			acts = append(acts, RecordFormatted{c.Name, c.UID}, DeleteFormatPod{fp.Name, fp.UID})
 		case fp != nil && fp.Revision != o.Revision.Name && replaceable(o):
 			// The spec has changed, perhaps to fix this Pod, so recreate the Pod from the new revision.
 			acts = append(acts, DeleteFormatPod{fp.Name, fp.UID})
+		case fp != nil && fp.Phase == corev1.PodSucceeded: // the Pod stays until the record is sealed
 		case fp != nil && fp.Phase == corev1.PodFailed:
 			failed = fmt.Sprintf("Pod %s could not format PVC %s%s", fp.Name, c.Name, parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim)))
 			if o.Now.Sub(fp.Finished) >= formatRetry {
@@ -152,7 +240,8 @@ func format(o Observation) (Step, bool) {
 			}
 		case fp != nil:
 			why := parenthesis(fp.Token, o.describeProblem(fp.Problem, fp.Detail, fp.Claim))
-			waits = append(waits, fp.Name+why)
+			waits = append(waits, fp.Name)
+			cause = cmp.Or(cause, why) // the Pods usually have the same problem
 			if age := o.Now.Sub(fp.Created); stuck == "" && !fp.Created.IsZero() && (why != "" && age > o.stallsAfter(fp.Problem) || age > o.Want.MemberTimeout) {
 				stuck = fmt.Sprintf("Pod %s, which formats PVC %s, is not running%s", fp.Name, c.Name, why)
 			}
@@ -178,7 +267,7 @@ func format(o Observation) (Step, bool) {
 	case len(waits) > 0 && o.Revision.Invalid != "":
 		return invalidTemplate(o)
 	case len(waits) > 0:
-		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s", list(waits))
+		return wait(v1alpha1.ReasonBootstrapping, "formatting the voters' PVCs; waiting for %s%s", list(waits), cause)
 	}
 	return Step{}, false
 }
@@ -262,7 +351,8 @@ func acceptRestored(o Observation) (Step, bool) {
 	}
 	switch {
 	case reseal:
-		return do(v1alpha1.ReasonBootstrapping, "recording the restored PVCs in the identity record", SealIdentity{o.Identity.UID, voters})
+		return do(v1alpha1.ReasonBootstrapping, "recording the restored PVCs in the identity record",
+			SealIdentity{o.Identity.UID, o.Identity.ResourceVersion, voters})
 	case len(acts) > 0:
 		return do(v1alpha1.ReasonBootstrapping, "accepting the restored PVCs", acts...)
 	}

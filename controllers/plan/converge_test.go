@@ -26,6 +26,7 @@ func (m *model) reconcile(works int) Step {
 		}
 	}
 	m.memory = Remember(o)
+	m.memory.Bootstrapped = m.memory.Bootstrapped || Bootstrapped(o)
 	if stay := Budget(o); stay > m.budget || LeaderConfirmed(o) { // without a leader, the PDB only becomes stricter
 		m.budget = stay
 	}

@@ -20,7 +20,7 @@
 //	identityConflict        PVCs, identity record and spec disagree: change nothing
 //	acceptRestored          a user has accepted restored PVCs: record them
 //	replaceNonContributing  recreate Pods that have terminated, or are outdated and cannot start
-//	bootstrap               create the identity record and PVCs, seal, format; or adopt existing PVCs
+//	bootstrap               create the identity record and PVCs, format, seal; or adopt existing PVCs
 //	recoverQuorum           a majority of disks is lost and a user has accepted a verdict
 //	replaceDiskFullVoter    a majority of disks is full: restart outdated followers with full disks
 //	noQuorum                no majority confirms a leader: leave running Pods and lost disks alone
@@ -56,8 +56,8 @@
 //     the same requests and placement.
 //   - A rejected observer does not block a rollout that leaves the resource requests unchanged.
 //
-// Reading order: observation.go, action.go, plan.go, members.go, bootstrap.go, rollout.go, gates.go,
-// repair.go, observers.go, voters.go, replace.go, recover.go.
+// Reading order: observation.go, action.go, plan.go, members.go, bootstrap.go, correct.go, rollout.go,
+// gates.go, repair.go, observers.go, voters.go, replace.go, recover.go.
 //
 // This package is not a public API: it may change with any release.
 package plan

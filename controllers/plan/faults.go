@@ -82,16 +82,28 @@ func (o Observation) notReadyCause(p *Pod) (reason, text string) {
 	return v1alpha1.ReasonMemberNotReady, o.describeProblem(p.Problem, p.Detail, p.Claim)
 }
 
-// describeProblem formats what the kubelet or the scheduler reports about a Pod. If the Pod is
-// unschedulable and its unbound PVC has no StorageClass, it adds that hint, which the scheduler does
-// not give.
+// ProblemVolumeNotBound is the Problem of a Pod whose PVC reports one, while the scheduler still waits.
+const ProblemVolumeNotBound = "VolumeNotBound"
+
+// describeProblem formats what the kubelet or the scheduler reports about a Pod. It adds what the Pod's
+// PVC reports, and names the fields of the spec that may be wrong.
 func (o Observation) describeProblem(problem, detail, claim string) string {
 	text := problem
 	if problem != "" && detail != "" {
 		text += ": " + detail
 	}
-	if c := o.claim(claim); problem == corev1.PodReasonUnschedulable && c != nil && c.Class == "" && c.Mode != "" && c.Volume == 0 {
+	c := o.claim(claim)
+	unschedulable := problem == corev1.PodReasonUnschedulable
+	switch {
+	case c != nil && c.Pending && problem != "" && (c.Problem != "" || strings.Contains(detail, "PersistentVolumeClaim")):
+		text += fmt.Sprintf("; PVC %s has no volume%s; check storageClassName (%s), accessMode and size in spec.storage",
+			c.Name, parenthesis(c.Problem), cmp.Or(c.Class, "not set, and the cluster has no default"))
+	case unschedulable && c != nil && c.Class == "" && c.Mode != "" && c.Volume == 0:
 		text += fmt.Sprintf("; PVC %s names no StorageClass, and the cluster has no default", c.Name)
+	case unschedulable && strings.Contains(detail, "selector"):
+		text += "; check nodeSelector and affinity in the podTemplate"
+	case slices.Contains([]string{"ErrImagePull", "ImagePullBackOff", "InvalidImageName"}, problem) && detail != "":
+		text += "; check spec.image and the image pull secrets"
 	}
 	return text
 }
@@ -121,8 +133,8 @@ func unhealthyVoter(o Observation, except int32) Refusal {
 }
 
 // majorityLost reports that so many voters have lost their disks that the quorum cannot recover by
-// itself. It reports nothing until the identity record is sealed, because a missing PVC may then still
-// be about to be created.
+// itself. It reports nothing until the identity record is sealed, because a missing PVC is then
+// recreated.
 func majorityLost(o Observation) Refusal {
 	if !o.Identity.Sealed {
 		return Refusal{}

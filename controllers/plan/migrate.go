@@ -18,7 +18,7 @@ import (
 func mismatchedClaims(o Observation) []string {
 	var names []string
 	for _, m := range members(o) {
-		if o.mismatched(m) {
+		if o.mismatched(m) && !o.disposable(*m.claim) { // a disposable PVC is recreated without a migration
 			names = append(names, m.claim.Name)
 		}
 	}

@@ -61,8 +61,12 @@ type model struct {
 	cut       map[int32]time.Time // members that can't reach the others, and since when
 	silent    bool                // no voter answers the operator
 
-	formatted map[string]types.UID // the PVC on which each directory id was formatted; there must be only one
-	diskGone  map[string]bool      // directory ids whose disk was lost
+	diskGone map[string]bool // directory ids whose disk was lost
+
+	started  bool           // a member has run
+	restored *modelClaim    // the PVC on which a restore has finished
+	zones    map[string]int // the zone that each revision's node selector asks for
+	released bool           // the operator is that of release 0.3.0
 }
 
 // lateAction is a request that is still in flight.
@@ -85,6 +89,8 @@ type modelClaim struct {
 	dir  string // the directory id on the disk; "" if the disk is empty
 	end  int64
 	full bool
+	late bool // it was created after a member had run
+	zone *int // where its volume is; nil until a format Pod is scheduled
 }
 
 type modelPod struct {
@@ -96,7 +102,7 @@ func newModel(voters, observers int32, fail func(string, ...any)) *model {
 	m := &model{
 		fail: fail, now: now, revision: "r1", leader: -1,
 		bad: map[string]bool{}, claims: map[string]*modelClaim{}, pods: map[int32]*modelPod{}, formatPods: map[int32]*FormatPod{},
-		shared: map[string]bool{}, cut: map[int32]time.Time{}, formatted: map[string]types.UID{}, diskGone: map[string]bool{},
+		shared: map[string]bool{}, cut: map[int32]time.Time{}, zones: map[string]int{}, diskGone: map[string]bool{},
 	}
 	m.plan = m.twice
 	m.want = build(int(voters), 0).Want
@@ -282,7 +288,7 @@ func (m *model) kubelet() {
 		case p.Terminating:
 			p.Running, p.Ready = false, false
 		case p.Phase == corev1.PodFailed:
-		case c.PinnedTo.Gone || c.PinnedTo.Cordoned && !p.Running || c.Class == noSuchClass:
+		case c == nil || c.Pending || c.PinnedTo.Gone || c.PinnedTo.Cordoned && !p.Running:
 			p.Node, p.Problem = "", corev1.PodReasonUnschedulable
 		case p.Node == "":
 			p.Node, p.Problem = "n", ""
@@ -290,42 +296,47 @@ func (m *model) kubelet() {
 			p.Problem = "ImagePullBackOff"
 		case !p.Running && m.now.Sub(p.Created) >= 2*time.Second:
 			p.Phase, p.Running, p.Started, p.Problem, p.caughtUp = corev1.PodRunning, true, m.now, "", time.Time{}
+			m.started = true
 			if c.dir == "" { // as `quorum run` on an empty disk
 				c.dir = "own-" + string(m.uid())
 			}
 		}
 	}
 	for name, c := range m.claims {
-		if p := m.pods[c.NodeID]; c.Deleting && (p == nil || p.Claim != name) {
+		p, f := m.pods[c.NodeID], m.formatPods[c.NodeID]
+		mounted := !c.Pending && (p != nil && p.Claim == name || f != nil && f.Claim == name)
+		if c.Deleting && !mounted {
 			m.diskGone[c.dir] = true
 			delete(m.claims, name)
 		}
 	}
-	for id, p := range m.formatPods {
-		switch c := m.claims[p.Claim]; {
-		case p.Terminating || c == nil:
+	for _, id := range slices.Sorted(maps.Keys(m.formatPods)) {
+		switch p := m.formatPods[id]; {
+		case p.Terminating:
 			delete(m.formatPods, id)
-		case p.Phase == corev1.PodPending && !m.bad[p.Revision]:
-			m.formatDisk(id, p, c)
+		case p.Phase == corev1.PodPending && m.schedule(p) && !m.bad[p.Revision]:
+			m.formatDisk(id, p, m.claims[p.Claim])
 		}
 	}
 }
 
-// formatDisk simulates `quorum format`. It checks that a directory id is never written to a second
-// disk, which would forget its votes.
+// formatDisk simulates `quorum format` and `quorum restore`. It checks that, once a member has run, no
+// new disk gets an initial directory id: that disk would have forgotten its votes.
 func (m *model) formatDisk(id int32, p *FormatPod, c *modelClaim) {
-	i := slices.IndexFunc(m.identity.Voters, func(v InitialVoter) bool { return v.NodeID == id })
-	planned := m.identity.Voters[i].DirectoryID
+	planned := c.Initial[id].DirectoryID
 	if c.dir != "" && c.dir != planned {
 		m.fail("format of PVC %s: it holds directory %s, want none or %s", c.Name, c.dir, planned)
 	}
-	if other, ok := m.formatted[planned]; ok && other != c.UID {
-		m.fail("amnesia: directory %s was written to claim UID %s, and now to %s", planned, other, c.UID)
+	if c.late {
+		m.fail("amnesia: directory %s is written to PVC %s, which was created after the quorum had run", planned, c.Name)
 	}
-	if m.diskGone[planned] {
-		m.fail("amnesia: directory %s was lost, and is written again", planned)
+	if c.UID != p.ClaimUID {
+		m.fail("Pod %s formats another PVC than the one that it was created for", p.Name)
 	}
-	m.formatted[planned] = c.UID
+	if Restores(c.Initial) && !m.restore(p, c) {
+		p.Phase, p.Finished = corev1.PodFailed, m.now
+		return
+	}
 	c.dir, p.Phase = planned, corev1.PodSucceeded
 }
 
@@ -426,7 +437,19 @@ func (m *model) arrive(a Action) {
 			m.identity = &id
 		}
 	case SealIdentity:
-		m.identity.Sealed, m.identity.Voters = true, slices.Clone(a.Voters)
+		if m.changeIdentity(a.UID, a.ResourceVersion) {
+			m.identity.Sealed, m.identity.Voters = true, slices.Clone(a.Voters)
+		}
+	case UnsealIdentity:
+		if m.changeIdentity(a.UID, a.ResourceVersion) {
+			m.identity.Sealed, m.identity.Voters = false, withoutClaimUIDs(m.identity.Voters)
+		}
+	case DeleteIdentity:
+		if m.changeIdentity(a.UID, a.ResourceVersion) {
+			m.identity = nil
+		}
+	case DiscardClaim:
+		m.discardClaim(a)
 	case CreateShared:
 		m.shared[a.Name] = true
 	case CreateRevision:
@@ -437,7 +460,7 @@ func (m *model) arrive(a Action) {
 		m.revisions = slices.DeleteFunc(m.revisions, func(r string) bool { return r == a.Name })
 	case CreateClaim:
 		if m.claims[a.Name] == nil {
-			m.claims[a.Name] = &modelClaim{Claim: Claim{Name: a.Name, UID: m.uid(), NodeID: a.NodeID, ClusterID: a.ClusterID, Image: a.Image, Initial: a.Initial, Class: m.want.Class}}
+			m.createClaim(a)
 		}
 	case ParkClaim:
 		if c := m.claims[a.Name]; c != nil && c.UID == a.UID {
@@ -469,10 +492,14 @@ func (m *model) arrive(a Action) {
 	case CreateFormatPod:
 		if m.formatPods[a.NodeID] == nil {
 			m.formatPods[a.NodeID] = &FormatPod{Name: FormatPodName("orders", a.NodeID), UID: m.uid(), NodeID: a.NodeID, Claim: a.Claim, ClaimUID: a.ClaimUID, Revision: a.Revision, Phase: corev1.PodPending}
+			m.formatPods[a.NodeID].Created = m.now
+			if m.want.Restore != nil {
+				m.formatPods[a.NodeID].Hash = m.want.Restore.Hash
+			}
 		}
 	case RecordFormatted:
 		if c := m.claims[a.Claim]; c != nil && c.UID == a.UID {
-			c.FormattedFor = a.UID
+			c.FormattedFor, c.ResourceVersion = a.UID, "marked"
 		}
 	case DeleteFormatPod:
 		m.recoverPods = slices.DeleteFunc(m.recoverPods, func(p FormatPod) bool { return p.UID == a.UID })
@@ -602,7 +629,7 @@ func (m *model) remove(id int32, uid types.UID) {
 		m.fail("voter %d is removed before the voter set without it is committed", id)
 	}
 	for _, l := range m.late {
-		if add, ok := l.action.(AddVoter); ok && c.Parked && add.DirectoryID == c.dir {
+		if add, ok := l.action.(AddVoter); ok && c != nil && c.Parked && add.DirectoryID == c.dir {
 			m.fail("member %d is removed for good while its vote is on its way: %+v; the set is of offset %d\n%s", id, add, m.setOffset, m)
 		}
 	}

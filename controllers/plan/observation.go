@@ -85,9 +85,9 @@ func (w Want) Matches(c Claim) bool { return c.Mode == w.Mode && (w.Class == "" 
 
 // Identity is the identity record: an immutable ConfigMap that is created before any other object.
 //
-// Once all initial PVCs exist, the operator seals the record: it adds an annotation with their UIDs.
-// An initial PVC that is missing after that was lost, and no disk is ever formatted with its directory
-// ID again.
+// Before the first member starts, the operator seals the record: it adds an annotation with the UIDs of
+// the initial PVCs. One that is missing after that was lost, and no disk is ever formatted with its
+// directory ID again.
 type Identity struct {
 	UID       types.UID // of the ConfigMap
 	ClusterID string
@@ -140,6 +140,16 @@ type Claim struct {
 	Name   string
 	UID    types.UID
 	NodeID int32
+
+	ResourceVersion string
+	Created         time.Time
+	// Request and Revision are the Want.StorageRequest and the wanted revision at the PVC's creation. They
+	// are "" if an older operator created it.
+	Request, Revision string
+	// PreBound is true if a user has chosen the PVC's volume or data source, so that it may hold data.
+	PreBound bool
+	Pending  bool   // it has never had a volume, and is not PreBound
+	Problem  string // why a pending PVC gets no volume, from its events; "" if that is unknown
 
 	ClusterID string
 	Image     string // the image that the identity record pins, copied here so that the record can be rebuilt
@@ -405,9 +415,10 @@ type Handoff struct {
 }
 
 // Memory is state that cannot be observed, so the status carries it between reconciles. Losing it is
-// safe: it only resets the count of elections, the handoff backoff and the order in which Pods get
-// quota.
+// safe while the identity record or a PVC exists: it only resets the count of elections, the handoff
+// backoff and the order in which Pods get quota.
 type Memory struct {
+	Bootstrapped  bool   // the condition Bootstrapped is true
 	Ready         bool   // the condition Ready is true for the current generation
 	Revision      string // the revision that LeaderChanges is counted for; a new revision resets the count
 	LeaderChanges int32  // epoch changes during this rollout, including the handoff

@@ -86,7 +86,7 @@ func spareClaims(o Observation) []*Claim {
 		p := o.pod(c.NodeID) // an old Pod on a lost node would block the name of the new Pod
 		held := p != nil && (p.Silent || o.onLostNode(p))
 		used := held || slices.ContainsFunc(o.Claims, func(other Claim) bool { return other.NodeID == c.NodeID && !other.Parked }) || o.entry(c.NodeID) != nil
-		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && ours && o.Want.Matches(*c) && !used {
+		if c.NodeID >= v1alpha1.FirstObserverID && c.Parked && c.ParkedAs != ParkedReplaced && !c.Deleting && !c.VolumeLost && !c.Pending && ours && o.Want.Matches(*c) && !used {
 			spare = append(spare, c)
 		}
 	}

@@ -42,7 +42,7 @@ func TestAPodThatWaitsForANodeStallsOnlyAfterMemberTimeout(t *testing.T) {
 			}}
 		}
 		for name, o := range map[string]Observation{
-			"a format Pod":       build(1, 0, unformatted(0), noPod(0), noView, formatting),
+			"a format Pod":       build(1, 0, unsealed, unformatted(0), noPod(0), noView, formatting),
 			"all voters":         build(3, 0, unschedulable(0, 1, 2), noView),
 			"an updated voter":   build(3, 0, upgrade(2), unschedulable(2)),
 			"another observer's": quiet(unschedulable(1001)),

@@ -113,6 +113,7 @@ func standing(o Observation) []Action {
 		return acts
 	}
 	acts = append(acts, markLeaving(o)...)
+	acts = append(acts, discardPending(o)...)
 	acts = append(acts, scaleObservers(o)...)
 	acts = append(acts, scaleVoters(o)...)
 	acts = append(acts, missingPods(o)...)

@@ -432,6 +432,9 @@ func TestBootstrap(t *testing.T) {
 			}
 		}
 	}
+	succeeded := func(p *FormatPod) { p.Phase = "Succeeded" }
+	own := rebuilt()
+	own.ClusterID = fresh3.ClusterID
 	bare := func(changes ...change) Observation {
 		return build(3, 0, append([]change{noPod(0, 1, 2), noView}, changes...)...)
 	}
@@ -450,17 +453,36 @@ func TestBootstrap(t *testing.T) {
 			o: bare(unsealed, unformatted(0, 1, 2), noClaim(1, 2)), reason: v1alpha1.ReasonBootstrapping,
 			actions: []Action{CreateClaim{"c1", 1, "cluster", "quorum:1", plan3()}, CreateClaim{"c2", 2, "cluster", "quorum:1", plan3()}},
 		},
-		"then the record is sealed": {
-			o: bare(unsealed, unformatted(0, 1, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{SealIdentity{"u-identity", quiet().Identity.Voters}},
+		"the record is not sealed while a PVC is being formatted": {
+			o:      bare(unsealed, unformatted(0, 1, 2), formatPod(succeeded, 0, 1), formatPod(func(*FormatPod) {}, 2)),
+			reason: v1alpha1.ReasonBootstrapping,
+		},
+		"an older operator's seal is removed while all PVCs exist unformatted": {
+			o: bare(unformatted(0, 1, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{UnsealIdentity{UID: "u-identity"}},
+		},
+		"it stays if one is missing": {
+			o: bare(unformatted(0, 1, 2), noClaim(0, 1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{create(2)},
+		},
+		"a quorum that has run is not planned again": {
+			o: empty(func(o *Observation) { o.Memory.Bootstrapped = true }), reason: v1alpha1.ReasonClaimsMissing, stalled: true,
+		},
+		"the record is sealed once all PVCs are formatted": {
+			o: bare(unsealed, unformatted(0, 1, 2), formatPod(succeeded, 0, 1, 2)), reason: v1alpha1.ReasonBootstrapping,
+			actions: []Action{SealIdentity{"u-identity", "", quiet().Identity.Voters}},
 		},
 		"resealing does not give a lost PVC its identity back": {
-			o: bare(unsealed, noClaim(1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{SealIdentity{"u-identity", rebuilt("u-c0", "", "u-c2").Voters}},
+			o: bare(unsealed, noClaim(1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{SealIdentity{"u-identity", "", rebuilt("u-c0", "", "u-c2").Voters}},
 		},
 		"then each PVC is formatted by a Pod of its own": {
-			o: bare(unformatted(0, 1, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{create(0), create(1), create(2)},
+			o: bare(unsealed, unformatted(0, 1, 2)), reason: v1alpha1.ReasonBootstrapping,
+			actions: []Action{
+				CreateFormatPod{0, "c0", "u-c0", newRevision, "cluster", plan3()},
+				CreateFormatPod{1, "c1", "u-c1", newRevision, "cluster", plan3()},
+				CreateFormatPod{2, "c2", "u-c2", newRevision, "cluster", plan3()},
+			},
 		},
 		"not before the revision is stored": {
-			o:      bare(unformatted(0, 1, 2), func(o *Observation) { o.Revision = Revision{Name: newRevision} }),
+			o:      bare(unsealed, unformatted(0, 1, 2), func(o *Observation) { o.Revision = Revision{Name: newRevision} }),
 			reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateRevision{newRevision}},
 		},
 		"success is recorded before the member's Pod is created": {
@@ -502,7 +524,12 @@ func TestBootstrap(t *testing.T) {
 			o: bare(noIdentity, noClaim(1)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt("u-c0", "", "u-c2")}},
 		},
 		"ST-24 unless nothing was ever formatted": {
-			o: bare(noIdentity, noClaim(1), unformatted(0, 2)), reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{rebuilt()}},
+			o:      bare(noIdentity, noClaim(1), unformatted(0, 2), claims(func(c *Claim) { c.ClusterID = own.ClusterID }, 0, 2)),
+			reason: v1alpha1.ReasonBootstrapping, actions: []Action{CreateIdentity{own}},
+		},
+		"which is unknown for the missing PVC of an earlier resource": {
+			o: bare(noIdentity, noClaim(1), unformatted(0, 2)), reason: v1alpha1.ReasonBootstrapping,
+			actions: []Action{CreateIdentity{rebuilt("u-c0", "", "u-c2")}},
 		},
 		"ST-24 an observer's PVC proves that there was a quorum": {
 			o: build(3, 1, noIdentity, noClaim(1), unformatted(0, 2), noPod(0, 1, 2, 1000), noView), reason: v1alpha1.ReasonBootstrapping,
@@ -532,7 +559,7 @@ func TestBootstrap(t *testing.T) {
 		},
 		"once a user accepts it, it is recorded first in the seal": {
 			o: quiet(claims(func(c *Claim) { c.UID, c.Accepted = "u-restored", true }, 2)), reason: v1alpha1.ReasonBootstrapping,
-			actions: []Action{SealIdentity{"u-identity", rebuilt("u-c0", "u-c1", "u-restored").Voters}},
+			actions: []Action{SealIdentity{"u-identity", "", rebuilt("u-c0", "u-c1", "u-restored").Voters}},
 		},
 		"then on the PVCs, of which some were not restored": {
 			o:      quiet(claims(func(c *Claim) { c.FormattedFor = "u-before" }, 2), claims(func(c *Claim) { c.Accepted = true }, 2, 1000)),
@@ -560,7 +587,7 @@ func TestBootstrap(t *testing.T) {
 			reason: v1alpha1.ReasonNameConflict, stalled: true, actions: []Action{CreateShared{KindService, "orders-peers"}, CheckPod{1000, "c1000", newRevision}},
 		},
 		"a spec that can't be rendered bootstraps nothing": {
-			o:      bare(unformatted(0, 1, 2), func(o *Observation) { o.Revision = Revision{Name: newRevision, Invalid: "bad"} }),
+			o:      bare(unsealed, unformatted(0, 1, 2), func(o *Observation) { o.Revision = Revision{Name: newRevision, Invalid: "bad"} }),
 			reason: v1alpha1.ReasonInvalidTemplate, stalled: true,
 		},
 	})
@@ -650,8 +677,8 @@ func TestObservers(t *testing.T) {
 			actions: []Action{RecordFormatted{"d0", "u-c0"}, RecordFormatted{"d1", "u-c1"}, RecordFormatted{"d2", "u-c2"}},
 		},
 		"none is created before a voter's disk is formatted": {
-			o: build(3, 0, scale(2), unsealed, unformatted(0, 1, 2), noPod(0, 1, 2), noView), reason: v1alpha1.ReasonBootstrapping,
-			actions: []Action{SealIdentity{"u-identity", quiet().Identity.Voters}},
+			o: build(3, 0, scale(2), unformatted(0, 1, 2), noPod(0, 1, 2), noView), reason: v1alpha1.ReasonBootstrapping,
+			actions: []Action{UnsealIdentity{UID: "u-identity"}},
 		},
 	})
 }

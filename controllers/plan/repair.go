@@ -27,7 +27,7 @@ const (
 // slowProblems are the problems of a Pod that waits for a node or a volume. A cluster autoscaler or a
 // storage driver often needs several minutes to resolve them.
 var slowProblems = []string{
-	corev1.PodReasonUnschedulable, corev1.PodReasonSchedulingGated,
+	corev1.PodReasonUnschedulable, corev1.PodReasonSchedulingGated, ProblemVolumeNotBound,
 	"FailedAttachVolume", "FailedMount", "FailedCreatePodSandBox", "NetworkNotReady",
 }
 

@@ -30,7 +30,7 @@ func growVolumes(o Observation) []Action {
 		// Kubernetes allows lowering a failed request only to a size above the volume's current capacity.
 		back := c.Resize.GaveUp && c.Asked > size && size > c.Volume
 		bound := c.Volume > 0 && !c.VolumeLost // the API server rejects changes to unbound PVCs
-		if bound && !c.Parked && !c.Deleting && (max(c.Asked, c.Volume) < size || back) {
+		if bound && !c.Parked && !c.Deleting && !o.disposable(c) && (max(c.Asked, c.Volume) < size || back) {
 			acts = append(acts, ResizeClaim{c.Name, c.UID, c.Asked, size})
 		}
 	}
@@ -52,7 +52,7 @@ func (o Observation) resizeRequested() bool {
 func ClaimSize(o Observation) int64 {
 	size := o.Want.Size
 	for _, c := range o.Claims {
-		if c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !c.Resize.GaveUp {
+		if c.NodeID < v1alpha1.FirstObserverID && !c.Parked && !c.Resize.GaveUp && c.Resize.Problem == "" && !o.disposable(c) {
 			size = max(size, c.Asked)
 		}
 	}

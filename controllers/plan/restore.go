@@ -50,7 +50,7 @@ func Restores(initial []InitialVoter) bool { return len(initial) == 1 && initial
 // RanRestore reports whether the data comes from this resource's own restore, and not from adopted
 // PVCs.
 func RanRestore(o Observation) bool {
-	return o.Identity != nil && Restores(o.Identity.Voters) && o.Identity.ClusterID == deriveUUID(o.Want.UID, "cluster")
+	return o.Identity != nil && Restores(o.Identity.Voters) && o.planned(o.Identity.ClusterID)
 }
 
 // RestorePending reports whether the first voter's PVC is waiting for its data. The restore's
@@ -111,7 +111,8 @@ func restoring(o Observation) (Step, bool) {
 		return do(v1alpha1.ReasonRestoring, "restarting the restore, because the spec has changed", DeleteFormatPod{pod.Name, pod.UID})
 	case pod.Phase == corev1.PodFailed:
 		why := cmp.Or(pod.Message, o.describeProblem(pod.Problem, pod.Detail, pod.Claim))
-		s, ok := stall(v1alpha1.ReasonRestoreFailed, "Pod %s failed, and will be retried: %s", pod.Name, why)
+		s, ok := stall(v1alpha1.ReasonRestoreFailed, "Pod %s failed, and will be retried: %s; "+
+			"you can still correct spec.restore and spec.storage", pod.Name, why)
 		if o.Now.Sub(pod.Finished) >= restoreRetry {
 			s.Actions = []Action{DeleteFormatPod{pod.Name, pod.UID}}
 		}

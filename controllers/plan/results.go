@@ -60,7 +60,12 @@ func (rs *Results) OverQuota(o Observation, nodeID int32) bool {
 // between the actions of a step.
 func (e attempt) blocks(o Observation, a Action) bool {
 	pod, createsPod := a.(CreateMemberPod)
+	_, marked := e.action.(RecordFormatted)
+	_, deletesFormatPod := a.(DeleteFormatPod)
 	switch {
+	case marked && deletesFormatPod:
+		// Until the PVC is marked, only the Pod shows that a format or a restore has finished.
+		return e.result != Succeeded
 	case Disruptive(a) && e.result == Succeeded:
 		// If a Pod that was waiting for quota has just been created, skip the disruptive action. The step was
 		// planned without that member, which may now have to test the new revision before any voter does.

@@ -31,6 +31,10 @@ func (CreateIdentity) traits() (impact, string) { return routine, "create the id
 
 func (SealIdentity) traits() (impact, string) { return routine, "seal the identity record" }
 
+func (UnsealIdentity) traits() (impact, string) { return routine, "unseal the identity record" }
+
+func (DeleteIdentity) traits() (impact, string) { return routine, "delete the identity record" }
+
 func (RecordBaseline) traits() (impact, string) {
 	return routine, "record the number of voters and the storage size"
 }
@@ -90,6 +94,8 @@ func (a ResizeClaim) traits() (impact, string) {
 }
 
 func (a DeleteClaim) traits() (impact, string) { return routine, "delete PVC " + a.Name }
+
+func (a DiscardClaim) traits() (impact, string) { return optional, "delete empty PVC " + a.Name }
 
 func (a RecordFormatted) traits() (impact, string) {
 	return routine, fmt.Sprintf("mark PVC %s as formatted", a.Claim)

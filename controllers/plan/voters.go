@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -356,11 +357,14 @@ func joinersWait(o Observation) Refusal {
 		message = fmt.Sprintf("PVC %s of voter %d is being deleted, and a new voter joins first", l[0].claim.Name, l[0].id)
 	}
 	var names []string
+	var cause string
 	for _, m := range joiners(o) {
 		names = append(names, fmt.Sprint("member ", m.id))
 		if m.pod == nil {
 			continue
 		}
+		_, why := o.notReadyCause(m.pod)
+		cause = cmp.Or(cause, why)
 		if r := settled(o, m); r.Stalled {
 			return Refusal{Reason: v1alpha1.ReasonJoinerNotReady, Stalled: true, Message: fmt.Sprintf("%s; voter %d cannot join. %s. To recreate it, delete its PVC %s", message, m.id, r.Message, m.claim.Name)}
 		}
@@ -368,7 +372,7 @@ func joinersWait(o Observation) Refusal {
 	if len(names) == 0 {
 		return Refusal{Reason: reason, Message: message + "; creating members"}
 	}
-	return Refusal{Reason: reason, Message: fmt.Sprintf("%s; waiting for %s to catch up", message, strings.Join(names, " and "))}
+	return Refusal{Reason: reason, Message: fmt.Sprintf("%s; waiting for %s to catch up%s", message, strings.Join(names, " and "), parenthesis(cause))}
 }
 
 // Routine actions for voters.
@@ -447,7 +451,7 @@ func scaleVoters(o Observation) []Action {
 		acts = append(acts, newClaim(o, id))
 	}
 	for _, m := range coming {
-		if o.unmountable(m.claim, m.pod) || o.unboundAndOutdated(m) {
+		if o.unmountable(m.claim, m.pod) {
 			// A joiner has no vote, so its PVC is replaced without the cooldown that applies to voters.
 			acts = append(acts, ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedReplaced})
 		}
@@ -456,13 +460,6 @@ func scaleVoters(o Observation) []Action {
 		acts = append(acts, ParkClaim{m.claim.Name, m.claim.UID, m.id, ParkedScaled})
 	}
 	return append(acts, cleanUpLeavers(o)...)
-}
-
-// unboundAndOutdated reports whether the PVC has failed to bind and no longer matches the storage
-// spec.
-func (o Observation) unboundAndOutdated(m member) bool {
-	c, p := m.claim, m.pod
-	return c.Volume == 0 && !o.Want.Matches(*c) && p != nil && p.Node == "" && o.unready(p) > problemGrace
 }
 
 // unparkVoters takes a PVC back into use if the operator parked it, but its disk turns out to be in

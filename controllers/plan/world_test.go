@@ -237,6 +237,11 @@ func unsealed(o *Observation) {
 	o.Identity.Voters = withoutClaimUIDs(o.Identity.Voters)
 }
 
+func sealedRecord(o *Observation) {
+	o.Identity.Sealed = true
+	o.Identity.Voters = sealed(o.Identity.Voters, o.Claims)
+}
+
 // empty is a resource that was just applied.
 func empty(changes ...change) Observation {
 	o := Observation{

@@ -110,6 +110,9 @@ func (r *Runner) reconcileClaim(ctx context.Context, req ctrl.Request) (ctrl.Res
 	if pvc.Status.Phase == corev1.ClaimBound {
 		return ctrl.Result{}, nil
 	}
+	if missingClass(&pvc) {
+		return ctrl.Result{}, r.reportMissingClass(ctx, &pvc)
+	}
 	pvc.Status.Phase = corev1.ClaimBound
 	pvc.Status.AccessModes = pvc.Spec.AccessModes
 	pvc.Status.Capacity = corev1.ResourceList{corev1.ResourceStorage: *pvc.Spec.Resources.Requests.Storage()}
@@ -121,7 +124,23 @@ func (r *Runner) reconcileClaim(ctx context.Context, req ctrl.Request) (ctrl.Res
 	return ctrl.Result{}, nil
 }
 
-// releaseClaim removes the finalizer of a deleted PVC once no pod mounts it.
+// MissingClass is a StorageClass that does not exist. Its PVCs stay pending, and their pods unscheduled.
+const MissingClass = "missing"
+
+func missingClass(pvc *corev1.PersistentVolumeClaim) bool {
+	return pvc.Spec.StorageClassName != nil && *pvc.Spec.StorageClassName == MissingClass
+}
+
+func (r *Runner) reportMissingClass(ctx context.Context, pvc *corev1.PersistentVolumeClaim) error {
+	return client.IgnoreAlreadyExists(r.client.Create(ctx, &corev1.Event{
+		ObjectMeta:     metav1.ObjectMeta{Namespace: pvc.Namespace, Name: string(pvc.UID)},
+		InvolvedObject: corev1.ObjectReference{Kind: "PersistentVolumeClaim", Namespace: pvc.Namespace, Name: pvc.Name, UID: pvc.UID},
+		Type:           corev1.EventTypeWarning, Reason: "ProvisioningFailed", LastTimestamp: metav1.Now(),
+		Message: `storageclass.storage.k8s.io "` + MissingClass + `" not found`,
+	}))
+}
+
+// releaseClaim removes the finalizer of a deleted PVC once no scheduled pod mounts it.
 func (r *Runner) releaseClaim(ctx context.Context, pvc *corev1.PersistentVolumeClaim) (ctrl.Result, error) {
 	const protection = "kubernetes.io/pvc-protection"
 	if len(pvc.Finalizers) == 0 {
@@ -132,6 +151,9 @@ func (r *Runner) releaseClaim(ctx context.Context, pvc *corev1.PersistentVolumeC
 		return ctrl.Result{}, err
 	}
 	for i := range pods.Items {
+		if pods.Items[i].Spec.NodeName == "" {
+			continue
+		}
 		for _, v := range pods.Items[i].Spec.Volumes {
 			if v.PersistentVolumeClaim != nil && v.PersistentVolumeClaim.ClaimName == pvc.Name && !finished(&pods.Items[i]) {
 				return ctrl.Result{RequeueAfter: 50 * time.Millisecond}, nil

@@ -173,8 +173,16 @@ func (r *Runner) known(name types.NamespacedName, uid types.UID) *pod {
 // the pod without a grace period.
 func (r *Runner) bind(ctx context.Context, obj *corev1.Pod) error {
 	for _, v := range obj.Spec.Volumes {
-		if claim := v.PersistentVolumeClaim; claim != nil && r.faults.has(stranded, types.NamespacedName{Namespace: obj.Namespace, Name: claim.ClaimName}) {
-			return r.leaveUnplaced(ctx, obj)
+		if v.PersistentVolumeClaim == nil {
+			continue
+		}
+		key := types.NamespacedName{Namespace: obj.Namespace, Name: v.PersistentVolumeClaim.ClaimName}
+		var pvc corev1.PersistentVolumeClaim
+		switch {
+		case r.faults.has(stranded, key):
+			return r.leaveUnplaced(ctx, obj, "1 node(s) had volume node affinity conflict.")
+		case r.reader.Get(ctx, key, &pvc) == nil && missingClass(&pvc):
+			return r.leaveUnplaced(ctx, obj, "pod has unbound immediate PersistentVolumeClaims.")
 		}
 	}
 	err := r.client.SubResource("binding").Create(ctx, obj, &corev1.Binding{
@@ -184,13 +192,13 @@ func (r *Runner) bind(ctx context.Context, obj *corev1.Pod) error {
 }
 
 // leaveUnplaced sets the scheduler's condition for a pod whose volume no node can mount.
-func (r *Runner) leaveUnplaced(ctx context.Context, obj *corev1.Pod) error {
+func (r *Runner) leaveUnplaced(ctx context.Context, obj *corev1.Pod, why string) error {
 	if len(obj.Status.Conditions) > 0 {
 		return nil
 	}
 	obj.Status.Conditions = []corev1.PodCondition{{
 		Type: corev1.PodScheduled, Status: corev1.ConditionFalse, LastTransitionTime: metav1.Now(),
-		Reason: corev1.PodReasonUnschedulable, Message: "0/1 nodes are available: 1 node(s) had volume node affinity conflict.",
+		Reason: corev1.PodReasonUnschedulable, Message: "0/1 nodes are available: " + why,
 	}}
 	return client.IgnoreNotFound(r.client.Status().Update(ctx, obj))
 }

@@ -59,7 +59,11 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 		return plan.Claim{}, fmt.Errorf("PersistentVolumeClaim %s: annotation %s: %w", pvc.Name, v1alpha1.AnnotationInitialVoters, err)
 	}
 	c := plan.Claim{
-		Name: pvc.Name, UID: pvc.UID, NodeID: id,
+		Name: pvc.Name, UID: pvc.UID, NodeID: id, ResourceVersion: pvc.ResourceVersion,
+		Request:      pvc.Annotations[v1alpha1.AnnotationStorageRequest],
+		Revision:     pvc.Annotations[v1alpha1.AnnotationRevision],
+		Created:      pvc.CreationTimestamp.Time,
+		PreBound:     preBound(pvc),
 		ClusterID:    pvc.Annotations[v1alpha1.AnnotationClusterID],
 		Image:        pvc.Annotations[v1alpha1.AnnotationImage],
 		Initial:      voters,
@@ -73,6 +77,7 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 		Volume:       pvc.Status.Capacity.Storage().Value(),
 		Resize:       resize(pvc),
 	}
+	c.Pending = !c.PreBound && pvc.Spec.VolumeName == "" && pvc.Status.Phase == corev1.ClaimPending
 	if modes := pvc.Spec.AccessModes; len(modes) == 1 {
 		c.Mode = string(modes[0])
 	}
@@ -85,6 +90,14 @@ func ReadClaim(pvc *corev1.PersistentVolumeClaim, owner types.UID) (plan.Claim, 
 		c.Owned = c.Owned || r.UID == owner
 	}
 	return c, nil
+}
+
+// preBound reports whether a PVC's volume or data was chosen by a user. The operator sets none of these
+// fields, and Kubernetes adds the annotation when it sets volumeName itself.
+func preBound(pvc *corev1.PersistentVolumeClaim) bool {
+	s := pvc.Spec
+	byUser := s.VolumeName != "" && !metav1.HasAnnotation(pvc.ObjectMeta, "pv.kubernetes.io/bound-by-controller")
+	return byUser || s.DataSource != nil || s.DataSourceRef != nil || s.Selector != nil
 }
 
 func classOf(pvc *corev1.PersistentVolumeClaim) string {
