@@ -107,6 +107,8 @@ type Replacement struct {
 	NodeID      int32
 	DirectoryID string
 	At          time.Time
+	// CorruptUnder is the revision with which the member reported the disk as corrupt, or "".
+	CorruptUnder string
 }
 
 // Baseline keeps an operator upgrade from changing an existing quorum that differs from its spec. It

@@ -108,14 +108,48 @@ func gateReplace(o Observation, m member) Refusal {
 	if o.replacementRecorded(m) {
 		return Refusal{}
 	}
+	if r := o.suspectRevision(m); r.Reason != "" {
+		return r
+	}
 	return o.cooldown(m)
+}
+
+// reportsCorruption reports whether the only evidence against a voter's disk is the member's own error.
+func (o Observation) reportsCorruption(m member) bool {
+	return o.loss(m) == diskUnusable && !o.unmountable(m.claim, m.pod)
+}
+
+// suspectRevision refuses to replace a disk if its member's revision, and not the disk, may be at fault:
+// no other voter runs that revision, or it has already cost a disk.
+func (o Observation) suspectRevision(m member) Refusal {
+	if !o.reportsCorruption(m) {
+		return Refusal{}
+	}
+	revision := m.pod.Revision
+	proven := serves(o, revision) || !o.outdated(m.pod) && slices.ContainsFunc(voterSet(o), func(other member) bool {
+		return other.pod != nil && other.pod.Running && !o.outdated(other.pod)
+	})
+	why := "no other voter runs its revision"
+	switch {
+	case slices.ContainsFunc(o.Identity.Replacements, func(r Replacement) bool { return r.CorruptUnder == revision }):
+		why = "its revision has already reported another disk as corrupt"
+	case proven:
+		return Refusal{}
+	}
+	return Refusal{Reason: tokenReason(m.pod.Token), Stalled: true, Message: fmt.Sprintf(
+		"voter %d exits with %s, but %s, so the image may be at fault. Go back to an image that worked or, "+
+			"if the disk is corrupt, run: kubectl delete pvc -n %s %s --wait=false", m.id, m.pod.Token, why, o.Want.Namespace, m.claim.Name)}
 }
 
 // maxReplacements is how many replacements the identity record keeps.
 const maxReplacements = 8
 
 func recordReplacement(o Observation, m member) Action {
-	lines := append(slices.Clone(o.Identity.Replacements), Replacement{NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID, At: o.Now})
+	r := Replacement{NodeID: m.id, DirectoryID: o.entry(m.id).DirectoryID, At: o.Now}
+	if o.reportsCorruption(m) {
+		r.CorruptUnder = m.pod.Revision
+	}
+	lines := append(slices.Clone(o.Identity.Replacements), r)
 	return RecordReplacement{o.Identity.UID, o.Identity.ResourceVersion, lines[max(len(lines)-maxReplacements, 0):]}
 }
 

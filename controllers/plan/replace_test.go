@@ -11,7 +11,7 @@ import (
 func replacementRecorded(ago time.Duration, ids ...int32) change {
 	return func(o *Observation) {
 		for _, id := range ids {
-			o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, dir(id), now.Add(-ago)})
+			o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, dir(id), now.Add(-ago), ""})
 		}
 	}
 }
@@ -19,7 +19,7 @@ func replacementRecorded(ago time.Duration, ids ...int32) change {
 // replacedEarlier records the replacement of an earlier disk with this node id.
 func replacedEarlier(ago time.Duration, id int32) change {
 	return func(o *Observation) {
-		o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, "earlier", now.Add(-ago)})
+		o.Identity.Replacements = append(o.Identity.Replacements, Replacement{id, "earlier", now.Add(-ago), ""})
 	}
 }
 
@@ -40,7 +40,7 @@ func TestDisksOfOneVoter(t *testing.T) {
 }
 
 func line(id int32) Action {
-	return RecordReplacement{"u-identity", "", []Replacement{{id, dir(id), now}}}
+	return RecordReplacement{"u-identity", "", []Replacement{{id, dir(id), now, ""}}}
 }
 
 func voteOutOf(id int32) Action { return RemoveVoter{1, 7, -1, id, dir(id)} }
@@ -98,7 +98,8 @@ func TestLostDisks(t *testing.T) {
 			o: quiet(pinned(PinnedNode{Name: "n", Cordoned: true}), unplaced, old), reason: v1alpha1.ReasonMemberNotReady, stalled: true,
 		},
 		"a member that cannot repair its files gets a new disk": {
-			o: quiet(crashed("STATE_FILE_CORRUPT", 2), ancient), reason: v1alpha1.ReasonReplacingVoter, actions: []Action{line(2)},
+			o: quiet(crashed("STATE_FILE_CORRUPT", 2), ancient), reason: v1alpha1.ReasonReplacingVoter,
+			actions: []Action{RecordReplacement{"u-identity", "", []Replacement{{2, dir(2), now, newRevision}}}},
 		},
 		"an I/O error may pass, so the disk stays": {
 			o: quiet(crashed("DISK_IO_ERROR", 2), ancient), reason: "DiskIOError", stalled: true,
@@ -115,7 +116,7 @@ func TestLostDisks(t *testing.T) {
 		},
 		"ten minutes ago": {
 			o: quiet(newDisk(2), replacedEarlier(10*time.Minute, 0)), reason: v1alpha1.ReasonReplacingVoter,
-			actions: []Action{RecordReplacement{"u-identity", "", []Replacement{{0, "earlier", now.Add(-10 * time.Minute)}, {2, dir(2), now}}}},
+			actions: []Action{RecordReplacement{"u-identity", "", []Replacement{{0, "earlier", now.Add(-10 * time.Minute), ""}, {2, dir(2), now, ""}}}},
 		},
 		"the same voter again within the hour": {
 			o: quiet(newDisk(2), replacedEarlier(59*time.Minute, 2)), reason: v1alpha1.ReasonReplacedTwice, stalled: true,

@@ -35,9 +35,10 @@ type sealRecord struct {
 
 // replacementRecord is one entry of AnnotationReplaced.
 type replacementRecord struct {
-	NodeID      int32     `json:"nodeID"`
-	DirectoryID string    `json:"directoryID"`
-	At          time.Time `json:"at"`
+	NodeID       int32     `json:"nodeID"`
+	DirectoryID  string    `json:"directoryID"`
+	At           time.Time `json:"at"`
+	CorruptUnder string    `json:"corruptUnder,omitempty"`
 }
 
 // EncodeReplacements returns the value of AnnotationReplaced.
