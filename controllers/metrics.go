@@ -38,6 +38,9 @@ var (
 	expiryGauge = prometheus.NewGaugeVec(prometheus.GaugeOpts{
 		Name: "kraft_operator_quorum_certificate_expiry_timestamp_seconds", Help: "When a certificate expires, in Unix time.",
 	}, append(quorumLabels, "certificate"))
+	lifetimeGauge = prometheus.NewGaugeVec(prometheus.GaugeOpts{
+		Name: "kraft_operator_quorum_certificate_lifetime_seconds", Help: "Length of the server certificate's validity period.",
+	}, append(quorumLabels, "certificate"))
 )
 
 // conditions holds the last reported conditions of each quorum, without their messages. A collector
@@ -57,7 +60,7 @@ func collectReasons(ch chan<- prometheus.Metric) {
 }
 
 func init() {
-	metrics.Registry.MustRegister(prometheus.CollectorFunc(collectReasons), expiryGauge)
+	metrics.Registry.MustRegister(prometheus.CollectorFunc(collectReasons), expiryGauge, lifetimeGauge)
 	metrics.Registry.MustRegister(prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "kraft_operator_build_info", Help: "Always 1; the version is a label.",
 		ConstLabels: prometheus.Labels{"version": version.Number},
@@ -116,11 +119,20 @@ func observeExpiry(mq *v1alpha1.MetadataQuorum, s *v1alpha1.SecurityStatus) {
 	}
 }
 
+// observeLifetime exports the server certificate's lifetime, to which the expiry alert scales its threshold.
+func observeLifetime(mq *v1alpha1.MetadataQuorum, sec *security) {
+	if sec == nil || sec.plan.ServerLifetime == 0 {
+		lifetimeGauge.DeleteLabelValues(mq.Namespace, mq.Name, "server")
+		return
+	}
+	lifetimeGauge.WithLabelValues(mq.Namespace, mq.Name, "server").Set(sec.plan.ServerLifetime.Seconds())
+}
+
 // forgetMetrics removes the series of a deleted resource.
 func forgetMetrics(namespace, name string) {
 	conditions.Delete(types.NamespacedName{Namespace: namespace, Name: name})
 	of := prometheus.Labels{"namespace": namespace, "name": name}
-	for _, g := range []*prometheus.GaugeVec{conditionGauge, leaderGauge, epochGauge, contributingGauge, writeGapGauge, expiryGauge} {
+	for _, g := range []*prometheus.GaugeVec{conditionGauge, leaderGauge, epochGauge, contributingGauge, writeGapGauge, expiryGauge, lifetimeGauge} {
 		g.DeletePartialMatch(of)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
@@ -12,6 +13,7 @@ import (
 	"sigs.k8s.io/controller-runtime/pkg/metrics"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
+	"github.com/kraft-operator/kraft-operator/controllers/access"
 	"github.com/kraft-operator/kraft-operator/controllers/plan"
 	"github.com/kraft-operator/kraft-operator/quorum/status"
 )
@@ -63,11 +65,13 @@ func TestReasonsAndExpiryTimesAreExported(t *testing.T) {
 			Security:   &v1alpha1.SecurityStatus{CertificateEnds: new(metav1.Unix(1000, 0))},
 		})
 	}
+	observeLifetime(mq, &security{plan: access.Plan{ServerLifetime: time.Hour}})
 	for line, want := range map[string]bool{
+		`lifetime_seconds{certificate="server",name="q",namespace="exported"} 3600`:                            true,
 		`condition_reason{name="q",namespace="exported",reason="ImageTooOld",status="False",type="Secured"} 1`: true,
-		`namespace="exported",reason="Moving"`:                                              false,
-		`expiry_timestamp_seconds{certificate="member",name="q",namespace="exported"} 1000`: true,
-		`certificate="server",name="q",namespace="exported"`:                                false,
+		`namespace="exported",reason="Moving"`:                                                                 false,
+		`expiry_timestamp_seconds{certificate="member",name="q",namespace="exported"} 1000`:                    true,
+		`timestamp_seconds{certificate="server",name="q",namespace="exported"`:                                 false,
 	} {
 		if strings.Contains(exported(), line) != want {
 			t.Errorf("%s is exported: %t, want %t", line, !want, want)

@@ -32,6 +32,7 @@ func (r *MetadataQuorumReconciler) report(ctx context.Context, s *scope, step pl
 	}
 	next := statusOf(s, step, actErr)
 	observeMetrics(s.mq, &next)
+	observeLifetime(s.mq, s.security)
 	r.announceCorruption(s)
 	old := &s.mq.Status
 	if equality.Semantic.DeepEqual(*old, next) {

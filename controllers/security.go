@@ -111,6 +111,9 @@ func (s *scope) planSecurity() (err error) {
 	for i := range sec.facts.Members {
 		m := &sec.facts.Members[i]
 		m.Hosts = resources.CertificateHosts(s.mq, m.NodeID, externalHosts(s.outside.status, m.NodeID)...)
+		if m.NodeID != v1alpha1.BackupNodeID {
+			m.Internal, m.External = resources.Host(s.mq, m.NodeID), externalHosts(s.outside.status, m.NodeID)
+		}
 		m.Follows = plan.CaughtUp(s.obs, m.NodeID)
 		if at := slices.IndexFunc(s.answers, func(a *status.Member) bool { return a.NodeID == m.NodeID }); at >= 0 {
 			m.Responds, m.Access = true, s.answers[at].Access

@@ -30,7 +30,8 @@ func securityPending(sec *security) plan.Refusal {
 		return plan.Refusal{Reason: p.Reason, Message: p.Message, Stalled: p.Stalled}
 	}
 	switch p := sec.plan; p.Reason {
-	case v1alpha1.ReasonSecured, v1alpha1.ReasonPlainAllowed, v1alpha1.ReasonPlain, v1alpha1.ReasonNewAuthority:
+	case v1alpha1.ReasonSecured, v1alpha1.ReasonPlainAllowed, v1alpha1.ReasonPlain, v1alpha1.ReasonNewAuthority,
+		v1alpha1.ReasonCertificateIncomplete:
 		if len(p.Writes) > 0 {
 			return plan.Refusal{Reason: v1alpha1.ReasonApplying, Message: "writing Secrets"}
 		}

@@ -187,6 +187,8 @@ const (
 	ReasonInvalidSecret = "InvalidSecret"
 	// ReasonImageTooOld: a member's image does not support TLS, or another security setting of the spec.
 	ReasonImageTooOld = "ImageTooOld"
+	// ReasonCertificateIncomplete: the server certificate is in use, but does not cover every member.
+	ReasonCertificateIncomplete = "CertificateIncomplete"
 	// ReasonCertificateExpired: a member presents an expired certificate.
 	ReasonCertificateExpired = "CertificateExpired"
 	// ReasonMoving: the members have not yet loaded a new TLS step, CA, certificate or user list.

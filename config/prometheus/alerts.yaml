@@ -76,11 +76,12 @@ spec:
     - alert: KraftCertificateExpiring
       expr: |-
         kraft_operator_quorum_certificate_expiry_timestamp_seconds - time() < 7 * 24 * 3600
-      for: 1h
+          unless kraft_operator_quorum_certificate_expiry_timestamp_seconds - time() > kraft_operator_quorum_certificate_lifetime_seconds / 4
+      for: 10m
       labels:
         severity: warning
       annotations:
-        summary: The {{ $labels.certificate }} certificate of quorum {{ $labels.namespace }}/{{ $labels.name }} expires within seven days.
+        summary: The {{ $labels.certificate }} certificate of quorum {{ $labels.namespace }}/{{ $labels.name }} expires soon.
         description: It should have been renewed by now. Clients will reject it after it expires.
         runbook_url: https://github.com/kraft-operator/kraft-operator/blob/main/docs/troubleshooting.md#kraftcertificateexpiring
   - name: kraft-members # from the members' metrics

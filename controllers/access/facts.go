@@ -40,6 +40,8 @@ type Facts struct {
 type Member struct {
 	NodeID    int32
 	Hosts     []string // names and addresses for its certificate
+	Internal  string   // the host at which clients in the cluster reach it; "" if it serves no clients
+	External  []string // the hosts at which external clients bootstrap and reach it
 	HasPod    bool
 	Mounts    bool           // its Pod mounts its Secret
 	Responds  bool           // it responds to the operator

@@ -13,6 +13,8 @@ import (
 
 // Plan holds the Secret writes and the status of one reconcile.
 type Plan struct {
+	ServerLifetime time.Duration // the validity period of the user's server certificate; 0 if there is none
+
 	// Writes starts with the record, if it changes. If that write fails, the caller must skip the others.
 	Writes          []Write
 	Status          v1alpha1.SecurityStatus

@@ -21,7 +21,9 @@ func (r *Record) report(f Facts, s propagation) Plan {
 		Step: string(r.Step), UpToDate: s.majority && !s.behind, Passwords: map[string]string{},
 		AuthorityEnds: new(metav1.NewTime(r.newest().certificate.NotAfter)),
 	}
+	var lifetime time.Duration
 	if r.Server != nil {
+		lifetime = r.Server.Lifetime
 		st.ServerCertificateEnds = new(metav1.NewTime(r.Server.NotAfter))
 	}
 	var plain []string
@@ -45,7 +47,7 @@ func (r *Record) report(f Facts, s propagation) Plan {
 		}
 	}
 	reason, message := r.condition(f, s)
-	return Plan{Status: st, Reason: reason, Message: message}
+	return Plan{Status: st, Reason: reason, Message: message, ServerLifetime: lifetime}
 }
 
 // condition returns the most important reason why the quorum is not secured.
@@ -64,6 +66,7 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	before040 := f.members(func(m Member) bool { return m.Before040 })
 	tooOld := f.members(func(m Member) bool { return m.Mounts && m.Responds && m.Access == nil })
 	expired := f.members(func(m Member) bool { return m.Access != nil && f.Now.After(m.Access.CertificateEnds) })
+	uncovered := uncoveredHost(f)
 	switch {
 	case f.goal() == identity.StepPlain && r.Step == identity.StepPlain && (!s.behind || len(tooOld)+len(f.unmounted()) > 0):
 		return v1alpha1.ReasonPlain, "security.mode is Plain: connections are neither encrypted nor authenticated"
@@ -87,6 +90,9 @@ func (r *Record) condition(f Facts, s propagation) (reason, message string) {
 	case r.inGrace(f):
 		return v1alpha1.ReasonNewAuthority, fmt.Sprintf("Secret %s was lost, so the operator created a new CA: clients must reload ca.crt from their Secrets before %s, and the password immediately if their Secret was deleted too",
 			AuthoritySecret(f.Quorum), r.graceEnds().UTC().Format(time.RFC3339))
+	case uncovered != "":
+		return v1alpha1.ReasonCertificateIncomplete, fmt.Sprintf("the certificate of serverCertificateSecretName does not cover %s, "+
+			"so clients that trust only its issuer cannot connect there: add the names of all members, or a wildcard", uncovered)
 	case f.Spec.ModeOrDefault() == v1alpha1.ModeMixed:
 		return v1alpha1.ReasonPlainAllowed, "plaintext clients are allowed: set security.mode to TLS once status.security.plainCallers has been 0 for long enough"
 	}

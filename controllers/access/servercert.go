@@ -2,12 +2,14 @@ package access
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/pem"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	corev1 "k8s.io/api/core/v1"
@@ -22,7 +24,8 @@ type serverCertificate struct {
 	PEM string `json:"pem"`          // the key, followed by the certificate chain
 	CA  string `json:"ca,omitempty"` // what clients must trust; empty for a public CA
 
-	NotAfter time.Time `json:"notAfter"`
+	NotAfter time.Time     `json:"notAfter"`
+	Lifetime time.Duration `json:"lifetime,omitempty"`
 }
 
 // parseServerCertificate reads a kubernetes.io/tls Secret. data is nil if the Secret does not exist.
@@ -54,6 +57,7 @@ func parseServerCertificate(data map[string][]byte) (*serverCertificate, *x509.C
 		return nil, nil, fmt.Errorf("%s: %w", corev1.TLSPrivateKeyKey, err)
 	}
 	s := &serverCertificate{PEM: string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der})), NotAfter: pair.Leaf.NotAfter}
+	s.Lifetime = s.NotAfter.Sub(pair.Leaf.NotBefore)
 	for _, c := range pair.Certificate {
 		s.PEM += string(identity.CertificatePEM(c))
 	}
@@ -105,6 +109,31 @@ func (r *Record) serverCertificateProblem(f Facts) (reason, message string) {
 			"add them to the certificate, or add the name that clients use to security.dnsNames", *name)
 	}
 	return "", ""
+}
+
+// uncoveredHost returns a host that clients are sent to, but that the user's certificate does not cover.
+// A certificate may serve only internal or only external clients.
+func uncoveredHost(f Facts) string {
+	_, leaf, err := parseServerCertificate(f.ServerSecret)
+	if err != nil || f.ExternalPending {
+		return ""
+	}
+	covers := func(host string) bool { return leaf.VerifyHostname(host) == nil }
+	var internal, external, needed []string
+	for _, m := range f.Members {
+		if m.Internal != "" {
+			internal = append(internal, m.Internal)
+			external = append(external, m.External...)
+		}
+	}
+	if slices.ContainsFunc(external, covers) {
+		needed = external
+	}
+	bootstrap, _, _ := strings.Cut(f.Bootstrap, ":")
+	if needed == nil || covers(bootstrap) || slices.ContainsFunc(internal, covers) {
+		needed = append(needed, internal...)
+	}
+	return cmp.Or(slices.DeleteFunc(needed, covers)...)
 }
 
 // hasServerCertificate reports whether a member has loaded the server certificate in its Secret. It

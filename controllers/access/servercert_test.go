@@ -140,3 +140,44 @@ func TestTheBackupsSecretHoldsOnlyItsOwnIdentity(t *testing.T) {
 	w.rotate()
 	check()
 }
+
+func TestAServerCertificateMustCoverEveryMemberThatItsClientsReach(t *testing.T) {
+	now := secured(t).Now
+	ca := must(identity.NewAuthority("company", now))
+	for hosts, want := range map[string]string{
+		"bootstrap.svc":                           "q-0.peers.svc",
+		"alias.example.com":                       "q-0.peers.svc",
+		"bootstrap.svc q-0.peers.svc":             "q-1.peers.svc",
+		"bootstrap.svc *.peers.svc":               "",
+		"q.example.com q-0.example.com":           "q-1.example.com",
+		"*.example.com":                           "",
+		"*.example.com bootstrap.svc":             "q-0.peers.svc",
+		"q.example.com bootstrap.svc *.peers.svc": "q-0.example.com",
+	} {
+		name := identity.Name{Cluster: "company", Kind: identity.Voter}
+		key, certificate := identity.SplitKeyPair(must(ca.Sign(name, strings.Fields(hosts), now)))
+		got := uncoveredHost(Facts{
+			Bootstrap:    "bootstrap.svc:9092",
+			ServerSecret: map[string][]byte{corev1.TLSPrivateKeyKey: key, corev1.TLSCertKey: certificate},
+			Members: []Member{
+				{Internal: "q-0.peers.svc", External: []string{"q.example.com", "q-0.example.com"}},
+				{Internal: "q-1.peers.svc", External: []string{"q.example.com", "q-1.example.com"}},
+				{NodeID: v1alpha1.BackupNodeID},
+			},
+		})
+		if got != want {
+			t.Errorf("a certificate for %s lacks %q, want %q", hosts, got, want)
+		}
+	}
+}
+
+func TestAnIncompleteServerCertificateIsReportedAndServed(t *testing.T) {
+	w := secured(t)
+	w.Spec.DNSNames = []string{"alias"}
+	w.Spec.ServerCertificateSecretName, w.ServerSecret = new("company"), tlsSecret("alias", w.Now)
+	w.until(v1alpha1.ReasonCertificateIncomplete, 5*time.Minute)
+	w.expectServed(w.ServerSecret)
+	if w.plan.ServerLifetime < day {
+		t.Errorf("the certificate's lifetime is %s", w.plan.ServerLifetime)
+	}
+}

@@ -149,7 +149,7 @@ func (w *world) reconcile() bool {
 	f := w.Facts
 	f.Secrets, f.Confirmed = maps.Clone(w.Secrets), w.plan.Status.UpToDate
 	for _, p := range w.pods {
-		f.Members = append(f.Members, Member{NodeID: p.id, Hosts: append([]string{"q"}, w.Spec.DNSNames...), HasPod: p.exists, Mounts: p.files != nil})
+		f.Members = append(f.Members, Member{NodeID: p.id, Hosts: append([]string{"q"}, w.Spec.DNSNames...), Internal: "q", HasPod: p.exists, Mounts: p.files != nil})
 	}
 	if w.backup {
 		f.Members = append(f.Members, Member{NodeID: v1alpha1.BackupNodeID, Hosts: []string{"q"}})

@@ -45,7 +45,10 @@ kraft_operator_quorum_condition{namespace="sick",name="paused",type="Ready"} 0
 kraft_operator_quorum_condition{namespace="sick",name="paused",type="Paused"} 1
 kraft_operator_quorum_condition_reason{namespace="sick",name="q",type="FaultTolerant",status="False",reason="ZoneHoldsMajority"} 1
 kraft_operator_quorum_condition_reason{namespace="sick",name="q",type="Secured",status="False",reason="ImageTooOld"} 1
-kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="sick",name="q",certificate="server"} 1000
+kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="sick",name="q",certificate="server"} TOMORROW
+kraft_operator_quorum_certificate_lifetime_seconds{namespace="sick",name="q",certificate="server"} 604800
+kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="intended",name="q",certificate="server"} TOMORROW
+kraft_operator_quorum_certificate_lifetime_seconds{namespace="intended",name="q",certificate="server"} 259200
 kraft_operator_quorum_condition{namespace="intended",name="q",type="BackedUp"} 0
 kraft_operator_quorum_condition{namespace="intended",name="q",type="Hibernated"} 1
 kraft_operator_quorum_condition{namespace="intended",name="q",type="QuorumAvailable"} 0
@@ -102,7 +105,8 @@ func TestAlertsAndDashboard(t *testing.T) {
 	})
 	var scrapes atomic.Int64
 	ill := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		_, _ = io.WriteString(w, strings.ReplaceAll(sick, " N\n", fmt.Sprintf(" %d\n", scrapes.Add(1))))
+		dated := strings.ReplaceAll(sick, "TOMORROW", fmt.Sprint(time.Now().Add(24*time.Hour).Unix()))
+		_, _ = io.WriteString(w, strings.ReplaceAll(dated, " N\n", fmt.Sprintf(" %d\n", scrapes.Add(1))))
 	})
 	p := startPrometheus(t, program, []job{
 		{Name: "operator", HonorLabels: true, Targets: []target{{Targets: []string{operator}}}},
