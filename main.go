@@ -20,11 +20,14 @@ import (
 	corev1 "k8s.io/api/core/v1"
 	"k8s.io/apimachinery/pkg/runtime"
 	utilruntime "k8s.io/apimachinery/pkg/util/runtime"
+	"k8s.io/client-go/discovery"
 	clientgoscheme "k8s.io/client-go/kubernetes/scheme"
 	ctrl "sigs.k8s.io/controller-runtime"
 	"sigs.k8s.io/controller-runtime/pkg/cache"
 	"sigs.k8s.io/controller-runtime/pkg/client"
 	"sigs.k8s.io/controller-runtime/pkg/healthz"
+	"sigs.k8s.io/controller-runtime/pkg/log"
+	"sigs.k8s.io/controller-runtime/pkg/manager"
 	metricsserver "sigs.k8s.io/controller-runtime/pkg/metrics/server"
 
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
@@ -56,7 +59,10 @@ func run() error {
 		debug.SetGCPercent(20) // the heap is mostly cache, and Go's default would double it
 	}
 	ctx := ctrl.SetupSignalHandler()
-	mgr, err := ctrl.NewManager(ctrl.GetConfigOrDie(), o.manager())
+	config := ctrl.GetConfigOrDie()
+	// With outdated CRDs, the API server warns at every status write.
+	config.WarningHandlerWithContext = log.NewKubeAPIWarningLogger(log.KubeAPIWarningLoggerOptions{Deduplicate: true})
+	mgr, err := ctrl.NewManager(config, o.manager())
 	if err != nil {
 		return fmt.Errorf("create the manager: %w", err)
 	}
@@ -77,6 +83,9 @@ func run() error {
 	if err := r.SetupWithManager(mgr); err != nil {
 		return fmt.Errorf("set up the MetadataQuorum controller: %w", err)
 	}
+	if err := addCRDCheck(mgr, r); err != nil {
+		return fmt.Errorf("set up the check of the CRDs: %w", err)
+	}
 	if err := errors.Join(
 		mgr.AddHealthzCheck("ping", healthz.Ping),
 		mgr.AddReadyzCheck("ping", healthz.Ping),
@@ -85,6 +94,17 @@ func run() error {
 	}
 	ctrl.Log.Info("Started", "version", version.Number, "quorumImage", o.quorumImage)
 	return mgr.Start(ctx)
+}
+
+func addCRDCheck(mgr ctrl.Manager, r *controllers.MetadataQuorumReconciler) error {
+	api, err := discovery.NewDiscoveryClientForConfigAndClient(mgr.GetConfig(), mgr.GetHTTPClient())
+	if err != nil {
+		return err
+	}
+	return mgr.Add(manager.RunnableFunc(func(ctx context.Context) error {
+		r.ReportOutdatedCRDs(ctx, api.RESTClient())
+		return nil
+	}))
 }
 
 // ownImage returns the image of the operator's own Pod. One image contains both programs, so users need to set it only

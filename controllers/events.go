@@ -32,6 +32,7 @@ const (
 	eventVoterReplaced         = "VoterReplaced"
 	eventMemberRestarting      = "MemberRestarting"
 	eventMemberRemoved         = "MemberRemoved"
+	eventCRDOutdated           = "CRDOutdated"
 	eventDiskCorrupt           = "DiskCorrupt"
 	eventClaimFormatted        = "ClaimFormatted"
 	eventClaimDiscarded        = "ClaimDiscarded"
