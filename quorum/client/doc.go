@@ -4,6 +4,7 @@
 //   - A Table holds the current value of each key in memory: Get, List, Watch, and writes with compare-and-set.
 //   - A Log appends records and reads their history. Any Kafka client can do the same; this one follows a failover within a
 //     second, has an idle timeout, and reports the members' errors when it times out.
+//   - With AllowStale, both read from one member if the quorum has lost its majority.
 //   - DescribeQuorum, AddVoter and RemoveVoter query the leader through CONTROLLER listeners, like Kafka's quorum tools.
 //   - Status, Look and Agree query members for their own view (HEALTH). Handoff moves the leadership (ADMIN).
 //

@@ -16,6 +16,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/internal/sleep"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
+	"github.com/kraft-operator/kraft-operator/quorum/wire"
 )
 
 // Record is one record of the log as a reader sees it.
@@ -213,6 +214,9 @@ func (l *Log) topicName(ctx context.Context) (string, error) {
 			l.topic.Store(new(k.topic))
 			return nil
 		})
+		if hasCode(err, wire.TopicAuthorization) { // name the roles for an append, not those for Metadata
+			err = checkFor(appendingRoles, int16(wire.TopicAuthorization), nil)
+		}
 		if err != nil {
 			return "", err
 		}

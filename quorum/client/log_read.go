@@ -146,9 +146,9 @@ func (l *Log) read(ctx context.Context, s span, f func(Record) error) (err error
 	// End by the reader's position, not by the offset of the last record: compaction may have removed the
 	// records just before the offset until.
 	for s.until < 0 || r.position.offset < s.until {
-		l.monitor.addPending(pending)
+		l.monitor.addReading(pending)
 		got, err := r.next(ctx)
-		l.monitor.addPending(-pending)
+		l.monitor.addReading(-pending)
 		switch {
 		case s.from == FromEarliest && r.position.lastEpoch < 0 && r.position.offset < got.logStart:
 			r.position.offset = got.logStart // with topic.mode=opaque, old records are deleted

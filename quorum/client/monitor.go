@@ -22,9 +22,12 @@ import (
 //   - pending counts the calls that wait for a member. While it is 0, no idle timeout runs.
 //   - lastProgress belongs to all calls, because they wait for each other's requests. But an idle timeout counts from the
 //     later of lastProgress and its own start, so an outage never shortens a later call.
+//   - Fetched records are progress only while reading is above 0. Otherwise a table that follows a busy observer would
+//     keep alive a call that cannot reach the leader.
 //   - lastProgress is in the future only while written bytes may still be in transit. The end of any attempt takes it back
 //     to the present, and a failed attempt never advances it.
-//   - While retrying is set, only a successful attempt, or a call that finds no other pending, advances lastProgress.
+//   - While retrying is set, lastProgress does not advance. A successful attempt clears retrying, as does a call that
+//     finds no other pending.
 //   - An address is dialed at most dialBurst times, plus once for each dialEvery that passes, whatever the callers do.
 //     Only the probes of failover are exempt: they start after stallAfter, and back off by themselves.
 //   - mu is never held during I/O, or together with the mutex of failover.
@@ -41,8 +44,9 @@ type monitor struct {
 
 	served atomic.Bool // a member has responded to Metadata, so the connection settings are correct
 
-	pending      int       // appends and reads that wait for a member
-	lastProgress time.Time // when a pending append or read last made progress
+	pending      int          // appends and reads that wait for a member
+	reading      atomic.Int32 // those of them that wait for records
+	lastProgress time.Time    // when a pending append or read last made progress
 	// retrying is set from a failed attempt until the next successful one. Transferred bytes do not count
 	// as progress meanwhile, because they may be retransmissions.
 	retrying bool
@@ -90,9 +94,15 @@ func (m *monitor) addPending(n int) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.pending == 0 {
-		m.lastProgress = time.Now()
+		m.lastProgress, m.retrying = time.Now(), false
 	}
 	m.pending += n
+}
+
+// addReading is addPending for calls that wait for records.
+func (m *monitor) addReading(n int) {
+	m.reading.Add(int32(n))
+	m.addPending(n)
 }
 
 // bytesMoved records as progress that part of a request or response was transferred. sent is the

@@ -171,10 +171,11 @@ func (c *monitoredConn) Read(p []byte) (int, error) {
 	for data := p[:n]; len(data) > 0; {
 		if k := min(c.skip, len(data)); k > 0 {
 			data, c.skip = data[k:], c.skip-k
-			if c.records {
+			awaited := c.records && c.monitor.reading.Load() > 0
+			if awaited {
 				c.monitor.bytesMoved(0)
 			}
-			if c.records && c.skip == 0 {
+			if awaited && c.skip == 0 {
 				c.monitor.attempted(true)
 			}
 		} else {

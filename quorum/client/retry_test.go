@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -127,6 +128,34 @@ func TestManyCallersComeBackAfterAnOutage(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestRecordsFromAnObserverDoNotKeepAStuckCallAlive(t *testing.T) {
+	o := memquorum.Options{Voters: 1, Observers: 1, Properties: []string{"client.read.replicas=observers"}}
+	withQuorum(t, o, func(t *testing.T, q *memquorum.Quorum) {
+		writer, laptop := openTable(t, q, q.Net.Dial, ""), q.Net.AddHost("laptop")
+		time.Sleep(5 * time.Second) // until the leader redirects readers
+		c := &client.Client{Dial: q.Net.DialFrom(laptop), Bootstrap: q.Addresses(config.Client)}
+		table, err := c.OpenTable(t.Context(), nil, client.TableOptions{IdleTimeout: 2 * time.Second})
+		if err != nil {
+			t.Fatal(err)
+		}
+		defer table.Close()
+		time.Sleep(time.Second)
+		q.Net.Cut(laptop, q.Members[0].IP, false)
+		synced := make(chan error, 1)
+		go func() { synced <- table.Sync(t.Context()) }()
+		for range 6 {
+			write(t, writer, "k="+strings.Repeat("x", 2000))
+			time.Sleep(500 * time.Millisecond)
+		}
+		if table.Status().Offset != writer.Status().Offset {
+			t.Fatal("the table does not follow the observer")
+		}
+		if len(synced) == 0 || <-synced == nil {
+			t.Error("Sync has not failed")
+		}
+	})
 }
 
 // Each call gives up before the response arrives, and so closes its connection.

@@ -106,8 +106,8 @@ func (c *Client) OpenTable(ctx context.Context, bootstrap []string, o TableOptio
 	ctx, cancel := t.limit(ctx)
 	defer cancel()
 	m := t.requester.monitor
-	m.addPending(1)
-	defer m.addPending(-1)
+	m.addReading(1)
+	defer m.addReading(-1)
 	if _, err := t.requester.leader(ctx); err != nil && !expired(ctx) && !m.served.Load() && !m.anySilent() {
 		t.requester.close()
 		return nil, fmt.Errorf("load the table: %w", err)
@@ -167,8 +167,8 @@ func (t *Table) reach(ctx context.Context, m logOffset) (bool, error) {
 		return true, nil
 	}
 	t.reader.wanted.Store(m.offset)
-	t.requester.monitor.addPending(1)
-	defer t.requester.monitor.addPending(-1)
+	t.requester.monitor.addReading(1)
+	defer t.requester.monitor.addReading(-1)
 	if err := t.waitFor(ctx, func(s *tableState) bool { return reached(s) || !sameLeader(s) }); err != nil {
 		return false, err
 	}

@@ -349,7 +349,7 @@ func TestTableDropsAKeyWhoseTombstoneItMissed(t *testing.T) {
 		q.Net.Cut(laptop, member.IP, true)
 		write(t, writer, "gone")
 		write(t, writer, "kept=2") // the last record would never expire
-		for range 5 { // each restart writes a control record, which makes the member compact again
+		for range 5 {              // each restart writes a control record, which makes the member compact again
 			member.Stop()
 			member.Start()
 			time.Sleep(2 * time.Second)

@@ -43,7 +43,10 @@ func run(ctx context.Context, config, bootstrap, listen string) (err error) {
 	if bootstrap != "" {
 		c.Bootstrap = strings.Split(bootstrap, ",")
 	}
-	table, err := c.OpenTable(ctx, nil, client.TableOptions{Prefix: prefix, IdleTimeout: 10 * time.Second})
+	table, err := c.OpenTable(ctx, nil, client.TableOptions{
+		Prefix: prefix, IdleTimeout: 10 * time.Second,
+		AllowStale: true, // start with the last known flags if the quorum has lost its majority
+	})
 	if err != nil {
 		return err
 	}
