@@ -235,6 +235,7 @@ type (
 		MaxWait          time.Duration
 		MaxBytes         int
 		BelowReserve     bool // the sender is low on disk space (tagged field 4096, our extension)
+		Repaired         bool // the sender's process began with a log that replaces a corrupt one (same tagged field)
 	}
 	// FetchSnapshotRequest asks for bytes of a snapshot (KIP-630).
 	FetchSnapshotRequest struct {

@@ -288,7 +288,7 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	}
 	l := n.leader
 	diverging, snapshot := n.log.validate(r.Offset, r.LastFetchedEpoch)
-	if p := l.voter(r.Replica); p != nil && diverging == nil && (snapshot == nil || r.Offset < p.maxAcked) && n.checkRollback(p, r.Offset, in.Conn) {
+	if p := l.voter(r.Replica); p != nil && diverging == nil && (snapshot == nil || r.Offset < p.maxAcked) && n.checkRollback(p, r, in.Conn) {
 		empty := FetchResponse{Header: n.header(NoError), HighWatermark: n.highWatermark, LogStart: n.log.start}
 		if snapshot != nil {
 			// The logs could not be compared, so the follower must not treat any record as committed.

@@ -23,7 +23,8 @@ const maxSuspects = 16
 // returns true if the leader must respond without records. A Fetch from a lower offset may just have
 // been delayed in the network. But the next Fetch on that connection is sent after the response
 // (doc.go, rule 6), so if its offset is also lower, the voter has lost records.
-func (n *Node) checkRollback(p *progress, offset int64, conn ConnID) bool {
+func (n *Node) checkRollback(p *progress, r FetchRequest, conn ConnID) bool {
+	offset := r.Offset
 	if offset >= p.maxAcked {
 		p.maxAcked = offset
 		return false
@@ -37,10 +38,17 @@ func (n *Node) checkRollback(p *progress, offset int64, conn ConnID) bool {
 		p.suspects = append(p.suspects[max(0, len(p.suspects)+1-maxSuspects):], suspectFetch{conn: conn, maxAcked: p.maxAcked})
 		return true
 	}
-	n.rollback = &WentBack{Voter: p.key, Acknowledged: p.suspects[i].maxAcked, End: offset}
+	if !r.Repaired {
+		n.rollback = &WentBack{Voter: p.key, Acknowledged: p.suspects[i].maxAcked, End: offset}
+	}
 	p.suspects, p.maxAcked = nil, offset
 	return false
 }
+
+// repaired reports whether the driver discarded a corrupt log before this process started. Only then does it
+// store a missing position in an epoch that the replica has not entered. Such a replica has lost its records
+// on purpose, which is not reported as a rollback.
+func (n *Node) repaired() bool { return n.cfg.Log.Lacks.Epoch > n.cfg.State.Epoch }
 
 // majorityHas reports whether the last Fetch of a majority of the voters was at or beyond offset.
 func (l *leaderState) majorityHas(offset int64) bool {
@@ -72,7 +80,7 @@ func (n *Node) detectOwnRollback(b Batch) {
 	// A leader replicates up to maxGroup bytes before it flushes them, so a power failure can lose that
 	// much. Having lost more than twice as much proves a rollback. So does a record of this replica's
 	// election in an epoch that it does not remember leading.
-	if !m.told && (m.bytes > 2*maxGroup || b.Epoch > m.epoch && n.opensOwnEpoch(b)) {
+	if !m.told && !n.repaired() && (m.bytes > 2*maxGroup || b.Epoch > m.epoch && n.opensOwnEpoch(b)) {
 		m.told, n.rollback = true, &WentBack{Voter: n.cfg.Self, Acknowledged: Unknown, End: n.cfg.Log.End}
 	}
 }

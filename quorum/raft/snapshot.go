@@ -99,7 +99,7 @@ func (n *Node) nextFetch(keepAlive bool) Request {
 	r := FetchRequest{
 		ClusterID: &n.cfg.ClusterID, Replica: n.cfg.Self, Epoch: n.state.Epoch,
 		Offset: n.log.end, LastFetchedEpoch: n.log.lastEpoch(), HighWatermark: n.highWatermark,
-		MaxWait: n.cfg.FetchMaxWait, MaxBytes: n.cfg.FetchMaxBytes, BelowReserve: n.belowReserve,
+		MaxWait: n.cfg.FetchMaxWait, MaxBytes: n.cfg.FetchMaxBytes, BelowReserve: n.belowReserve, Repaired: n.repaired(),
 	}
 	if keepAlive {
 		r.Offset, r.MaxWait, r.MaxBytes = n.flushed, 0, 1

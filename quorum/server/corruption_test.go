@@ -12,6 +12,7 @@ import (
 
 	"github.com/kraft-operator/kraft-operator/quorum/config"
 	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+	"github.com/kraft-operator/kraft-operator/quorum/status"
 	"github.com/kraft-operator/kraft-operator/quorum/storage"
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
@@ -106,5 +107,29 @@ func TestAMemberWhoseDiskHangsIsNotReadyAndNamesNoLeader(t *testing.T) {
 		}
 		<-appended
 		q.Leader()
+	})
+}
+
+func TestARepairIsNotReportedAsARollback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 3})
+		leader := q.Leader()
+		corrupt := q.Members[(leader.ID+1)%3]
+		last := appendKeys(t, q, 20)
+		time.Sleep(time.Second)
+		corrupt.Kill()
+		if err := corrupt.Disk.(*vfs.Mem).Rot(firstSegment, 1000); err != nil {
+			t.Fatal(err)
+		}
+		corrupt.Start()
+		time.Sleep(10 * time.Second)
+		if s := corrupt.Status(); s.Disk.Corruption == nil || s.HighWatermark <= last {
+			t.Fatalf("the member has not repaired its log: %+v", s)
+		}
+		for _, e := range leader.Status().Recent {
+			if e.Kind == status.DiskWentBack {
+				t.Errorf("the leader reports %+v", e)
+			}
+		}
 	})
 }

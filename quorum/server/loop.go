@@ -186,12 +186,13 @@ func (l *Loop) apply(out replica.Output) {
 	}
 	for _, send := range out.Sends {
 		var tag *wire.FetchTag
-		if _, ok := send.Request.(raft.FetchRequest); ok {
+		if fetch, ok := send.Request.(raft.FetchRequest); ok {
 			tag = &wire.FetchTag{
 				TableVersion: l.members.version,
 				Listeners:    l.advertised,
 				Rack:         l.rack(),
 				BelowReserve: l.replica.BelowReserve(),
+				Repaired:     fetch.Repaired,
 				GroupRecords: l.groupRecordsState(),
 				Load:         l.ownLoad(),
 				Fingerprint:  l.guard.Fingerprint(l.now()),

@@ -77,7 +77,7 @@ func (m *member) encodeRequest(to *member, r raft.Request) (raft.Request, *spoke
 	c := m.codec()
 	var tag *wire.FetchTag
 	if f, ok := r.(raft.FetchRequest); ok {
-		tag = &wire.FetchTag{BelowReserve: f.BelowReserve}
+		tag = &wire.FetchTag{BelowReserve: f.BelowReserve, Repaired: f.Repaired}
 	}
 	frame, err := c.EncodeRequest(version, 1, r, tag)
 	if err != nil {

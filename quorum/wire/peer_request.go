@@ -88,9 +88,9 @@ func (c *Codec) decodePeer(r *Request, body []byte) error {
 			if value, ok := findTag(&req.UnknownTags); ok {
 				r.Tag = readFetchTag(value)
 			}
-			if r.Tag != nil && r.Tag.BelowReserve {
+			if r.Tag != nil && (r.Tag.BelowReserve || r.Tag.Repaired) {
 				f := r.Body.(raft.FetchRequest)
-				f.BelowReserve = true
+				f.BelowReserve, f.Repaired = r.Tag.BelowReserve, r.Tag.Repaired
 				r.Body = f
 			}
 		}

@@ -88,13 +88,17 @@ func appendFetchTag(dst []byte, t *FetchTag) []byte {
 	dst = binary.BigEndian.AppendUint64(dst, uint64(t.TableVersion))
 	dst = appendListeners(dst, t.Listeners)
 	dst = appendCompact(dst, t.Rack)
-	dst = append(dst, flag(t.BelowReserve), 1+flag(t.Fingerprint.Next > 0)+flag(t.Uptime > 0)+flag(t.Load != nil), groupRecordsField, 1, byte(t.GroupRecords))
+	fields := 1 + flag(t.Fingerprint.Next > 0) + flag(t.Uptime > 0) + flag(t.Load != nil) + flag(t.Repaired)
+	dst = append(dst, flag(t.BelowReserve), fields, groupRecordsField, 1, byte(t.GroupRecords))
 	dst = appendFingerprint(dst, t.Fingerprint)
 	if t.Uptime > 0 {
 		dst = binary.BigEndian.AppendUint64(append(dst, uptimeField, 8), uint64(t.Uptime))
 	}
 	if t.Load != nil {
 		dst = appendLoads(append(dst, loadField, loadSize), *t.Load)
+	}
+	if t.Repaired {
+		dst = append(dst, repairedField, 0)
 	}
 	return dst
 }
@@ -106,6 +110,7 @@ const (
 	fingerprintField  = 1
 	uptimeField       = 2
 	loadField         = 3
+	repairedField     = 4 // has no content
 )
 
 func readFetchTag(value []byte) *FetchTag {
@@ -122,6 +127,7 @@ func readFetchTag(value []byte) *FetchTag {
 		if number == loadField && len(value) == loadSize {
 			t.Load = &readLoads(value)[0]
 		}
+		t.Repaired = t.Repaired || number == repairedField
 		if number == uptimeField && len(value) == 8 {
 			t.Uptime = time.Duration(binary.BigEndian.Uint64(value))
 		}

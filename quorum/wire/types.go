@@ -121,6 +121,7 @@ type FetchTag struct {
 	Listeners    []raft.Endpoint
 	Rack         string
 	BelowReserve bool // the sender's free disk space is below log.reserve.bytes
+	Repaired     bool // see raft.FetchRequest
 	GroupRecords GroupRecords
 	Fingerprint  Fingerprint
 	Load         *ReaderLoad   // the sender's consumer count and capacity; nil if not reported
