@@ -63,6 +63,7 @@
 //   - A voter's first Fetch from below what it has acknowledged gets no records (rollback.go).
 //   - At most 1024 fetches are parked, and a replica's new Fetch completes its previous one. Parked fetches fail whenever
 //     the leader steps down. A Fetch with the leader's own id gets INVALID_REQUEST.
+//   - A former leader that is shutting down still serves its committed records to observers (drain.go).
 //   - A follower accepts a snapshot that is behind its log in vote order, if it loses no committed record. A log that
 //     starts at 0 is never replaced because an epoch is missing from it. While a snapshot is verified, the follower
 //     requests its last byte as a keep-alive.
@@ -110,7 +111,7 @@
 // transition. Then read timeouts.go, election.go, failover.go, epoch.go (BeginQuorumEpoch, EndQuorumEpoch), fetch.go (follower),
 // replicate.go and linger.go (leader), history.go (log divergence), snapshot.go, watermark.go (commit rule), propose.go
 // (writes), voters.go (voter sets), membership.go and changevoters.go (their changes on the leader), join.go (on
-// followers), handoff.go, leave.go, conn.go (requests in flight), discovery.go (where requests go), rollback.go (disk
+// followers), handoff.go, leave.go, drain.go, conn.go (requests in flight), discovery.go (where requests go), rollback.go (disk
 // rollbacks) and limits.go.
 //
 // testdata/scripts holds golden scripts, each with one scenario. Start with election, prevote, fast_failover,

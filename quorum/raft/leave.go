@@ -146,9 +146,10 @@ func (n *Node) leave() {
 	n.becomeResigned(n.leader.successors(n, nil))
 }
 
-// maybeStop decides whether a replica that is shutting down may exit. An observer, a follower or a
-// sole voter exits at once. A former leader first answers its pending writes, and measures how long
-// its handoff has interrupted writes. Every replica exits at the shutdown deadline.
+// maybeStop decides whether a replica that is shutting down may exit. An observer or a follower exits
+// at once. A former leader first answers its pending writes, measures how long its handoff has interrupted
+// writes, and drains its observers unless a successor has committed. Every replica exits at the shutdown
+// deadline.
 func (n *Node) maybeStop() {
 	if !n.stopping() || n.stopped {
 		return
@@ -163,6 +164,11 @@ func (n *Node) maybeStop() {
 		case len(n.proposals.held) > 0 || len(n.proposals.appended) > 0:
 			return
 		case n.handoff.status.Phase == HandoffResigned && n.handoff.status.From == n.cfg.Self.ID && n.role == Follower:
+			return
+		case n.role == Leader && len(n.leader.observersBehind(n)) > 0:
+			n.becomeResigned(nil) // a sole voter
+			return
+		case n.led != nil && n.committed == n.led.highWatermark && len(n.led.behind) > 0:
 			return
 		}
 	}

@@ -75,7 +75,8 @@ type Node struct {
 	tally     tally         // the votes collected as Prospective or Candidate
 	hold      Hold
 	campaign  campaign
-	leader    *leaderState // nil in every role but Leader
+	leader    *leaderState    // nil in every role but Leader
+	led       *lastLeadership // nil if this process has committed nothing as the leader
 	resigned  resignedState
 	proposals proposals
 	handoff   handoffState

@@ -9,6 +9,7 @@ import (
 type progress struct {
 	key              ReplicaKey
 	end              int64 // its fetch offset: all earlier records are on its disk; Unknown if it has not fetched
+	highWatermark    int64 // the high watermark that it knew at its last Fetch
 	lastFetch        Instant
 	leaderEnd        int64   // the leader's log end when the replica first fetched from its current offset
 	asked            Instant // when leaderEnd was recorded
@@ -282,6 +283,10 @@ func (n *Node) onFetch(in Inbound, r FetchRequest) {
 	if code == NoError && r.Replica.ID == n.cfg.Self.ID {
 		code = InvalidRequest // another process with the leader's node id, whatever its directory id
 	}
+	if code != NoError && code != InvalidRequest && n.drains(r.Replica, r.Epoch) {
+		n.answer(id, n.drainFetch(r))
+		return
+	}
 	if code != NoError {
 		n.answer(id, FetchResponse{Header: n.header(code), HighWatermark: Unknown})
 		return
@@ -359,7 +364,7 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 	}
 	p.key = r.Replica
 	p.end, p.lastFetch = r.Offset, n.now
-	p.belowReserve = r.BelowReserve
+	p.highWatermark, p.belowReserve = r.HighWatermark, r.BelowReserve
 	p.identified, p.lastConn = in.From != nil, in.Conn
 	if n.handoff.active() && p == l.voter(n.handoff.status.Target) {
 		n.handoff.fetched = true
@@ -408,6 +413,9 @@ func (n *Node) advance() {
 func (n *Node) endLeadership() {
 	l := n.leader
 	n.leader, n.rollback = nil, nil
+	if n.highWatermark != Unknown {
+		n.led = &lastLeadership{end: n.log.position(), highWatermark: n.highWatermark, behind: l.observersBehind(n)}
+	}
 	n.highWatermark = n.committed
 	for _, f := range l.parked {
 		n.answer(f.id, FetchResponse{Header: n.header(NotLeaderOrFollower), HighWatermark: Unknown})

@@ -26,6 +26,9 @@ func (n *Node) onFetchSnapshot(r FetchSnapshotRequest) FetchSnapshotResponse {
 		return FetchSnapshotResponse{Header: topError(code)}
 	}
 	code := n.refuseLeaderRPC(r.Epoch)
+	if code != NoError && n.drains(r.Replica, r.Epoch) && r.MaxBytes > 0 && r.Snapshot.Offset > 0 && r.Position >= 0 {
+		return FetchSnapshotResponse{Header: n.drainHeader(r.Epoch), Snapshot: r.Snapshot, Position: r.Position, Bytes: r.MaxBytes}
+	}
 	if code == NoError && (r.Replica.ID == n.cfg.Self.ID || r.MaxBytes < 1) {
 		code = InvalidRequest
 	}

@@ -92,8 +92,8 @@ func (l *Loop) Tick() {
 	l.maintainReaders()
 }
 
-// Stop begins a graceful shutdown. A leader first hands off its leadership; other members stop
-// immediately.
+// Stop begins a graceful shutdown. A leader first hands off its leadership, or else lets its observers
+// fetch the last commits; other members stop immediately.
 func (l *Loop) Stop() {
 	l.stopping = true
 	l.Log.Info("Stopping", "role", l.replica.Status().Role.String(), "epoch", l.epoch)
