@@ -26,7 +26,7 @@ func (c *cluster) logIn(cmd *cobra.Command, mq *v1alpha1.MetadataQuorum, listene
 	if listener == "CLIENT" {
 		file, roles = identity.ClientFile, append(roles, v1alpha1.UserAppend)
 	}
-	if slices.Contains([]string{"get", "list", "watch", "read"}, cmd.Name()) {
+	if slices.Contains([]string{"get", "list", "watch", "read", "sync"}, cmd.Name()) {
 		roles = append(roles, v1alpha1.UserRead)
 	}
 	text, err := c.userFile(cmd.Context(), mq, file, roles)

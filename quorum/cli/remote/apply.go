@@ -70,9 +70,9 @@ command skips .git, and refuses links that lead out of DIR.`,
 		case err != nil:
 			return fmt.Errorf("apply %s: %w", args[0], err)
 		case *o == program.AsJSON:
-			return program.PrintJSON(e.Stdout, result)
+			return program.PrintJSON(program.Screen(e.Stdout), result)
 		}
-		_, err = io.WriteString(e.Stdout, result.String())
+		_, err = io.WriteString(program.Screen(e.Stdout), result.String())
 		return err
 	}
 	return cmd

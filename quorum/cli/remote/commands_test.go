@@ -1,6 +1,7 @@
 package remote
 
 import (
+	"context"
 	"io"
 	"strings"
 	"testing"
@@ -15,16 +16,19 @@ import (
 
 // runAt runs a command against a quorum, and returns its exit code and standard error.
 func runAt(t *testing.T, q *memquorum.Quorum, stdin string, stdout io.Writer, args ...string) (int, string) {
-	t.Helper()
+	return runUntil(t.Context(), q, stdin, stdout, args)
+}
+
+func runUntil(ctx context.Context, q *memquorum.Quorum, stdin string, stdout io.Writer, args []string) (int, string) {
 	var stderr strings.Builder
 	env := &Env{
-		Args: args, Stdin: strings.NewReader(stdin), Stdout: stdout, Stderr: &stderr, FS: vfs.OS, Dial: q.Net.Dial,
+		Args: args, Stdin: strings.NewReader(stdin), Stdout: stdout, Stderr: &stderr, FS: vfs.OS, Dial: q.Net.Dial, Listen: q.Net.Listen,
 		LookupEnv: func(name string) (string, bool) {
 			return strings.Join(q.Addresses(config.Client), ","), name == program.EnvServer
 		},
 	}
 	root := &cobra.Command{Use: "quorum", SilenceErrors: true, SilenceUsage: true}
 	root.AddCommand(Commands(env)...)
-	code := program.Run(t.Context(), env, root)
+	code := program.Run(ctx, env, root)
 	return code, stderr.String()
 }

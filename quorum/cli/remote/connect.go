@@ -15,13 +15,14 @@ import (
 
 // remote holds the flags of commands that connect to a running quorum.
 type remote struct {
-	env       *Env
-	bootstrap []string
-	topic     string
-	rack      string
-	stale     *bool // nil if the command has no --stale
-	timeout   time.Duration
-	settings  clientconfig.Settings // read from the file that --command-config names
+	env        *Env
+	bootstrap  []string
+	topic      string
+	rack       string
+	stale      *bool // nil if the command has no --stale
+	timeout    time.Duration
+	configFile string                // --command-config
+	settings   clientconfig.Settings // read from configFile
 }
 
 const clientAddresses = "CLIENT addresses of one or more members: HOST:PORT,…"
@@ -47,8 +48,7 @@ func remoteFlags(e *Env, cmd *cobra.Command, flag, usage string) *remote {
 		cmd.Flags().StringVar(&r.topic, "topic", "__cluster_metadata", "name of the quorum's topic (topic.name)")
 	}
 	cmd.Flags().DurationVar(&r.timeout, "timeout", 10*time.Second, "fail after this long without a response")
-	var file string
-	cmd.Flags().StringVar(&file, "command-config", "", "properties file with certificates and credentials, as for Kafka's tools (default: plaintext)")
+	cmd.Flags().StringVar(&r.configFile, "command-config", "", "properties file with certificates and credentials, as for Kafka's tools (default: plaintext)")
 	program.CheckFirst(cmd, func() (err error) {
 		if r.timeout <= 0 {
 			return fmt.Errorf("--timeout %s: it must be above 0, e.g. 10s", r.timeout)
@@ -56,8 +56,8 @@ func remoteFlags(e *Env, cmd *cobra.Command, flag, usage string) *remote {
 		if err := e.FlagsFromEnvironment(cmd, variables); err != nil {
 			return err
 		}
-		if file != "" {
-			if r.settings, err = e.ReadCommandConfig(file); err != nil {
+		if r.configFile != "" {
+			if r.settings, err = e.ReadCommandConfig(r.configFile); err != nil {
 				return err
 			}
 		}
@@ -84,8 +84,30 @@ func readerFlags(e *Env, cmd *cobra.Command) *remote {
 func (r *remote) client() *client.Client {
 	s := r.settings
 	c := &client.Client{Dial: r.env.Dial, Topic: r.topic, Timeout: min(r.timeout, 3*time.Second), Rack: cmp.Or(r.rack, s.Rack)}
-	if s.TLS != nil {
-		c.Security = &client.Security{TLS: s.TLS, User: s.User, Password: s.Password}
-	}
+	c.Security = securityOf(s)
+	c.GetSecurity = r.rereadSecurity
 	return c
+}
+
+// rereadSecurity returns the current content of --command-config, so that a running command survives a rotated password or
+// CA. It returns nil if the file is unreadable, or a pipe, which can be read only once.
+func (r *remote) rereadSecurity() *client.Security {
+	if r.configFile == "" || r.configFile == "-" {
+		return nil
+	}
+	if info, err := r.env.FS.Stat(r.configFile); err != nil || info.Size == 0 {
+		return nil
+	}
+	s, err := r.env.ReadCommandConfig(r.configFile)
+	if err != nil {
+		return nil
+	}
+	return securityOf(s)
+}
+
+func securityOf(s clientconfig.Settings) *client.Security {
+	if s.TLS == nil {
+		return nil
+	}
+	return &client.Security{TLS: s.TLS, User: s.User, Password: s.Password}
 }

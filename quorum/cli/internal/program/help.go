@@ -73,7 +73,7 @@ This page shows what ` + "`quorum COMMAND --help`" + ` prints. To complete comma
 
 | Code | Meaning |
 |---|---|
-| 0 | success; also when a signal stops ` + "`watch`, `read --follow`, `run` or `dev`" + ` |
+| 0 | success; also when a signal stops ` + "`watch`, `sync`, `read --follow`, `run` or `dev`" + ` |
 | 1 | failure; standard error has the reason, in one line |
 | 2 | the command line is wrong, and nothing was done |
 | 3 | the outcome is unknown: the change may have been made. Only ` + "`put`, `delete`, `apply`, `append --if-…`, `voter add` and `voter remove`" + ` |

@@ -1,0 +1,110 @@
+package remote
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/url"
+
+	"github.com/spf13/cobra"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/filesync"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
+	"github.com/kraft-operator/kraft-operator/quorum/client"
+)
+
+type syncFlags struct {
+	once              bool
+	health, notifyURL string
+	output            *program.Output
+}
+
+func newSync(e *Env) *cobra.Command {
+	var f syncFlags
+	cmd := &cobra.Command{
+		Use:   "sync PREFIX DIR",
+		Short: "Keep the keys below a prefix as files",
+		Long: `Keep the keys below PREFIX as files in DIR, laid out like a mounted ConfigMap. The files stay through any outage. With
+-o json the log is JSON.`,
+		Example: `  quorum sync flags/ ./files --health :8081 --bootstrap-server 127.0.0.1:9092
+  quorum sync flags/ ./files --once --bootstrap-server 127.0.0.1:9092`,
+		Args: func(_ *cobra.Command, args []string) error {
+			if len(args) != 2 {
+				return fmt.Errorf("%s: expected PREFIX and DIR", program.Plural(len(args), "argument"))
+			}
+			return f.check()
+		},
+	}
+	r := readerFlags(e, cmd)
+	cmd.Flags().Lookup("stale").Usage += "; always on without --once"
+	cmd.Flags().BoolVar(&f.once, "once", false, "write the files and exit")
+	cmd.Flags().StringVar(&f.health, "health", "", "HOST:PORT at which to serve /readyz, /livez and /metrics")
+	cmd.Flags().StringVar(&f.notifyURL, "notify-url", "", "URL to POST to after each change, with retries")
+	f.output = program.OutputFlag(cmd)
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		dir, err := keyfiles.Open(args[1])
+		if err != nil {
+			return err
+		}
+		defer dir.Close()
+		o := r.syncOptions(keyfiles.Prefix(args[0]), dir, f)
+		if f.once {
+			return r.syncOnce(cmd.Context(), o, *f.output)
+		}
+		var listener net.Listener
+		if f.health != "" {
+			if listener, err = e.Listen(cmd.Context(), "tcp", f.health); err != nil {
+				return fmt.Errorf("--health %s: %w", f.health, err)
+			}
+		}
+		e.IgnoreSIGPIPE()
+		filesync.Run(cmd.Context(), o, listener)
+		return nil
+	}
+	return cmd
+}
+
+func (f *syncFlags) check() error {
+	u, err := url.Parse(f.notifyURL)
+	switch {
+	case f.notifyURL != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
+		return errors.New("--notify-url: expected a URL such as http://localhost:9090/-/reload")
+	case f.once && f.health != "":
+		return errors.New("--health cannot be combined with --once")
+	}
+	return nil
+}
+
+func (r *remote) syncOptions(prefix string, dir *keyfiles.Dir, f syncFlags) filesync.Options {
+	logging := &slog.HandlerOptions{}
+	if f.once {
+		logging.Level = slog.LevelWarn
+	}
+	var handler slog.Handler = slog.NewTextHandler(r.env.Stderr, logging)
+	if *f.output == program.AsJSON {
+		handler = slog.NewJSONHandler(r.env.Stderr, logging)
+	}
+	return filesync.Options{
+		Prefix: prefix, Dir: dir, NotifyURL: f.notifyURL, Dial: r.env.Dial, Timeout: r.timeout, Log: slog.New(handler),
+		Open: func(ctx context.Context, notBefore client.Position) (*client.Table, error) {
+			return r.client().OpenTable(ctx, r.bootstrap, client.TableOptions{
+				Prefix: prefix, IdleTimeout: r.timeout, AllowStale: !f.once || r.allowsStale(), NotBefore: notBefore,
+			})
+		},
+	}
+}
+
+func (r *remote) syncOnce(ctx context.Context, o filesync.Options, form program.Output) error {
+	result, err := filesync.Once(ctx, o)
+	if err != nil {
+		return r.suggestStale(err)
+	}
+	if form == program.AsJSON {
+		return program.PrintJSON(r.env.Stdout, result)
+	}
+	_, err = fmt.Fprintf(r.env.Stdout, "%s below %q, as of offset %d\n", program.Plural(result.Files, "file"), o.Prefix, result.Offset)
+	return err
+}

@@ -1,0 +1,244 @@
+package remote
+
+import (
+	"context"
+	"io"
+	"net/http"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/keyfiles"
+	"github.com/kraft-operator/kraft-operator/quorum/internal/testing/memquorum"
+)
+
+// sidecar is `quorum sync f/ DIR` in the background.
+type sidecar struct {
+	t    *testing.T
+	q    *memquorum.Quorum
+	dir  string
+	stop func() (log string)
+}
+
+func startSidecar(t *testing.T, q *memquorum.Quorum, dir string, flags ...string) *sidecar {
+	ctx, cancel := context.WithCancel(t.Context())
+	ended := make(chan string)
+	go func() {
+		code, log := runUntil(ctx, q, "", io.Discard, append([]string{"sync", "f/", dir, "--health", "127.0.0.1:8081"}, flags...))
+		if code != 0 {
+			t.Errorf("sync: code %d: %s", code, log)
+		}
+		ended <- log
+	}()
+	s := &sidecar{t: t, q: q, dir: dir, stop: sync.OnceValue(func() string { cancel(); return <-ended })}
+	t.Cleanup(func() { s.stop() })
+	synctest.Wait()
+	return s
+}
+
+func filesIn(dir string) string {
+	files, _ := keyfiles.Read(dir)
+	var pairs []string
+	for _, f := range files {
+		pairs = append(pairs, f.Path+"="+string(f.Data))
+	}
+	return strings.Join(pairs, " ")
+}
+
+// awaits waits for the files, and then until the sidecar is idle.
+func (s *sidecar) awaits(files string) {
+	s.t.Helper()
+	s.q.Await("the files "+files, func() bool { return filesIn(s.dir) == files })
+	synctest.Wait()
+}
+
+// keeps expects the same files after half a minute.
+func (s *sidecar) keeps(files string) {
+	s.t.Helper()
+	time.Sleep(30 * time.Second)
+	if got := filesIn(s.dir); got != files {
+		s.t.Errorf("the files are %q, want %q", got, files)
+	}
+}
+
+func (s *sidecar) serves(route string, code int, text string) {
+	s.t.Helper()
+	response, err := s.q.Net.HTTPClient().Get("http://127.0.0.1:8081" + route)
+	if err != nil {
+		s.t.Fatal(err)
+	}
+	defer response.Body.Close()
+	if body, _ := io.ReadAll(response.Body); response.StatusCode != code || !strings.Contains(string(body), text) {
+		s.t.Errorf("%s: %d %s, want %d and %q", route, response.StatusCode, body, code, text)
+	}
+}
+
+func (s *sidecar) logged(text string, times int) {
+	s.t.Helper()
+	if log := s.stop(); strings.Count(log, text) != times {
+		s.t.Errorf("want %q %d times in the log:\n%s", text, times, log)
+	}
+}
+
+func TestSyncKeepsTheFilesThroughAnOutage(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.New(t, memquorum.Options{Voters: 1})
+		member := q.Members[0]
+		s := startSidecar(t, q, t.TempDir())
+		s.serves("/readyz", 503, "not been written")
+		member.Start()
+		q.Leader()
+		printed(t, q, "f/a\t1\nf/b/c\t1\nf/../out\t1\nother\t1\n", "append")
+		s.awaits("a=1 b/c=1")
+		printed(t, q, "f/a\t2\nf/b/c\n", "append")
+		s.awaits("a=2")
+		s.serves("/metrics", 200, "\nquorum_sync_skipped_keys 1\n")
+
+		member.Kill()
+		s.keeps("a=2")
+		s.serves("/readyz", 200, "last contact 3")
+		s.logged("key=f/../out", 1)
+		s.logged("Cannot follow the quorum", 1)
+		s = startSidecar(t, q, s.dir)
+		s.keeps("a=2")
+		s.serves("/readyz", 200, "ok")
+		member.Start()
+		q.Leader()
+		printed(t, q, "f/a\n", "append")
+		s.awaits("")
+	})
+}
+
+func TestSyncTakesACopyOnlyIfItIsNotOlder(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1, Observers: 1})
+		voter, observer := q.Members[0], q.Members[1]
+		printed(t, q, "f/a\told\n", "append")
+		time.Sleep(5 * time.Second)
+		q.Net.Cut(observer.IP, voter.IP, true)
+		printed(t, q, "f/a\tnew\n", "append")
+		current := t.TempDir()
+		printed(t, q, "", "sync", "f/", current, "--once")
+		voter.Kill()
+
+		s := startSidecar(t, q, current)
+		s.keeps("a=new")
+		s.stop()
+		if code, stderr := runAt(t, q, "", io.Discard, "sync", "f/", t.TempDir(), "--once"); code != 1 {
+			t.Errorf("--once without a leader: code %d, %s", code, stderr)
+		}
+		s = startSidecar(t, q, t.TempDir())
+		s.awaits("a=old")
+		s.serves("/metrics", 200, "\nquorum_sync_stale 1\n")
+		voter.Start()
+		s.awaits("a=new")
+		s.serves("/metrics", 200, "\nquorum_sync_stale 0\n")
+		s.logged("using one member's copy", 1)
+	})
+}
+
+func TestSyncFollowsAnotherClusterUnlessItIsEmpty(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		next := memquorum.Start(t, memquorum.Options{Voters: 1, Name: "next", ClusterID: "other", Net: q.Net})
+		printed(t, q, "f/a\t1\nf/b\t1\nf/c\t1\n", "append")
+		s := startSidecar(t, q, t.TempDir())
+		s.awaits("a=1 b=1 c=1")
+		q.Members[0].Kill()
+		q.Net.SetName(q.Members[0].Host, next.Members[0].IP)
+		for range 2 { // also after its own restart
+			s.keeps("a=1 b=1 c=1")
+			s.serves("/readyz", 503, `cluster other has no keys below "f/"`)
+			s.logged("Cannot update the files", 1)
+			s = startSidecar(t, q, s.dir)
+		}
+		printed(t, next, "f/a\trestored\n", "append")
+		s.awaits("a=restored")
+		s.serves("/readyz", 200, "ok")
+	})
+}
+
+func TestSyncRetriesAFailedWrite(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		s := startSidecar(t, q, t.TempDir())
+		obstacle := filepath.Join(s.dir, "a")
+		if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		printed(t, q, "f/a\t1\n", "append")
+		s.awaits("a=1")
+		s.serves("/readyz", 503, "file exists")
+		if err := os.Remove(obstacle); err != nil {
+			t.Fatal(err)
+		}
+		s.keeps("a=1")
+		s.serves("/readyz", 200, "ok")
+	})
+}
+
+func TestSyncNotifiesUntilThatSucceeds(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		dir := t.TempDir()
+		var broken atomic.Bool
+		reloads := make(chan string, 10)
+		listener, err := q.Net.Listen(t.Context(), "tcp", "127.0.0.1:9090")
+		if err != nil {
+			t.Fatal(err)
+		}
+		server := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			if broken.Load() || r.Method != http.MethodPost {
+				w.WriteHeader(http.StatusInternalServerError)
+				return
+			}
+			reloads <- filesIn(dir)
+		})}
+		go func() { _ = server.Serve(listener) }()
+		defer server.Close()
+		reloaded := func(want string) {
+			t.Helper()
+			time.Sleep(10 * time.Second)
+			if len(reloads) != 1 || <-reloads != want {
+				t.Fatalf("want one reload, with the files %q", want)
+			}
+		}
+		const url = "--notify-url=http://127.0.0.1:9090/reload?token=secret"
+		s := startSidecar(t, q, dir, url)
+		reloaded("")
+		broken.Store(true)
+		printed(t, q, "f/a\t1\n", "append")
+		s.keeps("a=1")
+		broken.Store(false)
+		reloaded("a=1")
+		printed(t, q, "f/a\t1\nother\t1\n", "append") // changes no file
+		time.Sleep(time.Second)
+		printed(t, q, "f/a\t2\n", "append")
+		reloaded("a=2")
+		s.logged("The notification failed", 1)
+
+		server.Close()
+		code, stderr := runAt(t, q, "", io.Discard, "sync", "f/", dir, "--once", url)
+		if code != 1 || !strings.Contains(stderr, "the notification failed") || strings.Contains(stderr, "secret") {
+			t.Errorf("--once: code %d, %s", code, stderr)
+		}
+	})
+}
+
+func TestApplyAcceptsTheOutputOfSync(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		q := memquorum.Start(t, memquorum.Options{Voters: 1})
+		printed(t, q, "f/a\t1\nf/a/b\t$'\\x00\\n'\nf/empty\t\n", "append")
+		dir := filepath.Join(t.TempDir(), "new")
+		printed(t, q, "", "sync", "f", dir, "--once")
+		want := "keep    f/a (no file can represent it)\n0 created, 0 updated, 0 deleted, 2 unchanged\n"
+		if got := printed(t, q, "", "apply", dir, "--prefix", "f/", "--prune"); got != want {
+			t.Errorf("apply printed %q, want %q", got, want)
+		}
+	})
+}
