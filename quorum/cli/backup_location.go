@@ -15,8 +15,8 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/backup/store"
 )
 
-const locationHelp = `URL is a directory that exists, or s3://BUCKET/PREFIX. S3 credentials come from --credentials-dir, from the AWS_ environment
-variables, including those of AWS's workload identity, or from an AWS profile.`
+const locationHelp = `URL is a directory that exists, or s3://BUCKET/PREFIX. S3 credentials come from --credentials-dir, from the AWS_
+environment variables, including those of AWS's workload identity, or from an AWS profile.`
 
 // location holds the argument and the flags that all backup commands share.
 type location struct {

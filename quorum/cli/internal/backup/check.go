@@ -83,11 +83,14 @@ func (p *process) untilRecheck() time.Duration {
 	if last.writer != nil {
 		regular -= time.Since(last.at)
 	}
-	switch failed, _ := errors.AsType[*StoreError](last.err); {
-	case failed != nil && (failed.Object != "" || last.failures == 1):
+	failed, _ := errors.AsType[*StoreError](last.err)
+	switch {
+	case failed != nil && failed.Object != "":
 		return min(regular, time.Minute)
+	case failed != nil: // a listing, which usually fails at its first request
+		return min(regular, time.Duration(last.failures)*time.Minute, recheckInterval)
 	case last.err != nil: // the whole check is repeated, so back off
-		return min(regular, time.Minute<<min(last.failures, 10))
+		return min(regular, recheckInterval<<min(last.failures-1, 10))
 	case p.health.hasFinding():
 		return min(regular, recheckInterval)
 	}
@@ -103,7 +106,7 @@ func (p *process) recheck(ctx context.Context) {
 	case w == nil:
 	case w != last.writer || time.Since(last.at) >= p.limits.checkInterval:
 		p.maintain(ctx, w)
-	case failed != nil && failed.Object != "" && p.stillUnreadable(ctx, failed.Object):
+	case failed != nil && failed.Object != "" && p.stillUnreadable(ctx, failed.Object): // wait for the store
 	case last.err != nil || last.catalog.changed(ctx):
 		p.maintain(ctx, w)
 	default:

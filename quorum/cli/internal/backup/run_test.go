@@ -153,6 +153,17 @@ func TestAnOverdueCheckIsReported(t *testing.T) {
 	})
 }
 
+func TestAFailedListingIsRepeatedSoonAfterALongOutage(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup()
+		b.store.fail("list", "down")
+		time.Sleep(35 * time.Minute)
+		b.await(0, status.BackupStoreFailing, "down")
+		b.store.heal()
+		b.await(recheckInterval, status.BackupCurrent, "")
+	})
+}
+
 func TestAStandingProblemRepeatsOnlyTheFailedStep(t *testing.T) {
 	for op, reason := range map[string]string{"delete": status.BackupCannotDelete, "get": status.BackupStoreFailing} {
 		t.Run(op, func(t *testing.T) {
