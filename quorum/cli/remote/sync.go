@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"net"
 	"net/url"
+	"runtime/debug"
 
 	"github.com/spf13/cobra"
 
@@ -15,6 +16,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/cli/internal/program"
 	"github.com/kraft-operator/kraft-operator/quorum/client"
 )
+
+// sidecarGCPercent trades CPU time for memory, which every Pod with the sidecar must reserve.
+const sidecarGCPercent = 40
 
 type syncFlags struct {
 	once              bool
@@ -45,6 +49,9 @@ func newSync(e *Env) *cobra.Command {
 	cmd.Flags().StringVar(&f.notifyURL, "notify-url", "", "URL to POST to after each change, with retries")
 	f.output = program.OutputFlag(cmd)
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if _, set := e.LookupEnv("GOGC"); !set {
+			defer debug.SetGCPercent(debug.SetGCPercent(sidecarGCPercent))
+		}
 		dir, err := keyfiles.Open(args[1])
 		if err != nil {
 			return err

@@ -70,7 +70,7 @@ func Open(name string) (*Dir, error) {
 }
 
 func (d *Dir) load() error {
-	entries, err := fs.ReadDir(d.root.FS(), ".")
+	entries, err := d.entries()
 	if err != nil {
 		return err
 	}
@@ -86,6 +86,7 @@ func (d *Dir) load() error {
 	if err != nil {
 		return err
 	}
+	_ = d.root.Chmod(lockFile, 0o644) // so that other users can copy the whole directory
 	if text, err := d.root.ReadFile(originFile); err == nil {
 		_ = json.Unmarshal(text, &d.origin) // a power failure may have emptied it
 	}
@@ -100,6 +101,9 @@ func (d *Dir) load() error {
 	}
 	return nil
 }
+
+// entries lists the directory by its name, because an os.Root would also stat each entry.
+func (d *Dir) entries() ([]fs.DirEntry, error) { return os.ReadDir(d.root.Name()) }
 
 // owns reports whether a Dir created an entry.
 func (d *Dir) owns(e fs.DirEntry) bool {
@@ -152,6 +156,9 @@ func (d *Dir) Write(files []File, origin Origin) (changed bool, err error) {
 	}
 	name := fmt.Sprint(versionPrefix, rand.Uint64(), checksum(files))
 	next, err := d.publish(name, wanted, origin)
+	if failed, ok := errors.AsType[*fs.PathError](err); ok {
+		err = fmt.Errorf("%s: %w", d.root.Name(), failed.Err) // without the version's name, so that a retry has the same error
+	}
 	if err != nil {
 		return false, errors.Join(err, d.root.RemoveAll(name))
 	}
@@ -207,7 +214,7 @@ func (d *Dir) replace(name string, createTemp func() error) error {
 // tidy makes the top-level links match the files, and then disposes of all other versions. That must happen last, but at
 // once: a program that watches a single file reads it again when the old file is removed.
 func (d *Dir) tidy(replaced *version) error {
-	entries, err := fs.ReadDir(d.root.FS(), ".")
+	entries, err := d.entries()
 	if err != nil {
 		return err
 	}

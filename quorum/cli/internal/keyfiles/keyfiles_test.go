@@ -164,7 +164,7 @@ func TestAllUsersCanRead(t *testing.T) {
 	dir := t.TempDir()
 	defer syscall.Umask(syscall.Umask(0o077))
 	write(t, open(t, dir), 1, "a/b/c=1")
-	for name, want := range map[string]fs.FileMode{dataLink: 0o755, "a": 0o755, "a/b": 0o755, "a/b/c": 0o644} {
+	for name, want := range map[string]fs.FileMode{dataLink: 0o755, lockFile: 0o644, "a": 0o755, "a/b": 0o755, "a/b/c": 0o644} {
 		if info, err := os.Stat(filepath.Join(dir, name)); err != nil || info.Mode().Perm() != want {
 			t.Errorf("%s: %v, %v", name, info, err)
 		}
@@ -232,7 +232,7 @@ func TestAFailedWriteLeavesTheOldFiles(t *testing.T) {
 	_, full := d.Write(filesOf("a=2", "b="+strings.Repeat("x", 2<<20)), Origin{"c", 2})
 	must(t, syscall.Setrlimit(syscall.RLIMIT_FSIZE, &limit))
 	_, tooMany := d.Write(make([]File, MaxFiles+1), Origin{"c", 2})
-	if full == nil || !strings.Contains(fmt.Sprint(tooMany), "more than 20000 files") || d.Origin().Offset != 1 {
+	if fmt.Sprint(full) != dir+": file too large" || !strings.Contains(fmt.Sprint(tooMany), "more than 20000 files") || d.Origin().Offset != 1 {
 		t.Errorf("errors %v and %v, origin %v", full, tooMany, d.Origin())
 	}
 	wantFiles(t, dir, "a=1", "b=1")
