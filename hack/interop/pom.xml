@@ -36,6 +36,11 @@
       <artifactId>kafka-tools</artifactId>
       <version>${kafka.version}</version>
     </dependency>
+    <dependency> <!-- the recipe in docs/recipes.md -->
+      <groupId>io.kcache</groupId>
+      <artifactId>kcache</artifactId>
+      <version>5.2.3</version>
+    </dependency>
     <dependency> <!-- a logger that is set by system properties alone -->
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>

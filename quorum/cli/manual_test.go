@@ -7,17 +7,18 @@ import (
 	"strings"
 	"testing"
 	"testing/synctest"
+	"time"
 )
 
-// TestQuickStart follows the README: it starts quorum dev, exports the printed variables, and writes, reads and watches a flag.
+// TestQuickStart follows the README: it starts quorum dev, exports the printed variables, and turns a directory into keys and files.
 func TestQuickStart(t *testing.T) {
 	readme, err := os.ReadFile("../../README.md")
 	if err != nil {
 		t.Fatal(err)
 	}
-	commands := regexp.MustCompile(`(?m)^quorum (.*)$`).FindAllStringSubmatch(string(readme), -1)
-	if len(commands) != 4 {
-		t.Fatalf("the README has the commands %q, want dev, put, get and watch", commands)
+	commands := regexp.MustCompile(`(?m)^quorum ([^#\n]*)`).FindAllStringSubmatch(string(readme), -1)
+	if len(commands) != 5 {
+		t.Fatalf("the README has the commands %q, want dev, apply, put, get and sync", commands)
 	}
 	synctest.Test(t, func(t *testing.T) {
 		readLine := func(c *command) string {
@@ -35,12 +36,22 @@ func TestQuickStart(t *testing.T) {
 				t.Setenv(name, value)
 			}
 		}
-		for i, want := range []string{"", "on", "flags/checkout\ton"} {
-			c := start(t, strings.Fields(commands[i+1][1])...)
+		files := t.TempDir()
+		here := strings.NewReplacer("docs/", "../../docs/", "/tmp/flags", files)
+		for i, want := range []string{"flags/flags.json", "", "on"} {
+			c := start(t, strings.Fields(here.Replace(commands[i+1][1]))...)
 			if got := readLine(c); !strings.HasSuffix(got, want) {
 				t.Errorf("%s printed %q, want %q", commands[i+1][0], got, want)
 			}
 			c.stop(t)
+		}
+		sidecar := start(t, strings.Fields(here.Replace(commands[4][1]))...)
+		time.Sleep(time.Second)
+		sidecar.stop(t)
+		for name, want := range map[string]string{"banner": "on", "flags.json": "checkout"} {
+			if got, err := os.ReadFile(filepath.Join(files, name)); !strings.Contains(string(got), want) {
+				t.Errorf("%s has %q, want %q: %v", name, got, want, err)
+			}
 		}
 	})
 }

@@ -1,0 +1,34 @@
+# Traefik reads its routes from /files, which the sidecar keeps current. Traefik starts when the files are there.
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  name: traefik
+spec:
+  selector:
+    matchLabels: {app: traefik}
+  template:
+    metadata:
+      labels: {app: traefik}
+    spec:
+      securityContext: {runAsNonRoot: true, seccompProfile: {type: RuntimeDefault}}
+      initContainers:
+      - name: sync
+        image: registry.example.com/kraft-operator:0.4.0
+        restartPolicy: Always
+        command: [/quorum, sync, routes/, /files, "--health=:8081", --command-config=/etc/orders/client.properties]
+        startupProbe: {httpGet: {path: /readyz, port: 8081}, periodSeconds: 1, failureThreshold: 600}
+        volumeMounts: [{name: files, mountPath: /files}, {name: orders, mountPath: /etc/orders}]
+        securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}, readOnlyRootFilesystem: true}
+        resources: {requests: {cpu: 10m, memory: 64Mi}}
+      containers:
+      - name: traefik
+        image: traefik:v3.7
+        args:
+        - --entrypoints.web.address=:8000
+        - --providers.file.directory=/files
+        - --providers.providersThrottleDuration=10ms # by default, Traefik applies one change every two seconds
+        volumeMounts: [{name: files, mountPath: /files, readOnly: true}]
+        securityContext: {runAsUser: 1000, allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+      volumes:
+      - {name: files, emptyDir: {}}
+      - {name: orders, secret: {secretName: orders-user-app}}
