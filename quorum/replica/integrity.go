@@ -15,7 +15,8 @@ import (
 // A member handles corruption in three steps. First a read finds it, for example the scrub, which
 // rereads all files in the background. Then the process exits, which also ends its leadership. Finally
 // the next process moves the log to a quarantine directory and copies it from the leader again.
-// Meanwhile it votes for no candidate that might lack records that this member had acknowledged.
+// Meanwhile it votes for no candidate that might lack records that this member had acknowledged. If a
+// snapshot covers the corrupt data, package storage drops only that, and the member keeps its log.
 
 // A scrub reads scrubStep bytes every scrubPause, which is 4 MiB/s.
 const (
@@ -48,7 +49,7 @@ func (r *Replica) Integrity() Integrity { return r.integrity.Integrity }
 // quarantines the log and starts an empty one.
 func (r *Replica) openDir(fsys vfs.FS, path string, options storage.Options) (*storage.Dir, error) {
 	dir, err := storage.Open(fsys, path, options)
-	if storage.Repairable(err) && r.hasOtherVoters(fsys, path) {
+	if storage.Repairable(err) && hasOtherVoters(fsys, path) {
 		corrupt := err
 		var kept string
 		if kept, err = storage.Quarantine(fsys, path, options, r.cfg.Wall().UnixMilli()); err != nil {
@@ -69,24 +70,23 @@ func (r *Replica) openDir(fsys vfs.FS, path string, options storage.Options) (*s
 	return dir, nil
 }
 
-// hasOtherVoters is false if the readable part of a corrupt directory names this member as the only voter.
-// A sole voter has no source for a repair, so its files stay where they are.
-func (r *Replica) hasOtherVoters(fsys vfs.FS, path string) bool {
+// hasOtherVoters reports whether a corrupt directory belongs to a member with a source for a repair. The
+// files of a sole voter stay where they are.
+func hasOtherVoters(fsys vfs.FS, path string) bool {
 	report, err := inspect.Verify(fsys, path, nil)
-	if err != nil {
-		return false
+	return err == nil && !slices.ContainsFunc(report.Logs, func(l inspect.LogReport) bool { return l.SoleVoter })
+}
+
+// recordSoleVoter keeps the directory's record for hasOtherVoters up to date. It waits while the disk is
+// low on space, and while a member under repair is replaying an old voter set that names only itself.
+func (r *Replica) recordSoleVoter(s *raft.Status) {
+	sole := s.IsVoter && len(s.Voters) == 1
+	if r.reserve.Below || sole && s.Lacks.Offset > 0 {
+		return
 	}
-	var voters []raft.ReplicaKey
-	for _, log := range report.Logs {
-		voters = append(voters, log.Voters...)
+	if err := r.dir.RecordSoleVoter(sole); err != nil && !errors.Is(err, storage.ErrDiskFull) {
+		r.fail(fatalOf("record whether this member is the only voter", err))
 	}
-	if len(voters) == 0 {
-		for _, v := range r.cfg.Raft.StaticVoters {
-			voters = append(voters, v.Key)
-		}
-	}
-	return len(voters) == 0 || // no voters known: a joined member has lost the record that named them
-		slices.ContainsFunc(voters, func(v raft.ReplicaKey) bool { return v.ID != report.Meta.NodeID })
 }
 
 func (r *Replica) foundCorruption(format string, args ...any) {

@@ -462,6 +462,7 @@ func (r *Replica) observe(rd raft.Ready) {
 		r.writes.BecameLeader(r.groupState.AppendedRecordEnd())
 	}
 	r.leads = v.Role == raft.Leader
+	r.recordSoleVoter(&v)
 	moved := r.epoch != v.Election.Epoch
 	r.leader, r.epoch = v.Leader, v.Election.Epoch
 	r.epochCommitted = r.leads && v.HighWatermark > v.EpochStart

@@ -158,6 +158,9 @@ func (w *world) heal() {
 			w.violate("QuietAtRest", "without any fault node %d went from epoch %d to %d: %s", m.id, epoch, m.seen.epoch, w.situation())
 		}
 	}
+	if w.plan.degrades && w.failure == nil && w.allPreVote() {
+		w.checkRedundantRot(d, limit)
+	}
 }
 
 // checkVoterChangeWorks changes the voters of the healed quorum once more. That must succeed, whatever changes

@@ -41,7 +41,7 @@ func (w *world) checkRecovery() {
 	report, err := inspect.Verify(disk, dataDir, nil)
 	var done storage.Recovered
 	if err == nil {
-		done, err = storage.RecoverQuorum(disk, dataDir, storage.QuorumRecovery{Last: report.Logs[0].Last(), NodeID: raft.None})
+		done, err = storage.RecoverQuorum(disk, dataDir, storage.QuorumRecovery{Last: report.Logs[0].Last, NodeID: raft.None})
 	}
 	var dir *storage.Dir
 	last := int64(-1)

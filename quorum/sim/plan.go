@@ -57,6 +57,8 @@ type plan struct {
 	scrubInterval time.Duration // time between background checks of all files; 0: never
 	votesFail     bool          // the fault failSync may also hit quorum-state, not only segments
 
+	degrades bool // the run ends with a bare majority, in which bytes rot that a snapshot covers
+
 	ballast       int64 // size of the file that reserves space for writes on a full disk
 	hidesFullDisk bool  // a full disk reports plenty of free space
 
@@ -76,7 +78,7 @@ type plan struct {
 // generation is the version of the plan generator. A new choice or fault gets a new generation, and is
 // drawn after all existing ones. That way the regression seeds in testdata, run with their own
 // generation, keep producing the plans with which they failed.
-const generation = 17
+const generation = 18
 
 // draw generates the plan of a seed.
 func draw(seed uint64) plan { return drawAs(seed, generation) }
@@ -216,6 +218,9 @@ func drawAs(seed uint64, generation int) plan {
 		if !quiet && p.voters > 2 && d.chance(0.3) {
 			p.every[bitRot] = d.between(300*time.Millisecond, 3*time.Second)
 		}
+	}
+	if generation >= 18 {
+		p.degrades = d.chance(0.5) && !p.misnamed
 	}
 	return p
 }

@@ -234,9 +234,14 @@ var coreBugs = slices.Concat(addressBugs, fencingBugs, conditionBugs, lastRecord
 		arrange: rotPlan,
 	},
 	{
+		name: "a flipped bit that a snapshot covers costs the whole log", within: 60, finds: []string{"SurvivesRedundantRot"},
+		edits:   []edit{{"storage/covered.go", "	if !found {\n		return nil\n", "	if !found || BUG {\n		return nil\n"}},
+		arrange: func(p *plan) { p.degrades = !p.misnamed && p.voters > 1 },
+	},
+	{
 		name: "an epoch may begin at any batch", within: 300,
 		finds:   []string{"UniquePosition", "RecoversFromCrash", "NoRecordIsForgotten"},
-		edits:   []edit{{"storage/recover.go", "	if r.log.o.anyEpochs {", "	if r.log.o.anyEpochs || BUG {"}},
+		edits:   []edit{{"storage/checker.go", "b.Epoch > epoch && !opens {", "b.Epoch > epoch && !opens && !BUG {"}},
 		arrange: rotPlan,
 	},
 	{

@@ -37,7 +37,7 @@ type edit struct{ file, old, new string }
 func (b planted) find() finding {
 	for i := range b.within {
 		p := draw(7_000_000 + uint64(i))
-		p.chaos = min(p.chaos, 12e9)
+		p.chaos, p.degrades = min(p.chaos, 12e9), false
 		if b.arrange != nil {
 			b.arrange(&p)
 		}

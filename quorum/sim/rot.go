@@ -3,6 +3,7 @@ package sim
 import (
 	"path"
 	"slices"
+	"time"
 
 	"github.com/kraft-operator/kraft-operator/quorum/internal/inspect"
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -65,7 +66,11 @@ func (w *world) flipBit(d dice, m *member) bool {
 	// Choose a batch. Prefer the last one, which the member may not know to be committed.
 	i := max(d.IntN(len(starts)-1), oneOf(d, 0, len(starts)-2))
 	at := starts[i] + oneOf(d, 7, 15, d.IntN(starts[i+1]-starts[i]), d.IntN(starts[i+1]-starts[i]))
-	mask := byte(1) << d.IntN(8)
+	w.flip(m, name, at, byte(1)<<d.IntN(8))
+	return true
+}
+
+func (w *world) flip(m *member, name string, at int, mask byte) {
 	if err := m.disk.mem.Flip(name, int64(at), mask); err != nil {
 		panic(err)
 	}
@@ -73,7 +78,48 @@ func (w *world) flipBit(d dice, m *member) bool {
 	m.restored = true // its leader may see it return with a shorter log, and report that as a rollback
 	w.trace.note(w, "node %d: byte %d of %s flips by %#x", m.id, at, path.Base(name), mask)
 	w.rot.remember()
-	return true
+}
+
+// checkRedundantRot leaves a bare majority of the healed voters running, and restarts one of them with a
+// flipped bit in log bytes that its snapshot covers. The quorum must commit again within the limit.
+func (w *world) checkRedundantRot(d dice, limit time.Duration) {
+	leader := w.leader()
+	if leader == nil {
+		return
+	}
+	set := w.votersOf(leader)
+	voters := slices.DeleteFunc(slices.Clone(w.members), func(m *member) bool { return !w.healed[m.host] || !has(set, m.key) })
+	d.Shuffle(len(voters), func(i, j int) { voters[i], voters[j] = voters[j], voters[i] })
+	m := voters[0]
+	snapshot := m.replica.Status().Snapshot
+	if snapshot == nil || len(m.jobs) > 0 || len(voters) < set.Majority() {
+		return
+	}
+	name := path.Join(logDir, storage.SegmentName(m.replica.Dir().Log.Start()))
+	raw, _ := vfs.ReadFile(m.disk.mem, name)
+	covered := 0
+	for b := range batchesOf(raw) {
+		// A corrupt header of the very last batch hides where the log ends, which takes a full repair.
+		if b.NextOffset() <= snapshot.Offset && b.NextOffset() < m.disk.log.end {
+			covered += b.Size
+		}
+	}
+	if covered == 0 {
+		return
+	}
+	for _, other := range voters[set.Majority():] {
+		other.die(true)
+		other.barred = true
+	}
+	w.flip(m, name, d.IntN(covered), byte(1)<<d.IntN(8))
+	w.saw(redundantRot)
+	m.die(false)
+	w.in(0, m.start)
+	c := w.clients[0]
+	c.probe = nil
+	if !w.untilIs(w.now+limit, func() bool { return w.probed(c) }) {
+		w.violate("SurvivesRedundantRot", "no append committed within %v after the restart of node %d: %s", limit, m.id, w.situation())
+	}
 }
 
 // remember keeps a copy of the member's log as it is now.
@@ -155,7 +201,11 @@ func (r *rot) check() {
 	if r.m.disk.log.durableEnd() < min(had, r.w.oracle.committedEnd()) || r.m.seen.highWatermark < 0 {
 		return
 	}
-	if report, err := inspect.Verify(r.m.disk.mem, dataDir, nil); err != nil || report.Lost() != nil {
+	corrupt := func(f inspect.Finding) bool {
+		return f.Severity == inspect.Damage && path.Base(f.File) != storage.EpochFile
+	}
+	report, err := inspect.Verify(r.m.disk.mem, dataDir, nil)
+	if err != nil || report.Lost() != nil || slices.ContainsFunc(report.Findings, corrupt) {
 		return
 	}
 	if !r.intact {

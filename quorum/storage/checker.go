@@ -14,8 +14,9 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/record"
 )
 
-// This file holds the rules by which both Open and `quorum verify` check a log's files: CheckBatch
-// finds damage that a batch's CRC cannot, and IsTorn decides whether a crash explains it.
+// This file holds the rules by which both Open and `quorum verify` check a log's batches: CheckBatch
+// finds damage that a batch's CRC cannot, and IsTorn decides whether a crash explains it. Extent has the
+// rules for the log as a whole.
 
 // ErrOutOfPlace is wrapped by the error for a batch that has a valid CRC but the wrong offset or epoch.
 var ErrOutOfPlace = errors.New("batch is out of place")
@@ -31,8 +32,11 @@ func OutOfPlace(format string, args ...any) error {
 // The epoch can only change at the LeaderChange that each leader writes first. That record repeats its
 // epoch under the CRC, unless Kafka or a release before 0.3.0 wrote it.
 func CheckBatch(b record.Batch, offset int64, epoch raft.Epoch) error {
-	if err := checkOrder(b, offset, epoch); err != nil {
-		return err
+	switch {
+	case offset >= 0 && b.BaseOffset != offset:
+		return OutOfPlace("base offset %d, expected %d", b.BaseOffset, offset)
+	case b.Epoch < max(epoch, 0):
+		return OutOfPlace("epoch %d after epoch %d", b.Epoch, max(epoch, 0))
 	}
 	opens := false
 	if b.IsControl() {
@@ -49,17 +53,6 @@ func CheckBatch(b record.Batch, offset int64, epoch raft.Epoch) error {
 	}
 	if epoch >= 0 && b.Epoch > epoch && !opens {
 		return OutOfPlace("epoch %d begins without a LeaderChange after epoch %d", b.Epoch, epoch)
-	}
-	return nil
-}
-
-// checkOrder is the part of CheckBatch that needs no control records.
-func checkOrder(b record.Batch, offset int64, epoch raft.Epoch) error {
-	switch {
-	case offset >= 0 && b.BaseOffset != offset:
-		return OutOfPlace("base offset %d, expected %d", b.BaseOffset, offset)
-	case b.Epoch < max(epoch, 0):
-		return OutOfPlace("epoch %d after epoch %d", b.Epoch, max(epoch, 0))
 	}
 	return nil
 }

@@ -385,12 +385,19 @@ func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *check
 			base = p
 		}
 	}
-	if base != nil || !bootstrap {
+	if !bootstrap {
 		return base, bad, nil
 	}
 	name := path.Join(dir, checkpointName(raft.OffsetAndEpoch{}))
-	base, err = openCheckpoint(fsys, name, raft.OffsetAndEpoch{}, true)
+	first, err := openCheckpoint(fsys, name, raft.OffsetAndEpoch{}, true)
+	if err == nil {
+		first.file.release()
+	}
 	switch {
+	case base != nil && damaged(err):
+		return base, append(bad, Damaged{File: name, Reason: err.Error()}), nil
+	case base != nil:
+		return base, bad, nil
 	case errors.Is(err, record.ErrUnknown):
 		return nil, nil, fault(UnknownRecord, "%s: %v", name, err)
 	case damaged(err):
@@ -398,8 +405,7 @@ func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *check
 	case err != nil:
 		return nil, nil, ioFault(err)
 	}
-	base.file.release()
-	return base, bad, nil
+	return first, bad, nil
 }
 
 // below removes from the list, and returns, the checkpoints that end before offset. The newest always

@@ -261,6 +261,13 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 	if err != nil {
 		fail(doing, err)
 	}
+	enterEpoch := func(epoch raft.Epoch) {
+		if epoch > m.state.Epoch {
+			m.next = &raft.ElectionState{Epoch: epoch, Leader: raft.None, Voted: raft.NoReplica}
+			enter(t, d, epoch)
+			m.state, m.next = *m.next, nil
+		}
+	}
 	now := raft.Instant(0)
 	highWatermark := int64(0)
 	var compaction *storage.Compaction
@@ -281,9 +288,13 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 			kind = "append"
 			var group [][]byte
 			epoch := m.epoch() + raft.Epoch(rng.IntN(2)*rng.IntN(3))
+			enterEpoch(epoch)
 			before := m.log
 			for range 1 + rng.IntN(3) {
 				b := overwriting(m.end(), epoch, 1+rng.IntN(4), rng.IntN(150))
+				if epoch > m.epoch() {
+					b = opening(m.end(), epoch, 1+rng.IntN(3))
+				}
 				group = append(group, b)
 				m.log = append(slices.Clip(m.log), b)
 			}
@@ -356,6 +367,7 @@ func life(t *testing.T, seed uint64, fillAhead int64) crashes {
 			for keep > 0 && rng.IntN(3) > 0 && header(m.log[keep-1]).BaseOffset >= highWatermark {
 				keep--
 			}
+			enterEpoch(m.epoch() + 1)
 			id, content, log := snapshotOf(t, m.log[:keep], m.epoch()+1, rng)
 			m.instead, doing = log, fmt.Sprintf("download of %v over a log to %d", id, m.end())
 			var w *storage.Download
@@ -403,7 +415,7 @@ func snapshotOf(t *testing.T, log [][]byte, epoch raft.Epoch, rng *rand.Rand) (i
 	t.Helper()
 	leader := open(t, formatted(t), opts)
 	defer leader.Abandon()
-	all = slices.Clone(log)
+	all = append(slices.Clone(log), opening(endOf(log), epoch, 1))
 	for range 1 + rng.IntN(3) {
 		all = append(all, overwriting(endOf(all), epoch, 1+rng.IntN(3), rng.IntN(150)))
 	}
@@ -496,14 +508,14 @@ func TestPowerCutWhileALongTailIsCut(t *testing.T) {
 		return watch(c)
 	})
 	d := open(t, fsys, o)
-	m := &model{state: d.ElectionState()}
+	m := &model{}
 	for range 8 {
 		b := batchOf(m.end(), 1, 2, 1<<20)
 		m.log = append(m.log, b)
 		mustAppend(t, d, b)
 		mustFlush(t, d)
 	}
-	m.flushed, m.floor = len(m.log), 1
+	m.flushed, m.floor, m.state = len(m.log), 1, d.ElectionState()
 	if d.Log.Segments() < 4 {
 		t.Fatalf("%d segments", d.Log.Segments())
 	}

@@ -36,10 +36,12 @@ type Dir struct {
 	ballast  bool   // the ballast exists or is disabled
 	refused  bool   // creating the ballast failed although statfs showed enough space
 	volume   int64
+	sole     string // content of the file "sole-voter"; empty if there is none
 	// fixed holds the content of the small files that never change, by path, so that ScrubSmallFiles can
 	// restore them.
 	fixed    map[string][]byte
 	logState raft.LogState
+	last     raft.OffsetAndEpoch // the end of the log at Open
 	recovery Recovery
 }
 
@@ -204,12 +206,8 @@ func (d *Dir) load() error {
 	if err := d.checkPartition(); err != nil {
 		return err
 	}
-	d.Log = &Log{fs: d.fs, dir: logDir, o: d.o}
-	r := recoverer{log: d.Log, recovery: &d.recovery, election: d.state, bad: bad, controls: controls}
-	if base != nil && base.ID.Offset > 0 {
-		r.snapshot = base
-	}
-	if err := r.run(names); err != nil {
+	r, err := d.recoverLog(logDir, names, base, bad)
+	if err != nil {
 		return err
 	}
 	if err := d.dropCheckpoints(bad); err != nil {
@@ -224,13 +222,14 @@ func (d *Dir) load() error {
 	if err := d.shorten(); err != nil {
 		return err
 	}
-	d.logState = r.state()
+	d.logState, d.last = r.state(), r.extent().Last()
 	if d.logState.Lacks, err = d.readLacks(names); err != nil {
 		return err
 	}
 	if infos := d.Checkpoints(); len(infos) > 0 {
 		d.logState.Earliest, d.logState.Snapshot = &infos[0].ID, &infos[len(infos)-1].ID
 	}
+	d.sole = readSoleVoter(d.fs, logDir)
 	if err := d.rememberFixedFiles(); err != nil {
 		return err
 	}
@@ -243,10 +242,37 @@ func (d *Dir) load() error {
 	})
 }
 
+// recoverLog opens d.Log. base is the newest intact checkpoint or nil, and bad are the corrupt ones.
+func (d *Dir) recoverLog(logDir string, names []string, base *checkpoint, bad []Damaged) (*recoverer, error) {
+	d.Log = &Log{fs: d.fs, dir: logDir, o: d.o}
+	r := &recoverer{log: d.Log, bad: bad, recovery: d.recovery}
+	if base != nil {
+		r.controls = base.placed()
+	}
+	if base != nil && base.ID.Offset > 0 {
+		r.snapshot = base
+	}
+	err := r.examine(names, d.fs.OpenReadWrite)
+	if rest := r.findUncovered(err); rest != nil {
+		if err := d.dropCovered(r, rest, err); err != nil {
+			return nil, err
+		}
+		if names, err = d.fs.List(logDir); err != nil {
+			return nil, err
+		}
+		return d.recoverLog(logDir, names, base, bad) // only once, since the log now starts at the snapshot
+	}
+	if err == nil {
+		err = r.repair(d.state)
+	}
+	d.recovery = r.recovery
+	return r, err
+}
+
 // dropCheckpoints moves the corrupt checkpoints to a quarantine directory, now that the log is known
 // not to need them. It also deletes the checkpoints that end before the log starts.
 func (d *Dir) dropCheckpoints(bad []Damaged) error {
-	d.recovery.Damaged = bad
+	d.recovery.Damaged = append(d.recovery.Damaged, bad...)
 	if err := d.quarantineFiles(bad); err != nil {
 		return err
 	}
@@ -302,7 +328,7 @@ func (d *Dir) sweep(logDir string) ([]string, error) {
 // or one of Kafka's partial snapshots or files renamed for deletion.
 func IsLeftover(name string) bool {
 	switch strings.TrimSuffix(name, ".tmp") {
-	case MetaFile, EpochFile, CommittedFile, LacksFile, PartitionFile:
+	case MetaFile, EpochFile, CommittedFile, LacksFile, PartitionFile, SoleVoterFile:
 		return strings.HasSuffix(name, ".tmp")
 	}
 	for _, kind := range []string{".log.tmp", ".checkpoint.tmp", ".checkpoint.part", ".checkpoint.deleted", ".log.deleted", ".index.deleted", ".timeindex.deleted"} {

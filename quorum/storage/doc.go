@@ -1,5 +1,5 @@
 // Package storage is a member's data directory: its identity, its vote and its log. All formats are Kafka's,
-// so Kafka's tools can read our files and we can read Kafka's. Only "committed", "lacks" and "opaque" are our own.
+// so Kafka's tools can read our files and we can read Kafka's. The last five names below are our own.
 //
 //	<dir>/meta.properties                         cluster, node and directory id; its presence means "formatted"
 //	<dir>/.lock                                   held while a process has the directory open
@@ -13,6 +13,7 @@
 //	<dir>/<topic>-0/committed                     a position that is known to be committed and on disk
 //	<dir>/<topic>-0/lacks                         a position that the log must reach before the member votes freely
 //	<dir>/<topic>-0/opaque                        present if the member runs with topic.mode=opaque
+//	<dir>/<topic>-0/sole-voter                    whether the member is the only voter, if it ever was (markers.go)
 //	<dir>/<topic>-0.damaged-<n>/                  corrupt files that were set aside (quarantine.go)
 //
 // # Durability
@@ -34,8 +35,9 @@
 // compares them with what is in memory (chunk.go). Our quorum-state, meta.properties, committed and checkpoints
 // carry a CRC-32C in a place that Kafka ignores. A Scrub reads the data that nothing else reads.
 //
-// Corruption that any goroutine finds stops the directory (Dir.Err). If the next Open fails with a Repairable
-// error, Quarantine replaces the log with an empty one.
+// Corruption that any goroutine finds stops the directory (Dir.Err). The next Open sets corrupt data aside
+// if a checkpoint covers it (covered.go). If it fails with a Repairable error instead, Quarantine replaces the log
+// with an empty one.
 //
 // # Snapshots
 //
@@ -72,8 +74,8 @@
 //
 // # Reading order
 //
-// dir.go, spare.go, ballast.go, recover.go, checker.go, log.go, prealloc.go, segment.go, chunk.go, read.go; then
-// checkpoint.go, compact.go, download.go, clean.go, topic.go; then scrub.go and quarantine.go.
+// dir.go, spare.go, ballast.go, recover.go, extent.go, checker.go, log.go, prealloc.go, segment.go, chunk.go, read.go; then
+// checkpoint.go, compact.go, download.go, clean.go, topic.go; then scrub.go, covered.go and quarantine.go.
 //
 // Do not rely on this package: it may change with any release.
 package storage

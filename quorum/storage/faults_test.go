@@ -1,6 +1,7 @@
 package storage_test
 
 import (
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -184,7 +185,7 @@ func TestTornTail(t *testing.T) {
 			continue
 		}
 		// The log continues from there, and the truncated bytes do not reappear.
-		mustAppend(t, d, batch(tt.end, 2, 1))
+		mustAppend(t, d, opening(tt.end, 2, 1))
 		mustClose(t, d)
 		d = open(t, fsys, opts)
 		if d.Log.End() != tt.end+1 || d.Recovery().Torn.Bytes != 0 {
@@ -225,12 +226,8 @@ func TestDamageBelowCommittedIsFatal(t *testing.T) {
 				b[at] ^= 1 << bit
 				want := place(i)
 				switch epoch := int32(binary.BigEndian.Uint32(b[start+12:])); { // no checksum covers the epoch
-				case i == 0 && epoch == 0:
-					continue // this epoch is plausible too; only Verify notices the missing LeaderChange (TestAFlippedByteIsFound)
-				case i == 2 && epoch > 1:
-					want = fmt.Sprintf("%s at position %d, offset 9: ", segment, from)
-				case epoch > 1:
-					want = place(i + 1) // the next batch then has a lower epoch
+				case i == 0 && (epoch == 0 || epoch > 1):
+					want = place(1) // any epoch is plausible for the first batch, but the second contradicts it
 				}
 				check(fmt.Sprintf("bit %d flipped at %d of %d", bit, at, from), string(b), want)
 			}
@@ -309,25 +306,30 @@ func TestLogStartsAboveZeroWithoutSnapshot(t *testing.T) {
 	}
 
 	fsys = formatted(t)
-	d := filled(t, fsys, 30)
+	d := filled(t, fsys, 40)
 	compactTo(t, d, 60)
 	mustClose(t, d)
 	names, err := fsys.List(logDir)
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, name := range names { // the log begins at 78 now
-		if strings.HasSuffix(name, ".log") && name < "00000000000000000078.log" {
+	var start int64 // the log begins there now
+	for _, name := range names {
+		base, isSegment := storage.ParseSegmentName(name)
+		if isSegment && base > 60 {
+			start = cmp.Or(start, base)
+		} else if isSegment {
 			if err := fsys.Remove(path.Join(logDir, name)); err != nil {
 				t.Fatal(err)
 			}
 		}
 	}
+	left := len(ok(fsys.List(logDir)))
 	_, err = storage.Open(fsys, dataDir, opts)
-	if !storage.IsToken(err, storage.SnapshotMissing) || !strings.Contains(err.Error(), "starts at offset 78 ") || !strings.Contains(err.Error(), "the newest ends at 60") {
+	if !storage.IsToken(err, storage.SnapshotMissing) || !strings.Contains(err.Error(), fmt.Sprintf("starts at offset %d ", start)) || !strings.Contains(err.Error(), "the newest ends at 60") {
 		t.Errorf("a checkpoint of offset 60: %v", err)
 	}
-	if again, listErr := fsys.List(logDir); listErr != nil || len(again) < len(names)-3 {
+	if again, listErr := fsys.List(logDir); listErr != nil || len(again) < left {
 		t.Errorf("left %v of %v: %v", again, names, listErr)
 	}
 }

@@ -31,7 +31,7 @@ func TestAppendFlushReopen(t *testing.T) {
 	if end := mustFlush(t, d); end != 5 || d.Log.FlushedEnd() != 5 {
 		t.Errorf("flush returned %d, flushed end %d, want 5", end, d.Log.FlushedEnd())
 	}
-	mustAppend(t, d, batch(5, 3, 1))
+	mustAppend(t, d, opening(5, 3, 1))
 	want := content(t, d, 6)
 	mustClose(t, d)
 
@@ -121,7 +121,7 @@ func TestTruncate(t *testing.T) {
 		o.SegmentBytes = segmentBytes
 		d := open(t, fsys, o)
 		for i := range int64(20) {
-			mustAppend(t, d, batch(i*2, raft.Epoch(1+i/5), 2))
+			mustAppend(t, d, after(d, batch(i*2, raft.Epoch(1+i/5), 2)))
 		}
 		mustFlush(t, d)
 		want := content(t, d, 14)
@@ -134,7 +134,7 @@ func TestTruncate(t *testing.T) {
 		if err := d.Log.Truncate(30); err != nil || d.Log.End() != 14 {
 			t.Errorf("truncation beyond the end: %v, end %d", err, d.Log.End())
 		}
-		tail := batch(14, 7, 3)
+		tail := opening(14, 7, 3)
 		mustAppend(t, d, tail)
 		want = append(want, tail...)
 		mustFlush(t, d)
@@ -223,6 +223,7 @@ func TestSegmentsRollByAge(t *testing.T) {
 	o := opts
 	o.SegmentAge = time.Hour
 	d := open(t, fsys, o)
+	enter(t, d, 1)
 	at := raft.Instant(5 * time.Minute)
 	for i := range int64(3) {
 		if err := d.Log.Append(at, batch(i, 1, 1)); err != nil {

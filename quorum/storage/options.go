@@ -43,10 +43,6 @@ type Options struct {
 	// OnBatch, if set, is called for every batch in order before Open returns: the newest checkpoint's
 	// data batches, including empty ones, then the log after it. A batch is valid only during the call.
 	OnBatch func(record.Batch)
-
-	// anyEpochs turns off the checks that the log's epochs came from elections. Only this package's tests
-	// set it, because they write logs with arbitrary epochs.
-	anyEpochs bool
 }
 
 // FormatOptions are what Format writes.
@@ -89,8 +85,8 @@ type Recovery struct {
 	}
 	Padded  []string // segments, other than the last, from which trailing zeros were truncated
 	Removed []string // leftovers of interrupted writes, and checkpoints that end before the log begins
-	// Damaged lists corrupt checkpoints that were moved to a quarantine directory. Another checkpoint and
-	// the log hold the same data.
+	// Damaged lists the corrupt checkpoints and the corrupt start of the log that were moved to a quarantine
+	// directory. The other files hold the same data.
 	Damaged []Damaged
 	// Freed is how many bytes of log were deleted because free space was below the reserve. A checkpoint
 	// covers them.

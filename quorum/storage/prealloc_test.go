@@ -23,6 +23,7 @@ func busy(t *testing.T, fsys vfs.FS, valueBytes int, pause raft.Instant) *storag
 	o := opts
 	o.Preallocate = zerosAhead
 	d := open(t, fsys, o)
+	enter(t, d, 1)
 	for i := range int64(100) {
 		if err := d.Log.Append(raft.Instant(i)*pause, batchOf(i, 1, 1, valueBytes)); err != nil {
 			t.Fatal(err)

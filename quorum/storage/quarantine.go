@@ -127,7 +127,8 @@ func finishQuarantine(fsys vfs.FS, logDir string) error {
 	return renameDir(fsys, logDir+replacementSuffix, logDir)
 }
 
-// quarantineFiles moves single files that the log can do without to a new quarantine directory.
+// quarantineFiles moves single files that the log can do without to a new quarantine directory. Each
+// move is durable before the next.
 func (d *Dir) quarantineFiles(files []Damaged) error {
 	if len(files) == 0 {
 		return nil
@@ -143,11 +144,14 @@ func (d *Dir) quarantineFiles(files []Damaged) error {
 		} else if err = unmade; err == nil {
 			err = d.fs.Rename(f.File, path.Join(kept, path.Base(f.File)))
 		}
+		if err == nil {
+			err = d.syncLogDir()
+		}
 		if err != nil {
 			return err
 		}
 	}
-	return d.syncLogDir()
+	return nil
 }
 
 // IsQuarantine reports whether name is that of a quarantine directory.

@@ -47,7 +47,9 @@ func TestQuorumStateRoundTrips(t *testing.T) {
 // batch, as long as the checksum is right.
 func TestStartReadsNoDataRecords(t *testing.T) {
 	fsys := formatted(t)
-	mustClose(t, open(t, fsys, opts))
+	d := open(t, fsys, opts)
+	enter(t, d, 1)
+	mustClose(t, d)
 	noise := batch(0, 1, 3)
 	for i := record.HeaderSize; i < len(noise); i++ {
 		noise[i] = 0xff
@@ -56,7 +58,7 @@ func TestStartReadsNoDataRecords(t *testing.T) {
 	binary.BigEndian.PutUint32(noise[checksum:], crc32.Checksum(noise[checked:], crc32.MakeTable(crc32.Castagnoli)))
 	control := record.EncodeControl(3, 1, 1000, raft.KRaftVersion{Version: 1}, raft.Voters{Set: voters()})
 	writeFile(t, fsys, logDir+"/00000000000000000000.log", string(noise)+string(control))
-	d := open(t, fsys, opts)
+	d = open(t, fsys, opts)
 	defer d.Abandon()
 	s := d.LogState()
 	if d.Log.End() != 5 || d.Recovery().Torn.Bytes != 0 || len(s.Control) == 0 || s.Control[len(s.Control)-1].Offset != 4 {
@@ -84,7 +86,7 @@ func TestIndexesAndEpochsAreRebuilt(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			fsys := formatted(t)
 			d := open(t, fsys, opts)
-			mustAppend(t, d, batch(0, 1, 4), batch(4, 3, 2))
+			mustAppend(t, d, batch(0, 1, 4), opening(4, 3, 2))
 			mustClose(t, d)
 			damage(fsys)
 			d = open(t, fsys, opts)
@@ -128,7 +130,7 @@ func TestAppendContinuesTheLog(t *testing.T) {
 			t.Fatalf("%s: the log is now %d bytes long and ends at %d", name, d.Log.Size(), d.Log.End())
 		}
 	}
-	mustAppend(t, d)
+	must(t, d.Log.Append(0))
 	mustAppend(t, d, batch(3, 2, 1))
 	mustClose(t, d)
 }

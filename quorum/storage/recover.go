@@ -7,7 +7,6 @@ import (
 	"io/fs"
 	"path"
 	"slices"
-	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -17,17 +16,17 @@ import (
 // recoverer reads a whole log at startup and decides where it ends.
 type recoverer struct {
 	log      *Log
-	recovery *Recovery
-	election raft.ElectionState
 	snapshot *checkpoint      // the newest intact checkpoint, or nil
 	bad      []Damaged        // checkpoints that are corrupt
 	controls []raft.ControlAt // the control records of the checkpoint, followed by those of the log
+	recovery Recovery
 
 	safe   raft.OffsetAndEpoch // the position in the file "committed": everything before it was synced
 	epochs []raft.OffsetAndEpoch
 	next   int64      // the offset after the last valid batch read so far
 	copies []string   // copies of the previous segment's end, left by a crash during Dir.shorten
 	padded []*segment // segments with trailing zeros, although the next segment continues them
+	tail   *damage    // where the valid batches end, if other bytes follow
 }
 
 // damage is the first place where the log is invalid.
@@ -37,7 +36,8 @@ type damage struct {
 	reason   error
 }
 
-func (r *recoverer) run(names []string) error {
+// examine reads the log and applies the rules of Extent. It changes nothing.
+func (r *recoverer) examine(names []string, open func(string) (vfs.File, error)) error {
 	l := r.log
 	if err := r.readCommitted(); err != nil {
 		return err
@@ -50,21 +50,35 @@ func (r *recoverer) run(names []string) error {
 			continue
 		}
 		s := &segment{base: base, next: base, name: path.Join(l.dir, name), maxTimestamp: -1}
-		f, err := l.fs.OpenReadWrite(s.name)
+		f, err := open(s.name)
 		if err != nil {
 			return err
 		}
 		s.file = share(f)
 		l.segments = append(l.segments, s)
 	}
-	bad, err := r.scan()
-	if err != nil {
+	if err := r.scan(); err != nil {
 		return err
 	}
-	if err := r.judge(bad); err != nil {
-		return err
+	return r.judge()
+}
+
+// extent sums up what the scan has found so far.
+func (r *recoverer) extent() Extent {
+	e := Extent{Segments: len(r.log.segments), End: r.next, Epochs: r.epochs, Committed: r.safe}
+	if e.Segments > 0 {
+		e.Start = r.log.segments[0].base
 	}
-	if err := r.judgeState(); err != nil {
+	if r.snapshot != nil {
+		e.Snapshot = r.snapshot.ID
+	}
+	return e
+}
+
+// repair removes what a crash has left in a log that examine has accepted, and makes the result durable.
+func (r *recoverer) repair(election raft.ElectionState) error {
+	l := r.log
+	if err := r.judgeState(election); err != nil {
 		return err
 	}
 	if err := r.dropCopies(); err != nil {
@@ -76,8 +90,8 @@ func (r *recoverer) run(names []string) error {
 		}
 		r.recovery.Padded = append(r.recovery.Padded, s.name)
 	}
-	if bad != nil {
-		if err := r.cut(*bad); err != nil {
+	if r.tail != nil {
+		if err := r.cut(*r.tail); err != nil {
 			return err
 		}
 	}
@@ -107,13 +121,13 @@ func (r *recoverer) readCommitted() error {
 }
 
 // scan reads the segments, filling in their indexes, the epochs and the control records, up to the first damage.
-func (r *recoverer) scan() (*damage, error) {
+func (r *recoverer) scan() error {
 	l := r.log
 	for i := 0; i < len(l.segments); i++ {
 		s := l.segments[i]
 		size, err := s.file.Size()
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if i == 0 {
 			r.next = s.base
@@ -126,7 +140,8 @@ func (r *recoverer) scan() (*damage, error) {
 			continue
 		}
 		if s.base != r.next {
-			return &damage{segment: i, reason: fmt.Errorf("the segment begins at offset %d, the previous one ends at %d", s.base, r.next)}, nil
+			r.tail = &damage{segment: i, reason: fmt.Errorf("the segment begins at offset %d, the previous one ends at %d", s.base, r.next)}
+			return nil
 		}
 		sc := Scanner{file: s.file, size: size}
 		for {
@@ -136,53 +151,38 @@ func (r *recoverer) scan() (*damage, error) {
 			case errors.Is(err, io.EOF):
 			case errors.Is(err, record.ErrShort), errors.Is(err, record.ErrCorrupt):
 				if !r.zerosBetween(i, at, size) {
-					return &damage{segment: i, position: at, reason: err}, nil
+					r.tail = &damage{segment: i, position: at, reason: err}
+					return nil
 				}
 				r.padded = append(r.padded, s)
 			case err != nil:
-				return nil, fmt.Errorf("read %s at position %d: %w", s.name, at, err)
+				return fmt.Errorf("read %s at position %d: %w", s.name, at, err)
 			}
 			if err != nil {
 				break
 			}
-			if err := r.check(b); err != nil {
-				return &damage{segment: i, position: at, reason: err}, nil //nolint:nilerr // the damage is the result
+			if err := CheckBatch(b, r.next, r.extent().LastEpoch()); err != nil {
+				r.tail = &damage{segment: i, position: at, reason: err}
+				return nil //nolint:nilerr // the damage is the result
 			}
 			if err := r.take(s, at, b); err != nil {
-				return nil, err
+				return err
 			}
 		}
 	}
-	return nil, nil
-}
-
-// check compares a batch with the one before it, which may be the last that a checkpoint covers.
-func (r *recoverer) check(b record.Batch) error {
-	epoch := raft.Epoch(-1)
-	if n := len(r.epochs); n > 0 {
-		epoch = r.epochs[n-1].Epoch
-	} else if r.snapshot != nil && r.snapshot.ID.Offset == r.next {
-		epoch = r.snapshot.ID.Epoch
-	}
-	if r.log.o.anyEpochs {
-		return checkOrder(b, r.next, epoch)
-	}
-	return CheckBatch(b, r.next, epoch)
+	return nil
 }
 
 // judgeState fails if the log contradicts quorum-state. A member writes an epoch to quorum-state
-// before it stores records of that epoch, so the log cannot have a later one. It also creates its
-// first segment before it enters any epoch, so an epoch above 0 without a segment or checkpoint means
-// that the log was lost.
-func (r *recoverer) judgeState() error {
+// before it stores records of that epoch, so the log cannot have a later one.
+func (r *recoverer) judgeState(election raft.ElectionState) error {
 	l := r.log
 	switch last := epochBefore(r.epochs, r.next); {
-	case l.o.anyEpochs:
-	case last > r.election.Epoch:
+	case last > election.Epoch:
 		return fault(StateFileCorrupt, "%s has epoch %d, but the log has records of epoch %d: this member may have forgotten a vote",
-			path.Join(l.dir, StateFile), r.election.Epoch, last)
-	case len(l.segments) == 0 && r.snapshot == nil && r.election.Epoch > 0:
-		return fault(LogCorrupt, "%s has no segment, although this member has run until epoch %d", l.dir, r.election.Epoch)
+			path.Join(l.dir, StateFile), election.Epoch, last)
+	case r.extent().LacksLog(election.Epoch):
+		return fault(LogCorrupt, "%s has no segment, although this member has run until epoch %d", l.dir, election.Epoch)
 	}
 	return nil
 }
@@ -225,20 +225,39 @@ func (r *recoverer) take(s *segment, at int64, b record.Batch) error {
 	return nil
 }
 
-// judge distinguishes a torn tail, which only an unsynced write can leave, from corruption and lost
-// data, which are faults.
-func (r *recoverer) judge(bad *damage) error {
-	l := r.log
-	end := r.next
-	if r.snapshotAhead() {
-		end = r.snapshot.ID.Offset
-	}
-	if bad == nil {
-		if end < r.safe.Offset {
-			return fault(LogCorrupt, "%s ends at offset %d, but all before offset %d was committed and synced", l.dir, end, r.safe.Offset)
+// judge fails if the scanned log is corrupt or incomplete.
+func (r *recoverer) judge() error {
+	if r.tail != nil {
+		if err := r.judgeTail(*r.tail); err != nil {
+			return err
 		}
-		return r.judgeStart()
 	}
+	e, dir := r.extent(), r.log.dir
+	if e.LacksCommitted() {
+		return fault(LogCorrupt, "%s ends at offset %d, but all before offset %d was committed and synced", dir, e.Last().Offset, r.safe.Offset)
+	}
+	if epoch, wrong := e.ContradictsCommitted(); wrong {
+		return fault(LogCorrupt, "%s holds epoch %d before offset %d, where epoch %d was committed", dir, epoch, r.safe.Offset, r.safe.Epoch)
+	}
+	if !e.LacksSnapshot() {
+		return nil
+	}
+	why := fmt.Sprintf("%s starts at offset %d and needs a checkpoint from there on", dir, e.Start)
+	if r.snapshot == nil {
+		why += ", but there is none"
+	} else {
+		why += fmt.Sprintf(", but the newest ends at %d", e.Snapshot.Offset)
+	}
+	for _, d := range r.bad {
+		why += fmt.Sprintf("; %s is damaged: %s", d.File, d.Reason)
+	}
+	return fault(SnapshotMissing, "%s", why)
+}
+
+// judgeTail distinguishes a torn tail, which only an unsynced write can leave, from corruption, which is a
+// fault.
+func (r *recoverer) judgeTail(bad damage) error {
+	l := r.log
 	s := l.segments[bad.segment]
 	var behind int64
 	for i, s := range l.segments[bad.segment:] {
@@ -250,18 +269,15 @@ func (r *recoverer) judge(bad *damage) error {
 			behind -= bad.position
 		}
 	}
-	switch {
-	case r.next < r.safe.Offset:
-		return fault(LogCorrupt, "%s at position %d, offset %d: %v; all before offset %d was committed and synced, nothing was cut", s.name, bad.position, r.next, bad.reason, r.safe.Offset)
-	case behind > MaxGroup:
-		return fault(LogCorrupt, "%s at position %d, offset %d: %v; %d bytes follow, more than one write leaves unsynced (%d), nothing was cut", s.name, bad.position, r.next, bad.reason, behind, MaxGroup)
+	if why := r.extent().WhyNotTorn(behind); why != "" {
+		return fault(LogCorrupt, "%s at position %d, offset %d: %v; %s, nothing was cut", s.name, bad.position, r.next, bad.reason, why)
 	}
 	size, err := s.file.Size()
 	if err != nil {
 		return err
 	}
 	if s.base != r.next && bad.position == 0 {
-		return r.judgeStart() // the previous segment lost its unsynced end
+		return nil // the previous segment lost its unsynced end
 	}
 	switch torn, err := IsTorn(s.file, bad.position, size, r.next); {
 	case err != nil:
@@ -270,35 +286,7 @@ func (r *recoverer) judge(bad *damage) error {
 		return fault(LogCorrupt, "%s at position %d, offset %d: %v; it was written completely and may have been acknowledged, nothing was cut",
 			s.name, bad.position, r.next, bad.reason)
 	}
-	return r.judgeStart()
-}
-
-func (r *recoverer) judgeStart() error {
-	l := r.log
-	// Check that the log has the epoch that the file "committed" names. Skip that if the epoch is 0, which
-	// means that retention had already deleted the last committed record when the file was written. A
-	// crash may have brought that record's segment back since.
-	if r.safe.Epoch > 0 && len(l.segments) > 0 && r.safe.Offset > l.segments[0].base && r.safe.Offset <= r.next {
-		if e := epochBefore(r.epochs, r.safe.Offset); e != r.safe.Epoch {
-			return fault(LogCorrupt, "%s holds epoch %d before offset %d, where epoch %d was committed", l.dir, e, r.safe.Offset, r.safe.Epoch)
-		}
-	}
-	if len(l.segments) == 0 || l.segments[0].base == 0 {
-		return nil
-	}
-	why := []string{fmt.Sprintf("%s starts at offset %d and needs a checkpoint from there on", l.dir, l.segments[0].base)}
-	switch {
-	case r.snapshot == nil:
-		why[0] += ", but there is none"
-	case r.snapshot.ID.Offset < l.segments[0].base:
-		why[0] += fmt.Sprintf(", but the newest ends at %d", r.snapshot.ID.Offset)
-	default:
-		return nil
-	}
-	for _, d := range r.bad {
-		why = append(why, fmt.Sprintf("%s is damaged: %s", d.File, d.Reason))
-	}
-	return fault(SnapshotMissing, "%s", strings.Join(why, "; "))
+	return nil
 }
 
 // cut removes the torn tail.
@@ -324,22 +312,6 @@ func (r *recoverer) cut(bad damage) error {
 	return l.cut(s, gone)
 }
 
-// snapshotAhead detects a crash between installing a snapshot and deleting the log that it replaces
-// (KIP-630): the log ends before the snapshot, or has a different epoch at the snapshot's end. It must
-// not compare the epochs first, as an election does, because an uncommitted tail may have a later
-// epoch than the snapshot and still end before it.
-func (r *recoverer) snapshotAhead() bool {
-	switch s := r.log.segments; {
-	case r.snapshot == nil:
-		return false
-	case len(s) == 0 || r.snapshot.ID.Offset > r.next:
-		return true
-	case r.snapshot.ID.Offset <= s[0].base:
-		return false // the log was already replaced, or the snapshot that it needs is missing
-	}
-	return epochBefore(r.epochs, r.snapshot.ID.Offset) != r.snapshot.ID.Epoch
-}
-
 func (r *recoverer) dropCopies() error {
 	l := r.log
 	for _, name := range r.copies {
@@ -358,7 +330,7 @@ func (r *recoverer) dropCopies() error {
 // at the end of the snapshot or at offset 0.
 func (r *recoverer) begin() error {
 	l := r.log
-	if r.snapshotAhead() {
+	if r.extent().SnapshotAhead() {
 		gone := l.segments
 		l.segments = nil
 		if err := l.remove(gone); err != nil {

@@ -69,10 +69,7 @@ func (d *Dir) recoverQuorum(o QuorumRecovery) (Recovered, error) {
 	if key.ID == raft.None {
 		key.ID = d.meta.NodeID
 	}
-	last := raft.OffsetAndEpoch{Offset: d.Log.End(), Epoch: d.Log.LastEpoch()}
-	if s := d.logState.Snapshot; s != nil {
-		last.Epoch = max(last.Epoch, s.Epoch)
-	}
+	last := d.last
 	mode, err := d.recordedMode()
 	if err != nil {
 		return Recovered{}, err

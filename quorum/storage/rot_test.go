@@ -18,9 +18,6 @@ import (
 	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
-// strict are the options of a real member: unlike opts, they enforce the rules for epochs.
-var strict = storage.Options{ClusterID: "clusterA", NodeID: 1}
-
 var laterElection = raft.ElectionState{Epoch: 40, Leader: raft.None, Voted: raft.NoReplica}
 
 // elect appends the batch with which a leader opens an epoch.
@@ -36,7 +33,7 @@ func elect(t *testing.T, d *storage.Dir, epoch raft.Epoch, more ...raft.ControlR
 func smallDirectory(t *testing.T, lastOpens bool) *vfs.Mem {
 	t.Helper()
 	fsys := formatted(t)
-	d := open(t, fsys, strict)
+	d := open(t, fsys, opts)
 	defer d.Abandon()
 	must(t, d.WriteElectionState(laterElection, 1, voters()))
 	put := func(epoch raft.Epoch, keys ...string) {
@@ -141,7 +138,7 @@ func observable(d *storage.Dir) (string, error) {
 func TestEveryFlippedByteIsDetectedOrHarmlessAtStartup(t *testing.T) {
 	for _, lastOpens := range []bool{false, true} {
 		fsys := smallDirectory(t, lastOpens)
-		want := ok(observable(open(t, clone(fsys), strict)))
+		want := ok(observable(open(t, clone(fsys), opts)))
 		detected := 0
 		eachFlip(t, fsys, func(name string, at int64, mask byte) {
 			if lastOpens && !strings.HasSuffix(name, "9.log") {
@@ -150,7 +147,7 @@ func TestEveryFlippedByteIsDetectedOrHarmlessAtStartup(t *testing.T) {
 			disk := clone(fsys)
 			must(t, disk.Flip(name, at, mask))
 			report := ok(inspect.Verify(disk, dataDir, nil))
-			d, err := storage.Open(disk, dataDir, strict)
+			d, err := storage.Open(disk, dataDir, opts)
 			if err == nil {
 				defer d.Abandon()
 			}
@@ -186,13 +183,13 @@ func TestEveryFlippedByteIsDetectedOrHarmlessWhileRunning(t *testing.T) {
 	}
 	for use, result := range uses {
 		disk := clone(fsys)
-		want := ok(result(open(t, disk, strict), disk))
+		want := ok(result(open(t, disk, opts), disk))
 		eachFlip(t, fsys, func(name string, at int64, mask byte) {
 			if ext := path.Ext(name); ext != ".log" && ext != ".checkpoint" {
 				return // not read while running
 			}
 			disk := clone(fsys)
-			d := open(t, disk, strict)
+			d := open(t, disk, opts)
 			defer d.Abandon()
 			must(t, disk.Flip(name, at, mask))
 			got, err := result(d, disk)
@@ -221,7 +218,7 @@ func derived(name string) bool {
 
 func TestScrubFindsEveryFlippedByteAndEveryDeletedFile(t *testing.T) {
 	fsys := smallDirectory(t, true)
-	if rewritten, err := scrub(open(t, clone(fsys), strict)); err != nil || rewritten != nil {
+	if rewritten, err := scrub(open(t, clone(fsys), opts)); err != nil || rewritten != nil {
 		t.Fatalf("in an intact directory the scrub finds %v, %v", rewritten, err)
 	}
 	check := func(name, what string, damage func(*vfs.Mem) error) {
@@ -229,7 +226,7 @@ func TestScrubFindsEveryFlippedByteAndEveryDeletedFile(t *testing.T) {
 			return
 		}
 		disk := clone(fsys)
-		d := open(t, disk, strict)
+		d := open(t, disk, opts)
 		defer d.Abandon()
 		must(t, damage(disk))
 		rewritten, err := scrub(d)
@@ -248,7 +245,7 @@ func TestScrubFindsEveryFlippedByteAndEveryDeletedFile(t *testing.T) {
 
 func TestScrubSkipsWhatIsCleanedOrTruncatedMeanwhile(t *testing.T) {
 	for steps := range 40 {
-		d := open(t, smallDirectory(t, true), strict)
+		d := open(t, smallDirectory(t, true), opts)
 		s, done := d.BeginScrub(), false
 		for i := 0; i <= steps || !done; i++ {
 			if i == steps {
@@ -275,7 +272,7 @@ func TestMissingFilesAreDetectedAtStartup(t *testing.T) {
 		if report := ok(inspect.Verify(fsys, dataDir, nil)); report.Whole() {
 			t.Errorf("without *%s: verify finds no damage", gone)
 		}
-		if _, err := storage.Open(fsys, dataDir, strict); !storage.Repairable(err) && !storage.IsToken(err, storage.StateFileCorrupt) {
+		if _, err := storage.Open(fsys, dataDir, opts); !storage.Repairable(err) && !storage.IsToken(err, storage.StateFileCorrupt) {
 			t.Errorf("without *%s: Open returns %v", gone, err)
 		}
 	}
@@ -284,7 +281,7 @@ func TestMissingFilesAreDetectedAtStartup(t *testing.T) {
 // A running member knows where its log ends, although the next process would take the damage for a torn write.
 func TestShortenedLogIsRememberedAcrossTheRestart(t *testing.T) {
 	fsys := smallDirectory(t, false)
-	d := open(t, fsys, strict)
+	d := open(t, fsys, opts)
 	end := at(d.Log.End(), 8)
 	must(t, ok(fsys.OpenReadWrite(logDir+"/00000000000000000009.log")).Truncate(100))
 	if _, err := scrub(d); !storage.IsToken(err, storage.LogCorrupt) {
@@ -292,7 +289,7 @@ func TestShortenedLogIsRememberedAcrossTheRestart(t *testing.T) {
 	}
 	must(t, d.RecordEnd())
 	d.Abandon()
-	if s := open(t, fsys, strict).LogState(); s.Lacks != end || s.End >= end.Offset {
+	if s := open(t, fsys, opts).LogState(); s.Lacks != end || s.End >= end.Offset {
 		t.Errorf("the log ends at %d and lacks %v, want it to lack %v", s.End, s.Lacks, end)
 	}
 }
@@ -317,7 +314,7 @@ func TestTruncationDuringAReadIsNoFault(t *testing.T) {
 				return log.Truncate(upTo)
 			}
 			return nil
-		}), strict)
+		}), opts)
 		truncate = d.Log
 		if err := read(d, upTo); err != nil || truncate != nil || d.Err() != nil {
 			t.Errorf("%s: %v; truncated: %v", name, err, truncate == nil)
@@ -327,7 +324,7 @@ func TestTruncationDuringAReadIsNoFault(t *testing.T) {
 }
 
 func TestQuarantineSurvivesAPowerFailureAtEveryCall(t *testing.T) {
-	const segment = "/00000000000000000004.log"
+	const segment = "/00000000000000000009.log"
 	fsys := smallDirectory(t, false)
 	must(t, fsys.Rot(logDir+segment, 7))
 	corrupt := readFile(t, fsys, logDir+segment)
@@ -340,13 +337,13 @@ func TestQuarantineSurvivesAPowerFailureAtEveryCall(t *testing.T) {
 					return syscall.EIO
 				}
 				return nil
-			}), dataDir, strict, 1000)
+			}), dataDir, opts, 1000)
 			finished = err == nil
 			disk = disk.CrashClone(rng, survives)
-			d, err := storage.Open(disk, dataDir, strict)
+			d, err := storage.Open(disk, dataDir, opts)
 			if storage.Repairable(err) && !finished {
-				ok(storage.Quarantine(disk, dataDir, strict, 1000))
-				d, err = storage.Open(disk, dataDir, strict)
+				ok(storage.Quarantine(disk, dataDir, opts, 1000))
+				d, err = storage.Open(disk, dataDir, opts)
 			}
 			if err != nil {
 				t.Fatalf("call %d: %v", call, err)
@@ -364,12 +361,12 @@ func TestQuarantineSurvivesAPowerFailureAtEveryCall(t *testing.T) {
 
 func TestARemovedLacksFileStaysRemovedAfterAPowerFailure(t *testing.T) {
 	fsys := formatted(t)
-	d := open(t, fsys, strict)
+	d := open(t, fsys, opts)
 	for _, p := range []raft.OffsetAndEpoch{at(9, 5), {}} {
 		if err := d.WriteLacks(p); err != nil {
 			t.Fatal(err)
 		}
-		if got := open(t, fsys.CrashClone(rand.New(rand.NewPCG(1, 1)), 0), strict).LogState().Lacks; got != p {
+		if got := open(t, fsys.CrashClone(rand.New(rand.NewPCG(1, 1)), 0), opts).LogState().Lacks; got != p {
 			t.Errorf("after a power failure the log lacks %v, want %v", got, p)
 		}
 	}

@@ -199,3 +199,50 @@ func (s *Scanner) fill(want int) error {
 	s.have = s.buf[:n+m]
 	return nil
 }
+
+// NextBatch returns the position of the next valid batch after an invalid one at position at, or size if
+// there is none. It first trusts the invalid batch's length, and otherwise searches for a batch with a valid
+// CRC and at least the given base offset.
+func NextBatch(file io.ReaderAt, at, size, offset int64) (int64, error) {
+	if h, err := headerAt(file, at); err == nil && IsBatch(file, at+int64(h.Size), size) {
+		return at + int64(h.Size), nil
+	}
+	buf := make([]byte, min(searchBuffer, size-at))
+	for from := at + 1; from+record.HeaderSize <= size; from += int64(len(buf) - record.HeaderSize + 1) {
+		n, err := file.ReadAt(buf[:min(int64(len(buf)), size-from)], from)
+		if err != nil && !errors.Is(err, io.EOF) {
+			return 0, fmt.Errorf("at position %d: %w", from, err)
+		}
+		for i := range max(0, n-record.HeaderSize+1) {
+			if buf[i+crcAt-1] != record.Magic {
+				continue // most positions fail this cheap test
+			}
+			if h, err := record.ParseHeader(buf[i:n]); err == nil && h.BaseOffset >= max(0, offset) && IsBatch(file, from+int64(i), size) {
+				return from + int64(i), nil
+			}
+		}
+	}
+	return size, nil
+}
+
+const searchBuffer = 64 << 10
+
+// IsBatch reports whether a valid batch begins at a position of a file of that size. It returns false after
+// a read error.
+func IsBatch(file io.ReaderAt, at, size int64) bool {
+	h, err := headerAt(file, at)
+	if err != nil || int64(h.Size) > size-at {
+		return false
+	}
+	_, err = NewScanner(file, at, at+int64(h.Size)).Next()
+	return err == nil
+}
+
+func headerAt(file io.ReaderAt, at int64) (record.Header, error) {
+	var b [record.HeaderSize]byte
+	n, err := file.ReadAt(b[:], at)
+	if err != nil && !errors.Is(err, io.EOF) {
+		return record.Header{}, err
+	}
+	return record.ParseHeader(b[:n])
+}

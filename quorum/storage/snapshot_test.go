@@ -37,7 +37,7 @@ func filled(t testing.TB, fsys vfs.FS, n int) *storage.Dir {
 	o.SegmentBytes = 1000
 	d := open(t, fsys, o)
 	for range n {
-		mustAppend(t, d, overwriting(d.Log.End(), 1+raft.Epoch(d.Log.End()/20), 3, 50))
+		mustAppend(t, d, after(d, overwriting(d.Log.End(), 1+raft.Epoch(d.Log.End()/20), 3, 50)))
 	}
 	mustFlush(t, d)
 	return d
@@ -170,7 +170,7 @@ func TestDamagedCheckpoint(t *testing.T) {
 
 // Such damage must not be taken for a torn tail just because the file committed is out of date. The
 // log would then be replaced by a checkpoint that ends before the acknowledged records.
-func TestDamageBelowACheckpointIsFatal(t *testing.T) {
+func TestDamageBelowACheckpointIsNoTornTail(t *testing.T) {
 	fsys := formatted(t)
 	d := open(t, fsys, opts)
 	for range 30 {
@@ -184,11 +184,14 @@ func TestDamageBelowACheckpointIsFatal(t *testing.T) {
 	at := batchStarts(inspect.KindSegment, string(content))[10]
 	content[at+70] ^= 1
 	writeFile(t, fsys, segment, string(content))
-	if _, err := storage.Open(fsys, dataDir, opts); !storage.IsToken(err, storage.LogCorrupt) || !strings.Contains(err.Error(), fmt.Sprintf("%s at position %d, offset 30: ", segment, at)) {
-		t.Error(err)
+	d = open(t, fsys, opts)
+	defer d.Abandon()
+	damage := fmt.Sprint(d.Recovery().Damaged)
+	if d.Log.Start() != 60 || d.Log.End() != 90 || !strings.Contains(damage, fmt.Sprintf("%s at position %d, offset 30: ", segment, at)) {
+		t.Errorf("the log is [%d, %d), want [60, 90); damage: %s", d.Log.Start(), d.Log.End(), damage)
 	}
-	if readFile(t, fsys, segment) != string(content) {
-		t.Error("the segment was changed")
+	if readFile(t, fsys, logDir+".damaged-1/"+path.Base(segment)) != string(content) {
+		t.Error("the corrupt segment was not kept")
 	}
 }
 

@@ -41,7 +41,10 @@ func (d *Dir) BecomeSoleVoter(next raft.OffsetAndEpoch, mode record.Mode, timest
 	if err != nil {
 		return err
 	}
-	return d.Log.appendAtomically(append(record.EncodeControls(end, next.Epoch, timestamp, controls...), jump...))
+	if err := d.Log.appendAtomically(append(record.EncodeControls(end, next.Epoch, timestamp, controls...), jump...)); err != nil {
+		return err
+	}
+	return d.RecordSoleVoter(true)
 }
 
 // completeJump finishes a BecomeSoleVoter of release 0.3.0, which could crash between the control batch

@@ -3,6 +3,7 @@ package storage_test
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
@@ -18,7 +19,7 @@ const (
 
 var (
 	dir1 = mustUUID("ABEiM0RVZneImaq7zN3u_w")
-	opts = storage.WithAnyEpochs(storage.Options{ClusterID: "clusterA", NodeID: 1})
+	opts = storage.Options{ClusterID: "clusterA", NodeID: 1}
 )
 
 func mustUUID(s string) raft.UUID {
@@ -78,8 +79,34 @@ func batchOf(base int64, epoch raft.Epoch, n, valueBytes int) []byte {
 	return raw
 }
 
+// opening builds the control batch with which a leader opens an epoch. It takes n offsets.
+func opening(base int64, epoch raft.Epoch, n int) []byte {
+	return record.EncodeLeaderControl(base, epoch, 1000+base, slices.Repeat([]raft.ControlRecord{raft.LeaderChange{Leader: 1}}, n)...)
+}
+
+// after returns the batch, or the opening batch for the same offsets if it begins an epoch in d's log.
+func after(d *storage.Dir, raw []byte) []byte {
+	if h := header(raw); d.Log.End() > 0 && h.Epoch > d.Log.LastEpoch() {
+		return opening(h.BaseOffset, h.Epoch, int(h.Count))
+	}
+	return raw
+}
+
+// enter stores an epoch in quorum-state, as a member does before it stores records of that epoch.
+func enter(t testing.TB, d *storage.Dir, epoch raft.Epoch) {
+	t.Helper()
+	if epoch <= d.ElectionState().Epoch {
+		return
+	}
+	if err := d.WriteElectionState(raft.ElectionState{Epoch: epoch, Leader: raft.None, Voted: raft.NoReplica}, 1, nil); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// mustAppend enters the epoch of the last batch, and appends the batches.
 func mustAppend(t testing.TB, d *storage.Dir, batches ...[]byte) {
 	t.Helper()
+	enter(t, d, header(batches[len(batches)-1]).Epoch)
 	if err := d.Log.Append(0, batches...); err != nil {
 		t.Fatal(err)
 	}

@@ -457,7 +457,7 @@ func TestVerifyWhileAMemberRuns(t *testing.T) {
 func TestVerifyWhileAMemberAppends(t *testing.T) {
 	fsys := smallDirectory(t, false)
 	const name = logDir + "/00000000000000000009.log"
-	d := open(t, fsys, strict)
+	d := open(t, fsys, opts)
 	defer d.Abandon()
 	segment, position, end := ok(fsys.OpenReadWrite(name)), int64(len(readFile(t, fsys, name))), d.Log.End()
 	ok(segment.WriteAt(make([]byte, 4096), position))

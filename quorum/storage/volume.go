@@ -120,16 +120,8 @@ func (d *Dir) shorten() error {
 // copyEnd durably copies the end of a segment, from a batch boundary on, into a new segment.
 func (l *Log) copyEnd(old view, base, from int64) (*segment, error) {
 	s := &segment{base: base, next: base, name: path.Join(l.dir, SegmentName(base)), maxTimestamp: -1}
-	tmp := s.name + ".tmp"
-	if err := l.copyTo(tmp, old, from); err != nil {
-		_ = l.fs.Remove(tmp) // if it stays, the next start removes it
+	if err := l.copyAtomically(s.name, old, from); err != nil {
 		return nil, err
-	}
-	if err := l.fs.Rename(tmp, s.name); err != nil {
-		return nil, err
-	}
-	if err := l.fs.SyncDir(l.dir); err != nil {
-		return nil, &vfs.SyncError{Path: l.dir, Err: err}
 	}
 	f, err := l.fs.OpenReadWrite(s.name)
 	if err != nil {
@@ -148,6 +140,22 @@ func (l *Log) copyEnd(old view, base, from int64) (*segment, error) {
 		}
 		s.grow(b.Header)
 	}
+}
+
+// copyAtomically durably copies the end of a segment into a new file.
+func (l *Log) copyAtomically(name string, old view, from int64) error {
+	tmp := name + ".tmp"
+	if err := l.copyTo(tmp, old, from); err != nil {
+		_ = l.fs.Remove(tmp) // if it stays, the next start removes it
+		return err
+	}
+	if err := l.fs.Rename(tmp, name); err != nil {
+		return err
+	}
+	if err := l.fs.SyncDir(l.dir); err != nil {
+		return &vfs.SyncError{Path: l.dir, Err: err}
+	}
+	return nil
 }
 
 func (l *Log) copyTo(name string, old view, from int64) (err error) {

@@ -33,6 +33,7 @@ const (
 	KindCommitted  Kind = storage.CommittedFile
 	KindLacks      Kind = storage.LacksFile
 	KindOpaque     Kind = storage.OpaqueFile
+	KindSoleVoter  Kind = storage.SoleVoterFile
 	KindSegment    Kind = "segment"
 	KindCheckpoint Kind = "checkpoint"
 	KindProducers  Kind = "producer snapshot" // Kafka's <20 digits>.snapshot
@@ -49,8 +50,8 @@ func KindOf(name string) Kind {
 	switch name {
 	case storage.MetaFile, storage.StateFile, storage.EpochFile, storage.PartitionFile, storage.CommittedFile, storage.LacksFile:
 		return Kind(name)
-	case storage.OpaqueFile:
-		return KindOpaque
+	case storage.OpaqueFile, storage.SoleVoterFile:
+		return Kind(name)
 	case storage.SpareFile:
 		return KindSpare
 	case storage.BallastFile:
@@ -113,7 +114,7 @@ type State struct {
 // Readable reports whether Inspect can decode a file with this name. Inspect ignores other files.
 func Readable(name string) bool {
 	switch content(path.Base(name)) {
-	case KindOpaque, KindSpare, KindBallast, KindLock, KindLeftover, KindKafka, KindUnknown:
+	case KindOpaque, KindSoleVoter, KindSpare, KindBallast, KindLock, KindLeftover, KindKafka, KindUnknown:
 		return false
 	default:
 		return true
@@ -172,9 +173,6 @@ func Inspect(fsys vfs.FS, name string, visit func(Part) error) error {
 }
 
 var crcTable = crc32.MakeTable(crc32.Castagnoli)
-
-// resyncBuffer is how many bytes are searched at once for the next valid batch.
-const resyncBuffer = 1 << 20
 
 // maxSmallFile limits the size of a file that is read into memory whole. Even a
 // leader-epoch-checkpoint with a million epochs is smaller.
@@ -335,7 +333,6 @@ type walker struct {
 	zerosFrom int64     // the lowest offset at which there may be preallocated zeros
 	later     []string  // the file names of the segments after this one
 	expect
-	scratch []byte
 }
 
 // expect describes the previous batch, which the next one must continue.
@@ -371,14 +368,14 @@ func (w *walker) run() error {
 		case errors.Is(err, io.EOF):
 			return w.end()
 		case errors.Is(err, record.ErrShort), errors.Is(err, record.ErrCorrupt):
-			to, err2 := w.resync(at)
+			to, err2 := storage.NextBatch(w.file, at, w.size, w.next)
 			if err2 != nil {
 				return err2
 			}
 			p.Bytes, p.Err = to-at, w.explain(at, to, err)
 			// If the batch is valid now, a running member has just written it over preallocated zeros. Read it
 			// again, but only once.
-			if w.whole(at) && at != again {
+			if storage.IsBatch(w.file, at, w.size) && at != again {
 				sc.Reset(at, w.size)
 				again = at
 				continue
@@ -500,61 +497,6 @@ func (w *walker) end() error {
 		return w.visit(*s.odd)
 	}
 	return nil
-}
-
-// resync returns the position of the next valid batch after damage at position at, or the end of the
-// file. It first trusts the damaged batch's length, and otherwise searches for a batch with a valid
-// CRC.
-func (w *walker) resync(at int64) (int64, error) {
-	if h, err := w.header(at); err == nil {
-		if to := at + int64(h.Size); to == w.size || w.whole(to) {
-			return to, nil
-		}
-	}
-	buf := make([]byte, min(resyncBuffer, w.size-at))
-	for from := at + 1; from+record.HeaderSize <= w.size; from += int64(len(buf) - record.HeaderSize + 1) {
-		n, err := w.file.ReadAt(buf[:min(int64(len(buf)), w.size-from)], from)
-		if err != nil && !errors.Is(err, io.EOF) {
-			return 0, fmt.Errorf("at position %d: %w", from, err)
-		}
-		for i := range max(0, n-record.HeaderSize+1) {
-			if buf[i+16] != record.Magic {
-				continue // most positions fail this cheap test
-			}
-			if h, err := record.ParseHeader(buf[i:n]); err == nil && h.BaseOffset >= max(0, w.next) && w.whole(from+int64(i)) {
-				return from + int64(i), nil
-			}
-		}
-	}
-	return w.size, nil
-}
-
-// header reads the header of the batch at a position.
-func (w *walker) header(at int64) (record.Header, error) {
-	var b [record.HeaderSize]byte
-	n, err := w.file.ReadAt(b[:], at)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return record.Header{}, err
-	}
-	return record.ParseHeader(b[:n])
-}
-
-// whole reports whether a valid batch begins at a position. It returns false after a read error, which
-// the main loop then reports.
-func (w *walker) whole(at int64) bool {
-	h, err := w.header(at)
-	if err != nil || int64(h.Size) > w.size-at {
-		return false
-	}
-	if cap(w.scratch) < h.Size {
-		w.scratch = make([]byte, h.Size)
-	}
-	n, err := w.file.ReadAt(w.scratch[:h.Size], at)
-	if err != nil && !errors.Is(err, io.EOF) {
-		return false
-	}
-	_, err = record.Parse(w.scratch[:n])
-	return err == nil
 }
 
 // explain improves the error for the damaged bytes in [at, to): it says whether they are only zeros,

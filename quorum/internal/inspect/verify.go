@@ -86,6 +86,9 @@ type LogReport struct {
 	Lacks       *raft.OffsetAndEpoch
 	Checkpoints []raft.OffsetAndEpoch // the intact ones, oldest first, without the bootstrap checkpoint
 	Voters      []raft.ReplicaKey     // the newest voter set in the checkpoints and the log
+	SoleVoter   bool                  // the member is the only voter, so no other has a copy of its log
+	// Last is the end offset and last epoch that the member has once it has started. Elections compare it.
+	Last raft.OffsetAndEpoch
 }
 
 // Verify reads a member's whole directory, and checks each file and that the files agree. It locks and
@@ -111,6 +114,8 @@ func Verify(fsys vfs.FS, dir string, progress func(done, total int64)) (*Report,
 // Remedies. Every member has a copy of the data, so the next start repairs most damage.
 const (
 	doReplace     = "restart the member: if a majority of the other voters is healthy, it sets its log aside and copies it from the leader"
+	doCovered     = "nothing is lost: restart the member, and it sets the damaged files aside, because a snapshot holds the same records"
+	doSoleVoter   = "the only voter has no source for a repair, and a restart changes nothing: restore a backup"
 	doKeepState   = "never edit or delete it: this member may have voted, and must not vote again; format a new directory, as after a lost disk"
 	doMeta        = "compare it with the configuration, and with the ids that quorum format printed or the PVC's annotations"
 	doEpochs      = "nothing is lost: the next start rebuilds it from the log"
@@ -276,25 +281,12 @@ func readSmall[T any](v *verifier, file, do string) (value *T, err error) {
 	return value, err
 }
 
-// Last returns the end offset and last epoch of the log, which elections compare. If the newest
-// checkpoint is ahead of the log, it returns the end of that checkpoint.
-func (l *LogReport) Last() raft.OffsetAndEpoch {
-	last := raft.OffsetAndEpoch{Offset: l.End}
-	if n := len(l.Epochs); n > 0 {
-		last.Epoch = l.Epochs[n-1].Epoch
-	}
-	if n := len(l.Checkpoints); n > 0 && l.Checkpoints[n-1].Compare(last) > 0 {
-		return l.Checkpoints[n-1]
-	}
-	return last
-}
-
 // Lost returns the first finding of damage that may have lost data, or nil. It ignores damage to files
-// that can simply be deleted: leader-epoch-checkpoint, partition.metadata, "lacks" and Kafka's
-// producer snapshots.
+// that can simply be deleted: leader-epoch-checkpoint, partition.metadata, "lacks", Kafka's
+// producer snapshots, and data that a snapshot covers.
 func (r *Report) Lost() *Finding {
 	i := slices.IndexFunc(r.Findings, func(f Finding) bool {
-		return f.Severity == Damage && f.Do != doEpochs && f.Do != doPartition && f.Do != doProducers && f.Do != doLacks
+		return f.Severity == Damage && !slices.Contains([]string{doEpochs, doPartition, doProducers, doLacks, doCovered}, f.Do)
 	})
 	if i < 0 {
 		return nil

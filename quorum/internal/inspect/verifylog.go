@@ -64,6 +64,7 @@ type checkpointContent struct {
 var errTorn = errors.New("torn tail")
 
 func (l *logVerifier) run() error {
+	first := len(l.report.Findings)
 	// The order matters while a member runs. The files "committed" and leader-epoch-checkpoint must never
 	// seem ahead of the log, so read them before it. quorum-state must never seem behind the log, so read
 	// it last.
@@ -80,10 +81,60 @@ func (l *logVerifier) run() error {
 	l.checkCheckpoints()
 	l.checkVoters()
 	l.checkIdentity()
-	for _, e := range l.epochs {
-		l.Epochs = append(l.Epochs, e.OffsetAndEpoch)
-	}
+	l.Last, l.SoleVoter = l.extent().Last(), l.soleVoter()
+	l.advise(l.report.Findings[first:])
 	return nil
+}
+
+// extent sums up what has been read so far, for the rules of package storage.
+func (l *logVerifier) extent() storage.Extent {
+	newest, _ := l.newest()
+	e := storage.Extent{Segments: l.Segments, Start: l.Start, End: l.End, Epochs: l.Epochs, Snapshot: newest.id}
+	if l.Committed != nil {
+		e.Committed = *l.Committed
+	}
+	return e
+}
+
+// soleVoter reports whether the member is the only voter. Unless the member has recorded that, it relies on
+// the newest readable voter set, which is outdated if quorum-state names another member.
+func (l *logVerifier) soleVoter() bool {
+	if sole, known := storage.WasSoleVoter(l.fsys, path.Join(l.dir, l.Name)); known {
+		return sole
+	}
+	var ids []raft.NodeID
+	for _, k := range l.Voters {
+		ids = append(ids, k.ID)
+	}
+	other := func(id raft.NodeID) bool { return id != raft.None && id != l.report.Meta.NodeID }
+	if s := l.State; s != nil {
+		if other(s.Leader) || other(s.Voted.ID) {
+			return false
+		}
+		ids = append(ids, s.Voters...)
+	}
+	return len(ids) > 0 && !slices.ContainsFunc(ids, other)
+}
+
+// advise replaces the general remedies of this log's findings by what a restart does with this directory.
+func (l *logVerifier) advise(findings []Finding) {
+	newest, hasSnapshot := l.newest()
+	covered := false
+	if slices.ContainsFunc(findings, func(f Finding) bool { return f.Severity == Damage }) {
+		var rest storage.Extent
+		if rest, covered = storage.DamageIsCovered(l.fsys, path.Join(l.dir, l.Name), newest.id); covered {
+			l.Last = rest.Last()
+		}
+	}
+	for i, f := range findings {
+		id, isCheckpoint := storage.ParseCheckpointName(path.Base(f.File))
+		switch replaces := f.Do == doReplace || f.Do == doUncommitted; {
+		case covered && (replaces || f.Do == doCheckpoint), f.Do == doCheckpoint && isCheckpoint && id.Offset == 0 && hasSnapshot:
+			findings[i].Do = doCovered
+		case f.Do == doReplace && l.SoleVoter:
+			findings[i].Do = doSoleVoter
+		}
+	}
 }
 
 func (l *logVerifier) file(name string) string { return path.Join(l.Name, name) }
@@ -243,7 +294,7 @@ func (l *logVerifier) readSegments() error {
 				return nil
 			}
 			if b, ok := p.Value.(record.Batch); ok && p.Err == nil && !l.damaged {
-				if err := storage.CheckBatch(b, l.next, l.previousEpoch()); err != nil {
+				if err := storage.CheckBatch(b, l.next, l.extent().LastEpoch()); err != nil {
 					p.Err = fmt.Errorf("%w (the previous batch: %s)", err, cmp.Or(l.last, "none"))
 				}
 			}
@@ -274,12 +325,11 @@ func (l *logVerifier) copied(before, name string, base int64) bool {
 }
 
 // broken records a finding for an invalid part of a segment. It returns errTorn if the part is a torn
-// tail, which only an unsynced write leaves, and nil if it is damage. It applies the rule of
-// recoverer.judge in package storage.
+// tail, which only an unsynced write leaves, and nil if it is damage.
 func (l *logVerifier) broken(name string, p Part, behind int64) error {
 	offset := l.next
-	torn := !l.damaged && behind <= storage.MaxGroup && l.torn(name, p)
-	if torn && l.Committed != nil && l.next >= l.Committed.Offset {
+	torn := !l.damaged && l.extent().WhyNotTorn(behind) == "" && l.torn(name, p)
+	if torn && l.Committed != nil {
 		why := "a crash left it, and the next start truncates it"
 		if l.report.InUse {
 			why = "the member may still be writing it"
@@ -294,7 +344,7 @@ func (l *logVerifier) broken(name string, p Part, behind int64) error {
 		return errTorn
 	}
 	do := doReplace
-	if torn && l.Committed == nil {
+	if torn {
 		do = doUncommitted
 	}
 	l.damaged, l.next = true, -1
@@ -320,18 +370,7 @@ func (l *logVerifier) torn(name string, p Part) bool {
 	}
 	// A running member may have completed the batch since it was first read.
 	size, err := f.Size()
-	return l.report.InUse && p.Value == nil && err == nil && (&walker{file: f, size: size}).whole(p.Position)
-}
-
-// previousEpoch is the epoch of the record before the next batch, or -1 if that is unknown.
-func (l *logVerifier) previousEpoch() raft.Epoch {
-	if len(l.epochs) > 0 {
-		return l.lastEpoch()
-	}
-	if c, ok := l.newest(); ok && c.id.Offset == l.next {
-		return c.id.Epoch
-	}
-	return -1
+	return l.report.InUse && p.Value == nil && err == nil && storage.IsBatch(f, p.Position, size)
 }
 
 // take records a valid batch of the log.
@@ -363,7 +402,8 @@ func (l *logVerifier) take(name string, p Part) error {
 	if n > 0 && l.epochs[n-1].Epoch == b.Epoch {
 		return nil
 	}
-	l.epochs = append(l.epochs, epochStart{raft.OffsetAndEpoch{Offset: b.BaseOffset, Epoch: b.Epoch}, name, p.Position})
+	start := raft.OffsetAndEpoch{Offset: b.BaseOffset, Epoch: b.Epoch}
+	l.Epochs, l.epochs = append(l.Epochs, start), append(l.epochs, epochStart{start, name, p.Position})
 	return nil
 }
 
@@ -408,17 +448,8 @@ func (l *logVerifier) newest() (checkpointContent, bool) {
 	return checkpointContent{}, false
 }
 
-// replaced reports whether a checkpoint is ahead of the log. The next start then replaces the log with
-// it.
-func (l *logVerifier) replaced() bool {
-	c, ok := l.newest()
-	return ok && c.id.Compare(raft.OffsetAndEpoch{Offset: l.End, Epoch: l.lastEpoch()}) > 0
-}
-
-// checkSegments reports a member that has entered an epoch but has neither a segment nor a checkpoint.
-// It applies the rule of recoverer.judgeState in package storage.
 func (l *logVerifier) checkSegments() {
-	if _, covered := l.newest(); l.Segments == 0 && !covered && l.State != nil && l.State.Epoch > 0 {
+	if l.State != nil && l.extent().LacksLog(l.State.Epoch) {
 		l.damage(storage.SegmentName(0), doReplace, "is missing, although this member has run until epoch %d", l.State.Epoch)
 	}
 }
@@ -430,13 +461,12 @@ func (l *logVerifier) checkCommitted() {
 		}
 		return
 	}
-	c := *l.Committed
-	newest, _ := l.newest()
-	switch e, known := l.epochBefore(c.Offset); {
-	case l.damaged || l.replaced() && newest.id.Offset >= c.Offset:
-	case c.Offset > l.End:
-		l.damage(storage.CommittedFile, doReplace, "all before offset %d was committed and synced, but the log ends at %d", c.Offset, l.End)
-	case known && e != c.Epoch:
+	c, extent := *l.Committed, l.extent()
+	switch e, wrong := extent.ContradictsCommitted(); {
+	case l.damaged:
+	case extent.LacksCommitted():
+		l.damage(storage.CommittedFile, doReplace, "all before offset %d was committed and synced, but the log ends at %d", c.Offset, extent.Last().Offset)
+	case wrong:
 		l.damage(storage.CommittedFile, doReplace, "epoch %d was committed before offset %d, where the log has epoch %d", c.Epoch, c.Offset, e)
 	}
 }
@@ -445,8 +475,8 @@ func (l *logVerifier) checkCommitted() {
 func (l *logVerifier) checkStart() {
 	c, ok := l.newest()
 	switch {
-	case l.Start == 0 || ok && c.id.Offset >= l.Start:
-		if l.replaced() {
+	case !l.extent().LacksSnapshot():
+		if l.extent().SnapshotAhead() {
 			l.find(Note, l.file(c.file), -1, c.id.Offset, "", "is ahead of the log, which ends at offset %d: this is normal after a crash that follows a download or the removal of old segments; the next start begins the log at the checkpoint", l.End)
 		}
 	case ok:
@@ -482,7 +512,7 @@ func (l *logVerifier) checkEpochs() {
 		}
 	}
 	for _, f := range l.epochFile {
-		if _, ok := inEpochs(l.starts(), f.Epoch); ok || f.Offset < l.Start {
+		if _, ok := inEpochs(l.Epochs, f.Epoch); ok || f.Offset < l.Start {
 			continue
 		}
 		switch {
@@ -498,14 +528,6 @@ func (l *logVerifier) checkEpochs() {
 	if behind && !l.report.InUse {
 		l.find(Note, l.file(storage.EpochFile), -1, -1, "", "is behind the log: the next start writes it again")
 	}
-}
-
-func (l *logVerifier) starts() []raft.OffsetAndEpoch {
-	var all []raft.OffsetAndEpoch
-	for _, e := range l.epochs {
-		all = append(all, e.OffsetAndEpoch)
-	}
-	return all
 }
 
 func inEpochs(entries []raft.OffsetAndEpoch, e raft.Epoch) (raft.OffsetAndEpoch, bool) {
@@ -558,9 +580,12 @@ func (l *logVerifier) checkCheckpoints() {
 	if l.damaged {
 		return
 	}
+	extent := l.extent()
+	// A downloaded snapshot need not agree with the log that it is about to replace.
+	replaces := extent.SnapshotAhead() && extent.Committed.Offset < extent.Snapshot.Offset
 	for _, c := range l.checkpoints {
 		e, known := l.epochBefore(c.id.Offset)
-		if !known {
+		if !known || replaces && c.id == extent.Snapshot {
 			continue
 		}
 		if e != c.id.Epoch {
@@ -623,7 +648,7 @@ func (l *logVerifier) checkVoters() {
 		}
 		last = v.set
 	}
-	if c, ok := l.newest(); ok && (l.replaced() || len(l.voters) == 0) {
+	if c, ok := l.newest(); ok && (l.extent().SnapshotAhead() || len(l.voters) == 0 || l.voters[len(l.voters)-1].offset < c.id.Offset) {
 		last = c.set
 	}
 	if len(last) == 0 {

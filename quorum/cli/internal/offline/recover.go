@@ -234,7 +234,7 @@ func readSurvivor(e *Env, dir string, progress *program.ProgressLine) (s survivo
 		Directory: dir, ClusterID: r.Meta.ClusterID, NodeID: int32(r.Meta.NodeID), DirectoryID: r.Meta.DirectoryID.String(), InUse: r.InUse,
 		log: r.Logs[0], damage: r.Lost(),
 	}
-	last := s.log.Last()
+	last := s.log.Last
 	s.Epoch, s.End = last.Epoch, last.Offset
 	if s.log.Newest > 0 {
 		s.Newest = new(time.UnixMilli(s.log.Newest).UTC())
