@@ -217,6 +217,10 @@ bench-readers: ## Compare 10 to 5,000 readers on default limits with etcd's watc
 bench-growth: ## Measure the cost of readers, and of 1, 10 and 100 times the keys, bytes, members, clients and groups
 	$(call side-by-side,growth,ours)
 
+.PHONY: bench-files
+bench-files: ## Time a write until a sidecar's file changes, beside a mounted ConfigMap, on real Pods (root)
+	@hack/demo/run --files --pause 150ms
+
 MEGABYTES ?= 10,1000
 .PHONY: bench-backup
 bench-backup: ## Measure the speed and memory of backup and restore at MEGABYTES=10,1000, and a backup's effect on appends

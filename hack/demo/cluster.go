@@ -47,6 +47,7 @@ type demo struct {
 	load    *load.Load
 	eager   bool // the load retries sooner than the manual recommends, because a handoff is shorter than its delay
 	readers readers
+	files   sidecarPod
 
 	name      string            // of the MetadataQuorum that the sample holds
 	nodes     map[string]string // of the Pods, when the quorum was last healthy

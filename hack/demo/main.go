@@ -43,7 +43,8 @@ var story = []step{
 	{"apply config/samples: the quorum forms", (*demo).formWithReaders},
 	{"see it in kubectl get mq", (*demo).look},
 	{"scale: only observers come and go", (*demo).scale},
-	{"roll: a new image", (*demo).rollImage},
+	{"start a sidecar that keeps keys as files", (*demo).startSidecar},
+	{"roll: a new image, while files follow", (*demo).rollWithFiles},
 	{"evict two voters at once", (*demo).evict},
 	{"delete the leader's pod by hand", (*demo).deleteLeader},
 	{"SIGKILL the leader's process", (*demo).kill},
@@ -58,6 +59,7 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	flags.StringVar(&o.sample, "sample", "config/samples", "the kustomization `DIRECTORY` with the MetadataQuorum")
 	flags.StringVar(&o.newImage, "new-image", "", "the target `IMAGE` of the rolling update")
 	faultStory := flags.Bool("faults", false, "instead, inject faults")
+	timeFiles := flags.Bool("files", false, "instead, measure the time from a write to a file, beside a mounted ConfigMap")
 	oldRelease := flags.String("upgrade-from", "", "instead, upgrade from the release in this `DIRECTORY`, and go back")
 	oldImage := flags.String("old-image", "", "the `IMAGE` of that release")
 	flags.DurationVar(&o.churnFor, "churn", 0, "instead, apply random administrative operations for this `TIME`")
@@ -76,6 +78,8 @@ func run(ctx context.Context, args []string, out io.Writer) error {
 	switch {
 	case *faultStory:
 		steps, title = faults, "e2e"
+	case *timeFiles:
+		steps, title = fileBenchmark, "files"
 	case *oldRelease != "":
 		steps, title = upgrade(*oldRelease, *oldImage), "upgrade"
 	case o.churnFor > 0:

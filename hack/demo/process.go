@@ -11,10 +11,10 @@ import (
 	"k8s.io/apimachinery/pkg/types"
 )
 
-// processOf finds the process of a Pod's member on this machine: it runs the quorum binary, and its
+// processOf finds a Pod's process on this machine: it runs a subcommand of the quorum binary, and its
 // cgroup path contains the Pod's UID. With systemd's cgroup driver, the UID has underscores instead of
 // dashes.
-func processOf(pod types.UID) (int, error) {
+func processOf(pod types.UID, subcommand string) (int, error) {
 	uid := string(pod)
 	folders, err := filepath.Glob("/proc/[0-9]*")
 	if err != nil {
@@ -32,7 +32,7 @@ func processOf(pod types.UID) (int, error) {
 		if err != nil {
 			continue
 		}
-		if program, _, _ := bytes.Cut(command, []byte{0}); string(program) == "/quorum" {
+		if bytes.HasPrefix(command, []byte("/quorum\x00"+subcommand+"\x00")) {
 			return strconv.Atoi(filepath.Base(folder))
 		}
 	}

@@ -449,7 +449,7 @@ func (d *demo) kill(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	process, err := processOf(pod.UID)
+	process, err := processOf(pod.UID, "run")
 	if err != nil {
 		return "", err
 	}
