@@ -20,12 +20,12 @@ import (
 const (
 	checkCredentials = "check the credentials (--credentials-dir, or secretName in the resource)" //nolint:gosec // not a credential
 	checkRegion      = "check the region (--region, or region in the resource) and the endpoint"
-	useVirtualHost   = "pass --addressing=virtual-hosted, or set addressing in the resource"
+	useVirtualHost   = "pass --addressing=virtual-hosted, or set addressing: VirtualHosted in the resource"
 )
 
 // advice says what helps against an S3 error code.
 var advice = map[string]string{
-	"AccessDenied":                 "the credentials must allow this request, and the bucket's policy may require --sse for uploads",
+	"AccessDenied":                 "the credentials must allow this request, and the bucket's policy may require --sse (serverSideEncryption)",
 	"AuthorizationHeaderMalformed": checkRegion,
 	"InvalidAccessKeyId":           checkCredentials,
 	"InvalidObjectState":           "bring the object back from the archive storage class",
