@@ -30,6 +30,7 @@ import (
 	"github.com/kraft-operator/kraft-operator/api/v1alpha1"
 	"github.com/kraft-operator/kraft-operator/controllers/quorumtest"
 	"github.com/kraft-operator/kraft-operator/quorum/cli/remote"
+	"github.com/kraft-operator/kraft-operator/quorum/storage/vfs"
 )
 
 // secret is put into every field in which a user might write a secret.
@@ -150,7 +151,7 @@ func TestPlugin(t *testing.T) {
 		c.dialPod = func(ctx context.Context, pod *corev1.Pod, port int) (net.Conn, error) {
 			return (&net.Dialer{}).DialContext(ctx, "tcp", net.JoinHostPort(pod.Status.PodIP, strconv.Itoa(port)))
 		}
-		root := newRoot(c, &remote.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: io.Discard, LookupEnv: os.LookupEnv})
+		root := newRoot(c, &remote.Env{Stdin: strings.NewReader(""), Stdout: &out, Stderr: io.Discard, LookupEnv: os.LookupEnv, FS: vfs.OS})
 		root.SetArgs(args)
 		err := root.ExecuteContext(t.Context())
 		return out.String(), err
@@ -169,6 +170,9 @@ func TestPlugin(t *testing.T) {
 		{"delete orders n", "it deletes its key"},
 		{"list orders greet", "greeting\thello"},
 		{"read orders", "greeting\thello"},
+		{"apply orders ../../docs/examples/flagd --prefix flags/", "create  flags/flags.json"},
+		{"sync orders flags/ --once " + t.TempDir(), "1 file below"},
+		{"version", "kubectl quorum 0."},
 		{"trace orders", "fsynced"},
 		{"handoff orders", "handed over to node"},
 		{"describe status orders", "LeaderId:"},
