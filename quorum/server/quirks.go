@@ -13,6 +13,7 @@ import (
 // and kafkajs for 5 minutes.
 
 func (r *request) isFranzGo() bool { return r.conn.Software == "kgo" }
+func (r *request) isJava() bool    { return r.conn.Software == "apache-kafka-java" }
 
 // maybeKafkaJS recognizes kafkajs, which sends no software name, by the versions of its requests. The workarounds do no
 // harm to another client that matches.

@@ -53,9 +53,9 @@ func (s *server) routeReader(r *request, f *wire.ClientFetchRequest, v *view) *w
 		}
 		retry.Throttle = refusedReaderPause
 		return retry
-	case d.Action == readers.Refresh, d.Returned && r.isFranzGo():
-		// The error makes the client refresh its metadata. franz-go needs that if it came back from a
-		// redirect, which it does only if it lacks the target's address.
+	case d.Action == readers.Refresh, d.Returned && (r.isFranzGo() || r.isJava()):
+		// The error makes the client refresh its metadata. franz-go and Java come back from a redirect if they lack
+		// the target's address, and old versions of Java do not look it up (KAFKA-14379).
 		return retry
 	}
 	return nil
