@@ -270,6 +270,10 @@ flux: ## Apply and wait for quorums with Flux's own library
 interop: ## Test with real Apache Kafka and kcat; tests whose programs are missing are skipped
 	@hack/interop/run
 
+.PHONY: interop-versions
+interop-versions: ## Run old and new versions of four clients while observers come and go (five minutes, after building them)
+	@hack/interop/run -run '^TestVersions' -versions
+
 CLIENTS ?= .
 .PHONY: interop-silence
 interop-silence: ## Measure how long each client pauses when a member goes silent (needs unshare, ip and nft; three minutes)

@@ -17,6 +17,10 @@ func saramaConfig() *sarama.Config {
 		"Consumer.Retry.Backoff": &c.Consumer.Retry.Backoff,
 	}
 	for name, value := range settings() {
+		if name == "Version" {
+			c.Version = must(sarama.ParseKafkaVersion(value))
+			continue
+		}
 		*durations[name] = must(time.ParseDuration(value))
 	}
 	if user != "" {
