@@ -38,12 +38,7 @@ var _ = Describe("A backup", Label("backup"), func() {
 		By("deleting the resource and its PVCs while a client appends")
 		writes := startAppender(ctx, mq)
 		Eventually(writes.Count).WithContext(ctx).Should(BeNumerically(">", 50))
-		Expect(c.Delete(ctx, mq)).To(Succeed())
-		Expect(runner.CollectGarbage(ctx, ns)).To(Succeed())
-		Eventually(func(g Gomega) {
-			g.Expect(podsOf(ctx, mq)).To(BeEmpty())
-			g.Expect(claimsOf(ctx, mq)).To(BeEmpty())
-		}).WithContext(ctx).Should(Succeed())
+		deleteEverything(ctx, mq)
 		writes.Close()
 
 		By("applying the same manifest")
