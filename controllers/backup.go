@@ -68,7 +68,7 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 		Created: pod.CreationTimestamp.Time, NoCredentials: token(pod) == status.NoCredentials,
 	}
 	if c := containerStatus(pod); c != nil && c.State.Running != nil && pod.Status.PodIP != "" {
-		b.ip = pod.Status.PodIP
+		b.ip, fact.Running = pod.Status.PodIP, true
 	} else if why := b.whyNotRunning(); why != "" && b.problem == "" && pod.DeletionTimestamp == nil {
 		b.problem = fmt.Sprintf("Pod %s is not running (%s)", pod.Name, why)
 	}
@@ -105,11 +105,14 @@ func (r *MetadataQuorumReconciler) observeBackupProgress(_ context.Context, s *s
 		}
 	}
 	if b.state != nil {
-		fact.Responds, fact.StoreFailing = true, b.state.Reason == status.BackupStoreFailing
+		fact.StoreFailing = b.state.Reason == status.BackupStoreFailing
 		fact.Committed = max(fact.Committed, b.state.CommittedOffset)
 		if b.state.History != "" {
 			fact.Offset = b.state.Offset
 		}
+	} else if c := meta.FindStatusCondition(s.mq.Status.Conditions, v1alpha1.ConditionBackedUp); c != nil {
+		// One missed response must not cost the records that the Pod of a hibernated quorum still holds.
+		fact.StoreFailing = fact.Running && c.Reason == v1alpha1.ReasonBackupIncomplete
 	}
 	if c := meta.FindStatusCondition(s.mq.Status.Conditions, v1alpha1.ConditionHibernated); c != nil {
 		fact.MembersStopped = c.LastTransitionTime.Time

@@ -121,9 +121,9 @@ func backedUpInHibernation(s *scope, running metav1.Condition) metav1.Condition 
 	if b := s.mq.Status.Backup; b != nil && b.Location != "" && b.Location != location {
 		fact.Offset = 0
 	}
-	gap := fmt.Sprintf("offsets %d to %d are only on the PVCs, not in the backup", fact.Offset, fact.Committed-1)
+	gap := fmt.Sprintf("the backup has not confirmed offsets %d to %d, which may be only on the PVCs", fact.Offset, fact.Committed-1)
 	switch {
-	case plan.BackupIsKept(s.obs):
+	case plan.BackupIsKept(s.obs) && s.backup.state != nil:
 		return notBackedUp(v1alpha1.ReasonBackupIncomplete,
 			fmt.Sprintf("%s. Keep the PVCs while Pod %s retries: %s", gap, s.backup.live.Name, s.backup.state.Message))
 	case fact.Pod != nil: // it is still storing the last records

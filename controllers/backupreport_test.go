@@ -24,6 +24,7 @@ type backedUpQuorum struct {
 	url      string
 	status   v1alpha1.MetadataQuorumStatus
 	warnings []string
+	kept     bool // the last reconcile keeps the Pod of a hibernated quorum
 }
 
 // reconcile sees a leader with this high watermark, or a hibernated quorum without members if it is 0. The backup has a
@@ -43,13 +44,17 @@ func (q *backedUpQuorum) reconcile(highWatermark int64, state *status.Backup) {
 	if state != nil {
 		state.History = "c.w"
 		s.backup = backup{live: &corev1.Pod{ObjectMeta: metav1.ObjectMeta{Name: "q-backup"}}, ip: "10.0.0.9", state: state}
-		s.obs.Backup.Pod = &plan.BackupPod{Hash: "h"}
+		s.obs.Backup.Pod, s.obs.Backup.Running = &plan.BackupPod{Hash: "h"}, true
+		if state.Reason == "" { // it does not respond
+			s.backup.state = nil
+		}
 	}
 	recorder := events.NewFakeRecorder(1)
 	r := &MetadataQuorumReconciler{Recorder: recorder}
 	if err := r.observeBackupProgress(q.t.Context(), s); err != nil {
 		q.t.Fatal(err)
 	}
+	q.kept = plan.BackupIsKept(s.obs)
 	q.status = statusOf(s, plan.Step{Reason: v1alpha1.ReasonUpToDate}, nil)
 	r.announceBackup(s, &s.mq.Status, &q.status)
 	if len(recorder.Events) > 0 {
@@ -83,7 +88,7 @@ func TestBackedUpAndItsWarnings(t *testing.T) {
 		"an election among the stopping members": {moments: []moment{{101, at(current, 100, 100)}, {}}, want: "True Complete"},
 		"a store that fails": {
 			moments: []moment{{200, at(current, 190, 200)}, {0, at(failing, 190, 210)}},
-			want:    "False Incomplete: offsets 190 to 209 are only on the PVCs, not in the backup. Keep the PVCs while Pod q-backup", warnings: 1,
+			want:    "False Incomplete: the backup has not confirmed offsets 190 to 209, which may be only on the PVCs. Keep the PVCs while", warnings: 1,
 		},
 		"and returns": {
 			moments: []moment{{200, at(current, 190, 200)}, {0, at(failing, 190, 210)}, {0, at(alone, 210, 210)}, {}},
@@ -91,16 +96,16 @@ func TestBackedUpAndItsWarnings(t *testing.T) {
 		},
 		"or outlasts the Pod": {
 			moments: []moment{{200, at(current, 200, 200)}, {0, at(failing, 200, 210)}, {}, {}},
-			want:    "False Incomplete: offsets 200 to 209", warnings: 1,
+			want:    "False Incomplete: the backup has not confirmed offsets 200 to 209", warnings: 1,
 		},
 		"a backup that is cut off": {
-			moments: []moment{{200, at(current, 150, 150)}, {0, at(current, 150, 150)}, {}}, want: "False Incomplete: offsets 150 to 199", warnings: 1,
+			moments: []moment{{200, at(current, 150, 150)}, {0, at(current, 150, 150)}, {}}, want: "False Incomplete: the backup has not confirmed offsets 150 to 199", warnings: 1,
 		},
 		"a failed check": {
 			moments: []moment{{200, at(status.BackupCheckFailed, 200, 200)}, {0, at(alone, 200, 200)}, {}}, want: "False CheckFailed", warnings: 1,
 		},
 		"a new location": {
-			moments: []moment{{200, at(current, 200, 200)}, {}, {}}, movedTo: "s3://other", want: "False Incomplete: offsets 0 to 199", warnings: 1,
+			moments: []moment{{200, at(current, 200, 200)}, {}, {}}, movedTo: "s3://other", want: "False Incomplete: the backup has not confirmed offsets 0 to 199", warnings: 1,
 		},
 		"a quorum that has never run": {moments: []moment{{}}, want: "False Starting: the backup waits for the end of hibernation"},
 	} {
@@ -120,6 +125,15 @@ func TestBackedUpAndItsWarnings(t *testing.T) {
 				t.Errorf("want %d warnings, got %q", c.warnings, q.warnings)
 			}
 		})
+	}
+}
+
+func TestAMissedResponseDoesNotEndABackupThatHoldsRecords(t *testing.T) {
+	q := &backedUpQuorum{t: t, url: "s3://b"}
+	q.reconcile(0, &status.Backup{Reason: status.BackupStoreFailing, Offset: 190, CommittedOffset: 200})
+	q.reconcile(0, &status.Backup{})
+	if !q.kept {
+		t.Error("the backup's Pod is not kept")
 	}
 }
 

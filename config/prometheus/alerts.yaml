@@ -32,7 +32,8 @@ spec:
     - alert: KraftBackupFailing
       expr: |-
         kraft_operator_quorum_condition{type="BackedUp"} == 0
-          unless on (namespace, name) kraft_operator_quorum_condition{type="Hibernated"} == 1
+          unless on (namespace, name) (kraft_operator_quorum_condition{type="Hibernated"} == 1
+            unless on (namespace, name) kraft_operator_quorum_condition_reason{type="BackedUp", reason="Incomplete"})
       for: 10m
       labels:
         severity: warning

@@ -21,7 +21,7 @@ type Backup struct {
 	Offset  int64 // the backup holds all records before this offset, as it last reported
 	// Committed is the end of the committed log, as a leader last reported it to the operator or to the backup.
 	Committed    int64
-	Responds     bool // the Pod has reported its state
+	Running      bool // the Pod's container runs
 	StoreFailing bool // it reports that requests to the store fail
 	// MembersStopped is when the operator first saw the hibernated quorum without members' Pods. It is zero before that.
 	MembersStopped time.Time

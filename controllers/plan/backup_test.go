@@ -126,6 +126,10 @@ func TestRestore(t *testing.T) {
 	if !RestorePending(pending(latest)) || RestorePending(pending(latest, claims(func(c *Claim) { c.FormattedFor = c.UID }, 0))) {
 		t.Error("want the restore to be pending until the PVC is formatted")
 	}
+	ignored := quiet(restore(point), restored(Restored{}), func(o *Observation) { o.Backup.Wanted = true })
+	if message := Next(ignored).Message; !strings.Contains(message, setLatest) {
+		t.Errorf("after this advice, the manifest would start empty after a disaster: %s", message)
+	}
 	if message := Next(pending(latest, pod(corev1.PodFailed, "h", 0))).Message; !strings.Contains(message, "NoSuchBucket") {
 		t.Errorf("the message lacks the cause: %s", message)
 	}

@@ -211,12 +211,12 @@ func (s *site) runUntil(reason string) {
 func (s *site) planWithBackup(o Observation) Step {
 	b := &s.reported
 	b.Wanted, b.Hash, b.Account.State = true, "h", SharedCurrent
-	b.Pod, b.Responds = s.pod, s.pod != nil && !s.pod.Ended
-	b.StoreFailing = b.Responds && s.storeDown
+	b.Pod, b.Running = s.pod, s.pod != nil && !s.pod.Ended
+	b.StoreFailing = b.Running && s.storeDown
 	if LeaderConfirmed(o) {
 		b.Committed = s.committed
 	}
-	if b.Responds {
+	if b.Running {
 		b.Offset, b.Committed = s.stored, max(b.Committed, s.fetched)
 	}
 	o.Backup = *b

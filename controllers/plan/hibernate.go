@@ -93,7 +93,7 @@ func BackupIsKept(o Observation) bool {
 	return o.membersStopped() && o.Backup.behind() && o.Backup.StoreFailing
 }
 
-func (b Backup) behind() bool { return b.Responds && b.Offset < b.Committed }
+func (b Backup) behind() bool { return b.Running && b.Offset < b.Committed }
 
 // hibernatedRevision returns the revision that the leader ran when the hibernation began, until every voter has a
 // Pod again. No member runs meanwhile, so nothing else shows which revision works.

@@ -14,7 +14,7 @@ func TestHibernation(t *testing.T) {
 	backup := func(o *Observation) { o.Backup = Backup{Wanted: true, Hash: "h", Pod: &BackupPod{UID: "u", Hash: "h"}} }
 	behind := func(waited time.Duration, failing bool) change {
 		return func(o *Observation) {
-			o.Backup.Responds, o.Backup.StoreFailing = true, failing
+			o.Backup.Running, o.Backup.StoreFailing = true, failing
 			o.Backup.Offset, o.Backup.Committed = 90, 100
 			o.Backup.MembersStopped = now.Add(-waited)
 		}

@@ -49,6 +49,9 @@ kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="sick",name
 kraft_operator_quorum_certificate_lifetime_seconds{namespace="sick",name="q",certificate="server"} 604800
 kraft_operator_quorum_certificate_expiry_timestamp_seconds{namespace="intended",name="q",certificate="server"} TOMORROW
 kraft_operator_quorum_certificate_lifetime_seconds{namespace="intended",name="q",certificate="server"} 259200
+kraft_operator_quorum_condition{namespace="behind",name="q",type="BackedUp"} 0
+kraft_operator_quorum_condition{namespace="behind",name="q",type="Hibernated"} 1
+kraft_operator_quorum_condition_reason{namespace="behind",name="q",type="BackedUp",status="False",reason="Incomplete"} 1
 kraft_operator_quorum_condition{namespace="intended",name="q",type="BackedUp"} 0
 kraft_operator_quorum_condition{namespace="intended",name="q",type="Hibernated"} 1
 kraft_operator_quorum_condition{namespace="intended",name="q",type="QuorumAvailable"} 0
@@ -122,6 +125,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 			p.await(t, "an alert of what is sick", fmt.Sprintf(`ALERTS{alertname=%q, alertstate="firing", namespace="sick", name!="paused"}`, name))
 		}
 	}
+	p.await(t, "the alert for a hibernated quorum whose backup lacks records", `ALERTS{alertname="KraftBackupFailing", namespace="behind"}`)
 	if got := p.query(t, `ALERTS{name="paused", alertname="KraftQuorumNotReady"}`); len(got) > 0 {
 		t.Errorf("a quorum that is paused raises %v", got)
 	}
@@ -156,7 +160,7 @@ func TestAlertsAndDashboard(t *testing.T) {
 	// All members of the real quorum share one node.
 	crowded := `ALERTS{alertstate="firing", namespace="default", alertname="KraftQuorumNotFaultTolerant"}`
 	p.await(t, "the alert for voters on one node", crowded)
-	healthy := `ALERTS{alertstate="firing", namespace!="sick", alertname!="KraftOperatorFailing"} unless ` + crowded
+	healthy := `ALERTS{alertstate="firing", namespace!~"sick|behind", alertname!="KraftOperatorFailing"} unless ` + crowded
 	deadline := time.Now().Add(time.Minute)
 	for got := p.query(t, healthy); len(got) > 0; got = p.query(t, healthy) {
 		if time.Now().After(deadline) {
