@@ -76,8 +76,9 @@ func accountsCurrent(o Observation) bool {
 func planRestore(o Observation, id Identity) (Step, bool) {
 	switch r := o.Want.Restore; {
 	case r.expired(o.Now) && o.Backup.Wanted:
-		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, and the location of spec.backup may hold newer data. "+
-			"To restore its latest point, %s. Set a later time only if you want the older data", r.ValidUntil.UTC().Format(time.RFC3339), setLatest)
+		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, and the location of spec.backup "+
+			"may hold newer data. To restore its latest point, %s. Set a later time only if you want the older data",
+			r.ValidUntil.UTC().Format(time.RFC3339), setLatest)
 	case r.expired(o.Now):
 		return stall(v1alpha1.ReasonRestoreExpired, "spec.restore.validUntil (%s) has passed, so the point that it names may be outdated; "+
 			"choose the point again and set a later time, or remove spec.restore to start empty", r.ValidUntil.UTC().Format(time.RFC3339))

@@ -99,7 +99,9 @@ func (l podLocation) mount(pod *corev1.Pod) []string {
 	if l.ClaimName != nil {
 		claim := corev1.PersistentVolumeClaimVolumeSource{ClaimName: *l.ClaimName}
 		// The kubelet cannot mount one PVC as two volumes of a Pod.
-		i := slices.IndexFunc(s.Volumes, func(v corev1.Volume) bool { return v.PersistentVolumeClaim != nil && *v.PersistentVolumeClaim == claim })
+		i := slices.IndexFunc(s.Volumes, func(v corev1.Volume) bool {
+			return v.PersistentVolumeClaim != nil && *v.PersistentVolumeClaim == claim
+		})
 		if i < 0 {
 			i = len(s.Volumes)
 			s.Volumes = append(s.Volumes, corev1.Volume{
