@@ -181,7 +181,7 @@ func (d *demo) awaitFile(ctx context.Context, name, text string) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Minute)
 	defer cancel()
 	for ; ; time.Sleep(time.Millisecond) {
-		content, err := os.ReadFile(filepath.Join(d.files.root, name)) //nolint:gosec // the demo's own files
+		content, err := os.ReadFile(filepath.Join(d.files.root, name))
 		if bytes.Contains(content, []byte(text)) {
 			return nil
 		}
@@ -258,7 +258,9 @@ func (d *demo) timeKey(ctx context.Context, name string) (durations, error) {
 }
 
 // timeChanges measures the time from the start of each write until the file shows it. The n-th write follows n pauses.
-func (d *demo) timeChanges(ctx context.Context, file string, count int, pause time.Duration, write func(string) error) (durations, error) {
+func (d *demo) timeChanges(
+	ctx context.Context, file string, count int, pause time.Duration, write func(string) error,
+) (durations, error) {
 	var all durations
 	for n := range count {
 		time.Sleep(time.Duration(n) * pause)

@@ -29,7 +29,9 @@ const clientAddresses = "CLIENT addresses of one or more members: HOST:PORT,…"
 
 func remoteFlags(e *Env, cmd *cobra.Command, flag, usage string) *remote {
 	r := &remote{env: e}
-	variables := map[string][]string{flag: {program.EnvController}, "command-config": {program.EnvControllerConfig, program.EnvConfig}, "topic": {program.EnvTopic}}
+	variables := map[string][]string{
+		flag: {program.EnvController}, "command-config": {program.EnvControllerConfig, program.EnvConfig}, "topic": {program.EnvTopic},
+	}
 	forClients := flag == "bootstrap-server"
 	if forClients {
 		variables[flag], variables["command-config"] = []string{program.EnvServer}, []string{program.EnvConfig}

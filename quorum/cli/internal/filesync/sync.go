@@ -197,7 +197,7 @@ func (s *syncer) warn(message string, err error) (ended bool) {
 		return failing
 	}
 	if last != err.Error() {
-		s.Log.Warn(message, "err", err) //nolint:sloglint // the callers pass constants
+		s.Log.Warn(message, "err", err)
 	}
 	s.logged[message] = err.Error()
 	return false
