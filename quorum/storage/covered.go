@@ -34,7 +34,7 @@ func DamageIsCovered(fsys vfs.FS, logDir string, snapshot raft.OffsetAndEpoch) (
 		return Extent{}, false
 	}
 	r := recoverer{log: &Log{fs: fsys, dir: logDir}, snapshot: &checkpoint{CheckpointInfo: CheckpointInfo{ID: snapshot}}}
-	defer r.log.close(false) //nolint:errcheck // only a clean close can fail
+	defer func() { _ = r.log.close(false) }() // only a clean close can fail
 	if rest := r.findUncovered(r.examine(names, fsys.Open)); rest != nil {
 		return rest.extent, true
 	}
