@@ -96,6 +96,24 @@ var _ = Describe("After a disaster", Label("backup"), long, func() {
 		Expect(expectCurrent(ctx, mq).Status.Restore.NextOffset).To(BeNumerically(">", first.NextOffset))
 	}, SpecTimeout(4*time.Minute))
 
+	It("a quorum that hibernated under load has every acknowledged record in its backup", func(ctx SpecContext) {
+		Expect(patchSpec(ctx, mq, `voters: {replicas: 3}`)).To(Succeed())
+		Expect(expectCurrent(ctx, mq).Status.Quorum.Size).To(BeEquivalentTo(3))
+		writes := startAppender(ctx, mq)
+		appendOne(ctx, mq, "new")
+		Expect(patchSpec(ctx, mq, `hibernated: true`)).To(Succeed())
+		Expect(backedUp(expectCurrent(ctx, mq)).Reason).To(Equal(v1alpha1.ReasonBackupComplete))
+		Expect(eventsOf(ctx, mq, "BackupFailing")).To(BeEmpty())
+		writes.Close()
+
+		manifest.Spec.Restore = &v1alpha1.RestoreSpec{}
+		applyAgain(ctx)
+		expectCurrent(ctx, mq)
+		appendOne(ctx, mq, "after")
+		writes.ForgiveErrors() // appends fail while the members stop
+		writes.expectAllKept(ctx, mq)
+	}, SpecTimeout(4*time.Minute))
+
 	It("a quorum that hibernated while its store failed has lost nothing", func(ctx SpecContext) {
 		dir, away := filepath.Join(store, "q"), filepath.Join(store, "away")
 		Expect(os.Rename(dir, away)).To(Succeed())
