@@ -290,7 +290,7 @@ const (
 	AnnotationAcceptRestored = "kraft-operator.io/accept-restored"
 	// AnnotationParked on a retained PVC says why and when it was retained. A "scaled" PVC is subject to
 	// storage.whenScaled, and an observer's is reused on scale-up. The operator never deletes a "replaced"
-	// PVC. Version 0.1.0 wrote "true" on the PVCs of removed observers.
+	// PVC that has a volume. Version 0.1.0 wrote "true" on the PVCs of removed observers.
 	AnnotationParked = "kraft-operator.io/parked"
 	// AnnotationSeal on the identity ConfigMap lists the UIDs of the initial PVCs, as JSON. It is set
 	// before the first member starts.

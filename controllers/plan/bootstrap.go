@@ -259,6 +259,9 @@ func format(o Observation) (Step, bool) {
 		s.Actions, s.RequeueAfter = acts, formatRetry
 		return s, ok
 	case stuck != "":
+		if !o.Identity.Sealed && len(o.Identity.Voters) > 1 {
+			stuck += ". No member starts until every voter has a volume: correct the spec, add capacity, or lower voters.replicas"
+		}
 		s, ok := stall(v1alpha1.ReasonMemberNotReady, "%s", stuck)
 		s.Actions = acts
 		return s, ok

@@ -433,3 +433,29 @@ func TestTheMessageNamesTheEventAndTheField(t *testing.T) {
 		}
 	}
 }
+
+func TestANewQuorumSaysThatItWaitsForEveryVolume(t *testing.T) {
+	m := newModel(3, 0, t.Fatalf)
+	before[CreateFormatPod](m)
+	m.claims[m.identity.Voters[2].Claim].Pending = true
+	for range 10 {
+		m.reconcile(everything)
+	}
+	o := m.observe()
+	o.formatPod(2).Created = o.Now.Add(-o.Want.MemberTimeout - time.Minute)
+	if step := Next(o); m.started || !step.Stalled || !strings.Contains(step.Message, "lower voters.replicas") {
+		t.Fatalf("want no member, and a way out: %+v\n%s", step, m)
+	}
+	m.want.Voters = 1
+	m.expectReady()
+}
+
+// The location and the credentials of spec.backup are those of a restore without restore.from. Any other restore lists that location too.
+func TestAFailedRestoreNamesTheBackupsFields(t *testing.T) {
+	m := newModel(3, 0, t.Fatalf)
+	m.want.Restore = &Restore{Hash: noSuchBackup}
+	m.until("a failed restore", func(s Step) bool { return s.Stalled })
+	if got := Next(m.observe()).Message; !strings.Contains(got, "spec.backup") {
+		t.Errorf("the message does not name spec.backup: %s", got)
+	}
+}

@@ -113,7 +113,7 @@ func restoring(o Observation) (Step, bool) {
 	case pod.Phase == corev1.PodFailed:
 		why := cmp.Or(pod.Message, o.describeProblem(pod.Problem, pod.Detail, pod.Claim))
 		s, ok := stall(v1alpha1.ReasonRestoreFailed, "Pod %s failed, and will be retried: %s; "+
-			"you can still correct spec.restore and spec.storage", pod.Name, why)
+			"you can still correct spec.restore, spec.backup and spec.storage", pod.Name, why)
 		if o.Now.Sub(pod.Finished) >= restoreRetry {
 			s.Actions = []Action{DeleteFormatPod{pod.Name, pod.UID}}
 		}
