@@ -172,7 +172,8 @@ func TestSyncRetriesAFailedWrite(t *testing.T) {
 			t.Fatal(err)
 		}
 		printed(t, q, "f/a\t1\n", "append")
-		s.awaits("a=1")
+		q.Await("the new version", func() bool { return filesIn(filepath.Join(s.dir, "..data")) == "a=1" })
+		synctest.Wait()
 		s.serves("/readyz", 503, "file exists")
 		if err := os.Remove(obstacle); err != nil {
 			t.Fatal(err)
