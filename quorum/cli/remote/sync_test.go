@@ -221,6 +221,18 @@ func TestSyncNotifiesUntilThatSucceeds(t *testing.T) {
 		time.Sleep(time.Second)
 		printed(t, q, "f/a\t2\n", "append")
 		reloaded("a=2")
+
+		// The top-level link of a new file cannot be created at first, as on a full disk.
+		obstacle := filepath.Join(dir, "b")
+		if err := os.WriteFile(obstacle, nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		printed(t, q, "f/b\t1\n", "append")
+		reloaded("")
+		if err := os.Remove(obstacle); err != nil {
+			t.Fatal(err)
+		}
+		reloaded("a=2 b=1")
 		s.logged("The notification failed", 1)
 
 		server.Close()

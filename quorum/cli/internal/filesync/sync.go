@@ -121,7 +121,7 @@ func (s *syncer) follow(ctx context.Context, table *client.Table, changes chan<-
 			result, writeErr = s.write(view)
 			s.warn("Cannot update the files", writeErr)
 			if result.Changed || writeErr == nil && !announced {
-				announced = true
+				announced = writeErr == nil // after an error, the retry completes the files without changing them
 				select {
 				case changes <- struct{}{}:
 				default:
