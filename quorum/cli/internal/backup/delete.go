@@ -22,6 +22,16 @@ func (c *Catalog) Deletable(ctx context.Context, history string) ([]*Chain, erro
 	if len(chains) == 0 {
 		return nil, c.notFound(history)
 	}
+	// With a wrong clock, here or at the writer, a chain's age does not show whether it is still written.
+	if skew := c.store.ClockSkew().Abs(); skew > maxClockSkew {
+		return nil, fmt.Errorf("this machine's clock differs from the store's by about %v: correct it", skew.Round(time.Minute))
+	}
+	for _, chain := range chains {
+		if chain.fromWrongClock() && !c.endedCleanly(ctx, chain) {
+			return nil, fmt.Errorf("a backup may still write to %s, which ends in the future, at %s: check the clocks and stop the backup, "+
+				"or if it has stopped, delete that folder by hand", chain.path(), FormatTime(chain.To))
+		}
+	}
 	if wait := c.untilQuiet(ctx, history, nil); wait > 0 {
 		return nil, fmt.Errorf("a backup may still write to history %s: stop it, or if it has stopped, try again in %v",
 			history, wait.Truncate(time.Second)+time.Second)

@@ -150,14 +150,21 @@ func (c *Catalog) untilQuiet(ctx context.Context, history string, chosen *Chain)
 		if chain.history != history || remaining <= 0 || chain != chosen && chain.fromWrongClock() {
 			continue
 		}
-		if len(chain.log) > 0 {
-			if o, err := fetch(ctx, c.store, chain.logName(len(chain.log)-1)); err == nil && o.Final {
-				remaining = quietAfterShutdown - time.Since(chain.To)
-			}
+		if c.endedCleanly(ctx, chain) {
+			remaining = quietAfterShutdown - time.Since(chain.To)
 		}
 		wait = max(wait, remaining)
 	}
 	return wait
+}
+
+// endedCleanly reports whether the writer has marked the chain's last object as final.
+func (c *Catalog) endedCleanly(ctx context.Context, chain *Chain) bool {
+	if len(chain.log) == 0 {
+		return false
+	}
+	o, err := fetch(ctx, c.store, chain.logName(len(chain.log)-1))
+	return err == nil && o.Final
 }
 
 // describe lists histories for an error message. It omits their end times, so that the text stays the

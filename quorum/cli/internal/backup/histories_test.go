@@ -102,6 +102,24 @@ func TestAHistoryWithOneRecordIsNotIgnoredUntilItIsDeleted(t *testing.T) {
 	})
 }
 
+func TestAWrongClockDoesNotMakeARunningBackupDeletable(t *testing.T) {
+	inWorld(t, oneVoter, func(w *world) {
+		b := w.startBackup(func(o *Options) { o.wall = func() time.Time { return time.Now().Add(time.Hour) } })
+		w.putEverySecond(5)
+		name := w.catalog().Histories[0].Name
+		wantError(w, w.deleteHistory(name), "may still write", "in the future")
+		must(w, b.sigterm())
+
+		skewed := &faultyStore{Store: w.store}
+		skewed.skew.Store(int64(time.Hour))
+		catalog, err := List(w.Context(), skewed)
+		must(w, err)
+		_, err = catalog.Deletable(w.Context(), name)
+		wantError(w, err, "differs from the store's")
+		must(w, w.deleteHistory(name))
+	})
+}
+
 func TestAnUnattendedRestoreIgnoresOnlyReadableForeignHistories(t *testing.T) {
 	inWorld(t, oneVoter, func(w *world) {
 		production := w.startBackup(checkEveryMinute).current()
