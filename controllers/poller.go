@@ -137,12 +137,7 @@ func (p *poller) poll(key types.NamespacedName, q *polled, serial int, next poll
 		p.slots <- struct{}{}
 		defer func() { <-p.slots }()
 	}
-	var wg sync.WaitGroup
-	if next.backupIP != "" {
-		wg.Go(func() { next.backup = p.admin.Backup(ctx, backupTarget(next.backupIP)) })
-	}
-	next.responses = p.admin.Look(ctx, next.targets)
-	wg.Wait()
+	next = p.ask(ctx, next)
 
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -150,6 +145,17 @@ func (p *poller) poll(key types.NamespacedName, q *polled, serial int, next poll
 		q.last, q.unused, q.running = next, true, false
 		p.enqueue(key)
 	}
+}
+
+// ask asks the members and the backup at the same time, and fills in their responses.
+func (p *poller) ask(ctx context.Context, next poll) poll {
+	var wg sync.WaitGroup
+	if next.backupIP != "" {
+		wg.Go(func() { next.backup = p.admin.Backup(ctx, backupTarget(next.backupIP)) })
+	}
+	next.responses = p.admin.Look(ctx, next.targets)
+	wg.Wait()
+	return next
 }
 
 func (p *poller) quorum(key types.NamespacedName) *polled {

@@ -42,11 +42,12 @@ func TestDependencies(t *testing.T) {
 	}
 }
 
-// TestKafkaMessagesStayAtTheBorder: only wire, client and the request handlers of server know Kafka's messages.
+// TestKafkaMessagesStayAtTheBorder: only wire, client and the server's request handlers and access checks know Kafka's messages.
 func TestKafkaMessagesStayAtTheBorder(t *testing.T) {
 	for line := range strings.Lines(list(t, "-f", "{{.ImportPath}} {{join .Imports \" \"}}", "./...")) {
 		name, imports, _ := strings.Cut(strings.TrimSpace(line), " ")
-		if strings.HasSuffix(name, "/quorum/wire") || strings.HasSuffix(name, "/quorum/client") || strings.HasSuffix(name, "/quorum/server") {
+		_, name, _ = strings.Cut(name, "/quorum/")
+		if slices.Contains([]string{"wire", "client", "server", "server/internal/access"}, name) {
 			continue
 		}
 		if slices.Contains(strings.Fields(imports), "github.com/twmb/franz-go/pkg/kmsg") {

@@ -225,7 +225,10 @@ func TestFormat(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			if want := (offline.Formatted{"/data", "c", 1, meta.DirectoryID.String(), strings.Count(test.args, "@"), false}); did != want && !strings.Contains(test.args, "-s") {
+			want := offline.Formatted{
+				Directory: "/data", ClusterID: "c", NodeID: 1, DirectoryID: meta.DirectoryID.String(), Voters: strings.Count(test.args, "@"),
+			}
+			if did != want && !strings.Contains(test.args, "-s") {
 				t.Errorf("got %+v, want %+v", did, want)
 			}
 

@@ -38,7 +38,7 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 		dump     []string // texts in the table
 	}{
 		{
-			dir: "formatted-dynamic", meta: offline.DumpMeta{cluster, 1, id}, log: offline.VerifiedLog{Voters: voters},
+			dir: "formatted-dynamic", meta: offline.DumpMeta{ClusterID: cluster, NodeID: 1, DirectoryID: id}, log: offline.VerifiedLog{Voters: voters},
 			verify: []string{
 				table + "offsets 0 to 0, records: 0, batches: 0, segments: 0, bytes: 0", "voters:      " + strings.Join(voters, " "),
 			},
@@ -46,16 +46,16 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 			dump:   []string{"KRaftVersion 1", "Voters " + voters[0] + " CONTROLLER://127.0.0.1:18191 kraft.version 0-1, " + voters[1]},
 		},
 		{
-			dir: "formatted-static", meta: offline.DumpMeta{cluster, 1, staticID},
+			dir: "formatted-static", meta: offline.DumpMeta{ClusterID: cluster, NodeID: 1, DirectoryID: staticID},
 			verify: []string{table + "offsets 0 to 0, records: 0, batches: 0, segments: 0, bytes: 0"},
 			points: dumped{3, 8},
 			dump:   []string{"  cluster " + cluster + ", node 1, directory " + staticID},
 		},
 		{
-			dir: "static-voter", meta: offline.DumpMeta{cluster, 1, staticID},
+			dir: "static-voter", meta: offline.DumpMeta{ClusterID: cluster, NodeID: 1, DirectoryID: staticID},
 			log: offline.VerifiedLog{
 				End: 51, Segments: 1, Batches: 42, Records: 51, Bytes: 4217,
-				Epochs: []offline.DumpPosition{{2, 0}, {3, 23}},
+				Epochs: []offline.DumpPosition{{Epoch: 2, Offset: 0}, {Epoch: 3, Offset: 23}},
 			},
 			state: &offline.DumpState{Epoch: 3, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA", Voters: []raft.NodeID{1, 2, 3}},
 			verify: []string{
@@ -69,11 +69,11 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 			},
 		},
 		{
-			dir: "dynamic-leader", meta: offline.DumpMeta{cluster, 1, id},
+			dir: "dynamic-leader", meta: offline.DumpMeta{ClusterID: cluster, NodeID: 1, DirectoryID: id},
 			log: offline.VerifiedLog{
 				End: 742, Segments: 1, Batches: 697, Records: 742, Bytes: 61076,
-				Epochs:      []offline.DumpPosition{{1, 0}, {2, 154}, {3, 185}, {5, 256}},
-				Checkpoints: []offline.DumpPosition{{5, 443}, {5, 734}}, Voters: voters,
+				Epochs:      []offline.DumpPosition{{Epoch: 1, Offset: 0}, {Epoch: 2, Offset: 154}, {Epoch: 3, Offset: 185}, {Epoch: 5, Offset: 256}},
+				Checkpoints: []offline.DumpPosition{{Epoch: 5, Offset: 443}, {Epoch: 5, Offset: 734}}, Voters: voters,
 			},
 			state: &offline.DumpState{Version: 1, Epoch: 5, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA"},
 			verify: []string{
@@ -85,10 +85,10 @@ func TestDumpAndVerifyReadKafkasDirectories(t *testing.T) {
 			dump: []string{"LeaderChange leader 3, voters [1 2 3], granted by [2 3]", "  version 1: epoch 5, leader 1, voted for nobody"},
 		},
 		{
-			dir: "observer-after-snapshot", meta: offline.DumpMeta{cluster, 4, "JKmgmdTZeJlFKWEtMMmwQw"},
+			dir: "observer-after-snapshot", meta: offline.DumpMeta{ClusterID: cluster, NodeID: 4, DirectoryID: "JKmgmdTZeJlFKWEtMMmwQw"},
 			log: offline.VerifiedLog{
-				Start: 709, End: 742, Segments: 1, Batches: 33, Records: 33, Bytes: 2590, Epochs: []offline.DumpPosition{{5, 709}},
-				Checkpoints: []offline.DumpPosition{{5, 709}, {5, 734}}, Voters: voters,
+				Start: 709, End: 742, Segments: 1, Batches: 33, Records: 33, Bytes: 2590, Epochs: []offline.DumpPosition{{Epoch: 5, Offset: 709}},
+				Checkpoints: []offline.DumpPosition{{Epoch: 5, Offset: 709}, {Epoch: 5, Offset: 734}}, Voters: voters,
 			},
 			state: &offline.DumpState{Version: 1, Epoch: 5, Leader: 1, Voted: -1, VotedDirectoryID: "AAAAAAAAAAAAAAAAAAAAAA"},
 			verify: []string{

@@ -74,7 +74,7 @@ func (q *requester) newestCopy(ctx context.Context, notBefore Position) (*member
 	}
 	var newest *memberCopy
 	var failures attempts
-	for done := 0; done < len(asked); done++ {
+	for done := 0; done < len(asked); done++ { //nolint:intrange // ask adds to asked
 		r := <-results
 		for _, address := range r.members {
 			ask(address)

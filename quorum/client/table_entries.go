@@ -38,7 +38,7 @@ func searchKey(key string) packedEntry { return packedEntry{key, len(key)} }
 func (p packedEntry) key() string { return p.data[:p.keySize] }
 
 func (p packedEntry) unpack() Entry {
-	rest := unsafe.Slice(unsafe.StringData(p.data), len(p.data))[p.keySize:] //nolint:gosec // Entry.Value must not be modified
+	rest := unsafe.Slice(unsafe.StringData(p.data), len(p.data))[p.keySize:] // Entry.Value must not be modified
 	return Entry{
 		Key:       p.key(),
 		Offset:    int64(binary.BigEndian.Uint64(rest)),

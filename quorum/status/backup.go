@@ -34,7 +34,7 @@ type Backup struct {
 
 // NoCredentials starts the termination message of a backup or restore that found no S3 credentials. Workload identity
 // adds credentials only when a Pod is created, so a new Pod may succeed where a restart of the container does not.
-const NoCredentials = "NO_CREDENTIALS" //nolint:gosec // not a credential
+const NoCredentials = "NO_CREDENTIALS"
 
 // The values of Backup.Reason.
 const (

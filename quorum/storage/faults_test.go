@@ -225,8 +225,8 @@ func TestDamageBelowCommittedIsFatal(t *testing.T) {
 				b := []byte(whole)
 				b[at] ^= 1 << bit
 				want := place(i)
-				switch epoch := int32(binary.BigEndian.Uint32(b[start+12:])); { // no checksum covers the epoch
-				case i == 0 && (epoch == 0 || epoch > 1):
+				epoch := int32(binary.BigEndian.Uint32(b[start+12:])) // no checksum covers the epoch
+				if i == 0 && (epoch == 0 || epoch > 1) {
 					want = place(1) // any epoch is plausible for the first batch, but the second contradicts it
 				}
 				check(fmt.Sprintf("bit %d flipped at %d of %d", bit, at, from), string(b), want)

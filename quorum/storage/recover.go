@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"path"
 	"slices"
+	"strings"
 
 	"github.com/kraft-operator/kraft-operator/quorum/raft"
 	"github.com/kraft-operator/kraft-operator/quorum/record"
@@ -248,10 +249,11 @@ func (r *recoverer) judge() error {
 	} else {
 		why += fmt.Sprintf(", but the newest ends at %d", e.Snapshot.Offset)
 	}
+	reasons := []string{why}
 	for _, d := range r.bad {
-		why += fmt.Sprintf("; %s is damaged: %s", d.File, d.Reason)
+		reasons = append(reasons, fmt.Sprintf("%s is damaged: %s", d.File, d.Reason))
 	}
-	return fault(SnapshotMissing, "%s", why)
+	return fault(SnapshotMissing, "%s", strings.Join(reasons, "; "))
 }
 
 // judgeTail distinguishes a torn tail, which only an unsynced write can leave, from corruption, which is a

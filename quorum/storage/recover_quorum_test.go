@@ -248,7 +248,8 @@ func TestAnExpiredTombstoneStaysWhileItIsTheLastRecord(t *testing.T) {
 		must(t, err)
 		keys := map[string]bool{}
 		must(t, d.Walk(10, 12, func(b record.Batch) error {
-			for r := range b.Records() {
+			for r, err := range b.Records() {
+				must(t, err)
 				keys[string(r.Key)] = true
 			}
 			return nil

@@ -18,7 +18,7 @@ import (
 )
 
 const (
-	checkCredentials = "check the credentials (--credentials-dir, or secretName in the resource)" //nolint:gosec // not a credential
+	checkCredentials = "check the credentials (--credentials-dir, or secretName in the resource)"
 	checkRegion      = "check the region (--region, or region in the resource) and the endpoint"
 	useVirtualHost   = "pass --addressing=virtual-hosted, or set addressing: VirtualHosted in the resource"
 )
