@@ -11,7 +11,7 @@
 //   - A full member sends new readers elsewhere, and refuses them if it cannot.
 //   - A client that may stall on a redirect to a new member first refreshes its metadata (see blind.go).
 //
-// The package does no I/O and reads no clock. See docs/adr/0025-readers.md for the alternatives.
+// The package does no I/O and reads no clock. See docs/adr/0025-every-member-places-readers-from-a-shared-pool.md for the alternatives.
 //
 // Do not rely on this package: it may change with any release.
 package readers
