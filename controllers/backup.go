@@ -42,15 +42,18 @@ type backup struct {
 func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) error {
 	b, fact := &s.backup, &s.obs.Backup
 	s.obs.Want.Restore = resources.RestoreWanted(s.mq)
-	if fact.Wanted = s.mq.Spec.Backup != nil; fact.Wanted {
-		if r.buildBackupPod(s); b.wanted != nil {
+	fact.Wanted = s.mq.Spec.Backup != nil
+	if fact.Wanted {
+		r.buildBackupPod(s)
+		if b.wanted != nil {
 			fact.Hash = b.wanted.Annotations[resources.AnnotationHash]
 		}
 		account, foreign, err := r.compareShared(ctx, s, resources.BackupAccount(s.mq))
 		if err != nil {
 			return err
 		}
-		if fact.Account = account; foreign != nil {
+		fact.Account = account
+		if foreign != nil {
 			b.problem = ownershipConflict(s.mq, string(account.Kind), foreign).Error()
 		}
 	}
@@ -59,7 +62,9 @@ func (r *MetadataQuorumReconciler) observeBackup(ctx context.Context, s *scope) 
 		return nil
 	}
 	if conflict := ownershipConflict(s.mq, string(plan.KindPod), pod); conflict != nil {
-		b.live, b.problem, fact.Hash = nil, conflict.Error(), ""
+		b.live = nil
+		b.problem = conflict.Error()
+		fact.Hash = ""
 		return nil //nolint:nilerr // BackedUp reports it
 	}
 	fact.Pod = &plan.BackupPod{

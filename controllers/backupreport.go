@@ -70,7 +70,9 @@ func notBackedUp(reason, message string) metav1.Condition {
 }
 
 func backedUp(s *scope) metav1.Condition {
-	b, fact, not := &s.backup, s.obs.Backup, notBackedUp
+	b := &s.backup
+	fact := s.obs.Backup
+	not := notBackedUp
 	switch waitsFor := cmp.Or(plan.BackupWaitsFor(s.obs), b.waitsFor); {
 	case b.problem != "":
 		return not(v1alpha1.ReasonBackupNotRunning, b.problem)

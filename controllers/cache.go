@@ -66,7 +66,12 @@ func slim(obj any) (any, error) {
 // slimPod keeps the fields that pods.go reads, and the volumes that name the Pod's PVC and Secret.
 func slimPod(pod *corev1.Pod) {
 	s := &pod.Spec
-	s.Containers, s.InitContainers, s.Affinity, s.TopologySpreadConstraints, s.Tolerations, s.SecurityContext = nil, nil, nil, nil, nil, nil
+	s.Containers = nil
+	s.InitContainers = nil
+	s.Affinity = nil
+	s.TopologySpreadConstraints = nil
+	s.Tolerations = nil
+	s.SecurityContext = nil
 	s.Volumes = only(s.Volumes, func(v corev1.Volume) bool { return v.PersistentVolumeClaim != nil || v.Secret != nil })
 	pod.Status.Conditions = only(pod.Status.Conditions, func(c corev1.PodCondition) bool {
 		return c.Type == corev1.PodScheduled || c.Type == corev1.ContainersReady || c.Type == corev1.PodReady

@@ -182,7 +182,9 @@ func outcomeOf(step plan.Step, actErr error) outcome {
 	switch {
 	case errors.As(actErr, &refused) && refused.optional && step.Stalled:
 	case refused != nil:
-		out.reason, out.message, out.stalled = refused.Reason, refused.Message, refused.Stalled
+		out.reason = refused.Reason
+		out.message = refused.Message
+		out.stalled = refused.Stalled
 	case actErr != nil:
 		// The error text changes with every attempt, so it goes only to the log.
 		out.reason, out.message = v1alpha1.ReasonActionFailed, "a request to the API server or the quorum failed and will be retried: "+step.Message

@@ -116,7 +116,8 @@ func (r *MetadataQuorumReconciler) announceAvailability(s *scope, old, next *v1a
 	// from hibernation. Remember that it has been False, so that QuorumLost is not reported again.
 	key := client.ObjectKeyFromObject(mq)
 	_, down := r.down.Load(key)
-	if down = down || meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable); down && !up(next) {
+	down = down || meta.IsStatusConditionFalse(old.Conditions, v1alpha1.ConditionQuorumAvailable)
+	if down && !up(next) {
 		r.down.Store(key, nil)
 	} else {
 		r.down.Delete(key)

@@ -115,7 +115,8 @@ func (s *scope) wantEndpoints() {
 	if firstRoute == routePending {
 		bootstrap[cmp.Or(s.mq.Status.External, status).Bootstrap] = true // keep the previous address, if any
 	}
-	if status.Bootstrap = strings.Join(slices.Sorted(maps.Keys(bootstrap)), ","); status.Bootstrap == "" {
+	status.Bootstrap = strings.Join(slices.Sorted(maps.Keys(bootstrap)), ",")
+	if status.Bootstrap == "" {
 		s.awaitAddress(firstService)
 	}
 	s.outside.status = status

@@ -142,7 +142,8 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 		return pod.Status.Reason, pod.Status.Message
 	}
 	if c := containerStatus(pod); c != nil {
-		if word, sentence = containerProblem(c); word != "" {
+		word, sentence = containerProblem(c)
+		if word != "" {
 			return word, sentence
 		}
 	}
@@ -151,7 +152,8 @@ func problem(pod *corev1.Pod) (word, sentence string) {
 	}
 	if readySince(pod).IsZero() {
 		for _, c := range slices.Concat(pod.Status.InitContainerStatuses, pod.Status.ContainerStatuses) {
-			if word, sentence = containerProblem(&c); word != "" && c.Name != resources.ContainerName {
+			word, sentence = containerProblem(&c)
+			if word != "" && c.Name != resources.ContainerName {
 				return word, strings.TrimSuffix("container "+c.Name+": "+sentence, ": ")
 			}
 		}

@@ -127,7 +127,9 @@ func (p *poller) forget(key types.NamespacedName) {
 
 func (p *poller) poll(key types.NamespacedName, q *polled, serial int, next poll) {
 	p.mu.Lock()
-	ctx, wanted, silent := p.ctx, q.serial == serial, q.last.missed()
+	ctx := p.ctx
+	wanted := q.serial == serial
+	silent := q.last.missed()
 	q.running = q.running || wanted
 	p.mu.Unlock()
 	if !wanted || ctx.Err() != nil {
@@ -142,7 +144,9 @@ func (p *poller) poll(key types.NamespacedName, q *polled, serial int, next poll
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if q.serial == serial && ctx.Err() == nil {
-		q.last, q.unused, q.running = next, true, false
+		q.last = next
+		q.unused = true
+		q.running = false
 		p.enqueue(key)
 	}
 }

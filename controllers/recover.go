@@ -84,10 +84,14 @@ func (r *MetadataQuorumReconciler) reportRecovery(ctx context.Context, s *scope,
 		}
 		done, reason, message, v := plan.Answer(s.obs, step)
 		if s.obs.Request != nil && s.obs.Request.UID != q.UID {
-			done, reason, message, v = false, v1alpha1.ReasonNoVerdict, fmt.Sprintf("QuorumRecovery %s is older and is handled first", s.obs.Request.Name), plan.Verdict{}
+			done = false
+			reason = v1alpha1.ReasonNoVerdict
+			message = fmt.Sprintf("QuorumRecovery %s is older and is handled first", s.obs.Request.Name)
+			v = plan.Verdict{}
 		}
 		next := q.DeepCopy()
-		if next.Status.Verdict = nil; v.ID != "" {
+		next.Status.Verdict = nil
+		if v.ID != "" {
 			next.Status.Verdict = &v1alpha1.Verdict{
 				ID: v.ID, NodeID: v.Kept.NodeID, Claim: v.Claim, Epoch: v.Kept.Epoch, LogEndOffset: v.Kept.End, LostVoters: v.Lost, LostAtLeast: v.AtLeast,
 			}

@@ -73,7 +73,9 @@ func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStat
 		c.Leader.ConfirmedBy = 0 // changes with every missed response
 	}
 	if c.Quorum != nil {
-		c.Quorum.HighWatermark, c.Quorum.LogEndOffset, c.Quorum.MaxLag = 0, 0, 0
+		c.Quorum.HighWatermark = 0
+		c.Quorum.LogEndOffset = 0
+		c.Quorum.MaxLag = 0
 	}
 	if c.Backup != nil {
 		c.Backup.Offset, c.Backup.Time = 0, nil
@@ -83,7 +85,9 @@ func withoutOffsets(s v1alpha1.MetadataQuorumStatus) v1alpha1.MetadataQuorumStat
 		c.Membership.Committed = nil
 	}
 	for i := range c.Members {
-		c.Members[i].LogEndOffset, c.Members[i].Lag, c.Members[i].Readers = 0, 0, nil
+		c.Members[i].LogEndOffset = 0
+		c.Members[i].Lag = 0
+		c.Members[i].Readers = nil
 	}
 	return *c
 }
@@ -233,7 +237,8 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 	observers := 0
 	for _, m := range members { // voters first
 		if v1alpha1.Pool(m.NodeID) == v1alpha1.PoolObservers {
-			if observers++; observers > maxObserversListed {
+			observers++
+			if observers > maxObserversListed {
 				break
 			}
 		}
@@ -245,7 +250,9 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 			s.Role = v1alpha1.RoleVoter
 		}
 		if m.Progress != nil {
-			s.DirectoryID, s.LogEndOffset, s.Zone = m.Progress.DirectoryID, m.Progress.LogEnd, m.Progress.Zone
+			s.DirectoryID = m.Progress.DirectoryID
+			s.LogEndOffset = m.Progress.LogEnd
+			s.Zone = m.Progress.Zone
 		}
 		if p := m.Pod; p == nil {
 			s.Message = "there is no Pod"
@@ -253,7 +260,10 @@ func memberStatuses(o plan.Observation, members []plan.Member, results plan.Resu
 				s.Reason, s.Message = v1alpha1.ReasonQuotaExceeded, oldQuotaMessage
 			}
 		} else {
-			s.Pod, s.Node, s.Revision, s.Ready = p.Name, p.Node, p.Revision, p.Ready
+			s.Pod = p.Name
+			s.Node = p.Node
+			s.Revision = p.Revision
+			s.Ready = p.Ready
 			s.Zone = cmp.Or(p.Zone, s.Zone)
 			s.Message = memberMessage(o, p)
 		}

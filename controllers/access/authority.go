@@ -172,7 +172,9 @@ func (r *Record) nextPhase(f Facts) error {
 	}
 	r.Phase = settled
 	for _, a := range r.Authorities[:len(r.Authorities)-1] {
-		a.PEM, a.signs, a.Retired = keyless(a.certificate).PEM, nil, true
+		a.PEM = keyless(a.certificate).PEM
+		a.signs = nil
+		a.Retired = true
 	}
 	return r.updateAuthorities(f)
 }

@@ -65,7 +65,8 @@ func (r *Record) updateUsers(f Facts) error {
 		next := ""
 		switch {
 		case spec.PasswordSecretName != nil:
-			if next = f.chosen(spec.Name); next == u.Password && u.Delivered {
+			next = f.chosen(spec.Name)
+			if next == u.Password && u.Delivered {
 				u.Version = f.Passwords[spec.Name].Version
 			}
 		case u.Password == "", u.Delivered && !exists:
@@ -93,10 +94,13 @@ func (u *user) change(password string, now time.Time) error {
 	if err != nil {
 		return err
 	}
-	if keys.Former = u.Keys.Former; u.Delivered {
+	keys.Former = u.Keys.Former
+	if u.Delivered {
 		keys.Former, u.FormerUntil = &identity.Keys{Stored: u.Keys.Stored, Server: u.Keys.Server}, now.Add(previousPasswordTTL)
 	}
-	u.Password, u.Keys, u.Delivered = password, keys, false
+	u.Password = password
+	u.Keys = keys
+	u.Delivered = false
 	return nil
 }
 

@@ -104,7 +104,9 @@ func (e *explanation) compareWith(mq *v1alpha1.MetadataQuorum) {
 	switch {
 	case ready != nil && ready.Reason == e.Reason:
 	case ready != nil && len(e.Next) > 0 && mq.Status.ObservedGeneration == mq.Generation && slices.Contains(refusals, ready.Reason):
-		e.Reason, e.Message, e.Refused = ready.Reason, ready.Message, true
+		e.Reason = ready.Reason
+		e.Message = ready.Message
+		e.Refused = true
 		e.Stalled = meta.IsStatusConditionTrue(mq.Status.Conditions, v1alpha1.ConditionStalled)
 	default:
 		e.Reported = headline(mq)

@@ -294,7 +294,9 @@ func conflictOfIdentity(o Observation) string {
 		if cluster != "" && cluster != o.Identity.ClusterID {
 			return fmt.Sprintf("spec.clusterID is %s, but ConfigMap %s says %s; correct the ID, or create another MetadataQuorum", cluster, IdentityName(o.Want.Name), o.Identity.ClusterID)
 		}
-		cluster, from, planned = o.Identity.ClusterID, "ConfigMap "+IdentityName(o.Want.Name), o.Identity.Voters
+		cluster = o.Identity.ClusterID
+		from = "ConfigMap " + IdentityName(o.Want.Name)
+		planned = o.Identity.Voters
 	}
 	for _, c := range o.Claims {
 		if c.Parked || c.Deleting {
@@ -321,7 +323,9 @@ func conflictOfIdentity(o Observation) string {
 		}
 		if o.Identity == nil && planned == nil {
 			// There is no identity record, so compare the remaining PVCs with this first one.
-			cluster, from, planned = c.ClusterID, "PVC "+c.Name, c.Initial
+			cluster = c.ClusterID
+			from = "PVC " + c.Name
+			planned = c.Initial
 		}
 	}
 	return ""

@@ -139,12 +139,15 @@ func majorityLost(o Observation) Refusal {
 	if !o.Identity.Sealed {
 		return Refusal{}
 	}
-	vs, kept, warnings := voterSet(o), 0, ""
+	vs := voterSet(o)
+	kept := 0
+	warnings := ""
 	for _, m := range vs {
 		if !o.diskThere(m) {
 			continue
 		}
-		if kept++; m.claim.Deleting {
+		kept++
+		if m.claim.Deleting {
 			warnings += fmt.Sprintf(". Do not delete Pod %s: its PVC %s is being deleted, so the disk would be deleted with it", m.pod.Name, m.claim.Name)
 		}
 	}

@@ -343,7 +343,9 @@ func (o Observation) progress(id int32) (p Progress, voter, ok bool) {
 	for i, list := range [][]Progress{o.View.Voters, o.View.Observers} {
 		for _, other := range list {
 			if other.NodeID == id && (!ok || fresher(other, p)) {
-				p, voter, ok = other, i == 0, true
+				p = other
+				voter = i == 0
+				ok = true
 			}
 		}
 	}

@@ -336,7 +336,9 @@ func oneDisruption(s Step) Step {
 			disruptive = a
 		default:
 			name := standingStep([]Action{disruptive})
-			s.Reason, s.Message, s.RequeueAfter = name.Reason, name.Message, name.RequeueAfter
+			s.Reason = name.Reason
+			s.Message = name.Message
+			s.RequeueAfter = name.RequeueAfter
 		}
 	}
 	if disruptive != nil {

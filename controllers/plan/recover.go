@@ -294,7 +294,8 @@ func cancelRecovery(o Observation, kept *Claim, led bool) (Step, bool) {
 		if c == nil || c.Deleting || c.VolumeLost || c.PinnedTo.Gone || p.Terminating {
 			continue
 		}
-		if back = true; c.Parked {
+		back = true
+		if c.Parked {
 			return do(v1alpha1.ReasonRecovering, fmt.Sprintf("the disk of voter %d is back; using PVC %s again", id, c.Name), UnparkClaim{c.Name, c.UID, id})
 		}
 	}
@@ -422,7 +423,8 @@ func Answer(o Observation, step Step) (complete bool, reason, message string, v 
 	case o.Identity == nil || majorityLost(o).Reason == "":
 		return false, v1alpha1.ReasonNotNeeded, "a majority of the voters has its disks: nothing is lost, and the quorum continues once they run. If a disk is permanently damaged, delete its PVC and its Pod", v
 	}
-	if v = Judge(o); v.ID == "" {
+	v = Judge(o)
+	if v.ID == "" {
 		return false, v1alpha1.ReasonNoVerdict, v.Why, v
 	}
 	if step.Reason == v1alpha1.ReasonRecovering { // this step is about to mark the PVC and start the recovery

@@ -95,7 +95,9 @@ func restoring(o Observation) (Step, bool) {
 		return Step{}, false
 	}
 	m := membersOf(o, initialIDs(o))[0]
-	pod, claim, want := o.formatPod(m.id), m.claim, o.Want.Restore
+	pod := o.formatPod(m.id)
+	claim := m.claim
+	want := o.Want.Restore
 	switch {
 	case claim == nil || claim.Deleting || m.mayRun(o):
 		return Step{}, false

@@ -119,7 +119,9 @@ func voterToRemove(o Observation, all []member) member {
 	}
 	exchanged := leaving(o)
 	rank := func(m member) []int {
-		useless, leaves, full := 0, 0, 0
+		useless := 0
+		leaves := 0
+		full := 0
 		switch {
 		case o.loss(m) != diskKept:
 			useless = 2

@@ -74,7 +74,9 @@ func BackupPod(mq *v1alpha1.MetadataQuorum, o BackupOptions) (*corev1.Pod, error
 	pod := &corev1.Pod{TypeMeta: typeMeta("v1", "Pod"), ObjectMeta: meta(mq, name, labels), Spec: t.Spec}
 	s, c := &pod.Spec, &pod.Spec.Containers[0]
 	s.Subdomain, s.ServiceAccountName = "", name
-	s.Affinity, s.TopologySpreadConstraints, s.Tolerations = user.Spec.Affinity, user.Spec.TopologySpreadConstraints, user.Spec.Tolerations
+	s.Affinity = user.Spec.Affinity
+	s.TopologySpreadConstraints = user.Spec.TopologySpreadConstraints
+	s.Tolerations = user.Spec.Tolerations
 	if len(s.ImagePullSecrets) == 0 {
 		s.ImagePullSecrets = o.PullSecrets
 	}

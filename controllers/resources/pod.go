@@ -84,7 +84,10 @@ func FormatPod(mq *v1alpha1.MetadataQuorum, s *Stored, a plan.CreateFormatPod) *
 		"format", "--cluster-id", a.Cluster, "--config", configDir + "/" + configFile,
 		"--initial-controllers", initialControllers(mq, a.Initial),
 	}
-	c.Ports, c.LivenessProbe, c.ReadinessProbe, c.Lifecycle = nil, nil, nil, nil
+	c.Ports = nil
+	c.LivenessProbe = nil
+	c.ReadinessProbe = nil
+	c.Lifecycle = nil
 	return pod
 }
 

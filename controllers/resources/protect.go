@@ -49,7 +49,8 @@ func Protect(claim metav1.Object) {
 func optionsOf(claim metav1.Object) []string {
 	var options []string
 	for o := range strings.SplitSeq(claim.GetAnnotations()[syncOptions], ",") {
-		if o = strings.TrimSpace(o); o != "" {
+		o = strings.TrimSpace(o)
+		if o != "" {
 			options = append(options, o)
 		}
 	}

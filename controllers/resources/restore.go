@@ -127,7 +127,9 @@ func storeAccess(mq *v1alpha1.MetadataQuorum) corev1.PodTemplateSpec {
 // addStoreAccess gives the restore's Pod those parts of the backup's template on which access to a store can depend. The Pod
 // keeps the members' placement and user, because it binds and writes a member's PVC.
 func addStoreAccess(pod *corev1.Pod, t corev1.PodTemplateSpec) {
-	s, c, main := &pod.Spec, &pod.Spec.Containers[0], mainContainer(t)
+	s := &pod.Spec
+	c := &pod.Spec.Containers[0]
+	main := mainContainer(t)
 	pod.Labels = with(pod.Labels, t.Labels)
 	pod.Annotations = with(pod.Annotations, t.Annotations)
 	s.InitContainers = t.Spec.InitContainers

@@ -50,7 +50,9 @@ func VotersRevision(r *appsv1.ControllerRevision) string {
 
 func revisionName(mq *v1alpha1.MetadataQuorum, image string, more map[string]any) string {
 	inputs := map[string]any{"image": image}
-	more["raft"], more["log"], more["podTemplate"] = mq.Spec.Raft, mq.Spec.Log, bounded(mq.Spec.PodTemplate)
+	more["raft"] = mq.Spec.Raft
+	more["log"] = mq.Spec.Log
+	more["podTemplate"] = bounded(mq.Spec.PodTemplate)
 	more["config"], more["topic"] = mq.Spec.Config, customTopic(mq)
 	for name, value := range more {
 		if v := pruned(value); v != nil {
@@ -84,7 +86,8 @@ func pruned(v any) any {
 		switch v := v.(type) {
 		case map[string]any:
 			for k, x := range v {
-				if x = prune(x); x == nil {
+				x = prune(x)
+				if x == nil {
 					delete(v, k)
 				} else {
 					v[k] = x
@@ -98,7 +101,8 @@ func pruned(v any) any {
 				return nil
 			}
 			for i, x := range v { // empty elements of a list are kept
-				if x = prune(x); x != nil {
+				x = prune(x)
+				if x != nil {
 					v[i] = x
 				}
 			}

@@ -133,7 +133,10 @@ func PrepareForApply(live, want *corev1.Service) {
 		} else if slices.ContainsFunc(slices.Concat(live.Spec.Ports, ports), func(l corev1.ServicePort) bool { return l.Name == w.Name }) {
 			continue
 		}
-		p.Name, p.Port, p.Protocol = w.Name, w.Port, w.Protocol // keep the node port, which clients already use
+		// keep the node port, which clients already use
+		p.Name = w.Name
+		p.Port = w.Port
+		p.Protocol = w.Protocol
 		ports = append(ports, p)
 	}
 	live.Spec.Ports = ports

@@ -139,7 +139,8 @@ func (c *cluster) newMember(ctx context.Context) (*member, error) {
 	m := &member{ID: len(c.members), Dir: filepath.Join(c.dir, strconv.Itoa(len(c.members)))}
 	for _, address := range []*string{&m.Peer, &m.Client, &m.Admin, &m.Health} {
 		for *address == "" {
-			if c.lastPort++; c.lastPort%blockPorts == 0 {
+			c.lastPort++
+			if c.lastPort%blockPorts == 0 {
 				return nil, fmt.Errorf("no port below %d is left for member %d", c.lastPort, m.ID)
 			}
 			if l, err := listen(ctx, loopback(c.lastPort)); err == nil && l.Close() == nil {

@@ -113,7 +113,9 @@ func startLoad(ctx context.Context, c *cluster, leader *member, w workload) (*lo
 // fill appends the given number of values, each with its own key.
 func fill(ctx context.Context, c *cluster, leader *member, values int64, valueKiB int) error {
 	w := usual(32, 64/valueKiB)
-	w.keys, w.total, w.valueBytes = values, values, valueKiB<<10
+	w.keys = values
+	w.total = values
+	w.valueBytes = valueKiB << 10
 	l, err := startLoad(ctx, c, leader, w)
 	if err != nil {
 		return err
@@ -127,7 +129,8 @@ func (l *load) write(ctx context.Context, to client) {
 	b := batch{data: randomBytes(l.batch * l.valueBytes), valueBytes: l.valueBytes, keys: l.keys}
 	served := sync.OnceFunc(func() { l.served.Add(1) })
 	for ctx.Err() == nil {
-		if b.first = l.begun.Add(int64(l.batch)) - int64(l.batch); l.total > 0 && b.first >= l.total {
+		b.first = l.begun.Add(int64(l.batch)) - int64(l.batch)
+		if l.total > 0 && b.first >= l.total {
 			return
 		}
 		began := now()

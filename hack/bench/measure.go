@@ -103,7 +103,9 @@ func besideFollowers(ctx context.Context, l *load, n int, read reading, d time.D
 	if len(late) == 0 {
 		return nil, errors.New("no append reached a reader")
 	}
-	f[staleP50], f[staleP99], f[readRate] = quantile(late, 0.5), quantile(late, 0.99), megabytesASecond(values, window.to-window.from)
+	f[staleP50] = quantile(late, 0.5)
+	f[staleP99] = quantile(late, 0.99)
+	f[readRate] = megabytesASecond(values, window.to-window.from)
 	return f, nil
 }
 

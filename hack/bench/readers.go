@@ -73,7 +73,9 @@ func fetchAt(ctx context.Context, m *member, offset *int64, until int64, got fun
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
 	in := bufio.NewReader(conn)
 	request := kmsg.NewPtrFetchRequest()
-	request.Version, request.MinBytes, request.MaxWaitMillis = fetchVersion, 1, 500
+	request.Version = fetchVersion
+	request.MinBytes = 1
+	request.MaxWaitMillis = 500
 	request.Topics = []kmsg.FetchRequestTopic{{Topic: topic, Partitions: []kmsg.FetchRequestTopicPartition{kmsg.NewFetchRequestTopicPartition()}}}
 	p := &request.Topics[0].Partitions[0]
 	p.PartitionMaxBytes = 1 << 20

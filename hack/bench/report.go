@@ -155,7 +155,8 @@ func (r results) verdict(at cell, k kind, g goal) string {
 	var words []string
 	if g.base != (cell{}) {
 		base := cell{cmp.Or(g.base.scenario, at.scenario), cmp.Or(g.base.entrant, at.entrant), cmp.Or(g.base.unit, at.unit)}
-		if value /= quantile(r[base], 0.5); math.IsNaN(value) {
+		value /= quantile(r[base], 0.5)
+		if math.IsNaN(value) {
 			return ""
 		}
 		words = append(words, fmt.Sprintf("%.2f×", value))

@@ -37,9 +37,13 @@ func (d *demo) startClient(ctx context.Context) error {
 // next says what to try on the quorum that the demo leaves running. Each line works as
 // it is printed: .ci/run pastes them into a shell.
 func (d *demo) next() {
-	pod, user, admin := d.name+"-0", "", ""
+	pod := d.name + "-0"
+	user := ""
+	admin := ""
 	if d.encrypted {
-		pod, user, admin = "client", " --command-config /ops/client.properties", " --command-config /ops/admin.properties"
+		pod = "client"
+		user = " --command-config /ops/client.properties"
+		admin = " --command-config /ops/admin.properties"
 	}
 	quorum := fmt.Sprintf("%s exec -n %s %s -- /quorum", d.command, d.namespace, pod)
 	fmt.Fprintf(d.out, `

@@ -149,7 +149,10 @@ func (r *backupRun) run(cmd *cobra.Command) (err error) {
 	if o.AccessFile == "" {
 		o.AccessFile, _ = e.LookupEnv("QUORUM_ACCESS_FILE")
 	}
-	o.FS, o.Dial, o.Kill, o.AccessFile = e.FS, e.Dial, e.Kill, filepath.ToSlash(o.AccessFile)
+	o.FS = e.FS
+	o.Dial = e.Dial
+	o.Kill = e.Kill
+	o.AccessFile = filepath.ToSlash(o.AccessFile)
 	if r.once {
 		return r.runOnce(cmd, o)
 	}
@@ -169,7 +172,8 @@ func (r *backupRun) runOnce(cmd *cobra.Command, o backup.Options) error {
 	progress := r.env.ProgressLine()
 	o.Progress = func(doing string, bytes int64) { progress.Show("%s: %d MiB", doing, bytes>>20) }
 	history, chain, err := backup.Once(cmd.Context(), o)
-	if progress.End(); err != nil {
+	progress.End()
+	if err != nil {
 		return fmt.Errorf("back up to %s: %w", r.location, err)
 	}
 	if *r.out == program.AsJSON {

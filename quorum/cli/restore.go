@@ -172,7 +172,9 @@ func (r *restoreRun) readMember(o *backup.RestoreOptions) error {
 	case o.ClusterID != "" && c.ClusterID != "" && o.ClusterID != c.ClusterID:
 		return fmt.Errorf("--cluster-id %s: %s sets cluster.id=%s: they must be the same", o.ClusterID, c.File, c.ClusterID)
 	}
-	o.FS, o.Config, o.ClusterID = r.env.FS, c, cmp.Or(o.ClusterID, c.ClusterID)
+	o.FS = r.env.FS
+	o.Config = c
+	o.ClusterID = cmp.Or(o.ClusterID, c.ClusterID)
 	return nil
 }
 

@@ -16,7 +16,8 @@ func tooDense(text []byte) bool {
 				}
 			}
 		case '[', '{':
-			if open = append(open, c); len(open) > depthMax {
+			open = append(open, c)
+			if len(open) > depthMax {
 				return true
 			}
 		case ']', '}':

@@ -117,7 +117,9 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 	errs, hopeless := make([]error, len(bootstrap)), make([]bool, len(bootstrap))
 	now := make(chan time.Time)
 	close(now) // always ready
-	running, turn, next := 0, 0, (<-chan time.Time)(now)
+	running := 0
+	turn := 0
+	next := (<-chan time.Time)(now)
 	defer func() {
 		for cancel(); running > 0; running-- {
 			<-results
@@ -135,9 +137,12 @@ func (c *Client) view(ctx context.Context, bootstrap []string) (*view, error) {
 				v, soon, err := c.viewBy(ctx, bootstrap[server])
 				results <- result{server, v, soon, err}
 			}(turn % len(bootstrap))
-			running, turn, next = running+1, turn+1, time.After(hedgeAfter)
+			running = running + 1
+			turn = turn + 1
+			next = time.After(hedgeAfter)
 		case r := <-results:
-			if running--; r.err == nil {
+			running--
+			if r.err == nil {
 				return r.view, nil
 			}
 			// Do not replace an earlier error by that of an attempt that the context cut short.

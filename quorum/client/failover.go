@@ -138,7 +138,9 @@ func (f *failover) watch(address string, abort func()) *stallWatch {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.watches == nil {
-		f.watches, f.stalls, f.aborted = map[*stallWatch]struct{}{}, map[string]*stall{}, map[string]time.Time{}
+		f.watches = map[*stallWatch]struct{}{}
+		f.stalls = map[string]*stall{}
+		f.aborted = map[string]time.Time{}
 	}
 	w := &stallWatch{f: f, address: address, abort: abort}
 	f.watches[w] = struct{}{}
@@ -153,18 +155,21 @@ func (w *stallWatch) expect(within time.Duration) {
 	if w.overdue {
 		w.overdue = false
 		s := f.stalls[w.address]
-		if s.overdue--; s.overdue == 0 {
+		s.overdue--
+		if s.overdue == 0 {
 			s.stopProbes()
 			delete(f.stalls, w.address)
 		}
 	}
 	if _, open := f.watches[w]; !open || within == 0 || f.probe == nil {
-		if w.due = (time.Time{}); w.timer != nil {
+		w.due = (time.Time{})
+		if w.timer != nil {
 			w.timer.Stop()
 		}
 		return
 	}
-	if w.due = time.Now().Add(within); w.timer == nil {
+	w.due = time.Now().Add(within)
+	if w.timer == nil {
 		w.timer = time.AfterFunc(within, w.expire)
 	} else {
 		w.timer.Reset(within)

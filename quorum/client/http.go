@@ -75,7 +75,8 @@ func (c *Client) AwaitHandoff(ctx context.Context, accepted *status.HandoffAccep
 			if seen != nil && (last == nil || last.Phase != m.Handoff.Phase) {
 				seen(*m.Handoff)
 			}
-			if last = m.Handoff; last.Done() && ended.IsZero() {
+			last = m.Handoff
+			if last.Done() && ended.IsZero() {
 				ended = time.Now()
 			}
 		}

@@ -146,7 +146,8 @@ func (q *requester) askForLeader(ctx context.Context, address string) error {
 	if err != nil {
 		return err
 	}
-	if q.release(k); t.leader == "" {
+	q.release(k)
+	if t.leader == "" {
 		return withAddress(address, errKnowsNoLeader)
 	}
 	return nil

@@ -62,7 +62,8 @@ type deadline struct {
 func (d *deadline) until(t time.Time, extra time.Duration) error {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.silence = 0; t.IsZero() {
+	d.silence = 0
+	if t.IsZero() {
 		return d.set(t)
 	}
 	if left := time.Until(t); left > 0 {
@@ -105,7 +106,8 @@ func (c *monitoredConn) Write(request []byte) (written int, err error) {
 	c.mu.Lock()
 	c.unread += len(request)
 	c.lastKey = h.Key
-	if c.outstanding++; c.outstanding == 1 {
+	c.outstanding++
+	if c.outstanding == 1 {
 		c.stall.expect(c.stallLimit(h.Key))
 	}
 	switch h.Key {
@@ -144,7 +146,8 @@ func (c *monitoredConn) stallLimit(key int16) time.Duration {
 func (c *monitoredConn) received(responses int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.outstanding = max(c.outstanding-responses, 0); c.outstanding == 0 {
+	c.outstanding = max(c.outstanding-responses, 0)
+	if c.outstanding == 0 {
 		c.stall.expect(0)
 	} else {
 		c.stall.expect(c.stallLimit(c.lastKey))
@@ -230,7 +233,9 @@ func (c *monitoredConn) scan(data []byte) []byte {
 		c.mu.Lock()
 		delete(c.inFlight, correlation)
 		c.mu.Unlock()
-		c.response, c.skip, c.records = c.response[:0], size-head, wanted && size > emptyFetch
+		c.response = c.response[:0]
+		c.skip = size - head
+		c.records = wanted && size > emptyFetch
 		return data
 	}
 	if more(size) {
@@ -271,7 +276,8 @@ func (c *monitoredConn) recordResult(h wire.Header, frame []byte) {
 		c.monitor.setLeaderless(raft.ErrorCode(code) == raft.NotLeaderOrFollower)
 	case *kmsg.InitProducerIDResponse:
 		// Explain an authorization failure here, because franz-go may retry it without reporting it.
-		if code = r.ErrorCode; raft.ErrorCode(code) == raft.ClusterAuthorization {
+		code = r.ErrorCode
+		if raft.ErrorCode(code) == raft.ClusterAuthorization {
 			message = new(wantRole + appendingRoles)
 		}
 	case *kmsg.MetadataResponse:

@@ -183,7 +183,8 @@ func (r *reader) attempt(ctx context.Context) (fetched, error) {
 
 // redirect moves to the member that a response names. Any member may name one, to shed load or because it is stopping.
 func (r *reader) redirect(ctx context.Context, t topology, node int32) (err error) {
-	if r.redirects++; r.redirects > maxRedirects {
+	r.redirects++
+	if r.redirects > maxRedirects {
 		r.preferLeader()
 	}
 	if t.members[node] == "" { // the node has joined since the last Metadata response
@@ -192,7 +193,8 @@ func (r *reader) redirect(ctx context.Context, t topology, node int32) (err erro
 			return err
 		}
 	}
-	if r.replica, r.replicaSince = t.members[node], time.Now(); r.replica == "" {
+	r.replica, r.replicaSince = t.members[node], time.Now()
+	if r.replica == "" {
 		return fmt.Errorf("the address of node %d is not known", node)
 	}
 	if r.replica == t.leader {
@@ -278,9 +280,14 @@ func (q *requester) verify(k *conn, c cursor, epoch int32) error {
 // rejects it after any later election.
 func (r *reader) fetch(k *conn, version int16, wait time.Duration) (kmsg.FetchResponseTopicPartition, error) {
 	p := kmsg.NewFetchRequestTopicPartition()
-	p.CurrentLeaderEpoch, p.FetchOffset, p.PartitionMaxBytes = r.position.epoch, r.position.offset, fetchMaxBytes
+	p.CurrentLeaderEpoch = r.position.epoch
+	p.FetchOffset = r.position.offset
+	p.PartitionMaxBytes = fetchMaxBytes
 	req, resp := kmsg.NewPtrFetchRequest(), kmsg.NewPtrFetchResponse()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.Rack = int32(wait.Milliseconds()), 1, fetchMaxBytes, r.requester.client.Rack
+	req.MaxWaitMillis = int32(wait.Milliseconds())
+	req.MinBytes = 1
+	req.MaxBytes = fetchMaxBytes
+	req.Rack = r.requester.client.Rack
 	req.Topics = []kmsg.FetchRequestTopic{{Topic: k.topic, Partitions: []kmsg.FetchRequestTopicPartition{p}}}
 	if r.pinned {
 		wire.MarkStale(&req.UnknownTags)

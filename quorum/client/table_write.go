@@ -76,7 +76,8 @@ func (t *Table) Txn(ctx context.Context, f func(*Tx) error) (int64, error) {
 			if err := t.sync(ctx); err != nil {
 				return -1, err
 			}
-			if synced = true; tx.unchangedIn(t.state.Load()) {
+			synced = true
+			if tx.unchangedIn(t.state.Load()) {
 				return -1, err
 			}
 		}

@@ -110,7 +110,8 @@ func (w *change) run(ctx context.Context, tell func(string)) (*Changed, error) {
 			return nil, w.failed(ctx, cmp.Or(last, err))
 		}
 		if err == nil && why == nil {
-			if why = w.send(ctx, v, request); why == nil {
+			why = w.send(ctx, v, request)
+			if why == nil {
 				return w.confirmed(ctx), nil
 			}
 			if _, wait := errors.AsType[transient](why); wait {
@@ -193,7 +194,9 @@ func (w *change) send(ctx context.Context, v *view, request kmsg.Request) error 
 			code, message = int16(raft.UnsupportedVersion), new("it does not serve "+name)
 			return nil
 		}
-		w.requestEpoch, w.responded, w.uncertain = v.LeaderEpoch, false, true
+		w.requestEpoch = v.LeaderEpoch
+		w.responded = false
+		w.uncertain = true
 		switch request := request.(type) {
 		case *kmsg.AddRaftVoterRequest:
 			resp := kmsg.NewPtrAddRaftVoterResponse()
@@ -323,7 +326,9 @@ func removal(w *change, v *view) (kmsg.Request, error) {
 		return nil, err
 	}
 	request := kmsg.NewPtrRemoveRaftVoterRequest()
-	request.ClusterID, request.VoterID, request.VoterDirectoryID = &v.ClusterID, want.NodeID, want.DirectoryID
+	request.ClusterID = &v.ClusterID
+	request.VoterID = want.NodeID
+	request.VoterDirectoryID = want.DirectoryID
 	return request, nil
 }
 

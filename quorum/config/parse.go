@@ -297,7 +297,8 @@ func oneDir(s string) bool { return filepath.IsAbs(s) && !strings.Contains(s, ",
 func list(value string) ([]string, error) {
 	parts := strings.Split(value, ",")
 	for i, p := range parts {
-		if parts[i] = strings.TrimSpace(p); parts[i] == "" {
+		parts[i] = strings.TrimSpace(p)
+		if parts[i] == "" {
 			return nil, errors.New("an element is empty")
 		}
 	}

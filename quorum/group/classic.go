@@ -72,7 +72,8 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 		return
 	}
 	if g == nil {
-		if g = c.group(r.Group, r.UserPrefix); g == nil {
+		g = c.group(r.Group, r.UserPrefix)
+		if g == nil {
 			refuse(GroupMaxSizeReached)
 			return
 		}
@@ -120,7 +121,9 @@ func (c *Coordinator) join(id raft.RequestID, r Join) {
 	}
 	m := &member{id: name, instance: r.Instance}
 	g.members = append(g.members, m)
-	g.kind, g.protocolType, g.emptySince = classics, r.ProtocolType, 0
+	g.kind = classics
+	g.protocolType = r.ProtocolType
+	g.emptySince = 0
 	m.updateFromJoin(r)
 	c.parkJoin(m, id)
 	c.rebalance(g)
@@ -155,7 +158,10 @@ func (m *member) supportsProtocol(protocol string) bool {
 
 // updateFromJoin stores the settings that the member sent in its Join.
 func (m *member) updateFromJoin(r Join) {
-	m.client, m.protocols, m.session, m.rebalanceTimeout = r.Client, r.Protocols, r.SessionTimeout, r.RebalanceTimeout
+	m.client = r.Client
+	m.protocols = r.Protocols
+	m.session = r.SessionTimeout
+	m.rebalanceTimeout = r.RebalanceTimeout
 }
 
 func sameProtocols(a, b []Protocol) bool {
@@ -291,7 +297,8 @@ func (g *state) chooseProtocol() string {
 			if slices.ContainsFunc(g.members, func(m *member) bool { return !m.supportsProtocol(p.Name) }) {
 				continue
 			}
-			if votes[p.Name]++; votes[p.Name] > votes[best] {
+			votes[p.Name]++
+			if votes[p.Name] > votes[best] {
 				best = p.Name
 			}
 			break
@@ -303,7 +310,10 @@ func (g *state) chooseProtocol() string {
 // emptied resets a group whose last member has gone.
 func (c *Coordinator) emptied(g *state) {
 	c.enter(g, empty)
-	g.kind, g.leader, g.protocol, g.emptySince = none, "", "", c.wall
+	g.kind = none
+	g.leader = ""
+	g.protocol = ""
+	g.emptySince = c.wall
 	c.saveGroup(g)
 }
 

@@ -57,7 +57,8 @@ func (c *Coordinator) consumerHeartbeat(id raft.RequestID, r ConsumerHeartbeat) 
 		}
 	}
 	if g == nil && r.Epoch == JoinEpoch {
-		if g = c.group(r.Group, r.UserPrefix); g == nil {
+		g = c.group(r.Group, r.UserPrefix)
+		if g == nil {
 			refuse(GroupMaxSizeReached, "A limit has been reached: there are %d groups, and their offsets take %d bytes.", len(c.groups), c.size)
 			return
 		}
@@ -94,7 +95,8 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 		default:
 			// The returning static member takes the id in its request. It gets a new one if the request has none, as
 			// in version 0, or if another member already uses that id.
-			if s.id = r.Member; s.id == "" || m != nil {
+			s.id = r.Member
+			if s.id == "" || m != nil {
 				s.id = c.newMemberID()
 			}
 			m = s // the static member returns to its place
@@ -115,7 +117,10 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 		m.id = c.newMemberID()
 	}
 	g.members = append(g.members, m)
-	g.kind, g.protocolType, g.protocol, g.emptySince = consumers, "consumer", "", 0
+	g.kind = consumers
+	g.protocolType = "consumer"
+	g.protocol = ""
+	g.emptySince = 0
 	return m, raft.NoError, ""
 }
 
@@ -123,7 +128,9 @@ func (c *Coordinator) consumerOf(g *state, r ConsumerHeartbeat) (m *member, code
 func (c *Coordinator) beat(id raft.RequestID, g *state, m *member, r ConsumerHeartbeat) {
 	changed := false
 	if r.Epoch == JoinEpoch {
-		m.client, m.away, changed = r.Client, false, true
+		m.client = r.Client
+		m.away = false
+		changed = true
 	}
 	if r.RebalanceTimeout > 0 {
 		m.rebalanceTimeout = r.RebalanceTimeout
@@ -190,7 +197,9 @@ func (g *state) owner() *member {
 // subscribe stores a member's subscription. The regex is compiled only here, because most heartbeats
 // do not change it.
 func (m *member) subscribe(topics []string, regex, topic string) {
-	m.topics, m.regex, m.subscribed = topics, regex, slices.Contains(topics, topic)
+	m.topics = topics
+	m.regex = regex
+	m.subscribed = slices.Contains(topics, topic)
 	if regex != "" && !m.subscribed {
 		pattern, err := regexp.Compile("^(?:" + regex + ")$")
 		m.subscribed = err == nil && pattern.MatchString(topic)

@@ -136,7 +136,9 @@ func (c *Coordinator) renewSessions(g *state) {
 // record key. Their waiting Join and Sync requests get an error that makes the client retry. Other
 // groups are not affected.
 func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.GroupRecord, value func(key string) []byte) Output {
-	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
+	c.now = now
+	c.wall = wall.UnixMilli()
+	c.out = Output{}
 	for _, n := range refused {
 		name := Of(n)
 		if g := c.groups[name]; g != nil {
@@ -165,7 +167,9 @@ func (c *Coordinator) Revert(now raft.Instant, wall time.Time, refused []record.
 
 // Step handles a client's request. The response may be in the Output of a later Step.
 func (c *Coordinator) Step(now raft.Instant, wall time.Time, id raft.RequestID, r Request) Output {
-	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
+	c.now = now
+	c.wall = wall.UnixMilli()
+	c.out = Output{}
 	switch r := r.(type) {
 	case Join:
 		c.join(id, r)
@@ -205,7 +209,9 @@ const idleEvery = time.Minute
 
 // Tick handles timeouts: it expires members, ends joining phases and deletes idle groups.
 func (c *Coordinator) Tick(now raft.Instant, wall time.Time) Output {
-	c.now, c.wall, c.out = now, wall.UnixMilli(), Output{}
+	c.now = now
+	c.wall = wall.UnixMilli()
+	c.out = Output{}
 	if now < c.next {
 		return c.out
 	}

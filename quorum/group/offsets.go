@@ -23,7 +23,8 @@ func (c *Coordinator) commit(id raft.RequestID, r Commit) {
 		return
 	}
 	if g == nil {
-		if g = c.group(r.Group, r.UserPrefix); g == nil {
+		g = c.group(r.Group, r.UserPrefix)
+		if g == nil {
 			refuse(InvalidCommitOffsetSize)
 			return
 		}

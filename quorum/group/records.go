@@ -120,7 +120,8 @@ func (v memberValue) protocols(chosen string) []Protocol {
 	}
 	all := make([]Protocol, len(v.Protocols))
 	for i, name := range v.Protocols {
-		if all[i].Name = name; name == chosen {
+		all[i].Name = name
+		if name == chosen {
 			all[i].Metadata = v.Metadata
 		}
 	}
@@ -154,8 +155,12 @@ func (c *Coordinator) load(n record.GroupRecord) {
 			return
 		}
 		g := c.loadedGroup(name)
-		g.kind, g.generation, g.emptySince = saved.Kind, saved.Generation, saved.EmptySince
-		g.protocolType, g.protocol, g.leader = saved.ProtocolType, saved.Protocol, saved.Leader
+		g.kind = saved.Kind
+		g.generation = saved.Generation
+		g.emptySince = saved.EmptySince
+		g.protocolType = saved.ProtocolType
+		g.protocol = saved.Protocol
+		g.leader = saved.Leader
 		for _, m := range saved.Members {
 			loaded := &member{
 				id: m.ID, instance: m.Instance, client: Client{m.ClientID, m.Host},

@@ -172,7 +172,8 @@ func ReadKeyPair(text []byte) (crypto.Signer, []*x509.Certificate, error) {
 	var key crypto.Signer
 	for rest := text; ; {
 		var block *pem.Block
-		if block, rest = pem.Decode(rest); block == nil {
+		block, rest = pem.Decode(rest)
+		if block == nil {
 			break
 		}
 		switch block.Type {
@@ -182,7 +183,8 @@ func ReadKeyPair(text []byte) (crypto.Signer, []*x509.Certificate, error) {
 			if key != nil {
 				return nil, nil, errors.New("it holds two private keys: expected one")
 			}
-			if key = parseKey(block); key == nil {
+			key = parseKey(block)
+			if key == nil {
 				return nil, nil, errors.New("its private key cannot be read: expected an EC, RSA or Ed25519 key in PKCS#8")
 			}
 		}
@@ -226,7 +228,8 @@ func ReadCertificates(text []byte) ([]*x509.Certificate, error) {
 	var all []*x509.Certificate
 	for {
 		var block *pem.Block
-		if block, text = pem.Decode(text); block == nil {
+		block, text = pem.Decode(text)
+		if block == nil {
 			break
 		}
 		if block.Type != "CERTIFICATE" {

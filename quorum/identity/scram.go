@@ -124,7 +124,10 @@ func (l *Login) begin(message []byte, nonce string, find func(string) (Keys, boo
 	if !ok {
 		return nil, ErrLogin
 	}
-	l.header, l.clientFirst, l.clientNonce, l.nonce = noBinding+onBehalf+",", bare, theirs, theirs+nonce
+	l.header = noBinding + onBehalf + ","
+	l.clientFirst = bare
+	l.clientNonce = theirs
+	l.nonce = theirs + nonce
 	l.serverFirst = fmt.Sprintf("r=%s,s=%s,i=%d", l.nonce, base64.StdEncoding.EncodeToString(keys.Salt), keys.Iterations)
 	return []byte(l.serverFirst), nil
 }

@@ -56,7 +56,9 @@ func (n *Node) idle(c *conn) bool {
 // transmit sends a request to a node or bootstrap server whose conn is idle.
 func (n *Node) transmit(c *conn, e Endpoint, r Request) {
 	n.lastCorrelation++
-	c.correlation, c.request, c.timeout = n.lastCorrelation, r, n.now.Add(n.cfg.RequestTimeout)
+	c.correlation = n.lastCorrelation
+	c.request = r
+	c.timeout = n.now.Add(n.cfg.RequestTimeout)
 	c.to, c.sent = e, n.now
 	n.wake(c.timeout)
 	if n.hold.Requests {
@@ -235,7 +237,8 @@ func (n *Node) refused(c *conn, reason FatalReason, why string) {
 	if pause := time.Duration(n.now - n.refusedLast); pause > usual && n.refusedSince != Instant(Unknown) {
 		n.refusedSince = n.refusedSince.Add(pause)
 	}
-	if n.refusedLast = n.now; n.role != Follower {
+	n.refusedLast = n.now
+	if n.role != Follower {
 		return
 	}
 	if n.refusedSince == Instant(Unknown) {

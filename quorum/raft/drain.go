@@ -61,7 +61,9 @@ func (n *Node) drainFetch(r FetchRequest) FetchResponse {
 			l.behind = slices.DeleteFunc(l.behind, func(k ReplicaKey) bool { return k == r.Replica })
 			return FetchResponse{Header: n.header(n.refuseLeaderRPC(r.Epoch)), HighWatermark: Unknown}
 		}
-		response.Offset, response.End, response.MaxBytes = r.Offset, max(r.Offset, l.highWatermark), r.MaxBytes
+		response.Offset = r.Offset
+		response.End = max(r.Offset, l.highWatermark)
+		response.MaxBytes = r.MaxBytes
 	}
 	response.HighWatermark, response.LogStart = l.highWatermark, n.log.start
 	response.Diverging, response.Snapshot = diverging, snapshot

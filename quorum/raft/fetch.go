@@ -68,7 +68,9 @@ func (n *Node) sendFetch() {
 	if !ok {
 		return
 	}
-	f.to, f.probing, f.probe = c.id, f.probe && !keepAlive, f.probe && keepAlive
+	f.to = c.id
+	f.probing = f.probe && !keepAlive
+	f.probe = f.probe && keepAlive
 	n.transmit(c, e, n.nextFetch(keepAlive))
 	f.correlation = c.correlation
 }
@@ -86,7 +88,8 @@ func (n *Node) fetchTimedOut(c *conn) {
 // bootstrap server is tried at once.
 func (n *Node) fetchMissed(wait bool) {
 	f := &n.fetch
-	if f.misses++; wait {
+	f.misses++
+	if wait {
 		f.notBefore = n.now.Add(n.cfg.backoff(f.misses))
 	}
 }
@@ -146,7 +149,9 @@ func (n *Node) fetchAnswered(c *conn, correlation Correlation, h *Header) bool {
 		return false
 	}
 	n.fetch.correlation = 0
-	role, epoch, leader := n.role, n.state.Epoch, n.state.Leader
+	role := n.role
+	epoch := n.state.Epoch
+	leader := n.state.Leader
 	if !n.onCommon(c, h) {
 		if n.role != role || n.state.Epoch != epoch || n.ready.Fatal != nil {
 			return false // the response changed the role or epoch
@@ -292,7 +297,9 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 		return
 	}
 	a := Append{Fetched: correlation, Base: n.log.end}
-	end, epoch, size := n.log.end, n.log.lastEpoch(), 0
+	end := n.log.end
+	epoch := n.log.lastEpoch()
+	size := 0
 	for _, b := range batches {
 		if b.BaseOffset < end || b.LastOffset < b.BaseOffset || b.LastOffset >= maxOffset || b.Epoch < epoch || b.Epoch > n.state.Epoch {
 			break
@@ -306,7 +313,9 @@ func (n *Node) appendFetched(correlation Correlation, batches []Batch) {
 		}
 		n.detectOwnRollback(b)
 		n.log.assign(b.Epoch, b.BaseOffset)
-		end, epoch, size = b.LastOffset+1, b.Epoch, size+b.Bytes
+		end = b.LastOffset + 1
+		epoch = b.Epoch
+		size = size + b.Bytes
 		a.Count++
 	}
 	if a.Count == 0 {

@@ -31,7 +31,8 @@ func (n *Node) sendMembership() bool {
 		return false
 	}
 	if r == nil {
-		if r = n.confirmEndpoint(); r == nil {
+		r = n.confirmEndpoint()
+		if r == nil {
 			return false
 		}
 	}

@@ -485,7 +485,8 @@ func (n *Node) onUpgrade(u UpgradeKRaft) {
 	case u.Version > min(n.cfg.KRaft.Max, 1):
 		why = refuse(InvalidUpdateVersion, "kraft.version %d: node %d supports up to %d", u.Version, n.cfg.Self.ID, min(n.cfg.KRaft.Max, 1))
 	default:
-		if why = n.refuseNow(c.kind); why.code == NoError {
+		why = n.refuseNow(c.kind)
+		if why.code == NoError {
 			set, why = n.upgradedVoters(u.Version)
 		}
 	}

@@ -406,7 +406,8 @@ func (n *Node) onPersisted() {
 	before := n.persistTook
 	n.persistTook = min(time.Duration(n.now-n.persistBegan), longestPersist)
 	if n.persistTook < n.cfg.RetryBackoff {
-		if n.persistTook = 0; before > 0 {
+		n.persistTook = 0
+		if before > 0 {
 			n.shortenElectionTimer()
 		}
 		return
@@ -431,7 +432,9 @@ func (n *Node) onPersisted() {
 // startFlush requests a background flush if there are unsynced records and no flush is running.
 func (n *Node) startFlush() {
 	if !n.flushing && n.flushed < n.log.end && !n.flushLingers() {
-		n.flushing, n.inFlush, n.flushBegan = true, n.unsynced, n.now
+		n.flushing = true
+		n.inFlush = n.unsynced
+		n.flushBegan = n.now
 		n.ready.Flush = true
 	}
 }

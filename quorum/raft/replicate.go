@@ -377,7 +377,9 @@ func (l *leaderState) recordFetch(n *Node, p *progress, r FetchRequest, in Inbou
 // serve responds to a fetch with the records that are available now.
 func (l *leaderState) serve(n *Node, f parkedFetch) {
 	if p := l.voter(f.replica); p != nil {
-		p.conn, p.answered, p.served = f.conn, l.clock, n.now
+		p.conn = f.conn
+		p.answered = l.clock
+		p.served = n.now
 	} else if i, known := l.observer(f.replica); known {
 		l.observers[i].served, l.observers[i].servedEnd = n.now, n.log.end
 	}

@@ -141,7 +141,9 @@ func (n *Node) distrust(format string, args ...any) {
 // enter starts a later epoch, and forgets any distrust of the previous epoch's leader.
 func (n *Node) enter(s ElectionState) {
 	n.state = s
-	n.distrustUntil, n.contradiction, n.refusedSince = 0, "", Instant(Unknown)
+	n.distrustUntil = 0
+	n.contradiction = ""
+	n.refusedSince = Instant(Unknown)
 }
 
 // becomeUnattached moves to an epoch in which no reachable leader is known. If that is the current

@@ -105,7 +105,8 @@ func (n *Node) opensOwnEpoch(b Batch) bool {
 // process receives covers everything that the disk may have lost, and only that one is persisted.
 func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	committed := OffsetAndEpoch{Offset: highWatermark, Epoch: n.state.Epoch}
-	if n.missingCommitted = committed; highWatermark <= n.log.end && !diverges {
+	n.missingCommitted = committed
+	if highWatermark <= n.log.end && !diverges {
 		n.missingCommitted = OffsetAndEpoch{}
 	}
 	first := !n.learnedCommitted && (n.isVoter() || !n.cfg.ObserverOnly)
@@ -114,7 +115,8 @@ func (n *Node) learnCommitted(highWatermark int64, diverges bool) {
 	// only an upper bound, stored when a corrupt log was discarded, or it came from the leader of another
 	// quorum.
 	if first && !n.reaches(n.missingCommitted) || committed.Compare(n.savedMissing) < 0 {
-		if n.savedMissing = n.missingCommitted; n.flushed < n.log.end {
+		n.savedMissing = n.missingCommitted
+		if n.flushed < n.log.end {
 			n.savedMissing = committed // a power failure can still lose the records; clearMissing waits for the flush
 		}
 		n.ready.Lacks = new(n.savedMissing)
@@ -128,7 +130,8 @@ func (n *Node) onLateFetch(r FetchResponse) {
 	if !ours || n.learnedCommitted || r.HighWatermark <= n.log.end || n.role != Follower && n.role != Prospective {
 		return
 	}
-	if n.learnCommitted(r.HighWatermark, r.Diverging != nil); n.role == Prospective {
+	n.learnCommitted(r.HighWatermark, r.Diverging != nil)
+	if n.role == Prospective {
 		n.losePreVote(false)
 	}
 }

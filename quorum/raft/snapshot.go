@@ -105,12 +105,18 @@ func (n *Node) nextFetch(keepAlive bool) Request {
 		MaxWait: n.cfg.FetchMaxWait, MaxBytes: n.cfg.FetchMaxBytes, BelowReserve: n.belowReserve, Repaired: n.repaired(),
 	}
 	if keepAlive {
-		r.Offset, r.MaxWait, r.MaxBytes = n.flushed, 0, 1
+		r.Offset = n.flushed
+		r.MaxWait = 0
+		r.MaxBytes = 1
 		r.LastFetchedEpoch = n.log.epochBefore(n.flushed)
 	}
 	if n.fetch.probing {
 		// Fetch anonymously, so that the leader does not record this offset.
-		r.Replica, r.Offset, r.LastFetchedEpoch, r.MaxWait, r.MaxBytes = NoReplica, 0, 0, 0, 1
+		r.Replica = NoReplica
+		r.Offset = 0
+		r.LastFetchedEpoch = 0
+		r.MaxWait = 0
+		r.MaxBytes = 1
 	}
 	return r
 }
@@ -188,7 +194,9 @@ func (n *Node) dropDownload() {
 		return
 	}
 	n.download = nil
-	n.ready.Discard, n.ready.Chunk, n.ready.Verify = true, nil, false
+	n.ready.Discard = true
+	n.ready.Chunk = nil
+	n.ready.Verify = false
 }
 
 // Settled is the offset below which the log is committed and on the local disk. A snapshot may cover

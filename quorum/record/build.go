@@ -27,7 +27,9 @@ func NewBuilder(timestamp int64, codec Codec) *Builder {
 
 // Producer marks the batch as an idempotent producer's.
 func (b *Builder) Producer(id int64, epoch int16, sequence int32) *Builder {
-	b.h.ProducerID, b.h.ProducerEpoch, b.h.BaseSequence = id, epoch, sequence
+	b.h.ProducerID = id
+	b.h.ProducerEpoch = epoch
+	b.h.BaseSequence = sequence
 	return b
 }
 
@@ -73,7 +75,9 @@ func (b *Builder) Build(base int64, epoch raft.Epoch) ([]byte, error) {
 		return nil, fmt.Errorf("build batch of %d bytes, limit %d: %w", HeaderSize+len(records), MaxSize, ErrTooLarge)
 	}
 	h := b.h
-	h.BaseOffset, h.Epoch, h.LastOffsetDelta = base, epoch, h.Count-1
+	h.BaseOffset = base
+	h.Epoch = epoch
+	h.LastOffsetDelta = h.Count - 1
 	return appendBatch(make([]byte, 0, HeaderSize+len(records)), h, records), nil
 }
 

@@ -75,7 +75,8 @@ func compact(dst []byte, b Batch, keep func(Record) bool, horizon int64, setHori
 		dst = binary.AppendVarint(dst, int64(1+varintLen(delta)+len(r.tail)))
 		dst = binary.AppendVarint(append(dst, 0), delta)
 		dst = append(dst, r.tail...)
-		if latest = max(latest, r.Timestamp); h.Count == 0 {
+		latest = max(latest, r.Timestamp)
+		if h.Count == 0 {
 			latest = r.Timestamp
 		}
 		h.Count++

@@ -128,7 +128,8 @@ func decodeSnappy(src []byte, limit int) ([]byte, error) {
 			return nil, errors.New("block length cut off")
 		}
 		n := binary.BigEndian.Uint32(src)
-		if src = src[4:]; uint64(n) > uint64(len(src)) {
+		src = src[4:]
+		if uint64(n) > uint64(len(src)) {
 			return nil, fmt.Errorf("block of %d bytes in %d", n, len(src))
 		}
 		var err error

@@ -112,7 +112,9 @@ func EncodeControls(base int64, epoch raft.Epoch, timestamp int64, records ...Co
 		b.Append(timestamp, controlKey(c.Type), appendControl(nil, c))
 	}
 	h := b.h
-	h.BaseOffset, h.Epoch, h.LastOffsetDelta = base, epoch, h.Count-1
+	h.BaseOffset = base
+	h.Epoch = epoch
+	h.LastOffsetDelta = h.Count - 1
 	return appendBatch(make([]byte, 0, b.Size()), h, b.records)
 }
 

@@ -24,7 +24,9 @@ func Jump(from, to int64, epoch raft.Epoch, timestamp int64) [][]byte {
 	var batches [][]byte
 	for from < to {
 		h := NewBuilder(timestamp, None).h
-		h.BaseOffset, h.Epoch, h.LastOffsetDelta = from, epoch, int32(min(to-from, math.MaxInt32)-1)
+		h.BaseOffset = from
+		h.Epoch = epoch
+		h.LastOffsetDelta = int32(min(to-from, math.MaxInt32) - 1)
 		batches = append(batches, appendBatch(nil, h, nil))
 		from = h.NextOffset()
 	}

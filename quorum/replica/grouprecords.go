@@ -51,7 +51,8 @@ func (r *Replica) groupBytesAfter(records []record.GroupRecord) int {
 	more := 0
 	for _, n := range records {
 		before := r.groupState.Value(string(n.Key))
-		if more += max(0, len(n.Value)-len(before)); before == nil && n.Value != nil {
+		more += max(0, len(n.Value)-len(before))
+		if before == nil && n.Value != nil {
 			more += len(n.Key)
 		}
 	}

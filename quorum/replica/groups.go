@@ -118,7 +118,9 @@ func (r *Replica) keepGroups() {
 			records = slices.Concat([]record.GroupRecord{{Key: []byte(state.ResetKey), Value: []byte{}}}, r.groupState.All(), records)
 			g.rewrite = false
 		}
-		g.writing, g.inFlight, g.written = true, g.gathered, g.settled
+		g.writing = true
+		g.inFlight = g.gathered
+		g.written = g.settled
 		g.gathered, g.settled = nil, nil
 		r.writeGroupRecords(newest(records), func(code raft.ErrorCode) { g.outcome = &code })
 	}
@@ -134,7 +136,10 @@ func (r *Replica) canWriteGroups() bool {
 func (r *Replica) Groups() GroupStatus {
 	s := GroupStatus{Complete: r.groupState.Complete(), Bytes: r.groupState.Bytes(), Restored: r.groupState.Value(status.RestoredKey)}
 	if c := r.groups.coordinator; c != nil {
-		s.Coordinates, s.Groups, s.Usage, s.Evicted = true, c.Len(), c.Usage(), c.Evicted()
+		s.Coordinates = true
+		s.Groups = c.Len()
+		s.Usage = c.Usage()
+		s.Evicted = c.Evicted()
 	}
 	return s
 }
@@ -170,7 +175,9 @@ func (r *Replica) keepCoordinator() {
 // those whose records are in flight: these may still be committed.
 func (r *Replica) dropCoordinator() {
 	g := &r.groups
-	g.coordinator, g.gathered, g.settled = nil, nil, nil
+	g.coordinator = nil
+	g.gathered = nil
+	g.settled = nil
 	for _, id := range slices.Sorted(maps.Keys(g.open)) {
 		if !slices.ContainsFunc(g.written, func(a group.Answer) bool { return a.ID == id }) {
 			r.refuseGroups([]group.Answer{{ID: id}})
@@ -182,7 +189,10 @@ func (r *Replica) dropCoordinator() {
 func (r *Replica) groupRecordsWritten(code raft.ErrorCode) {
 	g := &r.groups
 	answers, records := g.written, g.inFlight
-	g.outcome, g.writing, g.inFlight, g.written = nil, false, nil, nil
+	g.outcome = nil
+	g.writing = false
+	g.inFlight = nil
+	g.written = nil
 	if code == raft.NoError {
 		for _, a := range answers {
 			r.answerGroup(a)

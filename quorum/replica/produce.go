@@ -49,7 +49,9 @@ func CheckProduce(raw []byte, mode record.Mode, maxBytes int, visit ...func(reco
 	if err != nil {
 		return ClientBatch{}, err
 	}
-	c.bytes, c.records, c.producer = raw, b.Count, producerBatch(b.Header)
+	c.bytes = raw
+	c.records = b.Count
+	c.producer = producerBatch(b.Header)
 	return c, nil
 }
 

@@ -71,7 +71,8 @@ func (r *Replica) releaseReads(grown bool) {
 func (r *Replica) tryRead(e Read, last bool) bool {
 	end := r.TopicEnd()
 	result := ReadResult{HighWatermark: max(end, min(e.Offset, r.highWatermark)), LogStart: r.topicStart(), Records: []byte{}}
-	if result.Error = r.checkRead(e); result.Error != raft.NoError {
+	result.Error = r.checkRead(e)
+	if result.Error != raft.NoError {
 		if result.Error == raft.OffsetNotAvailable && !r.leads && !last {
 			return false // keep waiting: the client has read from a member that is slightly ahead
 		}

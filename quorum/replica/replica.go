@@ -130,7 +130,9 @@ func Open(fsys vfs.FS, path string, options storage.Options, cfg Config, now raf
 	if err != nil {
 		return nil, err
 	}
-	r.dir, r.log, r.volume = dir, dir.Log, dir.VolumeSize()
+	r.dir = dir
+	r.log = dir.Log
+	r.volume = dir.VolumeSize()
 	r.cfg.Snapshots = cfg.Snapshots.fit(dir.VolumeSize())
 	if infos := dir.Checkpoints(); len(infos) > 0 {
 		newest := infos[len(infos)-1]

@@ -222,7 +222,8 @@ func (r *Replica) makeSnapshot() {
 	job.done = func(err error) {
 		r.snapshots.making = nil
 		if err != nil {
-			if r.snapshotFailed("create a snapshot", err); r.snapshots.newest.ID != before {
+			r.snapshotFailed("create a snapshot", err)
+			if r.snapshots.newest.ID != before {
 				// A snapshot from the leader was installed meanwhile. The next local one covers newer records, so it need
 				// not wait.
 				r.snapshots.notBefore = r.now

@@ -339,7 +339,9 @@ func (s *server) metadata() *wire.MetadataResponse {
 		Epoch:      v.Election.Epoch,
 	}
 	if _, reachable := v.Node(m.Leader, config.Client); !reachable {
-		m.Error, m.Leader, m.Controller = wire.LeaderNotAvailable, raft.None, raft.None
+		m.Error = wire.LeaderNotAvailable
+		m.Leader = raft.None
+		m.Controller = raft.None
 	}
 	for _, e := range v.Table.Members {
 		if _, serves := raft.Find(e.Listeners, config.Client); serves {

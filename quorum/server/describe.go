@@ -83,7 +83,9 @@ func (s *server) describeLogDirs(req *kmsg.DescribeLogDirsRequest) *kmsg.Describ
 		total = -1 // unknown
 	}
 	dir := kmsg.NewDescribeLogDirsResponseDir()
-	dir.Dir, dir.TotalBytes, dir.UsableBytes = s.cfg.LogDir, total, disk.FreeBytes
+	dir.Dir = s.cfg.LogDir
+	dir.TotalBytes = total
+	dir.UsableBytes = disk.FreeBytes
 	ours := func(t kmsg.DescribeLogDirsRequestTopic) bool {
 		return t.Topic == s.cfg.TopicName && slices.Contains(t.Partitions, 0)
 	}

@@ -30,7 +30,9 @@ func diskAdvice(space storage.Space, reserve, volume, own int64) string {
 
 func (s *server) disk(v *view) status.Disk {
 	d := status.Disk{FreeBytes: -1, ReserveBytes: s.dir.Reserve(), BelowReserve: v.DiskLow, Full: v.Full, LogBytes: s.dir.Log.Size()}
-	d.DataBytes, d.DataLimitBytes, d.ScrubbedAt = v.DataBytes, v.DataLimit, v.Integrity.Scrubbed.UTC()
+	d.DataBytes = v.DataBytes
+	d.DataLimitBytes = v.DataLimit
+	d.ScrubbedAt = v.Integrity.Scrubbed.UTC()
 	if i := v.Integrity; i.Corruption != "" {
 		d.Corruption = &status.Corruption{At: i.CorruptAt.UTC(), Message: i.Corruption}
 	}

@@ -46,7 +46,9 @@ func (to route) apply(response any) {
 	case *wire.MetadataResponse:
 		r.Brokers = to.all(r.Brokers)
 		if r.Error == raft.NoError && !slices.ContainsFunc(r.Brokers, func(n wire.Node) bool { return n.ID == r.Leader }) {
-			r.Error, r.Leader, r.Controller = wire.LeaderNotAvailable, raft.None, raft.None
+			r.Error = wire.LeaderNotAvailable
+			r.Leader = raft.None
+			r.Controller = raft.None
 		}
 	case *wire.DescribeClusterResponse:
 		r.Nodes = to.all(r.Nodes)

@@ -122,7 +122,9 @@ func (l *Loop) reportConflict(r *request, v fencing.Verdict) {
 	if v.Repeated {
 		return
 	}
-	member, peer, other := v.Member.String(), r.conn.Remote.String(), v.Other.String()
+	member := v.Member.String()
+	peer := r.conn.Remote.String()
+	other := v.Other.String()
 	switch sameDisk := v.Member == v.Other; {
 	case v.Conflict == fencing.CloneOfLeader:
 		l.Log.Error("Refused a second process on the leader's directory or its copy: stop one of the two",

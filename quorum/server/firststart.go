@@ -118,7 +118,8 @@ func (p *process) askVoter(ctx context.Context, codec *wire.Codec, voter raft.Pe
 	if response.TopError != raft.NoError {
 		return report, fmt.Errorf("the response is %s", wire.ErrorName(response.TopError))
 	}
-	if report.Epoch = response.Epoch; response.Error == raft.NoError && response.HighWatermark >= 0 {
+	report.Epoch = response.Epoch
+	if response.Error == raft.NoError && response.HighWatermark >= 0 {
 		report.Table = reply.Table
 	}
 	return report, nil

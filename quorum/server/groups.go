@@ -161,7 +161,10 @@ func (l *Loop) repairGroupRecords() {
 	}
 	l.nextGroupRepair = l.now().Add(beatEvery)
 	voters := l.replica.Status().Voters
-	missing, said, alike, successor := false, 0, 0, raft.NoReplica
+	missing := false
+	said := 0
+	alike := 0
+	successor := raft.NoReplica
 	for id, notes := range l.groupRecords {
 		if m := l.members.byID[id]; m.lastFetch.Add(l.cfg.FetchTimeout) < l.now() {
 			delete(l.groupRecords, id) // the member is gone, so its last report is stale

@@ -37,10 +37,14 @@ type request struct {
 // handle processes a request frame of the given size from a listener. The frame is truncated if it is an oversized
 // Produce. An error closes the connection.
 func (s *server) handle(listener string, conn *transport.Conn, frame []byte, size int, in Inbound) error {
-	codec, handle, told := s.codecs.client, s.handleClient, &s.metrics.ClientErrors
+	codec := s.codecs.client
+	handle := s.handleClient
+	told := &s.metrics.ClientErrors
 	switch {
 	case listener == s.cfg.ControllerListener:
-		codec, handle, told = s.codecs.controller, s.handlePeer, nil
+		codec = s.codecs.controller
+		handle = s.handlePeer
+		told = nil
 	case conn.TLS != nil && access.ExpectsBareToken(conn):
 		response, err := s.access.BareToken(conn, frame)
 		if err == nil {

@@ -167,7 +167,8 @@ func (w *world) injectFault(d dice, k faultKind) bool {
 		m.slowUntil = w.now + long
 		w.trace.member(m, "slow disk for %v", long)
 	case loseObserver:
-		if m = o; m.voter {
+		m = o
+		if m.voter {
 			return false
 		}
 		m.loseDisk()

@@ -37,7 +37,8 @@ func (f *checkQuorum) onRequest(m *member, from raft.ReplicaKey) {
 		if is(v, from) {
 			f.heard[i] = now
 		}
-		if last[i] = f.heard[i]; is(v, m.key) {
+		last[i] = f.heard[i]
+		if is(v, m.key) {
 			last[i] = now
 		}
 	}

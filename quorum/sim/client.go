@@ -242,7 +242,8 @@ func (c *client) beginRead() {
 }
 
 func (c *client) retryRead(op *readOp, again func(*readOp)) {
-	if op.attempts++; op.attempts > 8 || c.closed {
+	op.attempts++
+	if op.attempts > 8 || c.closed {
 		c.reading = nil
 		return
 	}

@@ -84,7 +84,8 @@ func (c *consumer) ask(r group.Request, then func(group.Response)) {
 	default:
 	}
 	peers[c.at].call(call, func(answer any, _ raft.Failure) {
-		if abandoned = answer == nil; turn != c.turns || c.closed {
+		abandoned = answer == nil
+		if turn != c.turns || c.closed {
 			return
 		}
 		response, ok := answer.(group.Response)
@@ -173,7 +174,8 @@ func (c *consumer) sync(joined group.Joined) {
 			c.rejoin(r.Error)
 			return
 		}
-		if c.owns = string(r.Assignment) == "everything"; c.owns {
+		c.owns = string(r.Assignment) == "everything"
+		if c.owns {
 			c.team.owned(c)
 		}
 		c.poll()
@@ -214,7 +216,9 @@ func (c *consumer) beat() {
 	r := group.ConsumerHeartbeat{Group: "team", Member: c.id, Epoch: c.generation}
 	switch {
 	case c.generation == group.JoinEpoch:
-		r.RebalanceTimeout, r.Topics, r.Has = rebalanceTimeout, []string{"topic"}, new(false)
+		r.RebalanceTimeout = rebalanceTimeout
+		r.Topics = []string{"topic"}
+		r.Has = new(false)
 	case c.returns:
 		r.Topics, r.Has = []string{"topic"}, new(false)
 	case c.owns && c.dice.chance(0.05): // briefly subscribe to another topic

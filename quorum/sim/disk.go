@@ -78,7 +78,8 @@ type died struct{ d *disk }
 // crashes the process at zero.
 func (d *disk) change() {
 	if d.crashIn > 0 {
-		if d.crashIn--; d.crashIn == 0 {
+		d.crashIn--
+		if d.crashIn == 0 {
 			panic(died{d})
 		}
 	}
@@ -119,7 +120,10 @@ func (d *disk) release() {
 	if d.lock != nil {
 		_ = d.lock.Close()
 	}
-	d.lock, d.crashIn, d.failSync, d.failed = nil, 0, nothing, nothing
+	d.lock = nil
+	d.crashIn = 0
+	d.failSync = nothing
+	d.failed = nothing
 }
 
 func (d *disk) Lock(name string) (io.Closer, error) {
@@ -139,7 +143,9 @@ func (d *disk) powerCut(dice dice, survives float64) {
 // rescan rereads the disk while no process runs. Everything on it counts as durable.
 func (d *disk) rescan() {
 	d.log = shadow{}
-	d.state, d.durableState, d.checkpoints = nil, nil, nil
+	d.state = nil
+	d.durableState = nil
+	d.checkpoints = nil
 	clear(d.poison)
 	tops, err := d.mem.List(dataDir)
 	if err != nil {

@@ -31,7 +31,9 @@ func (w *world) heal() {
 	w.loss, w.duplicate = 0, 0
 	// Also make the network and the disks fast, so that a member that is far behind can catch up.
 	p := &w.plan
-	p.delayMean, p.flushMean, p.flushLate = min(p.delayMean, 2*time.Millisecond), min(p.flushMean, 2*time.Millisecond), min(p.flushLate, 2*time.Millisecond)
+	p.delayMean = min(p.delayMean, 2*time.Millisecond)
+	p.flushMean = min(p.flushMean, 2*time.Millisecond)
+	p.flushLate = min(p.flushLate, 2*time.Millisecond)
 	// A process may still exit because of an earlier fsync failure. Make it restart soon.
 	p.down = min(p.down, 200*time.Millisecond)
 	healed := w.chooseHealed(d)
@@ -40,7 +42,9 @@ func (w *world) heal() {
 	w.net.heal(func(host int) bool { return host >= len(w.members) || healed[host] })
 	late := w.now // when the last message from an unhealed member arrives
 	for i, m := range w.members {
-		m.pausedUntil, m.slowUntil, m.fsync = 0, 0, 0
+		m.pausedUntil = 0
+		m.slowUntil = 0
+		m.fsync = 0
 		m.disk.crashIn, m.disk.failSync = 0, nothing
 		m.resumeAfterFsync() // sends the messages that waited for an fsync
 		if !healed[i] {
@@ -133,7 +137,8 @@ func (w *world) heal() {
 	if w.plan.every[changeVoters] > 0 && w.rot == nil && !w.checkVoterChangeWorks(healed) {
 		return
 	}
-	if w.until(max(late, w.now)); !w.untilIs(w.now+convergeWithin, func() bool { return w.converged(healed) }) {
+	w.until(max(late, w.now))
+	if !w.untilIs(w.now+convergeWithin, func() bool { return w.converged(healed) }) {
 		if w.failure == nil {
 			w.violate("ValuesNotStuck", "what was under way for long has arrived, and logs have not come to rest within %v: %s", convergeWithin, w.situation())
 		}
@@ -176,7 +181,8 @@ func (w *world) checkVoterChangeWorks(healed []bool) bool {
 		}
 		// Choose a change at first, and choose again if the voter to be removed has become the leader.
 		if r, ok := change.(raft.RemoveRaftVoterRequest); change == nil || ok && r.Voter == leader.key {
-			if change = w.admin.sensible(leader, healed); change == nil {
+			change = w.admin.sensible(leader, healed)
+			if change == nil {
 				done = true // a sole voter, and no member to add
 				return true
 			}

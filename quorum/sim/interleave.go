@@ -33,7 +33,8 @@ func (m *member) interleave(job *replica.Job, done func(error)) {
 		disk.yield = pause
 		defer func() { disk.yield = nil }()
 		_, paused := next()
-		if disk.yield = nil; !paused {
+		disk.yield = nil
+		if !paused {
 			done(err)
 			return
 		}

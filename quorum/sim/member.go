@@ -135,7 +135,8 @@ func (m *member) format() {
 		ClusterID: clusterID, NodeID: m.id, DirectoryID: m.key.DirectoryID,
 		KRaftVersion: m.w.plan.kraftVersion, Timestamp: 1_700_000_000_000,
 	}
-	if m.founder = has(m.w.initial, m.key); m.founder && o.KRaftVersion > 0 {
+	m.founder = has(m.w.initial, m.key)
+	if m.founder && o.KRaftVersion > 0 {
 		o.InitialVoters = m.w.initial
 	}
 	// dataDir stands for the root of a volume, so it must exist durably before storage formats it.
@@ -204,8 +205,15 @@ func (m *member) start() {
 		drift = int64(d.IntN(2*most+1) - most)
 	}
 	m.clock = clock{origin: m.w.now, base: raft.Instant(1 + d.Int64N(int64(1000*time.Hour))), ppm: 1_000_000 + drift}
-	m.held, m.jobs, m.waits = nil, nil, nil
-	m.tickAt, m.ticks, m.pausedUntil, m.flushing, m.stopping, m.ended = -1, 0, 0, false, false, false
+	m.held = nil
+	m.jobs = nil
+	m.waits = nil
+	m.tickAt = -1
+	m.ticks = 0
+	m.pausedUntil = 0
+	m.flushing = false
+	m.stopping = false
+	m.ended = false
 	m.requests = map[raft.RequestID]*exchange{}
 	m.seen = newSeen()
 	m.peers = map[raft.NodeID]*caller{}
@@ -290,7 +298,9 @@ func (m *member) die(power bool) {
 func (m *member) end() {
 	m.w.rot.onExit(m)
 	m.up = false
-	m.replica, m.guard, m.waits = nil, nil, nil
+	m.replica = nil
+	m.guard = nil
+	m.waits = nil
 	for _, k := range m.peers {
 		k.dead = true
 	}

@@ -118,7 +118,9 @@ func (n *network) transmit(c *conn, direction int, deliver func()) {
 // dial tries to connect, and calls done with the connection or the failure. If the machine is off or
 // unreachable, done is never called.
 func (n *network) dial(k *caller, done func(*conn, raft.Failure)) {
-	from, at, dialed := k.from, k.site(), n.w.now
+	from := k.from
+	at := k.site()
+	dialed := n.w.now
 	to := at.m
 	switch {
 	case at.kind == unknown:
@@ -319,7 +321,8 @@ func (k *caller) transmit(x *exchange) {
 		k.n.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })
 		return
 	}
-	if c.asked++; c.asked > 1 && k.single {
+	c.asked++
+	if c.asked > 1 && k.single {
 		k.n.w.violate("OneRequestAConnection", "%d has %d requests without an answer on connection %d", k.n.w.hostName(k.from), c.asked, c.id)
 	}
 	k.n.transmit(c, toListener, func() { c.arrived(x) })

@@ -177,14 +177,19 @@ func (o *oracle) checkMember(m *member) {
 	st := m.replica.Status()
 	before := m.seen
 	s := &m.seen
-	s.role, s.epoch, s.leader, s.highWatermark = st.Role, st.Election.Epoch, st.Election.Leader, st.HighWatermark
+	s.role = st.Role
+	s.epoch = st.Election.Epoch
+	s.leader = st.Election.Leader
+	s.highWatermark = st.HighWatermark
 	o.w.rollback.onVote(m)
 	o.w.checkRollbackReport(m, st.WentBack)
-	if s.voter = has(o.w.votersOf(m), m.key); s.voter != st.IsVoter {
+	s.voter = has(o.w.votersOf(m), m.key)
+	if s.voter != st.IsVoter {
 		o.w.violate("VotersFollowLog", "node %d takes itself for a voter: %v; by its log it is one: %v", m.id, st.IsVoter, s.voter)
 	}
 
-	if s.handoff = st.Handoff.Phase; s.handoff != before.handoff {
+	s.handoff = st.Handoff.Phase
+	if s.handoff != before.handoff {
 		switch s.handoff {
 		case raft.HandoffSucceeded:
 			o.w.saw(handoffSucceeded)
@@ -203,7 +208,9 @@ func (o *oracle) checkMember(m *member) {
 	if st.Full && before.full && s.voted != raft.None && s.voted != m.id && (s.voted != before.voted || s.epoch != before.epoch) {
 		o.w.saw(votedWithoutRoom)
 	}
-	s.belowReserve, s.full, s.ballast = st.BelowReserve, st.Full, m.replica.Dir().HasBallast()
+	s.belowReserve = st.BelowReserve
+	s.full = st.Full
+	s.ballast = m.replica.Dir().HasBallast()
 	if before.ballast && !s.ballast {
 		o.w.saw(ballastReleased)
 	}
@@ -712,7 +719,8 @@ func (o *oracle) checkAck(m *member, op *appendOp, base int64) {
 	if m.seen.role != raft.Leader {
 		o.w.saw(ackedByOldLeader)
 	}
-	if op.acked++; op.acked > 1 {
+	op.acked++
+	if op.acked > 1 {
 		o.w.saw(appendRepeated)
 	}
 	b := find(o.committed, base)

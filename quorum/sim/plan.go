@@ -119,7 +119,9 @@ func drawAs(seed uint64, generation int) plan {
 		down: oneOf(d, 20*time.Millisecond, 200*time.Millisecond, time.Second, 4*time.Second),
 	}
 	if d.chance(0.15) { // short timeouts: more elections in the same time
-		p.electionTimeout, p.fetchTimeout, p.requestTimeout = 300*time.Millisecond, 700*time.Millisecond, 700*time.Millisecond
+		p.electionTimeout = 300 * time.Millisecond
+		p.fetchTimeout = 700 * time.Millisecond
+		p.requestTimeout = 700 * time.Millisecond
 		p.fetchMaxWait = 200 * time.Millisecond // well below the fetch timeout, even with the largest clock drift
 	}
 	for k := range fullDisk { // the kinds before fullDisk; the others were added later, and are drawn below
@@ -137,7 +139,8 @@ func drawAs(seed uint64, generation int) plan {
 		p.every = [faultKinds]time.Duration{} // no faults at all
 	}
 	p.wire = d.chance(0.3)
-	if p.release = ours; generation < 10 {
+	p.release = ours
+	if generation < 10 {
 		p.release = kip1166
 	}
 	if d.chance(0.25) && !quiet {

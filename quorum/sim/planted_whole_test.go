@@ -46,7 +46,7 @@ var wholeBugs = []planted{
 	{
 		name: "a process with a used node id replaces the voter", within: 40, finds: []string{"has lost its place"},
 		edits: []edit{
-			{"internal/fencing/sessions.go", "		v.Conflict, v.Other, v.OtherAddress =", "		if BUG && older.key != c.From.Key {\n			return Verdict{}\n		}\n		v.Conflict, v.Other, v.OtherAddress ="},
+			{"internal/fencing/sessions.go", "		v.Conflict = SecondProcess", "		if BUG && older.key != c.From.Key {\n			return Verdict{}\n		}\n		v.Conflict = SecondProcess"},
 			{"raft/membership.go", "	case !c.replaces:", "	case !c.replaces, BUG:"},
 		},
 	},

@@ -149,7 +149,8 @@ func (m *member) countTick(at time.Duration) {
 	if second := at / time.Second; second != m.seen.second {
 		m.seen.second, m.ticks = second, 0
 	}
-	if m.ticks++; m.ticks > 2000 {
+	m.ticks++
+	if m.ticks > 2000 {
 		m.w.violate("NoBusyLoop", "node %d, a %v: %d ticks in one second", m.id, m.seen.role, m.ticks)
 	}
 }
@@ -325,7 +326,8 @@ func (m *member) send(s raft.Send) {
 		peer.close() // a probe checks who is at the address now, so it needs a new connection
 	}
 	if at := peer.site(); m.w.plan.wire && !probe && at.m != nil && at.kind == controller {
-		if x.payload, x.spoken = m.encodeRequest(at.m, s.Request); x.spoken == nil {
+		x.payload, x.spoken = m.encodeRequest(at.m, s.Request)
+		if x.spoken == nil {
 			m.w.in(0, func() { x.outcome(nil, raft.UnsupportedByPeer) })
 			return
 		}
@@ -360,7 +362,10 @@ func (m *member) outcome(to raft.NodeID, s raft.Send, answer any, f raft.Failure
 		m.step(replica.Core{Event: raft.Outcome{Correlation: s.Correlation, Failure: f}}, "request to %d failed (%d): %s", to, f, about{s.Request})
 	case replica.FetchResult:
 		e := replica.Fetched{Correlation: s.Correlation, From: who, Response: r.FetchResponse, Records: append([]byte(nil), r.Records...)}
-		e.Response.Offset, e.Response.End, e.Response.MaxBytes = 0, 0, 0 // a real response does not carry these fields
+		// a real response does not carry these fields
+		e.Response.Offset = 0
+		e.Response.End = 0
+		e.Response.MaxBytes = 0
 		if b := m.w.plant; b != nil && b.fetched != nil {
 			b.fetched(m, &e)
 		}

@@ -38,7 +38,9 @@ func (w *world) backUp(m *member, after time.Duration) bool {
 	if !m.voter || !m.up || m.disk.durableState == nil {
 		return false
 	}
-	copied, key, epoch := m.disk.mem.CrashClone(m.io.Rand, 0), m.key, m.disk.durableState.Epoch
+	copied := m.disk.mem.CrashClone(m.io.Rand, 0)
+	key := m.key
+	epoch := m.disk.durableState.Epoch
 	end, late := m.disk.log.end, w.now+after+4*time.Second
 	var put func()
 	put = func() {
@@ -113,7 +115,8 @@ func (b *rollback) onFetchResponse(m *member, r raft.FetchResponse) {
 		return
 	}
 	// Wait for three responses, because the leader may not have seen the member's fetches before then.
-	if b.since++; b.since < 3 || m.disk.log.durableEnd() < b.end {
+	b.since++
+	if b.since < 3 || m.disk.log.durableEnd() < b.end {
 		return
 	}
 	b.w.rollback = nil

@@ -183,7 +183,8 @@ func (r *rot) onOpen(m *member, started *replica.Replica) {
 	if repaired && started.Dir().Log.End() == 0 {
 		r.w.saw(logQuarantined)
 	}
-	if m.disk.rescan(); started == nil || started.Status().Lacks.Offset > 0 || len(r.logs) == 0 {
+	m.disk.rescan()
+	if started == nil || started.Status().Lacks.Offset > 0 || len(r.logs) == 0 {
 		return
 	}
 	if had := r.logs[len(r.logs)-1]; m.disk.log.end < had.durableEnd() {

@@ -104,7 +104,9 @@ func (l *shadow) adopt(covered []*batch) {
 	for _, b := range l.batches {
 		l.learn(b)
 	}
-	l.durable, l.grown, l.end = len(l.batches), len(l.batches), 0
+	l.durable = len(l.batches)
+	l.grown = len(l.batches)
+	l.end = 0
 	if n := len(l.batches); n > 0 {
 		l.end = l.batches[n-1].last + 1
 	}

@@ -49,7 +49,8 @@ func newUpdater(parent *client) *updater {
 }
 
 func (u *updater) nextOperation() {
-	if u.closed = u.parent.closed; u.closed || u.next >= u.w.plan.operations {
+	u.closed = u.parent.closed
+	if u.closed || u.next >= u.w.plan.operations {
 		return
 	}
 	switch {

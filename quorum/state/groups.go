@@ -95,7 +95,9 @@ func (n *Groups) apply(records []record.GroupRecord) {
 	for _, rec := range records {
 		key := string(rec.Key)
 		if key == ResetKey {
-			n.values, n.bytes, n.complete = map[string][]byte{}, 0, true
+			n.values = map[string][]byte{}
+			n.bytes = 0
+			n.complete = true
 			continue
 		}
 		if before, known := n.values[key]; known {

@@ -29,7 +29,8 @@ func (d *Dir) HasBallast() bool { return d.ballast }
 func (d *Dir) findBallast(names []string) error {
 	there := slices.Contains(names, BallastFile)
 	if d.o.Ballast <= 0 {
-		if d.ballast = true; there {
+		d.ballast = true
+		if there {
 			return d.removeBallast()
 		}
 		return nil
@@ -39,7 +40,8 @@ func (d *Dir) findBallast(names []string) error {
 		if err != nil {
 			return err
 		}
-		if d.ballast = info.Size >= d.o.Ballast; d.ballast {
+		d.ballast = info.Size >= d.o.Ballast
+		if d.ballast {
 			return nil
 		}
 	}
@@ -59,7 +61,8 @@ func (d *Dir) ProvideBallast() error {
 
 func (d *Dir) provideBallast() error {
 	free, unknown := d.fs.FreeSpace(d.path)
-	if d.refused = false; unknown == nil && free < d.o.Ballast {
+	d.refused = false
+	if unknown == nil && free < d.o.Ballast {
 		return nil
 	}
 	err := d.allocateBallast()

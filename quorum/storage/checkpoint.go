@@ -158,7 +158,9 @@ func (i *inspection) add(b record.Batch) error {
 		}
 		i.index, i.step = i.index[:maxIndex/2], 2*i.step
 	}
-	i.next, i.size, i.epoch = b.NextOffset(), i.Size, b.Epoch
+	i.next = b.NextOffset()
+	i.size = i.Size
+	i.epoch = b.Epoch
 	i.Records += int64(b.Count)
 	if b.Count > 0 {
 		i.maxTimestamp = max(i.maxTimestamp, b.MaxTimestamp)
@@ -381,7 +383,8 @@ func (c *checkpoints) load(fsys vfs.FS, dir string, names []string) (base *check
 		case err != nil:
 			return nil, nil, ioFault(err)
 		}
-		if c.list = slices.Insert(c.list, 0, p); base == nil {
+		c.list = slices.Insert(c.list, 0, p)
+		if base == nil {
 			base = p
 		}
 	}

@@ -75,8 +75,11 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 	newest := c.list[len(c.list)-1]
 	bytes := int64(0)
 	for _, p := range c.list {
-		if bytes += p.Size; !p.aged {
-			p.seen, p.until, p.aged = o.Now, o.Now, true
+		bytes += p.Size
+		if !p.aged {
+			p.seen = o.Now
+			p.until = o.Now
+			p.aged = true
 		}
 		if p.asked {
 			p.until, p.asked = o.Now.Add(keepRead), false
@@ -96,7 +99,9 @@ func (c *checkpoints) expire(o CleanOptions, l *Log) (gone []*checkpoint, floor 
 		if len(kept) == 1 || read(kept[0]) || kept[1].ID.Offset > o.HighWatermark || !due(kept[0]) {
 			break
 		}
-		gone, bytes, kept = append(gone, kept[0]), bytes-kept[0].Size, kept[1:]
+		gone = append(gone, kept[0])
+		bytes = bytes - kept[0].Size
+		kept = kept[1:]
 	}
 	// While an old checkpoint is kept for a download, the ones between it and the newest still expire.
 	// Otherwise they would pile up during a download that takes days.

@@ -160,7 +160,8 @@ const compactionStep = 256 << 10
 // pace counts the bytes of a batch, and pauses at the end of each step. It does not pause unless the
 // log has grown, because there are then no appends to delay.
 func (c *Compaction) pace(bytes int) {
-	if c.stepSize += bytes; c.stepSize < compactionStep {
+	c.stepSize += bytes
+	if c.stepSize < compactionStep {
 		return
 	}
 	c.stepSize = 0
@@ -401,7 +402,8 @@ func (w *compactWriter) write(p []byte) error {
 	if err := w.partial.write(p); err != nil {
 		return err
 	}
-	if w.unsynced += len(p); w.unsynced < syncEvery {
+	w.unsynced += len(p)
+	if w.unsynced < syncEvery {
 		return nil
 	}
 	w.unsynced = 0

@@ -97,7 +97,8 @@ func findEnd(s *segment, offset int64) (position int64, found bool) {
 		case err == nil:
 			next += b.NextOffset() - b.BaseOffset
 		case damaged(err):
-			if position, next, found = skipDamage(s.file, sc.position, size, next); !found {
+			position, next, found = skipDamage(s.file, sc.position, size, next)
+			if !found {
 				return 0, false
 			}
 			sc.Reset(position, size)

@@ -228,7 +228,10 @@ func (l *Log) startAt(offset int64) error {
 	// because an old segment may have the same name.
 	l.obsolete, l.segments = nil, []*segment{fresh}
 	l.epochs, l.epochsStale = nil, true
-	l.flushed, l.unsynced, l.dirty, l.newFile = offset, 0, offset, false
+	l.flushed = offset
+	l.unsynced = 0
+	l.dirty = offset
+	l.newFile = false
 	l.generation++
 	l.mu.Unlock()
 	l.prealloc = prealloc{}

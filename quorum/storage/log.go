@@ -340,7 +340,10 @@ func (l *Log) flush() (end int64, err error) {
 			dirty = append(dirty, s)
 		}
 	}
-	bytes, newFile, generation, last := l.unsynced, l.newFile, l.generation, l.active().base
+	bytes := l.unsynced
+	newFile := l.newFile
+	generation := l.generation
+	last := l.active().base
 	l.newFile = false
 	l.mu.Unlock()
 
@@ -427,7 +430,10 @@ func (l *Log) Truncate(offset int64) error {
 	}
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.flushed, l.unsynced, l.dirty, l.newFile = offset, 0, s.base, false
+	l.flushed = offset
+	l.unsynced = 0
+	l.dirty = s.base
+	l.newFile = false
 	return nil
 }
 

@@ -35,8 +35,11 @@ var zeros [16 << 10]byte
 // preallocate is called after an append of size bytes. During a run of small appends, it writes more
 // zeros after the end of the log when the previous ones are used up.
 func (l *Log) preallocate(now raft.Instant, size, unsynced int64) error {
-	a, s, step := &l.prealloc, l.active(), l.o.Preallocate
-	if a.run += size; size > step/8 || now >= a.last.Add(idleAfter) {
+	a := &l.prealloc
+	s := l.active()
+	step := l.o.Preallocate
+	a.run += size
+	if size > step/8 || now >= a.last.Add(idleAfter) {
 		// A large append or a pause ends the run. Zeros for large appends would cost more than they save.
 		a.run = 0
 	}

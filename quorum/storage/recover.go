@@ -267,7 +267,8 @@ func (r *recoverer) judgeTail(bad damage) error {
 		if err != nil {
 			return err
 		}
-		if behind += size; i == 0 {
+		behind += size
+		if i == 0 {
 			behind -= bad.position
 		}
 	}
@@ -300,7 +301,10 @@ func (r *recoverer) cut(bad damage) error {
 	}
 	s := l.segments[keep]
 	torn := &r.recovery.Torn
-	torn.File, torn.Position, torn.Offset, torn.Reason = s.name, s.size, r.next, bad.reason.Error()
+	torn.File = s.name
+	torn.Position = s.size
+	torn.Offset = r.next
+	torn.Reason = bad.reason.Error()
 	for _, s := range l.segments[keep:] {
 		size, err := s.file.Size()
 		if err != nil {
@@ -338,7 +342,9 @@ func (r *recoverer) begin() error {
 		if err := l.remove(gone); err != nil {
 			return err
 		}
-		r.next, r.epochs, r.controls = r.snapshot.ID.Offset, nil, r.snapshot.placed()
+		r.next = r.snapshot.ID.Offset
+		r.epochs = nil
+		r.controls = r.snapshot.placed()
 	}
 	if len(l.segments) > 0 {
 		return nil

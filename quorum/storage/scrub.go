@@ -63,7 +63,10 @@ func (s *Scrub) checkpoint(size int64) (int64, error) {
 	}
 	// Move on if the checkpoint was deleted, is completely read, or was replaced by a download.
 	if c == nil || s.position == c.Size || s.file != nil && s.file != c.file {
-		s.checkpoints, s.file, s.position, s.sum = s.checkpoints[1:], nil, 0, 0
+		s.checkpoints = s.checkpoints[1:]
+		s.file = nil
+		s.position = 0
+		s.sum = 0
 		return 0, nil
 	}
 	s.file = c.file
@@ -73,7 +76,9 @@ func (s *Scrub) checkpoint(size int64) (int64, error) {
 	if err != nil {
 		return 0, s.d.Log.fail(err)
 	}
-	s.buf, s.position, s.sum = data, s.position+size, crc32.Update(s.sum, castagnoli, data)
+	s.buf = data
+	s.position = s.position + size
+	s.sum = crc32.Update(s.sum, castagnoli, data)
 	if s.position == c.Size && s.sum != c.sum {
 		return 0, s.d.Log.fail(fault(LogCorrupt, "%s has CRC %08x, but had %08x when it was written", c.name, s.sum, c.sum))
 	}

@@ -152,7 +152,11 @@ func NewScanner(file io.ReaderAt, position, size int64) *Scanner {
 func (s *Scanner) Position() int64 { return s.position }
 
 // Reset drops the buffered bytes, and continues with those from position to size.
-func (s *Scanner) Reset(position, size int64) { s.position, s.size, s.have = position, size, nil }
+func (s *Scanner) Reset(position, size int64) {
+	s.position = position
+	s.size = size
+	s.have = nil
+}
 
 // Next returns the next batch, which is valid until the following call. At the end it returns io.EOF.
 // For an incomplete or corrupt batch it returns record.ErrShort or record.ErrCorrupt and does not

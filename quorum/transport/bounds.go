@@ -57,7 +57,8 @@ func (u *unread) add(c *Conn, bytes int64) (slowest *Conn) {
 		u.by[c] = &backlog{since: time.Now()}
 	}
 	u.by[c].bytes += bytes
-	if u.total += bytes; u.total <= u.most || len(u.by) == 1 {
+	u.total += bytes
+	if u.total <= u.most || len(u.by) == 1 {
 		return nil
 	}
 	for c, b := range u.by {
@@ -82,7 +83,8 @@ func (u *unread) remove(c *Conn, bytes int64) {
 		return // the connection was evicted
 	}
 	u.total -= bytes
-	if b.bytes, b.since = b.bytes-bytes, time.Now(); b.bytes == 0 {
+	b.bytes, b.since = b.bytes-bytes, time.Now()
+	if b.bytes == 0 {
 		delete(u.by, c)
 	}
 }

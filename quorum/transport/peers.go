@@ -236,7 +236,8 @@ func (w *peer) run(ctx context.Context) {
 				}
 				c = w.reconnect(ctx, c)
 			}
-			if c = w.write(ctx, c, w.newest(requests)); c != nil {
+			c = w.write(ctx, c, w.newest(requests))
+			if c != nil {
 				if left, busy := c.timeLeft(); busy {
 					w.overdue.Reset(left)
 				}

@@ -101,7 +101,9 @@ func (c *Conn) respond(in *Inbound, frame [][]byte, section Section) (slowest *C
 	if in.answered {
 		panic("transport: a request was answered twice")
 	}
-	in.answered, in.reply, in.section = true, frame, section
+	in.answered = true
+	in.reply = frame
+	in.section = section
 	if q.over {
 		in.forget()
 		return nil

@@ -237,7 +237,8 @@ func (s *Server) forget(c *Conn) {
 		return
 	}
 	delete(s.conns, c)
-	if s.perIP[c.ip]--; s.perIP[c.ip] == 0 {
+	s.perIP[c.ip]--
+	if s.perIP[c.ip] == 0 {
 		delete(s.perIP, c.ip)
 	}
 }

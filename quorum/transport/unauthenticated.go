@@ -71,7 +71,8 @@ func (s *Unauthenticated) enter(newcomer pendingConn, now time.Time) (loser net.
 	if trial := s.failures[newcomer.from]; trial.take(now) > 0 {
 		return newcomer.conn, fmt.Sprintf("%d connections per second from its address fail to authenticate", s.FailureRate)
 	}
-	if s.open = append(s.open, newcomer); len(s.open) <= s.Max {
+	s.open = append(s.open, newcomer)
+	if len(s.open) <= s.Max {
 		return nil, ""
 	}
 	count, most := map[netip.Addr]int{}, 0

@@ -46,7 +46,9 @@ func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) 
 		out.ResourceType, out.ResourceName = asked.ResourceType, asked.ResourceName
 		settings, source := d.Topic, kmsg.ConfigSourceDynamicTopicConfig
 		refuse := func(code raft.ErrorCode, format string, args ...any) {
-			settings, out.ErrorCode, out.ErrorMessage = nil, int16(code), new(fmt.Sprintf(format, args...))
+			settings = nil
+			out.ErrorCode = int16(code)
+			out.ErrorMessage = new(fmt.Sprintf(format, args...))
 		}
 		switch asked.ResourceType {
 		case kmsg.ConfigResourceTypeTopic:
@@ -66,14 +68,20 @@ func (c *Codec) describeConfigsResponse(r *Request, d *DescribeConfigsResponse) 
 			settings = nil
 		}
 		if d.Error != raft.NoError {
-			settings, out.ErrorCode, out.ErrorMessage = nil, int16(d.Error), nil
+			settings = nil
+			out.ErrorCode = int16(d.Error)
+			out.ErrorMessage = nil
 		}
 		for _, s := range settings {
 			if len(asked.ConfigNames) > 0 && !slices.Contains(asked.ConfigNames, s.Name) {
 				continue
 			}
 			entry := kmsg.NewDescribeConfigsResponseResourceConfig()
-			entry.Name, entry.Value, entry.ReadOnly, entry.IsDefault, entry.Source = s.Name, new(s.Value), true, s.Default, source
+			entry.Name = s.Name
+			entry.Value = new(s.Value)
+			entry.ReadOnly = true
+			entry.IsDefault = s.Default
+			entry.Source = source
 			if s.Default {
 				entry.Source = kmsg.ConfigSourceDefaultConfig
 			}

@@ -39,7 +39,9 @@ func (c *Codec) encodeClient(r *Request, response any, x Extra) Frame {
 		return responseFrame(r.Header, c.metadataResponse(r, resp))
 	case *InitProducerIDResponse:
 		out := kmsg.NewPtrInitProducerIDResponse()
-		out.ErrorCode, out.ProducerID, out.ProducerEpoch = int16(resp.Error), resp.ProducerID, resp.ProducerEpoch
+		out.ErrorCode = int16(resp.Error)
+		out.ProducerID = resp.ProducerID
+		out.ProducerEpoch = resp.ProducerEpoch
 		return responseFrame(r.Header, out)
 	case *OffsetForLeaderEpochResponse:
 		return responseFrame(r.Header, c.offsetForLeaderEpochResponse(r, resp))
@@ -109,7 +111,8 @@ func (c *Codec) decodeListOffsets(r *Request, req *kmsg.ListOffsetsRequest) {
 		}
 		echo = append(echo, e)
 	}
-	if r.echo = echo; r.Body == nil {
+	r.echo = echo
+	if r.Body == nil {
 		r.Answer = c.Encode(r, &ListOffsetsResponse{}, Extra{})
 	}
 }
@@ -123,7 +126,10 @@ func (c *Codec) listOffsetsResponse(r *Request, l *ListOffsetsResponse) kmsg.Res
 		topic := kmsg.ListOffsetsResponseTopic{Topic: t.name}
 		for _, e := range t.partitions {
 			p := kmsg.NewListOffsetsResponseTopicPartition()
-			p.Partition, p.Timestamp, p.Offset, p.LeaderEpoch = e.index, -1, -1, -1
+			p.Partition = e.index
+			p.Timestamp = -1
+			p.Offset = -1
+			p.LeaderEpoch = -1
 			switch {
 			case !e.ours:
 				p.ErrorCode = int16(raft.UnknownTopicOrPartition)
@@ -132,7 +138,9 @@ func (c *Codec) listOffsetsResponse(r *Request, l *ListOffsetsResponse) kmsg.Res
 			case l.Error != raft.NoError:
 				p.ErrorCode = int16(l.Error)
 			default:
-				p.Timestamp, p.Offset, p.LeaderEpoch = l.Timestamp, l.Offset, int32(l.LeaderEpoch)
+				p.Timestamp = l.Timestamp
+				p.Offset = l.Offset
+				p.LeaderEpoch = int32(l.LeaderEpoch)
 			}
 			topic.Partitions = append(topic.Partitions, p)
 		}
@@ -177,11 +185,15 @@ func (c *Codec) metadataResponse(r *Request, m *MetadataResponse) kmsg.Response 
 		t := kmsg.NewMetadataResponseTopic()
 		switch {
 		case e.ours && m.Error == TopicAuthorization: // clients would retry if the partition had this error
-			t.ErrorCode, t.Topic, t.TopicID = int16(m.Error), &c.Topic, c.TopicID
+			t.ErrorCode = int16(m.Error)
+			t.Topic = &c.Topic
+			t.TopicID = c.TopicID
 		case e.ours:
 			t.Topic, t.TopicID = &c.Topic, c.TopicID
 			p := kmsg.NewMetadataResponseTopicPartition()
-			p.ErrorCode, p.Leader, p.LeaderEpoch = int16(m.Error), int32(m.Leader), int32(m.Epoch)
+			p.ErrorCode = int16(m.Error)
+			p.Leader = int32(m.Leader)
+			p.LeaderEpoch = int32(m.Epoch)
 			for _, id := range m.Replicas {
 				p.Replicas = append(p.Replicas, int32(id))
 			}
@@ -219,7 +231,8 @@ func (c *Codec) decodeOffsetForLeaderEpoch(r *Request, req *kmsg.OffsetForLeader
 		}
 		echo = append(echo, e)
 	}
-	if r.echo = echo; r.Body == nil {
+	r.echo = echo
+	if r.Body == nil {
 		r.Answer = c.Encode(r, &OffsetForLeaderEpochResponse{}, Extra{})
 	}
 }
@@ -230,7 +243,9 @@ func (c *Codec) offsetForLeaderEpochResponse(r *Request, o *OffsetForLeaderEpoch
 		topic := kmsg.OffsetForLeaderEpochResponseTopic{Topic: t.name}
 		for _, e := range t.partitions {
 			p := kmsg.NewOffsetForLeaderEpochResponseTopicPartition()
-			p.Partition, p.LeaderEpoch, p.EndOffset = e.index, -1, -1
+			p.Partition = e.index
+			p.LeaderEpoch = -1
+			p.EndOffset = -1
 			switch {
 			case !e.ours:
 				p.ErrorCode = int16(raft.UnknownTopicOrPartition)

@@ -125,19 +125,25 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 	}
 	for _, o := range offered {
 		k := kmsg.NewApiVersionsResponseApiKey()
-		k.ApiKey, k.MinVersion, k.MaxVersion = o.key, o.Min, o.Max
+		k.ApiKey = o.key
+		k.MinVersion = o.Min
+		k.MaxVersion = o.Max
 		resp.ApiKeys = append(resp.ApiKeys, k)
 	}
 	// Before ApiVersions version 4, omit a feature whose minimum level is 0, because it crashes old
 	// clients (KAFKA-17011).
 	if c.KRaft != nil && (c.KRaft.Min > 0 || r.Version >= 4) {
 		f := kmsg.NewApiVersionsResponseSupportedFeature()
-		f.Name, f.MinVersion, f.MaxVersion = kraftVersion, c.KRaft.Min, c.KRaft.Max
+		f.Name = kraftVersion
+		f.MinVersion = c.KRaft.Min
+		f.MaxVersion = c.KRaft.Max
 		resp.SupportedFeatures = append(resp.SupportedFeatures, f)
 	}
 	if c.Serves == Clients {
 		f := kmsg.NewApiVersionsResponseSupportedFeature()
-		f.Name, f.MinVersion, f.MaxVersion = conditionsFeature, 1, 1
+		f.Name = conditionsFeature
+		f.MinVersion = 1
+		f.MaxVersion = 1
 		resp.SupportedFeatures = append(resp.SupportedFeatures, f)
 	}
 	if c.Features != nil {
@@ -145,13 +151,16 @@ func (c *Codec) decodeApiVersions(r *Request, body []byte) error {
 			resp.FinalizedFeaturesEpoch = f.Epoch
 			if f.KRaftVersion > 0 {
 				v := kmsg.NewApiVersionsResponseFinalizedFeature()
-				v.Name, v.MinVersionLevel, v.MaxVersionLevel = kraftVersion, f.KRaftVersion, f.KRaftVersion
+				v.Name = kraftVersion
+				v.MinVersionLevel = f.KRaftVersion
+				v.MaxVersionLevel = f.KRaftVersion
 				resp.FinalizedFeatures = append(resp.FinalizedFeatures, v)
 			}
 		}
 	}
 	if value, ok := findTag(&req.UnknownTags); ok {
-		if r.From = readIntroduction(value); c.Self != nil {
+		r.From = readIntroduction(value)
+		if c.Self != nil {
 			setTag(&resp.UnknownTags, c.introduction()) // introduce this member only to peers that did the same
 		}
 	}
@@ -174,7 +183,9 @@ func (c *Codec) apiVersionsTooHigh(h Header) Frame {
 	resp.ErrorCode = int16(raft.UnsupportedVersion)
 	offered, _ := c.find(ApiVersions)
 	k := kmsg.NewApiVersionsResponseApiKey()
-	k.ApiKey, k.MinVersion, k.MaxVersion = ApiVersions, offered.Min, offered.Max
+	k.ApiKey = ApiVersions
+	k.MinVersion = offered.Min
+	k.MaxVersion = offered.Max
 	resp.ApiKeys = append(resp.ApiKeys, k)
 	h.Version = 0
 	return responseFrame(h, resp)

@@ -39,7 +39,10 @@ func (c *Codec) decodeDescribeQuorum(r *Request, body []byte) error {
 func (c *Codec) describeQuorum(d raft.DescribeQuorumResponse, x Extra) kmsg.Response {
 	resp := kmsg.NewPtrDescribeQuorumResponse()
 	p := kmsg.NewDescribeQuorumResponseTopicPartition()
-	p.ErrorCode, p.LeaderID, p.LeaderEpoch, p.HighWatermark = int16(d.Error), int32(d.Leader), int32(d.Epoch), d.HighWatermark
+	p.ErrorCode = int16(d.Error)
+	p.LeaderID = int32(d.Leader)
+	p.LeaderEpoch = int32(d.Epoch)
+	p.HighWatermark = d.HighWatermark
 	p.CurrentVoters, p.Observers = replicaStates(d.Voters, x), replicaStates(d.Observers, x)
 	resp.Topics = []kmsg.DescribeQuorumResponseTopic{{Topic: c.Topic, Partitions: []kmsg.DescribeQuorumResponseTopicPartition{p}}}
 	for _, v := range d.Nodes {
@@ -81,7 +84,9 @@ func (c *Codec) decodeDescribeCluster(r *Request, body []byte) error {
 	}
 	own, other := c.endpointType(), EndpointBrokers+EndpointControllers-c.endpointType()
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.ClusterID, resp.ControllerID, resp.EndpointType = c.ClusterID, -1, req.EndpointType
+	resp.ClusterID = c.ClusterID
+	resp.ControllerID = -1
+	resp.EndpointType = req.EndpointType
 	switch {
 	case r.Version == 0 && c.Serves == Peers:
 		resp.ErrorCode = int16(raft.InvalidRequest)
@@ -109,7 +114,9 @@ func (c *Codec) endpointType() int8 {
 
 func (c *Codec) describeCluster(d *DescribeClusterResponse) kmsg.Response {
 	resp := kmsg.NewPtrDescribeClusterResponse()
-	resp.EndpointType, resp.ClusterID, resp.ControllerID = c.endpointType(), c.ClusterID, -1
+	resp.EndpointType = c.endpointType()
+	resp.ClusterID = c.ClusterID
+	resp.ControllerID = -1
 	resp.ErrorCode = int16(d.Error)
 	for _, n := range d.Nodes {
 		resp.Brokers = append(resp.Brokers, kmsg.DescribeClusterResponseBroker{NodeID: int32(n.ID), Host: n.Host, Port: int32(n.Port), Rack: message(n.Rack)})

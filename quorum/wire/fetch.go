@@ -56,7 +56,8 @@ func (c *Codec) decodeClientFetch(r *Request, req *kmsg.FetchRequest) {
 // in each partition.
 func (c *Codec) refuseFetch(r *Request, code raft.ErrorCode) Frame {
 	resp := kmsg.NewPtrFetchResponse()
-	if resp.ErrorCode = int16(code); r.Version < 7 {
+	resp.ErrorCode = int16(code)
+	if r.Version < 7 {
 		resp = c.clientFetchResponse(r, &ClientFetchResponse{Error: code, HighWatermark: raft.Unknown, LogStart: raft.Unknown, ReadReplica: raft.None})
 	}
 	return fetchFrame(r.Header, resp, nil, 0)
@@ -74,7 +75,10 @@ func (c *Codec) clientFetchResponse(r *Request, f *ClientFetchResponse) *kmsg.Fe
 			if !e.ours {
 				p.ErrorCode = int16(topicError(r.Version >= 13))
 			} else {
-				p.ErrorCode, p.HighWatermark, p.LastStableOffset, p.LogStartOffset = int16(f.Error), f.HighWatermark, f.HighWatermark, f.LogStart
+				p.ErrorCode = int16(f.Error)
+				p.HighWatermark = f.HighWatermark
+				p.LastStableOffset = f.HighWatermark
+				p.LogStartOffset = f.LogStart
 				p.PreferredReadReplica = int32(f.ReadReplica)
 				if f.Diverging != nil {
 					p.DivergingEpoch.Epoch, p.DivergingEpoch.EndOffset = int32(f.Diverging.Epoch), f.Diverging.Offset

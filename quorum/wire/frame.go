@@ -61,7 +61,8 @@ var firstFlexible = func() map[int16]int16 {
 			continue
 		}
 		for version := range r.MaxVersion() + 1 {
-			if r.SetVersion(version); r.IsFlexible() {
+			r.SetVersion(version)
+			if r.IsFlexible() {
 				first[int16(key)] = version
 				break
 			}

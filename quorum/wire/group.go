@@ -79,7 +79,11 @@ func findCoordinatorResponse(r *Request, f *FindCoordinatorResponse) kmsg.Respon
 	if f.Error != raft.NoError {
 		port = -1
 	}
-	out.ErrorCode, out.ErrorMessage, out.NodeID, out.Host, out.Port = int16(f.Error), message(f.Message), int32(n.ID), n.Host, port
+	out.ErrorCode = int16(f.Error)
+	out.ErrorMessage = message(f.Message)
+	out.NodeID = int32(n.ID)
+	out.Host = n.Host
+	out.Port = port
 	for _, key := range r.echo.([]string) {
 		out.Coordinators = append(out.Coordinators, kmsg.FindCoordinatorResponseCoordinator{
 			Key: key, NodeID: int32(n.ID), Host: n.Host, Port: port, ErrorCode: int16(f.Error), ErrorMessage: message(f.Message),
@@ -93,7 +97,10 @@ func (c *Codec) encodeGroup(r *Request, response group.Response) Frame {
 	switch resp := response.(type) {
 	case group.Joined:
 		out := kmsg.NewPtrJoinGroupResponse()
-		out.ErrorCode, out.Generation, out.LeaderID, out.MemberID = int16(resp.Error), resp.Generation, resp.Leader, resp.Member
+		out.ErrorCode = int16(resp.Error)
+		out.Generation = resp.Generation
+		out.LeaderID = resp.Leader
+		out.MemberID = resp.Member
 		out.ProtocolType, out.Protocol = &resp.ProtocolType, &resp.Protocol
 		for _, m := range resp.Members {
 			out.Members = append(out.Members, kmsg.JoinGroupResponseMember{MemberID: m.Member, InstanceID: message(m.Instance), ProtocolMetadata: m.Metadata})
@@ -101,7 +108,10 @@ func (c *Codec) encodeGroup(r *Request, response group.Response) Frame {
 		return responseFrame(r.Header, out)
 	case group.Synced:
 		out := kmsg.NewPtrSyncGroupResponse()
-		out.ErrorCode, out.ProtocolType, out.Protocol, out.MemberAssignment = int16(resp.Error), &resp.ProtocolType, &resp.Protocol, resp.Assignment
+		out.ErrorCode = int16(resp.Error)
+		out.ProtocolType = &resp.ProtocolType
+		out.Protocol = &resp.Protocol
+		out.MemberAssignment = resp.Assignment
 		return responseFrame(r.Header, out)
 	case group.Beat:
 		out := kmsg.NewPtrHeartbeatResponse()
@@ -149,7 +159,8 @@ func (c *Codec) decodeOffsetCommit(r *Request, req *kmsg.OffsetCommitRequest) {
 		}
 		echo = append(echo, e)
 	}
-	if r.echo = echo; r.Body == nil {
+	r.echo = echo
+	if r.Body == nil {
 		r.Answer = responseFrame(r.Header, offsetCommitResponse(r, group.Committed{}))
 	}
 }
@@ -232,7 +243,8 @@ func (c *Codec) offsetFetchResponse(r *Request, f group.Fetched) kmsg.Response {
 			}
 			g.Topics = append(g.Topics, topic)
 		}
-		if out.Groups = append(out.Groups, g); r.Version >= 8 {
+		out.Groups = append(out.Groups, g)
+		if r.Version >= 8 {
 			continue
 		}
 		if found.Error != raft.NoError && out.ErrorCode == 0 {

@@ -53,7 +53,8 @@ func (c *Codec) decodeOffsetDelete(r *Request, req *kmsg.OffsetDeleteRequest) {
 		}
 		echo = append(echo, e)
 	}
-	if r.echo = echo; r.Body == nil {
+	r.echo = echo
+	if r.Body == nil {
 		r.Answer = responseFrame(r.Header, offsetDeleteResponse(r, raft.NoError))
 	}
 }
@@ -63,7 +64,10 @@ func (c *Codec) encodeGroupAdmin(r *Request, response group.Response) Frame {
 	switch resp := response.(type) {
 	case group.ConsumerBeat:
 		out := kmsg.NewPtrConsumerGroupHeartbeatResponse()
-		out.ErrorCode, out.ErrorMessage, out.MemberID, out.MemberEpoch = int16(resp.Error), message(resp.Message), message(resp.Member), resp.Epoch
+		out.ErrorCode = int16(resp.Error)
+		out.ErrorMessage = message(resp.Message)
+		out.MemberID = message(resp.Member)
+		out.MemberEpoch = resp.Epoch
 		out.HeartbeatIntervalMillis = int32(resp.Interval.Milliseconds())
 		if resp.Has != nil {
 			out.Assignment = &kmsg.ConsumerGroupHeartbeatResponseAssignment{}
@@ -107,8 +111,12 @@ func describeGroupsResponse(version int16, d group.Described) kmsg.Response {
 	out := kmsg.NewPtrDescribeGroupsResponse()
 	for _, g := range d.Groups {
 		each := kmsg.NewDescribeGroupsResponseGroup()
-		each.ErrorCode, each.ErrorMessage, each.Group = int16(g.Error), message(g.Message), g.Group
-		each.State, each.ProtocolType, each.Protocol = g.State, g.ProtocolType, g.Protocol
+		each.ErrorCode = int16(g.Error)
+		each.ErrorMessage = message(g.Message)
+		each.Group = g.Group
+		each.State = g.State
+		each.ProtocolType = g.ProtocolType
+		each.Protocol = g.Protocol
 		if g.Error == group.GroupIDNotFound && version < unknownGroupSince {
 			each.ErrorCode = 0
 		}
@@ -127,11 +135,18 @@ func (c *Codec) consumerDescribeResponse(d group.Described) kmsg.Response {
 	out := kmsg.NewPtrConsumerGroupDescribeResponse()
 	for _, g := range d.Groups {
 		each := kmsg.NewConsumerGroupDescribeResponseGroup()
-		each.ErrorCode, each.ErrorMessage, each.Group, each.State = int16(g.Error), message(g.Message), g.Group, g.State
-		each.Epoch, each.AssignmentEpoch, each.AssignorName = g.Epoch, g.Epoch, "uniform"
+		each.ErrorCode = int16(g.Error)
+		each.ErrorMessage = message(g.Message)
+		each.Group = g.Group
+		each.State = g.State
+		each.Epoch = g.Epoch
+		each.AssignmentEpoch = g.Epoch
+		each.AssignorName = "uniform"
 		for _, m := range g.Members {
 			member := kmsg.NewConsumerGroupDescribeResponseGroupMember()
-			member.MemberID, member.InstanceID, member.MemberEpoch = m.Member, message(m.Instance), m.Epoch
+			member.MemberID = m.Member
+			member.InstanceID = message(m.Instance)
+			member.MemberEpoch = m.Epoch
 			member.ClientID, member.ClientHost = m.Client.ID, m.Client.Host
 			member.SubscribedTopics, member.SubscribedTopicRegex = m.Topics, message(m.Regex)
 			member.Assignment, member.TargetAssignment = c.assignment(m.Has), c.assignment(m.Target)

@@ -25,7 +25,8 @@ func (c *Codec) decodePeer(r *Request, body []byte) error {
 	switch req := req.(type) {
 	case *kmsg.VoteRequest:
 		cluster = req.ClusterID
-		if ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1; ours {
+		ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
+		if ours {
 			p := req.Topics[0].Partitions[0]
 			ours = c.named(req.Topics[0].Topic, p.Partition)
 			r.Body = raft.VoteRequest{
@@ -39,7 +40,8 @@ func (c *Codec) decodePeer(r *Request, body []byte) error {
 		}
 	case *kmsg.BeginQuorumEpochRequest:
 		cluster = req.ClusterID
-		if ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1; ours {
+		ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
+		if ours {
 			p := req.Topics[0].Partitions[0]
 			ours = c.named(req.Topics[0].Topic, p.Partition)
 			b := raft.BeginQuorumEpochRequest{
@@ -55,7 +57,8 @@ func (c *Codec) decodePeer(r *Request, body []byte) error {
 		}
 	case *kmsg.EndQuorumEpochRequest:
 		cluster = req.ClusterID
-		if ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1; ours {
+		ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
+		if ours {
 			p := req.Topics[0].Partitions[0]
 			ours = c.named(req.Topics[0].Topic, p.Partition)
 			e := raft.EndQuorumEpochRequest{ClusterID: cluster, Leader: raft.NodeID(p.LeaderID), Epoch: raft.Epoch(p.LeaderEpoch)}
@@ -72,7 +75,8 @@ func (c *Codec) decodePeer(r *Request, body []byte) error {
 		}
 	case *kmsg.FetchRequest:
 		cluster = req.ClusterID
-		if ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1; ours {
+		ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
+		if ours {
 			p := req.Topics[0].Partitions[0]
 			ours = req.Topics[0].TopicID == c.TopicID && p.Partition == 0
 			r.Body = raft.FetchRequest{
@@ -96,7 +100,8 @@ func (c *Codec) decodePeer(r *Request, body []byte) error {
 		}
 	case *kmsg.FetchSnapshotRequest:
 		cluster = req.ClusterID
-		if ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1; ours {
+		ours = len(req.Topics) == 1 && len(req.Topics[0].Partitions) == 1
+		if ours {
 			p := req.Topics[0].Partitions[0]
 			ours = c.named(req.Topics[0].Topic, p.Partition)
 			r.Body = raft.FetchSnapshotRequest{
@@ -190,16 +195,22 @@ func (c *Codec) requestBody(version int16, r raft.Request, tag *FetchTag) kmsg.R
 		req := kmsg.NewPtrVoteRequest()
 		req.ClusterID, req.VoterID = r.ClusterID, int32(r.Voter.ID)
 		p := kmsg.NewVoteRequestTopicPartition()
-		p.CandidateEpoch, p.CandidateID, p.CandidateDirectoryID = int32(r.Epoch), int32(r.Replica.ID), r.Replica.DirectoryID
+		p.CandidateEpoch = int32(r.Epoch)
+		p.CandidateID = int32(r.Replica.ID)
+		p.CandidateDirectoryID = r.Replica.DirectoryID
 		p.VoterDirectoryID = r.Voter.DirectoryID
-		p.LastOffsetEpoch, p.LastOffset, p.PreVote = int32(r.Last.Epoch), r.Last.Offset, r.PreVote
+		p.LastOffsetEpoch = int32(r.Last.Epoch)
+		p.LastOffset = r.Last.Offset
+		p.PreVote = r.PreVote
 		req.Topics = []kmsg.VoteRequestTopic{{Topic: c.Topic, Partitions: []kmsg.VoteRequestTopicPartition{p}}}
 		return req
 	case raft.BeginQuorumEpochRequest:
 		req := kmsg.NewPtrBeginQuorumEpochRequest()
 		req.ClusterID, req.VoterID = r.ClusterID, int32(r.Voter.ID)
 		p := kmsg.NewBeginQuorumEpochRequestTopicPartition()
-		p.VoterDirectoryID, p.LeaderID, p.LeaderEpoch = r.Voter.DirectoryID, int32(r.Leader), int32(r.Epoch)
+		p.VoterDirectoryID = r.Voter.DirectoryID
+		p.LeaderID = int32(r.Leader)
+		p.LeaderEpoch = int32(r.Epoch)
 		req.Topics = []kmsg.BeginQuorumEpochRequestTopic{{Topic: c.Topic, Partitions: []kmsg.BeginQuorumEpochRequestTopicPartition{p}}}
 		for _, e := range r.Endpoints {
 			req.LeaderEndpoints = append(req.LeaderEndpoints, kmsg.BeginQuorumEpochRequestLeaderEndpoint{Name: e.Name, Host: e.Host, Port: e.Port})
@@ -228,10 +239,14 @@ func (c *Codec) requestBody(version int16, r raft.Request, tag *FetchTag) kmsg.R
 		req := kmsg.NewPtrFetchRequest()
 		req.ClusterID = r.ClusterID
 		req.ReplicaID, req.ReplicaState.ID = int32(r.Replica.ID), int32(r.Replica.ID)
-		req.MaxWaitMillis, req.MinBytes, req.MaxBytes = int32(r.MaxWait.Milliseconds()), 0, int32(r.MaxBytes)
+		req.MaxWaitMillis = int32(r.MaxWait.Milliseconds())
+		req.MinBytes = 0
+		req.MaxBytes = int32(r.MaxBytes)
 		req.SessionID, req.SessionEpoch = 0, -1
 		p := kmsg.NewFetchRequestTopicPartition()
-		p.CurrentLeaderEpoch, p.FetchOffset, p.LastFetchedEpoch = int32(r.Epoch), r.Offset, int32(r.LastFetchedEpoch)
+		p.CurrentLeaderEpoch = int32(r.Epoch)
+		p.FetchOffset = r.Offset
+		p.LastFetchedEpoch = int32(r.LastFetchedEpoch)
 		p.LogStartOffset, p.PartitionMaxBytes = -1, 0
 		if version >= 17 {
 			p.ReplicaDirectoryID = r.Replica.DirectoryID
@@ -246,7 +261,9 @@ func (c *Codec) requestBody(version int16, r raft.Request, tag *FetchTag) kmsg.R
 		return req
 	case raft.FetchSnapshotRequest:
 		req := kmsg.NewPtrFetchSnapshotRequest()
-		req.ClusterID, req.ReplicaID, req.MaxBytes = r.ClusterID, int32(r.Replica.ID), int32(r.MaxBytes)
+		req.ClusterID = r.ClusterID
+		req.ReplicaID = int32(r.Replica.ID)
+		req.MaxBytes = int32(r.MaxBytes)
 		p := kmsg.NewFetchSnapshotRequestTopicPartition()
 		p.CurrentLeaderEpoch, p.Position = int32(r.Epoch), r.Position
 		p.SnapshotID.EndOffset, p.SnapshotID.Epoch = r.Snapshot.Offset, int32(r.Snapshot.Epoch)
@@ -267,7 +284,9 @@ func (c *Codec) requestBody(version int16, r raft.Request, tag *FetchTag) kmsg.R
 	case raft.AddRaftVoterRequest:
 		req := kmsg.NewPtrAddRaftVoterRequest()
 		req.TimeoutMillis = 2000 // required by the protocol, but leaders use their own request timeout
-		req.ClusterID, req.VoterID, req.VoterDirectoryID = r.ClusterID, int32(r.Voter.ID), r.Voter.DirectoryID
+		req.ClusterID = r.ClusterID
+		req.VoterID = int32(r.Voter.ID)
+		req.VoterDirectoryID = r.Voter.DirectoryID
 		for _, e := range r.Endpoints {
 			req.Listeners = append(req.Listeners, kmsg.AddRaftVoterRequestListener{Name: e.Name, Host: e.Host, Port: e.Port})
 		}
@@ -275,7 +294,9 @@ func (c *Codec) requestBody(version int16, r raft.Request, tag *FetchTag) kmsg.R
 		return req
 	case raft.RemoveRaftVoterRequest:
 		req := kmsg.NewPtrRemoveRaftVoterRequest()
-		req.ClusterID, req.VoterID, req.VoterDirectoryID = r.ClusterID, int32(r.Voter.ID), r.Voter.DirectoryID
+		req.ClusterID = r.ClusterID
+		req.VoterID = int32(r.Voter.ID)
+		req.VoterDirectoryID = r.Voter.DirectoryID
 		return req
 	case raft.ApiVersionsRequest:
 		return c.apiVersionsRequest()

@@ -35,7 +35,8 @@ func (c *Codec) peerResponse(response raft.Response) kmsg.Response {
 	switch r := response.(type) {
 	case raft.VoteResponse:
 		resp := kmsg.NewPtrVoteResponse()
-		if resp.ErrorCode = int16(r.TopError); r.TopError != 0 {
+		resp.ErrorCode = int16(r.TopError)
+		if r.TopError != 0 {
 			return resp
 		}
 		resp.Topics = []kmsg.VoteResponseTopic{{Topic: c.Topic, Partitions: []kmsg.VoteResponseTopicPartition{{
@@ -47,7 +48,8 @@ func (c *Codec) peerResponse(response raft.Response) kmsg.Response {
 		return resp
 	case raft.BeginQuorumEpochResponse:
 		resp := kmsg.NewPtrBeginQuorumEpochResponse()
-		if resp.ErrorCode = int16(r.TopError); r.TopError != 0 {
+		resp.ErrorCode = int16(r.TopError)
+		if r.TopError != 0 {
 			return resp
 		}
 		resp.Topics = []kmsg.BeginQuorumEpochResponseTopic{{Topic: c.Topic, Partitions: []kmsg.BeginQuorumEpochResponseTopicPartition{{
@@ -59,7 +61,8 @@ func (c *Codec) peerResponse(response raft.Response) kmsg.Response {
 		return resp
 	case raft.EndQuorumEpochResponse:
 		resp := kmsg.NewPtrEndQuorumEpochResponse()
-		if resp.ErrorCode = int16(r.TopError); r.TopError != 0 {
+		resp.ErrorCode = int16(r.TopError)
+		if r.TopError != 0 {
 			return resp
 		}
 		resp.Topics = []kmsg.EndQuorumEpochResponseTopic{{Topic: c.Topic, Partitions: []kmsg.EndQuorumEpochResponseTopicPartition{{
@@ -104,11 +107,14 @@ func message(s string) *string {
 // peerFetchResponse builds the response to a replica's Fetch. fetchFrame inserts the records.
 func (c *Codec) peerFetchResponse(h Header, r raft.FetchResponse, x Extra) *kmsg.FetchResponse {
 	resp := kmsg.NewPtrFetchResponse()
-	if resp.ErrorCode = int16(r.TopError); r.TopError != 0 {
+	resp.ErrorCode = int16(r.TopError)
+	if r.TopError != 0 {
 		return resp
 	}
 	p := kmsg.NewFetchResponseTopicPartition()
-	p.ErrorCode, p.HighWatermark, p.LogStartOffset = int16(r.Error), r.HighWatermark, r.LogStart
+	p.ErrorCode = int16(r.Error)
+	p.HighWatermark = r.HighWatermark
+	p.LogStartOffset = r.LogStart
 	p.AbortedTransactions = []kmsg.FetchResponseTopicPartitionAbortedTransaction{} // Kafka's replicas expect it empty, not null
 	p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(r.Leader), int32(r.Epoch)
 	if r.Diverging != nil {
@@ -133,11 +139,14 @@ func (c *Codec) peerFetchResponse(h Header, r raft.FetchResponse, x Extra) *kmsg
 // fetchSnapshotResponse builds the response to a FetchSnapshot. splice inserts the snapshot's bytes.
 func (c *Codec) fetchSnapshotResponse(r raft.FetchSnapshotResponse) *kmsg.FetchSnapshotResponse {
 	resp := kmsg.NewPtrFetchSnapshotResponse()
-	if resp.ErrorCode = int16(r.TopError); r.TopError != 0 {
+	resp.ErrorCode = int16(r.TopError)
+	if r.TopError != 0 {
 		return resp
 	}
 	p := kmsg.NewFetchSnapshotResponseTopicPartition()
-	p.ErrorCode, p.Size, p.Position = int16(r.Error), r.Size, r.Position
+	p.ErrorCode = int16(r.Error)
+	p.Size = r.Size
+	p.Position = r.Position
 	p.SnapshotID.EndOffset, p.SnapshotID.Epoch = r.Snapshot.Offset, int32(r.Snapshot.Epoch)
 	p.CurrentLeader.LeaderID, p.CurrentLeader.LeaderEpoch = int32(r.Leader), int32(r.Epoch)
 	p.Bytes = []byte{} // never null
@@ -297,7 +306,10 @@ func (c *Codec) DecodeResponse(h Header, frame []byte) (Reply, error) {
 		for _, e := range r.NodeEndpoints {
 			c.address(&out.Header, e.NodeID, e.Host, int32(e.Port))
 		}
-		out.Snapshot, out.Size, out.Position, out.Bytes = position(p.SnapshotID.EndOffset, p.SnapshotID.Epoch), p.Size, p.Position, len(p.Bytes)
+		out.Snapshot = position(p.SnapshotID.EndOffset, p.SnapshotID.Epoch)
+		out.Size = p.Size
+		out.Position = p.Position
+		out.Bytes = len(p.Bytes)
 		return Reply{Response: out, Records: p.Bytes}, nil
 	case *kmsg.UpdateRaftVoterResponse:
 		var out raft.UpdateRaftVoterResponse
@@ -351,7 +363,9 @@ func top(code int16, ours bool) raft.Header {
 }
 
 func (c *Codec) fill(h *raft.Header, code int16, leader, epoch int32) {
-	h.Error, h.Leader, h.Epoch = raft.ErrorCode(code), raft.NodeID(leader), raft.Epoch(epoch)
+	h.Error = raft.ErrorCode(code)
+	h.Leader = raft.NodeID(leader)
+	h.Epoch = raft.Epoch(epoch)
 }
 
 // address stores host and port in h as the leader's address, if node id is the leader and the address

@@ -61,7 +61,8 @@ func (c *Codec) decodeProduce(r *Request, body []byte, missing int) error {
 			index := in.int32()
 			records, size := in.records(flexible, missing)
 			in.tags(flexible)
-			if partitions++; in.bad || partitions > maxPartitions {
+			partitions++
+			if in.bad || partitions > maxPartitions {
 				return fmt.Errorf("%w: %v: a partition is truncated, or more than %d are named", ErrMalformed, r.Header, maxPartitions)
 			}
 			ours := index == 0 && (byID && t.id == c.TopicID || !byID && t.name == c.Topic)
@@ -100,12 +101,16 @@ func (c *Codec) produceResponse(r *Request, p *ProduceResponse) kmsg.Response {
 		topic := kmsg.ProduceResponseTopic{Topic: t.name, TopicID: t.id}
 		for _, e := range t.partitions {
 			out := kmsg.NewProduceResponseTopicPartition()
-			out.Partition, out.BaseOffset, out.LogAppendTime = e.index, -1, -1
+			out.Partition = e.index
+			out.BaseOffset = -1
+			out.LogAppendTime = -1
 			switch {
 			case !e.ours:
 				out.ErrorCode = int16(topicError(r.Version >= 13))
 			case p.Error != raft.NoError:
-				out.ErrorCode, out.ErrorMessage, out.LogStartOffset = int16(p.Error), message(p.Message), p.LogStart
+				out.ErrorCode = int16(p.Error)
+				out.ErrorMessage = message(p.Message)
+				out.LogStartOffset = p.LogStart
 				for _, n := range p.Records {
 					out.ErrorRecords = append(out.ErrorRecords, kmsg.ProduceResponseTopicPartitionErrorRecord{RelativeOffset: int32(n), ErrorMessage: message(p.Message)})
 				}

@@ -32,7 +32,9 @@ func (c *Codec) refuseChange(req kmsg.Request) kmsg.Response {
 		out := kmsg.NewPtrCreateTopicsResponse()
 		for _, t := range req.Topics {
 			refused := kmsg.NewCreateTopicsResponseTopic()
-			refused.Topic, refused.ErrorCode, refused.ErrorMessage = t.Topic, int16(policyViolation), &oneTopic
+			refused.Topic = t.Topic
+			refused.ErrorCode = int16(policyViolation)
+			refused.ErrorMessage = &oneTopic
 			if t.Topic == c.Topic {
 				refused.ErrorCode, refused.ErrorMessage = int16(topicAlreadyExists), new("it is the one topic of this quorum")
 			}
@@ -46,7 +48,10 @@ func (c *Codec) refuseChange(req kmsg.Request) kmsg.Response {
 		}
 		for _, t := range req.Topics {
 			refused := kmsg.NewDeleteTopicsResponseTopic()
-			refused.Topic, refused.TopicID, refused.ErrorCode, refused.ErrorMessage = t.Topic, t.TopicID, int16(policyViolation), &oneTopic
+			refused.Topic = t.Topic
+			refused.TopicID = t.TopicID
+			refused.ErrorCode = int16(policyViolation)
+			refused.ErrorMessage = &oneTopic
 			out.Topics = append(out.Topics, refused)
 		}
 		return out

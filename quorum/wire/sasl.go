@@ -44,7 +44,9 @@ func saslHandshakeResponse(s *SaslHandshakeResponse) kmsg.Response {
 
 func saslAuthenticateResponse(s *SaslAuthenticateResponse) kmsg.Response {
 	out := kmsg.NewPtrSASLAuthenticateResponse()
-	out.ErrorCode, out.ErrorMessage, out.SASLAuthBytes = int16(s.Error), message(s.Message), s.Token
+	out.ErrorCode = int16(s.Error)
+	out.ErrorMessage = message(s.Message)
+	out.SASLAuthBytes = s.Token
 	if out.SASLAuthBytes == nil {
 		out.SASLAuthBytes = []byte{} // never null
 	}

@@ -192,7 +192,8 @@ func readMemberTable(value []byte) *MemberTable {
 		}
 		t.Members = append(t.Members, m)
 	}
-	if r.skipTags(); r.bad {
+	r.skipTags()
+	if r.bad {
 		return nil
 	}
 	return t

@@ -23,9 +23,13 @@ var (
 )
 
 func main() {
-	producer, reader, member := franzProducer, franzReader, franzMember
+	producer := franzProducer
+	reader := franzReader
+	member := franzMember
 	if os.Args[1] == "sarama" {
-		producer, reader, member = saramaProducer, saramaReader, saramaMember
+		producer = saramaProducer
+		reader = saramaReader
+		member = saramaMember
 	}
 	if scenario == "read" {
 		reader()

@@ -43,7 +43,9 @@ func (l *login) Begin(user, password, as string) error {
 func saramaProducer() func([]byte) error {
 	c := saramaConfig()
 	c.Version = sarama.V2_8_0_0
-	c.Producer.Idempotent, c.Producer.RequiredAcks, c.Net.MaxOpenRequests = true, sarama.WaitForAll, 1
+	c.Producer.Idempotent = true
+	c.Producer.RequiredAcks = sarama.WaitForAll
+	c.Net.MaxOpenRequests = 1
 	c.Producer.Return.Successes = true
 	c.Producer.MaxMessageBytes = 30 << 20
 	c.Producer.Retry.Max = 100 // by default it gives up within half a second

@@ -15,7 +15,9 @@ import (
 )
 
 func main() {
-	servers, topic, key := strings.Split(os.Args[1], ","), os.Args[2], os.Args[3]
+	servers := strings.Split(os.Args[1], ",")
+	topic := os.Args[2]
+	key := os.Args[3]
 	view, err := goka.NewView(servers, goka.Table(topic), new(codec.String), goka.WithViewStorageBuilder(storage.MemoryBuilder()))
 	if err != nil {
 		log.Fatal(err)

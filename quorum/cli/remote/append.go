@@ -304,7 +304,8 @@ func (a *appender) done(r input, offset int64, err error) {
 		a.after++
 		return
 	}
-	if a.result.Records++; a.result.FirstOffset < 0 {
+	a.result.Records++
+	if a.result.FirstOffset < 0 {
 		a.result.FirstOffset = offset
 	}
 	if r.Value == nil {

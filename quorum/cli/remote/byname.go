@@ -53,7 +53,9 @@ func takeName(cmd *cobra.Command, invocation *regexp.Regexp, locate func(*cobra.
 	if err := cmd.Flags().MarkHidden(flag); err != nil {
 		panic(err) // the flag was found above
 	}
-	accept, check, run := cmd.Args, cmd.PreRunE, cmd.RunE
+	accept := cmd.Args
+	check := cmd.PreRunE
+	run := cmd.RunE
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			return fmt.Errorf("no quorum is named: usage: %s", cmd.UseLine())

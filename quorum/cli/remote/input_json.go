@@ -160,7 +160,8 @@ func recordOfJSON(raw []byte) (r client.Record, err error) {
 	if v.Timestamp != nil {
 		// The client replaces Go's zero time by the current time. Adding a nanosecond avoids that, and does
 		// not change the record, which stores only milliseconds.
-		if r.Timestamp = time.UnixMilli(*v.Timestamp); r.Timestamp.IsZero() {
+		r.Timestamp = time.UnixMilli(*v.Timestamp)
+		if r.Timestamp.IsZero() {
 			r.Timestamp = r.Timestamp.Add(time.Nanosecond)
 		}
 	}

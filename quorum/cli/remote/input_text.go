@@ -56,7 +56,8 @@ func readLine(in *bufio.Reader) ([]byte, error) {
 		if len(line)+len(part) > maxLine {
 			return nil, errors.New("it is longer than any record: expected KEY, a tab, VALUE in each line; --value-file takes a whole file as one value")
 		}
-		if line = append(line, part...); !errors.Is(err, bufio.ErrBufferFull) {
+		line = append(line, part...)
+		if !errors.Is(err, bufio.ErrBufferFull) {
 			return bytes.TrimSuffix(bytes.TrimSuffix(line, []byte("\n")), []byte("\r")), err
 		}
 	}
@@ -194,12 +195,14 @@ type utf16Reader struct {
 func (u *utf16Reader) Read(p []byte) (int, error) {
 	for u.err == nil && len(u.decoded) < len(p) && (len(u.decoded) == 0 || u.in.Buffered() > 0) {
 		var r rune
-		if r, u.err = u.next(); u.err == nil {
+		r, u.err = u.next()
+		if u.err == nil {
 			u.decoded = utf8.AppendRune(u.decoded, r)
 		}
 	}
 	n := copy(p, u.decoded)
-	if u.decoded = u.decoded[n:]; n > 0 {
+	u.decoded = u.decoded[n:]
+	if n > 0 {
 		return n, nil
 	}
 	return 0, u.err
@@ -218,7 +221,8 @@ func (u *utf16Reader) next() (rune, error) {
 		return r, nil
 	}
 	_, err := io.ReadFull(u.in, unit[:])
-	if r = utf16.DecodeRune(r, rune(u.order.Uint16(unit[:]))); err != nil || r == utf8.RuneError {
+	r = utf16.DecodeRune(r, rune(u.order.Uint16(unit[:])))
+	if err != nil || r == utf8.RuneError {
 		return 0, invalid
 	}
 	return r, nil

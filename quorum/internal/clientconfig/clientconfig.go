@@ -41,7 +41,8 @@ func Read(name string, read func(name string) ([]byte, error)) (Settings, error)
 		if _, rest, ok := strings.Cut(address, "://"); ok { // Java clients ignore a prefix such as SSL://
 			address = rest
 		}
-		if address = strings.TrimSpace(address); address != "" {
+		address = strings.TrimSpace(address)
+		if address != "" {
 			s.Bootstrap = append(s.Bootstrap, address)
 		}
 	}

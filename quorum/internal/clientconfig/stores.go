@@ -34,7 +34,8 @@ const (
 func (f *file) store(name, inline string) (text []byte, where string, err error) {
 	text, where = []byte(inline), name
 	if inline == "" {
-		if where = f.values[name+".location"]; where == "" {
+		where = f.values[name+".location"]
+		if where == "" {
 			return nil, "", nil
 		}
 		if text, err = f.read(where); err != nil {

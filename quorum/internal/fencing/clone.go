@@ -107,7 +107,9 @@ func (g *Guard) StartRound(now raft.Instant) []raft.Peer {
 		return nil
 	}
 	c := &g.check
-	c.pending, c.result, c.nextRound = len(c.targets), NoResponse, raft.Never
+	c.pending = len(c.targets)
+	c.result = NoResponse
+	c.nextRound = raft.Never
 	if c.contact {
 		// The network is known to be up, so a round without any response means that there is no original.
 		c.result = NoOriginal
@@ -123,7 +125,8 @@ func (g *Guard) OnProbe(now raft.Instant, result ProbeResult) {
 		c.hold = raft.Hold{Elections: true, Requests: true}
 	}
 	c.result = max(c.result, result)
-	if c.pending--; c.pending > 0 {
+	c.pending--
+	if c.pending > 0 {
 		return
 	}
 	c.nextRound = min(c.nextRound, now.Add(roundInterval))

@@ -156,7 +156,8 @@ func (g *Guard) OnOutcome(now raft.Instant, to raft.NodeID, o raft.Outcome) {
 			l.serving = raft.NoReplica
 		}
 	case raft.FetchResponse:
-		if code = r.TopError; succeeded(r.Header) && o.From != nil {
+		code = r.TopError
+		if succeeded(r.Header) && o.From != nil {
 			l.serving = o.From.Key
 		} else if to == l.serving.ID {
 			l.serving = raft.NoReplica

@@ -73,7 +73,9 @@ func (g *Guard) checkDuplicate(now raft.Instant, c Caller) Verdict {
 		if older == nil {
 			return Verdict{}
 		}
-		v.Conflict, v.Other, v.OtherAddress = SecondProcess, older.key, older.remote.String()
+		v.Conflict = SecondProcess
+		v.Other = older.key
+		v.OtherAddress = older.remote.String()
 		v.Repeated, older.rejected = older.rejected == c.From.Address, c.From.Address
 	}
 	v.Code = raft.InconsistentClusterID
@@ -122,7 +124,9 @@ func (all *sessions) fetched(now raft.Instant, c Caller, key raft.ReplicaKey) (s
 // older returns the session of an older process with the caller's node id that is still fetching from another address, or
 // nil. A member that has restarted has none: either its address is unchanged, or its old connection is closed or idle.
 func (all *sessions) older(now raft.Instant, c Caller) *session {
-	other, own, started := all.last[c.From.Key.ID], all.byConn[c.Conn], c.started(now)
+	other := all.last[c.From.Key.ID]
+	own := all.byConn[c.Conn]
+	started := c.started(now)
 	if own != nil {
 		started = own.started
 	}

@@ -393,7 +393,9 @@ func (w *walker) run() error {
 			if w.snap != nil {
 				w.snap.sum = crc32.Update(w.snap.sum, crcTable, b.Raw)
 			}
-			w.next, w.epoch, w.at = b.NextOffset(), b.Epoch, at
+			w.next = b.NextOffset()
+			w.epoch = b.Epoch
+			w.at = at
 			if p.Err != nil {
 				w.next = -1 // report the damage only once
 			}
@@ -533,7 +535,8 @@ func zerosAt(fsys vfs.FS, name string) (from int64, later []string) {
 	if err != nil || KindOf(base) != KindSegment {
 		return math.MaxInt64, nil
 	}
-	if later = slices.DeleteFunc(names, func(other string) bool { return KindOf(other) != KindSegment || other <= base }); len(later) > 0 {
+	later = slices.DeleteFunc(names, func(other string) bool { return KindOf(other) != KindSegment || other <= base })
+	if len(later) > 0 {
 		return math.MaxInt64, later
 	}
 	raw, _ := vfs.ReadFile(fsys, path.Join(dir, storage.CommittedFile))

@@ -122,7 +122,8 @@ func (l *logVerifier) advise(findings []Finding) {
 	covered := false
 	if slices.ContainsFunc(findings, func(f Finding) bool { return f.Severity == Damage }) {
 		var rest storage.Extent
-		if rest, covered = storage.DamageIsCovered(l.fsys, path.Join(l.dir, l.Name), newest.id); covered {
+		rest, covered = storage.DamageIsCovered(l.fsys, path.Join(l.dir, l.Name), newest.id)
+		if covered {
 			l.Last = rest.Last()
 		}
 	}
@@ -273,7 +274,9 @@ func (l *logVerifier) readSegments() error {
 	for i, name := range names {
 		base, _ := storage.ParseSegmentName(name)
 		if i == 0 {
-			l.Start, l.End, l.next = base, base, base
+			l.Start = base
+			l.End = base
+			l.next = base
 		}
 		if i > 0 && l.copied(names[i-1], name, base) {
 			l.find(Note, l.file(name), -1, base, "", "duplicates the end of the previous segment: a crash left both, and the next start removes this one")

@@ -235,7 +235,9 @@ func (c *Chain) setRange() {
 	slices.SortFunc(c.log, func(a, b logEntry) int { return cmp.Compare(a.number, b.number) })
 	first, last := c.log[0], c.log[len(c.log)-1]
 	c.From, c.FromOffset = unixMilli(first.time), first.end
-	c.To, c.ToOffset, c.Epoch = unixMilli(last.time), last.end, last.epoch
+	c.To = unixMilli(last.time)
+	c.ToOffset = last.end
+	c.Epoch = last.epoch
 }
 
 // load reads the manifest and looks for missing objects. It records damage and store errors in the chain.

@@ -115,7 +115,8 @@ func (w *chainWriter) writeBase(ctx context.Context) error {
 	// snapshot, which its offset is.
 	for size := snapshot.Offset; total < size; m.SnapshotPieces++ {
 		body, fileSize, err := dir.ReadCheckpoint(w.buffer, snapshot, total, pieceBytes)
-		if size = fileSize; err == nil {
+		size = fileSize
+		if err == nil {
 			err = putPiece(body)
 		}
 		if err != nil {
@@ -202,7 +203,9 @@ func (w *chainWriter) read(dir *storage.Dir, upTo int64) ([]byte, error) {
 
 func (w *chainWriter) putLog(ctx context.Context, next written, h header, body []byte) error {
 	last := h.Marks[len(h.Marks)-1]
-	next.last.end, next.last.epoch, next.last.time = w.end.Offset, w.end.Epoch, last.Time
+	next.last.end = w.end.Offset
+	next.last.epoch = w.end.Epoch
+	next.last.time = last.Time
 	if _, err := w.put(ctx, next.last.name(), h, body); err != nil {
 		return err
 	}
@@ -230,7 +233,8 @@ func (w *chainWriter) put(ctx context.Context, name string, h header, body []byt
 			return encoded, nil
 		}
 		err = &StoreError{Operation: "put", Err: err}
-		if w.health.report(putFailing, err); attempt == w.putAttempts {
+		w.health.report(putFailing, err)
+		if attempt == w.putAttempts {
 			return encoded, err
 		}
 		select {

@@ -182,7 +182,9 @@ func (p *process) check(ctx context.Context, w *chainWriter) (*Catalog, *Chain, 
 	chain := catalog.chains[i]
 	asWritten := *chain // a copy, limited below to the objects that existed when the check began
 	asWritten.log = chain.log[:objects]
-	asWritten.intact, asWritten.ToOffset, asWritten.damage = objects, want.last.end, nil
+	asWritten.intact = objects
+	asWritten.ToOffset = want.last.end
+	asWritten.damage = nil
 	progress := func(done, _ int64) { p.Progress("checking", done) }
 	digest, err := catalog.verify(ctx, &asWritten, p.currentKeys(), p.FS, path.Join(p.scratch, "check"), progress)
 	if err == nil && !bytes.Equal(digest, want.digest) {

@@ -194,7 +194,8 @@ func (ch *chooser) atOffset(ctx context.Context, offset int64) ([]Point, error) 
 	var failure error
 	var ranges []string
 	for _, c := range ch.chains {
-		if ranges = append(ranges, fmt.Sprintf("%d to %d", c.FromOffset, c.ToOffset)); offset < c.FromOffset || offset > c.ToOffset {
+		ranges = append(ranges, fmt.Sprintf("%d to %d", c.FromOffset, c.ToOffset))
+		if offset < c.FromOffset || offset > c.ToOffset {
 			continue
 		}
 		b, err := ch.batchBefore(ctx, c, offset)
@@ -266,7 +267,10 @@ func (ch *chooser) batchBefore(ctx context.Context, c *Chain, offset int64) (bat
 	}
 	for h, err := range record.Headers(body) {
 		if err == nil && h.NextOffset() >= offset {
-			id.base, id.end, id.epoch, id.crc = h.BaseOffset, h.NextOffset(), h.Epoch, h.CRC
+			id.base = h.BaseOffset
+			id.end = h.NextOffset()
+			id.epoch = h.Epoch
+			id.crc = h.CRC
 			return id, nil
 		}
 	}

@@ -93,7 +93,9 @@ func (h *health) stored(history string, last logEntry) {
 	// While two chains are being written, the older one may report after the newer one. So ignore an
 	// earlier time, unless the history has changed or the recorded time is in the future.
 	if at := unixMilli(last.time); history != h.state.History || !at.Before(h.state.Time) || h.state.Time.After(h.wall().Add(maxClockSkew)) {
-		h.state.History, h.state.Offset, h.state.Time = history, last.end, at
+		h.state.History = history
+		h.state.Offset = last.end
+		h.state.Time = at
 	}
 }
 

@@ -27,7 +27,8 @@ func ParseKeys(text []byte) (Keys, error) {
 	const how = "expected 32 bytes in base64 on each line, as `openssl rand -base64 32` prints them"
 	var keys Keys
 	for i, line := range strings.Split(strings.TrimPrefix(string(text), "\ufeff"), "\n") {
-		if line = strings.TrimSpace(line); line == "" || line[0] == '#' {
+		line = strings.TrimSpace(line)
+		if line == "" || line[0] == '#' {
 			continue
 		}
 		raw, err := base64.StdEncoding.DecodeString(line)

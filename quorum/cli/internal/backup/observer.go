@@ -157,7 +157,8 @@ func (o *observer) stop() {
 func (o *observer) onFetch(f server.Fetched) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	if o.refused = f.Refused; f.Refused != raft.NoError {
+	o.refused = f.Refused
+	if f.Refused != raft.NoError {
 		return
 	}
 	o.dir, o.contact = f.Dir, time.Now()
@@ -182,7 +183,8 @@ func (o *observer) onFetch(f server.Fetched) {
 		if m.Time < last.Time || m.Time == last.Time && m.Offset == last.Offset {
 			return // the clock stepped back; marks resume when it has caught up
 		}
-		if m.Offset = max(m.Offset, last.Offset); m.Time/1000 == last.Time/1000 {
+		m.Offset = max(m.Offset, last.Offset)
+		if m.Time/1000 == last.Time/1000 {
 			o.marks = o.marks[:n-1]
 		} else if n == maxMarks {
 			o.marks = slices.Delete(o.marks, 0, maxMarks/8)

@@ -26,7 +26,8 @@ func (o RestoreOptions) choose(ctx context.Context) (choice, error) {
 	destination := &Catalog{}
 	if o.Destination != nil {
 		var listErr error
-		if destination, listErr = listNames(ctx, o.Destination); listErr != nil {
+		destination, listErr = listNames(ctx, o.Destination)
+		if listErr != nil {
 			return c, fmt.Errorf("the new quorum's own backup location (--backup-url), whose offsets must not be reused: %w", listErr)
 		}
 	}

@@ -57,7 +57,9 @@ func (r *replayer) replay(ctx context.Context, dir *storage.Dir, p Point) (good 
 	if err != nil {
 		return 0, err
 	}
-	r.dir, r.groups, r.epoch = dir, state.NewGroups(), m.SnapshotEpoch
+	r.dir = dir
+	r.groups = state.NewGroups()
+	r.epoch = m.SnapshotEpoch
 	if m.SnapshotPieces > 0 {
 		if r.download, err = dir.BeginDownload(raft.OffsetAndEpoch{Offset: m.SnapshotOffset, Epoch: m.SnapshotEpoch}); err != nil {
 			return 0, err
@@ -79,7 +81,8 @@ func (r *replayer) replay(ctx context.Context, dir *storage.Dir, p Point) (good 
 		} else {
 			err = r.writeLog(o.Name, body, p.Offset)
 		}
-		if done += parts[i].size; r.progress != nil {
+		done += parts[i].size
+		if r.progress != nil {
 			r.progress(done, total)
 		}
 		if err == nil && i+1 < len(parts) {
@@ -221,7 +224,9 @@ func (r *replayer) writeLog(name string, body []byte, upTo int64) error {
 				b.BaseOffset, b.LastOffset(), b.Epoch, end, r.epoch)
 		}
 		r.groups.Append(b)
-		end, size, r.epoch = b.NextOffset(), size+b.Size, b.Epoch
+		end = b.NextOffset()
+		size = size + b.Size
+		r.epoch = b.Epoch
 	}
 	if size == 0 {
 		return nil

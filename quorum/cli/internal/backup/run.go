@@ -90,7 +90,8 @@ type process struct {
 
 // newProcess locks and empties the scratch directory. The caller must call release.
 func newProcess(o Options) (p *process, release func(), err error) {
-	if o.limits = cmp.Or(o.limits, defaultLimits); o.wall == nil {
+	o.limits = cmp.Or(o.limits, defaultLimits)
+	if o.wall == nil {
 		o.wall = time.Now
 	}
 	if o.Progress == nil {
@@ -272,7 +273,8 @@ func (s *session) rotate(writing context.Context) error {
 	}
 	for _, slot := range []**chainWriter{&s.current, &s.next} {
 		if w := *slot; w != nil && w.ended() {
-			if *slot = nil; !logGone(w.err) {
+			*slot = nil
+			if !logGone(w.err) {
 				return w.err
 			}
 			s.Log.Warn("Ended a chain early: its next records left the scratch directory before they were stored", "chain", w.path())

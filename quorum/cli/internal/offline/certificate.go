@@ -261,7 +261,8 @@ func OpenKeyring(env *Env, dir, cluster string, now time.Time) (*Keyring, error)
 	if k.authority, err = identity.ReadAuthority(text); err != nil {
 		return nil, fmt.Errorf("%s: %w", k.Path(keyFile), err)
 	}
-	if k.cluster = k.authority.Cluster(); cluster != "" && cluster != k.cluster {
+	k.cluster = k.authority.Cluster()
+	if cluster != "" && cluster != k.cluster {
 		return nil, fmt.Errorf("%s is for cluster %s: use another directory for %s. If ca.key is a CA of your own: "+
 			"members need one that this command creates, and docs/security.md shows how clients can use yours", dir, k.cluster, cluster)
 	}

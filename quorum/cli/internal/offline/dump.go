@@ -353,7 +353,8 @@ func (d *dumper) part(p inspect.Part) error {
 		}
 		return nil
 	}
-	if d.damages++; d.first == "" {
+	d.damages++
+	if d.first == "" {
 		d.first = fmt.Sprintf("%s, position %d: %v", d.name, p.Position, p.Err)
 	}
 	if d.json != nil {
@@ -464,7 +465,9 @@ func (d *dumper) control(c batches.Control) error {
 	var words string
 	switch r := c.Record.(type) {
 	case raft.LeaderChange:
-		line.Leader, line.Voters, line.Granted = &r.Leader, r.Voters, r.Granting
+		line.Leader = &r.Leader
+		line.Voters = r.Voters
+		line.Granted = r.Granting
 		words = fmt.Sprintf("leader %d, voters %v, granted by %v", r.Leader, r.Voters, r.Granting)
 	case raft.KRaftVersion:
 		line.Version = &r.Version

@@ -19,7 +19,9 @@ func numbersAreValues(root *cobra.Command, args []string) []string {
 	if err != nil || !takesValues(cmd) {
 		return args
 	}
-	flags, values, found := []string{cmd.Name()}, []string{"--"}, false
+	flags := []string{cmd.Name()}
+	values := []string{"--"}
+	found := false
 	for i := 0; i < len(rest); i++ {
 		a := rest[i]
 		switch {

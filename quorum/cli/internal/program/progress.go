@@ -28,7 +28,8 @@ const (
 
 func (e *Env) ProgressLine() *ProgressLine {
 	p := &ProgressLine{out: e.Stderr, every: progressInLog, last: time.Now()}
-	if p.terminal = IsTerminal(e.Stderr); p.terminal {
+	p.terminal = IsTerminal(e.Stderr)
+	if p.terminal {
 		p.every = progressOnTerminal
 	}
 	return p

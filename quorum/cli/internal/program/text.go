@@ -51,7 +51,8 @@ func UnquoteText(s string, key bool) (string, bool) {
 			b.WriteByte(inner[i])
 			continue
 		}
-		if i++; i == len(inner) {
+		i++
+		if i == len(inner) {
 			return "", false
 		}
 		switch inner[i] {

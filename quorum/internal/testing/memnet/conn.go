@@ -123,7 +123,8 @@ func (s *stream) read(b []byte) (int, error) {
 		default:
 			p := &s.packets[0]
 			n := copy(b, p.data)
-			if p.data = p.data[n:]; len(p.data) == 0 {
+			p.data = p.data[n:]
+			if len(p.data) == 0 {
 				s.packets = s.packets[1:]
 			}
 			s.buffered -= n
@@ -173,7 +174,8 @@ func (d *deadline) set(t time.Time, c *sync.Cond) {
 	if d.timer != nil {
 		d.timer.Stop()
 	}
-	if *d = (deadline{at: t}); !t.IsZero() {
+	*d = (deadline{at: t})
+	if !t.IsZero() {
 		d.timer = wakeAfter(time.Until(t), c)
 	}
 }

@@ -76,7 +76,8 @@ func (n *Network) AddHost(name string) netip.Addr {
 func (n *Network) Redirect(address string, to netip.AddrPort) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	if delete(n.redirects, address); to.IsValid() {
+	delete(n.redirects, address)
+	if to.IsValid() {
 		n.redirects[address] = to
 	}
 }

@@ -158,7 +158,8 @@ func (q *Quorum) Leader() *Member {
 			if s == nil || !s.Ready {
 				return false
 			}
-			if epochs[s.Epoch] = true; s.Role == raft.Leader.String() && s.EpochCommitted {
+			epochs[s.Epoch] = true
+			if s.Role == raft.Leader.String() && s.EpochCommitted {
 				leader = m
 			}
 		}
@@ -223,7 +224,9 @@ func (m *Member) Start() {
 		q.t.Fatal(err)
 	}
 	ctx, stop := context.WithCancel(context.Background())
-	m.stop, m.kill, m.exited = stop, make(chan struct{}), make(chan error, 1)
+	m.stop = stop
+	m.kill = make(chan struct{})
+	m.exited = make(chan error, 1)
 	o := server.Options{
 		Config: cfg, FS: m.Disk, AccessFile: m.AccessFile, Listen: q.Net.Listen, Dial: q.Net.DialFrom(m.IP), Kill: m.kill,
 		Log: slog.New(slog.NewTextHandler(q.t.Output(), nil)).With("member", m.Host),

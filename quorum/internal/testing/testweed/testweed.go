@@ -69,10 +69,14 @@ func Start(t testing.TB) Server {
 	}
 	var log bytes.Buffer
 	weed := exec.CommandContext(t.Context(), program(t), args...) //nolint:gosec // our own installation
-	weed.Dir, weed.Env, weed.Stdout, weed.Stderr = dir, []string{"HOME=" + dir}, &log, &log
+	weed.Dir = dir
+	weed.Env = []string{"HOME=" + dir}
+	weed.Stdout = &log
+	weed.Stderr = &log
 	check(t, weed.Start())
 	t.Cleanup(func() {
-		if _ = weed.Wait(); t.Failed() { // Wait returns because t.Context() is canceled, which kills the server
+		_ = weed.Wait()
+		if t.Failed() { // Wait returns because t.Context() is canceled, which kills the server
 			t.Logf("the end of SeaweedFS's log:\n%s", log.Bytes()[max(0, log.Len()-3000):])
 		}
 	})

@@ -96,7 +96,9 @@ func (b *Book) Announced(p Peer, a Addr) {
 		// The address may have refused connections only because the leader was restarting, so make it usable
 		// again. Until it has been tried, a refusal at another address must not be taken as a sign that the
 		// leader has exited.
-		e.rank, e.responded, e.refused = usable, false, false
+		e.rank = usable
+		e.responded = false
+		e.refused = false
 	}
 }
 
@@ -111,7 +113,10 @@ func (b *Book) Seen(p Peer, a Addr) {
 func (b *Book) Responded(p Peer, a Addr, identified bool) {
 	e := b.add(p, a)
 	b.move(e, usable)
-	e.failures, e.refused, e.responded, e.identified = 0, false, true, e.identified || identified
+	e.failures = 0
+	e.refused = false
+	e.responded = true
+	e.identified = e.identified || identified
 }
 
 // Shared records a response from a peer at an address that may lead to several peers, such as the name

@@ -105,7 +105,8 @@ type optionalTLSConn struct {
 
 func (c *optionalTLSConn) begin() {
 	c.in = bufio.NewReader(c.Conn)
-	if c.secured, c.failed = c.secure.Accept(c.Conn, c.in); c.failed == nil && c.secured != nil {
+	c.secured, c.failed = c.secure.Accept(c.Conn, c.in)
+	if c.failed == nil && c.secured != nil {
 		state := c.secured.ConnectionState()
 		c.state = &state
 	}

@@ -151,7 +151,9 @@ func (s *Handlers) replicaOf(v *published.View, key raft.ReplicaKey) status.Repl
 	}
 	for _, m := range v.Table.Members {
 		if m.Key.ID == key.ID {
-			r.Endpoints, r.Rack, r.BelowReserve = endpoints(m.Listeners), m.Rack, m.BelowReserve
+			r.Endpoints = endpoints(m.Listeners)
+			r.Rack = m.Rack
+			r.BelowReserve = m.BelowReserve
 		}
 	}
 	return r

@@ -75,7 +75,10 @@ func (a tracedAppend) passed(rises []rise) status.Duration {
 }
 
 func (t *Trace) list(now raft.Instant) []status.TracedAppend {
-	appended, sent, fsynced, committed := t.appended.all(), t.sent.all(), t.fsynced.all(), t.committed.all()
+	appended := t.appended.all()
+	sent := t.sent.all()
+	fsynced := t.fsynced.all()
+	committed := t.committed.all()
 	list := []status.TracedAppend{}
 	for _, a := range t.appends.all() {
 		shown := status.TracedAppend{

@@ -70,7 +70,9 @@ func handoffEvent(h raft.HandoffStatus) (e status.Event, ended bool) {
 	case status.Succeeded:
 		e.Message = fmt.Sprintf("node %d handed its leadership to node %d", h.From, h.To)
 	case status.Aborted, status.Failed:
-		e.Kind, e.Epoch, e.NodeID = status.HandoffFailed, int32(h.FromEpoch), int32(h.From)
+		e.Kind = status.HandoffFailed
+		e.Epoch = int32(h.FromEpoch)
+		e.NodeID = int32(h.From)
 		e.Message = fmt.Sprintf("node %d did not hand its leadership to node %d: %s", h.From, h.Target.ID, h.Message)
 	default:
 		return e, false

@@ -58,7 +58,10 @@ func (v *View) At(now raft.Instant) *View {
 	}
 	stale := *v
 	stale.Stuck = time.Duration(now - v.Now)
-	stale.Role, stale.Leader, stale.LeaderEndpoints, stale.Progress = raft.Unattached, raft.None, nil, nil
+	stale.Role = raft.Unattached
+	stale.Leader = raft.None
+	stale.LeaderEndpoints = nil
+	stale.Progress = nil
 	return &stale
 }
 

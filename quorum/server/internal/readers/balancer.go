@@ -236,7 +236,9 @@ const never = 100 // the rank of a member that gets no readers
 // rank returns how suitable member m is for a reader in the given rack; lower is better. Other things
 // being equal, the leader ranks before the other voters, which learn of each commit later.
 func (b *Balancer) rank(m Member, rack string) int {
-	observer, near, leader := !m.Voter, rack != "" && m.Rack == rack, m.ID == b.pool.leader
+	observer := !m.Voter
+	near := rack != "" && m.Rack == rack
+	leader := m.ID == b.pool.leader
 	var preferred []bool
 	switch b.mode {
 	case config.ReadAuto:

@@ -58,7 +58,8 @@ func openS3(bucket, prefix string, o Options) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	if prefix = strings.Trim(path.Clean("/"+prefix), "/"); prefix != "" {
+	prefix = strings.Trim(path.Clean("/"+prefix), "/")
+	if prefix != "" {
 		prefix += "/" // or "orders" would also list "orders-test"
 	}
 	address := cmp.Or(o.Endpoint, o.env("AWS_ENDPOINT_URL_S3"), o.env("AWS_ENDPOINT_URL"), "https://s3.amazonaws.com")
